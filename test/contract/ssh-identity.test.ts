@@ -1,7 +1,9 @@
 /** Which host keys, login keys and connections are accepted, and what a refusal says, with a real sshd. */
 import { readFileSync, writeFileSync } from "node:fs";
+import type { PublicKeyAuthMethod } from "ssh2";
 import { HostUnreachable, Refusal } from "../../core/engine/errors";
 import { fingerprint, parseHostKey } from "../../core/transports/ssh/host-key";
+import { waysIn } from "../../core/transports/ssh/ways-in";
 import { rejection } from "./rejection";
 import { sshScene } from "./ssh-scene";
 import { freePort, makeKey, publicKey } from "./sshd";
@@ -65,6 +67,19 @@ describe("who answers, and who asks", () => {
     writeFileSync(path("user.pub"), `${publicKey(path("user.pub"))}\n${publicKey(path("locked.pub"))}\n`);
     const access = await open({ ...locked, privateKeyPassword: "correct horse" });
     await expect(access.run(["true"])).resolves.toMatchObject({ code: 0 });
+  });
+
+  test("a key is decrypted once for all hosts, and a wrong passphrase is still refused afterwards", async () => {
+    makeKey(path("shared"), "correct horse");
+    const privateKey = readFileSync(path("shared"), "utf8");
+    const [first, second] = [
+      { host: "zk1", privateKey },
+      { host: "zk2", privateKeyFile: path("shared") },
+    ].map((one) => waysIn({ ...one, privateKeyPassword: "correct horse" })[0]?.method as PublicKeyAuthMethod);
+    expect(first?.key).toHaveProperty("type", "ssh-ed25519");
+    expect(second?.key).toBe(first?.key);
+    const error = await rejection(open({ privateKey, privateKeyPassword: "wrong horse" }));
+    expect(error.message).toContain("hosts.zk1.connection.privateKey: found text that cannot be read");
   });
 
   test("nobody at the port: as many tries as allowed, then host and address", async () => {

@@ -30,8 +30,6 @@ export function loginConfig(connection: Connection, deadAfterMs: number): Connec
     port: connection.port ?? 22,
     username: connection.user ?? "root",
     password: connection.password,
-    privateKey: connection.privateKey,
-    passphrase: connection.privateKeyPassword,
     agent: agentOf(connection),
     // ssh2 accepts names and objects in one list, but its types do not.
     authHandler: waysIn(connection).map(({ method }) => method) as AuthenticationType[],

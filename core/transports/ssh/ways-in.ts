@@ -5,7 +5,7 @@
  * SSH agent, as `ssh` does. The key may have a passphrase, and the agent may already have the key unlocked.
  */
 import { readFileSync } from "node:fs";
-import { utils, type AuthenticationType, type PublicKeyAuthMethod } from "ssh2";
+import { utils, type AuthenticationType, type ParsedKey, type PublicKeyAuthMethod } from "ssh2";
 import type { Connection } from "../contract";
 import { localPath } from "../local-path";
 
@@ -23,8 +23,8 @@ const USUAL_KEY_FILES = ["~/.ssh/id_ed25519", "~/.ssh/id_ecdsa", "~/.ssh/id_rsa"
 export function waysIn(connection: Connection): WayIn[] {
   const agent = agentOf(connection);
   return [
-    ...(connection.privateKey === undefined ? [] : [byName("publickey")]),
-    ...keyFilesOf(connection).flatMap((file) => keyIn(file, connection)),
+    ...byKey("publickey", connection.privateKey, connection),
+    ...keyFilesOf(connection).flatMap((file) => byKey(file, readKey(file), connection)),
     ...(agent === undefined ? [] : [byName("agent")]),
     ...(connection.password === undefined ? [] : [byName("password"), byName("keyboard-interactive")]),
   ];
@@ -47,13 +47,12 @@ function namesOther({ privateKey, agentSocketPath, password }: Connection): bool
   return [privateKey, agentSocketPath, password].some((one) => one !== undefined);
 }
 
-/** None when the key cannot be read. */
-function keyIn(file: string, connection: Connection): WayIn[] {
-  const key = readKey(file);
-  const passphrase = connection.privateKeyPassword;
-  if (key === undefined || complainKey(key, passphrase) !== undefined) return [];
-  const username = connection.user ?? "root";
-  return [{ said: file, method: { type: "publickey", username, key, passphrase } }];
+/** None when there is no key, or it cannot be read. */
+function byKey(said: string, text: string | undefined, connection: Connection): WayIn[] {
+  if (text === undefined) return [];
+  const key = openKey(text, connection.privateKeyPassword);
+  if (key instanceof Error || !key?.isPrivateKey()) return [];
+  return [{ said, method: { type: "publickey", username: connection.user ?? "root", key } }];
 }
 
 /** undefined when the file cannot be read */
@@ -67,10 +66,23 @@ export function readKey(file: string): string | undefined {
 
 /** Returns undefined for a private key. For any other text, says what it is, without quoting any of it. */
 export function complainKey(text: string, passphrase: string | undefined): string | undefined {
-  const key = utils.parseKey(text, passphrase);
-  const parsed = Array.isArray(key) ? key[0] : key;
-  if (parsed instanceof Error) return `text that cannot be read: ${parsed.message}`;
-  return parsed?.isPrivateKey() ? undefined : "a public key";
+  const key = openKey(text, passphrase);
+  if (key instanceof Error) return `text that cannot be read: ${key.message}`;
+  return key?.isPrivateKey() ? undefined : "a public key";
+}
+
+/** By text and passphrase. */
+const opened = new Map<string, ParsedKey | Error | undefined>();
+
+/**
+ * Opens each key only once. Decrypting is slow on purpose (bcrypt, see `-a` in ssh-keygen's manual), and this process
+ * can do nothing else in the meantime. Every operation needs the key for every host, also while writes are paused.
+ * @returns undefined for a key file that holds no key
+ */
+function openKey(text: string, passphrase: string | undefined): ParsedKey | Error | undefined {
+  const id = JSON.stringify([text, passphrase]);
+  if (!opened.has(id)) opened.set(id, [utils.parseKey(text, passphrase)].flat()[0]);
+  return opened.get(id);
 }
 
 function byName(method: AuthenticationType): WayIn {
