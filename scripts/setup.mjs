@@ -17,28 +17,29 @@ const PURPOSES = ["unit", "pulumi", "lab"];
 /** Everything for one purpose; each includes the earlier ones. */
 export async function setUp(purpose) {
   if (purpose === "lab") refuseWithoutDebian();
-  await modules();
-  if (purpose === "unit") return;
-  const cli = alone("pulumi", () => step("pulumi", pulumi));
-  await together(purpose === "lab" ? [cli, labParts()] : [cli]);
+  const installed = modules();
+  if (purpose === "unit") return installed;
+  const cli = installed.then(() => alone("pulumi", () => step("pulumi", pulumi)));
+  await together(purpose === "lab" ? [cli, labParts(installed)] : [cli]);
 }
 
 /** Only what the lab itself needs. Its servers run without Pulumi, so you can boot them before the CLI is built. */
 export async function setUpLabOnly() {
   refuseWithoutDebian();
-  await modules();
-  await labParts();
+  await labParts(modules());
 }
 
 const modules = () => alone("node_modules", () => step("node_modules", nodeModules));
 
-async function labParts() {
-  await alone("lab", async () => {
-    await step("zookeeper npm", nativeClient);
+/** @param {Promise<void>} installed resolves when node_modules is there. The servers are fetched in the meantime. */
+async function labParts(installed) {
+  const servers = alone("lab", async () => {
     await step("machine", machineTools);
     await step("lab packages", labPackages);
     await step("zookeeper", zookeeperReleases);
   });
+  await together([installed, servers]);
+  await alone("node_modules", () => step("zookeeper npm", nativeClient));
 }
 
 /** Waits for all before it reports a failure, so that none is cut off in the middle. */

@@ -1,5 +1,5 @@
 /** Builds programs of Pulumi from Go modules, for machines that cannot reach the vendor's site. */
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { isExecutable, onPath } from "./paths.mjs";
 import { run } from "./steps.mjs";
@@ -15,13 +15,16 @@ export function findGo() {
 
 /**
  * Builds programs into `folder`/bin. What they share is compiled once.
- * @param {{ name: string, version: string, packages: Record<string, string> }} what `version` is what the programs say
- *   of themselves; `packages` has the version of each package
+ * @param {{ name: string, version: string, packages: Record<string, string>, like?: string }} what `version` is what the
+ *   programs say of themselves; `packages` has the version of each package; `like` names an earlier build in that
+ *   folder. Its libraries are used again, so that no other versions of them are fetched and compiled.
  */
-export async function goBuild(go, folder, { name, version, packages }) {
+export async function goBuild(go, folder, { name, version, packages, like }) {
   const module = join(folder, `module-${name}`);
   mkdirSync(module);
-  writeFileSync(join(module, "go.mod"), `module local/${name}\n\ngo 1.23\n\n${CLIPBOARD}\n`);
+  const libraries = like ? librariesOf(join(folder, `module-${like}`)) : [];
+  const lines = [`module local/${name}`, "go 1.23", CLIPBOARD, ...libraries.map((one) => `require ${one}`)];
+  writeFileSync(join(module, "go.mod"), `${lines.join("\n")}\n`);
   const options = {
     cwd: module,
     env: { ...process.env, GOFLAGS: "-mod=mod -buildvcs=false" },
@@ -38,4 +41,10 @@ export async function goBuild(go, folder, { name, version, packages }) {
     ...options,
     title: `compiling ${name}`,
   });
+}
+
+/** `PATH VERSION` of all that a module requires, except Pulumi's own modules. */
+function librariesOf(module) {
+  const required = readFileSync(join(module, "go.mod"), "utf8").match(/(?<=^\t)\S+ v\S+/gm) ?? [];
+  return required.filter((one) => !one.startsWith("github.com/pulumi/"));
 }

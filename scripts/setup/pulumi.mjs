@@ -109,7 +109,8 @@ async function fromGoModules() {
       (language) => `github.com/pulumi/pulumi/sdk/v3/${language}/cmd/pulumi-language-${language}`,
     );
     const version = paths.LANGUAGE_HOST_VERSION;
-    await goBuild(go, folder, { name: HOSTS, version, packages: { [node]: version, [python]: version } });
+    const packages = { [node]: version, [python]: version };
+    await goBuild(go, folder, { name: HOSTS, version, packages, like: "pulumi" });
     await copyPythonStarter(go, folder);
     const plugin = "pulumi-resource-pulumi-nodejs";
     copyFileSync(dynamicProviderPlugin(plugin), join(bin, plugin));

@@ -28,6 +28,8 @@ export async function jarsOf(version, work) {
   await run("mvn", ["--batch-mode", "--no-transfer-progress", "--strict-checksums", ...goal, without], {
     title: `fetching the jars of ZooKeeper ${version}`,
     cwd: project,
+    // Maven ends before Java's optimizing compiler pays off.
+    env: { ...process.env, MAVEN_OPTS: `-XX:TieredStopAtLevel=1 ${process.env.MAVEN_OPTS ?? ""}` },
     remedy: "Is there such a version? It needs a Maven repository: see ~/.m2/settings.xml.",
   });
   return join(project, "lib");
