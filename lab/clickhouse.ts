@@ -150,13 +150,7 @@ ${old.map(node).join("")}\t<!-- 会话超时, in ms -->
 const AT_BOOT = `#!/bin/bash
 [ ! -e ${MOUNTED_METRIKA} ] || mount --bind ${MOUNTED_METRIKA} ${METRIKA_XML}
 servers() { sed -n '/<zookeeper-servers>/,/<.zookeeper-servers>/p' ${METRIKA_XML} | sed -n "s/.*<$1>\\(.*\\)<.$1>.*/\\1/p"; }
-serves() { timeout 1 bash -c "exec 3<>/dev/tcp/$1/$2 && printf srvr >&3 && grep -q ^Mode: <&3" 2>/dev/null; }
-until
-  paste <(servers host) <(servers port) | {
-    while read -r host port; do serves "$host" "$port" && exit 0; done
-    exit 1
-  }
-do sleep 0.1; done
+until zookeeper-serves $(paste -d : <(servers host) <(servers port)); do sleep 0.1; done
 exec ${CLICKHOUSE_SERVICE} start
 `;
 

@@ -14,7 +14,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
-import { BRIDGE_ADDRESS, hostDir, keysDir, type HostSpec } from "./layout";
+import { BRIDGE_ADDRESS, classFlagsOf, hostDir, keysDir, type HostSpec } from "./layout";
 import { must } from "./shell";
 
 /** The lab's user without root rights. It logs in by key, and may use sudo without a password. */
@@ -50,11 +50,12 @@ Subsystem sftp /usr/lib/openssh/sftp-server
 
 /**
  * Bash reads this before every command that comes over SSH, as on many real hosts. It prints on both streams, does not
- * end its last line, and sets a variable that makes every JVM print a line of its own.
+ * end its last line, and sets a variable that makes every JVM print a line of its own. That variable also gives the
+ * archive of classes to the server that folds a snapshot, which does not get `jvm.flags`.
  */
 const NOISY_BASHRC = `echo "Welcome to this host"
 echo "bashrc: something is deprecated" >&2
-export JAVA_TOOL_OPTIONS=-Dlog4j2.formatMsgNoLookups=true
+export JAVA_TOOL_OPTIONS="-Dlog4j2.formatMsgNoLookups=true ${classFlagsOf("target").join(" ")}"
 printf "<?xml 1 "
 `;
 
@@ -104,6 +105,7 @@ export class Disk {
     this.copy("/etc/lab/init.sh", join(__dirname, "boot/init.sh"), 0o755);
     this.folder("/etc/lab/boot.d");
     this.copy("/usr/local/bin/ss", join(__dirname, "boot/ss-without-H.sh"), 0o755);
+    this.copy("/usr/local/bin/zookeeper-serves", join(__dirname, "boot/zookeeper-serves.sh"), 0o755);
     const writers = readFileSync(join(__dirname, "boot/writers.sh"), "utf8");
     this.write("/usr/local/bin/writers", writers.replace("@BRIDGE_ADDRESS@", BRIDGE_ADDRESS), 0o755);
   }

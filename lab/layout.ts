@@ -63,9 +63,8 @@ export const PEGASUS_REPLICA_PORT = 34801;
 export const CLASS_DATA = "/opt/class-data";
 /**
  * JVM flags for a ZooKeeper that lives for a minute and shares two cores with a dozen others. They select the serial
- * garbage collector and only the fast compiler, which compiles only hot code. Classes come from an archive that is not
- * relocated in memory, and their byte code is not verified. The heap is in huge pages, as most distributions do it by
- * themselves.
+ * garbage collector and only the fast compiler, which compiles only hot code. The heap is in huge pages, as most
+ * distributions do it by themselves. The loggers are not registered with JMX, where nobody looks.
  */
 export const jvmFlagsOf = (side: "source" | "target"): string[] => [
   "-XX:+UseSerialGC",
@@ -73,6 +72,11 @@ export const jvmFlagsOf = (side: "source" | "target"): string[] => [
   "-XX:CompileThresholdScaling=5",
   "-XX:-UsePerfData",
   "-XX:+UseTransparentHugePages",
+  "-Dzookeeper.jmx.log4j.disable=true",
+  ...classFlagsOf(side),
+];
+/** Classes come from an archive that is not relocated in memory, and their byte code is not verified. */
+export const classFlagsOf = (side: "source" | "target"): string[] => [
   "-XX:+UnlockDiagnosticVMOptions",
   "-XX:-BytecodeVerificationRemote",
   "-XX:ArchiveRelocationMode=0",

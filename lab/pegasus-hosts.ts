@@ -195,9 +195,6 @@ esac
  */
 const META_AT_BOOT = `#!/bin/bash
 servers() { sed -n 's/^ *hosts_list *= *//p' ${PEGASUS_CONFIG} | sed 's,/.*,,' | tr ',' '\\n'; }
-serves() { timeout 1 bash -c "exec 3<>/dev/tcp/\${1%:*}/\${1##*:} && printf srvr >&3 && grep -q ^Mode: <&3" 2>/dev/null; }
-while :; do
-  for server in $(servers); do serves "$server" && exec ${PEGASUS_SERVICE} start; done
-  sleep 0.1
-done
+until zookeeper-serves $(servers); do sleep 0.1; done
+exec ${PEGASUS_SERVICE} start
 `;

@@ -20,6 +20,12 @@ import { until } from "./wait";
 const PROJECT = "pulumi-zookeeper";
 const ENDED_BY_US = 124;
 
+/**
+ * Spares CPU time at each run. The CLI collects its garbage less often. The four Node processes do not read the
+ * machine's extra certificates, because nothing in the lab uses TLS.
+ */
+const QUICK_START = { GOGC: "400", NODE_EXTRA_CA_CERTS: undefined };
+
 /** The build of the program. Once is enough for each process. */
 let building: Promise<unknown> | undefined;
 
@@ -150,7 +156,7 @@ export class PulumiRun {
   constructor(args: readonly string[], options: PulumiOptions) {
     const child = spawn("pulumi", args, {
       cwd: checkout(),
-      env: { ...process.env, ...options.env },
+      env: { ...process.env, ...QUICK_START, ...options.env },
       // Starts a new session: `detached` calls setsid.
       detached: true,
       stdio: ["ignore", "pipe", "pipe"],

@@ -3,7 +3,7 @@ import { untilWritable } from "../../lab/clickhouse";
 import { PulumiStack } from "../../lab/pulumi";
 import { useStage } from "./harness/stage";
 
-const stage = useStage({ scenario: "clickhouse-single" });
+const stage = useStage({ scenario: "clickhouse-single", oneTest: true });
 
 /** Which process serves on each host, and since when. */
 const processes = () =>

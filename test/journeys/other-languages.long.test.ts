@@ -30,7 +30,7 @@ const INSTALL: Readonly<Record<string, (program: string) => Promise<string[]>>> 
   async python(program) {
     await must(["python3", "-m", "venv", join(program, "venv")]);
     const requirements = join(program, "requirements.txt");
-    await must([join(program, "venv/bin/pip"), "install", "--quiet", "-r", requirements]);
+    await must([join(program, "venv/bin/pip"), "install", "--quiet", "--no-compile", "-r", requirements]);
     // The language host that the set-up builds is too old for the option `virtualenv`, as today's Pulumi CLI passes it.
     return [join(program, "venv/bin")];
   },

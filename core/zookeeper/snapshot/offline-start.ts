@@ -84,7 +84,8 @@ function argumentsOf(options: OfflineStart, port: number): string[] {
 /**
  * $1 folder $2 home $3 user $4 heap $5 jute.maxbuffer $6 trust an empty start $7 port $8 settings. The log shows when
  * the snapshot is written. With the C1 compiler alone, such a short run takes a third less time. Digests are off: if a
- * JVM with another charset wrote the logs, the digests in them would not match, and nobody reads them here.
+ * JVM with another charset wrote the logs, the digests in them would not match, and nobody reads them here. The jars
+ * are sorted by name. With `-cp "lib/*"`, their order would depend on the file system.
  */
 const FOLD = `
 set -e
@@ -116,9 +117,10 @@ cat > "$folder/logback.xml" <<EOF
 EOF
 rm -f "$folder/fold.log" "$folder/fold.ended"
 ( runuser -u "$user" -- sh -c 'echo $$ > "$1/fold.pid"; echo 1000 > /proc/$$/oom_score_adj
+  jars=$(printf %s: "$0"/lib/*.jar)
   exec nice -n 19 java -Xmx"$2" -XX:+UseParallelGC -XX:TieredStopAtLevel=1 -Xshare:auto \\
   -Djute.maxbuffer="$3" -Dzookeeper.snapshot.trust.empty="$4" -Dzookeeper.jmx.log4j.disable=true \\
-  -Dlog4j.configuration="file:$1/log4j.properties" -Dlogback.configurationFile="$1/logback.xml" -cp "$0/lib/*" \\
+  -Dlog4j.configuration="file:$1/log4j.properties" -Dlogback.configurationFile="$1/logback.xml" -cp "\${jars%:}" \\
   org.apache.zookeeper.server.ZooKeeperServerMain "$1/fold.cfg"' \\
   "$home" "$folder" "$4" "$5" "$6" > "$folder/fold.log" 2>&1 < /dev/null || true; : > "$folder/fold.ended"
 ) > /dev/null 2>&1 < /dev/null &`;

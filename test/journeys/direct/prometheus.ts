@@ -152,10 +152,15 @@ export class Prometheus {
   }
 }
 
-/** Overlays count as disks here, because the lab's hosts have no others. The root does not: it is this machine's. */
+/**
+ * Collects only what the rules and the dashboard read, because it is asked every second. Overlays count as disks here,
+ * because the lab's hosts have no others. The root does not: it is this machine's.
+ */
 const NODE_EXPORTER = `
 mkdir -p "$2"
 setsid "$1/prometheus-node-exporter" --collector.textfile.directory="$2" \
+  --web.disable-exporter-metrics --collector.disable-defaults \
+  --collector.cpu --collector.diskstats --collector.filesystem --collector.meminfo --collector.textfile \
   --collector.filesystem.fs-types-exclude='^(proc|sysfs|devpts|cgroup2?|mqueue|nsfs|tmpfs|devtmpfs|ext4|xfs|btrfs|virtiofs|9p)$' \
   --collector.filesystem.mount-points-exclude='^/$' >/var/log/node-exporter.log 2>&1 </dev/null &`;
 

@@ -26,13 +26,16 @@ export interface StageOptions extends Versions {
   readonly znodes?: number;
   /** @default "clickhouse" */
   readonly scenario?: Scenario;
+  /** The file has only one test. So the disks need not be saved, which takes another boot. @default false */
+  readonly oneTest?: boolean;
 }
 
 /** Call this at the top of a test file. The stage is ready in each test. */
 export function useStage(options: StageOptions = {}): Stage {
   const stage = new Stage();
   beforeAll(() => stage.boot({ znodes: 2_000, ...options }));
-  beforeEach(() => stage.reset());
+  if (!options.oneTest) beforeEach(() => stage.lab.reset(LOADED));
+  beforeEach(() => stage.createStack());
   afterEach(() => stage.endLoad());
   afterAll(() => stage.down());
   return stage;
@@ -90,7 +93,7 @@ export class Stage {
    * should name it: `configure(…, { withLoad: true })`.
    */
   async startLoad(): Promise<Load> {
-    this.load = await Load.start(this.folder, { inserts: 2, znodes: 8 });
+    this.load = await Load.start(this.folder, { inserts: 1, znodes: 8 });
     return this.load;
   }
 
@@ -99,8 +102,7 @@ export class Stage {
     this.booted = await bootLab({ ...options, replace: true });
   }
 
-  async reset(): Promise<void> {
-    await this.lab.reset(LOADED);
+  async createStack(): Promise<void> {
     const work = join(this.folder, "pulumi");
     mkdirSync(work, { recursive: true });
     this.running = await PulumiStack.create(work, this.config());
