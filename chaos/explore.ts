@@ -241,13 +241,13 @@ export class Explorer {
 
   private checkAll(): Promise<Finding[]> {
     this.watch.stop();
-    return this.invariants.checkAll(sideOf(this.state));
+    return this.invariants.checkAll(activeSideIn(this.state));
   }
 
   /** Stops the watch first, because during the check the explorer is itself a client of both sides. */
   private async checkNow(): Promise<Finding[]> {
     this.watch.stop();
-    return this.invariants.check(sideOf(this.state));
+    return this.invariants.check(activeSideIn(this.state));
   }
 
   /** Restores the initial lab, so that the next point does not find again what this one broke. */
@@ -276,6 +276,6 @@ function stuck(what: string, ended: Ended): Finding {
   return { kind: "stuck", what: `${what}:\n${ended.output.trim().split("\n").slice(-12).join("\n")}` };
 }
 
-function sideOf(state: State): Side {
+function activeSideIn(state: State): Side {
   return state === "target" ? "target" : "source";
 }

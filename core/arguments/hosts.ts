@@ -86,6 +86,11 @@ export const hostsSchema = z
   .describe("the hosts, each by a short name of your choice")
   .meta({ examples: ["{ zk1: { connection: { host: 172.26.25.109 } } }"] });
 
+/** Short names in natural order: zk2 before zk10. Pulumi does not keep the order of a map. */
+export function namesOf(hosts: Readonly<Record<string, unknown>>): string[] {
+  return Object.keys(hosts).sort((a, b) => a.localeCompare(b, "en", { numeric: true }));
+}
+
 export const userCommandSchema = z
   .union([
     z.string().transform((run) => ({ run })),

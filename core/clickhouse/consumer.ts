@@ -1,9 +1,10 @@
 /** ClickHouse as a consumer: a replica set that uses ZooKeeper for its replication. */
+import { namesOf } from "../arguments/hosts";
 import type { ConsumerKind, Direction, ObservedConsumer } from "../consumer";
 import { checksumsOf, lastOfKind, onEach } from "../consumer";
 import type { Complaint } from "../engine/errors";
 import { releasesEarly } from "../engine/step";
-import { addressOf, namesOf } from "../zookeeper/desired";
+import { addressOf } from "../zookeeper/desired";
 import { complainClickHouse, diffsOfClickHouse } from "./complain";
 import type { ClickHouseDesired } from "./desired";
 import { clickhouseSchema } from "./desired";

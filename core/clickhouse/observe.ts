@@ -1,11 +1,12 @@
 /** Looks at a ClickHouse replica set: its configuration, its version, and the state of its replicas. */
+import { namesOf } from "../arguments/hosts";
 import { EditError } from "../editors/errors";
 import type { Complaint } from "../engine/errors";
 import { UserError } from "../engine/errors";
 import { readCutOff } from "../journal/in-place";
 import { complainReplace } from "../journal/replaceable";
 import type { HostAccess, World } from "../transports/contract";
-import { addressOf, namesOf } from "../zookeeper/desired";
+import { addressOf } from "../zookeeper/desired";
 import { readNodes, type Place } from "./config-file";
 import type { ClickHouseDesired } from "./desired";
 import { explainSilence, readReplicas, type ReplicaFacts, type Silence } from "./health";

@@ -99,8 +99,8 @@ async function lockHost(host: HostAccess, owner: string, { yields }: LockOptions
  * was killed, its process on the host takes a moment to end. If the owner's network is cut, the process ends when it
  * has heard nothing for half a minute. By then the owner knows that its connection is lost.
  *
- * An owner that yields is known by a third file. Whoever wants its lock asks with a fourth one, and gets it at the
- * owner's next sign of life, within 5 s.
+ * An owner that yields is known by a third file. A run that wants its lock asks with a fourth one, and gets it at
+ * the owner's next sign of life, within 5 s.
  */
 const HOLD = `
 IFS= read -r folder && IFS= read -r owner && IFS= read -r yields || exit 1

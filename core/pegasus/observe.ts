@@ -4,12 +4,13 @@
  * Over HTTP, metas are only asked for `/config`, which is safe while they start. Everything else is asked through the
  * shell.
  */
+import { namesOf } from "../arguments/hosts";
 import type { Complaint } from "../engine/errors";
 import { UserError } from "../engine/errors";
 import { complainReplace } from "../journal/replaceable";
 import type { World } from "../transports/contract";
 import { connectZooKeeper, KeeperError } from "../transports/zkwire";
-import { addressOf, namesOf } from "../zookeeper/desired";
+import { addressOf } from "../zookeeper/desired";
 import type { Side } from "../zookeeper/side";
 import { chrootOf, explicitNameOf, metaPortOf, readSettings, SHIPPED_META_PORT } from "./config";
 import type { PegasusDesired } from "./desired";

@@ -1,5 +1,6 @@
 /** Pulumi's calls for a `ZooKeeperEnsemble`. The work is done in `run/ensemble.ts`. */
 import { isDeepStrictEqual } from "node:util";
+import { namesOf } from "../arguments/hosts";
 import type { Complaint } from "../engine/errors";
 import { Refusal } from "../engine/errors";
 import { describeSteps } from "../engine/plan-text";
@@ -11,7 +12,7 @@ import { sayFacts } from "../report/plan-text";
 import type { Caller } from "../run/session/progress";
 import { callerOf } from "../run/session/progress";
 import type { EnsembleDesired } from "../zookeeper/desired";
-import { addressOf, connectStringOf, ensembleSchema, namesOf, serverIds } from "../zookeeper/desired";
+import { addressOf, connectStringOf, ensembleSchema, serverIds } from "../zookeeper/desired";
 import type { Lifecycle, Properties } from "./lifecycle";
 import {
   accepted,

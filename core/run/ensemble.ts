@@ -1,4 +1,5 @@
 /** The operations of `ZooKeeperEnsemble`: install, change server by server, compare with the arguments, remove. */
+import { namesOf } from "../arguments/hosts";
 import { unifiedDiff } from "../editors/edit";
 import { lineSecrets } from "../editors/secrets";
 import type { Complaint } from "../engine/errors";
@@ -12,7 +13,6 @@ import { timelineOf } from "../engine/timeline";
 import { FINALIZED_MARK } from "../journal/folder";
 import type { World } from "../transports/contract";
 import type { EnsembleDesired } from "../zookeeper/desired";
-import { namesOf } from "../zookeeper/desired";
 import { findGone } from "../zookeeper/ensemble/gone";
 import type { EnsembleObserved } from "../zookeeper/ensemble/observe";
 import { observeServers } from "../zookeeper/ensemble/observe";

@@ -6,6 +6,7 @@
  */
 import { mkdir, writeFile } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
+import { namesOf } from "../arguments/hosts";
 import { UserError } from "../engine/errors";
 import type { Progress } from "../engine/execute";
 import type { ActiveSide } from "../engine/operation";
@@ -14,7 +15,7 @@ import type { MetricsSource, MonitoredSide, MonitoringDesired, Role } from "../m
 import { unwatched } from "../monitoring/desired";
 import type { MonitoringFile } from "../monitoring/files";
 import { monitoringFiles } from "../monitoring/files";
-import { addressOf, namesOf } from "../zookeeper/desired";
+import { addressOf } from "../zookeeper/desired";
 import type { EitherEnsemble } from "./migration/desired";
 import { isManaged, migrationId } from "./migration/desired";
 import type { MonitoringArguments } from "./monitoring-desired";

@@ -11,7 +11,7 @@ import type { OwnWords } from "../arguments/complain";
 import { complaintIn } from "../arguments/complain";
 import { absolutePath, command, port, shortName } from "../arguments/fields";
 import { sayList } from "../arguments/describe";
-import { hostsSchema } from "../arguments/hosts";
+import { hostsSchema, namesOf } from "../arguments/hosts";
 import type { Hosts } from "../transports/contract";
 import { argumentOf } from "./zoo-cfg-keys";
 
@@ -173,11 +173,6 @@ export type ExistingDesired = z.output<typeof existingEnsembleSchema>;
 export function serverIds(desired: Pick<EnsembleDesired, "hosts" | "myIds">): Map<string, number> {
   const names = namesOf(desired.hosts);
   return new Map(names.map((name, index) => [name, desired.myIds?.[name] ?? index + 1]));
-}
-
-/** Short names in natural order: zk2 before zk10. Pulumi does not keep the order of a map. */
-export function namesOf(hosts: Hosts): string[] {
-  return Object.keys(hosts).sort((a, b) => a.localeCompare(b, "en", { numeric: true }));
 }
 
 /** What peers and clients dial. */

@@ -2,7 +2,8 @@
  * The members of an ensemble, as its servers store them: in zoo.cfg and, from 3.5 on, in the znode /zookeeper/config.
  * Clients may follow that znode (Curator does).
  */
-import { addressOf, namesOf, serverIds, type EnsembleDesired } from "./desired";
+import { namesOf } from "../arguments/hosts";
+import { addressOf, serverIds, type EnsembleDesired } from "./desired";
 
 type Members = Pick<EnsembleDesired, "hosts" | "myIds" | "peerPort" | "electionPort">;
 

@@ -3,9 +3,10 @@
  * run it with their own commands. Holds no connection, because it is stored in plans and journals.
  */
 import { gte } from "semver";
+import { namesOf } from "../arguments/hosts";
 import type { Endpoint, HostAccess, World } from "../transports/contract";
 import type { EnsembleDesired, ExistingDesired } from "./desired";
-import { addressOf, homeOf, namesOf } from "./desired";
+import { addressOf, homeOf } from "./desired";
 import { membershipOf } from "./membership";
 
 export interface Server {

@@ -7,13 +7,13 @@ import { readHttp } from "../../core/pegasus/read/http";
 import { findUnhealthy } from "../../core/pegasus/read/judge";
 import { type ReplicaServer, readNodes } from "../../core/pegasus/read/nodes";
 import { readShell, type Reader } from "../../core/pegasus/read/shell";
-import { Session } from "../../lab/pegasus/meta/zookeeper";
+import { MetaSession } from "../../lab/pegasus/meta/zookeeper";
 import { PegasusCluster, type StandIn, get, until } from "./pegasus-cluster";
 import { startZooKeeper } from "./zookeeper";
 
 export interface Scene {
   readonly cluster: PegasusCluster;
-  readonly session: Session;
+  readonly session: MetaSession;
   /** Connect string of the ZooKeeper. */
   readonly hosts: string;
   readonly primary: StandIn;
@@ -25,7 +25,7 @@ export interface Scene {
 export async function openScene(): Promise<Scene> {
   const zookeeper = await startZooKeeper("3.7.1", { settings: ["minSessionTimeout=400"] });
   const hosts = `127.0.0.1:${zookeeper.port}`;
-  const session = await Session.open(hosts, 5000, () => undefined);
+  const session = await MetaSession.open(hosts, 5000, () => undefined);
   if (session === undefined) throw new Error(`no session with ${hosts}`);
   const cluster = await PegasusCluster.create();
   const close = async () => {

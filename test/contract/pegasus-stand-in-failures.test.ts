@@ -11,7 +11,7 @@ import { findUnhealthy, judgeRecovery } from "../../core/pegasus/read/judge";
 import { readGetMetaLevel, readSetMetaLevel } from "../../core/pegasus/read/meta-level";
 import { readRecover } from "../../core/pegasus/read/recover";
 import { readShell } from "../../core/pegasus/read/shell";
-import type { Session } from "../../lab/pegasus/meta/zookeeper";
+import type { MetaSession } from "../../lab/pegasus/meta/zookeeper";
 import { PegasusCluster, type StandIn, get, until } from "./pegasus-cluster";
 import { type Scene, answerOf, appsByHttp, healthy, leads, nodesByHttp, openScene } from "./pegasus-scene";
 
@@ -19,7 +19,7 @@ jest.setTimeout(60_000);
 
 let scene: Scene;
 let cluster: PegasusCluster;
-let session: Session;
+let session: MetaSession;
 let hosts: string;
 let primary: StandIn;
 let backup: StandIn;

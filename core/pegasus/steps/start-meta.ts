@@ -9,7 +9,7 @@ import { UserError } from "../../engine/errors";
 import type { Finding, Step } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import { defineStep, type Work } from "../../step-kind";
-import type { HostAccess, World } from "../../transports/contract";
+import type { Endpoint, World } from "../../transports/contract";
 import { askSrvr, sayAnswer } from "../../zookeeper/ask";
 import { isFree } from "../../zookeeper/service/stop-server";
 import { askConfig } from "../ask-config";
@@ -102,7 +102,7 @@ export const startMeta = defineStep<Args>({
   look: isUp,
   async apply(work) {
     const { args, host, world, say } = work;
-    const loaded = await loadedBy(host, args.port);
+    const loaded = await loadedBy({ host, port: args.port });
     // Started before its file was edited: by its host's boot, or by hand.
     if (loaded && (await findDifference(loaded, work))) await stopService(host, args);
     if ((await isFree(host, args.port)).done) await startService(host, args);
@@ -129,7 +129,7 @@ export const startMeta = defineStep<Args>({
 
 async function isUp(work: Work<Args>): Promise<Finding> {
   const { args, host, world } = work;
-  const loaded = await loadedBy(host, args.port);
+  const loaded = await loadedBy({ host, port: args.port });
   if (!loaded) return { done: false, found: "no answer" };
   const difference = await findDifference(loaded, work);
   if (difference !== undefined) return { done: false, found: difference };
@@ -150,10 +150,10 @@ interface Loaded {
   readonly recover: boolean;
 }
 
-async function loadedBy(host: HostAccess, port: number): Promise<Loaded | undefined> {
-  const hostsList = await askConfig({ host, port }, "hosts_list");
+async function loadedBy(meta: Endpoint): Promise<Loaded | undefined> {
+  const hostsList = await askConfig(meta, "hosts_list");
   if (hostsList === undefined) return undefined;
-  return { hostsList, recover: (await askConfig({ host, port }, "recover_from_replica_server")) === "true" };
+  return { hostsList, recover: (await askConfig(meta, "recover_from_replica_server")) === "true" };
 }
 
 /** What is wrong, in words; undefined if it has loaded what it should. */

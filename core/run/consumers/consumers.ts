@@ -1,9 +1,10 @@
 /** The consumers of a migration, of any kind. */
+import { namesOf } from "../../arguments/hosts";
 import type { ObservedConsumer, Past } from "../../consumer";
 import { ifReachable } from "../../engine/errors";
 import type { ActiveSide } from "../../engine/operation";
 import type { World } from "../../transports/contract";
-import { addressOf, namesOf } from "../../zookeeper/desired";
+import { addressOf } from "../../zookeeper/desired";
 import { connectsFrom } from "../../zookeeper/observe";
 import type { Side } from "../../zookeeper/side";
 import type { Context } from "../migration/context";

@@ -2,9 +2,9 @@
  * Closes the way back: proves that the target is active and whole, removes the old ensemble's data if the user asked
  * for it, and marks the hosts of the target.
  */
+import { namesOf } from "../../arguments/hosts";
 import { describeSteps } from "../../engine/plan-text";
 import type { Plan, Stage } from "../../engine/step";
-import { namesOf } from "../../zookeeper/desired";
 import { joinedStep } from "../../zookeeper/service/joined";
 import { sideOfManaged } from "../../zookeeper/side";
 import { cleanSourceStep } from "./clean-source";

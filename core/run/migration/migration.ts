@@ -4,6 +4,7 @@
  * Every operation does the same: it reads the journal, asks `next.ts` what to do, and does that. Create, update and
  * delete differ only in the side that they want, and in who releases the consumers at the end.
  */
+import { namesOf } from "../../arguments/hosts";
 import { show, TakeBackFailed } from "../../engine/execute";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide, Move } from "../../engine/operation";
@@ -12,7 +13,6 @@ import type { Span } from "../../engine/timeline";
 import { sayTimeline, timelineOf } from "../../engine/timeline";
 import type { World } from "../../transports/contract";
 import type { EnsembleDesired } from "../../zookeeper/desired";
-import { namesOf } from "../../zookeeper/desired";
 import { observeEnsemble } from "../../zookeeper/observe";
 import { sideOfManaged } from "../../zookeeper/side";
 import { complainQuorumServes } from "../../zookeeper/snapshot/observe";

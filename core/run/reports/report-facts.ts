@@ -1,10 +1,11 @@
 /** The part of reports and plan pages that depends only on the arguments of the migration. */
+import { namesOf } from "../../arguments/hosts";
 import type { ObservedConsumer } from "../../consumer";
 import type { ActiveSide } from "../../engine/operation";
 import { describeSteps } from "../../engine/plan-text";
 import type { Fact } from "../../report/model";
 import type { Hosts } from "../../transports/contract";
-import { addressOf, namesOf } from "../../zookeeper/desired";
+import { addressOf } from "../../zookeeper/desired";
 import { kindOf } from "../consumers/consumer-kinds";
 import { clientsOf } from "../consumers/consumers";
 import type { EitherEnsemble, MigrationDesired } from "../migration/desired";

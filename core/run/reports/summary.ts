@@ -2,6 +2,7 @@
  * What a reviewer reads first, in the terminal and on the plan's page, in the order in which a reviewer asks: what
  * moves, who is affected, how long writes pause, what is changed, and how to go back. Pure.
  */
+import { userCommand } from "../../command-step";
 import type { ObservedConsumer } from "../../consumer";
 import type { PlanRow } from "../../engine/plan-text";
 import { rowsOfPlan } from "../../engine/plan-text";
@@ -99,7 +100,7 @@ function restartsIn(stages: readonly Stage[]): string {
 function checksOf({ verify }: MigrationDesired, one: ObservedConsumer, stages: readonly Stage[]): string[] {
   const own = (verify[one.consumer.name] ?? []).map(({ run }) => run);
   const builtIn = stepsOf({ stages }).flatMap(({ kind, proves, says }) =>
-    proves !== undefined && kind !== "user.command" ? [firstPart(says.replace(/^prove: /, ""), ":")] : [],
+    proves !== undefined && kind !== userCommand.kind ? [firstPart(says.replace(/^prove: /, ""), ":")] : [],
   );
   return [...builtIn, ...own];
 }

@@ -2,6 +2,7 @@
  * Finds the journals of all migrations on a host. If Pulumi's state was lost or the list of hosts has changed, Pulumi
  * does not know what was begun there before. Then only the journals on the hosts say where the data is.
  */
+import { namesOf } from "../../arguments/hosts";
 import type { Complaint } from "../../engine/errors";
 import { gather, ifReachable, Refusal } from "../../engine/errors";
 import { runsOf } from "../../engine/journal";
@@ -9,7 +10,7 @@ import { folderOf, STATE_FOLDER } from "../../journal/folder";
 import { parseJournals } from "../../journal/remote-journal";
 import type { World } from "../../transports/contract";
 import type { EnsembleDesired } from "../../zookeeper/desired";
-import { addressOf, namesOf } from "../../zookeeper/desired";
+import { addressOf } from "../../zookeeper/desired";
 import { joined } from "../../zookeeper/service/joined";
 import { start } from "../../zookeeper/service/start";
 import type { MigrationDesired } from "../migration/desired";

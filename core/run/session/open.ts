@@ -1,8 +1,8 @@
 /** Opens what an operation on a migration needs: its hosts, its lock and its journal. */
+import { namesOf } from "../../arguments/hosts";
 import type { Entry, JournalStore, Run } from "../../engine/journal";
 import { runsOf } from "../../engine/journal";
 import type { Hosts, World } from "../../transports/contract";
-import { namesOf } from "../../zookeeper/desired";
 import { kindOf } from "../consumers/consumer-kinds";
 import { corrected } from "../migration/corrected";
 import type { MigrationDesired } from "../migration/desired";

@@ -5,7 +5,7 @@
 import type { Finding, Step } from "../../engine/step";
 import { orNotYet, waitFor } from "../../engine/wait";
 import { defineStep } from "../../step-kind";
-import type { HostAccess } from "../../transports/contract";
+import type { Endpoint } from "../../transports/contract";
 import { getText } from "../../transports/http";
 
 interface Args {
@@ -23,15 +23,15 @@ export function metricsStep(name: string, port: number): Step {
 
 export const metrics = defineStep<Args>({
   kind: "zk.metrics",
-  look: ({ host, args }) => metricsAnswer(host, args.port),
+  look: ({ host, args }) => metricsAnswer({ host, port: args.port }),
   async apply({ host, args }) {
-    await waitFor(() => metricsAnswer(host, args.port), { timeoutMs: 30_000 });
+    await waitFor(() => metricsAnswer({ host, port: args.port }), { timeoutMs: 30_000 });
   },
 });
 
-function metricsAnswer(host: HostAccess, port: number): Promise<Finding<never>> {
+function metricsAnswer(metrics: Endpoint): Promise<Finding<never>> {
   return orNotYet(async () => {
-    const { status } = await getText({ host, port }, "/metrics");
-    return { done: status === 200, found: `HTTP ${status} from port ${port}` };
+    const { status } = await getText(metrics, "/metrics");
+    return { done: status === 200, found: `HTTP ${status} from port ${metrics.port}` };
   });
 }

@@ -10,11 +10,12 @@
  *
  * Pure: facts come from `observe.ts`, steps are run by `engine/execute.ts`.
  */
+import { namesOf } from "../../arguments/hosts";
 import type { Plan, Stage, Step } from "../../engine/step";
 import type { ConfigFile } from "../config-files";
 import { configFiles } from "../config-files";
 import type { EnsembleDesired } from "../desired";
-import { connectStringOf, homeOf, namesOf } from "../desired";
+import { connectStringOf, homeOf } from "../desired";
 import { joinedStep } from "../service/joined";
 import { startStep } from "../service/start";
 import { stopStep } from "../service/stop";

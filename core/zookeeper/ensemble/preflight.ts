@@ -1,10 +1,11 @@
 /** Looks at every host before ZooKeeper is installed on any. `complain-preflight.ts` judges what was found. */
+import { namesOf } from "../../arguments/hosts";
 import { CommandFailed, HostUnreachable, Refusal } from "../../engine/errors";
 import type { HostAccess, World } from "../../transports/contract";
 import { listenersOn, type Listener } from "../../transports/sockets";
 import { askSrvr } from "../ask";
 import type { EnsembleDesired } from "../desired";
-import { homeOf, namesOf } from "../desired";
+import { homeOf } from "../desired";
 import { lookAtJava, type JavaFacts } from "./java";
 
 export interface HostFacts {

@@ -4,7 +4,7 @@
  * if a LOCKNODE is copied as a persistent znode, the cluster never has a leader again. The real servers do the same.
  */
 import type { Log } from "../server/log";
-import type { Session } from "./zookeeper";
+import type { MetaSession } from "./zookeeper";
 
 const LOCK_ID = "dsn.meta.server.leader";
 
@@ -12,7 +12,7 @@ export class Election {
   private leaderName: string | undefined;
 
   constructor(
-    private readonly session: Session,
+    private readonly session: MetaSession,
     private readonly lockRoot: string,
     private readonly self: string,
     private readonly log: Log,

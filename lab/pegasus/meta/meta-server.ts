@@ -22,7 +22,7 @@ import { rebuild } from "./recovery";
 import { followerCalls, leaderCalls, waitingCalls } from "./rpc";
 import { MetaState } from "./state";
 import { Storage } from "./storage";
-import { Session } from "./zookeeper";
+import { MetaSession } from "./zookeeper";
 
 type Phase = "starting" | "following" | "loading" | "waiting" | "recovering" | "leading";
 
@@ -49,7 +49,7 @@ export class MetaServer {
 
     await pause(config.number("stand_in", "slow_start_ms", 0));
     const timeoutMs = config.number("zookeeper", "timeout_ms", 30_000);
-    const session = await Session.open(config.text("zookeeper", "hosts_list", ""), timeoutMs, () =>
+    const session = await MetaSession.open(config.text("zookeeper", "hosts_list", ""), timeoutMs, () =>
       this.sessionLost(),
     );
     if (session === undefined) {

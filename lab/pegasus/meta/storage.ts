@@ -16,11 +16,11 @@ import {
   encodeApp,
   encodePartition,
 } from "../server/records";
-import type { Session } from "./zookeeper";
+import type { MetaSession } from "./zookeeper";
 
 export class Storage {
   constructor(
-    private readonly session: Session,
+    private readonly session: MetaSession,
     private readonly root: string,
     private readonly release: Release,
   ) {}

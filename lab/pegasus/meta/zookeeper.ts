@@ -24,14 +24,14 @@ export class ZooKeeperError extends Error {
   }
 }
 
-export class Session {
+export class MetaSession {
   private constructor(private readonly client: ZooKeeper) {}
 
   /**
    * Opens a session. Undefined if no server could be reached within `timeoutMs`.
    * @param onLost called when the session expires
    */
-  static open(hosts: string, timeoutMs: number, onLost: () => void): Promise<Session | undefined> {
+  static open(hosts: string, timeoutMs: number, onLost: () => void): Promise<MetaSession | undefined> {
     const client = new ZooKeeper({
       connect: hosts,
       timeout: timeoutMs,
@@ -44,7 +44,7 @@ export class Session {
       client.once("connect", () => {
         clearTimeout(giveUp);
         client.on("close", onLost);
-        resolve(new Session(client));
+        resolve(new MetaSession(client));
       });
       client.init({});
     });

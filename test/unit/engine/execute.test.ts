@@ -156,7 +156,7 @@ describe("going on after a kill", () => {
     expect(store.runs[0]?.rewound).toBe(false);
   });
 
-  test("what had to last and no longer does: the run starts over and does not believe its own marks", async () => {
+  test("what had to last and no longer does: the run starts over and does not trust its own marks", async () => {
     const { world, store } = await stoppedAfterCopy();
     world.values.delete("stop");
     const execution = another(world, store);
@@ -205,7 +205,7 @@ describe("going on after a kill", () => {
     },
   );
 
-  test("killed once more after it started over: still nothing from before is believed", async () => {
+  test("killed once more after it started over: still nothing from before is trusted", async () => {
     const { world, store } = await stoppedAfterCopy();
     world.values.delete("stop");
     store.left = 3; // rewound; intent stop; done stop, intent copy

@@ -54,7 +54,7 @@ test("a run without an end is unfinished", () => {
   expect([...run!.results.keys()]).toEqual(["a"]);
 });
 
-test("half taken back counts as unfinished, with nothing to believe", () => {
+test("half taken back counts as unfinished, with nothing to trust", () => {
   const forward = [begin, intent("a"), done("a"), intent("b"), done("b"), finished];
   const [run] = runsOf(entries("x", [...forward, undoing("b"), undone("b"), undoing("a")]));
   expect(run).toMatchObject({ outcome: undefined, rewound: true });

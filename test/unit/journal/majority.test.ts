@@ -8,7 +8,7 @@ import { FakeHost, World } from "../world";
 
 const PATH = "/var/lib/pulumi-zookeeper/migration-1/journal.jsonl";
 
-function keepers(count: number): FakeHost[] {
+function journalHosts(count: number): FakeHost[] {
   return Array.from({ length: count }, (_, index) => new FakeHost(`zk${index + 1}`));
 }
 
@@ -22,7 +22,7 @@ const entry = (seq: number): Entry => ({
 const seqs = (entries: readonly Entry[]) => entries.map(({ seq }) => seq).sort();
 
 test("what a killed writer left on one host is read beside what its successor wrote in the same place", async () => {
-  const hosts = keepers(3);
+  const hosts = journalHosts(3);
   const journal = new RemoteJournal("migration-1", hosts);
   await journal.append([entry(0)]);
   await new RemoteJournal("migration-1", [hosts[2]!]).append([{ ...entry(1), at: "2026-01-02T03:04:06Z" }]);
@@ -33,7 +33,7 @@ test("what a killed writer left on one host is read beside what its successor wr
 });
 
 test("what was written while one host was down is read while another is", async () => {
-  const hosts = keepers(3);
+  const hosts = journalHosts(3);
   const journal = new RemoteJournal("migration-1", hosts);
   await journal.append([entry(0)]);
   hosts[2]!.down = "no route";
@@ -49,7 +49,7 @@ describe("what a killed writer left on one host, read under the lock", () => {
   const end: Entry = { ...place, event: "end", seq: 1, outcome: "done" };
 
   async function killedAtItsEnd() {
-    const hosts = keepers(5);
+    const hosts = journalHosts(5);
     await new RemoteJournal("migration-1", hosts).append([begin]);
     await new RemoteJournal("migration-1", [hosts[0]!]).append([end]);
     return hosts;
@@ -96,7 +96,7 @@ describe("what a killed writer left on one host, read under the lock", () => {
 });
 
 test("a host that did not answer when the journal was read may lack its lines, and counts for none", async () => {
-  const hosts = keepers(3);
+  const hosts = journalHosts(3);
   const journal = new RemoteJournal("migration-1", hosts);
   await new RemoteJournal("migration-1", hosts.slice(1, 2)).append([entry(0)]);
   hosts[0]!.down = "no route";
@@ -109,7 +109,7 @@ test("a host that did not answer when the journal was read may lack its lines, a
 });
 
 test("half of the hosts is no majority, neither to write nor to read", async () => {
-  const hosts = keepers(4);
+  const hosts = journalHosts(4);
   const journal = new RemoteJournal("migration-1", hosts);
   hosts[0]!.down = hosts[1]!.down = "no route";
   await expect(journal.append([entry(0)])).rejects.toThrow(
@@ -119,7 +119,7 @@ test("half of the hosts is no majority, neither to write nor to read", async () 
 });
 
 test("a line that was cut counts as not written, and does not spoil the next", async () => {
-  const [host] = keepers(1);
+  const [host] = journalHosts(1);
   const journal = new RemoteJournal("migration-1", [host!]);
   await journal.append([entry(0), entry(1)]);
   host!.files.set(PATH, host!.files.get(PATH)!.subarray(0, -20));
@@ -128,11 +128,11 @@ test("a line that was cut counts as not written, and does not spoil the next", a
 });
 
 test("nothing was ever written: no entries", async () => {
-  expect(await new RemoteJournal("migration-1", keepers(3)).read()).toEqual([]);
+  expect(await new RemoteJournal("migration-1", journalHosts(3)).read()).toEqual([]);
 });
 
 test("a lock on a majority is held, and let go on every host", async () => {
-  const hosts = keepers(3);
+  const hosts = journalHosts(3);
   hosts[1]!.down = "no route";
   const lock = await lockHosts(hosts, "ana");
   expect(lock.lost.aborted).toBe(false);
@@ -141,7 +141,7 @@ test("a lock on a majority is held, and let go on every host", async () => {
 });
 
 test("the source alone is enough to go back from a target that is gone, as long as it is held there", async () => {
-  const hosts = keepers(4);
+  const hosts = journalHosts(4);
   hosts[2]!.down = hosts[3]!.down = "no route";
   const lock = await lockHosts(hosts, "ana");
   expect(lock.lost.aborted).toBe(false);
@@ -150,7 +150,7 @@ test("the source alone is enough to go back from a target that is gone, as long 
 });
 
 test("somebody else's lock on a few hosts, who has not got it: no reason to be refused", async () => {
-  const hosts = keepers(3);
+  const hosts = journalHosts(3);
   hosts[2]!.holds = "held by bob@ops2, pid 7";
   const lock = await lockHosts(hosts, "ana");
   expect(lock.lost.aborted).toBe(false);
@@ -159,7 +159,7 @@ test("somebody else's lock on a few hosts, who has not got it: no reason to be r
 });
 
 test("somebody else's lock: refused, with their name, and nothing stays locked", async () => {
-  const hosts = keepers(3);
+  const hosts = journalHosts(3);
   hosts[1]!.holds = hosts[2]!.holds = "held by bob@ops2, pid 7";
   await expect(lockHosts(hosts, "ana")).rejects.toThrow(
     /^zk2: another run is in progress: bob@ops2, pid 7\./,
@@ -168,7 +168,7 @@ test("somebody else's lock: refused, with their name, and nothing stays locked",
 });
 
 test("too few hosts to be sure: refused, and nothing stays locked", async () => {
-  const hosts = keepers(4);
+  const hosts = journalHosts(4);
   hosts[0]!.down = hosts[1]!.down = "no route";
   await expect(lockHosts(hosts, "ana")).rejects.toThrow(
     /^cannot lock a majority of zk1, zk2, zk3, zk4: .*no route/,
@@ -177,7 +177,7 @@ test("too few hosts to be sure: refused, and nothing stays locked", async () => 
 });
 
 test("a lock that was lost on a majority stops its run", async () => {
-  const hosts = keepers(3);
+  const hosts = journalHosts(3);
   const lock = await lockHosts(hosts, "ana");
   hosts[0]!.lost.abort();
   expect(lock.lost.aborted).toBe(false);

@@ -11,7 +11,7 @@ const METAS = ["pg-meta1", "pg-meta2"].map((name) => ({ name, port: 34601, names
 const SHELL: JsonObject = { run: "run.sh shell", on: "pg-meta1", metas: METAS };
 
 /** @param says what the shell on pg-meta1 answers to cluster_info */
-function mayStay(says: string, failure: Error = GONE, shell = SHELL): Promise<boolean> {
+function canStayStopped(says: string, failure: Error = GONE, shell = SHELL): Promise<boolean> {
   const world = new World(["pg-meta1", "pg-meta2"]);
   world.host("pg-meta1").answer = (text) =>
     saySockets(text, { listener: 7 }) ?? (text.includes("cluster_info") ? says : "");
@@ -21,18 +21,20 @@ function mayStay(says: string, failure: Error = GONE, shell = SHELL): Promise<bo
 }
 
 test("a meta may stay stopped where its host is out of reach and another leads", async () => {
-  expect(await mayStay(recordedRun("shell_cluster_info.txt").stdout)).toBe(true);
+  expect(await canStayStopped(recordedRun("shell_cluster_info.txt").stdout)).toBe(true);
 });
 
 test("it may not where none leads, nor where its host is there", async () => {
   const none = `${PREAMBLE}get cluster_info failed: ERR_NETWORK_FAILURE\ndsn exit with code 0\n`;
-  expect(await mayStay(none)).toBe(false);
-  expect(await mayStay(recordedRun("shell_cluster_info.txt").stdout, new Error("it ended"))).toBe(false);
+  expect(await canStayStopped(none)).toBe(false);
+  expect(await canStayStopped(recordedRun("shell_cluster_info.txt").stdout, new Error("it ended"))).toBe(
+    false,
+  );
 });
 
 test("the shell was planned on the host that is out of reach: another meta's tells whether one leads", async () => {
   const says = recordedRun("shell_cluster_info.txt").stdout;
   const shell = { ...SHELL, on: "pg-meta2" };
-  expect(await mayStay(says, GONE, { ...shell, others: ["pg-meta1"] })).toBe(true);
-  expect(await mayStay(says, GONE, shell)).toBe(false);
+  expect(await canStayStopped(says, GONE, { ...shell, others: ["pg-meta1"] })).toBe(true);
+  expect(await canStayStopped(says, GONE, shell)).toBe(false);
 });

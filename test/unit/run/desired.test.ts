@@ -1,8 +1,9 @@
 /** Messages about arguments that cannot be right: where it is, what was found, what to do. */
+import { namesOf } from "../../../core/arguments/hosts";
 import { sayComplaint } from "../../../core/engine/errors";
 import { readArguments } from "../../../core/arguments/read";
 import { gatherHosts, migrationId, migrationSchema } from "../../../core/run/migration/desired";
-import { ensembleSchema, namesOf, serverIds } from "../../../core/zookeeper/desired";
+import { ensembleSchema, serverIds } from "../../../core/zookeeper/desired";
 import { ensemble, ensembleInput, existing, hosts, NEW_HOSTS } from "../zookeeper/samples";
 
 const migration = { source: existing, target: ensembleInput() };

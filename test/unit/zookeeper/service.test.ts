@@ -34,7 +34,7 @@ test.each<[boolean, string, readonly State[]]>([
   const { world, args } = ensembleOf(modes);
   let seconds = 0;
   const clock = jest.spyOn(performance, "now").mockImplementation(() => (seconds += 5) * 1000);
-  const answered = await mayStayStopped(world, args).finally(() => clock.mockRestore());
+  const answered = await canStayStopped(world, args).finally(() => clock.mockRestore());
   expect(answered).toBe(may);
 });
 
@@ -42,7 +42,7 @@ test("a server that may stay stopped: a follower that has not synced with the ne
   const { world, args } = ensembleOf(["unreachable", "leader", "no quorum"]);
   let asked = 0;
   world.host("zk3").dial = async () => answering(++asked < 3 ? "no quorum" : "follower");
-  expect(await mayStayStopped(world, args)).toBe(true);
+  expect(await canStayStopped(world, args)).toBe(true);
 });
 
 test("a stopped server that is started again has not come back before a quorum serves", async () => {
@@ -87,7 +87,7 @@ test.each([
     );
 });
 
-function mayStayStopped(world: World, args: JsonObject): Promise<boolean> {
+function canStayStopped(world: World, args: JsonObject): Promise<boolean> {
   return stop.handler.canStayAsItIs!(contextOf(stopOf(args), world), new Error("no route"));
 }
 

@@ -175,7 +175,7 @@ describe("epochs", () => {
   });
 });
 
-it("goes without a snapshot only from the first transaction there ever was", async () => {
+it("needs a snapshot unless the logs begin with the very first transaction", async () => {
   const young = choose([], [await log(range(0x1_0000_0001n, 0x1_0000_0005n))]);
   expect(young).toMatchObject({ trustEmpty: true, snapshot: undefined, lastZxid: 0x1_0000_0005n });
   expect(choose([], [await log(range(1n, 3n))])).toMatchObject({ trustEmpty: true });

@@ -28,6 +28,6 @@ test("the server could not be stopped: they stay out", async () => {
   );
 });
 
-test("clients that wait at servers which go on are let go, whoever listens", async () => {
+test("clients that wait at servers which go on are let go, no matter who listens", async () => {
   await expect(letsIn(holdClientsStep(side, server), 7)).resolves.toBe(true);
 });
