@@ -8,7 +8,7 @@ import { spawn } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { availableParallelism, totalmem } from "node:os";
 import { join } from "node:path";
-import { CHECKOUT, withPulumi } from "./setup/paths.mjs";
+import { CHECKOUT, pulumiBinDir, withPulumi } from "./setup/paths.mjs";
 
 const FOLDER = "test/journeys";
 /** The longest first, so that none of them is left for the end. */
@@ -62,7 +62,7 @@ export function disksInMemory() {
 export async function runJourneys(projects, pulumi) {
   const waiting = namesOf(projects);
   const usingPulumi = new Set(waiting.filter(usesPulumi));
-  let hasPulumi = false;
+  let hasPulumi = pulumiBinDir() !== undefined;
   pulumi.then(
     () => (hasPulumi = true),
     () => undefined, // `next` throws it.
@@ -71,7 +71,9 @@ export async function runJourneys(projects, pulumi) {
     if (waiting.length === 0) return undefined;
     const ready = waiting.filter((name) => hasPulumi || !usingPulumi.has(name));
     if (ready.length === 0) return pulumi.then(() => next(prefersPulumi));
-    const name = ready.find((one) => usingPulumi.has(one) === prefersPulumi) ?? ready[0];
+    // A lane that waits for the CLI takes a short journey, so that it is soon free for its own kind.
+    const other = hasPulumi ? ready[0] : ready.at(-1);
+    const name = ready.find((one) => usingPulumi.has(one) === prefersPulumi) ?? other;
     waiting.splice(waiting.indexOf(name), 1);
     return name;
   };
