@@ -1,52 +1,22 @@
-/** A third kind of consumer, beside the two that exist. Planning needs nothing but its own object. */
-import type { ConsumerKind, ObservedConsumer } from "../../../core/consumer";
-import type { Phase, Stage } from "../../../core/engine/step";
+/** A new kind of consumer needs nothing but its own object, and a place in the list of kinds. */
+import type { Stage } from "../../../core/engine/step";
 import { stepsOf } from "../../../core/engine/step";
+import { sketchConsumers } from "../../../core/run/consumers/consumers";
+import { repointStages } from "../../../core/run/migration/consumer-stages";
 import { migrationSchema } from "../../../core/run/migration/desired";
 import { sketchBack, sketchMove } from "../../../core/run/migration/sketch";
-import { repointStages } from "../../../core/run/migration/consumer-stages";
-import { step } from "../engine/scene";
+import { handlers } from "../../../core/run/session/handlers";
 import { ensembleInput, existing } from "../zookeeper/samples";
+import { play } from "./toy-consumer";
 
-interface Toy {
-  readonly kind: "toy";
-  readonly name: string;
-}
+// The toy takes the place of Pegasus in that list.
+jest.mock("../../../core/pegasus/consumer", () => ({
+  pegasus: jest.requireActual<{ toy: unknown }>("./toy-consumer").toy,
+}));
 
-const one = (phase: Phase, id: string): Stage => ({ phase, steps: [step(id)] });
-
-const toy: ConsumerKind<Toy> = {
-  kind: "toy",
-  hostsOf: () => ({}),
-  writersOf: () => [],
-  commandsOf: () => ({}),
-  secretsOf: () => ({}),
-  acceptedBy: () => [],
-  observe: async (_world, desired) => toy.sketch(desired),
-  sketch: (desired): ObservedConsumer => ({
-    consumer: desired,
-    complain: () => [],
-    mayRecover: true,
-    goOver: () => undefined,
-    fence: () => ({ check: [], stop: [one("fence", "stop toy")] }),
-    check: () => [one("prepare", "try toy")],
-    repoint: () => [one("repoint", "edit toy"), one("release", "resume toy")],
-    repair: () => [],
-    edits: () => [],
-    diffs: () => ({}),
-    files: {},
-    found: [],
-    feels: () => [],
-    excluded: [],
-    afterwards: () => toy.sketch(desired),
-  }),
-  worksOn: async () => false,
-  beginsAgain: () => false,
-  handlers: {},
-};
-
-const desired = migrationSchema.parse({ source: existing, target: ensembleInput() });
-const consumer = toy.sketch({ kind: "toy", name: "toy" });
+const consumers = [{ kind: "toy", name: "toy" }];
+const desired = migrationSchema.parse({ source: existing, target: ensembleInput(), consumers });
+const consumer = sketchConsumers(desired)[0]!;
 const toyStepsOf = (stages: readonly Stage[]) =>
   stepsOf({ stages })
     .map(({ id }) => id)
@@ -56,4 +26,8 @@ test("it is tried and fenced by the move, repointed and released after it, and a
   expect(toyStepsOf(sketchMove(desired, "target", [consumer]).stages)).toEqual(["try toy", "stop toy"]);
   expect(toyStepsOf(repointStages(desired, consumer, "target"))).toEqual(["edit toy", "resume toy"]);
   expect(toyStepsOf(sketchBack(desired, [consumer]).stages)).toEqual(["stop toy", "edit toy", "resume toy"]);
+});
+
+test("a run finds the code of its steps", () => {
+  expect(handlers[play.kind]).toBe(play.handler);
 });
