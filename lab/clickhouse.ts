@@ -158,7 +158,8 @@ const SERVICE = `#!/bin/sh
 # Starts and stops the ClickHouse server of this host: clickhouse-service start|stop|restart|status
 #
 # It keeps the server running as its systemd unit does (Restart=always): 18.16 ends by itself when it finds no
-# ZooKeeper at its start, and has to be there again once there is one.
+# ZooKeeper at its start, and has to be there again once there is one. It may also hang then, and ignore SIGTERM. So a
+# server that has not ended after half a minute is killed, as systemd does it (TimeoutStopSec).
 keeper=/run/clickhouse-keeper.pid
 server=/run/clickhouse-server.pid
 alive() { [ -s "$1" ] && kill -0 "$(cat "$1")" 2>/dev/null; }
@@ -191,6 +192,7 @@ stop() {
   while kill -0 "$pid" 2>/dev/null; do
     sleep 0.1
     waited=$((waited + 1))
+    if [ "$waited" -eq 300 ]; then echo "clickhouse-server hangs: killing it"; kill -KILL "$(cat "$server")"; fi
     if [ "$waited" -ge 600 ]; then echo "clickhouse-server does not end"; return 1; fi
   done
   echo "stopped clickhouse-server"
