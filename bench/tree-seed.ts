@@ -15,13 +15,13 @@ const CHILDREN = 1_000;
 
 /** @param servers how many of them to use; all by default */
 export function endpointOf({ name, hosts }: Ensemble, servers = hosts.length): TreeEndpoint {
-  return endpointOn({ name, hosts: hosts.slice(-servers), port: 0 });
+  return endpointOn({ name, servers: hosts.slice(-servers).map((host) => ({ host, port: 0 })) });
 }
 
 /** An ensemble given only by its servers, each `127.0.0.1:PORT`. */
 export function endpointAt(name: string, servers: readonly string[]): TreeEndpoint {
   const hosts = servers.map((server) => localHost(server, Number(server.split(":")[1])));
-  return endpointOn({ name, hosts, port: 0 });
+  return endpointOn({ name, servers: hosts.map((host) => ({ host, port: 0 })) });
 }
 
 /** @returns seconds */

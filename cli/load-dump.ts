@@ -15,7 +15,7 @@ export async function loadDump(dump: string, server: string): Promise<string> {
     throw new UserError(`--server: found ${server}, expected an address and a port, as in zk1:2181.`);
   if (!existsSync(dump))
     throw new UserError(`${dump}: found no such file. Copy the dump to this machine first.`);
-  const target = endpointOn({ name: server, hosts: [directlyTo(address)], port: Number(port) });
+  const target = endpointOn({ name: server, servers: [{ host: directlyTo(address), port: Number(port) }] });
   const { znodes, roots } = await loadTree(dump, () => createReadStream(dump), target);
   return `${server}: loaded ${znodes} znodes at ${roots.join(", ")}`;
 }

@@ -13,7 +13,7 @@ export interface MetaPort {
 /** Whether no meta runs. A meta that was removed from the arguments counts as down. */
 export async function allDown(world: World, metas: readonly MetaPort[]): Promise<boolean> {
   const findings = await Promise.all(
-    metas.map(({ name, port }) => ifDeclared(async () => isFree(world.host(name), port))),
+    metas.map(({ name, port }) => ifDeclared(async () => isFree({ host: world.host(name), port }))),
   );
   return findings.every((finding) => finding?.done ?? true);
 }
@@ -53,7 +53,7 @@ async function stateOf(
   { name, port }: MetaPort,
 ): Promise<"runs" | "stopped" | "out of reach" | "not declared"> {
   try {
-    return (await isFree(world.host(name), port)).done ? "stopped" : "runs";
+    return (await isFree({ host: world.host(name), port })).done ? "stopped" : "runs";
   } catch (error) {
     if (error instanceof UnknownHost) return "not declared";
     if (error instanceof HostUnreachable) return "out of reach";

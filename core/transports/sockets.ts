@@ -4,7 +4,7 @@
  * It reads /proc/net/tcp and tcp6, which are the same on every Linux. `ss` is not installed everywhere, and its options
  * differ between versions. If something cannot be read, we throw. We never report it as "none".
  */
-import type { HostAccess } from "./contract";
+import type { Endpoint, HostAccess } from "./contract";
 
 /** A process that listens on a port. */
 export interface Listener {
@@ -26,15 +26,20 @@ export interface Connection {
 }
 
 /** Whether a process listens on the port, on any address. */
-export async function isListening(host: HostAccess, port: number): Promise<boolean> {
+export async function isListening({ host, port }: Endpoint<HostAccess>): Promise<boolean> {
   const { stdout } = await host.script(`${SOCKETS}\nlistening "$1"`, [String(port)]);
   return stdout.trim() !== "";
 }
 
+/** Every process that listens on the port, on any address. */
+export function listenersOn({ host, port }: Endpoint<HostAccess>): Promise<Listener[]> {
+  return listenersOnPorts(host, [port]);
+}
+
 /** Every process that listens on one of the ports, with that port. */
-export async function listenersOn(
+export async function listenersOnPorts(
   host: HostAccess,
-  ...ports: readonly number[]
+  ports: readonly number[],
 ): Promise<(Listener & { readonly port: number })[]> {
   const { stdout } = await host.script(LISTENERS, ports.map(String));
   const listeners: { port: number; pid: number; args: string[] }[] = [];
@@ -44,6 +49,12 @@ export async function listenersOn(
     if (line.startsWith("arg=")) listeners[listeners.length - 1]?.args.push(line.slice(4));
   }
   return listeners;
+}
+
+/** The addresses that are connected to the port, one for each connection. */
+export async function clientsOf({ host, port }: Endpoint<HostAccess>): Promise<string[]> {
+  const connections = await connectionsOf(host, { own: port });
+  return connections.map(({ peer }) => peer.address);
 }
 
 /** Established connections. Without a port: all of them. */

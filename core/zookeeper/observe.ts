@@ -7,7 +7,7 @@
  */
 import { CommandFailed, HostUnreachable, Refusal } from "../engine/errors";
 import type { HostAccess, World } from "../transports/contract";
-import { connectionsOf, listenersOn } from "../transports/sockets";
+import { clientsOf, connectionsOf, listenersOn } from "../transports/sockets";
 import type { SrvrAnswer } from "./ask";
 import { askPatiently, isLead } from "./ask";
 import { readRunningConfig } from "./running-config";
@@ -97,11 +97,9 @@ done
 true`;
 
 async function lookAt(host: HostAccess, side: Observed): Promise<SeenServer> {
+  const server = { host, port: side.clientPort };
   // We assume that the process that listens on the client port is the server.
-  const [[listener], clients] = await Promise.all([
-    listenersOn(host, side.clientPort),
-    connectionsOf(host, { own: side.clientPort }),
-  ]);
+  const [[listener], clients] = await Promise.all([listenersOn(server), clientsOf(server)]);
   const args = listener?.args ?? [];
   const [{ stdout }, config, supervisor] = await Promise.all([
     host.script(LOOK, [side.dataDir, side.dataLogDir]),
@@ -123,16 +121,16 @@ async function lookAt(host: HostAccess, side: Observed): Promise<SeenServer> {
     extendedTypes:
       config.entries.get("extendedTypesEnabled") === "true" ||
       args.includes("-Dzookeeper.extendedTypesEnabled=true"),
-    answer: await askPatiently({ host, port: side.clientPort }),
-    clients: clients.map(({ peer }) => peer.address),
+    answer: await askPatiently(server),
+    clients,
     snapshots: stored("data", "snapshot."),
     logs: stored("logs", "log."),
   };
 }
 
 /** The host's own addresses in its connections to that port of other hosts, as its kernel reports them. */
-export async function connectsFrom(host: HostAccess, port: number): Promise<string[]> {
-  const connections = await connectionsOf(host, { peer: port });
+export async function connectsFrom(host: HostAccess, peerPort: number): Promise<string[]> {
+  const connections = await connectionsOf(host, { peer: peerPort });
   return connections.map(({ own }) => own.address);
 }
 

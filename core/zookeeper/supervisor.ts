@@ -53,7 +53,7 @@ esac`;
 /** For each running server with a supervisor: a sentence that names it and says how to stop the server for good. */
 export async function saySupervisors(world: World, ensemble: Ensemble): Promise<string> {
   const told = endpointsOf(world, ensemble).map(async ({ host, port }) => {
-    const [listener] = (await ifReachable(listenersOn(host, port))) ?? [];
+    const [listener] = (await ifReachable(listenersOn({ host, port }))) ?? [];
     const supervisor = listener && (await ifReachable(supervisorOf(host, listener.pid)));
     return supervisor ? `${host.name} is run by ${supervisor.name}: stop it by ${supervisor.stop}. ` : "";
   });

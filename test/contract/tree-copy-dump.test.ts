@@ -16,7 +16,8 @@ let server: ZooKeeper;
 let client: ZooKeeperClient;
 let dump: Buffer;
 
-const endpoint = (chroot?: string) => endpointOn({ name: "zk", hosts: [here], port: server.port, chroot });
+const endpoint = (chroot?: string) =>
+  endpointOn({ name: "zk", servers: [{ host: here, port: server.port }], chroot });
 const again = (bytes: Buffer) =>
   async function* () {
     yield bytes;

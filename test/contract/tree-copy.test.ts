@@ -44,8 +44,7 @@ function endpoint(server: ZooKeeper, options: { chroot?: string; digest?: string
   const digests = digest === undefined ? [] : [digest];
   return endpointOn({
     name: server.version,
-    hosts: [here],
-    port: server.port,
+    servers: [{ host: here, port: server.port }],
     chroot,
     digest: () => digests,
   });
@@ -68,10 +67,16 @@ test("a server that cannot be reached is left out, and is not asked again", asyn
       });
     },
   };
-  const all = endpointOn({ name: "zk", hosts: [dead, here, here], port: old.port });
+  const all = endpointOn({
+    name: "zk",
+    servers: [dead, here, here].map((host) => ({ host, port: old.port })),
+  });
   for (let session = 1; session <= 3; session++) await all.open().then((client) => client.close());
   expect(asked).toBe(1);
-  const none = endpointOn({ name: "zk", hosts: [dead, { ...dead }], port: old.port });
+  const none = endpointOn({
+    name: "zk",
+    servers: [dead, { ...dead }].map((host) => ({ host, port: old.port })),
+  });
   for (let time = 1; time <= 2; time++) await expect(none.open()).rejects.toThrow("no answer from 10.0.0.1");
 });
 

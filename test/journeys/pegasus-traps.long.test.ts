@@ -284,7 +284,7 @@ async function untilRecoverable(): Promise<void> {
 
 function endpoint(side: "old" | "new") {
   const specs = side === "old" ? pegasus.scene.lab.oldEnsemble : pegasus.scene.newEnsemble;
-  return endpointOn({ name: side, hosts: specs.map(dialDirectly), port: 2181 });
+  return endpointOn({ name: side, servers: specs.map((spec) => ({ host: dialDirectly(spec), port: 2181 })) });
 }
 
 async function newEnsemble(verb: "start" | "stop"): Promise<void> {

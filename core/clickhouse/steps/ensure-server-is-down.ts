@@ -53,7 +53,7 @@ export function downId(server: string): string {
 export const ensureServerIsDown = defineStep<Args, Result>({
   kind: "ck.down",
   async look(work) {
-    const finding = await isStopped(work.host, work.args.port);
+    const finding = await isStopped({ host: work.host, port: work.args.port });
     return finding.done ? { ...finding, result: await resultOf(work) } : finding;
   },
   async apply(work) {

@@ -5,7 +5,7 @@
 import { isTakenOut } from "../../engine/errors";
 import type { Finding, Step } from "../../engine/step";
 import { defineStep } from "../../step-kind";
-import type { HostAccess } from "../../transports/contract";
+import type { Endpoint, HostAccess } from "../../transports/contract";
 import { isListening } from "../../transports/sockets";
 import type { ClickHouseDesired } from "../desired";
 import type { ReplicaServerFacts } from "../observe";
@@ -31,7 +31,7 @@ export function stopServerStep(desired: ClickHouseDesired, { name }: ReplicaServ
 
 export const stopServer = defineStep<Args>({
   kind: "ck.stop",
-  look: ({ host, args }) => isStopped(host, args.port),
+  look: ({ host, args }) => isStopped({ host, port: args.port }),
   async apply({ host, args }) {
     await host.command(args.stop, [], { timeoutMs: SERVICE_TIMEOUT_MS });
   },
@@ -44,7 +44,7 @@ export const stopServer = defineStep<Args>({
 /** For a command that stops or restarts a server. */
 export const SERVICE_TIMEOUT_MS = 120_000;
 
-export async function isStopped(host: HostAccess, port: number): Promise<Finding> {
-  const done = !(await isListening(host, port));
-  return { done, found: done ? "not running" : `listens on port ${port}` };
+export async function isStopped(server: Endpoint<HostAccess>): Promise<Finding> {
+  const done = !(await isListening(server));
+  return { done, found: done ? "not running" : `listens on port ${server.port}` };
 }

@@ -92,8 +92,7 @@ async function rootsOf({
   const lock = lockPathOf(config, root);
   const endpoint = endpointOn({
     name: args.servers.join(", "),
-    hosts: args.servers.map((name) => world.host(name)),
-    port: args.clientPort,
+    servers: args.servers.map((name) => ({ host: world.host(name), port: args.clientPort })),
     chroot: chrootOf(readSettings(config).hostsList),
   });
   return { endpoint, roots: lock === root || lock.startsWith(`${root}/`) ? [root] : [root, lock] };

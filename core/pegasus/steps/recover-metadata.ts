@@ -115,7 +115,7 @@ async function recover({ args, world }: Work<Args>): Promise<RecoveryVerdict> {
 }
 
 async function runsOrFail({ args, host }: Work<Args>): Promise<void> {
-  if (!(await isFree(host, args.port)).done) return;
+  if (!(await isFree({ host, port: args.port })).done) return;
   throw new UserError(
     `${host.name}: the meta server that waited for recover has ended. Look into its log, then run the same command again.`,
   );

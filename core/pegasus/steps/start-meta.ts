@@ -105,12 +105,12 @@ export const startMeta = defineStep<Args>({
     const loaded = await loadedBy({ host, port: args.port });
     // Started before its file was edited: by its host's boot, or by hand.
     if (loaded && (await findDifference(loaded, work))) await stopService(host, args);
-    if ((await isFree(host, args.port)).done) await startService(host, args);
+    if ((await isFree({ host, port: args.port })).done) await startService(host, args);
     let last = "";
     const finding = await waitFor(
       async () => {
         const state = await isUp(work);
-        if (!state.done && (await isFree(host, args.port)).done)
+        if (!state.done && (await isFree({ host, port: args.port })).done)
           throw new MetaEnded(host.name, state.found, await sayEnsemble(world, args.ensemble));
         if (state.found !== last && !state.done) say((last = state.found));
         return state;

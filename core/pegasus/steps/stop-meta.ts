@@ -62,7 +62,7 @@ function argsOf({ desired, facts }: Pegasus, meta: MetaFacts, { from, to }: Dire
 
 export const stopMeta = defineStep<Args>({
   kind: "pg.stop",
-  look: ({ args, host }) => isFree(host, args.port),
+  look: ({ args, host }) => isFree({ host, port: args.port }),
   async apply({ args, host, world }) {
     // Its host may have booted since the cluster was recorded.
     await refuseOverwriting(world, args, [{ name: host.name, port: args.port }]);
@@ -72,7 +72,7 @@ export const stopMeta = defineStep<Args>({
     // Its host may have booted while its file named the other side. The file has been put back since.
     const loaded = await askConfig({ host, port: args.port }, "hosts_list");
     if (loaded && namesServers(loaded, args.other)) await stopService(host, args);
-    if ((await isFree(host, args.port)).done) await startService(host, args);
+    if ((await isFree({ host, port: args.port })).done) await startService(host, args);
     await waitForLeader(world, host, args.shell);
   },
   /** One meta may be missing if another one leads. */

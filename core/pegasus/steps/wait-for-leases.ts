@@ -52,7 +52,7 @@ export const waitForLeases = defineStep<Args, Waited>({
 
 async function allDownOrFail(world: World, metas: readonly MetaPort[]): Promise<void> {
   for (const { name, port } of metas) {
-    const finding = await isFree(world.host(name), port);
+    const finding = await isFree({ host: world.host(name), port });
     if (!finding.done)
       throw new UserError(
         `${name}: ${finding.found}: somebody started a meta server while the leases had to run out. Stop it, and run the same command again.`,

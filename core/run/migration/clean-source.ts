@@ -24,7 +24,7 @@ export const cleanSource = defineStep<Args>({
     return { done: stdout.trim() === "", found: stdout.trim() || "no data" };
   },
   async apply({ host, args }) {
-    if (await isListening(host, args.clientPort)) {
+    if (await isListening({ host, port: args.clientPort })) {
       throw new UserError(`${host.name}: a server still listens on ${args.clientPort}. Stop it first.`);
     }
     await host.script(CLEAN, [args.dataDir, args.dataLogDir]);

@@ -92,7 +92,7 @@ async function followUntilTaken(session: Session, { source }: MigrationDesired):
 /** A host that has rebooted lacks its server, and the rule that keeps clients out. */
 async function keepUp(host: HostAccess, side: Side, { say }: Progress): Promise<void> {
   try {
-    await closeAgain(host, side.clientPort);
+    await closeAgain({ host, port: side.clientPort });
     await startServer(host, serviceOf(side));
   } catch (error) {
     if (!(error instanceof UserError)) throw error;

@@ -2,7 +2,7 @@
 import { namesOf } from "../../arguments/hosts";
 import { CommandFailed, HostUnreachable, Refusal } from "../../engine/errors";
 import type { HostAccess, World } from "../../transports/contract";
-import { listenersOn, type Listener } from "../../transports/sockets";
+import { listenersOnPorts, type Listener } from "../../transports/sockets";
 import { askSrvr } from "../ask";
 import type { EnsembleDesired } from "../desired";
 import { homeOf } from "../desired";
@@ -91,7 +91,10 @@ async function lookAtHost(world: World, desired: EnsembleDesired, name: string):
 
 /** Those of the ensemble's ports that somebody listens on. */
 async function portsTaken(host: HostAccess, desired: EnsembleDesired): Promise<Map<number, Listener>> {
-  const taken = await listenersOn(host, ...portsOf(desired).map(([, port]) => port));
+  const taken = await listenersOnPorts(
+    host,
+    portsOf(desired).map(([, port]) => port),
+  );
   // If several processes share a port, the first one counts.
   return new Map(taken.reverse().map((listener) => [listener.port, listener]));
 }

@@ -16,7 +16,7 @@
 import { ifReachable, Refusal, UserError, type Complaint } from "../../engine/errors";
 import type { Finding, Step } from "../../engine/step";
 import { defineStep, onceDone } from "../../step-kind";
-import type { HostAccess } from "../../transports/contract";
+import type { Endpoint, HostAccess } from "../../transports/contract";
 import { isListening } from "../../transports/sockets";
 import type { Server, Side } from "../side";
 import type { MoveDesired } from "../snapshot/move";
@@ -89,21 +89,21 @@ export function openPortStep({ destination, consumersAt }: MoveDesired, server: 
 
 export const closePort = defineStep<Args>({
   kind: "zk.closePort",
-  look: async ({ host, args }) => found(await isPortClosed(host, args.port), true),
+  look: async ({ host, args }) => found(await isPortClosed({ host, port: args.port }), true),
   apply: ({ host, args }) => close(host, args),
   async undo({ host, args }) {
     // The server that followed was stopped before. If that failed, clients that know both ensembles would write there.
-    if (!args.silent && (await isListening(host, args.port)))
+    if (!args.silent && (await isListening({ host, port: args.port })))
       throw new UserError(`${host.name}: ZooKeeper still runs there, so no client is let in. Stop it.`);
     await letIn(host, args);
-    if (args.silent) await endConnections(host, args.port, "fin-wait-1");
+    if (args.silent) await endConnections({ host, port: args.port }, "fin-wait-1");
   },
 });
 
 export const openPort = defineStep<Args>({
   kind: "zk.openPort",
   async look({ host, args }) {
-    const isClosed = await ifReachable(isPortClosed(host, args.port));
+    const isClosed = await ifReachable(isPortClosed({ host, port: args.port }));
     // The other servers serve without this host, and the rule is gone after the host has rebooted.
     return isClosed === undefined ? { done: true, found: "out of reach" } : found(isClosed, false);
   },
@@ -115,13 +115,13 @@ export const tellClients = defineStep<Pick<Args, "port">>({
   look: onceDone("told", "not told yet"),
   async apply({ host, args }) {
     // The server was killed. Its connections may still be there while the kernel frees its memory.
-    await ifReachable(endConnections(host, args.port, "connected"));
+    await ifReachable(endConnections({ host, port: args.port }, "connected"));
   },
 });
 
 /** Following may last for weeks. A host that has rebooted since has lost its rule. */
-export async function closeAgain(host: HostAccess, port: number): Promise<void> {
-  if (!(await isPortClosed(host, port))) await close(host, { port });
+export async function closeAgain({ host, port }: Endpoint<HostAccess>): Promise<void> {
+  if (!(await isPortClosed({ host, port }))) await close(host, { port });
 }
 
 /** @throws Refusal if the host has no firewall that works */
@@ -164,8 +164,7 @@ async function letIn(host: HostAccess, args: Args): Promise<void> {
  * @param state of the connections to end, as `ss` names it
  */
 async function endConnections(
-  host: HostAccess,
-  port: number,
+  { host, port }: Endpoint<HostAccess>,
   state: "fin-wait-1" | "connected",
 ): Promise<void> {
   await host.script(`${TOOLS}\n! has ss || ss -K state "$2" sport = ":$port" >/dev/null 2>&1 || true`, [
@@ -178,7 +177,7 @@ function argsOf({ port, silent }: Args): string[] {
   return [String(port), silent ? "silent" : ""];
 }
 
-async function isPortClosed(host: HostAccess, port: number): Promise<boolean> {
+async function isPortClosed({ host, port }: Endpoint<HostAccess>): Promise<boolean> {
   const { stdout } = await host.script(
     `${TOOLS}\nif closed_by_nft || closed_by_iptables; then echo closed; fi`,
     argsOf({ port }),

@@ -48,7 +48,7 @@ async function unlessStarted(
 ): Promise<void> {
   const hasStarted = async () => {
     const { stdout } = await host.script(`${RUNS}\n! runs "$1" || echo yes`, [dataDir]);
-    return stdout.trim() === "yes" || (await isListening(host, clientPort));
+    return stdout.trim() === "yes" || (await isListening({ host, port: clientPort }));
   };
   if (!(failure instanceof CommandFailed)) throw failure;
   if (await hasStarted()) return;

@@ -4,7 +4,7 @@
  */
 import { UserError } from "../../engine/errors";
 import type { Finding } from "../../engine/step";
-import type { HostAccess } from "../../transports/contract";
+import type { Endpoint, HostAccess } from "../../transports/contract";
 import { listenersOn, SOCKETS } from "../../transports/sockets";
 import type { Service } from "./service";
 
@@ -72,8 +72,11 @@ await_port() {
   done
 }`;
 
-export async function isFree(host: HostAccess, port: number): Promise<Finding<never>> {
-  const listeners = await listenersOn(host, port);
-  if (listeners.length === 0) return { done: true, found: `nobody listens on ${port}` };
-  return { done: false, found: `pid ${listeners.map(({ pid }) => pid).join(", ")} listens on ${port}` };
+export async function isFree(server: Endpoint<HostAccess>): Promise<Finding<never>> {
+  const listeners = await listenersOn(server);
+  if (listeners.length === 0) return { done: true, found: `nobody listens on ${server.port}` };
+  return {
+    done: false,
+    found: `pid ${listeners.map(({ pid }) => pid).join(", ")} listens on ${server.port}`,
+  };
 }

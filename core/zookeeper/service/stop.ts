@@ -99,7 +99,7 @@ async function stayedStopped({
   applied,
   say,
 }: Work<Args>): Promise<Finding<never>> {
-  const looked = isFree(host, args.clientPort);
+  const looked = isFree({ host, port: args.clientPort });
   const now = await ifReachable(looked);
   // For servers that nobody can see, it is enough that they cannot serve by themselves.
   const mayBeLost = args.mayBeLostAfter !== undefined && has(args.mayBeLostAfter);

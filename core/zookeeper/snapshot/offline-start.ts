@@ -49,7 +49,7 @@ export async function foldOffline(host: HostAccess, options: OfflineStart): Prom
 
 async function freePort(host: HostAccess): Promise<number> {
   let port = 20_000 + (process.pid % 20_000);
-  while (await isListening(host, port)) port++;
+  while (await isListening({ host, port })) port++;
   return port;
 }
 

@@ -66,7 +66,7 @@ async function keepOnlyCopy(work: Work<Args>): Promise<void> {
 }
 
 async function refuseRunning({ host, args: { clientPort } }: Work<Args>): Promise<void> {
-  if (!(await isListening(host, clientPort))) return;
+  if (!(await isListening({ host, port: clientPort }))) return;
   throw new Refusal([
     {
       where: host.name,

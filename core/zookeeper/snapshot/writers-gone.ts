@@ -7,8 +7,7 @@ import type { Finding, Step } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import type { Work } from "../../step-kind";
 import { defineStep } from "../../step-kind";
-import type { HostAccess } from "../../transports/contract";
-import { connectionsOf } from "../../transports/sockets";
+import { clientsOf } from "../../transports/sockets";
 import type { Ensemble } from "../side";
 
 interface Args {
@@ -42,17 +41,14 @@ export const writersGone = defineStep<Args>({
 });
 
 async function areGone({ world, args }: Work<Args>): Promise<Finding<never>> {
-  const { servers, clientPort, addresses } = args;
-  const lists = await Promise.all(servers.map((name) => clientsOf(world.host(name), clientPort)));
-  const left = addresses.filter((address) => lists.some((clients) => clients.includes(address)));
+  const { servers, clientPort: port, addresses } = args;
+  // A host that is gone serves nobody. If it must not be gone, other steps find out.
+  const lists = await Promise.all(
+    servers.map((name) => ifReachable(clientsOf({ host: world.host(name), port }))),
+  );
+  const left = addresses.filter((address) => lists.some((clients) => clients?.includes(address)));
   return {
     done: left.length === 0,
     found: left.length === 0 ? "none is connected" : `still connected after the pause: ${left.join(", ")}`,
   };
-}
-
-/** Addresses connected to the port. A host that is gone serves nobody. If it must not be gone, other steps find out. */
-async function clientsOf(host: HostAccess, port: number): Promise<string[]> {
-  const connections = await ifReachable(connectionsOf(host, { own: port }));
-  return connections?.map(({ peer }) => peer.address) ?? [];
 }

@@ -6,7 +6,7 @@
  */
 import { createHash } from "node:crypto";
 import { HostUnreachable, UserError } from "../../engine/errors";
-import type { Dialler } from "../../transports/contract";
+import type { Endpoint } from "../../transports/contract";
 import { connectZooKeeper, type ConnectOptions, type ZooKeeperClient } from "../../transports/zkwire";
 
 export interface TreeEndpoint {
@@ -28,8 +28,7 @@ export interface Identity {
 export interface TreeEndpointOptions {
   readonly name: string;
   /** Sessions are spread over them in turn. A server that cannot be reached is left out from then on. */
-  readonly hosts: readonly Dialler[];
-  readonly port: number;
+  readonly servers: readonly Endpoint[];
   readonly chroot?: string;
   /** `user:password` for each digest identity. Called for each session. The result is never stored. */
   readonly digest?: () => readonly string[] | Promise<readonly string[]>;
@@ -38,22 +37,22 @@ export interface TreeEndpointOptions {
 
 /** An endpoint on the servers of one ensemble. @throws UserError if the chroot is not a path */
 export function endpointOn(options: TreeEndpointOptions): TreeEndpoint {
-  const { name, hosts, port, digest = () => [] } = options;
+  const { name, servers, digest = () => [] } = options;
   const chroot = options.chroot?.replace(/\/+$/, "") ?? "";
   if (chroot !== "" && !isPath(chroot))
     throw new UserError(`${name}: found the chroot ${chroot}; expected a path such as /clickhouse.`);
-  const dead = new Set<Dialler>();
+  const dead = new Set<Endpoint>();
   let turn = 0;
   const connect = async (): Promise<ZooKeeperClient> => {
-    const alive = hosts.filter((host) => !dead.has(host));
-    const host = alive[turn++ % alive.length];
-    if (!host) throw new UserError(`${name}: found no server to ask; expected at least one.`);
+    const alive = servers.filter((server) => !dead.has(server));
+    const server = alive[turn++ % alive.length];
+    if (!server) throw new UserError(`${name}: found no server to ask; expected at least one.`);
     try {
-      return await connectZooKeeper({ host, port }, options.connect);
+      return await connectZooKeeper(server, options.connect);
     } catch (error) {
       if (!(error instanceof HostUnreachable)) throw error;
-      dead.add(host);
-      if (dead.size < hosts.length) return connect();
+      dead.add(server);
+      if (dead.size < servers.length) return connect();
       dead.clear();
       throw error;
     }

@@ -12,6 +12,7 @@ export interface TreeArgs {
   readonly excluded: readonly string[];
 }
 
+/** Endpoints as the journal stores them: the names of their hosts, and the port. */
 type Servers = { readonly servers: readonly string[]; readonly port: number };
 
 interface Tree {
@@ -33,7 +34,10 @@ export function treeArgs({
 
 export function treeOf(world: World, { origin, destination, roots, excluded }: TreeArgs): Tree {
   const end = ({ servers, port }: Servers) =>
-    endpointOn({ name: servers.join(","), hosts: servers.map((server) => world.host(server)), port });
+    endpointOn({
+      name: servers.join(","),
+      servers: servers.map((name) => ({ host: world.host(name), port })),
+    });
   const left = new Set(excluded);
   return { origin: end(origin), destination: end(destination), roots, excluded: (path) => left.has(path) };
 }

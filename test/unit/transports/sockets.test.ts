@@ -1,7 +1,13 @@
 /** This machine's shell runs the real scripts on this machine's own sockets. */
 import { once } from "node:events";
 import { connect, createServer, type AddressInfo, type Server, type Socket } from "node:net";
-import { connectionsOf, isListening, listenersOn, type Connection } from "../../../core/transports/sockets";
+import {
+  connectionsOf,
+  isListening,
+  listenersOn,
+  listenersOnPorts,
+  type Connection,
+} from "../../../core/transports/sockets";
 import { endOf } from "../sockets";
 import { shellHost } from "../shell";
 import { FakeHost } from "../world";
@@ -32,8 +38,8 @@ async function dial(port: number, address: string): Promise<Socket> {
 
 test.each(["127.0.0.1", "::"])("who listens on %s", async (address) => {
   const port = await listen(address);
-  expect(await isListening(host, port)).toBe(true);
-  const [listener, ...others] = await listenersOn(host, port);
+  expect(await isListening({ host, port })).toBe(true);
+  const [listener, ...others] = await listenersOn({ host, port });
   expect(listener?.pid).toBe(process.pid);
   expect(listener?.args.length).toBeGreaterThan(0);
   expect(others).toEqual([]);
@@ -44,7 +50,7 @@ test("who listens on several ports", async () => {
   const unused = open[1] as Server;
   unused.close();
   await once(unused, "close");
-  const found = await listenersOn(host, one, none, other);
+  const found = await listenersOnPorts(host, [one, none, other]);
   expect(found.map(({ port, pid }) => [port, pid])).toEqual([
     [one, process.pid],
     [other, process.pid],
@@ -53,8 +59,8 @@ test("who listens on several ports", async () => {
 
 test("nobody listens, and somebody is connected from a port of that number", async () => {
   const { localPort = 0 } = await dial(await listen("127.0.0.1"), "127.0.0.1");
-  expect(await isListening(host, localPort)).toBe(false);
-  expect(await listenersOn(host, localPort)).toEqual([]);
+  expect(await isListening({ host, port: localPort })).toBe(false);
+  expect(await listenersOn({ host, port: localPort })).toEqual([]);
 });
 
 test("an IPv4 client of a server that listens on IPv6 goes by its IPv4 address", async () => {
@@ -84,5 +90,5 @@ test.each([
 ])("%s: an error, and never nobody", async (_, broken) => {
   const port = await listen("127.0.0.1");
   const limited = shellHost("zk1", broken);
-  await expect(listenersOn(limited, port)).rejects.toThrow("exit code 1");
+  await expect(listenersOn({ host: limited, port })).rejects.toThrow("exit code 1");
 });

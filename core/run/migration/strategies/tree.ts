@@ -1,6 +1,7 @@
 /** Copies a part of the tree over the network (`core/zookeeper/tree/`), while both ensembles keep serving others. */
 import type { Complaint } from "../../../engine/errors";
 import type { Plan } from "../../../engine/step";
+import { endpointsOf } from "../../../zookeeper/side";
 import { complainQuorumServes } from "../../../zookeeper/snapshot/observe";
 import { endpointOn, surveyTree } from "../../../zookeeper/tree";
 import { planTreeMove } from "../../../zookeeper/tree/plan";
@@ -24,9 +25,8 @@ export function tree(roots: readonly string[]): Strategy {
       };
     },
     async review({ world }, { source }) {
-      const { servers, clientPort } = source;
-      const hosts = servers.map(({ name }) => world.host(name));
-      const survey = await surveyTree(endpointOn({ name: "source", hosts, port: clientPort }), roots);
+      const servers = endpointsOf(world, source);
+      const survey = await surveyTree(endpointOn({ name: "source", servers }), roots);
       const copy = Math.ceil(8 + upperBound(survey.znodes) / 20_000);
       const size = `under ${sayCount(survey.znodes)} znodes, under ${sayBytes(survey.bytes)}`;
       return {

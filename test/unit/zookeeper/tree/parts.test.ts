@@ -60,9 +60,7 @@ test("paths: the top, chroots, and whose /zookeeper is", () => {
     "/c/a",
   ]);
   expect([isReserved(plain, "/zookeeper"), isReserved(below, "/zookeeper")]).toEqual([true, false]);
-  expect(() => endpointOn({ name: "zk", hosts: [], port: 1, chroot: "c" })).toThrow(
-    /found the chroot c; expected/,
-  );
+  expect(() => endpointOn({ name: "zk", servers: [], chroot: "c" })).toThrow(/found the chroot c; expected/);
 });
 
 test("progress: the end is told, and what is left follows from what is done", () => {

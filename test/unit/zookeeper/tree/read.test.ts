@@ -24,7 +24,10 @@ class OldServer extends FakeServer {
 test("servers that do not answer a bulk read are asked for each znode", async () => {
   const dial = async () => new OldServer();
   const reader = await TreeReader.open(
-    endpointOn({ name: "zk-old", hosts: [{ name: "zk-old1", address: "10.0.0.11", dial }], port: 2181 }),
+    endpointOn({
+      name: "zk-old",
+      servers: [{ host: { name: "zk-old1", address: "10.0.0.11", dial }, port: 2181 }],
+    }),
     1,
   );
   expect(await reader.contents(["/a", "/b"])).toEqual([Buffer.from("data"), Buffer.from("data")]);
