@@ -5,7 +5,7 @@
 import type { Run } from "../../engine/journal";
 import { StepFailed } from "../../engine/execute";
 import type { Plan } from "../../engine/step";
-import { closePort } from "../../zookeeper/live/closed-port";
+import { closePort } from "../../zookeeper/live/close-port";
 import { followOrigin } from "../../zookeeper/live/follow-step";
 import { keepSessions } from "../../zookeeper/live/kept-sessions";
 import { handOver } from "../../zookeeper/snapshot/hand-over";

@@ -12,7 +12,7 @@ import { show } from "../../engine/execute";
 import type { Move } from "../../engine/operation";
 import { moveTo, sayOperation } from "../../engine/operation";
 import type { HostAccess } from "../../transports/contract";
-import { closeAgain } from "../../zookeeper/live/closed-port";
+import { closeAgain } from "../../zookeeper/live/port-rule";
 import { sayProgress } from "../../zookeeper/live/follow-step";
 import type { Relay } from "../../zookeeper/live/relay";
 import { runningRelay } from "../../zookeeper/live/running";

@@ -1,10 +1,12 @@
 /** The steps that a move by snapshot is made of. Their order is in `plan.ts`. */
 import { handlersOf } from "../../step-kind";
-import { closePort, openPort, tellClients } from "../live/closed-port";
-import { redirect } from "../live/redirect";
+import { closePort } from "../live/close-port";
 import { followOrigin } from "../live/follow-step";
 import { keepSessions } from "../live/kept-sessions";
+import { openPort } from "../live/open-port";
+import { redirect } from "../live/redirect";
 import { switchOver } from "../live/switch-over";
+import { tellClients } from "../live/tell-clients";
 import { cleanStaging } from "./clean-staging";
 import { writersGone } from "./writers-gone";
 import { expectedTree } from "./expected-tree";

@@ -19,17 +19,13 @@
  * Pure: facts come from `observe.ts`, steps are run by `engine/execute.ts`.
  */
 import type { Plan, Stage } from "../../engine/step";
-import {
-  closePortStep,
-  holdClientsStep,
-  openPortStep,
-  releaseClientsStep,
-  tellClientsStep,
-} from "../live/closed-port";
+import { closePortStep, holdClientsStep } from "../live/close-port";
 import { followStep, stillFollowsStep } from "../live/follow-step";
 import { keepSessionsStep } from "../live/kept-sessions";
+import { openPortStep, releaseClientsStep } from "../live/open-port";
 import { redirectStep } from "../live/redirect";
 import { switchOverStep } from "../live/switch-over";
+import { tellClientsStep } from "../live/tell-clients";
 import { joinedStep } from "../service/joined";
 import { startStep } from "../service/start";
 import { fenceStep, stopStep } from "../service/stop";

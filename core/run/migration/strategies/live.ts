@@ -7,7 +7,7 @@
  */
 import type { Complaint } from "../../../engine/errors";
 import { Refusal } from "../../../engine/errors";
-import { complainFirewalls } from "../../../zookeeper/live/closed-port";
+import { complainFirewalls } from "../../../zookeeper/live/port-rule";
 import { complainDoors, complainQuotas, complainTree } from "../../../zookeeper/live/complain-live";
 import { sayEndingSessions } from "../../../zookeeper/live/kept-sessions";
 import { sayServers } from "../../../zookeeper/side";

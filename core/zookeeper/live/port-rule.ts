@@ -13,16 +13,12 @@
  *
  * The rule is separate from the host's own rules, and is gone after a reboot.
  */
-import { ifReachable, Refusal, UserError, type Complaint } from "../../engine/errors";
-import type { Finding, Step } from "../../engine/step";
-import { defineStep, onceDone } from "../../step-kind";
+import { ifReachable, Refusal, type Complaint } from "../../engine/errors";
+import type { Finding } from "../../engine/step";
 import type { Endpoint, HostAccess } from "../../transports/contract";
-import { isListening } from "../../transports/sockets";
-import type { Server, Side } from "../side";
-import type { MoveDesired } from "../snapshot/move";
 import { FIREWALL } from "./firewall";
 
-interface Args {
+export interface PortRule {
   readonly port: number;
   /**
    * Whether clients get no answer at all, not even that their connection has ended. @default false: they are refused
@@ -30,107 +26,18 @@ interface Args {
   readonly silent?: boolean;
 }
 
-export function closePortStep({ clientPort: port }: Side, server: Server): Step {
-  return closePort.step({
-    id: `close ${server.name}`,
-    host: server.name,
-    args: { port },
-    says: `refuse clients on port ${port} until the switch (firewall)`,
-    undo: "let clients in",
-  });
-}
-
-export function holdClientsStep({ clientPort: port }: Side, server: Server): Step {
-  return closePort.step({
-    id: `hold ${server.name}`,
-    host: server.name,
-    args: { port, silent: true },
-    says: `let clients on port ${port} wait (firewall)`,
-    undo: "let them go on",
-  });
-}
-
-/** Clients may connect again. Since no server runs there, they are refused at once and try the next address. */
-export function releaseClientsStep({ clientPort: port }: Side, server: Server): Step {
-  return openPort.step({
-    id: `release ${server.name}`,
-    host: server.name,
-    args: { port, silent: true },
-    says: "let waiting clients go over",
-  });
-}
-
-/**
- * Ends the connections of the clients that wait. This comes after {@link releaseClientsStep} on every host. Otherwise a
- * client could try a host that still gives no answer, and its kernel tries again only after a second.
- */
-export function tellClientsStep({ clientPort: port }: Side, server: Server): Step {
-  return tellClients.step({
-    id: `tell clients of ${server.name}`,
-    host: server.name,
-    args: { port },
-    says: "tell waiting clients that it is stopped",
-  });
-}
-
-/**
- * From then on, clients that go over by themselves write there. So the source's own files no longer have everything.
- */
-export function openPortStep({ destination, consumersAt }: MoveDesired, server: Server): Step {
-  const { clientPort: port } = destination;
-  return openPort.step({
-    id: `open ${server.name}`,
-    host: server.name,
-    args: { port },
-    says: `let clients in on port ${port}`,
-    pointOfNoReturn: consumersAt ? true : undefined,
-  });
-}
-
-export const closePort = defineStep<Args>({
-  kind: "zk.closePort",
-  look: async ({ host, args }) => found(await isPortClosed({ host, port: args.port }), true),
-  apply: ({ host, args }) => close(host, args),
-  async undo({ host, args }) {
-    // The server that followed was stopped before. If that failed, clients that know both ensembles would write there.
-    if (!args.silent && (await isListening({ host, port: args.port })))
-      throw new UserError(`${host.name}: ZooKeeper still runs there, so no client is let in. Stop it.`);
-    await letIn(host, args);
-    if (args.silent) await endConnections({ host, port: args.port }, "fin-wait-1");
-  },
-});
-
-export const openPort = defineStep<Args>({
-  kind: "zk.openPort",
-  async look({ host, args }) {
-    const isClosed = await ifReachable(isPortClosed({ host, port: args.port }));
-    // The other servers serve without this host, and the rule is gone after the host has rebooted.
-    return isClosed === undefined ? { done: true, found: "out of reach" } : found(isClosed, false);
-  },
-  apply: ({ host, args }) => letIn(host, args),
-});
-
-export const tellClients = defineStep<Pick<Args, "port">>({
-  kind: "zk.tellClients",
-  look: onceDone("told", "not told yet"),
-  async apply({ host, args }) {
-    // The server was killed. Its connections may still be there while the kernel frees its memory.
-    await ifReachable(endConnections({ host, port: args.port }, "connected"));
-  },
-});
-
 /** Following may last for weeks. A host that has rebooted since has lost its rule. */
 export async function closeAgain({ host, port }: Endpoint<HostAccess>): Promise<void> {
   if (!(await isPortClosed({ host, port }))) await close(host, { port });
 }
 
 /** @throws Refusal if the host has no firewall that works */
-async function close(host: HostAccess, args: Args): Promise<void> {
-  const { stdout } = await host.script(CLOSE, argsOf(args));
+export async function close(host: HostAccess, rule: PortRule): Promise<void> {
+  const { stdout } = await host.script(CLOSE, argsOf(rule));
   if (stdout.trim() !== "") throw new Refusal([withoutFirewall(host.name, stdout.trim())]);
 }
 
-function found(isClosed: boolean, wanted: boolean): Finding<never> {
+export function findingOf(isClosed: boolean, wanted: boolean): Finding<never> {
   return { done: isClosed === wanted, found: isClosed ? "refuses clients" : "open to clients" };
 }
 
@@ -154,8 +61,8 @@ function withoutFirewall(where: string, why: string): Complaint {
   };
 }
 
-async function letIn(host: HostAccess, args: Args): Promise<void> {
-  await host.script(OPEN, argsOf(args));
+export async function letIn(host: HostAccess, rule: PortRule): Promise<void> {
+  await host.script(OPEN, argsOf(rule));
 }
 
 /**
@@ -163,7 +70,7 @@ async function letIn(host: HostAccess, args: Args): Promise<void> {
  * Otherwise they are told at the kernel's next retry.
  * @param state of the connections to end, as `ss` names it
  */
-async function endConnections(
+export async function endConnections(
   { host, port }: Endpoint<HostAccess>,
   state: "fin-wait-1" | "connected",
 ): Promise<void> {
@@ -173,11 +80,11 @@ async function endConnections(
   ]);
 }
 
-function argsOf({ port, silent }: Args): string[] {
+function argsOf({ port, silent }: PortRule): string[] {
   return [String(port), silent ? "silent" : ""];
 }
 
-async function isPortClosed({ host, port }: Endpoint<HostAccess>): Promise<boolean> {
+export async function isPortClosed({ host, port }: Endpoint<HostAccess>): Promise<boolean> {
   const { stdout } = await host.script(
     `${TOOLS}\nif closed_by_nft || closed_by_iptables; then echo closed; fi`,
     argsOf({ port }),

@@ -1,6 +1,6 @@
 /** When a move is taken back, we let the clients in again, but never to a server that still has a copy and runs. */
 import type { Step } from "../../../../core/engine/step";
-import { closePort, closePortStep, holdClientsStep } from "../../../../core/zookeeper/live/closed-port";
+import { closePort, closePortStep, holdClientsStep } from "../../../../core/zookeeper/live/close-port";
 import { sideOfManaged, type Server } from "../../../../core/zookeeper/side";
 import { saySockets } from "../../sockets";
 import { contextOf, World } from "../../world";

@@ -1,0 +1,40 @@
+/** Closes a server's client port in its host's firewall. Clients are refused, or they wait. */
+import { UserError } from "../../engine/errors";
+import type { Step } from "../../engine/step";
+import { defineStep } from "../../step-kind";
+import { isListening } from "../../transports/sockets";
+import type { Server, Side } from "../side";
+import { close, endConnections, findingOf, isPortClosed, letIn, type PortRule } from "./port-rule";
+
+export function closePortStep({ clientPort: port }: Side, server: Server): Step {
+  return closePort.step({
+    id: `close ${server.name}`,
+    host: server.name,
+    args: { port },
+    says: `refuse clients on port ${port} until the switch (firewall)`,
+    undo: "let clients in",
+  });
+}
+
+export function holdClientsStep({ clientPort: port }: Side, server: Server): Step {
+  return closePort.step({
+    id: `hold ${server.name}`,
+    host: server.name,
+    args: { port, silent: true },
+    says: `let clients on port ${port} wait (firewall)`,
+    undo: "let them go on",
+  });
+}
+
+export const closePort = defineStep<PortRule>({
+  kind: "zk.closePort",
+  look: async ({ host, args }) => findingOf(await isPortClosed({ host, port: args.port }), true),
+  apply: ({ host, args }) => close(host, args),
+  async undo({ host, args }) {
+    // The server that followed was stopped before. If that failed, clients that know both ensembles would write there.
+    if (!args.silent && (await isListening({ host, port: args.port })))
+      throw new UserError(`${host.name}: ZooKeeper still runs there, so no client is let in. Stop it.`);
+    await letIn(host, args);
+    if (args.silent) await endConnections({ host, port: args.port }, "fin-wait-1");
+  },
+});
