@@ -3,7 +3,7 @@ import * as pulumi from "@pulumi/pulumi";
 import { repointSchema } from "../core/run/migration/desired";
 import type { ConsumerRepoint as Repoint, Migration } from "./arguments";
 import type { DeepInput } from "./inputs";
-import { earlierType, propertiesOf } from "./inputs";
+import { propertiesOf } from "./inputs";
 import { moduleOf, OwnResource } from "./own-resource";
 import { thinProvider } from "./thin-provider";
 import type { TimelineSpan } from "./zk-data-migration";
@@ -41,7 +41,7 @@ export class ConsumerRepoint extends OwnResource {
       thinProvider("repoint"),
       name,
       propertiesOf<Repoint>(repointSchema, desired, resource),
-      pulumi.mergeOptions({ ...earlierType(resource.type), dependsOn: [args.migration] }, options),
+      pulumi.mergeOptions({ dependsOn: [args.migration] }, options),
       moduleOf(resource.type),
       resource.type,
     );

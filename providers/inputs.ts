@@ -46,11 +46,6 @@ export function propertiesOf<T extends object>(
   };
 }
 
-/** Stacks of earlier builds have the resource under another type. */
-export function earlierType(type: string): pulumi.ResourceOptions {
-  return { aliases: [{ type: `pulumi-nodejs:dynamic/zookeeper:${type}` }] };
-}
-
 /**
  * A promise and not an output. With an output, the child would depend on its parent component, which in turn waits for
  * its children.

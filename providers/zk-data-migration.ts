@@ -3,7 +3,7 @@ import * as pulumi from "@pulumi/pulumi";
 import { migrationSchema } from "../core/run/migration/desired";
 import type { Ensemble, ExistingEnsemble, Migration } from "./arguments";
 import type { Arguments, Consumer, DeepInput } from "./inputs";
-import { earlierType, propertiesOf } from "./inputs";
+import { propertiesOf } from "./inputs";
 import { moduleOf, OwnResource } from "./own-resource";
 import { thinProvider } from "./thin-provider";
 import { ZooKeeperEnsemble } from "./zookeeper-ensemble";
@@ -57,7 +57,7 @@ export class ZkDataMigration extends OwnResource {
       thinProvider("migration"),
       name,
       propertiesOf(migrationSchema, desired, resource),
-      pulumi.mergeOptions({ ...earlierType(resource.type), dependsOn: ensembles }, options),
+      pulumi.mergeOptions({ dependsOn: ensembles }, options),
       moduleOf(resource.type),
       resource.type,
     );

@@ -1,9 +1,9 @@
 /** `ZooKeeperEnsemble`: installs, configures and runs an ensemble. */
-import * as pulumi from "@pulumi/pulumi";
+import type * as pulumi from "@pulumi/pulumi";
 import { ensembleSchema } from "../core/zookeeper/desired";
 import type { Ensemble } from "./arguments";
 import type { Arguments } from "./inputs";
-import { earlierType, propertiesOf } from "./inputs";
+import { propertiesOf } from "./inputs";
 import { moduleOf, OwnResource } from "./own-resource";
 import { thinProvider } from "./thin-provider";
 
@@ -36,7 +36,7 @@ export class ZooKeeperEnsemble extends OwnResource {
       thinProvider("ensemble"),
       name,
       propertiesOf(ensembleSchema, args, resource),
-      pulumi.mergeOptions(earlierType(resource.type), options),
+      options,
       moduleOf(resource.type),
       resource.type,
     );

@@ -5,7 +5,7 @@ import * as pulumi from "@pulumi/pulumi";
 import { monitoringSchema } from "../core/run/monitoring-desired";
 import type { Migration, Monitoring, ZooKeeperMonitoring as Watched } from "./arguments";
 import type { Arguments, DeepInput } from "./inputs";
-import { earlierType, propertiesOf } from "./inputs";
+import { propertiesOf } from "./inputs";
 import { moduleOf, OwnResource } from "./own-resource";
 import { thinProvider } from "./thin-provider";
 import type { ZkDataMigration } from "./zk-data-migration";
@@ -30,7 +30,7 @@ export class ZooKeeperMonitoring extends OwnResource {
       thinProvider("monitoring"),
       name,
       propertiesOf(monitoringSchema, desired as Arguments<Watched>, resource),
-      pulumi.mergeOptions({ ...earlierType(resource.type), dependsOn: [migration] }, options),
+      pulumi.mergeOptions({ dependsOn: [migration] }, options),
       moduleOf(resource.type),
       resource.type,
     );

@@ -1,9 +1,9 @@
 /**
- * You can still destroy what an earlier version has created. We can read the arguments in its state, find its folders
- * on the hosts under the same names, and still have the provider that the state names.
+ * A stack's state outlives the version that wrote it, and must still be destroyed. So we can read the arguments in it,
+ * find its folders on the hosts under the same names, and still have the provider that it names.
  *
- * The state was exported after a `pulumi up` of 0.1.0 on the lab (scenario `full`). Plans, reports and the provider's
- * text are left out, and a word replaces the decrypted private key.
+ * The state has schema 1. It was exported after a `pulumi up` on the lab (scenario `full`). Plans, reports and the
+ * provider's text are left out, the types are those of 0.2.0, and a word replaces the decrypted private key.
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -20,10 +20,9 @@ interface Recorded {
 }
 
 const recorded = JSON.parse(
-  readFileSync(join(__dirname, "recorded/state-0.1.0.json"), "utf8"),
+  readFileSync(join(__dirname, "recorded/state-schema-1.json"), "utf8"),
 ) as readonly Recorded[];
-const find = (type: string) =>
-  recorded.filter((one) => one.type === `pulumi-nodejs:dynamic/zookeeper:${type}`);
+const find = (type: string) => recorded.filter((one) => one.type.endsWith(`:${type}`));
 
 test("every resource is of a schema that this version knows", () => {
   for (const { outputs } of recorded) expect(() => refuseNewerState(outputs)).not.toThrow();
