@@ -1,5 +1,5 @@
 /** Creates trees with bare multis, as fast as this client can. We compare the rate of a copy with this rate. */
-import type { Operation, ZooKeeperClient } from "../core/transports/zkwire";
+import type { MultiOp, ZooKeeperClient } from "../core/transports/zkwire";
 import { endpointOn, type TreeEndpoint } from "../core/zookeeper/tree";
 import { localHost, type Ensemble } from "./ensemble";
 
@@ -37,15 +37,15 @@ export async function fill(endpoint: TreeEndpoint, root: string, shape: Shape): 
 }
 
 /** A session keeps the order of its requests, so we can send children before their parents are acknowledged. */
-async function writeAll(client: ZooKeeperClient, operations: Generator<Operation>): Promise<void> {
+async function writeAll(client: ZooKeeperClient, operations: Generator<MultiOp>): Promise<void> {
   const worker = async () => {
     for (let batch = take(operations); batch.length > 0; batch = take(operations)) await client.multi(batch);
   };
   await Promise.all(Array.from({ length: IN_FLIGHT }, worker));
 }
 
-function take(operations: Generator<Operation>): Operation[] {
-  const batch: Operation[] = [];
+function take(operations: Generator<MultiOp>): MultiOp[] {
+  const batch: MultiOp[] = [];
   while (batch.length < BATCH) {
     const next = operations.next();
     if (next.done) break;
@@ -54,7 +54,7 @@ function take(operations: Generator<Operation>): Operation[] {
   return batch;
 }
 
-function* creates(root: string, { znodes, dataBytes }: Shape): Generator<Operation> {
+function* creates(root: string, { znodes, dataBytes }: Shape): Generator<MultiOp> {
   const data = Buffer.alloc(dataBytes, "x");
   let left = znodes - 1;
   yield { kind: "create", path: root, data: null };

@@ -59,7 +59,7 @@ export interface ObservedConsumer {
   /** Whether its health may recover by itself, for example after a restart. After a refused password it never does. */
   readonly mayRecover: boolean;
   /** What stops its writes before the data moves. */
-  fence(direction: FenceDirection): Fence;
+  fence(direction: FenceDirection): FenceStages;
   /** How it switches to an ensemble that has followed live, without a restart. Undefined if it cannot. */
   goOver(): GoOver | undefined;
   /** Tries the edits and the consumer's own work before it is fenced. Leaves nothing behind. */
@@ -148,7 +148,7 @@ export interface RepointDirection extends Direction {
 }
 
 /** The checks before anything is copied, and the stages that stop the writes. */
-export interface Fence {
+export interface FenceStages {
   readonly check: readonly Stage[];
   readonly stop: readonly Stage[];
 }

@@ -6,7 +6,15 @@ import { EditError } from "../editors/errors";
 import { decodeText } from "../editors/text";
 import type { Complaint } from "../engine/errors";
 import type { Side } from "../zookeeper/side";
-import { namesAny, nodesOf, readNodes, sayNodes, secretsIn, writeNodes, type Place } from "./config-file";
+import {
+  namesAny,
+  nodesOf,
+  readNodes,
+  sayNodes,
+  secretsIn,
+  writeNodes,
+  type ConfigLocation,
+} from "./config-file";
 import type { ClickHouseDesired } from "./desired";
 import { problemsOf } from "./health";
 import type { ClickHouseFacts, ReplicaServerFacts } from "./observe";
@@ -59,11 +67,11 @@ export function diffsOfClickHouse(
   return diffsOf(facts.servers, { path, edit, findSecrets: secretsIn(path) });
 }
 
-function placeOf({ configPath: path, element }: ClickHouseDesired): Place {
+function placeOf({ configPath: path, element }: ClickHouseDesired): ConfigLocation {
   return { path, element };
 }
 
-function complainElement(place: Place, config: Buffer, where: string): Complaint[] {
+function complainElement(place: ConfigLocation, config: Buffer, where: string): Complaint[] {
   try {
     writeNodes(config, place, [{ host: "probe", port: 2181 }]);
     return [];
@@ -74,7 +82,7 @@ function complainElement(place: Place, config: Buffer, where: string): Complaint
 }
 
 /** False if the file already names the wanted servers, or if it was never edited and this is the way back. */
-function mustChange(config: Buffer, place: Place, { from, to, restore }: Direction): boolean {
+function mustChange(config: Buffer, place: ConfigLocation, { from, to, restore }: Direction): boolean {
   try {
     const nodes = readNodes(config, place);
     return restore ? namesAny(nodes, nodesOf(from)) : !isDeepStrictEqual(nodes, nodesOf(to));

@@ -17,21 +17,25 @@ export interface Node {
 }
 
 /** Where the nodes are written. */
-export interface Place {
+export interface ConfigLocation {
   readonly path: string;
   /** `zookeeper-servers`, or a path such as `auxiliary_zookeepers/cold`. */
   readonly element: string;
 }
 
 /** @throws EditError when the file, or the place in it, cannot be read */
-export function readNodes(config: Buffer, { path, element }: Place): Node[] {
+export function readNodes(config: Buffer, { path, element }: ConfigLocation): Node[] {
   const { text } = decodeText(config);
   const nodes = isYaml(path) ? findYamlEnsemble(text, element) : readZooKeeperNodes(text, element).nodes;
   return nodes.map(({ host, port }) => ({ host, port }));
 }
 
 /** @throws EditError when the nodes cannot be written there */
-export function writeNodes(config: Buffer, { path, element }: Place, nodes: readonly Node[]): Buffer {
+export function writeNodes(
+  config: Buffer,
+  { path, element }: ConfigLocation,
+  nodes: readonly Node[],
+): Buffer {
   const edit = (text: string): readonly Edit[] =>
     isYaml(path) ? setYamlNodes(text, element, nodes) : setZooKeeperNodes(text, element, nodes);
   return editBytes(config, edit);

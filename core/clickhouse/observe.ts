@@ -7,7 +7,7 @@ import { readCutOff } from "../journal/in-place";
 import { complainReplace } from "../journal/replaceable";
 import type { HostAccess, World } from "../transports/contract";
 import { addressOf } from "../zookeeper/desired";
-import { readNodes, type Place } from "./config-file";
+import { readNodes, type ConfigLocation } from "./config-file";
 import type { ClickHouseDesired } from "./desired";
 import { explainSilence, readReplicas, type ReplicaFacts, type Silence } from "./health";
 import { compareLoaded, readLoaded, type Merged } from "./loaded";
@@ -97,7 +97,7 @@ async function observeMerged(
 }
 
 /** Empty if the file cannot be read. There is a separate complaint about that. */
-function nodesIn(config: Buffer, place: Place) {
+function nodesIn(config: Buffer, place: ConfigLocation) {
   try {
     return readNodes(config, place);
   } catch (error) {

@@ -15,19 +15,19 @@ export interface Edit {
 }
 
 /** A text before and after it was edited. */
-export interface Change {
+export interface TextChange {
   readonly before: string;
   readonly after: string;
 }
 
 /** A part of a text. */
-export interface Span {
+export interface TextSpan {
   readonly offset: number;
   readonly length: number;
 }
 
 /** Finds what must not be shown. See `secrets.ts`. */
-export type FindSecrets = (text: string) => readonly Span[];
+export type FindSecrets = (text: string) => readonly TextSpan[];
 
 /** Shown in place of a secret. It has the same length for every secret. */
 export const MASK = "******";
@@ -62,7 +62,7 @@ export function applyEdits(text: string, edits: readonly Edit[]): string {
  * The real lines are compared and the masked ones are shown. So the reviewer sees that a secret has changed, but not
  * what it is.
  */
-export function unifiedDiff(path: string, { before, after }: Change, findSecrets: FindSecrets): string[] {
+export function unifiedDiff(path: string, { before, after }: TextChange, findSecrets: FindSecrets): string[] {
   if (before === after) return [];
   const shownBefore = maskSecrets(before, findSecrets);
   const shownAfter = maskSecrets(after, findSecrets);

@@ -4,7 +4,7 @@
  * It looks only at names and does not parse the file. So a secret is also found in a comment, and in a file that does
  * not parse. When in doubt, it hides too much.
  */
-import type { Span } from "./edit";
+import type { TextSpan } from "./edit";
 
 const SECRET_NAME =
   /identity|passw(?:or)?d|passphrase|pwd|secret|token|credential|digest|private_?key|access_?key|api_?key/i;
@@ -19,8 +19,8 @@ const SECRET_BEFORE = new RegExp(
  * Content of elements such as `<identity>`, `<password>`, `<password_sha256_hex>` and `<secret_access_key>`, and of
  * attributes with such names. Also in comments.
  */
-export function xmlSecrets(text: string): Span[] {
-  const spans: Span[] = urlSecrets(text);
+export function xmlSecrets(text: string): TextSpan[] {
+  const spans: TextSpan[] = urlSecrets(text);
   const endOf = findClosingTags(text);
   for (const match of text.matchAll(/<([\w.:-]+)(?=[\s>])[^<>]*>/g)) {
     const [tag, name = ""] = match;
@@ -40,8 +40,8 @@ export function xmlSecrets(text: string): Span[] {
  * Everything after `password = `, `ssl.keyStore.password=` or `-Djavax.net.ssl.trustStorePassword=`, up to the end of
  * the line and of its continuation lines. For ini, properties and java.env. Also in comments.
  */
-export function lineSecrets(text: string): Span[] {
-  const spans: Span[] = urlSecrets(text);
+export function lineSecrets(text: string): TextSpan[] {
+  const spans: TextSpan[] = urlSecrets(text);
   let offset = 0;
   let continues = false;
   for (const line of text.split("\n")) {
@@ -55,7 +55,7 @@ export function lineSecrets(text: string): Span[] {
 }
 
 /** The password in `scheme://user:password@host`, whatever the name before it is. */
-function urlSecrets(text: string): Span[] {
+function urlSecrets(text: string): TextSpan[] {
   return Array.from(
     text.matchAll(/(:\/\/[^/\s:@<>]{0,64}:)([^/\s@<>]{1,256})@/g),
     ({ index, 1: before = "", 2: secret = "" }) => ({

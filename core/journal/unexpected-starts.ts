@@ -21,7 +21,7 @@ const schema = z.object({
 export type UnexpectedStarts = z.infer<typeof schema>;
 
 /** A consumer's server that has to stay stopped. */
-export interface StoppedServer {
+export interface StoppedConsumerServer {
   readonly host: string;
   /** Name of the consumer. */
   readonly consumer: string;
@@ -32,7 +32,7 @@ export interface StoppedServer {
 /** Undefined if the server was not started since that move. */
 export async function readUnexpectedStarts(
   world: World,
-  server: StoppedServer,
+  server: StoppedConsumerServer,
 ): Promise<UnexpectedStarts | undefined> {
   const file = await world.host(server.host).readFile(fileOf(world, server));
   const starts = file && schema.parse(JSON.parse(file.toString("utf8")));
@@ -40,7 +40,11 @@ export async function readUnexpectedStarts(
 }
 
 /** Call this before you stop the server. @param on the ensemble that it runs on */
-export async function recordUnexpectedStart(world: World, server: StoppedServer, on: string): Promise<void> {
+export async function recordUnexpectedStart(
+  world: World,
+  server: StoppedConsumerServer,
+  on: string,
+): Promise<void> {
   const before = await readUnexpectedStarts(world, server);
   const unsettled = before && !before.settled ? before.on : [];
   await write(world, server, {
@@ -53,7 +57,7 @@ export async function recordUnexpectedStart(world: World, server: StoppedServer,
 /** Call this after what the server wrote to those ensembles was copied or given up. Other ensembles stay recorded. */
 export async function settleUnexpectedStarts(
   world: World,
-  server: StoppedServer,
+  server: StoppedConsumerServer,
   isSettled: (on: string) => boolean,
 ): Promise<void> {
   const starts = await readUnexpectedStarts(world, server);
@@ -62,16 +66,16 @@ export async function settleUnexpectedStarts(
   await write(world, server, open.length === 0 ? { ...starts, settled: true } : { ...starts, on: open });
 }
 
-async function write(world: World, server: StoppedServer, starts: UnexpectedStarts): Promise<void> {
+async function write(world: World, server: StoppedConsumerServer, starts: UnexpectedStarts): Promise<void> {
   const host = world.host(server.host);
   await makeFolder(host, world.migration);
   await host.writeFile(fileOf(world, server), `${JSON.stringify(starts)}\n`, { mode: "0600" });
 }
 
-function fileOf(world: World, { consumer }: StoppedServer): string {
+function fileOf(world: World, { consumer }: StoppedConsumerServer): string {
   return `${folderOf(world.migration)}/${consumer}-unexpected-starts.json`;
 }
 
-function sinceOf({ since }: StoppedServer): string {
+function sinceOf({ since }: StoppedConsumerServer): string {
   return since ?? "";
 }

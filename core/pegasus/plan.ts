@@ -16,7 +16,7 @@
  * Replica servers are never touched. Pure: facts come from `observe.ts`, steps are run by `engine/execute.ts`.
  */
 import { commandSteps } from "../command-step";
-import type { Fence, FenceDirection, RepointDirection } from "../consumer";
+import type { FenceStages, FenceDirection, RepointDirection } from "../consumer";
 import { stagesOf, type Stage, type Step } from "../engine/step";
 import { rewriteStep } from "../rewrite-step";
 import { znodesOf } from "./complain";
@@ -52,7 +52,11 @@ export function checkPegasus(desired: PegasusDesired, facts: PegasusFacts): Stag
   );
 }
 
-export function fencePegasus(desired: PegasusDesired, facts: PegasusFacts, direction: FenceDirection): Fence {
+export function fencePegasus(
+  desired: PegasusDesired,
+  facts: PegasusFacts,
+  direction: FenceDirection,
+): FenceStages {
   const pegasus = { desired, facts };
   const { pause, resume } = desired.writers;
   const pauses = commandSteps(`pause writers of ${desired.name}`, pause, { undo: [...resume].reverse() });

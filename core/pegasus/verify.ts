@@ -31,7 +31,7 @@ export interface Expected extends JoinedEnsemble {
 }
 
 /** What was compared, for the report. */
-export type Proof = {
+export type ClusterProof = {
   readonly hostsList: string;
   readonly primary?: string;
   readonly level: MetaLevel;
@@ -49,7 +49,7 @@ export async function proveCluster(
   world: World,
   expected: Expected,
   { workedSince }: { readonly workedSince: boolean },
-): Promise<Finding<Proof>> {
+): Promise<Finding<ClusterProof>> {
   const wrong = await metasWrong(world, expected);
   if (wrong.length > 0) return { done: false, found: wrong.join("; ") };
   const cluster = await observeCluster(world, expected.shell, []);

@@ -19,7 +19,7 @@ export interface End {
   readonly port: number;
 }
 
-export interface Connection {
+export interface TcpConnection {
   /** The end on the host that was asked. */
   readonly own: End;
   readonly peer: End;
@@ -61,7 +61,7 @@ export async function clientsOf({ host, port }: Endpoint<HostAccess>): Promise<s
 export async function connectionsOf(
   host: HostAccess,
   ports: { readonly own?: number; readonly peer?: number } = {},
-): Promise<Connection[]> {
+): Promise<TcpConnection[]> {
   const { stdout } = await host.script(`${SOCKETS}\nsockets ${ESTABLISHED} "$1" "$2"`, [
     String(ports.own ?? ""),
     String(ports.peer ?? ""),

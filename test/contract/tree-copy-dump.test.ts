@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { Refusal } from "../../core/engine/errors";
 import { compareTrees, dumpTree, endpointOn, loadTree, removeTree } from "../../core/zookeeper/tree";
-import { connectZooKeeper, type Operation, type ZooKeeperClient } from "../../core/transports/zkwire";
+import { connectZooKeeper, type MultiOp, type ZooKeeperClient } from "../../core/transports/zkwire";
 import { capture } from "../../lab/shell";
 import { loopback, startZooKeeper, type ZooKeeper } from "./zookeeper";
 
@@ -26,7 +26,7 @@ const again = (bytes: Buffer) =>
 beforeAll(async () => {
   server = await startZooKeeper("3.7.1");
   client = await connectZooKeeper({ host: here, port: server.port });
-  const operations: Operation[] = [{ kind: "create", path: "/kept", data: Buffer.from("ü\n{}") }];
+  const operations: MultiOp[] = [{ kind: "create", path: "/kept", data: Buffer.from("ü\n{}") }];
   for (let group = 0; group < 5; group++) {
     operations.push({ kind: "create", path: `/kept/g${group}`, data: group === 0 ? Buffer.alloc(0) : null });
     for (let leaf = 0; leaf < 300; leaf++)

@@ -10,12 +10,7 @@ import {
 import type { CopyOptions } from "../../core/zookeeper/tree/options";
 import { Refusal } from "../../core/engine/errors";
 import { DialFailed } from "../../core/transports/contract";
-import {
-  OPEN_ACL,
-  connectZooKeeper,
-  type Operation,
-  type ZooKeeperClient,
-} from "../../core/transports/zkwire";
+import { OPEN_ACL, connectZooKeeper, type MultiOp, type ZooKeeperClient } from "../../core/transports/zkwire";
 import { loopback, startZooKeeper, type ZooKeeper } from "./zookeeper";
 
 const OWNER = "owner:secret";
@@ -89,7 +84,7 @@ async function rejection(work: Promise<unknown>): Promise<Error> {
 
 /** 3 levels, 1 + 8 + 8 × 100 znodes, with data of several kinds. */
 async function seed(client: ZooKeeperClient, root: string): Promise<void> {
-  const operations: Operation[] = [{ kind: "create", path: root, data: Buffer.from("root") }];
+  const operations: MultiOp[] = [{ kind: "create", path: root, data: Buffer.from("root") }];
   for (let group = 0; group < 8; group++) {
     operations.push({ kind: "create", path: `${root}/g${group}`, data: group % 2 ? null : Buffer.alloc(0) });
     for (let leaf = 0; leaf < 100; leaf++)

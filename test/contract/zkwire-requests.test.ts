@@ -1,5 +1,5 @@
 /** Every request of the ZooKeeper wire client, against real 3.4.14 and 3.7.1 servers. */
-import { Code, KeeperError, OPEN_ACL, connectZooKeeper, type Operation } from "../../core/transports/zkwire";
+import { Code, KeeperError, OPEN_ACL, connectZooKeeper, type MultiOp } from "../../core/transports/zkwire";
 import { MultiFailed } from "../../core/transports/zkwire/errors";
 import { rejection } from "./rejection";
 import { zkwireScene } from "./zkwire-scene";
@@ -86,7 +86,7 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
   });
 
   test("multi: all or none", async () => {
-    const operations: Operation[] = [
+    const operations: MultiOp[] = [
       { kind: "create", path: "/multi", data: Buffer.from("1") },
       { kind: "create", path: "/multi/s-", data: null, mode: "persistentSequential" },
       { kind: "setData", path: "/multi", data: Buffer.from("22") },

@@ -17,7 +17,7 @@ import * as file from "../config-file";
 import type { ClickHouseDesired } from "../desired";
 import type { ReplicaServerFacts } from "../observe";
 
-interface Args extends file.Place {
+interface Args extends file.ConfigLocation {
   /** Nodes of the side that ClickHouse joins. */
   readonly nodes: readonly file.Node[];
   /** Nodes of the side that ClickHouse leaves. */

@@ -8,7 +8,7 @@ import type { Step } from "../../engine/step";
 import {
   readUnexpectedStarts,
   recordUnexpectedStart,
-  type StoppedServer,
+  type StoppedConsumerServer,
 } from "../../journal/unexpected-starts";
 import { defineStep, type Work } from "../../step-kind";
 import { connected, sidesArgs, type SidesArgs } from "../connected";
@@ -70,6 +70,6 @@ async function resultOf(work: Work<Args>): Promise<Result> {
   return starts ? { ranOn: starts.on.join(", then ") } : {};
 }
 
-function serverOf({ step, args: { consumer, since } }: Work<Args>): StoppedServer {
+function serverOf({ step, args: { consumer, since } }: Work<Args>): StoppedConsumerServer {
   return { host: step.host, consumer, since };
 }

@@ -8,7 +8,7 @@ import { orNotYet, waitFor } from "../../engine/wait";
 import { defineStep, type Work } from "../../step-kind";
 import { endRedirect, sentElsewhere } from "../../zookeeper/live/redirect";
 import { loginArgs, serverOf, type LoginArgs } from "../asked-server";
-import { readNodes, sayNodes, type Place } from "../config-file";
+import { readNodes, sayNodes, type ConfigLocation } from "../config-file";
 import { connected, sidesArgs, type SidesArgs } from "../connected";
 import type { ClickHouseDesired } from "../desired";
 import { compareLoaded, readLoaded } from "../loaded";
@@ -16,7 +16,7 @@ import { reloadsZooKeeper, type ReplicaServerFacts } from "../observe";
 import { query, type ClickHouseServer } from "../query";
 import { SERVICE_TIMEOUT_MS } from "./stop-server";
 
-interface Args extends LoginArgs, SidesArgs, Place {
+interface Args extends LoginArgs, SidesArgs, ConfigLocation {
   /** Whether its version can take the new nodes without a restart. */
   readonly reload: boolean;
   /** The user's command. */

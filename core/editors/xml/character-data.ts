@@ -9,7 +9,7 @@ import type { Edit } from "../edit";
 import { MalformedNode, NotExpressible } from "../errors";
 import { lineAt } from "../text";
 import { type Element, isElement } from "./tree";
-import type { Piece, Place } from "./tokenize";
+import type { Piece, TextRange } from "./tokenize";
 
 /** @throws MalformedNode when the element holds other elements or a reference that only a DTD could resolve. */
 export function readText(text: string, element: Element): string {
@@ -55,7 +55,7 @@ export function spaceBefore(text: string, offset: number): number {
 }
 
 /** Keeps the white space at both ends of the place. */
-function replaceInside(text: string, { start, end }: Place, content: string): Edit {
+function replaceInside(text: string, { start, end }: TextRange, content: string): Edit {
   const raw = text.slice(start, end);
   const value = trimSpace(raw);
   return { offset: start + raw.indexOf(value), length: value.length, content };
@@ -71,7 +71,7 @@ function pieces(text: string, element: Element): Piece[] {
 
 const PREDEFINED: Readonly<Record<string, string>> = { amp: "&", lt: "<", gt: ">", quot: '"', apos: "'" };
 
-function decode(text: string, { start, end }: Place, element: Element): string {
+function decode(text: string, { start, end }: TextRange, element: Element): string {
   return text.slice(start, end).replace(/&([^;&]*);?/g, (whole, name: string) => {
     const known = whole.endsWith(";") ? (PREDEFINED[name] ?? numeric(name)) : undefined;
     if (known === undefined)

@@ -7,14 +7,14 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import { Parser } from "xml2js";
-import type { Change } from "../edit";
+import type { TextChange } from "../edit";
 import { EditNotProven } from "../errors";
 import { type Element, children } from "./tree";
 import { type WantedNode, findEnsemble, isNode } from "./find-ensemble";
 
 /** @throws EditNotProven unless only the nodes of `path` have changed, and they are the wanted ones. */
 export function crossCheckNodes(
-  { before, after }: Change,
+  { before, after }: TextChange,
   path: string,
   wanted: readonly WantedNode[],
 ): void {

@@ -20,25 +20,25 @@ export interface Attribute {
   readonly valueStart: number;
 }
 
-export interface Place {
+export interface TextRange {
   readonly start: number;
   /** After the last character. */
   readonly end: number;
 }
 
-export interface OpenTag extends Place {
+export interface OpenTag extends TextRange {
   readonly kind: "open";
   readonly name: string;
   readonly attributes: readonly Attribute[];
   readonly selfClosing: boolean;
 }
 
-export interface CloseTag extends Place {
+export interface CloseTag extends TextRange {
   readonly kind: "close";
   readonly name: string;
 }
 
-export interface Piece extends Place {
+export interface Piece extends TextRange {
   readonly kind: "text" | "comment" | "cdata" | "instruction" | "doctype";
 }
 

@@ -6,7 +6,7 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import { isMap, type Scalar } from "yaml";
-import { applyEdits, type Change, type Edit } from "../edit";
+import { applyEdits, type TextChange, type Edit } from "../edit";
 import { EditNotProven, NotExpressible } from "../errors";
 import { findYamlEnsemble, readYaml, type FoundYamlNode } from "./find-ensemble";
 
@@ -90,7 +90,7 @@ function placeOf({ range }: { readonly range?: readonly [number, number, number]
   return [range[0], range[1]];
 }
 
-function prove({ before, after }: Change, element: string, wanted: readonly Node[]): void {
+function prove({ before, after }: TextChange, element: string, wanted: readonly Node[]): void {
   const is = findYamlEnsemble(after, element).map(({ host, port }) => ({ host, port }));
   if (
     !isDeepStrictEqual(

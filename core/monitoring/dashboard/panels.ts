@@ -18,14 +18,14 @@ export interface Chart {
   readonly width: number;
 }
 
-export interface Row {
+export interface DashboardRow {
   readonly title: string;
   readonly charts: readonly Chart[];
 }
 
 const S = 'ensemble=~"$ensemble"';
 
-export const ROWS: readonly Row[] = [
+export const ROWS: readonly DashboardRow[] = [
   {
     title: "Migration: old and new side by side",
     charts: [

@@ -21,7 +21,7 @@ export interface HttpReply {
   readonly body: string;
 }
 
-export type HttpAnswer<T> =
+export type MetaHttpAnswer<T> =
   | { readonly kind: "ok"; readonly value: T }
   /** Ask the primary instead. `address` is `host:port` as the meta names it, and `path` includes the query. */
   | { readonly kind: "redirect"; readonly address: string; readonly path: string }
@@ -31,7 +31,7 @@ export type HttpAnswer<T> =
   | { readonly kind: "error"; readonly status: number; readonly code?: string; readonly says: string }
   | { readonly kind: "unreadable"; readonly says: string };
 
-export function readHttp<T>(reply: HttpReply, read: Reader<T>): HttpAnswer<T> {
+export function readHttp<T>(reply: HttpReply, read: Reader<T>): MetaHttpAnswer<T> {
   if (reply.status === 307) return redirectFrom(reply);
   const code = /^(ERR_[A-Z_]+)\b/.exec(reply.body.trim())?.[1];
   if (reply.status !== 200 || code !== undefined) {
@@ -64,7 +64,7 @@ export function readConfigOption(body: string): ConfigOption {
   };
 }
 
-function redirectFrom(reply: HttpReply): HttpAnswer<never> {
+function redirectFrom(reply: HttpReply): MetaHttpAnswer<never> {
   const location = reply.headers["location"];
   if (location === undefined) return { kind: "unreadable", says: "307 without a Location" };
   // Not parsed as a URL: a meta without a leader sends `http://invalid host_port/…`.

@@ -7,7 +7,7 @@ import type { Step } from "../../engine/step";
 import {
   readUnexpectedStarts,
   recordUnexpectedStart,
-  type StoppedServer,
+  type StoppedConsumerServer,
 } from "../../journal/unexpected-starts";
 import { defineStep, type Work } from "../../step-kind";
 import type { HostAccess } from "../../transports/contract";
@@ -86,6 +86,6 @@ async function startsOf(work: Work<Args>): Promise<FoundDown> {
   return starts ? { ranOn: starts.on, settled: starts.settled } : {};
 }
 
-function serverOf({ args: { consumer, since }, step: { host } }: Work<Args>): StoppedServer {
+function serverOf({ args: { consumer, since }, step: { host } }: Work<Args>): StoppedConsumerServer {
   return { host, consumer, since };
 }

@@ -9,7 +9,7 @@ import { waitFor } from "../../engine/wait";
 import { defineStep, type Work } from "../../step-kind";
 import { joinedEnsemble } from "../joined-ensemble";
 import { portsOf, type Pegasus } from "../observe";
-import { proveCluster, type Expected, type Proof } from "../verify";
+import { proveCluster, type Expected, type ClusterProof } from "../verify";
 import { downId, ensureMetaIsDown } from "./ensure-meta-is-down";
 import { leasesId, waitForLeases } from "./wait-for-leases";
 
@@ -44,7 +44,7 @@ export function proveHealthyStep({ desired, facts }: Pegasus, direction: Directi
   });
 }
 
-export const proveHealthy = defineStep<Args, Proof & Partial<Stopped>>({
+export const proveHealthy = defineStep<Args, ClusterProof & Partial<Stopped>>({
   kind: "pg.healthy",
   look: async (work) => (work.applied ? prove(work) : { done: false, found: "not proven yet" }),
   async apply(work) {
@@ -70,7 +70,7 @@ export const proveHealthy = defineStep<Args, Proof & Partial<Stopped>>({
   },
 });
 
-function prove({ args, world, result }: Work<Args>): Promise<Finding<Proof>> {
+function prove({ args, world, result }: Work<Args>): Promise<Finding<ClusterProof>> {
   const workedSince = args.metas.some(
     ({ name }) => result(ensureMetaIsDown, downId(name)).ranOn !== undefined,
   );

@@ -63,14 +63,14 @@ export async function reviewRepoint(desired: RepointDesired): Promise<RepointRev
   });
 }
 
-export interface Standing {
+export interface RepointStatus {
   /** Whether `up` has anything to do. The hosts decide this, not Pulumi's state. */
   readonly awaits: boolean;
   readonly drift: Drift;
 }
 
 /** Whether the consumer works with the migration's active side, according to the journal and its files. */
-export async function standingOf(desired: RepointDesired): Promise<Standing> {
+export async function standingOf(desired: RepointDesired): Promise<RepointStatus> {
   const wanted = wantedOf(desired);
   return withMigrationWorld(wanted.migration, async (world) => {
     const { history, act, drift } = await standing(world, wanted);

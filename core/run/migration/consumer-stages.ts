@@ -1,5 +1,5 @@
 /** What the consumers do around a move: they stop writing before it, and are repointed and released after it. Pure. */
-import type { Fence, ObservedConsumer, RepointDirection } from "../../consumer";
+import type { FenceStages, ObservedConsumer, RepointDirection } from "../../consumer";
 import type { ActiveSide } from "../../engine/operation";
 import type { Stage } from "../../engine/step";
 import type { GoOver } from "../../zookeeper/live/redirect";
@@ -60,7 +60,7 @@ export function letsGoOver(desired: MigrationDesired): boolean {
  * For a consumer that was fenced before the move. If the move is taken back, the consumer stays fenced, because its
  * half-edited files name two ensembles.
  */
-function withoutUndo({ check, stop }: Fence): Fence {
+function withoutUndo({ check, stop }: FenceStages): FenceStages {
   const each = (stages: readonly Stage[]) =>
     stages.map((stage) => ({ ...stage, steps: stage.steps.map((step) => ({ ...step, undo: undefined })) }));
   return { check: each(check), stop: each(stop) };

@@ -2,7 +2,7 @@
  * What a migration needs from a strategy. The strategy decides how the data gets from one ensemble to the other. Each
  * strategy is a file in `strategies/`, and `strategies.ts` lists them. No other file needs to know them.
  */
-import type { ComplainOptions, Fence, ObservedConsumer } from "../../consumer";
+import type { ComplainOptions, FenceStages, ObservedConsumer } from "../../consumer";
 import type { Complaint } from "../../engine/errors";
 import type { Move } from "../../engine/operation";
 import type { Plan } from "../../engine/step";
@@ -45,7 +45,7 @@ export interface DataMove {
   readonly origin: Side;
   readonly destination: Side;
   /** What stops the consumers' writes before the data moves. */
-  readonly consumerFence: Fence;
+  readonly consumerFence: FenceStages;
   /** Consumers that go over by themselves to a destination that has followed live. */
   readonly consumersGoOver: readonly GoOver[];
   /** Znodes of the consumers that are never copied. */

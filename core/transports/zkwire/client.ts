@@ -26,13 +26,13 @@ import {
   type BriefStat,
   type CreateOptions,
   type DataResult,
-  type Operation,
+  type MultiOp,
   type OperationResult,
   type Stat,
 } from "./records";
-import { type SessionOptions, ZooKeeperSession } from "./session";
+import { type ClientSessionOptions, ZooKeeperSession } from "./session";
 
-export interface ConnectOptions extends SessionOptions {
+export interface ConnectOptions extends ClientSessionOptions {
   /** A path that is put in front of all others, for example `/clickhouse`. @default none */
   readonly chroot?: string;
 }
@@ -168,7 +168,7 @@ export class ZooKeeperClient {
    * Does all operations or none. Rejects with {@link MultiFailed} for the first one that has failed. It is a single
    * request, so it must be smaller than `maxRequestBytes`. About 512 KiB is best.
    */
-  async multi(operations: readonly Operation[]): Promise<OperationResult[]> {
+  async multi(operations: readonly MultiOp[]): Promise<OperationResult[]> {
     const said = `multi of ${operations.length}`;
     const size = operations.reduce((sum, each) => sum + 96 + each.path.length + dataLength(each), 0);
     const encode = (to: JuteWriter) => {
@@ -241,7 +241,7 @@ export class ZooKeeperClient {
     if (code !== Code.ok) throw new KeeperError(this.session.host, { operation, path }, code);
   }
 
-  private multiFailed(operations: readonly Operation[], codes: readonly number[]): MultiFailed {
+  private multiFailed(operations: readonly MultiOp[], codes: readonly number[]): MultiFailed {
     // Operations before the failed one have the code ok. Operations after it have RuntimeInconsistency.
     const index = codes.findIndex((code) => code !== Code.ok && code !== Code.runtimeInconsistency);
     const failed = operations[index];
@@ -264,7 +264,7 @@ export class ZooKeeperClient {
   }
 }
 
-function dataLength(operation: Operation): number {
+function dataLength(operation: MultiOp): number {
   return "data" in operation ? (operation.data?.length ?? 0) : 0;
 }
 

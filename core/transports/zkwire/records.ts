@@ -47,7 +47,7 @@ export interface CreateOptions {
 }
 
 /** One operation of a multi. A version of −1, the default, means any. */
-export type Operation =
+export type MultiOp =
   | ({ readonly kind: "create" } & NewNode)
   | { readonly kind: "delete"; readonly path: string; readonly version?: number }
   | {
@@ -163,11 +163,7 @@ export function writeCreate(to: JuteWriter, node: NewNode): void {
 }
 
 /** `resolve` puts the chroot in front of a path. */
-export function writeOperation(
-  to: JuteWriter,
-  operation: Operation,
-  resolve: (path: string) => string,
-): void {
+export function writeOperation(to: JuteWriter, operation: MultiOp, resolve: (path: string) => string): void {
   const path = resolve(operation.path);
   const header = (code: number) => to.int(code).boolean(false).int(-1);
   switch (operation.kind) {
@@ -196,10 +192,7 @@ export function endOperations(to: JuteWriter): void {
 }
 
 /** The answer to a multi: its results, or the codes of all operations if one has failed. */
-export function readResults(
-  from: JuteReader,
-  operations: readonly Operation[],
-): OperationResult[] | number[] {
+export function readResults(from: JuteReader, operations: readonly MultiOp[]): OperationResult[] | number[] {
   const results: OperationResult[] = [];
   const codes: number[] = [];
   for (;;) {
@@ -241,7 +234,7 @@ const FLAGS: Readonly<Record<Exclude<CreateMode, object>, number>> = {
   container: 4,
 };
 
-function readResult(from: JuteReader, kind: Operation["kind"], type: number): OperationResult {
+function readResult(from: JuteReader, kind: MultiOp["kind"], type: number): OperationResult {
   switch (kind) {
     case "create": {
       const path = from.string();

@@ -16,7 +16,7 @@ import { MAX_ANSWER, NEXT_SLOW, shakeHands, type Granted, type HandshakeOptions 
 import { JuteReader, JuteWriter } from "./jute";
 import { OpCode } from "./records";
 
-export interface SessionOptions extends HandshakeOptions {
+export interface ClientSessionOptions extends HandshakeOptions {
   /** Milliseconds for the handshake, and for each request after it is sent. @default 15000 */
   readonly requestTimeoutMs?: number;
   /** Unanswered requests at a time. @default 1000 */
@@ -66,7 +66,8 @@ const AUTH_XID = -4;
 const NOTIFICATION_XID = -1;
 
 /** What a session is opened with. */
-type Terms = Granted & Required<Pick<SessionOptions, "requestTimeoutMs" | "maxInFlight" | "maxRequestBytes">>;
+type Terms = Granted &
+  Required<Pick<ClientSessionOptions, "requestTimeoutMs" | "maxInFlight" | "maxRequestBytes">>;
 
 export class ZooKeeperSession {
   /** As granted by the server, in milliseconds. */
@@ -109,7 +110,11 @@ export class ZooKeeperSession {
   }
 
   /** Opens a session over `socket`, and destroys the socket if that fails. @param host its name in errors */
-  static async open(socket: Duplex, host: string, options: SessionOptions = {}): Promise<ZooKeeperSession> {
+  static async open(
+    socket: Duplex,
+    host: string,
+    options: ClientSessionOptions = {},
+  ): Promise<ZooKeeperSession> {
     const { requestTimeoutMs = 15_000, maxInFlight = 1000, maxRequestBytes = 1_048_575 } = options;
     const granted = await shakeHands(socket, host, { ...options, requestTimeoutMs });
     return new ZooKeeperSession(socket, host, { ...granted, requestTimeoutMs, maxInFlight, maxRequestBytes });

@@ -52,7 +52,7 @@ export interface FileSet {
   readonly notes: readonly string[];
 }
 
-export type Chosen =
+export type FileSetChoice =
   | { readonly ok: true; readonly set: FileSet }
   | { readonly ok: false; readonly complaints: readonly Complaint[] };
 
@@ -60,7 +60,7 @@ export type Chosen =
  * @param atLeast the highest zxid that the server is known to have reached (`srvr`), or undefined if nobody knows;
  *   without it, we cannot notice that the whole newest log is missing
  */
-export function chooseSet(listing: Listing, atLeast: bigint | undefined): Chosen {
+export function chooseSet(listing: Listing, atLeast: bigint | undefined): FileSetChoice {
   const unknown = badNames(listing);
   if (unknown.length > 0) return { ok: false, complaints: unknown };
   const snapshots = byZxid(listing.snapshots).reverse();
@@ -104,7 +104,7 @@ export function chooseSet(listing: Listing, atLeast: bigint | undefined): Chosen
  * Chooses logs without a snapshot. That works only if they start at the very first transaction (a young 3.4 server).
  * @param listing with its logs in order
  */
-function fromNothing(listing: Listing, notes: readonly string[], atLeast: bigint | undefined): Chosen {
+function fromNothing(listing: Listing, notes: readonly string[], atLeast: bigint | undefined): FileSetChoice {
   const { where, logs } = listing;
   const next =
     "Take the files of another server of this ensemble, or restart this one so that it writes a snapshot.";

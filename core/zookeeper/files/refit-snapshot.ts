@@ -17,7 +17,7 @@ export interface RefitSnapshot {
   result(): Refitted;
 }
 
-export interface Described {
+export interface SnapshotDescription {
   readonly summary: TreeSummary;
   readonly seal: SnapshotSeal;
 }
@@ -26,7 +26,7 @@ export interface Described {
  * Summarises a snapshot without writing one. Every znode counts, even ephemerals.
  * @throws BrokenFile if the snapshot is not whole
  */
-export async function describeSnapshot(file: string, bytes: Bytes): Promise<Described> {
+export async function describeSnapshot(file: string, bytes: Bytes): Promise<SnapshotDescription> {
   const summary = new Summariser();
   const seal = await readSnapshot(file, bytes, summary);
   return { summary: summary.result(), seal };

@@ -24,7 +24,7 @@ export interface TailOptions {
   readonly now: number;
 }
 
-export interface Tail {
+export interface WrittenTail {
   /** The zxid in the log's name. Undefined if there is nothing to write, not even the end of a session. */
   readonly firstZxid: bigint | undefined;
   /** The zxid of the origin's last transaction. */
@@ -93,7 +93,7 @@ export class TailWriter {
     return this.kept.splice(0);
   }
 
-  result(): Tail {
+  result(): WrittenTail {
     const { first, originZxid, last, records, closedSessions, largest } = this;
     const created = { container: sampleOf(this.created.container), ttl: sampleOf(this.created.ttl) };
     return { firstZxid: first, originZxid, lastZxid: last, records, closedSessions, largest, created };

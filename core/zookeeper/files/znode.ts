@@ -12,8 +12,8 @@
 /** Bytes after the data: the ACL key and the stat. */
 export const ZNODE_TAIL_BYTES = 68;
 
-/** `StatPersisted`, as ZooKeeper stores it. cversion is the internal one, which only counts creates. */
-export interface Stat {
+/** A znode's stat, as ZooKeeper stores it. cversion is the internal one, which only counts creates. */
+export interface StatPersisted {
   readonly czxid: bigint;
   readonly mzxid: bigint;
   readonly ctime: bigint;
@@ -82,7 +82,7 @@ export class ZnodeView {
     return kindOf(this.buffer.readInt32BE(owner), this.buffer.readInt32BE(owner + 4));
   }
 
-  get stat(): Stat {
+  get stat(): StatPersisted {
     const at = this.dataEnd + 8;
     const long = (offset: number): bigint => this.buffer.readBigInt64BE(at + offset);
     const int = (offset: number): number => this.buffer.readInt32BE(at + offset);

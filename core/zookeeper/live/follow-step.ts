@@ -11,7 +11,7 @@ import type { Side } from "../side";
 import { targetsOf, type MoveDesired, type MoveFacts } from "../snapshot/move";
 import { stage } from "../snapshot/stage";
 import { tail } from "../snapshot/tail";
-import type { Progress } from "./relay";
+import type { RelayProgress } from "./relay";
 import { endRelay, leaderFollowed, runningRelay, startRelay, type Joinable, type Relaying } from "./running";
 
 export function followStep(desired: MoveDesired, facts: MoveFacts): Step {
@@ -106,7 +106,7 @@ export const followOrigin = defineStep<Relaying>({
   undo: ({ world }) => endRelay(world),
 });
 
-type Seen = Pick<Progress, "behind" | "proven"> & { /** In milliseconds. */ readonly at: number };
+type Seen = Pick<RelayProgress, "behind" | "proven"> & { /** In milliseconds. */ readonly at: number };
 
 /**
  * `18592 transactions behind, 8000 a second, about 3 s left`. The writers continue, so the relay catches up more slowly
@@ -120,7 +120,7 @@ export function sayProgress(before: Seen, now: Seen): string {
   return `${now.behind} transactions behind, ${rate} a second${left}`;
 }
 
-function tooSlow({ behind }: Progress): UserError {
+function tooSlow({ behind }: RelayProgress): UserError {
   return new UserError(
     `${behind} transactions behind, and not fewer for ${PATIENCE_MS / 1000} s: clients write faster than it can be relayed. ` +
       "Run the same command again when less is written, or use strategy snapshot.",

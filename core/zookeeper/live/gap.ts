@@ -10,7 +10,7 @@ import { parseFileName, showZxid } from "../files/file-name";
 import { unread, walkLog, type LogVerdict } from "../files/log";
 import { zxidIn } from "../files/txn";
 import { counterOf, zxidOrder } from "../files/zxid-order";
-import type { LogEnd } from "../snapshot/changes-after";
+import type { LogPosition } from "../snapshot/changes-after";
 import { listFiles, logsFrom } from "../snapshot/judge-files";
 import type { LiveServer } from "./ensemble";
 
@@ -22,7 +22,7 @@ export interface Missing {
    */
   readonly upTo?: bigint;
   /** Where to begin, from {@link placeOf}. @default the beginning of the log that may have the first one */
-  readonly from?: LogEnd;
+  readonly from?: LogPosition;
 }
 
 /** A leader may commit a transaction that other servers have synced a moment before its own log has it. */
@@ -37,7 +37,7 @@ const LOOK_EVERY_MS = 20;
 export async function* readMissing(
   server: LiveServer,
   { after, upTo, from }: Missing,
-): AsyncGenerator<Buffer[], LogEnd | undefined, void> {
+): AsyncGenerator<Buffer[], LogPosition | undefined, void> {
   const where = `${server.host.name}:${server.dataLogDir}/version-2`;
   let last = after;
   const batch: Buffer[] = [];
@@ -86,8 +86,8 @@ export async function* readMissing(
  * while everybody waits.
  * @returns undefined if it is not there
  */
-export async function placeOf(server: LiveServer, zxid: bigint): Promise<LogEnd | undefined> {
-  let place: LogEnd | undefined;
+export async function placeOf(server: LiveServer, zxid: bigint): Promise<LogPosition | undefined> {
+  let place: LogPosition | undefined;
   for (const name of await logNames(server, zxid - 1n)) {
     const path = `${server.dataLogDir}/version-2/${name}`;
     const bytes = await server.host.readStream(path, { withoutPadding: true });

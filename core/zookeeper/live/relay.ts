@@ -6,7 +6,7 @@
  * ensemble's log says.
  */
 import { counterOf, epochOf } from "../files/zxid-order";
-import type { LogEnd } from "../snapshot/changes-after";
+import type { LogPosition } from "../snapshot/changes-after";
 import type { LiveEnsemble, LiveServer } from "./ensemble";
 import { follow } from "./follow";
 import { placeOf, readMissing } from "./gap";
@@ -24,7 +24,7 @@ export interface RelayOptions {
   readonly spool?: SpoolOptions;
 }
 
-export interface Progress {
+export interface RelayProgress {
   /** The old ensemble's last transaction that the new one holds. */
   readonly position: bigint;
   /** Transactions that it still lacks, including failed ones. */
@@ -39,7 +39,7 @@ export interface Finished {
   /** The old ensemble's last transaction. */
   readonly lastZxid: bigint;
   /** Where its leader's log ends. */
-  readonly end: LogEnd | undefined;
+  readonly end: LogPosition | undefined;
 }
 
 export class Relay {
@@ -55,7 +55,7 @@ export class Relay {
   isReady = false;
   /** Where the log of `leader` has the transaction `last`, which the new ensemble has. */
   private place:
-    { readonly leader: LiveServer; readonly last: bigint; readonly at: LogEnd | undefined } | undefined;
+    { readonly leader: LiveServer; readonly last: bigint; readonly at: LogPosition | undefined } | undefined;
 
   private constructor(
     private readonly options: RelayOptions,
@@ -83,7 +83,7 @@ export class Relay {
     return this.options.from.servers;
   }
 
-  progress(): Progress {
+  progress(): RelayProgress {
     const { position, proven } = this.submission;
     const toReread = between(this.place?.last ?? this.options.seed, position);
     return { position, behind: between(position, this.newest), proven, toReread };

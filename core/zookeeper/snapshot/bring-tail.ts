@@ -11,11 +11,11 @@ import { chainLogs, type Chain, type LogFacts } from "../files/chain-logs";
 import { reachesServer } from "../files/choose-set";
 import { parseFileName, showZxid } from "../files/file-name";
 import { unread, walkLog } from "../files/log";
-import { TailWriter, type Tail, type TailOptions } from "../files/tail-writer";
+import { TailWriter, type WrittenTail, type TailOptions } from "../files/tail-writer";
 import { zxidIn } from "../files/txn";
 import type { CopiedSet } from "./copy-set";
 import { type Folders, listFiles, logsFrom } from "./judge-files";
-import { complainTail, type Limits } from "./unfit";
+import { complainTail, type ServerLimits } from "./unfit";
 import { writeToEach } from "./write-to-each";
 
 export interface TailSource {
@@ -29,10 +29,10 @@ export interface TailSource {
 export interface TailTarget {
   readonly hosts: readonly HostAccess[];
   readonly dataLogDir: string;
-  readonly limits: Limits;
+  readonly limits: ServerLimits;
 }
 
-export interface BroughtTail extends Tail {
+export interface BroughtTail extends WrittenTail {
   /** Name of the log that every server of the destination got. Undefined if nothing was left to copy. */
   readonly log: string | undefined;
   /** The origin's logs, up to their end. */

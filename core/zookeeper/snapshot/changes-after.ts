@@ -5,7 +5,7 @@ import { txnName } from "../files/txn-types";
 import { listFiles, type Folders } from "./judge-files";
 
 /** The position up to which a server's logs were read. */
-export interface LogEnd {
+export interface LogPosition {
   readonly log: string;
   readonly bytes: number;
 }
@@ -17,7 +17,7 @@ export interface LogEnd {
 export async function changesAfter(
   host: HostAccess,
   folders: Folders,
-  end: LogEnd | undefined,
+  end: LogPosition | undefined,
 ): Promise<readonly string[] | undefined> {
   if (!end) return undefined;
   const { logs } = await listFiles(host, folders);

@@ -11,7 +11,7 @@ import { OpCode } from "../files/txn-types";
 import { END_FOLD } from "./offline-start";
 import type { Folders, JudgedFiles } from "./judge-files";
 import { judgeServer, requireSet } from "./judge-files";
-import type { Limits } from "./unfit";
+import type { ServerLimits } from "./unfit";
 import { complainUnfit } from "./unfit";
 
 export interface Staging {
@@ -38,7 +38,7 @@ export interface CopiedSet {
  */
 export async function copySet(
   staging: Staging,
-  destination: { readonly where: string; readonly limits: Limits },
+  destination: { readonly where: string; readonly limits: ServerLimits },
 ): Promise<CopiedSet> {
   const listing = await copyJudged(staging);
   const set = requireSet(listing);

@@ -20,10 +20,10 @@ import { FIRST_SESSION_MS } from "../live/transaction";
 import { fold } from "./fold";
 import { targetsOf, type MoveDesired, type MoveFacts } from "./move";
 import { stage } from "./stage";
-import { complainUnfit, kindsDeletedBy, limitsOfSide, type Limits } from "./unfit";
+import { complainUnfit, kindsDeletedBy, limitsOfSide, type ServerLimits } from "./unfit";
 import { writeToEach } from "./write-to-each";
 
-interface Args extends Limits {
+interface Args extends ServerLimits {
   /** Servers that get the snapshot, and their folders. */
   readonly to: readonly string[];
   readonly dataDir: string;

@@ -25,7 +25,7 @@ interface Args extends Ensemble {
 }
 
 /** What was compared, for the report. */
-export interface Proof extends ExpectedTree {
+export interface TreeProof extends ExpectedTree {
   readonly servers: readonly string[];
   /** Servers whose whole tree was compared. */
   readonly trees: readonly string[];
@@ -49,7 +49,7 @@ export function proveStep({ destination, follows }: MoveDesired, facts: MoveFact
   });
 }
 
-export const prove = defineStep<Args, Proof>({
+export const prove = defineStep<Args, TreeProof>({
   kind: "zk.prove",
   id: "prove",
   look: onceDone("proven", "not proven yet"),

@@ -9,9 +9,9 @@ import type { Side } from "../side";
 import type { CopiedSet } from "./copy-set";
 import { copySet, removeStaged } from "./copy-set";
 import { stagingOf, targetsOf, type MoveDesired, type MoveFacts } from "./move";
-import { limitsOfSide, type Limits } from "./unfit";
+import { limitsOfSide, type ServerLimits } from "./unfit";
 
-interface Args extends Limits {
+interface Args extends ServerLimits {
   /** The server whose files are taken. */
   readonly from: string;
   readonly dataDir: string;

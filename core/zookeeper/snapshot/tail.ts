@@ -9,14 +9,14 @@ import { defineStep, onceDone } from "../../step-kind";
 import { sessionsIn } from "../files/snapshot";
 import { stop, stopId } from "../service/stop";
 import { bringTail } from "./bring-tail";
-import type { LogEnd } from "./changes-after";
+import type { LogPosition } from "./changes-after";
 import { fold } from "./fold";
 import { targetsOf, type MoveDesired, type MoveFacts } from "./move";
 import { noWrites } from "./no-writes";
 import { stage } from "./stage";
-import { limitsOfSide, unknownTypes, type Limits } from "./unfit";
+import { limitsOfSide, unknownTypes, type ServerLimits } from "./unfit";
 
-interface Args extends Limits {
+interface Args extends ServerLimits {
   /** The server whose files are taken. */
   readonly from: string;
   readonly dataDir: string;
@@ -36,7 +36,7 @@ export interface Tail {
   /** The destination's last transaction, once it has loaded the log. */
   readonly zxid: string;
   /** Where to continue reading the origin's logs, to find what was written later. */
-  readonly end?: LogEnd;
+  readonly end?: LogPosition;
 }
 
 export function tailStep(desired: MoveDesired, facts: MoveFacts): Step {

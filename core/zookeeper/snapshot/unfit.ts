@@ -5,13 +5,13 @@
  * After the fence, we only check the little that was written since.
  */
 import type { Complaint } from "../../engine/errors";
-import type { Tail } from "../files/tail-writer";
+import type { WrittenTail } from "../files/tail-writer";
 import type { Sample, TreeSummary } from "../files/tree-summary";
 import { OpCode, UNKNOWN_TO_34 } from "../files/txn-types";
 import type { ZnodeKind } from "../files/znode";
 import { knowsContainers, type Side } from "../side";
 
-export interface Limits {
+export interface ServerLimits {
   /** Bytes. */
   readonly juteMaxBuffer: number;
   /** Whether these servers keep TTL znodes. */
@@ -22,13 +22,13 @@ export interface Limits {
   readonly acceptDataLoss: boolean;
 }
 
-export function limitsOfSide(side: Side, acceptDataLoss: boolean): Limits {
+export function limitsOfSide(side: Side, acceptDataLoss: boolean): ServerLimits {
   const { juteMaxBuffer, extendedTypes } = side;
   return { juteMaxBuffer, extendedTypes, containers: knowsContainers(side), acceptDataLoss };
 }
 
 /** Kinds that these servers do not know, or have not enabled. They take such znodes for ephemerals of dead sessions. */
-export function kindsDeletedBy({ containers, extendedTypes }: Limits): ReadonlySet<ZnodeKind> {
+export function kindsDeletedBy({ containers, extendedTypes }: ServerLimits): ReadonlySet<ZnodeKind> {
   return new Set<ZnodeKind>([
     ...(containers ? [] : (["container"] as const)),
     ...(extendedTypes ? [] : (["ttl", "ttl353"] as const)),
@@ -39,7 +39,7 @@ export function kindsDeletedBy({ containers, extendedTypes }: Limits): ReadonlyS
  * Types of transactions that we rewrite in older terms for these servers: types that they do not know, types whose
  * znodes they would delete, and `reconfig`, which is not about their ensemble.
  */
-export function unknownTypes(limits: Limits): ReadonlySet<number> {
+export function unknownTypes(limits: ServerLimits): ReadonlySet<number> {
   const deleted = kindsDeletedBy(limits);
   return new Set([
     OpCode.reconfig,
@@ -49,7 +49,7 @@ export function unknownTypes(limits: Limits): ReadonlySet<number> {
 }
 
 /** @param where the servers that are to load the tree, for the message */
-export function complainUnfit(where: string, limits: Limits, tree: TreeSummary): Complaint[] {
+export function complainUnfit(where: string, limits: ServerLimits, tree: TreeSummary): Complaint[] {
   return [
     ...complainLargest(where, limits, { what: "a znode", ...tree.largest }),
     ...complainDeleted(where, limits, [
@@ -61,7 +61,11 @@ export function complainUnfit(where: string, limits: Limits, tree: TreeSummary):
 }
 
 /** Like {@link complainUnfit}, for what was written since. */
-export function complainTail(where: string, limits: Limits, { largest, created }: Tail): Complaint[] {
+export function complainTail(
+  where: string,
+  limits: ServerLimits,
+  { largest, created }: WrittenTail,
+): Complaint[] {
   return [
     ...complainLargest(where, limits, { what: "a transaction", ...largest }),
     ...complainDeleted(where, limits, [
@@ -73,7 +77,7 @@ export function complainTail(where: string, limits: Limits, { largest, created }
 
 function complainLargest(
   where: string,
-  limits: Limits,
+  limits: ServerLimits,
   { what, path, bytes }: { readonly what: string; readonly path: string; readonly bytes: number },
 ): Complaint[] {
   // A znode is in one record with its path and stat (DataTree.serializeNode), so we leave some room for them.
@@ -93,7 +97,7 @@ function complainLargest(
 
 function complainDeleted(
   where: string,
-  limits: Limits,
+  limits: ServerLimits,
   found: readonly (readonly [kind: ZnodeKind, name: string, sample: Sample])[],
 ): Complaint[] {
   if (limits.acceptDataLoss) return [];

@@ -6,7 +6,7 @@
  * Each create and its delete are in one multi. So a copy that is killed leaves none of these children behind, and a
  * watcher sees none. A parent's final ACL is set after its pairs, because it may not let us create any more.
  */
-import type { Acl, Operation } from "../../transports/zkwire";
+import type { Acl, MultiOp } from "../../transports/zkwire";
 import { childPath } from "./endpoint";
 import { TreeStopped } from "./errors";
 import type { TreeWriter } from "./write";
@@ -94,7 +94,7 @@ export function refuseTakenName(parent: string, children: readonly string[]): vo
   });
 }
 
-function repeat(parent: string, pairs: number): (readonly [Operation, Operation])[] {
+function repeat(parent: string, pairs: number): (readonly [MultiOp, MultiOp])[] {
   const path = childPath(parent, CHILD);
   const pair = [
     { kind: "create", path, data: null },

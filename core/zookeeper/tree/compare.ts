@@ -10,7 +10,7 @@ import { childPath, type TreeEndpoint } from "./endpoint";
 import { Frontier, type Directory, type Group, type Visitor } from "./frontier";
 import { addRoots, checkRoots, READERS, visited, WALK, type TreeOptions } from "./options";
 import { Meter } from "./progress";
-import { everCreated, TreeReader, type Described } from "./read";
+import { everCreated, TreeReader, type ZnodeMetadata } from "./read";
 import { refuseMasked } from "./refuse";
 import { LIMITS, pieces } from "./write";
 
@@ -78,8 +78,8 @@ type CompareDirectory = Directory & { readonly share: number };
 interface Pair {
   readonly path: string;
   readonly share: number;
-  readonly here: Described;
-  readonly there: Described;
+  readonly here: ZnodeMetadata;
+  readonly there: ZnodeMetadata;
 }
 
 const KEPT = 1_000;
@@ -168,7 +168,7 @@ class Comparison implements Visitor<CompareDirectory> {
     }
   }
 
-  private compareAcl(path: string, here: Described, there: Described): void {
+  private compareAcl(path: string, here: ZnodeMetadata, there: ZnodeMetadata): void {
     if (isMasked(here.acl)) throw refuseMasked(this.from.endpoint, path);
     if (isMasked(there.acl)) throw refuseMasked(this.to.endpoint, path);
     if (!sameAcl(here.acl, there.acl))
@@ -181,7 +181,7 @@ class Comparison implements Visitor<CompareDirectory> {
   }
 }
 
-function persistent(described: Described | undefined): Described | undefined {
+function persistent(described: ZnodeMetadata | undefined): ZnodeMetadata | undefined {
   return described?.stat.ephemeralOwner === 0n ? described : undefined;
 }
 
@@ -190,6 +190,6 @@ function sameData(one: Buffer | null | undefined, other: Buffer | null | undefin
   return one && other ? one.equals(other) : one === other;
 }
 
-function sayLength({ stat }: Described): string {
+function sayLength({ stat }: ZnodeMetadata): string {
   return `${stat.dataLength} bytes`;
 }

@@ -3,7 +3,7 @@
  *
  * A directory that this run created is empty on the target, so a first copy reads nothing there.
  */
-import type { Acl, Operation } from "../../transports/zkwire";
+import type { Acl, MultiOp } from "../../transports/zkwire";
 import { isMasked, letsIn, openedFor, sameAcl } from "./acl";
 import { Carrier, refuseTakenName } from "./carry";
 import { NO_COUNTS, type CopyCounts } from "./copy-counts";
@@ -12,7 +12,7 @@ import { refuseEphemeral, refuseMasked, refuseReserved } from "./refuse";
 import { Frontier, type Directory, type Group, type Visitor } from "./frontier";
 import { visited, WALK, type CopyOptions } from "./options";
 import { Meter } from "./progress";
-import { everCreated, type Described, type TreeReader } from "./read";
+import { everCreated, type ZnodeMetadata, type TreeReader } from "./read";
 import { removeBelow } from "./remove";
 import { pieces, type TreeWriter } from "./write";
 
@@ -32,8 +32,8 @@ export interface CopyDirectory extends Directory {
 interface Job {
   readonly path: string;
   readonly directory: CopyDirectory;
-  readonly here: Described;
-  readonly there?: Described;
+  readonly here: ZnodeMetadata;
+  readonly there?: ZnodeMetadata;
 }
 
 interface CopyAccess {
@@ -130,7 +130,7 @@ export class TreeCopy implements Visitor<CopyDirectory> {
     directory,
     here,
     there,
-  }: Omit<Job, "here"> & { readonly here: Described | undefined }): Job | undefined {
+  }: Omit<Job, "here"> & { readonly here: ZnodeMetadata | undefined }): Job | undefined {
     if (!here) return undefined;
     if (here.stat.ephemeralOwner !== 0n) {
       this.counts.ephemerals++;
@@ -149,7 +149,7 @@ export class TreeCopy implements Visitor<CopyDirectory> {
       this.to.contents(sameSize.map(({ path }) => path)),
     ]);
     const before = new Map(sameSize.map(({ path }, index) => [path, found[index]]));
-    const operations: Operation[] = [];
+    const operations: MultiOp[] = [];
     const acls: Promise<void>[] = [];
     const done: (() => void)[] = [];
     for (const [index, job] of jobs.entries()) {

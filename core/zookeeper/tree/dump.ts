@@ -11,7 +11,7 @@ import { childPath, type TreeEndpoint } from "./endpoint";
 import { Frontier, type Directory, type Group, type Visitor } from "./frontier";
 import { addRoots, checkRoots, READERS, visited, WALK, type TreeOptions } from "./options";
 import { Meter } from "./progress";
-import { everCreated, TreeReader, type Described } from "./read";
+import { everCreated, TreeReader, type ZnodeMetadata } from "./read";
 import { refuseMasked } from "./refuse";
 import { LIMITS, pieces } from "./write";
 
@@ -113,7 +113,7 @@ class Dump implements Visitor<DumpDirectory> {
     items: readonly {
       readonly directory: DumpDirectory;
       readonly path: string;
-      readonly found?: Described;
+      readonly found?: ZnodeMetadata;
     }[],
   ): Promise<void> {
     const present = items.filter(({ found }) => found);

@@ -9,7 +9,7 @@ import { createHash } from "node:crypto";
 import { Readable } from "node:stream";
 import { createGunzip } from "node:zlib";
 import { Refusal } from "../../engine/errors";
-import type { Acl, Operation } from "../../transports/zkwire";
+import type { Acl, MultiOp } from "../../transports/zkwire";
 import { letsIn, openedFor } from "./acl";
 import { Carrier } from "./carry";
 import { parseLine, type DumpEnd, type DumpHeader, type DumpLine, type DumpZnode } from "./dump-format";
@@ -90,7 +90,7 @@ const BATCH_BYTES = 512 * 1024;
 const IN_FLIGHT = 8;
 
 class Load {
-  private operations: Operation[] = [];
+  private operations: MultiOp[] = [];
   private bytes = 0;
   private readonly sent: Promise<void>[] = [];
   private readonly late = new Map<string, readonly Acl[]>();

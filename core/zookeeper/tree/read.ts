@@ -17,7 +17,7 @@ import { at, type TreeEndpoint } from "./endpoint";
 import { explain } from "./errors";
 import { Sessions } from "./sessions";
 
-export interface Described {
+export interface ZnodeMetadata {
   readonly acl: readonly Acl[];
   readonly stat: BriefStat;
 }
@@ -43,7 +43,7 @@ export class TreeReader {
   }
 
   /** ACL and stat of each path. Undefined if there is no znode. */
-  describe(paths: readonly string[]): Promise<(Described | undefined)[]> {
+  describe(paths: readonly string[]): Promise<(ZnodeMetadata | undefined)[]> {
     return this.sliced(paths, (client, slice) =>
       client.getACLs(slice.map((path) => at(this.endpoint, path))),
     );

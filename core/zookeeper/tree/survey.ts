@@ -7,7 +7,7 @@ import { childPath, type TreeEndpoint } from "./endpoint";
 import { Frontier, type Directory, type Group, type Visitor } from "./frontier";
 import { addRoots, checkRoots, READERS, visited, WALK, type TreeOptions } from "./options";
 import { Meter } from "./progress";
-import { everCreated, TreeReader, type Described } from "./read";
+import { everCreated, TreeReader, type ZnodeMetadata } from "./read";
 
 export interface TreeSurvey {
   /** Without ephemerals. */
@@ -113,7 +113,7 @@ class Survey implements Visitor<SurveyDirectory> {
     return { znodes: meter.znodes, bytes: meter.bytes, largest, ephemerals, sequences, masked };
   }
 
-  private count(path: string, { acl, stat }: Described): void {
+  private count(path: string, { acl, stat }: ZnodeMetadata): void {
     if (stat.ephemeralOwner !== 0n) {
       this.ephemerals++;
       return;

@@ -4,41 +4,45 @@
  * Callers wait until a znode is written before they write what is below it. So any session can carry any multi, and
  * parents still exist before their children.
  */
-import type { Acl, Operation, Stat, ZooKeeperClient } from "../../transports/zkwire";
+import type { Acl, MultiOp, Stat, ZooKeeperClient } from "../../transports/zkwire";
 import { at, type TreeEndpoint } from "./endpoint";
 import { explain } from "./errors";
 import { Sessions } from "./sessions";
 
-export interface Limits {
+export interface BatchLimits {
   /** Bytes of one multi. A single larger operation goes alone. @default 524288 */
   readonly bytes: number;
   /** Operations of one multi. @default 500 */
   readonly count: number;
 }
 
-export const LIMITS: Limits = { bytes: 512 * 1024, count: 500 };
+export const LIMITS: BatchLimits = { bytes: 512 * 1024, count: 500 };
 
 export class TreeWriter {
   private constructor(
     readonly endpoint: TreeEndpoint,
     private readonly sessions: Sessions,
-    readonly limits: Limits,
+    readonly limits: BatchLimits,
   ) {}
 
-  static async open(endpoint: TreeEndpoint, sessions: number, limits: Limits = LIMITS): Promise<TreeWriter> {
+  static async open(
+    endpoint: TreeEndpoint,
+    sessions: number,
+    limits: BatchLimits = LIMITS,
+  ): Promise<TreeWriter> {
     return new TreeWriter(endpoint, await Sessions.open(endpoint, sessions), limits);
   }
 
   /** Applies the operations in this order, all on one session. Each multi is all or nothing. */
-  async apply(operations: readonly Operation[]): Promise<void> {
+  async apply(operations: readonly MultiOp[]): Promise<void> {
     const cut = pieces(operations, this.limits, (each) => this.sizeOf(each));
     await this.send(cut.map((piece) => piece.map(this.resolved)));
   }
 
   /** Like {@link apply}, for pairs that must stay in one multi. */
-  async applyPairs(pairs: readonly (readonly [Operation, Operation])[]): Promise<void> {
+  async applyPairs(pairs: readonly (readonly [MultiOp, MultiOp])[]): Promise<void> {
     const limits = { ...this.limits, count: Math.max(1, Math.floor(this.limits.count / 2)) };
-    const size = (pair: readonly Operation[]) => pair.reduce((sum, each) => sum + this.sizeOf(each), 0);
+    const size = (pair: readonly MultiOp[]) => pair.reduce((sum, each) => sum + this.sizeOf(each), 0);
     await this.send(pieces(pairs, limits, size).map((piece) => piece.flat().map(this.resolved)));
   }
 
@@ -60,17 +64,17 @@ export class TreeWriter {
     return this.sessions.close();
   }
 
-  private async send(multis: readonly (readonly Operation[])[]): Promise<void> {
+  private async send(multis: readonly (readonly MultiOp[])[]): Promise<void> {
     if (multis.length === 0) return;
     await this.single((client) => Promise.all(multis.map((each) => client.multi(each))));
   }
 
-  private readonly resolved = (operation: Operation): Operation => ({
+  private readonly resolved = (operation: MultiOp): MultiOp => ({
     ...operation,
     path: at(this.endpoint, operation.path),
   });
 
-  private sizeOf(operation: Operation): number {
+  private sizeOf(operation: MultiOp): number {
     return operationBytes(operation) + (this.endpoint.chroot?.length ?? 0);
   }
 
@@ -84,7 +88,7 @@ export class TreeWriter {
 }
 
 /** Cuts a list, in its order, into pieces within the limits. */
-export function pieces<T>(all: readonly T[], limits: Limits, bytesOf: (each: T) => number): T[][] {
+export function pieces<T>(all: readonly T[], limits: BatchLimits, bytesOf: (each: T) => number): T[][] {
   const cut: T[][] = [];
   let bytes = Infinity;
   let piece: T[] = [];
@@ -101,7 +105,7 @@ export function pieces<T>(all: readonly T[], limits: Limits, bytesOf: (each: T) 
 }
 
 /** Bytes that an operation takes in a multi. The estimate is rather too high than too low. */
-function operationBytes(operation: Operation): number {
+function operationBytes(operation: MultiOp): number {
   const data = "data" in operation ? (operation.data?.length ?? 0) : 0;
   const acl = operation.kind === "create" ? (operation.acl ?? []) : [];
   return 64 + Buffer.byteLength(operation.path) + data + acl.reduce((sum, { id }) => sum + 32 + id.length, 0);

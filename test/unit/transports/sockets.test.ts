@@ -6,7 +6,7 @@ import {
   isListening,
   listenersOn,
   listenersOnPorts,
-  type Connection,
+  type TcpConnection,
 } from "../../../core/transports/sockets";
 import { endOf } from "../sockets";
 import { shellHost } from "../shell";
@@ -69,7 +69,7 @@ test("an IPv4 client of a server that listens on IPv6 goes by its IPv4 address",
   const own = { address: "127.0.0.1", port };
   const peer = { address: "127.0.0.1", port: localPort };
   // Other programs on this machine may connect from a port with the server's number.
-  const isOurs = (one: Connection) => [one.own.port, one.peer.port].includes(localPort ?? 0);
+  const isOurs = (one: TcpConnection) => [one.own.port, one.peer.port].includes(localPort ?? 0);
   expect((await connectionsOf(host, { own: port })).filter(isOurs)).toEqual([{ own, peer }]);
   expect((await connectionsOf(host, { peer: port })).filter(isOurs)).toEqual([{ own: peer, peer: own }]);
   expect(await connectionsOf(host)).toContainEqual({ own, peer });

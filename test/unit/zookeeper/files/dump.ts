@@ -8,7 +8,7 @@
 import { createHash } from "node:crypto";
 import { walkSnapshot, type SnapshotVisitor } from "../../../../core/zookeeper/files/snapshot";
 import type { Bytes } from "../../../../core/zookeeper/files/jute-stream";
-import type { Stat, ZnodeKind, ZnodeView } from "../../../../core/zookeeper/files/znode";
+import type { StatPersisted, ZnodeKind, ZnodeView } from "../../../../core/zookeeper/files/znode";
 
 export interface Acl {
   readonly perms: number;
@@ -25,7 +25,7 @@ export interface DumpedZnode {
   readonly dataBytes: number;
   /** undefined if the file lacks the list. */
   readonly acl: readonly Acl[] | undefined;
-  readonly stat: Stat;
+  readonly stat: StatPersisted;
 }
 
 /** @throws BrokenFile where the snapshot stops making sense. Do not trust the znodes before that place either */

@@ -6,7 +6,7 @@ import { inOlderTerms } from "../../../../core/zookeeper/files/older-txn";
 import { computeTree } from "../../../../core/zookeeper/files/expected-tree";
 import { describeSnapshot } from "../../../../core/zookeeper/files/refit-snapshot";
 import { sessionsIn } from "../../../../core/zookeeper/files/snapshot";
-import { TailWriter, type Tail } from "../../../../core/zookeeper/files/tail-writer";
+import { TailWriter, type WrittenTail } from "../../../../core/zookeeper/files/tail-writer";
 import { changesOf, txnOf } from "../../../../core/zookeeper/files/txn";
 import { OpCode, UNKNOWN_TO_34 } from "../../../../core/zookeeper/files/txn-types";
 import { unknownTypes } from "../../../../core/zookeeper/snapshot/unfit";
@@ -31,7 +31,7 @@ async function tailOf(
   snapshot: string,
   log: string,
   unknown: ReadonlySet<number> = new Set(),
-): Promise<{ bytes: Buffer; tail: Tail }> {
+): Promise<{ bytes: Buffer; tail: WrittenTail }> {
   const writer = new TailWriter(log, {
     after: BigInt(`0x${snapshot.split(".")[1]}`),
     sessions: await sessionsIn(snapshot, plain(version, snapshot)),
