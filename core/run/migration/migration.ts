@@ -16,8 +16,6 @@ import type { EnsembleDesired } from "../../zookeeper/desired";
 import { observeEnsemble } from "../../zookeeper/observe";
 import { sideOfManaged } from "../../zookeeper/side";
 import { complainQuorumServes } from "../../zookeeper/snapshot/observe";
-import { touchedSince } from "../../zookeeper/snapshot/untouched";
-import { worksOn } from "../consumers/consumers";
 import type { Repointed } from "../consumers/repoint";
 import { repointConsumer, StaysFenced, wantedOf } from "../consumers/repoint";
 import { refuseAnother } from "../session/journals";
@@ -36,9 +34,9 @@ import { guard, NotRolledBack, RolledBack, takeBackHarmless } from "./guard";
 import type { History, RunOf } from "./history";
 import { isStandby, readHistory } from "./history";
 import type { Act } from "./next";
-import { next } from "./next";
+import { howToMove, next } from "./next";
 import { foundOf } from "./review";
-import { sideOf } from "./sides";
+import { isUnused } from "./unused";
 import { planBack, refuseNewClients } from "./way-back";
 import { wishOf } from "./wish";
 
@@ -127,23 +125,20 @@ async function carryOut(session: Session, desired: MigrationDesired, act: Act): 
       await takeBackPending(session, desired, act.run);
       return undefined;
     case "move":
-      return move(session, desired, act);
+      return move(session, desired, act.to);
     case "finalize":
       return session.run(planFinalize(desired));
   }
 }
 
-async function move(
-  session: Session,
-  desired: MigrationDesired,
-  { to, undoable }: Extract<Act, { kind: "move" }>,
-): Promise<Run | undefined> {
+async function move(session: Session, desired: MigrationDesired, to: ActiveSide): Promise<Run | undefined> {
   const { world, progress } = session;
   const history = readHistory(await session.runs());
-  if (undoable && (await isUnused({ world, desired, history }))) {
+  const how = await howToMove(history, to, () => isUnused({ world, desired, history }));
+  if (how.kind === "take back") {
     progress.say("nobody has used the target yet: the source continues with its own, unchanged files");
     for (const run of history.halfRepointed) await session.takeBack(run);
-    await takeBackHarmless(session, undoable, hostsOfSide(desired, "target"));
+    await takeBackHarmless(session, how.run, hostsOfSide(desired, "target"));
     return undefined;
   }
   const plan = await planTo({ world, desired, history }, to);
@@ -204,17 +199,4 @@ async function takeBackPending(session: Session, desired: MigrationDesired, run:
 
 async function serves(world: World, ensemble: EnsembleDesired): Promise<boolean> {
   return complainQuorumServes(await observeEnsemble(world, sideOfManaged(ensemble))).length === 0;
-}
-
-/**
- * Whether nobody has used the target yet. If no server of the target answers, only the declared consumers count,
- * and none of them was repointed.
- */
-export async function isUnused(context: Context): Promise<boolean> {
-  const { world, desired, history } = context;
-  const target = sideOf(desired.target);
-  const work = await Promise.all(desired.consumers.map((consumer) => worksOn(context, consumer, target)));
-  if (work.includes(true)) return false;
-  const seen = await touchedSince(history.undoable, world, target);
-  return seen === "untouched" || (seen === "unknown" && desired.consumers.length > 0);
 }

@@ -2,7 +2,7 @@
  * The one place that decides what happens next. It takes what the journal says and what the user wants, and returns
  * what to do, in order. The preview, Pulumi's diff, `up` and `destroy` all ask here, so they cannot disagree.
  *
- * Pure: the code that carries out the acts looks at the hosts.
+ * Nothing here looks at a host: the callers do that.
  */
 import type { Complaint } from "../../engine/errors";
 import { Refusal } from "../../engine/errors";
@@ -28,8 +28,8 @@ export type Act =
   | { readonly kind: "take back"; readonly run: RunOf<Move> }
   /** Takes back what could not be reached when the move was taken back. Nobody waits for it. */
   | { readonly kind: "tidy"; readonly run: RunOf<Move> }
-  /** `undoable`: the move that can be taken back instead, if nobody has used the target yet. */
-  | { readonly kind: "move"; readonly to: ActiveSide; readonly undoable?: Run }
+  /** {@link howToMove} says how, when its turn has come. */
+  | { readonly kind: "move"; readonly to: ActiveSide }
   | { readonly kind: "finalize" };
 
 /**
@@ -46,11 +46,25 @@ export function next(history: History, wish: Wish): readonly Act[] {
     const act = settle(unfinished, wish);
     return [act, ...next(afterwards(history, act), wish)];
   }
-  if (history.active !== wish.active) {
-    const undoable = wish.active === "source" ? history.undoable : undefined;
-    return [{ kind: "move", to: wish.active, undoable }];
-  }
+  if (history.active !== wish.active) return [{ kind: "move", to: wish.active }];
   return wish.finalized && !history.finalized ? [{ kind: "finalize" }] : [];
+}
+
+export type HowToMove =
+  /** Takes back the move that made the target active. The source goes on with its own files. */
+  { readonly kind: "take back"; readonly run: Run } | { readonly kind: "plan" };
+
+/**
+ * A way back needs no plan if nobody has used the target. That can change at any moment, so ask right before the move.
+ * @param isUnused looks at the hosts. It is called only if the journal leaves the question open.
+ */
+export async function howToMove(
+  { undoable }: History,
+  to: ActiveSide,
+  isUnused: () => Promise<boolean>,
+): Promise<HowToMove> {
+  if (to === "source" && undoable && (await isUnused())) return { kind: "take back", run: undoable };
+  return { kind: "plan" };
 }
 
 /** What a consumer's own resource does once the data is on that side. */

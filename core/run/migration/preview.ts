@@ -24,11 +24,11 @@ import type { MigrationDesired } from "./desired";
 import { reviewFinalize } from "./finalize";
 import { complainForward, observeForward, planForward } from "./forward";
 import { isStandby } from "./history";
-import { isUnused } from "./migration";
 import type { Act } from "./next";
-import { isSettled, next } from "./next";
+import { howToMove, isSettled, next } from "./next";
 import { rehearse } from "./rehearse";
 import { reviewForward } from "./review";
+import { isUnused } from "./unused";
 import { planBack, refuseNewClients } from "./way-back";
 import { wishOf } from "./wish";
 
@@ -58,11 +58,11 @@ export async function previewMigration(desired: MigrationDesired, caller: Caller
         const { closes, steps } = reviewFinalize(desired);
         return shown([["Closes", closes]], steps);
       }
-      case "move":
-        if (first.undoable && (await isUnused(context))) {
-          return takeBack(first.undoable, "nothing: nobody has used the target yet");
-        }
+      case "move": {
+        const how = await howToMove(history, first.to, () => isUnused(context));
+        if (how.kind === "take back") return takeBack(how.run, "nothing: nobody has used the target yet");
         return first.to === "target" ? previewForward(context, caller) : previewBack(context, caller);
+      }
     }
   });
 }

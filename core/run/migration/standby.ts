@@ -28,8 +28,10 @@ import type { MigrationDesired } from "./desired";
 import { guard, takeBackHarmless } from "./guard";
 import type { History } from "./history";
 import { readHistory } from "./history";
-import { guardedBy, isUnused } from "./migration";
+import { guardedBy } from "./migration";
+import { howToMove } from "./next";
 import { sideOf } from "./sides";
+import { isUnused } from "./unused";
 import { planBack } from "./way-back";
 import { wishOf } from "./wish";
 
@@ -63,7 +65,8 @@ async function prepare(session: Session, desired: MigrationDesired, history: His
     return;
   }
   if (standby) await takeBackHarmless(session, standby, guarded.destinationHosts);
-  if (history.undoable && (await isUnused({ world, desired, history }))) throw new Refusal([UNUSED]);
+  const how = await howToMove(history, "source", () => isUnused({ world, desired, history }));
+  if (how.kind === "take back") throw new Refusal([UNUSED]);
   const plan = await planBack({ world, desired, history });
   if (!isFollowing(plan)) throw new Refusal([CANNOT_FOLLOW]);
   const operation: Move = { ...moveTo("source"), standby: true };

@@ -8,7 +8,7 @@ import { moveTo } from "../../../core/engine/operation";
 import type { Step } from "../../../core/engine/step";
 import { readHistory } from "../../../core/run/migration/history";
 import type { Act, Wish } from "../../../core/run/migration/next";
-import { isSettled, next, nextOfConsumer } from "../../../core/run/migration/next";
+import { howToMove, isSettled, next, nextOfConsumer } from "../../../core/run/migration/next";
 import { planOf, runWith, step } from "../engine/scene";
 
 interface Told {
@@ -105,9 +105,9 @@ test("every state and every wish", () => {
      source, finalized        refuse: finalized: found true, while active: source is asked for
    on the target, ck still fenced:
      target                   nothing
-     source                   move to the source (or take back, if unused)
+     source                   move to the source
      target, other arguments  nothing
-     source, other arguments  move to the source (or take back, if unused)
+     source, other arguments  move to the source
      target, finalized        refuse: finalized: found true, while ck not repointed yet
      source, finalized        refuse: finalized: found true, while active: source is asked for
    on the target, ck half repointed:
@@ -163,6 +163,25 @@ test("every state and every wish", () => {
   `);
 });
 
+test("a move is taken back instead only if journal and hosts agree that nobody has used the target", async () => {
+  const rows: string[] = [];
+  for (const [state, told] of Object.entries(STATES)) {
+    for (const to of ["target", "source"] as const) {
+      for (const isUnused of [true, false]) {
+        const look = jest.fn(async () => isUnused);
+        const how = await howToMove(readHistory(runsOf(told)), to, look);
+        const says = how.kind === "plan" ? "plan" : `take back ${how.run.id}`;
+        if (look.mock.calls.length === 0) expect(says).toBe("plan");
+        else rows.push(`${state}; to the ${to}; ${isUnused ? "unused" : "used"}: ${says}`);
+      }
+    }
+  }
+  expect(rows).toEqual([
+    "on the target, ck still fenced; to the source; unused: take back run-0",
+    "on the target, ck still fenced; to the source; used: plan",
+  ]);
+});
+
 test("a consumer is repointed once the data is there, and gone on with as long as it is asked for as it was planned", () => {
   const states = Object.entries(STATES).map(([state, told]) => {
     const act = (to: ActiveSide, isStillWanted = true) =>
@@ -209,7 +228,7 @@ function decide(told: readonly Told[], wish: Partial<Wish>): string {
 function say(act: Act): string {
   switch (act.kind) {
     case "move":
-      return `move to the ${act.to}${act.undoable ? " (or take back, if unused)" : ""}`;
+      return `move to the ${act.to}`;
     case "finalize":
       return "finalize";
     default:
