@@ -4,6 +4,7 @@
  * The texts of steps, hosts and results are taken from the plan. So a new strategy needs no change here. {@link Report}
  * is also written as JSON next to the page.
  */
+import { editOf } from "../engine/file-edit";
 import type { Interval } from "../engine/interval";
 import { interval } from "../engine/interval";
 import { personOf, type Entry, type Run } from "../engine/journal";
@@ -183,12 +184,10 @@ function proofsOf(run: Run): Proof[] {
   });
 }
 
-/** A step that edits a file has the diff in its result, with secrets masked. */
 function diffsOf(run: Run): Diff[] {
   return stepsOf(run.plan).flatMap((step) => {
-    const lines = run.results.get(step.id)?.["diff"];
-    if (!Array.isArray(lines) || lines.length === 0) return [];
-    return [{ where: `${step.host}:${sayJson(step.args["path"] ?? null)}`, lines: lines.map(String) }];
+    const edit = editOf(run, step);
+    return edit ? [{ where: `${step.host}:${edit.path}`, lines: edit.diff }] : [];
   });
 }
 

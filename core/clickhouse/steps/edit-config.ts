@@ -9,6 +9,7 @@ import { unifiedDiff } from "../../editors/edit";
 import { EditError } from "../../editors/errors";
 import { decodeText } from "../../editors/text";
 import { isTakenOut, Refusal } from "../../engine/errors";
+import type { EditArgs, EditResult } from "../../engine/file-edit";
 import type { Step } from "../../engine/step";
 import { readCutOff, type EditedFile } from "../../journal/in-place";
 import { keepOriginal, readEdited, readOriginal, replaceContent } from "../../journal/originals";
@@ -17,18 +18,13 @@ import * as file from "../config-file";
 import type { ClickHouseDesired } from "../desired";
 import type { ReplicaServerFacts } from "../observe";
 
-interface Args extends file.ConfigLocation {
+interface Args extends EditArgs, file.ConfigLocation {
   /** Nodes of the side that ClickHouse joins. */
   readonly nodes: readonly file.Node[];
   /** Nodes of the side that ClickHouse leaves. */
   readonly left: readonly file.Node[];
   /** Whether to put back the file that the user had. */
   readonly restore: boolean;
-}
-
-interface Result {
-  /** For the report; secrets are masked. */
-  readonly diff: readonly string[];
 }
 
 export function editConfigStep(
@@ -45,7 +41,7 @@ export function editConfigStep(
   });
 }
 
-export const editConfig = defineStep<Args, Result>({
+export const editConfig = defineStep<Args, EditResult>({
   kind: "ck.edit",
   async look(work) {
     const { args } = work;
@@ -74,7 +70,7 @@ export const editConfig = defineStep<Args, Result>({
   canStayAsItIs: async ({ step }, failure) => isTakenOut(failure, step.host),
 });
 
-async function putBack(work: Work<Args>): Promise<Result> {
+async function putBack(work: Work<Args>): Promise<EditResult> {
   const [current, original] = await Promise.all([readConfig(work), readOriginal(fileOf(work))]);
   const back = write(work, current, await nodesBefore(work, current));
   const isOurs = original && write(work, original, read(work, current)).equals(current);
@@ -95,7 +91,7 @@ async function nodesBefore(work: Work<Args>, current: Buffer): Promise<readonly 
   return file.namesAny(nodes, args.left) ? args.nodes : nodes;
 }
 
-function diffOf(path: string, before: Buffer, after: Buffer): Result {
+function diffOf(path: string, before: Buffer, after: Buffer): EditResult {
   const change = { before: decodeText(before).text, after: decodeText(after).text };
   return { diff: unifiedDiff(path, change, file.secretsIn(path)) };
 }

@@ -7,6 +7,7 @@ import type { Direction } from "../../consumer";
 import { unifiedDiff } from "../../editors/edit";
 import { lineSecrets } from "../../editors/secrets";
 import { isTakenOut } from "../../engine/errors";
+import type { EditArgs, EditResult } from "../../engine/file-edit";
 import type { Step } from "../../engine/step";
 import { readCutOff } from "../../journal/in-place";
 import { keepOriginal, readEdited, readOriginal, replaceContent } from "../../journal/originals";
@@ -16,15 +17,10 @@ import { editedConfig, isOriginal, type ConfigEdit } from "../edited-config";
 import { joinedEnsemble, type JoinedEnsemble } from "../joined-ensemble";
 import type { Pegasus } from "../observe";
 
-interface Args extends JoinedEnsemble {
+interface Args extends EditArgs, JoinedEnsemble {
   /** Value of `recover_from_replica_server`; absent if it does not change. */
   readonly recover?: "true" | "false";
 }
-
-type Result = {
-  /** Lines, secrets masked. */
-  readonly diff: ReturnType<typeof unifiedDiff>;
-};
 
 /** One step for each meta. @param options `recover`: whether the metadata will be rebuilt */
 export function editConfigSteps(
@@ -67,7 +63,7 @@ export function endRecoveryId(meta: string, configPath: string): string {
   return `end recovery in ${meta}:${configPath}`;
 }
 
-export const editConfig = defineStep<Args, Result>({
+export const editConfig = defineStep<Args, EditResult>({
   kind: "pg.edit",
   async look(work) {
     const current = await readConfig(work);

@@ -62,11 +62,14 @@ async function fileReport(
     // The operation was refused before it did anything, so there is nothing to report.
     if (!last || (failure && lastEntry(last) < failure.since)) return undefined;
     const report = makeReport(desired, runs, failure?.error);
-    const name = `${stampOf(report)}-${nameOf(latestSwitchover(runs)[0])}`;
-    const path = await writePage(desired, name, { html: reportPage(report), data: report });
-    progress.say(sayFacts(failure ? [["Report", path]] : outcomeFacts(desired, report, path)));
-    await markCharts(desired, latestSwitchover(runs), progress);
-    return path;
+    const switchover = latestSwitchover(runs);
+    const name = `${stampOf(report)}-${nameOf(switchover[0])}`;
+    const page = await writePage(desired, name, { html: reportPage(report), data: report });
+    progress.say(
+      sayFacts(failure ? [["Report", page]] : outcomeFacts(desired, switchover, { report, page })),
+    );
+    await markCharts(desired, switchover, progress);
+    return page;
   } catch (error) {
     progress.say(
       `the report could not be written: ${error instanceof Error ? error.message : String(error)}`,

@@ -4,6 +4,7 @@
  */
 import { userCommand } from "../../command-step";
 import type { ObservedConsumer } from "../../consumer";
+import type { Run } from "../../engine/journal";
 import type { PlanRow } from "../../engine/plan-text";
 import { rowsOfPlan } from "../../engine/plan-text";
 import type { ActiveSide } from "../../engine/operation";
@@ -138,11 +139,15 @@ export function settledFacts({ active, finalized }: MigrationDesired, takesOver?
 
 /**
  * The last lines of `up`. If a consumer is still fenced, its own resource follows, and only the report is named here.
- * @param page of the report
+ * @param switchover the runs that the report is about
  */
-export function outcomeFacts(desired: MigrationDesired, report: Report, page: string): Fact[] {
+export function outcomeFacts(
+  desired: MigrationDesired,
+  switchover: readonly Run[],
+  { report, page }: { readonly report: Report; readonly page: string },
+): Fact[] {
   const { active, finalized, consumers } = desired;
-  const repointed = report.runs.filter(({ operation }) => operation.startsWith("repoint")).length;
+  const repointed = switchover.filter(({ plan }) => plan.operation.kind === "repoint").length;
   if (repointed < consumers.length) return [["Report", page]];
   const pause = report.writePause ? `; writes were paused for ${report.writePause.seconds.toFixed(1)} s` : "";
   return [
