@@ -33,6 +33,8 @@ export interface ConsumerKind<Desired extends ConsumerArguments> {
   commandsOf(desired: Desired): Readonly<Record<string, readonly UserCommand[]>>;
   /** Its secrets, by the names that steps use for them. */
   secretsOf(desired: Desired): Readonly<Record<string, string | undefined>>;
+  /** Secrets that the stack's configuration has for all consumers of this kind. @default none */
+  readonly stackSecrets?: readonly StackSecret[];
   /** The arguments with which the user accepts that something is lost. */
   acceptedBy(desired: Desired): readonly string[];
   observe(world: World, desired: Desired, way: Way): Promise<ObservedConsumer>;
@@ -50,6 +52,14 @@ export interface ConsumerKind<Desired extends ConsumerArguments> {
   /** Whether an interrupted repointing must be planned again from the beginning. */
   beginsAgain(interrupted: Run): boolean;
   readonly handlers: Handlers<World>;
+}
+
+/** A secret with a key of its own: `pulumi config set --secret KEY`. */
+export interface StackSecret {
+  readonly key: string;
+  readonly description: string;
+  /** Adds it to a consumer's arguments, unless they have their own. Nothing is checked yet. */
+  addTo(written: Readonly<Record<string, unknown>>, secret: unknown): Record<string, unknown>;
 }
 
 /** A consumer as it was found. */

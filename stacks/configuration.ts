@@ -11,6 +11,7 @@ import { loginSchema } from "../core/arguments/hosts";
 import { isMap } from "../core/arguments/place";
 import { readArguments } from "../core/arguments/read";
 import type { Complaint } from "../core/engine/errors";
+import { consumerSecrets } from "../core/run/consumers/consumer-kinds";
 import { migrationSchema } from "../core/run/migration/desired";
 import { componentSchema } from "../core/run/monitoring-desired";
 import type { Plain } from "./connections";
@@ -47,7 +48,9 @@ export const stackSchema = z.strictObject({
   sshPrivateKey: secretText.optional().describe("the text of the private key for all hosts"),
   sshPrivateKeyPassword: secretText.optional().describe("the passphrase of that key"),
   sshPassword: secretText.optional().describe("the password for all hosts"),
-  clickhousePassword: secretText.optional().describe("the password of ClickHouse's user"),
+  ...Object.fromEntries(
+    consumerSecrets.map(({ key, description }) => [key, secretText.optional().describe(description)]),
+  ),
   grafanaToken: secretText.optional().describe("the token for Grafana"),
 });
 
@@ -127,10 +130,7 @@ function argumentsOf(stack: Plain, complete: Change): Plain {
   const { source, target, consumers, grafana, grafanaToken: token } = stack;
   const completeConsumer = (consumer: unknown, name: string) =>
     isMap(consumer)
-      ? withPassword(
-          { name, ...(mapHosts(`consumers.${name}`, consumer, complete) as Plain) },
-          stack["clickhousePassword"],
-        )
+      ? withSecrets({ name, ...(mapHosts(`consumers.${name}`, consumer, complete) as Plain) }, stack)
       : consumer;
   return withoutUndefined({
     ...(options as Plain | undefined),
@@ -143,9 +143,10 @@ function argumentsOf(stack: Plain, complete: Change): Plain {
   });
 }
 
-function withPassword(consumer: Plain, password: unknown): Plain {
-  if (password === undefined || consumer["kind"] !== "clickhouse") return consumer;
-  return { ...consumer, query: { password, ...(consumer["query"] as Plain | undefined) } };
+function withSecrets(consumer: Plain, stack: Plain): Plain {
+  return consumerSecrets
+    .filter(({ kind, key }) => kind === consumer["kind"] && stack[key] !== undefined)
+    .reduce((written, { key, addTo }) => addTo(written, stack[key]), consumer);
 }
 
 /** Applies `change` to every host of an ensemble, a consumer or monitoring: `{ hosts: { zk1: { connection: … } } }`. */

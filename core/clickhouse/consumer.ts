@@ -26,6 +26,16 @@ export const clickhouse = {
     "writers.resume": writers.resume,
   }),
   secretsOf: ({ name, query }) => ({ [`${name}/password`]: query.password }),
+  stackSecrets: [
+    {
+      key: "clickhousePassword",
+      description: "the password of ClickHouse's user",
+      addTo: (written, password) => ({
+        ...written,
+        query: { password, ...(written["query"] as object | undefined) },
+      }),
+    },
+  ],
   acceptedBy: () => [],
   async observe(world, desired, { from, to, joins, past: { worked, fencedBy } }) {
     // A server keeps the addresses that it started with, even if its file has changed since.

@@ -25,6 +25,10 @@ export function kindOf({ kind }: Consumer): ConsumerKind<Consumer> {
   return found;
 }
 
+export const consumerSecrets = [...BY_NAME.values()].flatMap(({ kind, stackSecrets = [] }) =>
+  stackSecrets.map((secret) => ({ ...secret, kind })),
+);
+
 export const consumerHandlers: Handlers<World> = Object.fromEntries(
   KINDS.flatMap(({ handlers }) => Object.entries(handlers)),
 );
