@@ -48,10 +48,6 @@ export function planMove(wanted: MoveDesired, facts: MoveFacts): Plan {
   const desired = { ...wanted, follows: (wanted.follows && facts.fromLeads) || undefined };
   const { origin, destination } = desired;
   const targets = facts.reachableDestination;
-  // Consumers that switch by themselves have nowhere to go until the destination is open.
-  const goOver = (desired.follows && desired.consumersGoOver) || [];
-  const othersGoOver = desired.follows && desired.consumersAt !== undefined;
-  const held = othersGoOver || goOver.length > 0 ? facts.reachableOrigin : [];
   const stages: Stage[] = [
     {
       phase: "prepare",
@@ -61,24 +57,58 @@ export function planMove(wanted: MoveDesired, facts: MoveFacts): Plan {
     { phase: "prepare", steps: [stageStep(desired, facts)] },
     { phase: "fold", steps: [foldStep(desired, facts)] },
     { phase: "fold", steps: [handOverStep(desired, facts)] },
-    ...(desired.follows ? followStages(desired, facts) : []),
+    ...(desired.follows ? liveStages(desired, facts) : tailStages(desired, facts)),
+  ];
+  return {
+    title: `move ${sayServers(origin)} to ${sayServers(destination)}`,
+    operation: desired.operation,
+    stages: stages.filter((stage) => stage.steps.length > 0),
+  };
+}
+
+/** Fence, copy the rest, start. */
+function tailStages(desired: MoveDesired, facts: MoveFacts): Stage[] {
+  const fence: Stage[] =
+    desired.fence === "consumersOnly"
+      ? [{ phase: "fence", steps: [noWritesStep(desired, facts)] }]
+      : [
+          { phase: "fence", steps: facts.fromLeads ? [stillLeadsStep(desired, facts)] : [] },
+          ...stopStages(desired, facts),
+        ];
+  return [
     ...desired.consumerFence,
-    ...fenceStages(desired, facts, {
+    ...fence,
+    { phase: "copy", steps: [tailStep(desired, facts)] },
+    ...startStages(desired, facts),
+    { phase: "start", steps: desired.fence === "consumersOnly" ? [noWritesSinceStep(desired, facts)] : [] },
+    { phase: "clean up", steps: [cleanStagingStep(facts)] },
+  ];
+}
+
+/** Start, follow, fence, switch. */
+function liveStages(desired: MoveDesired, facts: MoveFacts): Stage[] {
+  const { origin, destination, fence, consumersGoOver: goOver = [] } = desired;
+  if (fence !== "stopSource")
+    throw new Error("a live move that leaves its origin running should have been refused");
+  const othersGoOver = desired.consumersAt !== undefined;
+  // Consumers that switch by themselves have nowhere to go until the destination is open.
+  const held = othersGoOver || goOver.length > 0 ? facts.reachableOrigin : [];
+  return [
+    ...followStages(desired, facts),
+    ...desired.consumerFence,
+    { phase: "fence", steps: [stillLeadsStep(desired, facts), stillFollowsStep(desired, facts)] },
+    // Clients that are held have no server, so this runs only after all checks.
+    {
       phase: "fence",
       steps: [
         ...(othersGoOver ? [keepSessionsStep(desired, facts, "before it stops")] : []),
         ...held.map((server) => holdClientsStep(origin, server)),
       ],
-    }),
-    ...(desired.follows
-      ? [{ phase: "switch" as const, steps: [switchOverStep(desired, facts)] }]
-      : [{ phase: "copy" as const, steps: [tailStep(desired, facts)] }, ...startStages(desired, facts)]),
-    ...(desired.fence === "consumersOnly"
-      ? [{ phase: "start" as const, steps: [noWritesSinceStep(desired, facts)] }]
-      : []),
-    { phase: "clean up", steps: desired.follows ? [] : [cleanStagingStep(facts)] },
+    },
+    ...stopStages(desired, facts),
+    { phase: "switch", steps: [switchOverStep(desired, facts)] },
     // These stages come last, because nothing may fail any more once other clients write there.
-    { phase: "switch", steps: desired.follows ? targets.map((server) => openPortStep(desired, server)) : [] },
+    { phase: "switch", steps: facts.reachableDestination.map((server) => openPortStep(desired, server)) },
     {
       phase: "switch",
       steps: goOver.flatMap(({ hosts }) => hosts.map((host) => redirectStep(host, { origin, destination }))),
@@ -92,11 +122,6 @@ export function planMove(wanted: MoveDesired, facts: MoveFacts): Plan {
       ],
     },
   ];
-  return {
-    title: `move ${sayServers(origin)} to ${sayServers(destination)}`,
-    operation: desired.operation,
-    stages: stages.filter((stage) => stage.steps.length > 0),
-  };
 }
 
 function followStages(desired: MoveDesired, facts: MoveFacts): Stage[] {
@@ -161,27 +186,12 @@ export function planOwnFiles(
   };
 }
 
-/**
- * @param holding lets clients wait. They have no server from then on, so this runs only after all checks
- */
-function fenceStages(desired: MoveDesired, facts: MoveFacts, holding: Stage): Stage[] {
-  const { origin, fence, follows } = desired;
-  if (fence === "consumersOnly") {
-    return [{ phase: "fence", steps: [noWritesStep(desired, facts)] }];
-  }
+function stopStages({ origin, follows }: MoveDesired, facts: MoveFacts): Stage[] {
   const others = facts.reachableOrigin.filter((server) => server.name !== facts.from.name);
   // Clients that keep their sessions are waiting, so we stop the servers at once.
   const stop = (server: Server, says: string) =>
     fenceStep(origin, server, { ...stopping(says), atOnce: follows });
   return [
-    {
-      phase: "fence",
-      steps: [
-        ...(facts.fromLeads ? [stillLeadsStep(desired, facts)] : []),
-        ...(follows ? [stillFollowsStep(desired, facts)] : []),
-      ],
-    },
-    holding,
     { phase: "fence", steps: others.map((server) => stop(server, "stop (follower)")) },
     { phase: "fence", steps: [stop(facts.from, `stop (${facts.fromIs})`)] },
   ];
