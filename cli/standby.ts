@@ -5,7 +5,7 @@
 import { spawnSync } from "node:child_process";
 import { UserError } from "../core/engine/errors";
 import { readDesired } from "../core/resources/lifecycle";
-import { migrationSchema } from "../core/run/migration/desired";
+import { migrationSchema } from "../core/run/migration/schema";
 import { standBy } from "../core/run/migration/standby";
 import { callerOf, timeOfDay } from "../core/run/session/progress";
 

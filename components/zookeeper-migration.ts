@@ -1,5 +1,6 @@
 /** `ZooKeeperMigration` is the whole migration as one component: the new ensemble, the data, and every consumer. */
 import * as pulumi from "@pulumi/pulumi";
+import { targetStartsWithData } from "../core/run/migration/strategies";
 import type { ZooKeeperMonitoringArgs } from "../providers/zookeeper-monitoring";
 import { ZooKeeperMonitoring } from "../providers/zookeeper-monitoring";
 import { ConsumerRepoint } from "../providers/consumer-repoint";
@@ -36,8 +37,7 @@ export class ZooKeeperMigration extends pulumi.ComponentResource {
   constructor(name: string, args: ZooKeeperMigrationArgs, options?: pulumi.ComponentResourceOptions) {
     super("pulumi-zookeeper:index:ZooKeeperMigration", name, {}, options);
     const { target, consumers = {}, verify = {}, monitoring, ...move } = args;
-    // A client that knows both ensembles would lose its session on a new one that is still empty.
-    const startsWithData = pulumi.output(move.strategy).apply((strategy) => strategy === "live" || undefined);
+    const startsWithData = pulumi.output(move.strategy).apply(targetStartsWithData);
     this.ensemble = new ZooKeeperEnsemble(
       `${name}-ensemble`,
       { startsWithData, ...target },

@@ -6,7 +6,7 @@ import type { Provider } from "@pulumi/pulumi/provider";
 import type { Lifecycle, Properties } from "../core/resources/lifecycle";
 import { UserError } from "../core/engine/errors";
 import { plainError, REVIEWING } from "../core/resources/lifecycle";
-import { migrationSchema, repointSchema } from "../core/run/migration/desired";
+import { migrationSchema, repointSchema } from "../core/run/migration/schema";
 import { monitoringSchema } from "../core/run/monitoring-desired";
 import { ensembleSchema } from "../core/zookeeper/desired";
 import { construct } from "./construct";

@@ -5,7 +5,7 @@
 import { z } from "zod";
 import { connectionSchema, hostsSchema, userCommandSchema } from "../core/arguments/hosts";
 import { aboutOf } from "../core/arguments/place";
-import { migrationSchema, repointSchema } from "../core/run/migration/desired";
+import { migrationSchema, repointSchema } from "../core/run/migration/schema";
 import { choicesSchema, componentSchema, monitoringSchema } from "../core/run/monitoring-desired";
 import { ensembleSchema, existingEnsembleSchema } from "../core/zookeeper/desired";
 

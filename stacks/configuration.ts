@@ -12,7 +12,7 @@ import { isMap } from "../core/arguments/place";
 import { readArguments } from "../core/arguments/read";
 import type { Complaint } from "../core/engine/errors";
 import { consumerSecrets } from "../core/run/consumers/consumer-kinds";
-import { migrationSchema } from "../core/run/migration/desired";
+import { migrationSchema } from "../core/run/migration/schema";
 import { componentSchema } from "../core/run/monitoring-desired";
 import type { Plain } from "./connections";
 import { Connections } from "./connections";

@@ -1,7 +1,7 @@
 /** Runs this package's own switchover on the lab, with the functions that its Pulumi resources call. */
 import { readFileSync } from "node:fs";
 import type { MigrationDesired } from "../../core/run/migration/desired";
-import { migrationSchema } from "../../core/run/migration/desired";
+import { migrationSchema } from "../../core/run/migration/schema";
 import { moveData, repointOrRollBack } from "../../core/run/migration/migration";
 import type { Inventory } from "../../lab/inventory";
 import { stackConfig } from "../../lab/stack-config";

@@ -4,7 +4,7 @@ import { until } from "../../lab/wait";
 import { ended } from "./harness/expect";
 import { useStage } from "./harness/stage";
 import { labArguments } from "../../lab/arguments";
-import { migrationSchema } from "../../core/run/migration/desired";
+import { migrationSchema } from "../../core/run/migration/schema";
 import { moveData } from "../../core/run/migration/migration";
 
 const stage = useStage({ scenario: "clickhouse-single", oneTest: true });

@@ -4,7 +4,7 @@
  */
 import { sayComplaint } from "../../core/engine/errors";
 import { readArguments } from "../../core/arguments/read";
-import { migrationSchema } from "../../core/run/migration/desired";
+import { migrationSchema } from "../../core/run/migration/schema";
 import { reviewEnsemble } from "../../core/run/ensemble";
 import { readHistory } from "../../core/run/migration/history";
 import { complainForward, observeForward } from "../../core/run/migration/forward";

@@ -1,7 +1,7 @@
 /** The types of the arguments as the user writes them, before the schemas convert them. */
 import type { z } from "zod";
 import type { consumerSchema } from "../../core/run/consumers/consumer-kinds";
-import type { migrationSchema, repointSchema } from "../../core/run/migration/desired";
+import type { migrationSchema, repointSchema } from "../../core/run/migration/schema";
 import type { monitoringSchema } from "../../core/run/monitoring-desired";
 import type { ensembleSchema, existingEnsembleSchema } from "../../core/zookeeper/desired";
 

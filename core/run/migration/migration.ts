@@ -23,7 +23,7 @@ import { withMigrationSession } from "../session/open";
 import { sayTakenOver } from "../session/owner";
 import type { Caller } from "../session/progress";
 import type { Session } from "../session/session";
-import { bySnapshot, chooseForward, maySnapshotInstead } from "./choose-strategy";
+import { chooseForward } from "./choose-strategy";
 import { fingerprintOf } from "./corrected";
 import type { Context } from "./context";
 import type { MigrationDesired, RepointDesired } from "./desired";
@@ -36,6 +36,7 @@ import { isStandby, readHistory } from "./history";
 import type { Act } from "./next";
 import { howToMove, next } from "./next";
 import { foundOf } from "./review";
+import { strategyOf } from "./strategies";
 import { isUnused } from "./unused";
 import { planBack, refuseNewClients } from "./way-back";
 import { wishOf } from "./wish";
@@ -149,9 +150,14 @@ async function move(session: Session, desired: MigrationDesired, to: ActiveSide)
   try {
     return await begin(plan);
   } catch (error) {
-    if (!maySnapshotInstead(desired, plan, error)) throw error;
-    progress.say("the new ensemble cannot follow the old one live: moving by snapshot instead");
-    const context = { world, desired: bySnapshot(desired), history: readHistory(await session.runs()) };
+    const retry = strategyOf(desired).choose?.afterFailure(plan, error);
+    if (!retry) throw error;
+    progress.say(retry.says);
+    const context = {
+      world,
+      desired: { ...desired, strategy: retry.strategy },
+      history: readHistory(await session.runs()),
+    };
     return begin(await planTo(context, to));
   }
 }

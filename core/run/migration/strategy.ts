@@ -2,6 +2,7 @@
  * What a migration needs from a strategy. The strategy decides how the data gets from one ensemble to the other. Each
  * strategy is a file in `strategies/`, and `strategies.ts` lists them. No other file needs to know them.
  */
+import type { z } from "zod";
 import type { ComplainOptions, FenceStages, ObservedConsumer } from "../../consumer";
 import type { Complaint } from "../../engine/errors";
 import type { Move } from "../../engine/operation";
@@ -10,8 +11,19 @@ import type { GoOver } from "../../zookeeper/live/redirect";
 import type { EnsembleFacts } from "../../zookeeper/observe";
 import type { Side } from "../../zookeeper/side";
 import type { Context } from "./context";
-import type { MigrationDesired } from "./desired";
+import type { MigrationDesired, StrategyArgument } from "./desired";
 import type { Ways } from "./ways";
+
+/** A strategy as the user asks for it. @typeParam Argument the value of `strategy`, as `schema` reads it */
+export interface StrategyKind<Argument extends StrategyArgument = StrategyArgument> {
+  readonly name: string;
+  readonly schema: z.ZodType<Argument>;
+  /** For the reference and for messages: `snapshot (everything)`. */
+  readonly description: string;
+  /** Whether a new ensemble must not start before it has the data. @default false */
+  readonly startsWithData?: boolean;
+  create(argument: Argument, fence: MigrationDesired["fence"]): Strategy;
+}
 
 export interface Strategy {
   /** Its name in the reports: `tree /pegasus/onebox`. */
@@ -25,6 +37,10 @@ export interface Strategy {
   readonly movesAll: boolean;
   /** Whether clients that are not consumers go over by themselves, if they know both ensembles. @default false */
   readonly keepsSessions?: boolean;
+  /** Only for a strategy that leaves the move to one of the others. */
+  readonly choose?: Choose;
+  /** What to ask for instead, if it does not fit the other arguments. Pure. */
+  expectedInstead?(desired: MigrationDesired): string | undefined;
   /** The reasons against going forward from the source as it was found. Pure. */
   complain(desired: MigrationDesired, facts: ForwardFacts): Complaint[];
   /** Plans the move to the target. Pure. */
@@ -38,6 +54,21 @@ export interface Strategy {
    * @throws Refusal if the target could not load it
    */
   review(context: Pick<Context, "world" | "desired">, facts: ForwardFacts): Promise<DataReview>;
+}
+
+export interface Choose {
+  /** The strategy for a move forward from the source as it was found. */
+  forward(
+    context: Pick<Context, "world" | "desired">,
+    facts: ForwardFacts,
+  ): Promise<{ readonly strategy: StrategyArgument; readonly instead?: string }>;
+  /** The strategy that has made this plan. */
+  asIn(plan: Plan): StrategyArgument;
+  /** The strategy to try after this plan has failed, if any, and what the user is told. */
+  afterFailure(
+    plan: Plan,
+    error: unknown,
+  ): { readonly strategy: StrategyArgument; readonly says: string } | undefined;
 }
 
 export interface DataMove {

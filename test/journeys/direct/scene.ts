@@ -9,7 +9,7 @@ import { serviceCommand } from "../../../core/zookeeper/side";
 import { sayComplaint } from "../../../core/engine/errors";
 import type { MigrationDesired } from "../../../core/run/migration/desired";
 import { readArguments } from "../../../core/arguments/read";
-import { migrationSchema } from "../../../core/run/migration/desired";
+import { migrationSchema } from "../../../core/run/migration/schema";
 import { ensureEnsemble } from "../../../core/run/ensemble";
 import { moveData, repointOrRollBack, rollBack } from "../../../core/run/migration/migration";
 import type { ActiveSide } from "../../../core/engine/operation";

@@ -6,7 +6,7 @@ import * as pulumi from "@pulumi/pulumi";
 import { ZooKeeperMigration, type ZooKeeperMigrationArgs } from "../../../components/zookeeper-migration";
 import { complainUnknown } from "../../../core/run/consumers/complain-consumers";
 import { readArguments } from "../../../core/arguments/read";
-import { repointSchema } from "../../../core/run/migration/desired";
+import { repointSchema } from "../../../core/run/migration/schema";
 import { argumentsOf } from "../../../core/resources/lifecycle";
 import { ensembleInput, existing } from "../zookeeper/samples";
 

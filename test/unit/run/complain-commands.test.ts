@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { sayComplaint } from "../../../core/engine/errors";
 import { complainCommands } from "../../../core/run/migration/complain-commands";
-import { migrationSchema } from "../../../core/run/migration/desired";
+import { migrationSchema } from "../../../core/run/migration/schema";
 import type { UserCommand } from "../../../core/transports/contract";
 import { runLocally } from "../../../core/transports/local";
 import { World } from "../world";

@@ -2,7 +2,7 @@
 import { sayComplaint } from "../../../core/engine/errors";
 import { complainNames, complainUnknown } from "../../../core/run/consumers/complain-consumers";
 import type { ConsumerInput } from "../inputs";
-import { repointSchema } from "../../../core/run/migration/desired";
+import { repointSchema } from "../../../core/run/migration/schema";
 import { ensembleInput, existing } from "../zookeeper/samples";
 
 const clickhouse = (host: string, name?: string): ConsumerInput => ({

@@ -1,7 +1,7 @@
 /** A consumer's file after its repointing: changed by somebody, unchanged, or out of reach. */
 import type { Operation } from "../../../core/engine/operation";
 import { readDrift } from "../../../core/run/consumers/consumer-drift";
-import { migrationSchema } from "../../../core/run/migration/desired";
+import { migrationSchema } from "../../../core/run/migration/schema";
 import { readHistory } from "../../../core/run/migration/history";
 import { planOf, runWith } from "../engine/scene";
 import { World } from "../world";

@@ -5,7 +5,7 @@ import { moveTo } from "../../../core/engine/operation";
 import { stepsOf, type Step } from "../../../core/engine/step";
 import { corrected, fingerprintOf } from "../../../core/run/migration/corrected";
 import type { MigrationDesired } from "../../../core/run/migration/desired";
-import { migrationSchema } from "../../../core/run/migration/desired";
+import { migrationSchema } from "../../../core/run/migration/schema";
 import { sketchMove } from "../../../core/run/migration/sketch";
 import { runWith } from "../engine/scene";
 import { ensembleInput, existing } from "../zookeeper/samples";

@@ -2,7 +2,8 @@
 import { namesOf } from "../../../core/arguments/hosts";
 import { sayComplaint } from "../../../core/engine/errors";
 import { readArguments } from "../../../core/arguments/read";
-import { gatherHosts, migrationId, migrationSchema } from "../../../core/run/migration/desired";
+import { gatherHosts, migrationId } from "../../../core/run/migration/desired";
+import { migrationSchema } from "../../../core/run/migration/schema";
 import { ensembleSchema, serverIds } from "../../../core/zookeeper/desired";
 import { ensemble, ensembleInput, existing, hosts, NEW_HOSTS } from "../zookeeper/samples";
 

@@ -3,7 +3,7 @@ import type { Entry, Outcome } from "../../../core/engine/journal";
 import type { ActiveSide, Operation } from "../../../core/engine/operation";
 import { moveTo, sayOperation } from "../../../core/engine/operation";
 import type { Plan, Step } from "../../../core/engine/step";
-import { migrationSchema } from "../../../core/run/migration/desired";
+import { migrationSchema } from "../../../core/run/migration/schema";
 import { readHistory } from "../../../core/run/migration/history";
 import { migrationsOn, namedStill, refuseAnother } from "../../../core/run/session/journals";
 import { runsOf } from "../../../core/engine/journal";

@@ -1,7 +1,7 @@
 /** Steps around a repointing: the check that the ensemble it leaves stays stopped, on both ways, and the canary. */
 import type { Stage } from "../../../core/engine/step";
 import type { ObservedConsumer } from "../../../core/consumer";
-import { migrationSchema } from "../../../core/run/migration/desired";
+import { migrationSchema } from "../../../core/run/migration/schema";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { sketchConsumers } from "../../../core/run/consumers/consumers";
 import { repointStages } from "../../../core/run/migration/consumer-stages";

@@ -1,5 +1,5 @@
 /** What a reviewer reads in the terminal: short, in one order, and the same as on the page. */
-import { migrationSchema } from "../../../core/run/migration/desired";
+import { migrationSchema } from "../../../core/run/migration/schema";
 import { rowsOfPlan } from "../../../core/engine/plan-text";
 import { sayFacts } from "../../../core/report/plan-text";
 import { sketchConsumers } from "../../../core/run/consumers/consumers";

@@ -3,7 +3,7 @@ import type { Stage } from "../../../core/engine/step";
 import { stepsOf } from "../../../core/engine/step";
 import { sketchConsumers } from "../../../core/run/consumers/consumers";
 import { repointStages } from "../../../core/run/migration/consumer-stages";
-import { migrationSchema } from "../../../core/run/migration/desired";
+import { migrationSchema } from "../../../core/run/migration/schema";
 import { sketchBack, sketchMove } from "../../../core/run/migration/sketch";
 import { handlers } from "../../../core/run/session/handlers";
 import { ensembleInput, existing } from "../zookeeper/samples";

@@ -5,22 +5,40 @@
  * The way back is the same in the other direction. If the side that is left has no leader any more, the way back is by
  * snapshot.
  */
+import { z } from "zod";
 import type { Complaint } from "../../../engine/errors";
 import { Refusal } from "../../../engine/errors";
+import type { Plan } from "../../../engine/step";
 import { complainFirewalls } from "../../../zookeeper/live/port-rule";
 import { complainDoors, complainQuotas, complainTree } from "../../../zookeeper/live/complain-live";
+import { followOrigin } from "../../../zookeeper/live/follow-step";
 import { sayEndingSessions } from "../../../zookeeper/live/kept-sessions";
 import { sayServers } from "../../../zookeeper/side";
 import type { Context } from "../context";
 import type { MigrationDesired } from "../desired";
-import type { ForwardFacts, Strategy } from "../strategy";
-import { describeNewest, oncePerObservation, reviewTree, snapshot } from "./snapshot";
+import type { ForwardFacts, Strategy, StrategyKind } from "../strategy";
+import { describeNewest, moveAll, oncePerObservation, reviewTree } from "./snapshot";
 
-export const live: Strategy = {
-  ...snapshot,
+export const live = {
+  name: "live",
+  schema: z.literal("live"),
+  description: "live (everything, with a brief pause)",
+  // A client that knows both ensembles would lose its session on a new one that is still empty.
+  startsWithData: true,
+  create: () => moveLive,
+} satisfies StrategyKind<"live">;
+
+const base = moveAll({ follows: true });
+
+const moveLive: Strategy = {
+  ...base,
   says: "live",
   keepsSessions: true,
-  complain: (desired, facts) => [...snapshot.complain(desired, facts), ...complainSettings(desired, facts)],
+  expectedInstead: ({ fence }) =>
+    fence === "stopSource"
+      ? undefined
+      : "snapshot where the fence is consumersOnly: live ends with the source's last transaction",
+  complain: (desired, facts) => [...base.complain(desired, facts), ...complainSettings(desired, facts)],
   async review(context, facts) {
     const { world, desired } = context;
     const complaints = await complainHosts(context, facts);
@@ -35,6 +53,10 @@ export const live: Strategy = {
     };
   },
 };
+
+export function isFollowing(plan: Plan): boolean {
+  return followOrigin.argsIn(plan) !== undefined;
+}
 
 /** Everything that speaks against following live, and not against moving by snapshot. */
 export async function complainFollowing(

@@ -1,10 +1,20 @@
 /** Moves no data: the consumer rebuilds its own. The ensemble that it leaves need not serve any more. */
+import { z } from "zod";
 import { complainQuorumServes } from "../../../zookeeper/snapshot/observe";
 import { silentIn, withFlags } from "../sides";
-import type { Strategy } from "../strategy";
+import type { Strategy, StrategyKind } from "../strategy";
 import { planPart } from "./tree";
 
-export const none: Strategy = {
+const schema = z.strictObject({ kind: z.literal("none").describe("nothing is copied") });
+
+export const none = {
+  name: "none",
+  schema,
+  description: "{ kind: none } (the consumer rebuilds its own)",
+  create: () => moveNothing,
+} satisfies StrategyKind<z.output<typeof schema>>;
+
+const moveNothing: Strategy = {
   says: "none",
   carries: "nothing",
   movesAll: false,

@@ -20,11 +20,14 @@ import { observeClients } from "../../consumers/consumers";
 import { complainForeign, complainQuorum } from "../complain-move";
 import type { Context } from "../context";
 import type { MigrationDesired } from "../desired";
-import { followsLive } from "../desired";
 import { withFlags, withLimitsThen } from "../sides";
 import type { DataMove, Ensembles, WayBack } from "../strategy";
 
-export async function observeSnapshotBack(context: Context, ensembles: Ensembles): Promise<WayBack> {
+export async function observeSnapshotBack(
+  context: Context,
+  ensembles: Ensembles,
+  follows: boolean,
+): Promise<WayBack> {
   const { world, desired, history } = context;
   const target = sideOfManaged(desired.target);
   const forward = history.lastMoveTo("target");
@@ -50,9 +53,9 @@ export async function observeSnapshotBack(context: Context, ensembles: Ensembles
     source,
     plan(move) {
       const { origin } = choice;
-      if (!origin) return planOwnFiles(moveDesiredOf(move), hosts);
+      if (!origin) return planOwnFiles(moveDesiredOf(move, follows), hosts);
       const foldOn = { server: origin.from, side: target };
-      return planMove(moveDesiredOf({ ...move, clients }), {
+      return planMove(moveDesiredOf({ ...move, clients }, follows), {
         ...origin,
         ...hosts,
         foldOn,
@@ -62,7 +65,7 @@ export async function observeSnapshotBack(context: Context, ensembles: Ensembles
 }
 
 /** On the way back, the ensemble that is left serves nobody else, so it is always stopped. */
-export function moveDesiredOf(move: DataMove): MoveDesired {
+export function moveDesiredOf(move: DataMove, follows: boolean): MoveDesired {
   const { operation, origin, destination, desired, consumerFence, consumersGoOver, clients } = move;
   return {
     operation,
@@ -72,7 +75,7 @@ export function moveDesiredOf(move: DataMove): MoveDesired {
     consumerFence: [...consumerFence.check, ...consumerFence.stop],
     consumersGoOver,
     acceptDataLoss: desired.acceptDataLoss,
-    follows: followsLive(desired) || undefined,
+    follows,
     consumersAt: desired.acceptForeignClients ? [...(clients?.keys() ?? [])] : undefined,
   };
 }

@@ -2,6 +2,7 @@
  * Moves the whole ensemble by snapshot and log (`core/zookeeper/snapshot/`). The source is stopped, or keeps serving
  * others without the consumers.
  */
+import { z } from "zod";
 import { Refusal } from "../../../engine/errors";
 import type { Plan } from "../../../engine/step";
 import { BrokenFile } from "../../../zookeeper/files/broken-file";
@@ -19,43 +20,53 @@ import { complainUnfit, kindsDeletedBy, limitsOfSide } from "../../../zookeeper/
 import { sayBytes, sayCount, upperBound } from "../bounds";
 import { complainSessions } from "../complain-move";
 import type { Context } from "../context";
-import type { DataMove, DataReview, ForwardFacts, Strategy } from "../strategy";
+import type { DataMove, DataReview, ForwardFacts, Strategy, StrategyKind } from "../strategy";
 import { moveDesiredOf, observeSnapshotBack } from "./snapshot-back";
 
-export const snapshot: Strategy = {
-  says: "snapshot",
-  carries: "everything",
-  movesAll: true,
-  complain: (desired, { ensemble, source }) => [
-    ...chooseServing(ensemble).complaints,
-    ...complainFolders(ensemble, source),
-    ...complainSessions(desired, ensemble),
-  ],
-  plan(move, { ensemble, clients }) {
-    const { origin } = chooseServing(ensemble);
-    if (!origin) throw new Error("a source without a leader should have been refused");
-    return planHealthy({ ...move, clients }, origin);
-  },
-  sketch(move) {
-    const from = move.origin.servers[0];
-    if (!from) throw new Error("an ensemble without servers");
-    return planHealthy(move, { from, fromIs: "or whichever leads then", fromLeads: true });
-  },
-  observeBack: observeSnapshotBack,
-  async review(context, facts) {
-    const review = reviewTree(context, facts, await describeNewest(context.world, facts));
-    return { ...review, cannotMove: ["sessions and ephemerals", ...review.cannotMove] };
-  },
-};
+export const snapshot = {
+  name: "snapshot",
+  schema: z.literal("snapshot"),
+  description: "snapshot (everything)",
+  create: () => moveAll({ follows: false }),
+} satisfies StrategyKind<"snapshot">;
+
+/** With `follows`, the side that is joined follows the other one live. */
+export function moveAll({ follows }: { readonly follows: boolean }): Strategy {
+  return {
+    says: "snapshot",
+    carries: "everything",
+    movesAll: true,
+    complain: (desired, { ensemble, source }) => [
+      ...chooseServing(ensemble).complaints,
+      ...complainFolders(ensemble, source),
+      ...complainSessions(desired, ensemble),
+    ],
+    plan(move, { ensemble, clients }) {
+      const { origin } = chooseServing(ensemble);
+      if (!origin) throw new Error("a source without a leader should have been refused");
+      return planHealthy({ ...move, clients }, origin, follows);
+    },
+    sketch(move) {
+      const from = move.origin.servers[0];
+      if (!from) throw new Error("an ensemble without servers");
+      return planHealthy(move, { from, fromIs: "or whichever leads then", fromLeads: true }, follows);
+    },
+    observeBack: (context, ensembles) => observeSnapshotBack(context, ensembles, follows),
+    async review(context, facts) {
+      const review = reviewTree(context, facts, await describeNewest(context.world, facts));
+      return { ...review, cannotMove: ["sessions and ephemerals", ...review.cannotMove] };
+    },
+  };
+}
 
 /** Plans a move between two ensembles whose hosts can all be reached. */
-function planHealthy(move: DataMove, from: Origin): Plan {
+function planHealthy(move: DataMove, from: Origin, follows: boolean): Plan {
   const { origin, destination, desired } = move;
   // The new ensemble has the newer version, so the folding is done with it in both directions.
   const side = sideOfManaged(desired.target);
   const server = side.servers[0];
   if (!server) throw new Error("an ensemble without servers");
-  return planMove(moveDesiredOf(move), {
+  return planMove(moveDesiredOf(move, follows), {
     ...from,
     foldOn: { server, side },
     reachableOrigin: origin.servers,

@@ -1,4 +1,5 @@
 /** Copies a part of the tree over the network (`core/zookeeper/tree/`), while both ensembles keep serving others. */
+import { z } from "zod";
 import type { Complaint } from "../../../engine/errors";
 import type { Plan } from "../../../engine/step";
 import { endpointsOf } from "../../../zookeeper/side";
@@ -7,9 +8,23 @@ import { endpointOn, surveyTree } from "../../../zookeeper/tree";
 import { planTreeMove } from "../../../zookeeper/tree/plan";
 import { sayBytes, sayCount, upperBound } from "../bounds";
 import { silentIn, withFlags } from "../sides";
-import type { DataMove, Strategy } from "../strategy";
+import type { DataMove, Strategy, StrategyKind } from "../strategy";
 
-export function tree(roots: readonly string[]): Strategy {
+const treeRoot = z.string().regex(/^(\/[^/\0\n]+)+$/, "a path such as /pegasus/onebox, not / itself");
+
+const schema = z.strictObject({
+  kind: z.literal("tree").describe("a part of the tree is copied"),
+  roots: z.array(treeRoot).min(1).describe("the znodes that are copied with all below them"),
+});
+
+export const tree = {
+  name: "tree",
+  schema,
+  description: "{ kind: tree, roots: [/path] } (a part of it)",
+  create: ({ roots }) => movePart(roots),
+} satisfies StrategyKind<z.output<typeof schema>>;
+
+function movePart(roots: readonly string[]): Strategy {
   return {
     says: ["tree", ...roots].join(" "),
     carries: roots,
