@@ -23,7 +23,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a move that was killed is forgotten, and planned anew",
-    file: "core/run/migration/history.ts",
+    file: "core/run/migration/decide/history.ts",
     text: "const unfinished = lastMove?.outcome === undefined ? lastMove : undefined;",
     instead: "const unfinished = undefined as typeof lastMove;",
   },

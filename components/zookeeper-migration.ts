@@ -1,6 +1,6 @@
 /** `ZooKeeperMigration` is the whole migration as one component: the new ensemble, the data, and every consumer. */
 import * as pulumi from "@pulumi/pulumi";
-import { targetStartsWithData } from "../core/run/migration/strategies";
+import { targetStartsWithData } from "../core/run/migration/strategies/kinds";
 import type { ZooKeeperMonitoringArgs } from "../providers/zookeeper-monitoring";
 import { ZooKeeperMonitoring } from "../providers/zookeeper-monitoring";
 import { ConsumerRepoint } from "../providers/consumer-repoint";

@@ -9,7 +9,7 @@ import { readArguments } from "../arguments/read";
 import { migrationId } from "../run/migration/desired";
 import { migrationSchema } from "../run/migration/schema";
 import { moveData, rollBack } from "../run/migration/migration";
-import { sketchBack } from "../run/migration/sketch";
+import { sketchBack } from "../run/migration/plan/sketch";
 import { activeSideOf, isAsWanted, previewMigration } from "../run/migration/preview";
 import type { Caller } from "../run/session/progress";
 import { callerOf } from "../run/session/progress";

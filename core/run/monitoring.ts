@@ -21,7 +21,7 @@ import { isManaged, migrationId } from "./migration/desired";
 import type { MonitoringArguments } from "./monitoring-desired";
 import { journalHostsOf, withMigrationSession, withMigrationWorld } from "./session/open";
 import { otherOwner, sayTakenOver } from "./session/owner";
-import { leavesRunning } from "./migration/strategies";
+import { leavesRunning } from "./migration/strategies/kinds";
 import type { Caller } from "./session/progress";
 import { readJournal } from "./session/session";
 import { withWorld } from "./session/world";

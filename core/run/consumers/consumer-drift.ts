@@ -6,8 +6,8 @@
 import { UserError } from "../../engine/errors";
 import type { StepContext } from "../../engine/step";
 import type { World } from "../../transports/contract";
-import type { History } from "../migration/history";
-import { repointStages } from "../migration/consumer-stages";
+import type { History } from "../migration/decide/history";
+import { repointStages } from "../migration/plan/consumer-stages";
 import { handlers } from "../session/handlers";
 import { kindOf } from "./consumer-kinds";
 import type { Wanted } from "./plan-consumer";

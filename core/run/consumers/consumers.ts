@@ -9,7 +9,7 @@ import { connectsFrom } from "../../zookeeper/observe";
 import type { Side } from "../../zookeeper/side";
 import type { Context } from "../migration/context";
 import type { MigrationDesired } from "../migration/desired";
-import type { History } from "../migration/history";
+import type { History } from "../migration/decide/history";
 import { sidesOf } from "../migration/sides";
 import type { Consumer } from "./consumer-kinds";
 import { kindOf } from "./consumer-kinds";

@@ -5,12 +5,12 @@ import type { ActiveSide, Repointing } from "../../engine/operation";
 import { sayOperation } from "../../engine/operation";
 import type { Plan } from "../../engine/step";
 import type { World } from "../../transports/contract";
-import { fingerprintOf } from "../migration/corrected";
+import { fingerprintOf } from "../migration/decide/corrected";
 import type { MigrationDesired } from "../migration/desired";
-import type { History } from "../migration/history";
-import { repointStages } from "../migration/consumer-stages";
-import { strategyOf } from "../migration/strategies";
-import { withVerify } from "../migration/verify";
+import type { History } from "../migration/decide/history";
+import { repointStages } from "../migration/plan/consumer-stages";
+import { strategyOf } from "../migration/strategies/kinds";
+import { withVerify } from "../migration/plan/verify";
 import type { Consumer } from "./consumer-kinds";
 import { observeConsumer } from "./consumers";
 

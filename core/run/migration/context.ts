@@ -1,7 +1,7 @@
 /** What every decision about a migration is based on. */
 import type { World } from "../../transports/contract";
+import type { History } from "./decide/history";
 import type { MigrationDesired } from "./desired";
-import type { History } from "./history";
 
 export interface Context {
   readonly world: World;

@@ -15,7 +15,7 @@ import { isPastReturn, StepFailed, TakeBackFailed } from "../../engine/execute";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
 import type { Session } from "../session/session";
-import { hasFenced, readHistory } from "./history";
+import { hasFenced, readHistory } from "./decide/history";
 
 export interface Guarded {
   readonly to: ActiveSide;

@@ -1,7 +1,7 @@
 /**
  * `ZkDataMigration`: brings the data to the side that the user wants, and reports the result.
  *
- * Every operation does the same: it reads the journal, asks `next.ts` what to do, and does that. Create, update and
+ * Every operation does the same: it reads the journal, asks `decide/next.ts` what to do, and does that. Create, update and
  * delete differ only in the side that they want, and in who releases the consumers at the end.
  */
 import { namesOf } from "../../arguments/hosts";
@@ -23,23 +23,23 @@ import { withMigrationSession } from "../session/open";
 import { sayTakenOver } from "../session/owner";
 import type { Caller } from "../session/progress";
 import type { Session } from "../session/session";
-import { chooseForward } from "./choose-strategy";
-import { fingerprintOf } from "./corrected";
 import type { Context } from "./context";
+import { fingerprintOf } from "./decide/corrected";
+import type { History, RunOf } from "./decide/history";
+import { isStandby, readHistory } from "./decide/history";
+import type { Act } from "./decide/next";
+import { howToMove, next } from "./decide/next";
+import { isUnused } from "./decide/unused";
+import { wishOf } from "./decide/wish";
 import type { MigrationDesired, RepointDesired } from "./desired";
-import { planFinalize } from "./finalize";
-import { observeForward, planForward } from "./forward";
+import { planFinalize } from "./finalize/finalize";
 import type { Guarded } from "./guard";
 import { guard, NotRolledBack, RolledBack, takeBackHarmless } from "./guard";
-import type { History, RunOf } from "./history";
-import { isStandby, readHistory } from "./history";
-import type { Act } from "./next";
-import { howToMove, next } from "./next";
-import { foundOf } from "./review";
-import { strategyOf } from "./strategies";
-import { isUnused } from "./unused";
-import { planBack, refuseNewClients } from "./way-back";
-import { wishOf } from "./wish";
+import { observeForward, planForward } from "./plan/forward";
+import { foundOf } from "./plan/review";
+import { planBack, refuseNewClients } from "./plan/way-back";
+import { chooseForward } from "./strategies/choose-strategy";
+import { strategyOf } from "./strategies/kinds";
 
 export interface Moved {
   readonly active: ActiveSide;

@@ -5,7 +5,7 @@ import { sayList } from "../../arguments/describe";
 import { userCommandSchema } from "../../arguments/hosts";
 import { consumerSchema } from "../consumers/consumer-kinds";
 import { commonSchema } from "./desired";
-import { strategyOf, strategySchema } from "./strategies";
+import { strategyOf, strategySchema } from "./strategies/kinds";
 
 // Messages and the reference list the arguments in this order.
 const { source, target, active, ...rest } = commonSchema.shape;

@@ -22,18 +22,18 @@ import type { Side } from "../../zookeeper/side";
 import { withMigrationSession } from "../session/open";
 import type { Caller } from "../session/progress";
 import type { Session } from "../session/session";
-import { fingerprintOf } from "./corrected";
+import { fingerprintOf } from "./decide/corrected";
+import type { History } from "./decide/history";
+import { readHistory } from "./decide/history";
+import { howToMove } from "./decide/next";
+import { isUnused } from "./decide/unused";
+import { wishOf } from "./decide/wish";
 import type { MigrationDesired } from "./desired";
 import { guard, takeBackHarmless } from "./guard";
-import type { History } from "./history";
-import { readHistory } from "./history";
 import { guardedBy } from "./migration";
-import { howToMove } from "./next";
+import { planBack } from "./plan/way-back";
 import { sideOf } from "./sides";
 import { isFollowing } from "./strategies/live";
-import { isUnused } from "./unused";
-import { planBack } from "./way-back";
-import { wishOf } from "./wish";
 
 /** Writes are paused from there on. */
 const WAITS = { before: "fence" } as const;

@@ -10,8 +10,8 @@ import { kindOf } from "../consumers/consumer-kinds";
 import { clientsOf } from "../consumers/consumers";
 import type { EitherEnsemble, MigrationDesired } from "../migration/desired";
 import { gatherHosts, isManaged } from "../migration/desired";
-import { sketchBack } from "../migration/sketch";
-import { strategyOf } from "../migration/strategies";
+import { sketchBack } from "../migration/plan/sketch";
+import { strategyOf } from "../migration/strategies/kinds";
 import { hostMapsOf } from "../session/open";
 
 /** @param to the side that becomes active */

@@ -13,9 +13,9 @@ import { stepsOf } from "../../engine/step";
 import { WRITES_PAUSE, type Fact, type Report } from "../../report/model";
 import type { PlanReview } from "../../report/page/plan-page";
 import type { EnsembleDesired } from "../../zookeeper/desired";
-import { letsGoOver, repointStages } from "../migration/consumer-stages";
+import { letsGoOver, repointStages } from "../migration/plan/consumer-stages";
 import type { MigrationDesired } from "../migration/desired";
-import type { Review } from "../migration/review";
+import type { Review } from "../migration/plan/review";
 
 export interface Reviewed {
   readonly desired: MigrationDesired;

@@ -9,8 +9,8 @@ import { serviceHandlers } from "../../zookeeper/service/kinds";
 import { snapshotHandlers } from "../../zookeeper/snapshot/kinds";
 import { treeHandlers } from "../../zookeeper/tree/kinds";
 import { consumerHandlers } from "../consumers/consumer-kinds";
-import { cleanSource } from "../migration/clean-source";
-import { markFinalized } from "../migration/mark-finalized";
+import { cleanSource } from "../migration/finalize/clean-source";
+import { markFinalized } from "../migration/finalize/mark-finalized";
 
 export const handlers: Handlers<World> = {
   ...handlersOf([userCommand, rewriteFile, cleanSource, markFinalized]),

@@ -14,8 +14,8 @@ import { addressOf } from "../../zookeeper/desired";
 import { joined } from "../../zookeeper/service/joined";
 import { start } from "../../zookeeper/service/start";
 import type { MigrationDesired } from "../migration/desired";
-import type { History } from "../migration/history";
-import { readHistory } from "../migration/history";
+import type { History } from "../migration/decide/history";
+import { readHistory } from "../migration/decide/history";
 import { journalHostsOf } from "./open";
 
 export interface FoundMigration {

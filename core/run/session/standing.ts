@@ -7,8 +7,8 @@ import type { Entry, JournalStore } from "../../engine/journal";
 import { runsOf } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
 import { sayOperation } from "../../engine/operation";
-import type { History } from "../migration/history";
-import { hasFenced, readHistory } from "../migration/history";
+import type { History } from "../migration/decide/history";
+import { hasFenced, readHistory } from "../migration/decide/history";
 
 interface KnownJournal {
   readonly consumers: readonly string[];

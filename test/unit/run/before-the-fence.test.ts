@@ -3,8 +3,8 @@ import { readFileSync } from "node:fs";
 import type { Phase } from "../../../core/engine/step";
 import { sketchConsumers } from "../../../core/run/consumers/consumers";
 import { migrationSchema } from "../../../core/run/migration/schema";
-import { sketchBack, sketchMove } from "../../../core/run/migration/sketch";
-import { repointStages } from "../../../core/run/migration/consumer-stages";
+import { sketchBack, sketchMove } from "../../../core/run/migration/plan/sketch";
+import { repointStages } from "../../../core/run/migration/plan/consumer-stages";
 import { ensembleInput, existing } from "../zookeeper/samples";
 
 const ROWS = readFileSync("docs/cut-over.md", "utf8")

@@ -3,7 +3,7 @@ import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { sayComplaint } from "../../../core/engine/errors";
-import { complainCommands } from "../../../core/run/migration/complain-commands";
+import { complainCommands } from "../../../core/run/migration/checks/complain-commands";
 import { migrationSchema } from "../../../core/run/migration/schema";
 import type { UserCommand } from "../../../core/transports/contract";
 import { runLocally } from "../../../core/transports/local";

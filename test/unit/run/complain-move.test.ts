@@ -1,5 +1,9 @@
 /** Reasons against a whole move that follow from versions and settings alone. */
-import { complainForeign, complainNewer, complainSessions } from "../../../core/run/migration/complain-move";
+import {
+  complainForeign,
+  complainNewer,
+  complainSessions,
+} from "../../../core/run/migration/checks/complain-move";
 import { sayComplaint } from "../../../core/engine/errors";
 import { sideOfExisting } from "../../../core/zookeeper/side";
 import { ensemble, existing, serving } from "../zookeeper/samples";

@@ -2,7 +2,7 @@
 import type { Operation } from "../../../core/engine/operation";
 import { readDrift } from "../../../core/run/consumers/consumer-drift";
 import { migrationSchema } from "../../../core/run/migration/schema";
-import { readHistory } from "../../../core/run/migration/history";
+import { readHistory } from "../../../core/run/migration/decide/history";
 import { planOf, runWith } from "../engine/scene";
 import { World } from "../world";
 import { ensembleInput, existing, hosts } from "../zookeeper/samples";

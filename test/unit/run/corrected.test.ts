@@ -3,10 +3,10 @@ import type { Run } from "../../../core/engine/journal";
 import type { Operation } from "../../../core/engine/operation";
 import { moveTo } from "../../../core/engine/operation";
 import { stepsOf, type Step } from "../../../core/engine/step";
-import { corrected, fingerprintOf } from "../../../core/run/migration/corrected";
+import { corrected, fingerprintOf } from "../../../core/run/migration/decide/corrected";
 import type { MigrationDesired } from "../../../core/run/migration/desired";
 import { migrationSchema } from "../../../core/run/migration/schema";
-import { sketchMove } from "../../../core/run/migration/sketch";
+import { sketchMove } from "../../../core/run/migration/plan/sketch";
 import { runWith } from "../engine/scene";
 import { ensembleInput, existing } from "../zookeeper/samples";
 

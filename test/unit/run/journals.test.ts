@@ -4,7 +4,7 @@ import type { ActiveSide, Operation } from "../../../core/engine/operation";
 import { moveTo, sayOperation } from "../../../core/engine/operation";
 import type { Plan, Step } from "../../../core/engine/step";
 import { migrationSchema } from "../../../core/run/migration/schema";
-import { readHistory } from "../../../core/run/migration/history";
+import { readHistory } from "../../../core/run/migration/decide/history";
 import { migrationsOn, namedStill, refuseAnother } from "../../../core/run/session/journals";
 import { runsOf } from "../../../core/engine/journal";
 import { planOf, step } from "../engine/scene";

@@ -6,9 +6,9 @@ import type { Outcome, Run } from "../../../core/engine/journal";
 import type { ActiveSide, Operation } from "../../../core/engine/operation";
 import { moveTo } from "../../../core/engine/operation";
 import type { Step } from "../../../core/engine/step";
-import { readHistory } from "../../../core/run/migration/history";
-import type { Act, Wish } from "../../../core/run/migration/next";
-import { howToMove, isSettled, next, nextOfConsumer } from "../../../core/run/migration/next";
+import { readHistory } from "../../../core/run/migration/decide/history";
+import type { Act, Wish } from "../../../core/run/migration/decide/next";
+import { howToMove, isSettled, next, nextOfConsumer } from "../../../core/run/migration/decide/next";
 import { planOf, runWith, step } from "../engine/scene";
 
 interface Told {

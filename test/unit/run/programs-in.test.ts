@@ -1,5 +1,5 @@
 /** The programs that a shell text certainly starts. If only a shell can tell, we name none. */
-import { programsIn } from "../../../core/run/migration/programs-in";
+import { programsIn } from "../../../core/run/migration/checks/programs-in";
 
 test.each<[string, string[][]]>([
   ["systemctl restart clickhouse-server", [["systemctl", "restart", "clickhouse-server"]]],

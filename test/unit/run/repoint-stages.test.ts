@@ -4,8 +4,8 @@ import type { ObservedConsumer } from "../../../core/consumer";
 import { migrationSchema } from "../../../core/run/migration/schema";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { sketchConsumers } from "../../../core/run/consumers/consumers";
-import { repointStages } from "../../../core/run/migration/consumer-stages";
-import { sketchMove } from "../../../core/run/migration/sketch";
+import { repointStages } from "../../../core/run/migration/plan/consumer-stages";
+import { sketchMove } from "../../../core/run/migration/plan/sketch";
 import { step } from "../engine/scene";
 import { ensembleInput, existing, hosts } from "../zookeeper/samples";
 

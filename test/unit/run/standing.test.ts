@@ -3,7 +3,7 @@ import type { Outcome, Run } from "../../../core/engine/journal";
 import type { Operation } from "../../../core/engine/operation";
 import { moveTo } from "../../../core/engine/operation";
 import type { Plan } from "../../../core/engine/step";
-import { readHistory } from "../../../core/run/migration/history";
+import { readHistory } from "../../../core/run/migration/decide/history";
 import { remembered, sayStanding, sayWrites, WRITES_GO_ON } from "../../../core/run/session/standing";
 import { MemoryStore, planOf, runWith, step } from "../engine/scene";
 

@@ -1,10 +1,10 @@
 /** What each strategy allows, and what `auto` chooses. */
 import { StepFailed } from "../../../core/engine/execute";
-import { likeBefore } from "../../../core/run/migration/choose-strategy";
+import { likeBefore } from "../../../core/run/migration/strategies/choose-strategy";
 import { TakenBack } from "../../../core/run/migration/guard";
 import { migrationSchema } from "../../../core/run/migration/schema";
-import { sketchMove } from "../../../core/run/migration/sketch";
-import { strategyOf, targetStartsWithData } from "../../../core/run/migration/strategies";
+import { sketchMove } from "../../../core/run/migration/plan/sketch";
+import { strategyOf, targetStartsWithData } from "../../../core/run/migration/strategies/kinds";
 import { followOrigin } from "../../../core/zookeeper/live/follow-step";
 import { runWith, step } from "../engine/scene";
 import { ensembleInput, existing } from "../zookeeper/samples";

@@ -3,8 +3,8 @@ import { migrationSchema } from "../../../core/run/migration/schema";
 import { rowsOfPlan } from "../../../core/engine/plan-text";
 import { sayFacts } from "../../../core/report/plan-text";
 import { sketchConsumers } from "../../../core/run/consumers/consumers";
-import { repointStages } from "../../../core/run/migration/consumer-stages";
-import { sketchMove } from "../../../core/run/migration/sketch";
+import { repointStages } from "../../../core/run/migration/plan/consumer-stages";
+import { sketchMove } from "../../../core/run/migration/plan/sketch";
 import { installFacts, previewFacts, summaryOf } from "../../../core/run/reports/summary";
 import { ensemble, ensembleInput, existing, hosts } from "../zookeeper/samples";
 

@@ -2,9 +2,9 @@
 import type { Stage } from "../../../core/engine/step";
 import { stepsOf } from "../../../core/engine/step";
 import { sketchConsumers } from "../../../core/run/consumers/consumers";
-import { repointStages } from "../../../core/run/migration/consumer-stages";
+import { repointStages } from "../../../core/run/migration/plan/consumer-stages";
 import { migrationSchema } from "../../../core/run/migration/schema";
-import { sketchBack, sketchMove } from "../../../core/run/migration/sketch";
+import { sketchBack, sketchMove } from "../../../core/run/migration/plan/sketch";
 import { handlers } from "../../../core/run/session/handlers";
 import { ensembleInput, existing } from "../zookeeper/samples";
 import { play } from "./toy-consumer";

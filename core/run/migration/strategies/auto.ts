@@ -9,9 +9,9 @@ import { followOrigin } from "../../../zookeeper/live/follow-step";
 import { keepSessions } from "../../../zookeeper/live/kept-sessions";
 import { handOver } from "../../../zookeeper/snapshot/hand-over";
 import { TakenBack, WayBackRefused } from "../guard";
-import type { Choose, StrategyKind } from "../strategy";
 import { complainFollowing, isFollowing, live } from "./live";
 import { snapshot } from "./snapshot";
+import type { Choose, StrategyKind } from "./strategy";
 
 export const auto = {
   name: "auto",

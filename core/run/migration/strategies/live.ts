@@ -16,8 +16,8 @@ import { sayEndingSessions } from "../../../zookeeper/live/kept-sessions";
 import { sayServers } from "../../../zookeeper/side";
 import type { Context } from "../context";
 import type { MigrationDesired } from "../desired";
-import type { ForwardFacts, Strategy, StrategyKind } from "../strategy";
 import { describeNewest, moveAll, oncePerObservation, reviewTree } from "./snapshot";
+import type { ForwardFacts, Strategy, StrategyKind } from "./strategy";
 
 export const live = {
   name: "live",

@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { complainQuorumServes } from "../../../zookeeper/snapshot/observe";
 import { silentIn, withFlags } from "../sides";
-import type { Strategy, StrategyKind } from "../strategy";
+import type { Strategy, StrategyKind } from "./strategy";
 import { planPart } from "./tree";
 
 const schema = z.strictObject({ kind: z.literal("none").describe("nothing is copied") });

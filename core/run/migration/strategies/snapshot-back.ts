@@ -17,11 +17,11 @@ import { planMove, planOwnFiles } from "../../../zookeeper/snapshot/plan";
 import { tail } from "../../../zookeeper/snapshot/tail";
 import { changesSince } from "../../../zookeeper/snapshot/untouched";
 import { observeClients } from "../../consumers/consumers";
-import { complainForeign, complainQuorum } from "../complain-move";
+import { complainForeign, complainQuorum } from "../checks/complain-move";
 import type { Context } from "../context";
 import type { MigrationDesired } from "../desired";
 import { withFlags, withLimitsThen } from "../sides";
-import type { DataMove, Ensembles, WayBack } from "../strategy";
+import type { DataMove, Ensembles, WayBack } from "./strategy";
 
 export async function observeSnapshotBack(
   context: Context,

@@ -17,11 +17,11 @@ import type { Origin } from "../../../zookeeper/snapshot/observe";
 import { chooseServing, complainFolders } from "../../../zookeeper/snapshot/observe";
 import { planMove } from "../../../zookeeper/snapshot/plan";
 import { complainUnfit, kindsDeletedBy, limitsOfSide } from "../../../zookeeper/snapshot/unfit";
-import { sayBytes, sayCount, upperBound } from "../bounds";
-import { complainSessions } from "../complain-move";
+import { complainSessions } from "../checks/complain-move";
 import type { Context } from "../context";
-import type { DataMove, DataReview, ForwardFacts, Strategy, StrategyKind } from "../strategy";
+import { sayBytes, sayCount, upperBound } from "../plan/bounds";
 import { moveDesiredOf, observeSnapshotBack } from "./snapshot-back";
+import type { DataMove, DataReview, ForwardFacts, Strategy, StrategyKind } from "./strategy";
 
 export const snapshot = {
   name: "snapshot",

@@ -6,9 +6,9 @@ import { endpointsOf } from "../../../zookeeper/side";
 import { complainQuorumServes } from "../../../zookeeper/snapshot/observe";
 import { endpointOn, surveyTree } from "../../../zookeeper/tree";
 import { planTreeMove } from "../../../zookeeper/tree/plan";
-import { sayBytes, sayCount, upperBound } from "../bounds";
+import { sayBytes, sayCount, upperBound } from "../plan/bounds";
 import { silentIn, withFlags } from "../sides";
-import type { DataMove, Strategy, StrategyKind } from "../strategy";
+import type { DataMove, Strategy, StrategyKind } from "./strategy";
 
 const treeRoot = z.string().regex(/^(\/[^/\0\n]+)+$/, "a path such as /pegasus/onebox, not / itself");
 

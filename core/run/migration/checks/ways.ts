@@ -5,12 +5,12 @@
  *
  * If nobody listens on a port yet, the answer is "refused". This shows that the way is open.
  */
-import { HostUnreachable, type Complaint } from "../../engine/errors";
-import type { DialFailure, Endpoint, HostAccess, World } from "../../transports/contract";
-import { DialFailed, sayEndpoint } from "../../transports/contract";
-import { endpointsOf, sideOfManaged } from "../../zookeeper/side";
-import { clientsOf } from "../consumers/consumers";
-import type { MigrationDesired } from "./desired";
+import { HostUnreachable, type Complaint } from "../../../engine/errors";
+import type { DialFailure, Endpoint, HostAccess, World } from "../../../transports/contract";
+import { DialFailed, sayEndpoint } from "../../../transports/contract";
+import { endpointsOf, sideOfManaged } from "../../../zookeeper/side";
+import { clientsOf } from "../../consumers/consumers";
+import type { MigrationDesired } from "../desired";
 
 export interface Ways {
   readonly complaints: readonly Complaint[];

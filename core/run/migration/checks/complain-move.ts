@@ -1,10 +1,10 @@
 /** The reasons against a move as a whole. Ensembles and consumers have their own. Pure. */
 import { gt, lt } from "semver";
-import type { Complaint } from "../../engine/errors";
-import type { EnsembleFacts } from "../../zookeeper/observe";
-import type { Side } from "../../zookeeper/side";
-import { quorumOf } from "../../zookeeper/side";
-import type { MigrationDesired } from "./desired";
+import type { Complaint } from "../../../engine/errors";
+import type { EnsembleFacts } from "../../../zookeeper/observe";
+import type { Side } from "../../../zookeeper/side";
+import { quorumOf } from "../../../zookeeper/side";
+import type { MigrationDesired } from "../desired";
 
 /** @param left the side that is about to be stopped */
 export function complainForeign(

@@ -2,20 +2,20 @@
  * Reads from the journal what has happened to a migration so far: which side is active, and what was left half done.
  * `next.ts` decides what follows from it. Pure.
  */
-import { start } from "../../zookeeper/service/start";
-import { setAside } from "../../zookeeper/snapshot/set-aside";
-import type { LastDone, Worked } from "../../consumer";
-import { isPastReturn } from "../../engine/execute";
-import type { Run } from "../../engine/journal";
-import type { ActiveSide, Move, Operation, Repointing } from "../../engine/operation";
-import type { Phase, Plan, Step } from "../../engine/step";
+import type { LastDone, Worked } from "../../../consumer";
+import { isPastReturn } from "../../../engine/execute";
+import type { Run } from "../../../engine/journal";
+import type { ActiveSide, Move, Operation, Repointing } from "../../../engine/operation";
+import type { Phase, Plan, Step } from "../../../engine/step";
+import { start } from "../../../zookeeper/service/start";
+import { setAside } from "../../../zookeeper/snapshot/set-aside";
 
 export interface History {
   /** The side whose data counts. This is the source until a move forward has finished. */
   readonly active: ActiveSide;
   /** A move that has neither ended nor been taken back. */
   readonly pendingMove?: RunOf<Move>;
-  /** A way back that was prepared by `standby.ts`. It waits until somebody wants to go back. */
+  /** A way back that was prepared by `../standby.ts`. It waits until somebody wants to go back. */
   readonly standby?: RunOf<Move>;
   /** The move that made the target active, if it can still be taken back as if it had never happened. */
   readonly undoable?: Run;

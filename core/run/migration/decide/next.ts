@@ -4,12 +4,12 @@
  *
  * Nothing here looks at a host: the callers do that.
  */
-import type { Complaint } from "../../engine/errors";
-import { Refusal } from "../../engine/errors";
-import { isPastReturn } from "../../engine/execute";
-import type { Run } from "../../engine/journal";
-import type { ActiveSide, Move, Repointing } from "../../engine/operation";
-import { sayOperation } from "../../engine/operation";
+import type { Complaint } from "../../../engine/errors";
+import { Refusal } from "../../../engine/errors";
+import { isPastReturn } from "../../../engine/execute";
+import type { Run } from "../../../engine/journal";
+import type { ActiveSide, Move, Repointing } from "../../../engine/operation";
+import { sayOperation } from "../../../engine/operation";
 import type { History, RunOf } from "./history";
 import { isTakenBackButForFolders, readHistory } from "./history";
 

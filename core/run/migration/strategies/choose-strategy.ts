@@ -1,8 +1,8 @@
 /** Lets a strategy such as `auto` choose the one that makes the move. Every other strategy stays as it is. */
-import type { Run } from "../../engine/journal";
-import type { Context } from "./context";
-import type { MigrationDesired } from "./desired";
-import { strategyOf } from "./strategies";
+import type { Run } from "../../../engine/journal";
+import type { Context } from "../context";
+import type { MigrationDesired } from "../desired";
+import { strategyOf } from "./kinds";
 import type { ForwardFacts } from "./strategy";
 
 export interface Chosen {

@@ -1,13 +1,13 @@
 /** What the consumers do around a move: they stop writing before it, and are repointed and released after it. Pure. */
-import type { FenceStages, ObservedConsumer, RepointDirection } from "../../consumer";
-import type { ActiveSide } from "../../engine/operation";
-import type { Stage } from "../../engine/step";
-import type { GoOver } from "../../zookeeper/live/redirect";
-import { stayedFencedStep } from "../../zookeeper/snapshot/stayed-fenced";
-import type { MigrationDesired } from "./desired";
-import { sidesOf } from "./sides";
-import { leavesRunning, strategyOf } from "./strategies";
-import type { DataMove } from "./strategy";
+import type { FenceStages, ObservedConsumer, RepointDirection } from "../../../consumer";
+import type { ActiveSide } from "../../../engine/operation";
+import type { Stage } from "../../../engine/step";
+import type { GoOver } from "../../../zookeeper/live/redirect";
+import { stayedFencedStep } from "../../../zookeeper/snapshot/stayed-fenced";
+import type { MigrationDesired } from "../desired";
+import { sidesOf } from "../sides";
+import { leavesRunning, strategyOf } from "../strategies/kinds";
+import type { DataMove } from "../strategies/strategy";
 
 /**
  * A move, together with what its consumers do before it.

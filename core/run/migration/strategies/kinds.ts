@@ -1,13 +1,13 @@
 /** All strategies. To add one, write a file that exports a `StrategyKind`, and add it to this list. */
 import { z } from "zod";
-import { sayList } from "../../arguments/describe";
-import type { MigrationDesired } from "./desired";
-import { auto } from "./strategies/auto";
-import { live } from "./strategies/live";
-import { none } from "./strategies/none";
-import { snapshot } from "./strategies/snapshot";
-import { tree } from "./strategies/tree";
+import { sayList } from "../../../arguments/describe";
+import type { MigrationDesired } from "../desired";
+import { auto } from "./auto";
+import { live } from "./live";
+import { none } from "./none";
+import { snapshot } from "./snapshot";
 import type { Strategy, StrategyKind } from "./strategy";
+import { tree } from "./tree";
 
 const KINDS = [auto, live, snapshot, tree, none];
 

@@ -1,18 +1,18 @@
 /**
  * What a migration needs from a strategy. The strategy decides how the data gets from one ensemble to the other. Each
- * strategy is a file in `strategies/`, and `strategies.ts` lists them. No other file needs to know them.
+ * strategy is a file in this folder, and `kinds.ts` lists them. No other file needs to know them.
  */
 import type { z } from "zod";
-import type { ComplainOptions, FenceStages, ObservedConsumer } from "../../consumer";
-import type { Complaint } from "../../engine/errors";
-import type { Move } from "../../engine/operation";
-import type { Plan } from "../../engine/step";
-import type { GoOver } from "../../zookeeper/live/redirect";
-import type { EnsembleFacts } from "../../zookeeper/observe";
-import type { Side } from "../../zookeeper/side";
-import type { Context } from "./context";
-import type { MigrationDesired, StrategyArgument } from "./desired";
-import type { Ways } from "./ways";
+import type { ComplainOptions, FenceStages, ObservedConsumer } from "../../../consumer";
+import type { Complaint } from "../../../engine/errors";
+import type { Move } from "../../../engine/operation";
+import type { Plan } from "../../../engine/step";
+import type { GoOver } from "../../../zookeeper/live/redirect";
+import type { EnsembleFacts } from "../../../zookeeper/observe";
+import type { Side } from "../../../zookeeper/side";
+import type { Ways } from "../checks/ways";
+import type { Context } from "../context";
+import type { MigrationDesired, StrategyArgument } from "../desired";
 
 /** A strategy as the user asks for it. @typeParam Argument the value of `strategy`, as `schema` reads it */
 export interface StrategyKind<Argument extends StrategyArgument = StrategyArgument> {

@@ -1,9 +1,9 @@
 /** Removes the old ensemble's data from one of its hosts, if the user asked for it. Nobody goes back to it any more. */
-import { UserError } from "../../engine/errors";
-import type { Step } from "../../engine/step";
-import { defineStep } from "../../step-kind";
-import { isListening } from "../../transports/sockets";
-import type { Side } from "../../zookeeper/side";
+import { UserError } from "../../../engine/errors";
+import type { Step } from "../../../engine/step";
+import { defineStep } from "../../../step-kind";
+import { isListening } from "../../../transports/sockets";
+import type { Side } from "../../../zookeeper/side";
 
 type Args = Pick<Side, "dataDir" | "dataLogDir" | "clientPort">;
 

@@ -1,8 +1,8 @@
 /** The one thing that `next.ts` needs to know from the hosts. */
-import { touchedSince } from "../../zookeeper/snapshot/untouched";
-import { worksOn } from "../consumers/consumers";
-import type { Context } from "./context";
-import { sideOf } from "./sides";
+import { touchedSince } from "../../../zookeeper/snapshot/untouched";
+import { worksOn } from "../../consumers/consumers";
+import type { Context } from "../context";
+import { sideOf } from "../sides";
 
 /**
  * Whether nobody has used the target yet. If no server of the target answers, only the declared consumers count,

@@ -1,19 +1,19 @@
 /** Plans the way back of a migration from whatever is left of the target. */
-import { Refusal } from "../../engine/errors";
-import { moveTo } from "../../engine/operation";
-import type { Plan } from "../../engine/step";
-import { observeEnsemble } from "../../zookeeper/observe";
-import { sideOfManaged } from "../../zookeeper/side";
-import { foreignClients } from "../../zookeeper/snapshot/observe";
-import { observeClients, observeConsumers } from "../consumers/consumers";
-import { complainCommands } from "./complain-commands";
-import { complainForeign } from "./complain-move";
+import { Refusal } from "../../../engine/errors";
+import { moveTo } from "../../../engine/operation";
+import type { Plan } from "../../../engine/step";
+import { observeEnsemble } from "../../../zookeeper/observe";
+import { sideOfManaged } from "../../../zookeeper/side";
+import { foreignClients } from "../../../zookeeper/snapshot/observe";
+import { observeClients, observeConsumers } from "../../consumers/consumers";
+import { complainCommands } from "../checks/complain-commands";
+import { complainForeign } from "../checks/complain-move";
+import type { Context } from "../context";
+import { stillFenced } from "../context";
+import { sidesOf } from "../sides";
+import { likeBefore } from "../strategies/choose-strategy";
+import { strategyOf } from "../strategies/kinds";
 import { withConsumers } from "./consumer-stages";
-import { likeBefore } from "./choose-strategy";
-import type { Context } from "./context";
-import { stillFenced } from "./context";
-import { sidesOf } from "./sides";
-import { strategyOf } from "./strategies";
 
 /** @throws Refusal with every complaint */
 export async function planBack(asked: Context): Promise<Plan> {

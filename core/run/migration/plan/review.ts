@@ -4,17 +4,17 @@
  * It must read the same as long as nothing important has changed, because a reviewed plan is compared with the one that
  * is carried out (see `bounds.ts`). So zxids, sessions and times are left out.
  */
-import { describeSteps } from "../../engine/plan-text";
-import type { Plan } from "../../engine/step";
-import { clientLimitOf, readClientLimit } from "../../zookeeper/config-files";
-import { countZnodes } from "../../zookeeper/observe";
-import type { Side } from "../../zookeeper/side";
-import { addressesOf } from "../../zookeeper/side";
-import type { Chosen } from "./choose-strategy";
-import type { Context } from "./context";
-import type { MigrationDesired } from "./desired";
-import { leavesRunning, strategyOf } from "./strategies";
-import type { DataReview, ForwardFacts } from "./strategy";
+import { describeSteps } from "../../../engine/plan-text";
+import type { Plan } from "../../../engine/step";
+import { clientLimitOf, readClientLimit } from "../../../zookeeper/config-files";
+import { countZnodes } from "../../../zookeeper/observe";
+import type { Side } from "../../../zookeeper/side";
+import { addressesOf } from "../../../zookeeper/side";
+import type { Context } from "../context";
+import type { MigrationDesired } from "../desired";
+import type { Chosen } from "../strategies/choose-strategy";
+import { leavesRunning, strategyOf } from "../strategies/kinds";
+import type { DataReview, ForwardFacts } from "../strategies/strategy";
 
 export interface Review extends DataReview {
   readonly moves: string;

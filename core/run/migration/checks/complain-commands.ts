@@ -2,14 +2,14 @@
  * Finds commands of the user that cannot run on their hosts. They are checked before anything is changed, with the
  * login that will run them, since most of them run while writes are paused.
  */
-import { onEach } from "../../consumer";
-import { UserError, type Complaint } from "../../engine/errors";
-import type { UserCommand, World } from "../../transports/contract";
-import { quote } from "../../transports/quote";
-import type { ExistingDesired } from "../../zookeeper/desired";
-import { kindOf } from "../consumers/consumer-kinds";
-import type { MigrationDesired } from "./desired";
-import { isManaged } from "./desired";
+import { onEach } from "../../../consumer";
+import { UserError, type Complaint } from "../../../engine/errors";
+import type { UserCommand, World } from "../../../transports/contract";
+import { quote } from "../../../transports/quote";
+import type { ExistingDesired } from "../../../zookeeper/desired";
+import { kindOf } from "../../consumers/consumer-kinds";
+import type { MigrationDesired } from "../desired";
+import { isManaged } from "../desired";
 import { areKnown, programsIn, type Words } from "./programs-in";
 
 interface Planned extends Pick<UserCommand, "run" | "on"> {

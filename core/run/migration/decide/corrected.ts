@@ -7,17 +7,17 @@
  *
  * To find the changes, we plan again from the arguments alone. So every argument that reaches a step counts.
  */
-import { userCommand } from "../../command-step";
-import type { Run } from "../../engine/journal";
-import type { Operation } from "../../engine/operation";
-import { fingerprint } from "../../engine/plan-text";
-import type { Json, JsonObject, Plan, Step } from "../../engine/step";
-import { stepsOf } from "../../engine/step";
-import { sketchConsumers } from "../consumers/consumers";
-import type { MigrationDesired } from "./desired";
-import { sketchMove } from "./sketch";
-import { repointStages } from "./consumer-stages";
-import { withVerify } from "./verify";
+import { userCommand } from "../../../command-step";
+import type { Run } from "../../../engine/journal";
+import type { Operation } from "../../../engine/operation";
+import { fingerprint } from "../../../engine/plan-text";
+import type { Json, JsonObject, Plan, Step } from "../../../engine/step";
+import { stepsOf } from "../../../engine/step";
+import { sketchConsumers } from "../../consumers/consumers";
+import type { MigrationDesired } from "../desired";
+import { repointStages } from "../plan/consumer-stages";
+import { sketchMove } from "../plan/sketch";
+import { withVerify } from "../plan/verify";
 
 /** Names of step arguments that say how something is done, in the user's own words. */
 const HOW = ["start", "stop", "restart", "stopAgain", "command", "undo", "shell", "user", "timeoutSeconds"];

@@ -2,15 +2,15 @@
  * Closes the way back: proves that the target is active and whole, removes the old ensemble's data if the user asked
  * for it, and marks the hosts of the target.
  */
-import { namesOf } from "../../arguments/hosts";
-import { describeSteps } from "../../engine/plan-text";
-import type { Plan, Stage } from "../../engine/step";
-import { joinedStep } from "../../zookeeper/service/joined";
-import { sideOfManaged } from "../../zookeeper/side";
+import { namesOf } from "../../../arguments/hosts";
+import { describeSteps } from "../../../engine/plan-text";
+import type { Plan, Stage } from "../../../engine/step";
+import { joinedStep } from "../../../zookeeper/service/joined";
+import { sideOfManaged } from "../../../zookeeper/side";
+import { migrationId, type MigrationDesired } from "../desired";
+import { sideOf } from "../sides";
 import { cleanSourceStep } from "./clean-source";
-import { migrationId, type MigrationDesired } from "./desired";
 import { markFinalizedStep } from "./mark-finalized";
-import { sideOf } from "./sides";
 
 /** What a preview shows of finalizing. */
 export function reviewFinalize(desired: MigrationDesired): { closes: string; steps: string[] } {

@@ -2,15 +2,15 @@
  * Plans moves from the arguments alone, as between two healthy ensembles. This shows the way back, and tells whether
  * the user still asks for a run that was begun. Pure.
  */
-import type { ObservedConsumer } from "../../consumer";
-import type { ActiveSide } from "../../engine/operation";
-import { moveTo } from "../../engine/operation";
-import type { Plan } from "../../engine/step";
-import { sketchConsumers } from "../consumers/consumers";
+import type { ObservedConsumer } from "../../../consumer";
+import type { ActiveSide } from "../../../engine/operation";
+import { moveTo } from "../../../engine/operation";
+import type { Plan } from "../../../engine/step";
+import { sketchConsumers } from "../../consumers/consumers";
+import type { MigrationDesired } from "../desired";
+import { sidesOf } from "../sides";
+import { strategyOf } from "../strategies/kinds";
 import { repointStages, withConsumers } from "./consumer-stages";
-import type { MigrationDesired } from "./desired";
-import { sidesOf } from "./sides";
-import { strategyOf } from "./strategies";
 import { checksBefore } from "./verify";
 
 /**

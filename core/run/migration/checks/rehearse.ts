@@ -2,10 +2,10 @@
  * Tries on every host what a move does there right after the fence, with its own temporary files. So the preview
  * already reports a login without root, or tools that are too old.
  */
-import { CommandFailed, HostUnreachable, Refusal, type Complaint } from "../../engine/errors";
-import type { HostAccess, World } from "../../transports/contract";
-import { hostMapsOf } from "../session/open";
-import type { MigrationDesired } from "./desired";
+import { CommandFailed, HostUnreachable, Refusal, type Complaint } from "../../../engine/errors";
+import type { HostAccess, World } from "../../../transports/contract";
+import { hostMapsOf } from "../../session/open";
+import type { MigrationDesired } from "../desired";
 
 /**
  * @throws Refusal with what was found on any host. Hosts that cannot be reached are reported where they are observed.

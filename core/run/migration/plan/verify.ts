@@ -4,11 +4,11 @@
  * If a check fails before the move, we refuse and fence nobody. After the move, nobody could tell what caused the
  * failure.
  */
-import type { ObservedConsumer } from "../../consumer";
-import { commandSteps } from "../../command-step";
-import type { Phase, Stage } from "../../engine/step";
-import type { UserCommand } from "../../transports/contract";
-import type { MigrationDesired } from "./desired";
+import { commandSteps } from "../../../command-step";
+import type { ObservedConsumer } from "../../../consumer";
+import type { Phase, Stage } from "../../../engine/step";
+import type { UserCommand } from "../../../transports/contract";
+import type { MigrationDesired } from "../desired";
 
 /** One check after the other, in the user's order. */
 function verifyStages(purpose: string, commands: readonly UserCommand[], phase: Phase): Stage[] {

@@ -2,9 +2,9 @@
  * Marks a host of the target: the way back is closed. `pulumi destroy` then removes the resources and touches no host,
  * even if Pulumi's state was lost.
  */
-import type { Step } from "../../engine/step";
-import { FINALIZED_MARK, folderOf } from "../../journal/folder";
-import { defineStep } from "../../step-kind";
+import type { Step } from "../../../engine/step";
+import { FINALIZED_MARK, folderOf } from "../../../journal/folder";
+import { defineStep } from "../../../step-kind";
 
 interface Args {
   readonly migration: string;

@@ -1,27 +1,27 @@
 /** Plans the move to the target: observes both sides and the consumers, collects every complaint, and plans. */
-import type { ObservedConsumer } from "../../consumer";
-import type { Complaint } from "../../engine/errors";
-import { Refusal } from "../../engine/errors";
-import { moveTo } from "../../engine/operation";
-import type { Plan } from "../../engine/step";
-import { waitFor } from "../../engine/wait";
-import { observeEnsemble } from "../../zookeeper/observe";
-import { sideOfManaged } from "../../zookeeper/side";
-import { findCrossReferences } from "../../zookeeper/snapshot/cross-references";
-import { foreignClients } from "../../zookeeper/snapshot/observe";
-import { complainSupervisors } from "../../zookeeper/supervisor";
-import { observeClients, observeConsumers } from "../consumers/consumers";
-import { complainCommands } from "./complain-commands";
-import { complainForeign, complainNewer } from "./complain-move";
+import type { ObservedConsumer } from "../../../consumer";
+import type { Complaint } from "../../../engine/errors";
+import { Refusal } from "../../../engine/errors";
+import { moveTo } from "../../../engine/operation";
+import type { Plan } from "../../../engine/step";
+import { waitFor } from "../../../engine/wait";
+import { observeEnsemble } from "../../../zookeeper/observe";
+import { sideOfManaged } from "../../../zookeeper/side";
+import { findCrossReferences } from "../../../zookeeper/snapshot/cross-references";
+import { foreignClients } from "../../../zookeeper/snapshot/observe";
+import { complainSupervisors } from "../../../zookeeper/supervisor";
+import { observeClients, observeConsumers } from "../../consumers/consumers";
+import { complainCommands } from "../checks/complain-commands";
+import { complainForeign, complainNewer } from "../checks/complain-move";
+import { observeWays } from "../checks/ways";
+import type { Context } from "../context";
+import { stillFenced } from "../context";
+import type { MigrationDesired } from "../desired";
+import { sideOf, withFlags } from "../sides";
+import { leavesRunning, strategyOf } from "../strategies/kinds";
+import type { ForwardFacts } from "../strategies/strategy";
 import { withConsumers } from "./consumer-stages";
-import type { Context } from "./context";
-import { stillFenced } from "./context";
-import type { MigrationDesired } from "./desired";
-import { sideOf, withFlags } from "./sides";
-import { leavesRunning, strategyOf } from "./strategies";
-import type { ForwardFacts } from "./strategy";
 import { checksBefore } from "./verify";
-import { observeWays } from "./ways";
 
 /** A server that has lost its session needs seconds to find an ensemble that serves again. */
 const WELL_AGAIN_MS = 60_000;

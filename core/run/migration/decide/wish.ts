@@ -1,6 +1,6 @@
 /** What the user's arguments ask of {@link next}. */
+import type { MigrationDesired } from "../desired";
 import { fingerprintOf } from "./corrected";
-import type { MigrationDesired } from "./desired";
 import type { Wish } from "./next";
 
 export function wishOf(desired: MigrationDesired): Wish {
