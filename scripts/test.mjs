@@ -3,8 +3,8 @@
  * the fast ones first. Without a name, it runs the first three. It goes on after a failure, and the exit code is 0 only
  * if all passed.
  *
- * Unit tests use all cores. Contract tests run one file after the other, because they start servers and measure time.
- * Journeys run as scripts/journeys.mjs says. With options of Jest, they also run one file after the other.
+ * Unit tests use all cores. Contract tests run two files at a time: they often wait, but some have short deadlines.
+ * Journeys run as scripts/journeys.mjs says. With options of Jest, they run one file after the other.
  */
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
@@ -15,7 +15,7 @@ import { asProgram, setUp, setUpLabOnly } from "./setup.mjs";
 const IN_ORDER = ["--runInBand", "--verbose"];
 const PROJECTS = {
   unit: { prepare: () => setUp("unit"), options: ["--maxWorkers=100%"] },
-  contract: { prepare: setUpLabOnly, options: IN_ORDER },
+  contract: { prepare: setUpLabOnly, options: ["--maxWorkers=2", "--verbose"] },
   journeys: { prepare: prepareJourneys, options: IN_ORDER, onLabs: true },
   long: { prepare: prepareJourneys, options: IN_ORDER, onLabs: true },
 };

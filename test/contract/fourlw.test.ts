@@ -6,7 +6,8 @@ import { openHost } from "../../core/transports/ssh";
 import { ask, parseCons, parseMntr, parseSrvr } from "../../core/transports/fourlw";
 import type { Word } from "../../core/transports/fourlw/ask";
 import { rejection } from "./rejection";
-import { freePort, startSshd } from "./sshd";
+import { freePort } from "./free-port";
+import { startSshd } from "./sshd";
 import { loopback, startZooKeeper, type ZooKeeper } from "./zookeeper";
 
 const here = loopback();

@@ -7,7 +7,8 @@ import type { Dialler, Endpoint, HostAccess } from "../../core/transports/contra
 import { getText, type HttpOptions } from "../../core/transports/http";
 import { openHost } from "../../core/transports/ssh";
 import { rejection } from "./rejection";
-import { freePort, startSshd, type Sshd } from "./sshd";
+import { freePort } from "./free-port";
+import { startSshd, type Sshd } from "./sshd";
 import { loopback } from "./zookeeper";
 
 let sshd: Sshd;

@@ -17,6 +17,7 @@ import type { MonitoredSide } from "../../core/monitoring/desired";
 import { monitoringFiles } from "../../core/monitoring/files";
 import { RECORDINGS } from "../../core/monitoring/recording";
 import { prometheusTool } from "./prometheus-tools";
+import { freePort } from "./free-port";
 
 const folder = mkdtempSync(join(tmpdir(), "dashboard-"));
 const servers: Server[] = [];
@@ -115,15 +116,6 @@ async function answer(address: string, recording: string, port = 0): Promise<num
   server.listen(port, address);
   await once(server, "listening");
   return (server.address() as AddressInfo).port;
-}
-
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const { port } = server.address() as AddressInfo;
-  server.close();
-  await once(server, "close");
-  return port;
 }
 
 /** Repeats the check until it holds, because Prometheus needs time to start. Only the test's own time limit ends it. */

@@ -21,7 +21,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import type { HttpReply } from "../../core/pegasus/read/http";
 import type { ShellRun } from "../../core/pegasus/read/shell";
 import { BUNDLE, bundlePegasus } from "../../lab/pegasus/bundle";
-import { freePort } from "./sshd";
+import { freePort } from "./free-port";
 
 export interface StandIn {
   readonly address: string;

@@ -7,7 +7,8 @@ import { openHost } from "../../core/transports/ssh";
 import { digest } from "./digest";
 import { rejection } from "./rejection";
 import { sshScene } from "./ssh-scene";
-import { freePort, startSshd } from "./sshd";
+import { freePort } from "./free-port";
+import { startSshd } from "./sshd";
 
 const scene = sshScene();
 const { open, path } = scene;

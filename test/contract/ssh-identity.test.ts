@@ -6,7 +6,8 @@ import { fingerprint, parseHostKey } from "../../core/transports/ssh/host-key";
 import { waysIn } from "../../core/transports/ssh/ways-in";
 import { rejection } from "./rejection";
 import { sshScene } from "./ssh-scene";
-import { freePort, makeKey, publicKey } from "./sshd";
+import { freePort } from "./free-port";
+import { makeKey, publicKey } from "./sshd";
 
 const scene = sshScene();
 const { open, path } = scene;

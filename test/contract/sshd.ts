@@ -8,11 +8,11 @@
 import { execFileSync, spawn, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { chmodSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
-import { createServer, type AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Connection } from "../../core/transports/contract";
 import { findAssets } from "../../lab/assets";
+import { freePort } from "./free-port";
 
 export interface Sshd {
   readonly connection: Connection;
@@ -98,16 +98,6 @@ export function makeKey(path: string, passphrase = ""): void {
 /** The key in the form of an argument: type and base64. */
 export function publicKey(path: string): string {
   return readFileSync(path, "utf8").trim();
-}
-
-/** A port that was free a moment ago. */
-export async function freePort(): Promise<number> {
-  const server = createServer().listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const { port } = server.address() as AddressInfo;
-  server.close();
-  await once(server, "close");
-  return port;
 }
 
 function config(directory: string, port: number, settings: readonly string[]): string {

@@ -16,7 +16,7 @@ import { foldOffline } from "../../core/zookeeper/snapshot/offline-start";
 import { leaderOf, type LiveEnsemble, type LiveServer } from "../../core/zookeeper/live/ensemble";
 import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/side";
 import { until } from "../../lab/wait";
-import { freePort } from "./sshd";
+import { freePort } from "./free-port";
 import { releaseOf } from "./zookeeper";
 
 export interface EnsembleOptions {

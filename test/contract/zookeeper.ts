@@ -21,7 +21,7 @@ import type { Dialler } from "../../core/transports/contract";
 import { directlyTo } from "../../core/transports/direct";
 import { findAssets } from "../../lab/assets";
 import { until } from "../../lab/wait";
-import { freePort } from "./sshd";
+import { freePort } from "./free-port";
 
 export type Version = "3.4.14" | "3.7.1";
 
