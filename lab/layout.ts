@@ -62,12 +62,12 @@ export const PEGASUS_REPLICA_PORT = 34801;
 /** The folder with the archives of both ZooKeepers' classes, which set-up makes: `source.jsa` and `target.jsa`. */
 export const CLASS_DATA = "/opt/class-data";
 /**
- * JVM flags for a ZooKeeper that lives for a minute and shares two cores with a dozen others. They select the serial
- * garbage collector and only the fast compiler, which compiles only hot code. The heap is in huge pages, as most
- * distributions do it by themselves. The loggers are not registered with JMX, where nobody looks.
+ * JVM flags for a ZooKeeper that lives for a minute and shares two cores with a dozen others. Only with G1 does Java 17
+ * take the objects in the archive of classes. Only the fast compiler runs, and only for hot code. The heap is in huge
+ * pages, as most distributions do it by themselves. The loggers are not registered with JMX, where nobody looks.
  */
 export const jvmFlagsOf = (side: "source" | "target"): string[] => [
-  "-XX:+UseSerialGC",
+  "-XX:+UseG1GC",
   "-XX:TieredStopAtLevel=1",
   "-XX:CompileThresholdScaling=5",
   "-XX:-UsePerfData",

@@ -5,6 +5,7 @@
  * would close every connection properly, which a machine without power does not do. Each host keeps its MAC address, so
  * that nobody has to wait for an outdated neighbour cache when the host comes back.
  */
+import { existsSync, writeFileSync } from "node:fs";
 import { BRIDGE, BRIDGE_ADDRESS, NAME_PREFIX, NETWORK_PREFIX, type HostSpec } from "./layout";
 import { capture, must } from "./shell";
 
@@ -25,6 +26,7 @@ export async function createNetwork(hosts: readonly HostSpec[]): Promise<void> {
       `link set ${linkOf(host.name)} master ${BRIDGE} up`,
     ]),
   ]);
+  for (const link of [BRIDGE, ...hosts.map(({ name }) => linkOf(name))]) switchOffIPv6(link);
   await Promise.all(
     hosts.map((host) =>
       ip(
@@ -81,6 +83,12 @@ const WITH_SMALL_SOCKET_TABLES = [
 exec "$@"`,
   "sh",
 ];
+
+/** ZooKeeper's C client lists all addresses of this machine for each request. So our links have no needless ones. */
+function switchOffIPv6(link: string): void {
+  const setting = `/proc/sys/net/ipv6/conf/${link}/disable_ipv6`;
+  if (existsSync(setting)) writeFileSync(setting, "1");
+}
 
 function macOf(host: HostSpec): string {
   const last = Number(host.address.split(".")[3]);

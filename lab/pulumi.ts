@@ -24,7 +24,7 @@ const ENDED_BY_US = 124;
  * Spares CPU time at each run. The CLI collects its garbage less often. The four Node processes do not read the
  * machine's extra certificates, because nothing in the lab uses TLS.
  */
-const QUICK_START = { GOGC: "400", NODE_EXTRA_CA_CERTS: undefined };
+export const QUICK_START = { GOGC: "400", NODE_EXTRA_CA_CERTS: "" };
 
 /** The build of the program. Once is enough for each process. */
 let building: Promise<unknown> | undefined;

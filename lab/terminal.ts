@@ -7,7 +7,7 @@ import { SerializeAddon } from "@xterm/addon-serialize";
 import { Terminal } from "@xterm/headless";
 import { checkout } from "./layout";
 import { endSession } from "./processes";
-import { stackOf, type PulumiStack } from "./pulumi";
+import { QUICK_START, stackOf, type PulumiStack } from "./pulumi";
 import { until } from "./wait";
 
 export interface Size {
@@ -29,7 +29,13 @@ export class TerminalRun {
     this.child = spawn("script", ["--quiet", "--return", "--flush", "--command", command, "/dev/null"], {
       cwd: checkout(),
       // With Pulumi's debugging commands, we can record a run and show it again in another terminal.
-      env: { ...process.env, ...stack.env, TERM: "xterm-256color", PULUMI_DEBUG_COMMANDS: "true" },
+      env: {
+        ...process.env,
+        ...QUICK_START,
+        ...stack.env,
+        TERM: "xterm-256color",
+        PULUMI_DEBUG_COMMANDS: "true",
+      },
       detached: true,
       stdio: ["pipe", "pipe", "inherit"],
     });

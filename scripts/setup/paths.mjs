@@ -38,7 +38,7 @@ export const pulumiChoiceFile = () => join(cacheDir(), "pulumi.json");
  * tests run `monitoring` directly from this folder.
  */
 export const labPackagesDir = () => join(cacheDir(), "lab-packages-1");
-export const zookeeperDir = () => join(cacheDir(), "zookeeper-4");
+export const zookeeperDir = () => join(cacheDir(), "zookeeper-5");
 /** The scripts of Debian's package, for every version. */
 export const zookeeperScriptsDir = () => join(zookeeperDir(), "scripts");
 /**

@@ -18,7 +18,7 @@ let written: readonly string[];
 let round = 0;
 
 beforeAll(async () => {
-  scene = await Scene.open({ clickhouse: false });
+  scene = await Scene.open("zookeeper");
 });
 afterAll(() => scene.close());
 

@@ -20,7 +20,7 @@ import { serversOf } from "./harness/connections";
 
 let scene: Scene;
 beforeAll(async () => {
-  scene = await Scene.open({ clickhouse: true });
+  scene = await Scene.open("clickhouse");
 });
 afterAll(() => scene.close());
 beforeEach(() => scene.reset());
@@ -148,7 +148,7 @@ test("until ClickHouse is repointed to the source the target is left stopped; st
   expect((await scene.up(desired())).failed).toBe("");
   expect((await scene.back(back)).failed).toBe("");
 
-  const another = scene.target((target) => (target["jvm"] = { initialHeap: "256m", maxHeap: "640m" }));
+  const another = scene.target((target) => Object.assign(target["jvm"] as object, { maxHeap: "640m" }));
   const installed = await tell((say) => ensureEnsemble(another, { say }));
   expect(installed.failed).toBe("");
   expect(installed.said).toContain("left stopped: zk-new1, zk-new2, zk-new3; clickhouse may still use them");

@@ -1,12 +1,12 @@
 /** An ensemble in service: changed server by server while a client keeps writing, and repaired after manual edits. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { modeOf } from "../../lab/old-zookeeper";
-import type { HostSpec } from "../../lab/layout";
+import { jvmFlagsOf, type HostSpec } from "../../lab/layout";
 import { ended, only, refused } from "./harness/expect";
 import { SessionWriter } from "../../lab/load/session-writer";
 import { useStage } from "./harness/stage";
 
-const stage = useStage({ znodes: 0 });
+const stage = useStage({ scenario: "zookeeper", znodes: 0 });
 const ENSEMBLE = only("ZooKeeperEnsemble");
 const HOME = "/opt/zookeeper/apache-zookeeper-3.7.1-bin";
 const ZOO_CFG = `${HOME}/conf/zoo.cfg`;
@@ -17,7 +17,7 @@ test("another heap and log folder are a rolling restart: followers first, a quor
   const watch = watchServers();
   const modes = await Promise.all(stage.new.map(modeOf));
   stage.configure((config) => {
-    const jvm = { initialHeap: "256m", maxHeap: "640m" };
+    const jvm = { initialHeap: "256m", maxHeap: "640m", flags: jvmFlagsOf("target") };
     Object.assign(config.target as object, { jvm, logDir: "/var/log/zk" });
   });
   const up = await stage.pulumi.up(ENSEMBLE);

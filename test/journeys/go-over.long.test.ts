@@ -12,7 +12,7 @@ import { Scene } from "./direct/scene";
 
 let scene: Scene;
 beforeAll(async () => {
-  scene = await Scene.open({ clickhouse: true });
+  scene = await Scene.open("clickhouse");
 });
 afterAll(() => scene?.close());
 beforeEach(async () => {

@@ -22,7 +22,7 @@ const CONFIG = `/etc/click ${EVIL}/metrika ${EVIL}.xml`;
 let scene: Scene;
 let folder: string;
 beforeAll(async () => {
-  scene = await Scene.open({ clickhouse: true, scenario: "clickhouse-single" });
+  scene = await Scene.open("clickhouse-single");
   folder = mkdtempSync(join(tmpdir(), "injection $(touch pwned) "));
 });
 afterAll(async () => {

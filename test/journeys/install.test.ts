@@ -13,7 +13,7 @@ const UNIT = "/etc/systemd/system/zookeeper.service";
 
 let scene: Scene;
 beforeAll(async () => {
-  scene = await Scene.bare();
+  scene = await Scene.bare({ scenario: "zookeeper" });
   const put = 'printf "%s" "$1" > /usr/local/bin/systemctl; chmod 755 /usr/local/bin/systemctl';
   await Promise.all(scene.newEnsemble.map(({ name }) => scene.on(name, put, STAND_IN)));
 });

@@ -8,6 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ROWS } from "../../core/monitoring/dashboard/panels";
 import { RECORDINGS } from "../../core/monitoring/recording";
+import { CLICKHOUSE_SERVICE } from "../../lab/clickhouse";
 import { until } from "../../lab/wait";
 import { both } from "../unit/monitoring/desired";
 import { everyQuery, namesAnswered, namesIn } from "../unit/monitoring/names";
@@ -21,7 +22,9 @@ let files: string;
 
 beforeAll(async () => {
   files = mkdtempSync(join(tmpdir(), "monitoring-"));
-  scene = await Scene.open({ clickhouse: false });
+  scene = await Scene.open("clickhouse", { metrics: true });
+  // Only the hosts are needed: Prometheus runs on one of them.
+  await Promise.all(scene.lab.clickhouse.map(({ name }) => scene.on(name, `${CLICKHOUSE_SERVICE} stop`)));
   await scene.install(scene.target());
   prometheus = new Prometheus(scene, files);
   // The product's files contain the script for hosts without a metrics port.

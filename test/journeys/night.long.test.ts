@@ -21,7 +21,7 @@ const METRIKA = "/etc/clickhouse-server/metrika.xml";
 let scene: Scene;
 let reports: string;
 beforeAll(async () => {
-  scene = await Scene.open({ clickhouse: true, scenario: "clickhouse-single" });
+  scene = await Scene.open("clickhouse-single");
 });
 afterAll(() => scene?.close());
 beforeEach(async () => {

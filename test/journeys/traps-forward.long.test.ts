@@ -15,7 +15,7 @@ const OLD_SERVER = "/opt/zookeeper-3.4.14/bin/zkServer.sh";
 
 let scene: Scene;
 beforeAll(async () => {
-  scene = await Scene.open({ clickhouse: false });
+  scene = await Scene.open("zookeeper");
 });
 afterAll(() => scene?.close());
 beforeEach(() => scene.reset());

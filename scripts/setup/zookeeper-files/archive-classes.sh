@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Starts a ZooKeeper once and writes the archive of its classes, with which it starts on a quarter less CPU on the lab.
+# Starts a ZooKeeper in each role and writes the archive of its classes, with which it starts much faster on the lab.
 #
 # The JVM takes an archive only where the same jars lie at the same paths, in the same order. So the server runs here
-# as it does on the lab's hosts: from the same folder, by the same script. The namespaces keep its port and this /opt
+# as it does on the lab's hosts: from the same folder, by the same script. The namespaces keep its ports and this /opt
 # from the machine, and end everything in them with this script.
 #
 # usage: unshare --net --pid --mount-proc --fork --kill-child archive-classes.sh RELEASE HOME SCRATCH ARCHIVE
@@ -18,27 +18,42 @@ mount -t overlay overlay -o "lowerdir=/opt,upperdir=$scratch/upper,workdir=$scra
 mkdir -p "$home"
 cp -a "$release/." "$home"
 
-cat >"$scratch/zoo.cfg" <<END
-clientPort=2181
-dataDir=$scratch/data
-admin.enableServer=false
-metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider
-END
+# No archive is written with a folder on the class path that has files in it, as conf/ does.
+export ZOOCFGDIR=/nowhere JMXDISABLE=true
+logging="-Dlog4j.configuration=file:$home/conf/log4j.properties -Dlogback.configurationFile=$home/conf/logback.xml"
+
+# start ID [LINES OF ZOO.CFG…] : the server lists the classes that it loads.
+start() {
+  local id=$1 folder=$scratch/$1
+  mkdir "$folder"
+  echo "$id" >"$folder/myid"
+  printf '%s\n' >"$folder/zoo.cfg" "clientPort=218$id" "dataDir=$folder" admin.enableServer=false "${@:2}" \
+    metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider \
+    "metricsProvider.httpPort=700$id"
+  SERVER_JVMFLAGS="-XX:TieredStopAtLevel=1 -XX:DumpLoadedClassList=$folder/classes $logging" \
+    "$home/bin/zkServer.sh" start-foreground "$folder/zoo.cfg" &
+  pids[id]=$!
+}
 
 serves() (
-  exec 3<>/dev/tcp/127.0.0.1/2181 && echo srvr >&3 && timeout 1 grep -q ^Mode: <&3
+  exec 3<>"/dev/tcp/127.0.0.1/218$1" && echo srvr >&3 && timeout 1 grep -q ^Mode: <&3
 ) 2>/dev/null
 
-# No archive is written with a folder on the class path that has files in it, as conf/ does.
-logging="-Dlog4j.configuration=file:$home/conf/log4j.properties -Dlogback.configurationFile=$home/conf/logback.xml"
-ZOOCFGDIR=/nowhere JMXDISABLE=true \
-  SERVER_JVMFLAGS="-XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:ArchiveClassesAtExit=$archive $logging" \
-  "$home/bin/zkServer.sh" start-foreground "$scratch/zoo.cfg" &
-until serves; do
-  kill -0 $! # Ends the script when the server has ended.
+# A follower, a leader and a standalone server: each needs other classes.
+quorum=(initLimit=10 syncLimit=5 server.1=127.0.0.1:2881:3881 server.2=127.0.0.1:2882:3882)
+start 1 "${quorum[@]}"
+start 2 "${quorum[@]}"
+start 3
+until serves 1 && serves 2 && serves 3; do
+  for pid in "${pids[@]}"; do kill -0 "$pid"; done # Ends the script when a server has ended.
   sleep 0.1
 done
-kill $!
-wait $! || true # Its exit code tells of the signal.
+kill "${pids[@]}"
+wait
+
+# Newer Javas number the classes, each list in its own way. With G1, the archive also holds objects of the JDK.
+sed '/ source: /d; s/ id: .*//' "$scratch"/?/classes | awk '!seen[$0]++' >"$scratch/classes"
+SERVER_JVMFLAGS="-XX:+UseG1GC -Xshare:dump -XX:SharedClassListFile=$scratch/classes -XX:SharedArchiveFile=$archive" \
+  "$home/bin/zkServer.sh" start-foreground "$scratch/3/zoo.cfg"
 [ -s "$archive" ] || { echo "Java wrote no $archive" && exit 1; }
 umount -l "$scratch"

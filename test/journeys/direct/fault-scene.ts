@@ -19,7 +19,7 @@ export class FaultScene extends Scene {
   }
 
   static override async open(): Promise<FaultScene> {
-    const { lab } = await Scene.open({ clickhouse: false });
+    const { lab } = await Scene.open("zookeeper");
     const { old } = lab.inventory;
     await write(old, "/kept", 200);
     return new FaultScene(lab, await readTree(old));

@@ -156,7 +156,7 @@ export class PegasusScene extends PegasusCluster {
 
   /** A healthy lab with the target installed. */
   static async open(scenario: Scenario = "pegasus"): Promise<PegasusScene> {
-    return new PegasusScene(await Scene.open({ clickhouse: false, scenario }));
+    return new PegasusScene(await Scene.open(scenario));
   }
 
   reset(): Promise<void> {

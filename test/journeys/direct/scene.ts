@@ -29,30 +29,25 @@ export interface Told {
 const INSTALLED = "direct-installed";
 
 export class Scene {
-  protected constructor(readonly lab: Lab) {}
+  /** @param metrics whether the new servers export metrics. The web server for that is a fifth of their start. */
+  protected constructor(
+    readonly lab: Lab,
+    private readonly metrics = false,
+  ) {}
 
-  /**
-   * Boots a lab with some znodes and installs the target, so that each test begins with the move itself.
-   * @param options `clickhouse: false` leaves ClickHouse off, so that it does not have to start at every reset
-   */
-  static async open(options: { readonly clickhouse: boolean; readonly scenario?: Scenario }): Promise<Scene> {
-    const { scenario } = options;
-    const scene = new Scene(await bootLab({ scenario, znodes: 300, replace: true }));
+  /** Boots a lab with some znodes and installs the target, so that each test begins with the move itself. */
+  static async open(scenario: Scenario, { metrics = false } = {}): Promise<Scene> {
+    const scene = new Scene(await bootLab({ scenario, znodes: 300, replace: true }), metrics);
     // If only a part of the tree moves, the target serves already.
-    const serves = scenario?.startsWith("pegasus") ?? false;
-    await Promise.all([
-      scene.install(scene.target((target) => (target["startsWithData"] = !serves))),
-      ...(options.clickhouse ? [] : scene.lab.clickhouse).map(({ name }) =>
-        scene.on(name, "touch /etc/lab/boot.d/clickhouse.disabled; /usr/local/bin/clickhouse-service stop"),
-      ),
-    ]);
+    const serves = scenario.startsWith("pegasus");
+    await scene.install(scene.target((target) => (target["startsWithData"] = !serves)));
     if (serves) await scene.startTargetAtBoot();
     return scene;
   }
 
   /** A freshly booted lab, with nothing installed on the new hosts. */
   static async bare(options: LabOptions = {}): Promise<Scene> {
-    return new Scene(await bootLab({ znodes: 300, replace: true, ...options }));
+    return new Scene(await bootLab({ znodes: 300, replace: true, ...options }), true);
   }
 
   /**
@@ -70,6 +65,7 @@ export class Scene {
   /** The lab's arguments, without consumers unless the change adds them. */
   arguments(change: (args: Arguments) => void = () => undefined): Arguments {
     const args = labArguments(this.lab.inventory);
+    if (!this.metrics) args.target["metrics"] = false;
     const consumers = args.consumers;
     args.consumers = {};
     args["lab consumers"] = consumers;

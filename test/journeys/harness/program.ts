@@ -2,6 +2,7 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { findAssets } from "../../../lab/assets";
+import { QUICK_START } from "../../../lab/pulumi";
 import { capture, must, type Output } from "../../../lab/shell";
 
 /**
@@ -16,6 +17,7 @@ export async function programIn(
   const home = join(folder, "home");
   mkdirSync(home);
   const env = [
+    ...Object.entries(QUICK_START).map(([name, value]) => `${name}=${value}`),
     `PATH=${[...path, findAssets().pulumiBin, process.env.PATH].join(":")}`,
     `PULUMI_HOME=${home}`,
     `PULUMI_BACKEND_URL=file://${home}`,

@@ -22,7 +22,7 @@ const LOADED = "loaded";
 export type StackConfig = Record<string, unknown> & { options: Record<string, unknown> };
 
 export interface StageOptions extends Versions {
-  /** Znodes to load into the old ensemble. @default 2 000 */
+  /** Znodes to load into the old ensemble. @default 500 */
   readonly znodes?: number;
   /** @default "clickhouse" */
   readonly scenario?: Scenario;
@@ -33,8 +33,12 @@ export interface StageOptions extends Versions {
 /** Call this at the top of a test file. The stage is ready in each test. */
 export function useStage(options: StageOptions = {}): Stage {
   const stage = new Stage();
-  beforeAll(() => stage.boot({ znodes: 2_000, ...options }));
-  if (!options.oneTest) beforeEach(() => stage.lab.reset(LOADED));
+  beforeAll(() => stage.boot({ znodes: 500, ...options }));
+  let tests = 0;
+  beforeEach(async () => {
+    if (!options.oneTest) return stage.lab.reset(LOADED);
+    if (++tests > 1) throw new Error("A second test would get a used lab. Remove `oneTest` from this file.");
+  });
   beforeEach(() => stage.createStack());
   afterEach(() => stage.endLoad());
   afterAll(() => stage.down());
