@@ -15,7 +15,6 @@ const FOLDER = "test/journeys";
 const FIRST = [
   "pegasus-faults.long",
   "dead-host-faults.long",
-  "clickhouse-faults.long",
   "faults.long",
   "pegasus-somebody-else.long",
   "ensemble.long",
@@ -23,6 +22,7 @@ const FIRST = [
   "live",
   "forward-back-forward",
   "consumers.long",
+  "clickhouse-faults.long",
   "pegasus-pulumi",
   "preview",
   "pegasus-traps.long",
@@ -34,7 +34,7 @@ const FIRST = [
   "secrets.long",
   "standby.long",
   "broken-target.long",
-  "monitoring.long",
+  "traps-forward.long",
   "go-over.long",
   "pegasus-and-clickhouse.long",
   "finalize.long",
@@ -42,7 +42,7 @@ const FIRST = [
   "lost-state.long",
   "chaos.long",
   "installed-elsewhere.long",
-  "traps-forward.long",
+  "monitoring.long",
 ];
 /** How many lines of each failure are printed at the end. */
 const REASON_LINES = 12;

@@ -23,7 +23,7 @@ import { Scene } from "./direct/scene";
 
 let scene: Scene;
 beforeAll(async () => {
-  scene = await Scene.open("clickhouse");
+  scene = await Scene.open("clickhouse-single");
 });
 afterAll(() => scene?.close());
 
@@ -100,21 +100,25 @@ describe("what is left takes a write after the copy: refused, and the way back h
     expect(failed).toContain("was started after it was fenced");
   });
 
-  test("fence stopSource: the old ensemble's hosts boot, which starts no server, and somebody starts them all the same", async () => {
+  test("fence stopSource: the old host boots, which starts no server, and somebody starts it all the same", async () => {
     const failed = await refusedThenBack(desired, async () => {
       for (const { name } of scene.lab.oldEnsemble) {
         await scene.lab.host(name).kill();
         await scene.lab.host(name).start();
         await until(`${name}: its server has tried to start`, async () =>
-          /myid file is missing/.test(await scene.on(name, "cat /var/log/zookeeper/*"))
+          /invalid magic number/.test(await scene.on(name, "cat /var/log/zookeeper/*"))
             ? undefined
             : "not yet",
+        );
+        await until(
+          `${name}: its server has ended`,
+          async () => (await scene.on(name, "pgrep -x java || true")) || undefined,
         );
         await scene.startAllTheSame(name, "/opt/zookeeper-3.4.14/bin/zkServer.sh start");
       }
       await untilQuorum(scene.lab.oldEnsemble);
     });
-    expect(failed).toContain("zk-old1, zk-old2, zk-old3: found the ensemble serving");
+    expect(failed).toContain("zk-old1: found the ensemble serving");
   });
 });
 
@@ -159,24 +163,5 @@ test("a half done move: preview says what up will do; once taken back, the next 
   expect(await within(scene.up(desired("source")))).toMatchObject({ failed: "" });
 
   expect(await within(scene.up(desired("target")))).toMatchObject({ failed: "" });
-  await expectRows(written);
-});
-
-test("the servers of both ensembles go by names: there and back", async () => {
-  expect(await within(scene.up(desired("source")))).toMatchObject({ failed: "" });
-  const written = ++row;
-  await insert(written);
-  const named = (active: ActiveSide) =>
-    scene.desired((args) => {
-      args.consumers = args["lab consumers"] as Arguments["consumers"];
-      args["active"] = active;
-      for (const ensemble of [args.source, args.target])
-        for (const [name, host] of Object.entries(ensemble.hosts)) Object.assign(host, { address: name });
-    });
-
-  expect(await within(scene.up(named("target")))).toMatchObject({ failed: "" });
-  await expectRows(written);
-  expect(await scene.on("ck1", 'cat "$1"', METRIKA_XML)).toContain("<host>zk-new1</host>");
-  expect(await within(scene.up(named("source")))).toMatchObject({ failed: "" });
   await expectRows(written);
 });

@@ -14,6 +14,7 @@ import { modeOf, untilQuorum } from "../../lab/old-zookeeper";
 import type { Arguments } from "../../lab/arguments";
 import type { LabHost } from "../../lab/host";
 import { happening } from "./direct/faults";
+import { expectRowsOf, insertRow } from "./direct/rows";
 import { Scene, tell, type Told } from "./direct/scene";
 import { readTree, withZooKeeper, write } from "./direct/tree";
 import { serversOf } from "./harness/connections";
@@ -293,4 +294,17 @@ test("ClickHouse that is to be stopped is stopped before its ensemble, and works
   expect(repointed.failed).toBe("");
   expect(repointed.said).toContain("the same by distributed DDL on cluster lab_cluster");
   await untilWritable(scene.lab.clickhouse);
+});
+
+test("the servers of both ensembles go by names: there and back", async () => {
+  await insertRow(scene.lab.clickhouse, "names", 1);
+  const named = desired(({ source, target }) => {
+    for (const [name, host] of Object.entries({ ...source.hosts, ...target.hosts })) host.address = name;
+  });
+
+  expect((await scene.up(named)).failed).toBe("");
+  await expectRowsOf(scene.lab.clickhouse, "names", 1);
+  expect(await config("ck1")).toContain("<host>zk-new1</host>");
+  expect((await scene.up({ ...named, active: "source" })).failed).toBe("");
+  await expectRowsOf(scene.lab.clickhouse, "names", 1);
 });

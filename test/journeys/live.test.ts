@@ -2,7 +2,7 @@
 import { ended } from "./harness/expect";
 import { useStage, type StackConfig } from "./harness/stage";
 
-const stage = useStage({ znodes: 3_000, targetVersion: "3.9.4" });
+const stage = useStage({ targetVersion: "3.9.4" });
 
 function byDefault(active = "target"): void {
   const change = (config: StackConfig) => {

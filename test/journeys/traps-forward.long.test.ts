@@ -12,10 +12,12 @@ import { until } from "../../lab/wait";
 const DATA = "/opt/zookeeper/data/version-2";
 const LOGS = "/opt/zookeeper/log/version-2";
 const OLD_SERVER = "/opt/zookeeper-3.4.14/bin/zkServer.sh";
+/** The most transactions between two snapshots of an old server. */
+const SNAP_COUNT = 200;
 
 let scene: Scene;
 beforeAll(async () => {
-  scene = await Scene.open("zookeeper");
+  scene = await Scene.open("zookeeper", { sourceSettings: [`snapCount=${SNAP_COUNT}`] });
 });
 afterAll(() => scene?.close());
 beforeEach(() => scene.reset());
@@ -27,11 +29,12 @@ const list = async (host: string, glob: string) =>
   (await scene.on(host, `ls -1tr ${glob} 2>/dev/null || true`)).split("\n").filter(Boolean);
 
 /**
- * Writes until the leader has several logs, and snapshots between them. The lab's servers take one every 2 000.
+ * Writes until the leader has several logs, and snapshots between them.
  * @returns the leader and its files, oldest first
  */
 async function busyLeader(): Promise<{ leader: string; logs: string[]; snapshots: string[] }> {
-  await write(oldServers(), "/busy", 7_000);
+  // In rounds, because a server skips a snapshot while it still writes the one before.
+  for (let round = 0; round < 8; round++) await write(oldServers(), `/busy${round}`, SNAP_COUNT / 2);
   const leader = await scene.oldLeader();
   const byZxid = async (dir: string, kind: string) =>
     (await list(leader, `${dir}/${kind}.*`)).sort((a, b) => zxidOf(a) - zxidOf(b));
@@ -119,7 +122,7 @@ test("a log in the middle is truncated: refused before anybody is fenced, with t
   const before = await readTree(oldServers());
   const middle = logs.find((log) => zxidOf(log) > zxidOf(snapshots[0] ?? "")) ?? "";
   expect(middle).not.toBe(logs[logs.length - 1]);
-  await scene.on(leader, `rm ${snapshots.slice(1).join(" ")}; truncate -s 20000 ${middle}`);
+  await scene.on(leader, `rm ${snapshots.slice(1).join(" ")}; truncate -s 2000 ${middle}`);
 
   const { said, failed } = await scene.forward();
 
@@ -210,7 +213,7 @@ describe("a znode above the default jute.maxbuffer", () => {
     expect(refused.failed).toContain("the source serves again, untouched");
 
     const desired = scene.desired(({ target }) => {
-      target["jvm"] = { initialHeap: "256m", maxHeap: "768m", flags: ["-Djute.maxbuffer=4194304"] };
+      (target["jvm"] as { flags: string[] }).flags.push("-Djute.maxbuffer=4194304");
     });
     await scene.install(desired.target);
     expect(await scene.forward(desired)).toMatchObject({ failed: "" });

@@ -15,7 +15,7 @@ import { moveData, repointOrRollBack, rollBack } from "../../../core/run/migrati
 import type { ActiveSide } from "../../../core/engine/operation";
 import type { Lab, LabOptions } from "../../../lab/lab";
 import { bootLab } from "../../../lab/lab";
-import { ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec, type Scenario } from "../../../lab/layout";
+import { withRole, ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec, type Scenario } from "../../../lab/layout";
 import { modeOf } from "../../../lab/old-zookeeper";
 import { labArguments, type Arguments, type Ensemble } from "../../../lab/arguments";
 
@@ -29,15 +29,18 @@ export interface Told {
 const INSTALLED = "direct-installed";
 
 export class Scene {
-  /** @param metrics whether the new servers export metrics. The web server for that is a fifth of their start. */
+  /** @param metrics whether the new servers export metrics. Without the web server for that, they start faster. */
   protected constructor(
     readonly lab: Lab,
     private readonly metrics = false,
   ) {}
 
   /** Boots a lab with some znodes and installs the target, so that each test begins with the move itself. */
-  static async open(scenario: Scenario, { metrics = false } = {}): Promise<Scene> {
-    const scene = new Scene(await bootLab({ scenario, znodes: 300, replace: true }), metrics);
+  static async open(
+    scenario: Scenario,
+    { metrics, ...options }: LabOptions & { readonly metrics?: boolean } = {},
+  ): Promise<Scene> {
+    const scene = new Scene(await bootLab({ scenario, znodes: 300, replace: true, ...options }), metrics);
     // If only a part of the tree moves, the target serves already.
     const serves = scenario.startsWith("pegasus");
     await scene.install(scene.target((target) => (target["startsWithData"] = !serves)));
@@ -139,7 +142,8 @@ export class Scene {
 
   /** Starts a server that a move has left stopped, as somebody might do by hand. */
   startAllTheSame(name: string, start: string): Promise<string> {
-    const folders = { dataDir: ZK_DATA_DIR, dataLogDir: ZK_DATA_LOG_DIR, alone: false };
+    const alone = withRole(this.lab.specs, this.lab.host(name).spec.role).length === 1;
+    const folders = { dataDir: ZK_DATA_DIR, dataLogDir: ZK_DATA_LOG_DIR, alone };
     return this.on(name, `${letStartByHand(folders)} && ${start}`);
   }
 
