@@ -18,7 +18,7 @@ const MACHINE_TOOLS = [
   { program: "ssh-keygen", package: "openssh-client" },
   { program: "java", package: "default-jre-headless" },
   { program: "mvn", package: "maven" },
-  // Runs the example in Python.
+  // Runs the example in Python, and lists the classes that ZooKeeper starts with.
   { program: "python3", package: "python3-venv" },
 ];
 /** One folder each, so that a host holds only what its part needs. */

@@ -51,8 +51,8 @@ done
 kill "${pids[@]}"
 wait
 
-# Newer Javas number the classes, each list in its own way. With G1, the archive also holds objects of the JDK.
-sed '/ source: /d; s/ id: .*//' "$scratch"/?/classes | awk '!seen[$0]++' >"$scratch/classes"
+python3 "${0%/*}/classes-to-archive.py" "$home" "$scratch"/?/classes >"$scratch/classes"
+# With G1, the archive also holds objects of the JDK.
 SERVER_JVMFLAGS="-XX:+UseG1GC -Xshare:dump -XX:SharedClassListFile=$scratch/classes -XX:SharedArchiveFile=$archive" \
   "$home/bin/zkServer.sh" start-foreground "$scratch/3/zoo.cfg"
 [ -s "$archive" ] || { echo "Java wrote no $archive" && exit 1; }
