@@ -5,7 +5,7 @@
  * would close every connection properly, which a machine without power does not do. Each host keeps its MAC address, so
  * that nobody has to wait for an outdated neighbour cache when the host comes back.
  */
-import { existsSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { BRIDGE, BRIDGE_ADDRESS, NAME_PREFIX, NETWORK_PREFIX, type HostSpec } from "./layout";
 import { capture, must } from "./shell";
 
@@ -86,8 +86,11 @@ exec "$@"`,
 
 /** ZooKeeper's C client lists all addresses of this machine for each request. So our links have no needless ones. */
 function switchOffIPv6(link: string): void {
-  const setting = `/proc/sys/net/ipv6/conf/${link}/disable_ipv6`;
-  if (existsSync(setting)) writeFileSync(setting, "1");
+  try {
+    writeFileSync(`/proc/sys/net/ipv6/conf/${link}/disable_ipv6`, "1");
+  } catch {
+    // The kernel has no IPv6, or /proc/sys is read-only. The lab works all the same.
+  }
 }
 
 function macOf(host: HostSpec): string {

@@ -26,21 +26,22 @@ export interface Told {
   readonly failed: string;
 }
 
+interface SceneOptions extends LabOptions {
+  /** Whether the new servers export metrics. Without the web server for that, they start faster. */
+  readonly metrics?: boolean;
+}
+
 const INSTALLED = "direct-installed";
 
 export class Scene {
-  /** @param metrics whether the new servers export metrics. Without the web server for that, they start faster. */
   protected constructor(
     readonly lab: Lab,
     private readonly metrics = false,
   ) {}
 
   /** Boots a lab with some znodes and installs the target, so that each test begins with the move itself. */
-  static async open(
-    scenario: Scenario,
-    { metrics, ...options }: LabOptions & { readonly metrics?: boolean } = {},
-  ): Promise<Scene> {
-    const scene = new Scene(await bootLab({ scenario, znodes: 300, replace: true, ...options }), metrics);
+  static async open(scenario: Scenario, options: Omit<SceneOptions, "scenario"> = {}): Promise<Scene> {
+    const scene = await Scene.bare({ scenario, metrics: false, ...options });
     // If only a part of the tree moves, the target serves already.
     const serves = scenario.startsWith("pegasus");
     await scene.install(scene.target((target) => (target["startsWithData"] = !serves)));
@@ -49,8 +50,8 @@ export class Scene {
   }
 
   /** A freshly booted lab, with nothing installed on the new hosts. */
-  static async bare(options: LabOptions = {}): Promise<Scene> {
-    return new Scene(await bootLab({ znodes: 300, replace: true, ...options }), true);
+  static async bare({ metrics = true, ...options }: SceneOptions = {}): Promise<Scene> {
+    return new Scene(await bootLab({ znodes: 300, replace: true, ...options }), metrics);
   }
 
   /**
