@@ -103,9 +103,10 @@ function sayHowToLook(lab: Lab, stack: PulumiStack): void {
   const lines = [
     `cd ${checkout()}`,
     ...number,
-    ...Object.entries(stack.env).map(([name, value]) =>
-      name === "PATH" ? `export PATH=${value.split(":")[0] ?? ""}:$PATH` : `export ${name}=${value}`,
-    ),
+    `export PATH=${stack.env["PATH"]?.split(":")[0] ?? ""}:$PATH`,
+    ...Object.entries(stack.env)
+      .filter(([name]) => name.startsWith("PULUMI_"))
+      .map(([name, value]) => `export ${name}='${value}'`),
     "",
     "npm run lab -- status                                   # who serves what",
     `npm run lab -- exec ck1 cat ${METRIKA_XML}              # as it was edited`,

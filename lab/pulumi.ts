@@ -21,10 +21,34 @@ const PROJECT = "pulumi-zookeeper";
 const ENDED_BY_US = 124;
 
 /**
- * Spares CPU time at each run. The CLI collects its garbage less often. The four Node processes do not read the
- * machine's extra certificates, because nothing in the lab uses TLS.
+ * The URL of a backend in `folder` that is still readable after the CLI was killed. By default, Pulumi rewrites a file
+ * `<stack>.json.attrs` in place at each checkpoint (`setAttrs` in gocloud.dev's fileblob). If a kill leaves it empty,
+ * every command fails with "failed to load checkpoint: EOF". With `metadata=skip`, there is no such file.
  */
-export const QUICK_START = { GOGC: "400", NODE_EXTRA_CA_CERTS: "" };
+export function fileBackend(folder: string): string {
+  return `file://${folder}?metadata=skip`;
+}
+
+/**
+ * What the CLI needs to work with `home` and `state` in `folder`.
+ * @param path folders that come first on PATH
+ * @throws UserError if the CLI is not set up
+ */
+export function pulumiEnvironment(folder: string, path: readonly string[] = []): Record<string, string> {
+  const bin = findAssets().pulumiBin;
+  if (bin === undefined) throw new UserError("Pulumi's CLI is not there. Run: npm run setup");
+  return {
+    PATH: [...path, bin, process.env.PATH].join(":"),
+    PULUMI_HOME: join(folder, "home"),
+    PULUMI_BACKEND_URL: fileBackend(join(folder, "state")),
+    // Nothing in the lab is secret, but Pulumi would ask for a passphrase if there were none.
+    PULUMI_CONFIG_PASSPHRASE: "lab",
+    PULUMI_SKIP_UPDATE_CHECK: "true",
+    // These two save CPU time: the CLI collects garbage less often, and Node reads no extra certificates.
+    GOGC: "400",
+    NODE_EXTRA_CA_CERTS: "",
+  };
+}
 
 /** The build of the program. Once is enough for each process. */
 let building: Promise<unknown> | undefined;
@@ -50,16 +74,7 @@ export class PulumiStack {
   readonly env: Readonly<Record<string, string>>;
 
   private constructor(readonly folder: string) {
-    const bin = findAssets().pulumiBin;
-    if (bin === undefined) throw new UserError("Pulumi's CLI is not there. Run: npm run setup");
-    this.env = {
-      PATH: `${bin}:${process.env.PATH ?? ""}`,
-      PULUMI_HOME: join(folder, "home"),
-      PULUMI_BACKEND_URL: `file://${join(folder, "state")}`,
-      // Nothing in the lab is secret, but Pulumi would ask for a passphrase if there were none.
-      PULUMI_CONFIG_PASSPHRASE: "lab",
-      PULUMI_SKIP_UPDATE_CHECK: "true",
-    };
+    this.env = pulumiEnvironment(folder);
   }
 
   /**
@@ -156,7 +171,7 @@ export class PulumiRun {
   constructor(args: readonly string[], options: PulumiOptions) {
     const child = spawn("pulumi", args, {
       cwd: checkout(),
-      env: { ...process.env, ...QUICK_START, ...options.env },
+      env: { ...process.env, ...options.env },
       // Starts a new session: `detached` calls setsid.
       detached: true,
       stdio: ["ignore", "pipe", "pipe"],

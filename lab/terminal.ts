@@ -7,7 +7,7 @@ import { SerializeAddon } from "@xterm/addon-serialize";
 import { Terminal } from "@xterm/headless";
 import { checkout } from "./layout";
 import { endSession } from "./processes";
-import { QUICK_START, stackOf, type PulumiStack } from "./pulumi";
+import { stackOf, type PulumiStack } from "./pulumi";
 import { until } from "./wait";
 
 export interface Size {
@@ -31,7 +31,6 @@ export class TerminalRun {
       // With Pulumi's debugging commands, we can record a run and show it again in another terminal.
       env: {
         ...process.env,
-        ...QUICK_START,
         ...stack.env,
         TERM: "xterm-256color",
         PULUMI_DEBUG_COMMANDS: "true",

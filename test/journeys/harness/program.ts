@@ -1,8 +1,7 @@
 /** A Pulumi program outside this checkout, run by the real CLI with its own state. */
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { findAssets } from "../../../lab/assets";
-import { QUICK_START } from "../../../lab/pulumi";
+import { pulumiEnvironment } from "../../../lab/pulumi";
 import { capture, must, type Output } from "../../../lab/shell";
 
 /**
@@ -14,16 +13,8 @@ export async function programIn(
   folder: string,
   ...path: string[]
 ): Promise<(...args: string[]) => Promise<Output>> {
-  const home = join(folder, "home");
-  mkdirSync(home);
-  const env = [
-    ...Object.entries(QUICK_START).map(([name, value]) => `${name}=${value}`),
-    `PATH=${[...path, findAssets().pulumiBin, process.env.PATH].join(":")}`,
-    `PULUMI_HOME=${home}`,
-    `PULUMI_BACKEND_URL=file://${home}`,
-    "PULUMI_CONFIG_PASSPHRASE=elsewhere",
-    "PULUMI_SKIP_UPDATE_CHECK=true",
-  ];
+  for (const part of ["home", "state"]) mkdirSync(join(folder, part));
+  const env = Object.entries(pulumiEnvironment(folder, path)).map(([name, value]) => `${name}=${value}`);
   const command = (args: readonly string[]) => [
     "env",
     ...env,
