@@ -5,7 +5,9 @@
  * also kill the shell that runs it.
  *
  * When the time is up, we stop the command and everything that it started, including what it started through sudo. A
- * server that has left the session, as daemons do, keeps running.
+ * server that has left the session, as daemons do, keeps running. The processes get three seconds to end after TERM.
+ * Then we repeat KILL until none is left, for up to three more seconds: a process takes a moment to die, and it may have
+ * started a child since we listed them.
  */
 import { BEGIN, END } from "./output";
 import { quote } from "./quote";
@@ -39,12 +41,13 @@ ${END_SESSION}
   sleep "$2" & wait $! || exit 0
   trap '' TERM
   end_session TERM
-  for pause in 0.05 0.2 0.75 1 1; do
-    sleep $pause
-    end_session 0
-    [ $left -gt 0 ] || exit 1
+  for signal in 0 KILL; do
+    for pause in 0.05 0.2 0.75 1 1; do
+      end_session $signal
+      [ $left -gt 0 ] || exit 1
+      sleep $pause
+    done
   done
-  end_session KILL
   exit 1
 ) > /dev/null 2>&1 < /dev/null 9>&- &
 (eval "shift 3

@@ -33,8 +33,10 @@ describe.each(ways)("%s", (_, run) => {
   test("when its time is over, all that it has started ends", async () => {
     const seconds = 1000 + randomBytes(3).readUIntBE(0, 3);
     const began = performance.now();
+    // It ignores TERM, and replaces its child all the time. So any list of its processes is out of date.
+    const stubborn = `trap "" TERM; while :; do sleep ${seconds} & sleep 0.005; kill -9 $!; done`;
     const { code, stderr } = await run(
-      `(trap "" TERM; sleep ${seconds}) > /dev/null 2>&1 & timeout 900 sleep ${seconds}; true`,
+      `(${stubborn}) > /dev/null 2>&1 & timeout 900 sleep ${seconds}; true`,
       1,
     );
     expect(code).toBe(124);
