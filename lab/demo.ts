@@ -7,6 +7,7 @@
 import { mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { UserError } from "../core/engine/errors";
+import { quote } from "../core/transports/quote";
 import { METRIKA_XML, untilWritable } from "./clickhouse";
 import { bootLab, type Lab } from "./lab";
 import { checkout, inventoryFile, LAB_NUMBER } from "./layout";
@@ -106,7 +107,7 @@ function sayHowToLook(lab: Lab, stack: PulumiStack): void {
     `export PATH=${stack.env["PATH"]?.split(":")[0] ?? ""}:$PATH`,
     ...Object.entries(stack.env)
       .filter(([name]) => name.startsWith("PULUMI_"))
-      .map(([name, value]) => `export ${name}='${value}'`),
+      .map(([name, value]) => `export ${name}=${quote(value)}`),
     "",
     "npm run lab -- status                                   # who serves what",
     `npm run lab -- exec ck1 cat ${METRIKA_XML}              # as it was edited`,
