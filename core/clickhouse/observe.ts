@@ -11,7 +11,7 @@ import { readNodes, type ConfigLocation } from "./config-file";
 import type { ClickHouseDesired } from "./desired";
 import { explainSilence, readReplicas, type ReplicaFacts, type Silence } from "./health";
 import { compareLoaded, readLoaded, type Merged } from "./loaded";
-import type { ClickHouseServer } from "./query";
+import { query, type ClickHouseServer } from "./query";
 import { findUndeclaredReplicas, type UndeclaredReplica } from "./undeclared-replicas";
 
 export interface ReplicaServerFacts {
@@ -22,7 +22,7 @@ export interface ReplicaServerFacts {
   readonly config?: Buffer;
   /** What keeps that file from being replaced. */
   readonly obstacles?: readonly Complaint[];
-  /** Version of the installed binary. It is known even if the server does not run. */
+  /** Version of the running server. If it does not answer, that of the installed binary. */
   readonly version?: string;
   /** Its replicated tables; undefined when the server does not answer. */
   readonly replicas?: readonly ReplicaFacts[];
@@ -64,7 +64,7 @@ async function observeServer(
       host.readFile(path),
       readCutOff({ host, migration: world.migration, path }),
       complainReplace(host, path),
-      installedVersion(host),
+      readVersion(server),
       observeTables(server),
     ]);
     const config = cutOff ?? file;
@@ -102,6 +102,16 @@ function nodesIn(config: Buffer, place: ConfigLocation) {
     return readNodes(config, place);
   } catch (error) {
     if (error instanceof EditError) return [];
+    throw error;
+  }
+}
+
+/** After an upgrade of its package, a server keeps running the old version until it is restarted. So we ask it first. */
+async function readVersion(server: ClickHouseServer): Promise<string | undefined> {
+  try {
+    return (await query(server, "SELECT version()"))[0]?.[0];
+  } catch (error) {
+    if (error instanceof UserError) return installedVersion(server.host);
     throw error;
   }
 }
