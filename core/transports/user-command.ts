@@ -7,7 +7,7 @@
  * When the time is up, we stop the command and everything that it started, including what it started through sudo. A
  * server that has left the session, as daemons do, keeps running. The processes get three seconds to end after TERM.
  * Then we repeat KILL until none is left, for up to three more seconds: a process takes a moment to die, and it may have
- * started a child since we listed them.
+ * started a child since we listed them. If one is left even then, the message says so.
  */
 import { BEGIN, END } from "./output";
 import { quote } from "./quote";
@@ -48,16 +48,19 @@ ${END_SESSION}
       sleep $pause
     done
   done
-  exit 1
+  end_session 0
+  [ $left -gt 0 ] || exit 1
+  exit 2
 ) > /dev/null 2>&1 < /dev/null 9>&- &
 (eval "shift 3
 $3") < /dev/null 9>&-
 set -- "$1" "$2" $?
 { kill $!; wait $!; } 2>/dev/null
-if [ $? = 1 ]; then
-  echo "It took longer than $2 s and was stopped." >&2
-  set -- "$1" "$2" ${TOO_LATE}
-fi
+case $? in
+  1) echo "It took longer than $2 s and was stopped." >&2; set -- "$1" "$2" ${TOO_LATE} ;;
+  2) echo "It took longer than $2 s, and some of its processes could not be killed. Look for them with ps." >&2
+    set -- "$1" "$2" ${TOO_LATE} ;;
+esac
 ${END}
 exit "$3"`;
 }

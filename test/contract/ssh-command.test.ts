@@ -3,6 +3,7 @@ import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
 import type { RunResult } from "../../core/transports/contract";
 import { runLocally } from "../../core/transports/local";
+import { READS_COMMAND, userCommand } from "../../core/transports/user-command";
 import { commandLineOf, everyPid } from "../../lab/processes";
 import { sshScene } from "./ssh-scene";
 
@@ -69,6 +70,17 @@ describe.each(ways)("%s", (_, run) => {
     await expect(host.readFile(scene.path(word))).resolves.toEqual(Buffer.from("before after"));
     await held.release();
   });
+});
+
+test("a process that cannot be killed is not called stopped", async () => {
+  // A stand-in for a process that hangs on a dead disk: this shell's `kill` does not send KILL.
+  const enter = 'kill() { [ "$2" = KILL ] || command kill "$@"; }';
+  const text = '(trap "" TERM; exec sleep 60) > /dev/null 2>&1 & echo "pid $!"; sleep 60';
+  const stdin = userCommand(text, { mark: "mark", seconds: 1, args: [], enter });
+  const { code, stdout, stderr } = await scene.zk1.run(READS_COMMAND, { stdin, accept: "any" });
+  process.kill(Number(/pid (\d+)/.exec(stdout)?.[1]), "SIGKILL");
+  expect(code).toBe(124);
+  expect(stderr).toContain("It took longer than 1 s, and some of its processes could not be killed.");
 });
 
 test("its arguments are what they are, and its text is no argument", async () => {
