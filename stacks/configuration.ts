@@ -7,8 +7,8 @@
  */
 import { z } from "zod";
 import { secretText } from "../core/arguments/fields";
-import { loginSchema } from "../core/arguments/hosts";
-import { isMap } from "../core/arguments/place";
+import { hostSchema, loginSchema } from "../core/arguments/hosts";
+import { isMap, schemaUnder } from "../core/arguments/place";
 import { readArguments } from "../core/arguments/read";
 import type { Complaint } from "../core/engine/errors";
 import { consumerSecrets } from "../core/run/consumers/consumer-kinds";
@@ -85,8 +85,7 @@ export function readConfiguration(
   const shared = { ...withoutUndefined(secrets), ...ssh };
   const connections = new Connections(open(configFile as string | undefined), shared);
   const completed: Completed[] = [];
-  const args = argumentsOf(stack, (where, host) => {
-    if (!isMap(host)) return host;
+  const args = mapHosts(argumentsOf(stack), (where, host) => {
     const connection = connections.complete(`${where}.connection`, host["connection"]);
     if (isMap(host["connection"]))
       completed.push({ where: `${where}.connection`, written: host["connection"], connection });
@@ -122,23 +121,17 @@ function valueOf(text: string): unknown {
   }
 }
 
-type Change = (where: string, host: unknown) => unknown;
-
 /** Adds no defaults to what the user has written: the resources do that. */
-function argumentsOf(stack: Plain, complete: Change): Plain {
+function argumentsOf(stack: Plain): Plain {
   const { active = "target", finalized = false, verify, reports, onCall, options, monitoring } = stack;
   const { source, target, consumers, grafana, grafanaToken: token } = stack;
   const completeConsumer = (consumer: unknown, name: string) =>
-    isMap(consumer)
-      ? withSecrets({ name, ...(mapHosts(`consumers.${name}`, consumer, complete) as Plain) }, stack)
-      : consumer;
+    isMap(consumer) ? withSecrets({ name, ...consumer }, stack) : consumer;
   return withoutUndefined({
     ...(options as Plain | undefined),
-    ...{ active, finalized, verify, reports, onCall },
-    source: mapHosts("source", source, complete),
-    target: mapHosts("target", target, complete),
+    ...{ active, finalized, verify, reports, onCall, source, target },
     consumers: isMap(consumers) ? mapValues(consumers, completeConsumer) : consumers,
-    monitoring: mapHosts("monitoring", monitoring, complete),
+    monitoring,
     grafana: isMap(grafana) && token !== undefined ? { token, ...grafana } : grafana,
   });
 }
@@ -149,13 +142,16 @@ function withSecrets(consumer: Plain, stack: Plain): Plain {
     .reduce((written, { key, addTo }) => addTo(written, stack[key]), consumer);
 }
 
-/** Applies `change` to every host of an ensemble, a consumer or monitoring: `{ hosts: { zk1: { connection: … } } }`. */
-function mapHosts(where: string, holder: unknown, change: Change): unknown {
-  if (!isMap(holder)) return holder;
-  return mapValues(holder, (hosts, key) => {
-    if (!["hosts", "metas", "host"].includes(key) || !isMap(hosts)) return hosts;
-    return mapValues(hosts, (host, name) => change(`${where}.${key}.${name}`, host));
-  });
+/** Applies `change` to every host in the arguments. The schema says where hosts are, also for a new kind of consumer. */
+function mapHosts(args: Plain, change: (where: string, host: Plain) => Plain): Plain {
+  const below = (schema: unknown, map: Plain, path: readonly string[]): Plain =>
+    mapValues(map, (value, key) => {
+      if (!isMap(value)) return value;
+      const inner = schemaUnder(schema, map, key);
+      const place = [...path, key];
+      return inner === hostSchema ? change(place.join("."), value) : below(inner, value, place);
+    });
+  return below(componentSchema, args, []);
 }
 
 function mapValues(map: Plain, change: (value: unknown, key: string) => unknown): Plain {

@@ -70,18 +70,17 @@ export const loginSchema = connectionBase.omit({ host: true, hostKey: true }).ex
   },
 });
 
+export const hostSchema = z
+  .strictObject({
+    connection: connectionSchema,
+    address: hostAddress.optional().describe("what peers and clients dial, if it is not connection.host"),
+    sudo: z.boolean().optional().describe("whether commands are run through sudo"),
+  })
+  .describe("a host with its connection")
+  .meta({ examples: ["{ connection: { host: 172.26.25.109 } }"] });
+
 export const hostsSchema = z
-  .record(
-    shortName,
-    z
-      .strictObject({
-        connection: connectionSchema,
-        address: hostAddress.optional().describe("what peers and clients dial, if it is not connection.host"),
-        sudo: z.boolean().optional().describe("whether commands are run through sudo"),
-      })
-      .describe("a host with its connection")
-      .meta({ examples: ["{ connection: { host: 172.26.25.109 } }"] }),
-  )
+  .record(shortName, hostSchema)
   .refine((hosts) => Object.keys(hosts).length > 0, "at least one host")
   .describe("the hosts, each by a short name of your choice")
   .meta({ examples: ["{ zk1: { connection: { host: 172.26.25.109 } } }"] });

@@ -6,6 +6,7 @@ import { repointStages } from "../../../core/run/migration/plan/consumer-stages"
 import { migrationSchema } from "../../../core/run/migration/schema";
 import { sketchBack, sketchMove } from "../../../core/run/migration/plan/sketch";
 import { handlers } from "../../../core/run/session/handlers";
+import { readConfiguration } from "../../../stacks/configuration";
 import { ensembleInput, existing } from "../zookeeper/samples";
 import { play } from "./toy-consumer";
 
@@ -14,7 +15,8 @@ jest.mock("../../../core/pegasus/consumer", () => ({
   pegasus: jest.requireActual<{ toy: unknown }>("./toy-consumer").toy,
 }));
 
-const consumers = [{ kind: "toy", name: "toy" }];
+const players = { toy1: { connection: { host: "10.0.0.61" } } };
+const consumers = [{ kind: "toy", name: "toy", players }];
 const desired = migrationSchema.parse({ source: existing, target: ensembleInput(), consumers });
 const consumer = sketchConsumers(desired)[0]!;
 const toyStepsOf = (stages: readonly Stage[]) =>
@@ -26,6 +28,17 @@ test("it is tried and fenced by the move, repointed and released after it, and a
   expect(toyStepsOf(sketchMove(desired, "target", [consumer]).stages)).toEqual(["try toy", "stop toy"]);
   expect(toyStepsOf(repointStages(desired, consumer, "target"))).toEqual(["edit toy", "resume toy"]);
   expect(toyStepsOf(sketchBack(desired, [consumer]).stages)).toEqual(["stop toy", "edit toy", "resume toy"]);
+});
+
+test("its hosts get the stack's SSH settings, whatever it calls them", () => {
+  const { args } = readConfiguration(
+    {
+      ssh: JSON.stringify({ user: "sre", configFile: "none", insecureIgnoreHostKey: true }),
+      consumers: JSON.stringify({ toy: { kind: "toy", players } }),
+    },
+    () => () => undefined,
+  );
+  expect(args).toHaveProperty("consumers.toy.players.toy1.connection.user", "sre");
 });
 
 test("a run finds the code of its steps", () => {

@@ -1,10 +1,11 @@
 /** All that a new kind of consumer brings: its arguments, its steps, and when they run. Its steps do nothing. */
 import { z } from "zod";
+import { hostsSchema } from "../../../core/arguments/hosts";
 import type { ConsumerKind, ObservedConsumer } from "../../../core/consumer";
 import type { Phase, Stage } from "../../../core/engine/step";
 import { defineStep, handlersOf, onceDone } from "../../../core/step-kind";
 
-const schema = z.strictObject({ kind: z.literal("toy"), name: z.string() });
+const schema = z.strictObject({ kind: z.literal("toy"), name: z.string(), players: hostsSchema });
 
 export const play = defineStep<object>({
   kind: "toy.play",
@@ -20,7 +21,7 @@ const one = (phase: Phase, id: string): Stage => ({
 export const toy: ConsumerKind<z.output<typeof schema>> & { readonly schema: typeof schema } = {
   kind: "toy",
   schema,
-  hostsOf: () => ({}),
+  hostsOf: ({ players }) => players,
   writersOf: () => [],
   commandsOf: () => ({}),
   secretsOf: () => ({}),
