@@ -27,6 +27,7 @@ beforeAll(async () => {
   await Promise.all(scene.lab.clickhouse.map(({ name }) => scene.on(name, `${CLICKHOUSE_SERVICE} stop`)));
   await scene.install(scene.target());
   prometheus = new Prometheus(scene, files);
+  prometheus.install();
   // The product's files contain the script for hosts without a metrics port.
   await prometheus.deliver("source");
   await Promise.all(scene.lab.oldEnsemble.map(({ name }) => prometheus.bringTextfileScript(name)));

@@ -3,7 +3,7 @@
  * every ZooKeeper host. All waiting times in the product's files are reduced to a tenth: scrapes every second, and 12 s
  * for `for: 2m`.
  */
-import { readFileSync } from "node:fs";
+import { copyFileSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { readArguments } from "../../../core/arguments/read";
 import { ensureMonitoring } from "../../../core/run/monitoring";
@@ -19,7 +19,7 @@ import type { Scene } from "./scene";
 export const PROMETHEUS_HOST = "ck1";
 const FOLDER = "/etc/prometheus/zookeeper";
 const PORT = 9090;
-const BIN = join(findAssets().labPackages, "monitoring/usr/bin");
+const BIN = "/usr/local/bin";
 
 export type Side = "source" | "target";
 
@@ -31,6 +31,16 @@ export class Prometheus {
     private readonly scene: Scene,
     private readonly files: string,
   ) {}
+
+  /** Copies the programs to the hosts. Hosts do not see set-up's cache if that is in /tmp or on another disk. */
+  install(): void {
+    const { lab, newEnsemble } = this.scene;
+    const cached = join(findAssets().labPackages, "monitoring/usr/bin");
+    const copy = (program: string, host: string) =>
+      copyFileSync(join(cached, program), lab.host(host).seenFromOutside(join(BIN, program)));
+    for (const program of ["prometheus", "promtool"]) copy(program, PROMETHEUS_HOST);
+    for (const { name } of [...lab.oldEnsemble, ...newEnsemble]) copy("prometheus-node-exporter", name);
+  }
 
   /**
    * Starts the node exporters. The old hosts have no metrics port, so we run the script for the text file there every
