@@ -141,7 +141,7 @@ export class NodesElsewhere extends EditError {
   }
 }
 
-/** A node without exactly one host, or with a port that is no number. */
+/** A node without exactly one host, or with a port that is not a number. */
 export class MalformedNode extends EditError {
   constructor(line: number, found: string) {
     super(

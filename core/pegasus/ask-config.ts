@@ -12,7 +12,7 @@ export async function askConfig(server: Endpoint, option: string): Promise<strin
     const answer = readHttp({ status: reply.status, headers, body: reply.body }, readConfigOption);
     return answer.kind === "ok" ? answer.value.value : undefined;
   } catch (error) {
-    // The server is stopped, or has just ended. The caller wants to find that out, so it is no error.
+    // The server is stopped, or has just ended. The caller wants to find that out, so it is not an error.
     if (error instanceof DialFailed || error instanceof UserError) return undefined;
     throw error;
   }

@@ -78,7 +78,7 @@ class Cluster {
       },
       { timeoutMs: HEALTHY_WITHIN_MS, everyMs: 500 },
     );
-    if (!finding.done) throw new UserError(`after drop: ${finding.found}. Look into the primary meta's log.`);
+    if (!finding.done) throw new UserError(`after drop: ${finding.found}. Check the primary meta's log.`);
   }
 
   async nodesAlive(): Promise<number> {
@@ -97,7 +97,7 @@ class Cluster {
     if (answer.ok || (answer.failure.kind === "server-error" && HEARD_BEFORE.includes(answer.failure.code)))
       return;
     const said = command.replaceAll("\n", "; ");
-    throw new UserError(`${said}: ${sayShellFailure(answer.failure)}. Look into the primary meta's log.`);
+    throw new UserError(`${said}: ${sayShellFailure(answer.failure)}. Check the primary meta's log.`);
   }
 
   async until(name: string, expected: string, holds: (app: App) => boolean): Promise<App> {
@@ -112,7 +112,7 @@ class Cluster {
     if (finding.done && seen) return seen;
     throw new UserError(
       `the canary table ${name}: found ${finding.found} after ${HEALTHY_WITHIN_MS / 1000} s; expected ${expected}. ` +
-        "Look into the primary meta's log.",
+        "Check the primary meta's log.",
     );
   }
 

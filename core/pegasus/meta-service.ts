@@ -45,6 +45,6 @@ export async function startService(host: HostAccess, { port, start }: MetaServic
   );
   if (finding.done) return;
   throw new UserError(
-    `${host.name}: ${finding.found} ${START_TIMEOUT_MS / 1000} s after "${start}". Look into its log.`,
+    `${host.name}: ${finding.found} ${START_TIMEOUT_MS / 1000} s after "${start}". Check its log.`,
   );
 }

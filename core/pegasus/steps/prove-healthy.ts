@@ -61,7 +61,7 @@ export const proveHealthy = defineStep<Args, ClusterProof & Partial<Stopped>>({
     if (!done || !result) {
       throw new UserError(
         `not healthy ${args.timeoutSeconds} s after the metas started: ${found}. ` +
-          `Look into the metas' logs and at \`ls -d\`, \`nodes -d\`, \`ddd_diagnose\`.${sayMayChange(args)}`,
+          `Check the metas' logs, and \`ls -d\`, \`nodes -d\`, \`ddd_diagnose\`.${sayMayChange(args)}`,
       );
     }
     const stopped = stoppedFor(work);

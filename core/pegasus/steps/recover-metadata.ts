@@ -81,9 +81,9 @@ function sayFailure(
         "not accepted or not seen. Set acceptLost: true to recover once more from the start, or go back."
       );
     case "unknown":
-      return `no answer: the meta has ended, or took longer than ${RECOVER_WAIT_SECONDS} s. Look into its log, then run the same command again.`;
+      return `no answer: the meta has ended, or took longer than ${RECOVER_WAIT_SECONDS} s. Check its log, then run the same command again.`;
     case "failed":
-      return `${verdict.code}: ${verdict.hints.map(sayHint).join("; ")}. Look into the meta's log; the next run empties a half-written root.`;
+      return `${verdict.code}: ${verdict.hints.map(sayHint).join("; ")}. Check the meta's log; the next run empties a half-written root.`;
   }
 }
 
@@ -117,7 +117,7 @@ async function recover({ args, world }: Work<Args>): Promise<RecoveryVerdict> {
 async function runsOrFail({ args, host }: Work<Args>): Promise<void> {
   if (!(await isFree({ host, port: args.port })).done) return;
   throw new UserError(
-    `${host.name}: the meta server that waited for recover has ended. Look into its log, then run the same command again.`,
+    `${host.name}: the meta server that waited for recover has ended. Check its log, then run the same command again.`,
   );
 }
 

@@ -119,7 +119,7 @@ export const startMeta = defineStep<Args>({
     );
     if (finding.done) return;
     throw new UserError(
-      `${host.name}: ${finding.found} ${LEAD_TIMEOUT_MS / 1000} s after its start. Look into its log.`,
+      `${host.name}: ${finding.found} ${LEAD_TIMEOUT_MS / 1000} s after its start. Check its log.`,
     );
   },
   async undo({ args, host }) {

@@ -96,6 +96,6 @@ async function waitForLeader(world: World, host: HostAccess, shell: ShellPlace):
   );
   if (finding.done) return;
   throw new UserError(
-    `${host.name}: ${finding.found} ${LEAD_TIMEOUT_MS / 1000} s after its start, expected a meta that leads. Look into its log.`,
+    `${host.name}: ${finding.found} ${LEAD_TIMEOUT_MS / 1000} s after its start, expected a meta that leads. Check its log.`,
   );
 }

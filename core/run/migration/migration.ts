@@ -186,7 +186,7 @@ function hostsOfSide(desired: MigrationDesired, side: ActiveSide): ReadonlySet<s
 
 /**
  * Takes back a move in the other direction, or one that the user no longer wants as planned. The next one is planned
- * anew.
+ * again.
  */
 async function takeBackPending(session: Session, desired: MigrationDesired, run: RunOf<Move>): Promise<void> {
   const { to } = run.plan.operation;

@@ -82,7 +82,7 @@ export function chooseSet(listing: Listing, atLeast: bigint | undefined): FileSe
     return { ok: false, complaints: [...complaints, ...complainOf(listing.where, broken)] };
   if (atLeast === undefined && chain.logs.length === 0) {
     notes.push(
-      `no log belongs to ${snapshot.name}: that nothing was written after it cannot be told from the files`,
+      `no log belongs to ${snapshot.name}: the files do not show whether anything was written after it`,
     );
   }
   const { logs: chained, lastZxid, torn, types } = chain;

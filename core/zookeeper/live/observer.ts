@@ -97,7 +97,7 @@ export class Observer {
     const name = reader.file;
     try {
       if (how.type === PacketType.snap) throw new Gap(name, after, how.zxid);
-      // 3.4 also answers this if `after` is the beginning of an epoch, which is no transaction.
+      // 3.4 also answers this if `after` is the beginning of an epoch, which is not a transaction.
       if (how.type === PacketType.trunc && counterOf(after) !== 0n) throw new Ahead(name, after, how.zxid);
       return new Observer(entered, options);
     } catch (error) {

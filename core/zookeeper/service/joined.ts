@@ -27,7 +27,7 @@ export const joined = defineStep<Args>({
   look: ({ world, args }) => haveJoined(world, args),
   async apply({ world, args }) {
     const finding = await waitFor(() => haveJoined(world, args), { timeoutMs: args.timeoutMs });
-    if (!finding.done) throw new UserError(`${finding.found}. Look into the servers' logs for the reason.`);
+    if (!finding.done) throw new UserError(`${finding.found}. Check the servers' logs for the reason.`);
   },
 });
 

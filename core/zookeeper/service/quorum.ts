@@ -24,7 +24,7 @@ export async function waitForLeader(world: World, ensemble: Ensemble): Promise<v
   const finding = await waitFor(() => findQuorum(world, ensemble, runs), { timeoutMs: LEADER_TIMEOUT_MS });
   if (!finding.done) {
     throw new UserError(
-      `${finding.found} ${LEADER_TIMEOUT_MS / 1000} s after the start, expected a leader. Look into the servers' logs for the reason.`,
+      `${finding.found} ${LEADER_TIMEOUT_MS / 1000} s after the start, expected a leader. Check the servers' logs for the reason.`,
     );
   }
 }

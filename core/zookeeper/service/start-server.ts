@@ -35,7 +35,7 @@ export async function startServer(host: HostAccess, service: Service): Promise<v
   await command;
   if (!finding.done) {
     throw new UserError(
-      `${host.name}: ${finding.found} ${START_TIMEOUT_MS / 1000} s after "${service.start}". Look into the server's log.`,
+      `${host.name}: ${finding.found} ${START_TIMEOUT_MS / 1000} s after "${service.start}". Check the server's log.`,
     );
   }
 }
@@ -53,7 +53,7 @@ async function unlessStarted(
   if (!(failure instanceof CommandFailed)) throw failure;
   if (await hasStarted()) return;
   throw new UserError(
-    `${host.name}: "${start}" ended with exit code ${failure.code}, and no server runs. Look into the server's log, or run it there by hand.`,
+    `${host.name}: "${start}" ended with exit code ${failure.code}, and no server runs. Check the server's log, or run it there by hand.`,
     { cause: failure },
   );
 }

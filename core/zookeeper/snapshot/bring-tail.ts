@@ -118,7 +118,7 @@ function cutBack(where: string, after: bigint, found: bigint | undefined): Refus
       expected: `${showZxid(after)}, the last that was staged`,
       next:
         "The server lost its lead or purged its logs since: the staged files may hold writes that were never acknowledged. " +
-        "Run the same command again; it stages anew.",
+        "Run the same command again. It then copies the files again.",
     },
   ]);
 }

@@ -49,7 +49,7 @@ export const noWrites = defineStep<Args, NoWrites>({
     if (finding.done && last) return { zxid: last.zxid.toString() };
     throw new UserError(
       `${host.name}: the zxid keeps changing (${finding.found}): somebody still writes. ` +
-        "A pause that does not take effect, or a client that is no consumer: look at `cons`.",
+        "Either a pause command had no effect, or the client is not a consumer. ZooKeeper's `cons` command lists the clients.",
     );
   },
 });

@@ -3,7 +3,7 @@
  *
  * It shares no state with the copy that it checks, and opens its own sessions. A znode that only one side has is one
  * difference, and we do not look below it. Ephemerals are ignored on both sides. A sequence counter that is ahead on
- * the target is no difference: it cannot be set back, and gives no number twice.
+ * the target does not count as a difference: it cannot be set back, and never gives a number twice.
  */
 import { isMasked, sameAcl, sayAcl } from "./acl";
 import { childPath, type TreeEndpoint } from "./endpoint";

@@ -66,7 +66,7 @@ export function planPart(
 /** Pegasus's replica servers hold newer data than the source's old metadata, and enough to rebuild it. */
 function orRecover(complaint: Complaint): Complaint {
   const recovery =
-    "Or, where it is lost for good: strategy { kind: none }, method recover and active: source rebuild the metadata on " +
-    "the source out of the replica servers.";
+    "If it is lost for good, set strategy { kind: none }, method recover and active: source. That rebuilds the " +
+    "metadata on the source from the replica servers.";
   return { ...complaint, next: `${complaint.next} ${recovery}` };
 }
