@@ -29,18 +29,24 @@ export function fileBackend(folder: string): string {
   return `file://${folder}?metadata=skip`;
 }
 
+/** The CLI's home and its backend, below `folder`. */
+export function pulumiFolders(folder: string): { readonly home: string; readonly state: string } {
+  return { home: join(folder, "home"), state: join(folder, "state") };
+}
+
 /**
- * What the CLI needs to work with `home` and `state` in `folder`.
+ * What the CLI needs to work with {@link pulumiFolders}.
  * @param path folders that come first on PATH
  * @throws UserError if the CLI is not set up
  */
 export function pulumiEnvironment(folder: string, path: readonly string[] = []): Record<string, string> {
   const bin = findAssets().pulumiBin;
   if (bin === undefined) throw new UserError("Pulumi's CLI is not there. Run: npm run setup");
+  const { home, state } = pulumiFolders(folder);
   return {
     PATH: [...path, bin, process.env.PATH].join(":"),
-    PULUMI_HOME: join(folder, "home"),
-    PULUMI_BACKEND_URL: fileBackend(join(folder, "state")),
+    PULUMI_HOME: home,
+    PULUMI_BACKEND_URL: fileBackend(state),
     // Nothing in the lab is secret, but Pulumi would ask for a passphrase if there were none.
     PULUMI_CONFIG_PASSPHRASE: "lab",
     PULUMI_SKIP_UPDATE_CHECK: "true",
@@ -84,7 +90,7 @@ export class PulumiStack {
   static async create(folder: string, config: Readonly<Record<string, unknown>>): Promise<PulumiStack> {
     await (building ??= must([process.execPath, join(checkout(), "scripts/build.mjs")]));
     const stack = new PulumiStack(folder);
-    const parts = { home: join(folder, "home"), state: join(folder, "state"), config: STACK_CONFIG };
+    const parts = { ...pulumiFolders(folder), config: STACK_CONFIG };
     const saved = (part: string) => join(folder, "empty-stack", part);
     for (const path of Object.values(parts)) rmSync(path, { recursive: true, force: true });
     if (existsSync(saved("state"))) {

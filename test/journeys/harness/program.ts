@@ -1,7 +1,6 @@
 /** A Pulumi program outside this checkout, run by the real CLI with its own state. */
 import { mkdirSync } from "node:fs";
-import { join } from "node:path";
-import { pulumiEnvironment } from "../../../lab/pulumi";
+import { pulumiEnvironment, pulumiFolders } from "../../../lab/pulumi";
 import { capture, must, type Output } from "../../../lab/shell";
 
 /**
@@ -13,7 +12,7 @@ export async function programIn(
   folder: string,
   ...path: string[]
 ): Promise<(...args: string[]) => Promise<Output>> {
-  for (const part of ["home", "state"]) mkdirSync(join(folder, part));
+  for (const one of Object.values(pulumiFolders(folder))) mkdirSync(one);
   const env = Object.entries(pulumiEnvironment(folder, path)).map(([name, value]) => `${name}=${value}`);
   const command = (args: readonly string[]) => [
     "env",
