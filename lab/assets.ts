@@ -67,5 +67,7 @@ export function sha512Of(target: Release): string {
 function pathsFor({ sourceVersion, targetVersion }: Versions): Assets {
   const script = join(checkout(), "scripts/setup/paths.mjs");
   const args = [script, sourceVersion ?? "", targetVersion ?? ""];
-  return JSON.parse(execFileSync(process.execPath, args, { encoding: "utf8" })) as Assets;
+  // With extra certificates to read, Node takes five times as long to start.
+  const env = { ...process.env, NODE_EXTRA_CA_CERTS: "" };
+  return JSON.parse(execFileSync(process.execPath, args, { encoding: "utf8", env })) as Assets;
 }

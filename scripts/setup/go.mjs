@@ -27,7 +27,8 @@ export async function goBuild(go, folder, { name, version, packages, like }) {
   writeFileSync(join(module, "go.mod"), `${lines.join("\n")}\n`);
   const options = {
     cwd: module,
-    env: { ...process.env, GOFLAGS: "-mod=mod -buildvcs=false" },
+    // The compiler collects garbage less often, as long as it needs less than 2 GiB.
+    env: { GOGC: "400", GOMEMLIMIT: "2GiB", ...process.env, GOFLAGS: "-mod=mod -buildvcs=false" },
     remedy: "It needs a Go module proxy (see GOPROXY) and Go 1.25 or newer.",
   };
   const wanted = Object.entries(packages).map(([path, its]) => `${path}@v${its}`);

@@ -5,6 +5,7 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { migration } from "../../core/resources/migration";
 import { repoint } from "../../core/resources/repoint";
 import type { Report } from "../../core/report/model";
@@ -239,7 +240,11 @@ test("a pause without effect shows by the zxid that keeps changing: refused, and
   const writer = { stopped: false };
   const writing = withZooKeeper(scene.lab.inventory.old, async (session) => {
     await session.create("/busy", "");
-    for (let count = 0; !writer.stopped; count++) await session.create(`/busy/n${count}`, "still here");
+    for (let count = 0; !writer.stopped; count++) {
+      await session.create(`/busy/n${count}`, "still here");
+      // Ten writes a second keep the zxid changing, and leave the cores to the other journeys.
+      await sleep(100);
+    }
   });
 
   const { failed } = await up({ ...args, acceptForeignClients: true }).finally(() => (writer.stopped = true));

@@ -4,7 +4,6 @@
  */
 import type { ActiveSide } from "../../../core/engine/operation";
 import type { Lab } from "../../../lab/lab";
-import { until } from "../../../lab/wait";
 import { happening, within } from "./faults";
 import { Scene, type Told } from "./scene";
 import { readTree, write, type Tree } from "./tree";
@@ -50,18 +49,8 @@ export class FaultScene extends Scene {
   }
 
   /** Waits until no host is locked. A host that was cut off releases the lock after half a minute without its owner. */
-  untilUnlocked(): Promise<void> {
-    const { lab, newEnsemble } = this;
-    return until("the lock is let go", async () => {
-      const held = await Promise.all(
-        [...lab.oldEnsemble, ...newEnsemble].map(async ({ name }) => {
-          const { code } = await lab
-            .host(name)
-            .exec(["flock", "-n", "/var/lib/pulumi-zookeeper/lock", "true"]);
-          return code === 0 ? [] : [name];
-        }),
-      );
-      return held.flat().join(", ") || undefined;
-    });
+  async untilUnlocked(): Promise<void> {
+    const wait = "flock --verbose --wait 60 /var/lib/pulumi-zookeeper/lock true";
+    await Promise.all(this.lab.specs.map(({ name }) => this.on(name, wait)));
   }
 }
