@@ -33,6 +33,7 @@ export interface StageOptions extends Versions {
 /** Call this at the top of a test file. The stage is ready in each test. */
 export function useStage(options: StageOptions = {}): Stage {
   const stage = new Stage();
+  process.env.NODE_OPTIONS = `${process.env.NODE_OPTIONS ?? ""} --require "${require.resolve("./code-cache.cjs")}"`;
   beforeAll(() => stage.boot({ znodes: 500, ...options }));
   let tests = 0;
   beforeEach(async () => {
