@@ -7,7 +7,7 @@ import { UserError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import { defineStep, onceDone } from "../../step-kind";
-import { askPatiently } from "../ask";
+import { askPatiently, sayAnswer } from "../ask";
 import type { MoveDesired, MoveFacts } from "./move";
 
 interface Args {
@@ -39,14 +39,24 @@ export const noWrites = defineStep<Args, NoWrites>({
     const finding = await waitFor(
       async () => {
         const answer = await askPatiently({ host, port: args.clientPort });
-        const zxid = answer.kind === "serving" ? answer.zxid : -1n;
+        if (answer.kind !== "serving") {
+          // The other servers may take writes meanwhile. So the wait begins again when this one is back.
+          last = undefined;
+          return { done: false, found: sayAnswer(answer) };
+        }
+        const { zxid } = answer;
         if (last?.zxid !== zxid) last = { zxid, since: performance.now() };
         const done = performance.now() - last.since >= args.unchangedMs;
         return { done, found: `zxid ${showZxid(zxid)}` };
       },
       { timeoutMs: args.timeoutMs },
     );
-    if (finding.done && last) return { zxid: last.zxid.toString() };
+    if (!last)
+      throw new UserError(
+        `${host.name}: the server does not serve (${finding.found}), so it cannot show whether somebody still writes. ` +
+          "Check its log, and run the same command again.",
+      );
+    if (finding.done) return { zxid: last.zxid.toString() };
     throw new UserError(
       `${host.name}: the zxid keeps changing (${finding.found}): somebody still writes. ` +
         "Either a pause command had no effect, or the client is not a consumer. ZooKeeper's `cons` command lists the clients.",

@@ -1,0 +1,26 @@
+/** The wait until nobody writes to an origin that keeps serving. Only a server that serves can show that. */
+import { noWrites } from "../../../../core/zookeeper/snapshot/no-writes";
+import { parseSrvr } from "../../../../core/transports/fourlw";
+import { SRVR_3_4_14 } from "../../transports/fourlw-recorded";
+import { contextOf, World } from "../../world";
+import { answering, type State } from "../answering";
+
+/** Runs the step with a server that is in these states, one for each look, and then stays in the last. */
+function waitWith(timeoutMs: number, ...states: State[]): Promise<unknown> {
+  const world = new World(["zk1"]);
+  world.host("zk1").dial = async () => answering((states.length > 1 ? states.shift() : states[0])!);
+  const args = { clientPort: 2181, unchangedMs: 0, timeoutMs };
+  return noWrites.handler.apply(contextOf(noWrites.step({ host: "zk1", args, says: "wait" }), world));
+}
+
+test("a server that is in an election is asked again until it serves", async () => {
+  const zxid = String(parseSrvr(SRVR_3_4_14).zxid);
+  await expect(waitWith(5_000, "no quorum", "leader")).resolves.toEqual({ zxid });
+});
+
+test.each<[State, string]>([
+  ["no quorum", "runs without a quorum"],
+  ["stopped", "nobody listens"],
+])("%s: that does not count as a zxid that stands still", async (state, found) => {
+  await expect(waitWith(0, state)).rejects.toThrow(`zk1: the server does not serve (${found})`);
+});
