@@ -69,7 +69,8 @@ export interface Relay {
 }
 
 const INSTALLED = "chaos-begin";
-const POINTS_A_LAB = 6;
+/** The load keeps writing, and every move copies all of it. So the lab is restored after this time. */
+const LAB_LIFE_MS = 8 * 60_000;
 /** Alternating commands make hardly any progress. After this many kills, the last command may run to its end. */
 const KILLS_TO_AND_FRO = 12;
 
@@ -77,8 +78,8 @@ export class Explorer {
   private state: State = "nothing";
   /** Findings from earlier labs. */
   private readonly earlier: Finding[] = [];
-  /** How many points began from `nothing` since the lab was in its initial state. */
-  private pointsHere = 0;
+  /** When the lab was last in its initial state. */
+  private freshAt = Date.now();
 
   private constructor(
     private readonly subject: Subject,
@@ -147,7 +148,6 @@ export class Explorer {
   async explore(point: Point): Promise<Outcome | undefined> {
     const began = Date.now();
     const { direction, at, recovery } = point;
-    await this.beginAnewWhenLarge(direction.from);
     await this.beginFrom(direction.from);
     const killed = await this.carryOut(direction.command, at);
     if (killed.how === "well") {
@@ -187,15 +187,12 @@ export class Explorer {
     await this.load.end();
   }
 
-  /** Every move copies everything written so far. So we restore the initial lab after every few points. */
-  private async beginAnewWhenLarge(from: State): Promise<void> {
-    if (from !== "nothing" || this.pointsHere++ < POINTS_A_LAB) return;
-    this.earlier.push(...(await this.checkAll()));
-    await this.startOver();
-  }
-
   /** Before the first `up`, no host may have traces of an earlier one: no journal and no kept originals. */
   private async beginFrom(state: State): Promise<void> {
+    if (Date.now() - this.freshAt > LAB_LIFE_MS) {
+      this.earlier.push(...(await this.checkAll()));
+      await this.startOver();
+    }
     await this.goTo(state);
     const { lab } = this.subject;
     if (state === "nothing")
@@ -257,7 +254,7 @@ export class Explorer {
     await this.subject.lab.restore(INSTALLED);
     rmSync(join(this.folder, "state.json"), { force: true });
     this.state = "nothing";
-    this.pointsHere = 0;
+    this.freshAt = Date.now();
     this.subject.forget?.();
     this.load = await Load.start(this.folder, this.subject.load);
     this.invariants = new Invariants(this.subject, this.load);
