@@ -8,6 +8,21 @@ import { Refusal } from "../engine/errors";
 import { folderOf } from "./folder";
 import { isMountPoint, readCutOff, wholeOf, writeInPlace, type EditedFile } from "./in-place";
 
+/** Whether a file names at least one server of the ensemble that is joined, and of the one that is left. */
+export interface NamedSides {
+  readonly joined: boolean;
+  readonly left: boolean;
+}
+
+/**
+ * Whether a file that is about to be edited to name the target is the one that the way back must restore. It is not if
+ * somebody changed the servers in it after the move, and the edit only puts that right. If the file names both
+ * ensembles or neither, it counts only before the first edit.
+ */
+export async function isToBeKept(file: EditedFile, { joined, left }: NamedSides): Promise<boolean> {
+  return joined === left ? (await readOriginal(file)) === undefined : left;
+}
+
 /** Copies the file as it is now, and replaces an earlier original. */
 export async function keepOriginal(file: EditedFile): Promise<void> {
   await file.host.script(KEEP, [file.path, originalOf(file), wholeOf(file)]);

@@ -6,12 +6,11 @@
 import { isDeepStrictEqual } from "node:util";
 import { EditError } from "../editors/errors";
 import { Refusal } from "../engine/errors";
-import { readOriginal } from "../journal/originals";
+import { isToBeKept, readOriginal } from "../journal/originals";
 import type { HostAccess } from "../transports/contract";
 import { hostsListFor, readSettings, writeSettings, type ZooKeeperSettings } from "./config";
 import type { JoinedEnsemble } from "./joined-ensemble";
-import { sameZooKeeperHosts } from "./read/judge";
-import { readUsersConfig } from "./users-config";
+import { readUsersConfig, sidesInList } from "./users-config";
 
 export interface ConfigEdit extends JoinedEnsemble {
   readonly host: HostAccess;
@@ -33,11 +32,12 @@ export async function editedConfig(edit: ConfigEdit, current: Buffer): Promise<B
     : write(edit, current, { hostsList: theirs.hostsList, recover: theirs.recover ?? recover });
 }
 
-/** Only a file that does not name the target yet is kept as an original. */
-export async function isOriginal(edit: ConfigEdit, current: Buffer, edited: Buffer): Promise<boolean> {
+/** Whether the present file must be kept as the original. */
+export async function isOriginal(edit: ConfigEdit, current: Buffer): Promise<boolean> {
   // On the way back, a file may be edited for the first time, to turn the recovery on.
   if (edit.restore) return (await readUsersConfig(edit.host, edit.migration, edit))?.equals(current) === true;
-  if (sameZooKeeperHosts(readSettings(current).hostsList, readSettings(edited).hostsList)) return false;
+  if (!(await isToBeKept(edit, await sidesInList(edit.host, readSettings(current).hostsList, edit))))
+    return false;
   return !(await isHalfRestored(edit, current));
 }
 

@@ -1,7 +1,7 @@
 /** Finds a meta's config.ini as the user had it on the source. It may use host names, or name only some servers. */
-import { readOriginal } from "../journal/originals";
+import { readOriginal, type NamedSides } from "../journal/originals";
 import type { HostAccess } from "../transports/contract";
-import { resolveServers } from "../zookeeper/named-servers";
+import { sidesNamed } from "../zookeeper/named-servers";
 import { readSettings } from "./config";
 
 /**
@@ -15,7 +15,7 @@ export async function readUsersConfig(
   migration: string,
   options: { readonly path: string; readonly servers: string; readonly left: string },
 ): Promise<Buffer | undefined> {
-  const { path, servers, left } = options;
+  const { path } = options;
   const original = await readOriginal({ host, migration, path });
   if (original) return original;
   const file = await host.readFile(path);
@@ -23,23 +23,17 @@ export async function readUsersConfig(
   const { hostsList, recover } = readSettings(file);
   // Only our own edits turn the recovery on, so this is not the user's file.
   if (recover === "true") return undefined;
-  return (await isOfSide(host, hostsList, { servers, left })) ? file : undefined;
+  const named = await sidesInList(host, hostsList, options);
+  return named.joined && !named.left ? file : undefined;
 }
 
-/** Whether the list has at least one of `servers` and none of `left`, with names resolved on the meta's host. */
-async function isOfSide(
+/** Which ensembles a `hosts_list` names, with names resolved on the meta's host. */
+export function sidesInList(
   host: HostAccess,
   hostsList: string,
   { servers, left }: { readonly servers: string; readonly left: string },
-): Promise<boolean> {
-  const listed = serversIn(hostsList);
-  const joined = serversIn(servers);
-  const other = serversIn(left);
-  const known = await resolveServers(host, [...listed, ...joined, ...other]);
-  const addresses = (list: readonly string[]) => list.flatMap((server) => known.get(server) ?? []);
-  const named = new Set(addresses(listed));
-  const isNamed = (address: string) => named.has(address);
-  return addresses(joined).some(isNamed) && !addresses(other).some(isNamed);
+): Promise<NamedSides> {
+  return sidesNamed(host, serversIn(hostsList), { joined: serversIn(servers), left: serversIn(left) });
 }
 
 /** The servers in a `hosts_list`, without its chroot. */

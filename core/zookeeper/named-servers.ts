@@ -1,5 +1,6 @@
 /** Resolves the names of servers to addresses, on the host that uses the names. */
 import { isIP } from "node:net";
+import type { NamedSides } from "../journal/originals";
 import type { HostAccess } from "../transports/contract";
 
 /**
@@ -17,6 +18,19 @@ export async function resolveServers(
       return [server, (known.get(name) ?? [name]).map((ip) => `${ip}${server.slice(name.length)}`)];
     }),
   );
+}
+
+/** Which ensembles a list of servers names, with names resolved on that host. */
+export async function sidesNamed(
+  host: HostAccess,
+  listed: readonly string[],
+  { joined, left }: { readonly joined: readonly string[]; readonly left: readonly string[] },
+): Promise<NamedSides> {
+  const known = await resolveServers(host, [...listed, ...joined, ...left]);
+  const addresses = (list: readonly string[]) => list.flatMap((server) => known.get(server) ?? []);
+  const named = new Set(addresses(listed));
+  const isNamed = (side: readonly string[]) => addresses(side).some((address) => named.has(address));
+  return { joined: isNamed(joined), left: isNamed(left) };
 }
 
 /** For each name or address: itself, and every address that it resolves to on that host. */

@@ -12,8 +12,9 @@ import { isTakenOut, Refusal } from "../../engine/errors";
 import type { EditArgs, EditResult } from "../../engine/file-edit";
 import type { Step } from "../../engine/step";
 import { readCutOff, type EditedFile } from "../../journal/in-place";
-import { keepOriginal, readEdited, readOriginal, replaceContent } from "../../journal/originals";
+import { isToBeKept, keepOriginal, readEdited, readOriginal, replaceContent } from "../../journal/originals";
 import { defineStep, type Work } from "../../step-kind";
+import { sidesNamed } from "../../zookeeper/named-servers";
 import * as file from "../config-file";
 import type { ClickHouseDesired } from "../desired";
 import type { ReplicaServerFacts } from "../observe";
@@ -57,9 +58,7 @@ export const editConfig = defineStep<Args, EditResult>({
     if (args.restore) return putBack(work);
     const before = await readConfig(work);
     const edited = write(work, before, args.nodes);
-    // If the run has started over, `look` was not called before this. A file that already names the target is not an
-    // original.
-    if (!isDeepStrictEqual(read(work, before), args.nodes)) await keepOriginal(fileOf(work));
+    if (await isOriginal(work, before)) await keepOriginal(fileOf(work));
     await replaceContent(fileOf(work), edited);
     return diffOf(args.path, before, edited);
   },
@@ -69,6 +68,13 @@ export const editConfig = defineStep<Args, EditResult>({
   },
   canStayAsItIs: async ({ step }, failure) => isTakenOut(failure, step.host),
 });
+
+async function isOriginal(work: Work<Args>, config: Buffer): Promise<boolean> {
+  const { host, args } = work;
+  const servers = (nodes: readonly file.Node[]) => nodes.map((node) => `${node.host}:${node.port}`);
+  const sides = { joined: servers(args.nodes), left: servers(args.left) };
+  return isToBeKept(fileOf(work), await sidesNamed(host, servers(read(work, config)), sides));
+}
 
 async function putBack(work: Work<Args>): Promise<EditResult> {
   const [current, original] = await Promise.all([readConfig(work), readOriginal(fileOf(work))]);

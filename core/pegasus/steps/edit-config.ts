@@ -75,7 +75,7 @@ export const editConfig = defineStep<Args, EditResult>({
     const edit = editOf(work);
     const current = await readConfig(work);
     const edited = await editedConfig(edit, current);
-    if (await isOriginal(edit, current, edited)) await keepOriginal(edit);
+    if (await isOriginal(edit, current)) await keepOriginal(edit);
     await replaceContent(edit, edited);
     const change = { before: current.toString("utf8"), after: edited.toString("utf8") };
     return { diff: unifiedDiff(edit.path, change, lineSecrets) };

@@ -22,34 +22,44 @@ function configOf(server: string): string {
   return `<yandex>\n<zookeeper-servers>\n<node index="1"><host>${server}</host><port>2181</port></node>\n</zookeeper-servers>\n</yandex>\n`;
 }
 
-/** @param original the copy that was kept before the first edit, if there is one */
-async function takenBack(config: string, original?: string): Promise<string | undefined> {
+/**
+ * Applies or undoes the edit, without a look before.
+ * @param original the copy that was kept before the first edit, if there is one
+ */
+async function after(verb: "apply" | "undo", config: string, original?: string) {
   const world = new World(["ck1"]);
   const host = world.host("ck1");
+  const kept = `${folderOf(world.migration)}/originals${PATH}`;
   host.files.set(PATH, Buffer.from(config));
-  if (original !== undefined)
-    host.files.set(`${folderOf(world.migration)}/originals${PATH}`, Buffer.from(original));
+  if (original !== undefined) host.files.set(kept, Buffer.from(original));
   host.run = async () => ({ code: 0, stdout: "644 0:0\n", stderr: "" });
-  await clickhouseHandlers["ck.edit"]?.undo?.(contextOf(EDIT, world));
-  return host.files.get(PATH)?.toString();
+  host.answer = (_text, args) => {
+    if (args.includes(kept)) host.files.set(kept, host.files.get(PATH)!);
+    return "";
+  };
+  await clickhouseHandlers["ck.edit"]?.[verb]?.(contextOf(EDIT, world));
+  return { config: host.files.get(PATH)?.toString(), original: host.files.get(kept)?.toString() };
 }
 
+const [OLD, NEW] = [configOf("zk-old1"), configOf("zk-new1")];
+
+test("the first edit keeps the file", async () => {
+  expect(await after("apply", OLD)).toEqual({ config: NEW, original: OLD });
+});
+
 test("killed before the original was kept: nothing was edited, and nothing is when it is taken back", async () => {
-  expect(await takenBack(configOf("zk-old1"))).toBe(configOf("zk-old1"));
+  expect(await after("undo", OLD)).toEqual({ config: OLD });
 });
 
 test("a run that starts over, and edits without a look, keeps the original that there is", async () => {
-  const world = new World(["ck1"]);
-  const host = world.host("ck1");
-  host.files.set(PATH, Buffer.from(configOf("zk-new1")));
-  host.run = async () => ({ code: 0, stdout: "644 0:0\n", stderr: "" });
-  await clickhouseHandlers["ck.edit"]?.apply(contextOf(EDIT, world));
-  // Keeping an original would have run a script.
-  expect(host.scripts).toEqual([]);
-  expect(host.files.get(PATH)?.toString()).toBe(configOf("zk-new1"));
+  expect(await after("apply", NEW, OLD)).toEqual({ config: NEW, original: OLD });
+});
+
+test("a node that was changed after the move is put right, and the original stays", async () => {
+  expect(await after("apply", configOf("10.9.9.9"), OLD)).toEqual({ config: NEW, original: OLD });
 });
 
 test("killed after the original was kept, before or after the edit: the original is there", async () => {
-  expect(await takenBack(configOf("zk-old1"), configOf("zk-old1"))).toBe(configOf("zk-old1"));
-  expect(await takenBack(configOf("zk-new1"), configOf("zk-old1"))).toBe(configOf("zk-old1"));
+  expect(await after("undo", OLD, OLD)).toMatchObject({ config: OLD });
+  expect(await after("undo", NEW, OLD)).toMatchObject({ config: OLD });
 });

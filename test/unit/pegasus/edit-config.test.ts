@@ -35,7 +35,13 @@ const toTarget = (recover?: string) => ({
   id: `edit pg-meta1:${PATH}`,
   host: "pg-meta1",
   kind: "pg.edit",
-  args: { path: PATH, servers: TARGET, restore: false, ...(recover === undefined ? {} : { recover }) },
+  args: {
+    path: PATH,
+    servers: TARGET,
+    left: SOURCE,
+    restore: false,
+    ...(recover === undefined ? {} : { recover }),
+  },
   says: "edit",
 });
 const { "pg.edit": edit } = pegasus.handlers;
@@ -67,6 +73,22 @@ test("a file that somebody changed since is the new original", async () => {
   const host = hostWith(changed, configOf(SOURCE));
   await edit?.apply(contextOf(toTarget(), host.world));
   expect(host.original()).toBe(changed);
+});
+
+test.each([
+  ["a server of the target is mistyped", "10.9.9.9:2181,zk-new2:2181"],
+  ["it names both ensembles", "zk-old1:2181,zk-new2:2181"],
+  ["it names neither", "10.9.9.9:2181"],
+])("a list that was changed after the move is put right, and the original stays: %s", async (_, servers) => {
+  const host = hostWith(configOf(servers), configOf(SOURCE));
+  await edit?.apply(contextOf(toTarget(), host.world));
+  expect([host.config(), host.original()]).toEqual([configOf(TARGET), configOf(SOURCE)]);
+});
+
+test("the first edit also keeps a file that names the source by a load balancer", async () => {
+  const host = hostWith(configOf("10.9.9.9:2181"));
+  await edit?.apply(contextOf(toTarget(), host.world));
+  expect(host.original()).toBe(configOf("10.9.9.9:2181"));
 });
 
 describe("put back where no original was kept", () => {
