@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { STATE_FOLDER } from "../core/journal/folder";
 import type { LabHost } from "../lab/host";
 import type { Lab } from "../lab/lab";
+import { checkout } from "../lab/layout";
 import { relativesOf, runningIn, type Running } from "../lab/processes";
 import { capture } from "../lab/shell";
 import { until } from "../lab/wait";
@@ -69,7 +70,8 @@ function* oursBelow(folder: string): Generator<string> {
   for (const entry of entriesOf(folder)) {
     const path = join(folder, entry.name);
     if (OURS.test(entry.name)) yield path;
-    if (entry.isDirectory() && !THEIRS.test(path)) yield* oursBelow(path);
+    // A checkout in /tmp is mounted on the host, but its files are the operator's.
+    if (entry.isDirectory() && !THEIRS.test(path) && !path.endsWith(checkout())) yield* oursBelow(path);
   }
 }
 
