@@ -1,6 +1,6 @@
 /**
  * Imports point one way:
- *   plugin, stacks → components → providers → core/resources → core/run → core/<product> → engine, editors, transports/contract
+ *   plugin, cli, stacks → components → providers → core/resources → core/run → core/<product> → engine, editors, transports/contract
  *
  * A product that opened its own connections, or a plan that could look at a host, could no longer be tested with a
  * host made of a map, and what a reviewer reads would no longer be what is carried out.
@@ -13,7 +13,14 @@ const PRODUCTS = "^core/(zookeeper|clickhouse|pegasus|monitoring)/";
 const PROTOCOLS = "^core/transports/(fourlw|zkwire|http|sockets|deadline|quote|local-path)";
 
 /** From the top: no layer may import one that stands before it. */
-const LAYERS = ["^plugin/", "^stacks/", "^components/", "^providers/", "^core/resources/", "^core/run/"];
+const LAYERS = [
+  "^(plugin|cli)/",
+  "^stacks/",
+  "^components/",
+  "^providers/",
+  "^core/resources/",
+  "^core/run/",
+];
 
 module.exports = {
   forbidden: [
