@@ -109,7 +109,7 @@ export async function clearGround(): Promise<void> {
 }
 
 /**
- * Whether the hosts' disks are in memory. The disks are restored before every test. If a file system reports every
+ * Whether the hosts' disks are in memory. The disks are restored before many tests. If a file system reports every
  * freed block to its device, that may take longer than the test. In both cases, a power cut looks the same to a host.
  */
 const inMemory = () => process.env.PULUMI_ZOOKEEPER_LAB_IN_MEMORY === "1";

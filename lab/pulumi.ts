@@ -5,7 +5,7 @@
  * Pulumi's group, the provider would keep working on the hosts and keep our pipe open. So we end the whole session.
  */
 import { spawn, type ChildProcess } from "node:child_process";
-import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { parse, stringify } from "yaml";
@@ -56,9 +56,6 @@ export function pulumiEnvironment(folder: string, path: readonly string[] = []):
   };
 }
 
-/** The build of the program. Once is enough for each process. */
-let building: Promise<unknown> | undefined;
-
 export interface PulumiResult {
   /** 124 if we ended the run because its time was up. */
   readonly code: number;
@@ -83,24 +80,16 @@ export class PulumiStack {
     this.env = pulumiEnvironment(folder);
   }
 
-  /**
-   * Builds the program if its sources have changed, and creates an empty stack. Deletes the earlier state in `folder`.
-   * From the second time on, a copy of the first empty stack is enough. That spares a run of the CLI.
-   */
+  /** Builds the program if its sources have changed, and creates an empty stack. Deletes the earlier state in `folder`. */
   static async create(folder: string, config: Readonly<Record<string, unknown>>): Promise<PulumiStack> {
-    await (building ??= must([process.execPath, join(checkout(), "scripts/build.mjs")]));
+    await must([process.execPath, join(checkout(), "scripts/build.mjs")]);
     const stack = new PulumiStack(folder);
-    const parts = { ...pulumiFolders(folder), config: STACK_CONFIG };
-    const saved = (part: string) => join(folder, "empty-stack", part);
-    for (const path of Object.values(parts)) rmSync(path, { recursive: true, force: true });
-    if (existsSync(saved("state"))) {
-      for (const [part, path] of Object.entries(parts)) cpSync(saved(part), path, { recursive: true });
-    } else {
-      for (const path of [parts.home, parts.state]) mkdirSync(path, { recursive: true });
-      const { code, output } = await stack.run(["stack", "init", STACK_NAME]);
-      if (code !== 0) throw new Error(`pulumi stack init ended with ${code}: ${output}`);
-      for (const [part, path] of Object.entries(parts)) cpSync(path, saved(part), { recursive: true });
+    rmSync(STACK_CONFIG, { force: true });
+    for (const path of Object.values(pulumiFolders(folder))) {
+      rmSync(path, { recursive: true, force: true });
+      mkdirSync(path, { recursive: true });
     }
+    await stack.mustRun(["stack", "init", STACK_NAME]);
     stack.configure(config);
     return stack;
   }

@@ -1,6 +1,6 @@
 /**
  * What happens to ClickHouse and its writers when a move fails half way, when ClickHouse is repointed too early, and
- * when the old ensemble continues to serve others. The tests share one lab, which is reset before each test.
+ * when the old ensemble continues to serve others. The tests share one lab.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { migration as zkDataMigration } from "../../core/resources/migration";
@@ -24,7 +24,6 @@ beforeAll(async () => {
   scene = await Scene.open("clickhouse");
 });
 afterAll(() => scene.close());
-beforeEach(() => scene.reset());
 
 /** ClickHouse, with writers that leave a line on ck1 when they are paused and resumed. */
 function withWriters(args: Arguments): void {
@@ -60,147 +59,205 @@ async function repointAll(migration: MigrationDesired): Promise<Told> {
   return tell((say) => repointOrRollBack({ consumer, migration, verify: [] }, { say }));
 }
 
-test("a target host loses power after the fence: the source serves again by itself, and the next run goes through", async () => {
-  const before = await readTree(scene.lab.inventory.old, "/seed");
-  const victim = scene.lab.host("zk-new2");
-  const { said, failed } = await forwardLosing(victim);
+describe("before a move", () => {
+  beforeAll(() => scene.reset());
 
-  expect(said).toContain("taking back what was done");
-  expect(failed).toMatch(/zk-new2/);
-  expect(failed).toContain(
-    "No consumer was repointed: the source serves again, untouched, and its consumers were released. " +
-      "Fix the cause and run pulumi up again.",
-  );
-  expect(await Promise.all(scene.lab.oldEnsemble.map(modeOf))).toContain("leader");
-  expect(await readTree(scene.lab.inventory.old, "/seed")).toEqual(before);
-  await untilWritable(scene.lab.clickhouse);
-  expect(await writers()).toEqual(["pause", "resume"]);
-
-  await victim.start();
-  expect((await scene.forward(desired())).failed).toBe("");
-  expect((await repointAll(desired())).failed).toBe("");
-  expect(await readTree(scene.lab.inventory.new, "/seed")).toEqual(before);
-  await untilWritable(scene.lab.clickhouse);
-  expect(await writers()).toEqual(["pause", "resume", "pause", "resume"]);
-});
-
-test("a file that somebody changed after the move is seen by refresh and preview, and put right while the writers go on", async () => {
-  expect((await scene.up(desired())).failed).toBe("");
-  const moved = await config("ck1");
-  const migration = scene.arguments(withWriters);
-  // The form in which Pulumi's engine passes them.
-  const given = JSON.stringify({ consumer: migration.consumers["clickhouse"], migration });
-  const properties = JSON.parse(given) as Record<string, unknown>;
-  const sees = async () => {
-    const { props } = await zkRepoint.read("clickhouse", properties);
-    return [props["drift"], await zkRepoint.diff("clickhouse", props, properties)];
-  };
-  expect(await sees()).toEqual([[], { changes: false }]);
-
-  const { address = "" } = scene.newEnsemble[0] ?? {};
-  await scene.on("ck1", 'sed -i "s/>$2</>10.9.9.9</" "$1"', METRIKA_XML, address);
-  const changed = `ck1:${METRIKA_XML} was changed since it was repointed: it names 10.9.9.9:2181, `;
-  expect(await sees()).toEqual([[expect.stringContaining(changed)], { changes: true }]);
-
-  const { said, failed } = await repointAll(desired());
-  expect(failed).toBe("");
-  expect(said).toContain(changed);
-  expect(await config("ck1")).toBe(moved);
-  expect(await sees()).toEqual([[], { changes: false }]);
-  expect(await writers()).toEqual(["pause", "resume"]);
-});
-
-test("from a way back that stopped half way, forward again: ClickHouse is not asked to work before it can, joins nothing that is not proved, and stays fenced where that fails", async () => {
-  const back = desired((args) => {
-    args["active"] = "source";
-    args.consumers["clickhouse"]!["restart"] = "false";
+  test("a migration that begins with the source active touches no consumer", async () => {
+    const before = await config("ck1");
+    const stay = desired((args) => {
+      args["active"] = "source";
+      args.consumers["clickhouse"]!["restart"] = "false";
+    });
+    const { said, failed } = await scene.up(stay);
+    expect([said, failed]).toEqual(["", ""]);
+    expect(await config("ck1")).toBe(before);
+    expect(await writers()).toEqual([""]);
   });
-  expect((await scene.forward(desired())).failed).toBe("");
-  expect((await repointAll(desired())).failed).toBe("");
-  expect((await scene.back(back)).failed).toBe("");
-  expect((await repointAll(back)).failed).toContain("clickhouse stays fenced. Continue going back");
-  expect(await writers()).toEqual(["pause", "resume", "pause"]);
 
-  const victim = scene.lab.host("zk-new2");
-  const { said, failed } = await forwardLosing(victim);
-  expect(said).toMatch(/^ck1 +stop ClickHouse/m);
-  expect(said).toMatch(/^ck2 +stop ClickHouse/m);
-  expect(failed).toContain("clickhouse fenced by a way back that did not end");
-  expect(await Promise.all(scene.lab.oldEnsemble.map(modeOf))).toContain("leader");
-  expect(await writers()).toEqual(["pause", "resume", "pause", "pause"]);
-
-  await victim.start();
-  expect((await scene.forward(desired())).failed).toBe("");
-  expect((await repointAll(desired())).failed).toBe("");
-  await untilWritable(scene.lab.clickhouse);
-  expect((await writers()).slice(-2)).toEqual(["pause", "resume"]);
-});
-
-test("there and back and there again before ClickHouse had followed: its writers go on all the same", async () => {
-  expect((await scene.up(desired())).failed).toBe("");
-  expect((await scene.back(desired())).failed).toBe("");
-  expect((await scene.up(desired())).failed).toBe("");
-  await untilWritable(scene.lab.clickhouse);
-  expect(await writers()).toEqual(["pause", "resume", "pause", "pause", "resume"]);
-});
-
-test("until ClickHouse is repointed to the source the target is left stopped; started by hand, it is told to be stopped again", async () => {
-  const back = desired((args) => (args["active"] = "source"));
-  expect((await scene.up(desired())).failed).toBe("");
-  expect((await scene.back(back)).failed).toBe("");
-
-  const another = scene.target((target) => Object.assign(target["jvm"] as object, { maxHeap: "640m" }));
-  const installed = await tell((say) => ensureEnsemble(another, { say }));
-  expect(installed.failed).toBe("");
-  expect(installed.said).toContain("left stopped: zk-new1, zk-new2, zk-new3; clickhouse may still use them");
-  expect(installed.said).toMatch(/zk-new3 +write java.env/);
-  expect(await Promise.all(scene.newEnsemble.map(modeOf))).not.toContain("leader");
-
-  const [dead, ...others] = scene.newEnsemble;
-  const start = serviceCommand(another, "start");
-  await Promise.all(scene.newEnsemble.map(({ name }) => scene.startAllTheSame(name, start)));
-  await untilQuorum(scene.newEnsemble);
-  const { failed } = await repointAll(back);
-  const stop = serviceCommand(another, "stop");
-  expect(failed).toContain("zk-new1, zk-new2, zk-new3: found the ensemble serving");
-  expect(failed).toContain(`Stop it again, on each of them: ${stop}; then run the same command again`);
-  expect(await writers()).toEqual(["pause", "resume", "pause"]);
-
-  await scene.lab.host(dead!.name).kill();
-  await Promise.all(others.map(({ name }) => scene.on(name, stop)));
-  expect((await repointAll(back)).failed).toBe("");
-  await untilWritable(scene.lab.clickhouse);
-  expect(await writers()).toEqual(["pause", "resume", "pause", "resume"]);
-
-  await scene.lab.host(dead!.name).start();
-  await scene.install(another);
-  expect(await Promise.all(scene.newEnsemble.map(modeOf))).toContain("leader");
-});
-
-test("a migration that begins with the source active touches no consumer", async () => {
-  const before = await config("ck1");
-  const stay = desired((args) => {
-    args["active"] = "source";
-    args.consumers["clickhouse"]!["restart"] = "false";
+  test("a consumer alone is not repointed before its data is there, and nothing of it is touched", async () => {
+    const before = await config("ck1");
+    const { failed } = await repointAll(desired());
+    expect(failed).toContain("the migration's active side is source; expected target");
+    expect(failed).toContain("No consumer was touched.");
+    expect(await config("ck1")).toBe(before);
+    expect(await serversOf(scene.lab.host("ck1"))).not.toEqual([]);
+    expect(await writers()).toEqual([""]);
   });
-  const { said, failed } = await scene.up(stay);
-  expect([said, failed]).toEqual(["", ""]);
-  expect(await config("ck1")).toBe(before);
-  expect(await writers()).toEqual([""]);
+
+  test("a cluster that ClickHouse does not know is a refusal before anybody is fenced", async () => {
+    const wrong = desired((args) =>
+      Object.assign(args.consumers["clickhouse"]!, { query: { cluster: "nowhere" } }),
+    );
+    const { failed } = await scene.forward(wrong);
+    expect(failed).toMatch(/ON CLUSTER 'nowhere'.*not found/);
+    expect(failed).toContain("No consumer was repointed");
+    expect(await writers()).toEqual([""]);
+  });
 });
 
-test("a consumer alone is not repointed before its data is there, and nothing of it is touched", async () => {
-  const before = await config("ck1");
-  const { failed } = await repointAll(desired());
-  expect(failed).toContain("the migration's active side is source; expected target");
-  expect(failed).toContain("No consumer was touched.");
-  expect(await config("ck1")).toBe(before);
-  expect(await serversOf(scene.lab.host("ck1"))).not.toEqual([]);
-  expect(await writers()).toEqual([""]);
+describe("the first move", () => {
+  beforeEach(() => scene.reset());
+
+  test("a target host loses power after the fence: the source serves again by itself, and the next run goes through", async () => {
+    const before = await readTree(scene.lab.inventory.old, "/seed");
+    const victim = scene.lab.host("zk-new2");
+    const { said, failed } = await forwardLosing(victim);
+
+    expect(said).toContain("taking back what was done");
+    expect(failed).toMatch(/zk-new2/);
+    expect(failed).toContain(
+      "No consumer was repointed: the source serves again, untouched, and its consumers were released. " +
+        "Fix the cause and run pulumi up again.",
+    );
+    expect(await Promise.all(scene.lab.oldEnsemble.map(modeOf))).toContain("leader");
+    expect(await readTree(scene.lab.inventory.old, "/seed")).toEqual(before);
+    await untilWritable(scene.lab.clickhouse);
+    expect(await writers()).toEqual(["pause", "resume"]);
+
+    await victim.start();
+    expect((await scene.forward(desired())).failed).toBe("");
+    expect((await repointAll(desired())).failed).toBe("");
+    expect(await readTree(scene.lab.inventory.new, "/seed")).toEqual(before);
+    await untilWritable(scene.lab.clickhouse);
+    expect(await writers()).toEqual(["pause", "resume", "pause", "resume"]);
+  });
+
+  test("ClickHouse that is to be stopped is stopped before its ensemble, and works on the new one with distributed DDL", async () => {
+    const stopped = desired((args) =>
+      Object.assign(args.consumers["clickhouse"]!, { fence: "stopped", query: { cluster: "lab_cluster" } }),
+    );
+    const { said, failed } = await scene.forward(stopped);
+    expect(failed).toBe("");
+    const at = (text: string) => said.indexOf(text);
+    expect(at("stop ClickHouse")).toBeGreaterThan(-1);
+    expect(at("stop ClickHouse")).toBeLessThan(at("stop (follower)"));
+    const repointed = await repointAll(stopped);
+    expect(repointed.failed).toBe("");
+    expect(repointed.said).toContain("the same by distributed DDL on cluster lab_cluster");
+    await untilWritable(scene.lab.clickhouse);
+  });
+
+  test("the servers of both ensembles go by names: there and back", async () => {
+    await insertRow(scene.lab.clickhouse, "names", 1);
+    const named = desired(({ source, target }) => {
+      for (const [name, host] of Object.entries({ ...source.hosts, ...target.hosts })) host.address = name;
+    });
+
+    expect((await scene.up(named)).failed).toBe("");
+    await expectRowsOf(scene.lab.clickhouse, "names", 1);
+    expect(await config("ck1")).toContain("<host>zk-new1</host>");
+    expect((await scene.up({ ...named, active: "source" })).failed).toBe("");
+    await expectRowsOf(scene.lab.clickhouse, "names", 1);
+  });
+});
+
+describe("after a move", () => {
+  let original: string;
+  beforeAll(async () => {
+    await scene.reset();
+    original = await config("ck1");
+  });
+  // This moves only if the test before has not ended on the target.
+  beforeEach(async () => {
+    expect((await scene.up(desired())).failed).toBe("");
+    await scene.on("ck1", "rm -f /var/tmp/writers");
+  });
+
+  test("a file that somebody changed after the move is seen by refresh and preview, and put right while the writers go on", async () => {
+    const moved = await config("ck1");
+    const migration = scene.arguments(withWriters);
+    // The form in which Pulumi's engine passes them.
+    const given = JSON.stringify({ consumer: migration.consumers["clickhouse"], migration });
+    const properties = JSON.parse(given) as Record<string, unknown>;
+    const sees = async () => {
+      const { props } = await zkRepoint.read("clickhouse", properties);
+      return [props["drift"], await zkRepoint.diff("clickhouse", props, properties)];
+    };
+    expect(await sees()).toEqual([[], { changes: false }]);
+
+    const { address = "" } = scene.newEnsemble[0] ?? {};
+    await scene.on("ck1", 'sed -i "s/>$2</>10.9.9.9</" "$1"', METRIKA_XML, address);
+    const changed = `ck1:${METRIKA_XML} was changed since it was repointed: it names 10.9.9.9:2181, `;
+    expect(await sees()).toEqual([[expect.stringContaining(changed)], { changes: true }]);
+
+    const { said, failed } = await repointAll(desired());
+    expect(failed).toBe("");
+    expect(said).toContain(changed);
+    expect(await config("ck1")).toBe(moved);
+    expect(await sees()).toEqual([[], { changes: false }]);
+    expect(await writers()).toEqual([""]);
+  });
+
+  test("from a way back that stopped half way, forward again: ClickHouse is not asked to work before it can, joins nothing that is not proved, and stays fenced where that fails", async () => {
+    const back = desired((args) => {
+      args["active"] = "source";
+      args.consumers["clickhouse"]!["restart"] = "false";
+    });
+    expect((await scene.back(back)).failed).toBe("");
+    expect((await repointAll(back)).failed).toContain("clickhouse stays fenced. Continue going back");
+    expect(await writers()).toEqual(["pause"]);
+
+    const victim = scene.lab.host("zk-new2");
+    const { said, failed } = await forwardLosing(victim);
+    expect(said).toMatch(/^ck1 +stop ClickHouse/m);
+    expect(said).toMatch(/^ck2 +stop ClickHouse/m);
+    expect(failed).toContain("clickhouse fenced by a way back that did not end");
+    expect(await Promise.all(scene.lab.oldEnsemble.map(modeOf))).toContain("leader");
+    expect(await writers()).toEqual(["pause", "pause"]);
+
+    await victim.start();
+    expect((await scene.forward(desired())).failed).toBe("");
+    expect((await repointAll(desired())).failed).toBe("");
+    await untilWritable(scene.lab.clickhouse);
+    expect((await writers()).slice(-2)).toEqual(["pause", "resume"]);
+  });
+
+  test("there and back and there again before ClickHouse had followed: its writers go on all the same", async () => {
+    expect((await scene.back(desired())).failed).toBe("");
+    expect((await scene.up(desired())).failed).toBe("");
+    await untilWritable(scene.lab.clickhouse);
+    expect(await writers()).toEqual(["pause", "pause", "resume"]);
+  });
+
+  test("until ClickHouse is repointed to the source the target is left stopped; started by hand, it is told to be stopped again", async () => {
+    const back = desired((args) => (args["active"] = "source"));
+    expect((await scene.back(back)).failed).toBe("");
+
+    const another = scene.target((target) => Object.assign(target["jvm"] as object, { maxHeap: "640m" }));
+    const installed = await tell((say) => ensureEnsemble(another, { say }));
+    expect(installed.failed).toBe("");
+    expect(installed.said).toContain(
+      "left stopped: zk-new1, zk-new2, zk-new3; clickhouse may still use them",
+    );
+    expect(installed.said).toMatch(/zk-new3 +write java.env/);
+    expect(await Promise.all(scene.newEnsemble.map(modeOf))).not.toContain("leader");
+
+    const [dead, ...others] = scene.newEnsemble;
+    const start = serviceCommand(another, "start");
+    await Promise.all(scene.newEnsemble.map(({ name }) => scene.startAllTheSame(name, start)));
+    await untilQuorum(scene.newEnsemble);
+    const { failed } = await repointAll(back);
+    const stop = serviceCommand(another, "stop");
+    expect(failed).toContain("zk-new1, zk-new2, zk-new3: found the ensemble serving");
+    expect(failed).toContain(`Stop it again, on each of them: ${stop}; then run the same command again`);
+    expect(await writers()).toEqual(["pause"]);
+
+    await scene.lab.host(dead!.name).kill();
+    await Promise.all(others.map(({ name }) => scene.on(name, stop)));
+    expect((await repointAll(back)).failed).toBe("");
+    expect(await config("ck1")).toBe(original);
+    await untilWritable(scene.lab.clickhouse);
+    expect(await writers()).toEqual(["pause", "resume"]);
+
+    await scene.lab.host(dead!.name).start();
+    await scene.install(another);
+    expect(await Promise.all(scene.newEnsemble.map(modeOf))).toContain("leader");
+  });
 });
 
 describe("fence consumersOnly", () => {
   const others = () => desired((args) => (args["fence"] = "consumersOnly"));
+  beforeAll(() => scene.reset());
 
   test("the source serves others on, ClickHouse is with the new servers alone", async () => {
     await withZooKeeper(scene.lab.inventory.old, async (client) => {
@@ -249,6 +306,7 @@ describe("fence consumersOnly", () => {
   });
 
   test("anyone who writes on is found out, and ClickHouse runs on the source again", async () => {
+    await scene.reset();
     await withZooKeeper(scene.lab.inventory.old, async (client) => {
       await client.create("/late", "");
       let writing: Promise<void> | undefined;
@@ -269,42 +327,4 @@ describe("fence consumersOnly", () => {
     expect(first && (await query(first, "SELECT count() FROM lab.events"))).toBe("0");
     expect(await writers()).toEqual(["pause", "resume"]);
   });
-});
-
-test("a cluster that ClickHouse does not know is a refusal before anybody is fenced", async () => {
-  const wrong = desired((args) =>
-    Object.assign(args.consumers["clickhouse"]!, { query: { cluster: "nowhere" } }),
-  );
-  const { failed } = await scene.forward(wrong);
-  expect(failed).toMatch(/ON CLUSTER 'nowhere'.*not found/);
-  expect(failed).toContain("No consumer was repointed");
-  expect(await writers()).toEqual([""]);
-});
-
-test("ClickHouse that is to be stopped is stopped before its ensemble, and works on the new one with distributed DDL", async () => {
-  const stopped = desired((args) =>
-    Object.assign(args.consumers["clickhouse"]!, { fence: "stopped", query: { cluster: "lab_cluster" } }),
-  );
-  const { said, failed } = await scene.forward(stopped);
-  expect(failed).toBe("");
-  const at = (text: string) => said.indexOf(text);
-  expect(at("stop ClickHouse")).toBeGreaterThan(-1);
-  expect(at("stop ClickHouse")).toBeLessThan(at("stop (follower)"));
-  const repointed = await repointAll(stopped);
-  expect(repointed.failed).toBe("");
-  expect(repointed.said).toContain("the same by distributed DDL on cluster lab_cluster");
-  await untilWritable(scene.lab.clickhouse);
-});
-
-test("the servers of both ensembles go by names: there and back", async () => {
-  await insertRow(scene.lab.clickhouse, "names", 1);
-  const named = desired(({ source, target }) => {
-    for (const [name, host] of Object.entries({ ...source.hosts, ...target.hosts })) host.address = name;
-  });
-
-  expect((await scene.up(named)).failed).toBe("");
-  await expectRowsOf(scene.lab.clickhouse, "names", 1);
-  expect(await config("ck1")).toContain("<host>zk-new1</host>");
-  expect((await scene.up({ ...named, active: "source" })).failed).toBe("");
-  await expectRowsOf(scene.lab.clickhouse, "names", 1);
 });

@@ -11,40 +11,9 @@ const ENSEMBLE = only("ZooKeeperEnsemble");
 const HOME = "/opt/zookeeper/apache-zookeeper-3.7.1-bin";
 const ZOO_CFG = `${HOME}/conf/zoo.cfg`;
 
-test("another heap and log folder are a rolling restart: followers first, a quorum all the while, no session lost", async () => {
-  ended(await stage.pulumi.up(ENSEMBLE));
-  const writer = await SessionWriter.start(stage.lab.inventory.new);
-  const watch = watchServers();
-  const modes = await Promise.all(stage.new.map(modeOf));
-  stage.configure((config) => {
-    const jvm = { initialHeap: "256m", maxHeap: "640m", flags: jvmFlagsOf("target") };
-    Object.assign(config.target as object, { jvm, logDir: "/var/log/zk" });
-  });
-  const up = await stage.pulumi.up(ENSEMBLE);
-  const fewest = await watch.end();
-  const { acknowledged, longestGapMs, missing, lost } = await writer.end();
-  // Each line is printed at once, again at the end, and in the plan.
-  const lines = ended(up).matchAll(/(zk-new\d) +stop \((\w+)\)/g);
-  const stopped = [...new Map([...lines].map(([, host = "", mode = ""]) => [host, mode]))];
-
-  const leader = stage.new[modes.indexOf("leader")]?.name;
-  expect(stopped.map(([, mode]) => mode)).toEqual(["follower", "follower", "leader"]);
-  expect(stopped[2]?.[0]).toBe(leader);
-  expect(fewest).toBe(2);
-  console.log(
-    `${acknowledged} writes acknowledged, longest gap ${longestGapMs} ms, at least ${fewest} of 3 servers ran`,
-  );
-  expect({ missing, lost }).toEqual({ missing: [], lost: "" });
-
-  for (const { name } of stage.new) {
-    const { stdout } = await stage.lab.host(name).exec(["pgrep", "-fa", "QuorumPeerMain"]);
-    expect(stdout).toContain("-Xmx640m");
-    expect((await stage.lab.host(name).exec(["test", "-s", "/var/log/zk/zookeeper.log"])).code).toBe(0);
-  }
-});
+beforeAll(async () => ended(await stage.pulumi.up(ENSEMBLE)));
 
 test("a hand-edited zoo.cfg and a dead server are shown by refresh, and fixed by up", async () => {
-  ended(await stage.pulumi.up(ENSEMBLE));
   const [edited, dead] = stage.new.map(({ name }) => stage.lab.host(name));
   if (!edited || !dead) throw new Error("no hosts");
   const original = (await edited.exec(["cat", ZOO_CFG])).stdout;
@@ -82,7 +51,6 @@ test("a hand-edited zoo.cfg and a dead server are shown by refresh, and fixed by
 });
 
 test("a change with which no server joins costs the first of them alone, however often; put back, it goes on", async () => {
-  ended(await stage.pulumi.up(ENSEMBLE));
   const modes = async () => (await Promise.all(stage.new.map(modeOf))).sort();
   const configured = (zooCfg: object) =>
     stage.configure((config) => Object.assign(config.target as object, { zooCfg }));
@@ -98,9 +66,38 @@ test("a change with which no server joins costs the first of them alone, however
   expect(await modes()).toEqual(["follower", "follower", "leader"]);
 });
 
+test("another heap and log folder are a rolling restart: followers first, a quorum all the while, no session lost", async () => {
+  const writer = await SessionWriter.start(stage.lab.inventory.new);
+  const watch = watchServers();
+  const modes = await Promise.all(stage.new.map(modeOf));
+  stage.configure((config) => {
+    const jvm = { initialHeap: "256m", maxHeap: "640m", flags: jvmFlagsOf("target") };
+    Object.assign(config.target as object, { jvm, logDir: "/var/log/zk" });
+  });
+  const up = await stage.pulumi.up(ENSEMBLE);
+  const fewest = await watch.end();
+  const { acknowledged, longestGapMs, missing, lost } = await writer.end();
+  // Each line is printed at once, again at the end, and in the plan.
+  const lines = ended(up).matchAll(/(zk-new\d) +stop \((\w+)\)/g);
+  const stopped = [...new Map([...lines].map(([, host = "", mode = ""]) => [host, mode]))];
+
+  const leader = stage.new[modes.indexOf("leader")]?.name;
+  expect(stopped.map(([, mode]) => mode)).toEqual(["follower", "follower", "leader"]);
+  expect(stopped[2]?.[0]).toBe(leader);
+  expect(fewest).toBe(2);
+  console.log(
+    `${acknowledged} writes acknowledged, longest gap ${longestGapMs} ms, at least ${fewest} of 3 servers ran`,
+  );
+  expect({ missing, lost }).toEqual({ missing: [], lost: "" });
+
+  for (const { name } of stage.new) {
+    const { stdout } = await stage.lab.host(name).exec(["pgrep", "-fa", "QuorumPeerMain"]);
+    expect(stdout).toContain("-Xmx640m");
+    expect((await stage.lab.host(name).exec(["test", "-s", "/var/log/zk/zookeeper.log"])).code).toBe(0);
+  }
+});
+
 test("killed while it is removed, it is installed again; killed while it is created, Pulumi says that destroy leaves it", async () => {
-  stage.configure(() => undefined);
-  ended(await stage.pulumi.up(ENSEMBLE));
   // The first host that has finished prints this. It is a matter of chance whether the others still get that far.
   await killed(["destroy", ...ENSEMBLE], /remove \/opt\/zookeeper\S* +\d/);
   expect((await homes()).length).toBeLessThan(stage.new.length);

@@ -6,7 +6,7 @@ import { changesOf, disksOf } from "./harness/disks";
 import { ended, refused } from "./harness/expect";
 import { useStage, type StackConfig } from "./harness/stage";
 
-const stage = useStage({ targetVersion: "3.9.4", oneTest: true });
+const stage = useStage({ targetVersion: "3.9.4" });
 
 test("finalized closes the way back; the old data goes only then, and destroy touches no host", async () => {
   let name = "zookeeper";

@@ -1,13 +1,14 @@
 /**
  * The whole way from 3.4.5 under load: forward, back by `active: source`, forward again, back by `destroy`. After each
  * move we check that no acknowledged write is missing. We compare the trees znode by znode only while nobody writes:
- * after the data was moved, and before any consumer uses it.
+ * after the data was moved, and before any consumer uses it. On the way, Pulumi's state is once outdated and once lost.
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Load } from "../../lab/load/process";
 import { METRIKA_XML, untilWritable } from "../../lab/clickhouse";
 import { modeOf } from "../../lab/old-zookeeper";
+import { PulumiStack } from "../../lab/pulumi";
 import { clientsOf, serversOf } from "./harness/connections";
 import { ended, only } from "./harness/expect";
 import { findOn } from "./harness/disks";
@@ -16,11 +17,17 @@ import { useStage } from "./harness/stage";
 import { differences, isEphemeral, nextNumber, readTree } from "./harness/tree";
 
 /** The published procedure moves CDH's ensemble, which is 3.4.5. */
-const stage = useStage({ znodes: 3_000, sourceVersion: "3.4.5" });
+const stage = useStage({ znodes: 3_000, sourceVersion: "3.4.5", metrics: true });
 
-test("every persistent znode arrives as it was, and its next sequential number is the right one", async () => {
+let load: Load;
+let originals: string[];
+beforeAll(async () => {
+  originals = await metrikas();
   stage.configure(undefined, { withLoad: true });
-  const load = await stage.startLoad();
+  load = await stage.startLoad();
+});
+
+test("forward: every persistent znode arrives as it was, and its next sequential number is the right one", async () => {
   await load.untilWriting();
   const modes = await Promise.all(stage.old.map(modeOf));
   const leader = stage.lab.host(stage.old[modes.indexOf("leader")]?.name ?? "no leader");
@@ -46,23 +53,16 @@ test("every persistent znode arrives as it was, and its next sequential number i
   });
 
   ended(await stage.pulumi.up());
-  await load.untilWriting();
-  await load.give("pause");
-  expect((await load.verify(stage.lab.inventory, stage.lab.inventory.new)).missing).toEqual([]);
+  await expectComplete("new");
 });
 
-test("forward, back by active: source, forward again, back by destroy: nothing acknowledged is missing", async () => {
-  const originals = await metrikas();
-  stage.configure(undefined, { withLoad: true });
-  const load = await stage.startLoad();
-  ended(await stage.pulumi.up());
-  await expectComplete(load, "new");
+test("back by active: source, and forward again from an outdated state", async () => {
   const backup = join(stage.pulumi.folder, "backup.json");
   writeFileSync(backup, await stage.pulumi.export());
 
   stage.configure((config) => (config.active = "source"), { withLoad: true });
   ended(await stage.pulumi.up());
-  await expectComplete(load, "old");
+  await expectComplete("old");
   report("back by active: source", await stage.pulumi.outputs());
   expect(await metrikas()).toEqual(originals);
 
@@ -73,15 +73,37 @@ test("forward, back by active: source, forward again, back by destroy: nothing a
   expect(await activeSide()).toBe("source");
   stage.configure(undefined, { withLoad: true });
   ended(await stage.pulumi.up());
-  await expectComplete(load, "new");
+  await expectComplete("new");
+});
 
+test("the state is lost: up takes over what is there, and restarts nothing", async () => {
+  const before = await processes();
+  expect(before).not.toContain("");
+  await PulumiStack.create(stage.pulumi.folder, stage.config({ withLoad: true }));
+  expect(ended(await stage.pulumi.up())).toContain("5 created");
+  expect(await stage.pulumi.outputs()).toMatchObject({ activeSide: "target" });
+  expect(await processes()).toEqual(before);
+});
+
+test("back by destroy: the files are as they were, and nothing of ours is left", async () => {
   const began = Date.now();
   const destroyed = ended(await stage.pulumi.destroy());
   console.log(`destroy took ${((Date.now() - began) / 1000).toFixed(1)} s\n${timelines(destroyed)}`);
-  await expectComplete(load, "old");
+  expect(destroyed).toMatch(/DONE +the source is active/);
+  await expectComplete("old");
   expect(await metrikas()).toEqual(originals);
   expect(await findOn(stage.lab, LEFT_OVERS)).toEqual([]);
 });
+
+/** Which process serves on each host, and since when. */
+function processes(): Promise<string[]> {
+  const find = "ps -eo pid,lstart,args | grep -E '[Q]uorumPeerMain|[c]lickhouse-server' | cut -c1-40";
+  return Promise.all(
+    [...stage.new, ...stage.clickhouse].map(
+      async ({ name }) => (await stage.lab.host(name).exec(["sh", "-c", find])).stdout,
+    ),
+  );
+}
 
 /** The active side of the migration in Pulumi's state. */
 async function activeSide(): Promise<unknown> {
@@ -95,7 +117,7 @@ async function activeSide(): Promise<unknown> {
  * Expects every acknowledged write on that side and on both replicas, which are connected to that side only. Then
  * writes continue.
  */
-async function expectComplete(load: Load, side: "old" | "new"): Promise<void> {
+async function expectComplete(side: "old" | "new"): Promise<void> {
   await load.untilWriting();
   await expectOn(side);
   await stage.expectComplete(side);

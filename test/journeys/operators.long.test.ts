@@ -7,7 +7,7 @@ import { labArguments } from "../../lab/arguments";
 import { migrationSchema } from "../../core/run/migration/schema";
 import { moveData } from "../../core/run/migration/migration";
 
-const stage = useStage({ scenario: "clickhouse-single", oneTest: true });
+const stage = useStage({ scenario: "clickhouse-single" });
 /** Enough for four runs of the CLI on a busy machine. */
 const TIMEOUT_MS = 900_000;
 const PATIENT = { timeoutMs: 400_000 };

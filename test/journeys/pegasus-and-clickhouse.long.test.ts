@@ -9,7 +9,7 @@ import { serversOf } from "./harness/connections";
 import { ended } from "./harness/expect";
 import { useStage } from "./harness/stage";
 
-const stage = useStage({ znodes: 1_000, scenario: "full", oneTest: true });
+const stage = useStage({ znodes: 1_000, scenario: "full" });
 
 test("one up moves both, one destroy brings both back", async () => {
   const pegasus = new PegasusCluster(stage.lab);

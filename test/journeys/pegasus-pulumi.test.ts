@@ -5,35 +5,6 @@ import { useStage } from "./harness/stage";
 
 const stage = useStage({ znodes: 300, scenario: "pegasus" });
 
-test("method copy: a preview that shows it all, up, and back by active: source", async () => {
-  const pegasus = new PegasusCluster(stage.lab);
-  const before = await pegasus.look();
-  const originals = await pegasus.configs();
-
-  const text = ended(await stage.pulumi.preview()) + (await stage.plan());
-  expectClusterIn(text);
-  expectDiffIn(text);
-  for (const step of [
-    "copy /pegasus/lab while its clients work",
-    "set_meta_level blind",
-    "stop (backup meta): /usr/local/bin/pegasus-service stop",
-    "stop (primary meta): /usr/local/bin/pegasus-service stop",
-    "copy what has changed since, remove what is gone; read both sides again: same paths, data and ACLs, no sequence counter behind",
-    "edit /pegasus/bin/config.ini: hosts_list",
-    "/usr/local/bin/pegasus-service start, until it leads",
-  ])
-    expect(text).toContain(step);
-  expect(text).toMatch(/reads and writes continue if a meta server leads again within 2 s/);
-
-  ended(await stage.pulumi.up());
-  await pegasus.expectOn("new", before);
-
-  stage.configure((config) => (config["active"] = "source"));
-  ended(await stage.pulumi.up());
-  await pegasus.expectOn("old", before);
-  expect(await pegasus.configs()).toEqual(originals);
-});
-
 test("method recover: refused for what it would lose; accepted, there by up and back by destroy", async () => {
   const pegasus = new PegasusCluster(stage.lab);
   const before = await pegasus.look();
@@ -76,6 +47,36 @@ test("method recover: refused for what it would lose; accepted, there by up and 
   expect(moved).not.toContain("wait 1 s");
 
   ended(await stage.pulumi.destroy());
+  await pegasus.expectOn("old", before);
+  expect(await pegasus.configs()).toEqual(originals);
+});
+
+test("method copy: a preview that shows it all, up, and back by active: source", async () => {
+  const pegasus = new PegasusCluster(stage.lab);
+  const before = await pegasus.look();
+  const originals = await pegasus.configs();
+  stage.configure();
+
+  const text = ended(await stage.pulumi.preview()) + (await stage.plan());
+  expectClusterIn(text);
+  expectDiffIn(text);
+  for (const step of [
+    "copy /pegasus/lab while its clients work",
+    "set_meta_level blind",
+    "stop (backup meta): /usr/local/bin/pegasus-service stop",
+    "stop (primary meta): /usr/local/bin/pegasus-service stop",
+    "copy what has changed since, remove what is gone; read both sides again: same paths, data and ACLs, no sequence counter behind",
+    "edit /pegasus/bin/config.ini: hosts_list",
+    "/usr/local/bin/pegasus-service start, until it leads",
+  ])
+    expect(text).toContain(step);
+  expect(text).toMatch(/reads and writes continue if a meta server leads again within 2 s/);
+
+  ended(await stage.pulumi.up());
+  await pegasus.expectOn("new", before);
+
+  stage.configure((config) => (config["active"] = "source"));
+  ended(await stage.pulumi.up());
   await pegasus.expectOn("old", before);
   expect(await pegasus.configs()).toEqual(originals);
 });

@@ -3,7 +3,7 @@ import { rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { OpCode } from "../../core/zookeeper/files/txn-types";
-import { METRIKA_XML } from "../../lab/clickhouse";
+import { METRIKA_XML, untilWritable } from "../../lab/clickhouse";
 import { BRIDGE_ADDRESS, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../../lab/layout";
 import { modeOf, untilQuorum } from "../../lab/old-zookeeper";
 import { openZooKeeper } from "../../lab/zookeeper-session";
@@ -13,6 +13,7 @@ import { useStage } from "./harness/stage";
 
 const stage = useStage({ znodes: 1_000 });
 const planFile = join(tmpdir(), `journey-plan-${process.pid}.json`);
+beforeEach(() => stage.configure());
 afterAll(() => rm(planFile, { force: true }));
 /** ClickHouse cleans up its own znodes at any time. Each of these writes changes the old ensemble's logs. */
 const LOGS_OF_OTHERS = [`${ZK_DATA_LOG_DIR}/version-2`];
@@ -67,14 +68,6 @@ test("a client that nobody knows is named, and refused, before anything changes"
   expect(text.split(refusal)).toHaveLength(1 + 2);
 });
 
-test("what was reviewed is carried out on an unchanged lab, and a second up at once touches no host", async () => {
-  ended(await stage.pulumi.preview(["--save-plan", planFile]));
-  ended(await stage.pulumi.up(["--plan", planFile]));
-  const before = await settledDisks(stage.lab.specs, LOGS_OF_OTHERS);
-  ended(await stage.pulumi.up(["--expect-no-changes"]));
-  expect(changesOf(before, disksOf(stage.lab.specs, LOGS_OF_OTHERS))).toEqual([]);
-});
-
 test("a reviewed plan is refused when metrika.xml, the leader's data, or a host is another by then", async () => {
   ended(await stage.pulumi.preview(["--save-plan", planFile]));
   const installed = () => disksOf(stage.new, ["/root", "/etc/ssh"]);
@@ -104,10 +97,25 @@ test("a reviewed plan is refused when metrika.xml, the leader's data, or a host 
   const leader = stage.lab.host(stage.old[modes.indexOf("leader")]?.name ?? "no leader");
   const { home } = stage.lab.inventory.source;
   const zkServer = `${home}/bin/zkServer.sh`;
-  const moveData = `${zkServer} stop && mv ${ZK_DATA_DIR} /opt/moved && sed -i 's,^dataDir=.*,dataDir=/opt/moved,' ${home}/conf/zoo.cfg && ${zkServer} start`;
-  await must(leader.exec(["bash", "-c", moveData]));
-  await untilQuorum(stage.old);
+  const moveData = async (from: string, to: string) => {
+    const edit = `sed -i 's,^dataDir=.*,dataDir=${to},' ${home}/conf/zoo.cfg`;
+    await must(
+      leader.exec(["bash", "-c", `${zkServer} stop && mv ${from} ${to} && ${edit} && ${zkServer} start`]),
+    );
+    await untilQuorum(stage.old);
+    await untilWritable(stage.clickhouse);
+  };
+  await moveData(ZK_DATA_DIR, "/opt/moved");
   await refusedFor(new RegExp(`${leader.name}.*dataDir=/opt/moved`, "s"));
+  await moveData("/opt/moved", ZK_DATA_DIR);
+});
+
+test("what was reviewed is carried out if nothing has changed since, and a second up at once touches no host", async () => {
+  ended(await stage.pulumi.preview(["--save-plan", planFile]));
+  ended(await stage.pulumi.up(["--plan", planFile]));
+  const before = await settledDisks(stage.lab.specs, LOGS_OF_OTHERS);
+  ended(await stage.pulumi.up(["--expect-no-changes"]));
+  expect(changesOf(before, disksOf(stage.lab.specs, LOGS_OF_OTHERS))).toEqual([]);
 });
 
 function transactions() {

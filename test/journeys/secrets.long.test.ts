@@ -19,7 +19,7 @@ const PASSWORD = "planted-password-7c2e";
 const IDENTITY = "planted:digest-93bd";
 const USERS_XML = "/etc/clickhouse-server/users.d/planted.xml";
 
-const stage = useStage({ znodes: 100, scenario: "clickhouse-single", oneTest: true });
+const stage = useStage({ znodes: 100, scenario: "clickhouse-single" });
 const folder = mkdtempSync(join(tmpdir(), "planted-"));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 

@@ -9,7 +9,7 @@ import { until } from "../../lab/wait";
 import { ended } from "./harness/expect";
 import { useStage, type StackConfig } from "./harness/stage";
 
-const stage = useStage({ oneTest: true });
+const stage = useStage();
 
 const started: ChildProcess[] = [];
 afterEach(() => started.splice(0).forEach((child) => child.kill("SIGKILL")));

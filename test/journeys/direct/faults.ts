@@ -1,5 +1,6 @@
 /** Helpers for journeys with faults: something happens once a line was said, and everything ends in time. */
 import { setTimeout as sleep } from "node:timers/promises";
+import type { LabHost } from "../../../lab/host";
 import { BRIDGE_ADDRESS } from "../../../lab/layout";
 import type { Scene, Told } from "./scene";
 
@@ -43,6 +44,14 @@ export const cutOffFromOperator = (scene: Scene, name: string) =>
 
 export const reconnectToOperator = (scene: Scene, name: string) =>
   scene.on(name, 'ip route del blackhole "$1/32"', BRIDGE_ADDRESS);
+
+/** While `act` runs, the host's firewall tools refuse every command. */
+export async function withoutFirewall<T>(host: LabHost, act: () => Promise<T>): Promise<T> {
+  const tools = ["/usr/local/sbin/nft", "/usr/local/sbin/iptables"];
+  const refusing = '#!/bin/sh\necho "not permitted" >&2\nexit 1\n';
+  await host.exec(["sh", "-c", 'tee "$@" && chmod 755 "$@"', "sh", ...tools], refusing);
+  return act().finally(() => host.exec(["rm", ...tools]));
+}
 
 /** Expects success, or a message that names the host and says what to do next. */
 export function expectSaid(told: Told, name: string): void {

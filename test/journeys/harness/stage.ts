@@ -1,23 +1,22 @@
 /**
  * Every journey begins with a lab, and with an empty Pulumi stack of this checkout's program that is configured for the
- * lab. The lab's disks hold a known state with data, which is restored before each test.
+ * lab. Both are made once for a file, and each test goes on where the one before has ended. So an installation or a
+ * move is not repeated only to get to the next test. If several tests of a file fail, look at the first.
  *
- * A lab is booted once for a file. Its number is `PULUMI_ZOOKEEPER_LAB`.
+ * The number of the lab is `PULUMI_ZOOKEEPER_LAB`.
  */
-import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Versions } from "../../../lab/assets";
 import { untilWritable } from "../../../lab/clickhouse";
-import { bootLab, type Lab } from "../../../lab/lab";
+import { bootLab, type Lab, type LabOptions } from "../../../lab/lab";
 import type { HostSpec, Scenario } from "../../../lab/layout";
 import { checkout, withRole } from "../../../lab/layout";
 import { Load } from "../../../lab/load/process";
 import { PulumiStack } from "../../../lab/pulumi";
 import { must } from "../../../lab/shell";
 import { stackConfig, type StackOptions } from "../../../lab/stack-config";
-
-const LOADED = "loaded";
 
 export type StackConfig = Record<string, unknown> & { options: Record<string, unknown> };
 
@@ -26,22 +25,15 @@ export interface StageOptions extends Versions {
   readonly znodes?: number;
   /** @default "clickhouse" */
   readonly scenario?: Scenario;
-  /** The file has only one test. So the disks need not be saved, which takes another boot. @default false */
-  readonly oneTest?: boolean;
+  /** Whether the new servers export metrics. Without the web server for that, they start faster. @default false */
+  readonly metrics?: boolean;
 }
 
 /** Call this at the top of a test file. The stage is ready in each test. */
-export function useStage(options: StageOptions = {}): Stage {
-  const stage = new Stage();
+export function useStage({ metrics = false, ...options }: StageOptions = {}): Stage {
+  const stage = new Stage(metrics);
   process.env.NODE_OPTIONS = `${process.env.NODE_OPTIONS ?? ""} --require "${require.resolve("./code-cache.cjs")}"`;
   beforeAll(() => stage.boot({ znodes: 500, ...options }));
-  let tests = 0;
-  beforeEach(async () => {
-    if (!options.oneTest) return stage.lab.reset(LOADED);
-    if (++tests > 1) throw new Error("A second test would get a used lab. Remove `oneTest` from this file.");
-  });
-  beforeEach(() => stage.createStack());
-  afterEach(() => stage.endLoad());
   afterAll(() => stage.down());
   return stage;
 }
@@ -51,6 +43,8 @@ export class Stage {
   private running: PulumiStack | undefined;
   private load: Load | undefined;
   private folder = "";
+
+  constructor(private readonly metrics: boolean) {}
 
   get lab(): Lab {
     if (!this.booted) throw new Error("the lab is not up yet");
@@ -84,6 +78,7 @@ export class Stage {
   /** Most journeys are about moves by snapshot. Those about moves that follow live remove the strategy. */
   config(options: StackOptions = {}): StackConfig {
     const config = structuredClone(stackConfig(this.lab.inventory, options));
+    if (!this.metrics) Object.assign(config["target"] as object, { metrics: false });
     return { ...config, options: { strategy: "snapshot", ...(config["options"] as object | undefined) } };
   }
 
@@ -95,22 +90,17 @@ export class Stage {
 
   /**
    * Starts a light load, because a machine with two cores runs several journeys at a time. The test's configuration
-   * should name it: `configure(…, { withLoad: true })`.
+   * should name it: `configure(…, { withLoad: true })`. It runs until the last test of the file has ended.
    */
   async startLoad(): Promise<Load> {
-    this.load = await Load.start(this.folder, { inserts: 1, znodes: 8 });
+    this.load ??= await Load.start(this.folder, { inserts: 1, znodes: 8 });
     return this.load;
   }
 
-  async boot(options: StageOptions): Promise<void> {
+  async boot(options: LabOptions): Promise<void> {
     this.folder = mkdtempSync(join(tmpdir(), "journey-"));
     this.booted = await bootLab({ ...options, replace: true });
-  }
-
-  async createStack(): Promise<void> {
-    const work = join(this.folder, "pulumi");
-    mkdirSync(work, { recursive: true });
-    this.running = await PulumiStack.create(work, this.config());
+    this.running = await PulumiStack.create(join(this.folder, "pulumi"), this.config());
   }
 
   /** Expects all acknowledged writes of the load on that side and on every replica. Pauses the load meanwhile. */
@@ -126,12 +116,8 @@ export class Stage {
     await load.untilWriting();
   }
 
-  async endLoad(): Promise<void> {
-    await this.load?.end();
-    this.load = undefined;
-  }
-
   async down(): Promise<void> {
+    await this.load?.end();
     await this.booted?.down();
     rmSync(this.folder, { recursive: true, force: true });
   }
