@@ -22,6 +22,9 @@ import { programIn } from "./harness/program";
 import { useStage } from "./harness/stage";
 
 const stage = useStage({ scenario: "clickhouse-single" });
+// Each language begins with hosts on which nothing was installed before.
+beforeEach(() => stage.lab.reset("loaded"));
+afterEach(() => stage.endLoad());
 const folder = mkdtempSync(join(tmpdir(), "other-languages-"));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 

@@ -90,10 +90,10 @@ export class Stage {
 
   /**
    * Starts a light load, because a machine with two cores runs several journeys at a time. The test's configuration
-   * should name it: `configure(…, { withLoad: true })`. It runs until the last test of the file has ended.
+   * should name it: `configure(…, { withLoad: true })`.
    */
   async startLoad(): Promise<Load> {
-    this.load ??= await Load.start(this.folder, { inserts: 1, znodes: 8 });
+    this.load = await Load.start(this.folder, { inserts: 1, znodes: 8 });
     return this.load;
   }
 
@@ -116,8 +116,13 @@ export class Stage {
     await load.untilWriting();
   }
 
-  async down(): Promise<void> {
+  async endLoad(): Promise<void> {
     await this.load?.end();
+    this.load = undefined;
+  }
+
+  async down(): Promise<void> {
+    await this.endLoad();
     await this.booted?.down();
     rmSync(this.folder, { recursive: true, force: true });
   }
