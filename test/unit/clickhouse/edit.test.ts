@@ -55,6 +55,10 @@ test("a run that starts over, and edits without a look, keeps the original that 
   expect(await after("apply", NEW, OLD)).toEqual({ config: NEW, original: OLD });
 });
 
+test("a file that already names the target is not kept, even if there is no original", async () => {
+  expect(await after("apply", NEW)).toEqual({ config: NEW, original: undefined });
+});
+
 test("a node that was changed after the move is put right, and the original stays", async () => {
   expect(await after("apply", configOf("10.9.9.9"), OLD)).toEqual({ config: NEW, original: OLD });
 });
