@@ -22,9 +22,7 @@ import { programIn } from "./harness/program";
 import { useStage } from "./harness/stage";
 
 const stage = useStage({ scenario: "clickhouse-single" });
-// Each language begins with hosts on which nothing was installed before.
-beforeEach(() => stage.lab.reset("loaded"));
-afterEach(() => stage.endLoad());
+beforeAll(async () => (await stage.startLoad()).untilWriting());
 const folder = mkdtempSync(join(tmpdir(), "other-languages-"));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
@@ -48,10 +46,9 @@ const INSTALL: Readonly<Record<string, (program: string) => Promise<string[]>>> 
 /** `OTHER_LANGUAGES=go npm test -- journeys other-languages` runs the one that takes minutes to compile. */
 const languages = process.env.OTHER_LANGUAGES?.split(",") ?? ["python", "yaml"];
 
+// Each language after the first finds the data that `destroy` has left on the new host.
 test.each(languages)("%s: there and back, and nothing acknowledged is missing", async (language) => {
   const pulumi = await install(language);
-  const load = await stage.startLoad();
-  await load.untilWriting();
 
   expectDone(await pulumi("up", "--yes", "--skip-preview"));
   const outputs = JSON.parse((await pulumi("stack", "output", "--json")).stdout) as Record<string, unknown>;

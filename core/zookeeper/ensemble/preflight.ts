@@ -6,6 +6,7 @@ import { listenersOnPorts, type Listener } from "../../transports/sockets";
 import { askSrvr } from "../ask";
 import type { EnsembleDesired } from "../desired";
 import { homeOf } from "../desired";
+import { NO_LOG } from "../files/file-name";
 import { lookAtJava, type JavaFacts } from "./java";
 
 export interface HostFacts {
@@ -39,6 +40,7 @@ export interface SeenHost extends JavaFacts {
 /** What is looked up separately, once we know that the host can be reached. */
 type SeenLater = keyof JavaFacts | "listeners" | "otherServer";
 
+/** {@link NO_LOG} is no older data. We wrote it, as root, and we remove it before the server starts. */
 const LOOK = `
 home=$1 data=$2 user=$3; shift 3
 date +%s%3N | sed 's/^/clock=/'
@@ -52,7 +54,7 @@ for tool in sha512sum tar runuser flock sync; do command -v $tool >/dev/null || 
 for dir in "$2" "$3"; do
   [ -d "$dir/version-2" ] || continue
   other=$dir/version-2
-  ! id -u "$user" >/dev/null 2>&1 || other=$(find "$dir/version-2" ! -user "$user" | head -n 1)
+  ! id -u "$user" >/dev/null 2>&1 || other=$(find "$dir/version-2" ! -user "$user" ! -name ${NO_LOG} | head -n 1)
   [ -z "$other" ] || echo "foreign=$(stat -c %U "$other") $other"
 done
 for dir in "$@"; do

@@ -116,13 +116,8 @@ export class Stage {
     await load.untilWriting();
   }
 
-  async endLoad(): Promise<void> {
-    await this.load?.end();
-    this.load = undefined;
-  }
-
   async down(): Promise<void> {
-    await this.endLoad();
+    await this.load?.end();
     await this.booted?.down();
     rmSync(this.folder, { recursive: true, force: true });
   }

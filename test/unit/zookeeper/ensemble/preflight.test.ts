@@ -9,6 +9,7 @@ import { complainPreflight } from "../../../../core/zookeeper/ensemble/complain-
 import type { HostFacts, SeenHost } from "../../../../core/zookeeper/ensemble/preflight";
 import { readJavaVersion } from "../../../../core/zookeeper/ensemble/java";
 import { preflight } from "../../../../core/zookeeper/ensemble/preflight";
+import { isKeptDown, keepDown } from "../../../../core/zookeeper/keep-down";
 import { shellHost } from "../../shell";
 import { World } from "../../world";
 import { ensemble } from "../samples";
@@ -158,6 +159,23 @@ test("a version-2 that belongs to somebody else, and flags that this machine's J
       /version-2: found older data that belongs to \w+; expected zookeeper, .* chown -R zookeeper: .*version-2$/,
     ),
   ]);
+});
+
+test("the file with which we keep a server down is no older data, although it belongs to root", async () => {
+  const dataDir = mkdtempSync(join(tmpdir(), "pulumi-zookeeper-preflight-"));
+  mkdirSync(join(dataDir, "version-2"));
+  // Only root can give the folder away. Without root, this test shows less.
+  const runAs = userInfo().uid === 0 ? "daemon" : userInfo().username;
+  execFileSync("chown", [runAs, join(dataDir, "version-2")]);
+  const host = shellHost("zk1");
+  const world = new World(["zk1"]);
+  world.hosts.set("zk1", host);
+  const server = { dataDir, dataLogDir: dataDir, alone: true };
+  await keepDown(host, server);
+  const wanted = ensemble({ hosts: { zk1: { connection: { host: "10.0.0.21" } } }, dataDir, runAs });
+  const [kept, facts] = [await isKeptDown(host, server), await preflight(world, wanted)];
+  rmSync(dataDir, { recursive: true });
+  expect([kept, facts[0]?.seen?.foreignFiles]).toEqual([true, new Map()]);
 });
 
 test("another version is refused, and nobody is told to stop the server that it replaces", () => {
