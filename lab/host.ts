@@ -81,8 +81,13 @@ export class LabHost {
     return unplug(this.name);
   }
 
-  heal(): Promise<void> {
-    return plug(this.name);
+  /**
+   * Puts the host back on the network, and waits until it is reachable. A search for its MAC address (ARP) that began
+   * before may still fail, and with it every connection that waits for it.
+   */
+  async heal(): Promise<void> {
+    await plug(this.name);
+    if (this.isOn()) await until(`${this.name}: sshd`, () => greeting(this.spec.address));
   }
 
   /** Runs a program on the host as root, without SSH. So it also works on a partitioned host. */
