@@ -3,6 +3,7 @@
  * Otherwise it is restarted. Its connections and its loaded configuration show whether this worked.
  */
 import type { Direction } from "../../consumer";
+import { UserError } from "../../engine/errors";
 import type { Finding, Step } from "../../engine/step";
 import { orNotYet, waitFor } from "../../engine/wait";
 import { defineStep, type Work } from "../../step-kind";
@@ -62,7 +63,8 @@ export const reconnect = defineStep<Args>({
     const onlyRulesAreLeft = elsewhere?.length === 0 && (await works(work)).done;
     if (!onlyRulesAreLeft) await connectAnew(work);
     await endRedirect(host);
-    await waitFor(() => connected(host, args), { timeoutMs: CONNECT_TIMEOUT_MS });
+    const { done } = await waitFor(() => connected(host, args), { timeoutMs: CONNECT_TIMEOUT_MS });
+    if (!done) await mustAnswer(work);
   },
 });
 
@@ -84,6 +86,15 @@ async function connectAnew(work: Work<Args>): Promise<void> {
   if (reloads) await query(server, "SYSTEM RELOAD CONFIG");
   else await host.command(args.restart, [], { timeoutMs: SERVICE_TIMEOUT_MS });
   await waitFor(() => answers(server), { timeoutMs: SERVICE_TIMEOUT_MS });
+}
+
+/** A server that is down is connected to nobody. That is not the cause, so we do not report it as the cause. */
+async function mustAnswer(work: Work<Args>): Promise<void> {
+  const { done, found } = await answers(serverOf(work));
+  if (done) return;
+  throw new UserError(
+    `${work.host.name}: ClickHouse does not answer. Check its error log, and that "${work.args.restart}" starts it. The last try: ${found}`,
+  );
 }
 
 /** Checks that ClickHouse has loaded only the servers that are in its file. */

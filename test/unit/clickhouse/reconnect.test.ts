@@ -2,6 +2,7 @@
 import type { ReplicaServerFacts } from "../../../core/clickhouse/observe";
 import { fenceClickHouse, repointClickHouse } from "../../../core/clickhouse/plan";
 import { clickhouseHandlers } from "../../../core/clickhouse/steps/kinds";
+import { saySockets } from "../sockets";
 import { contextOf, World } from "../world";
 import { desired, play, RESTART, side } from "./scene";
 
@@ -83,6 +84,20 @@ test.each([
   play(world.host("ck1"), { running, peers: ["10.0.0.21:2181"] });
   await clickhouseHandlers["ck.reconnect"]?.apply(contextOf(reconnectOf("24.8.4.13"), world));
   expect(world.host("ck1").scripts.some(({ text }) => text === RESTART)).toBe(!running);
+});
+
+test("a server that does not come up after its restart is reported as that", async () => {
+  const world = new World(["ck1"]);
+  const host = world.host("ck1");
+  play(host, { running: false, peers: [] });
+  host.answer = (text) => saySockets(text, { peers: [] }) ?? "";
+  // Each look at the clock is a minute later, so that the waits end at once.
+  let now = 0;
+  const clock = jest.spyOn(performance, "now").mockImplementation(() => (now += 60_000));
+  const applied = clickhouseHandlers["ck.reconnect"]?.apply(contextOf(reconnectOf("18.16.1"), world));
+  await expect(applied?.finally(() => clock.mockRestore())).rejects.toThrow(
+    /^ck1: ClickHouse does not answer\. Check its error log, and that "restart it" starts it\. .*nobody listens/,
+  );
 });
 
 test("the fence leaves servers readable, and stops them where it is asked to, others stay on the source, or one may join what is not proved yet", () => {
