@@ -82,12 +82,12 @@ test("there by copy, back by recovery, there by copy again: the metas' lock has 
 });
 
 test.each(["copy", "recover"] as const)(
-  "method %s: the user's list goes by names, and not by every server; it is put back, and taken for the source",
+  "method %s: the user's list goes by names, and not by every server; it is put back, also after a mistake in the new list was put right",
   async (method) => {
     const named = "zk-old2:2181, zk-old1:2181";
     for (const { name } of pegasus.metas) {
       await pegasus.service(name, "stop");
-      await pegasus.scene.on(name, `sed -i "s/^\\( *hosts_list *=\\).*/\\1 $1/" ${PEGASUS_CONFIG}`, named);
+      await setHostsList(name, named);
     }
     for (const { name } of pegasus.metas) await pegasus.service(name, "start");
     const originals = await pegasus.configs();
@@ -96,8 +96,14 @@ test.each(["copy", "recover"] as const)(
 
     await up(pegasus.desired(method));
     await pegasus.expectOn("new", before);
-    await up({ ...pegasus.desired(method), active: "source" });
 
+    const moved = await pegasus.configs();
+    await setHostsList("pg-meta1", "10.9.9.9:2181");
+    expect(await up(pegasus.desired(method))).toContain(`pg-meta1:${PEGASUS_CONFIG} was changed`);
+    expect(await pegasus.configs()).toEqual(moved);
+    await pegasus.expectOn("new", before);
+
+    await up({ ...pegasus.desired(method), active: "source" });
     expect(await pegasus.look()).toEqual(before);
     expect(await pegasus.hostsLists()).toEqual([named, named]);
     expect(await pegasus.configs()).toEqual(originals);
@@ -105,6 +111,10 @@ test.each(["copy", "recover"] as const)(
 );
 
 const CRASH = "got signal id: 11";
+
+function setHostsList(meta: string, list: string): Promise<string> {
+  return pegasus.scene.on(meta, `sed -i "s/^\\( *hosts_list *=\\).*/\\1 $1/" ${PEGASUS_CONFIG}`, list);
+}
 
 async function up(desired: MigrationDesired): Promise<string> {
   const { said, failed } = await pegasus.scene.up(desired);
