@@ -72,6 +72,7 @@ export class Invariants {
           const left = lab
             .host(spec.name)
             .connectedTo(ZK_CLIENT_PORT)
+            .map(({ address }) => address)
             .filter((peer) => clients.includes(peer));
           if (left.length > 0) return `${left.join(", ")} connected to ${spec.name}`;
           const mode = movesAll ? await modeOf(spec) : "";

@@ -3,10 +3,12 @@
  *
  * - Split brain: consumers or their writers are connected to servers of both ensembles at once. A server that does not
  *   serve closes the connections that it accepts. So if we see a connection twice in a row, the server serves it.
+ *   A connection that sshd forwards does not count. With these, we test whether a consumer's host can reach a server.
  * - Half written: a configuration file has a text that is not one of the intended texts.
  */
 import type { Finding } from "./finding";
 import { serversOf, type Side, type Subject } from "./subject";
+import type { End } from "../lab/connections";
 import { ZK_CLIENT_PORT } from "../lab/layout";
 
 const EVERY_MS = 100;
@@ -16,13 +18,14 @@ export class Watch {
   private readonly findings = new Map<string, Finding>();
   private readonly texts = new Map<string, Set<string>>();
   private timer: NodeJS.Timeout | undefined;
-  private onBothBefore = false;
+  /** The connections at the last look, if there were some to both ensembles. */
+  private suspects: readonly End[] = [];
   private learning = true;
 
   constructor(private readonly subject: Subject) {}
 
   start(): void {
-    this.onBothBefore = false;
+    this.suspects = [];
     this.timer ??= setInterval(() => this.look(), EVERY_MS);
   }
 
@@ -57,7 +60,8 @@ export class Watch {
     return findings;
   }
 
-  private look(): void {
+  /** Looks once. After {@link start}, that happens by itself. */
+  look(): void {
     this.lookAtConnections();
     for (const { host, path } of this.subject.configs) {
       const text = this.subject.lab.host(host).peek(path)?.toString("base64") ?? NO_FILE;
@@ -74,21 +78,38 @@ export class Watch {
   private lookAtConnections(): void {
     const source = this.clientsOf("source");
     const target = this.clientsOf("target");
-    const onBoth = source.length > 0 && target.length > 0;
-    if (onBoth && this.onBothBefore) {
-      const what = `${source.join(", ")} served by the source while ${target.join(", ")} by the target`;
+    const [onSource, onTarget] = [this.seenBefore(source), this.seenBefore(target)];
+    if (onSource !== "" && onTarget !== "") {
+      const what = `${onSource} served by the source while ${onTarget} by the target`;
       this.note({ kind: "split brain", what });
     }
-    this.onBothBefore = onBoth;
+    this.suspects = source.length > 0 && target.length > 0 ? this.notForwarded([...source, ...target]) : [];
   }
 
-  private clientsOf(side: Side): string[] {
+  private clientsOf(side: Side): End[] {
     const { lab, clients } = this.subject;
     const peers = serversOf(lab, side).flatMap(({ name }) => lab.host(name).connectedTo(ZK_CLIENT_PORT));
-    return [...new Set(peers)].filter((peer) => clients.includes(peer));
+    return peers.filter(({ address }) => clients.includes(address));
+  }
+
+  /** The addresses of those that were suspects at the last look. */
+  private seenBefore(ends: readonly End[]): string {
+    const seen = ends.filter((end) => isAmong(this.suspects, end));
+    return [...new Set(seen.map(({ address }) => address))].sort().join(", ");
+  }
+
+  private notForwarded(ends: readonly End[]): End[] {
+    const { lab, clients } = this.subject;
+    const hosts = lab.specs.filter(({ address }) => clients.includes(address));
+    const forwarded = hosts.flatMap(({ name }) => lab.host(name).heldBySshd());
+    return ends.filter((end) => !isAmong(forwarded, end));
   }
 
   private note(finding: Finding): void {
     this.findings.set(`${finding.kind} ${finding.what}`, finding);
   }
+}
+
+function isAmong(ends: readonly End[], { address, port }: End): boolean {
+  return ends.some((end) => end.address === address && end.port === port);
 }

@@ -8,10 +8,11 @@ import { spawn } from "node:child_process";
 import { openSync, closeSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
+import { connectionsSeenBy, socketsOf, type End } from "./connections";
 import { hostDir, layersDir, SSH_PORT, stateDir, type HostSpec } from "./layout";
 import { namespaceOf, plug, unplug } from "./network";
 import { PARTS } from "./parts";
-import { pidNamespaceOf, startTime } from "./processes";
+import { pidNamespaceOf, readText, runningIn, startTime } from "./processes";
 import { capture, type Output } from "./shell";
 import { until } from "./wait";
 
@@ -131,13 +132,20 @@ export class LabHost {
     return pid === undefined ? undefined : pidNamespaceOf(pid);
   }
 
-  /**
-   * Addresses that are connected to this port of the host, according to its kernel. Nothing runs on the host for it.
-   */
-  connectedTo(port: number): string[] {
-    const pid = this.firstProcess();
-    const tables = ["tcp", "tcp6"].map((table) => readText(`/proc/${pid}/net/${table}`));
-    return [...new Set(tables.flatMap((table) => peersOf(table, port)))].sort();
+  /** Who is connected to this port of the host, according to its kernel. Nothing runs on the host for it. */
+  connectedTo(port: number): End[] {
+    const connections = connectionsSeenBy(this.firstProcess());
+    return connections.filter(({ local }) => local.port === port).map(({ remote }) => remote);
+  }
+
+  /** This host's end of each connection that its sshd holds. Among them are those that it forwards for the operator. */
+  heldBySshd(): End[] {
+    const processes = runningIn().get(this.pidNamespace() ?? "") ?? [];
+    const sockets = processes
+      .filter(({ line }) => line.startsWith("sshd"))
+      .flatMap(({ pid }) => socketsOf(pid));
+    const connections = connectionsSeenBy(this.firstProcess());
+    return connections.filter(({ socket }) => sockets.includes(socket)).map(({ local }) => local);
   }
 
   private firstProcess(): number | undefined {
@@ -148,25 +156,6 @@ export class LabHost {
   private async saysWhyItDied(): Promise<string> {
     return `its first process ended: ${readConsole(hostDir(this.name))}`;
   }
-}
-
-/** Empty if there is no such file. */
-function readText(file: string): string {
-  try {
-    return readFileSync(file, "utf8");
-  } catch {
-    return "";
-  }
-}
-
-/** Reads /proc/net/tcp. Addresses are hexadecimal, each four bytes in reverse order. State 01 is "established". */
-function peersOf(table: string, port: number): string[] {
-  return table.split("\n").flatMap((line) => {
-    const [, local = "", remote = "", state] = line.trim().split(/\s+/);
-    if (state !== "01" || parseInt(local.split(":")[1] ?? "", 16) !== port) return [];
-    const v4 = (remote.split(":")[0] ?? "").slice(-8);
-    return [[6, 4, 2, 0].map((at) => parseInt(v4.slice(at, at + 2), 16)).join(".")];
-  });
 }
 
 function childOf(pid: number): number | undefined {

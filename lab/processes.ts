@@ -61,16 +61,21 @@ export function pidNamespaceOf(pid: number): string | undefined {
 
 /** The arguments of the process, with a space after each. Empty if the process is gone or a zombie. */
 export function commandLineOf(pid: number): string {
-  try {
-    return readFileSync(`/proc/${pid}/cmdline`, "utf8").replaceAll("\0", " ");
-  } catch {
-    return "";
-  }
+  return readText(`/proc/${pid}/cmdline`).replaceAll("\0", " ");
 }
 
 /** The pids of all processes on this machine, including those on the labs' hosts. */
 export function everyPid(): number[] {
   return readdirSync("/proc").map(Number).filter(Number.isInteger);
+}
+
+/** Empty if there is no such file. */
+export function readText(file: string): string {
+  try {
+    return readFileSync(file, "utf8");
+  } catch {
+    return "";
+  }
 }
 
 function sessionOf(pid: number): number | undefined {

@@ -1,0 +1,51 @@
+/** Reads the TCP connections of a host from /proc of this machine. See proc_net(5). */
+import { readdirSync, readlinkSync } from "node:fs";
+import { readText } from "./processes";
+
+/** One end of a connection. */
+export interface End {
+  readonly address: string;
+  readonly port: number;
+}
+
+interface Connection {
+  readonly local: End;
+  readonly remote: End;
+  /** As {@link socketsOf} names it. */
+  readonly socket: string;
+}
+
+const ESTABLISHED = "01";
+
+/** The established connections in the network namespace of this process. Empty if there is no such process. */
+export function connectionsSeenBy(pid: number | undefined): Connection[] {
+  const lines = ["tcp", "tcp6"].flatMap((table) => readText(`/proc/${pid}/net/${table}`).split("\n"));
+  return lines.flatMap((line) => {
+    const [, local = "", remote = "", state, ...more] = line.trim().split(/\s+/);
+    if (state !== ESTABLISHED) return [];
+    return [{ local: endOf(local), remote: endOf(remote), socket: `socket:[${more[5]}]` }];
+  });
+}
+
+/** The open sockets of a process: `socket:[4711]`. */
+export function socketsOf(pid: number): string[] {
+  const folder = `/proc/${pid}/fd`;
+  const files = unlessGone(() => readdirSync(folder)) ?? [];
+  const links = files.flatMap((file) => unlessGone(() => readlinkSync(`${folder}/${file}`)) ?? []);
+  return links.filter((link) => link.startsWith("socket:"));
+}
+
+/** Both parts are hexadecimal. The last four bytes of the address are the IPv4 address, in reverse order. */
+function endOf(text: string): End {
+  const [address = "", port = ""] = text.split(":");
+  return { address: Buffer.from(address.slice(-8), "hex").reverse().join("."), port: parseInt(port, 16) };
+}
+
+/** A process may end, or close a file, while we look at it. */
+function unlessGone<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch {
+    return undefined;
+  }
+}
