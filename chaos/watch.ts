@@ -3,7 +3,7 @@
  *
  * - Split brain: consumers or their writers are connected to servers of both ensembles at once. A server that does not
  *   serve closes the connections that it accepts. So if we see a connection twice in a row, the server serves it.
- *   A connection that sshd forwards does not count. With these, we test whether a consumer's host can reach a server.
+ *   A connection that sshd forwards does not count: it is our own, for example to test that a server can be reached.
  * - Half written: a configuration file has a text that is not one of the intended texts.
  */
 import type { Finding } from "./finding";

@@ -88,7 +88,7 @@ async function connectAnew(work: Work<Args>): Promise<void> {
   await waitFor(() => answers(server), { timeoutMs: SERVICE_TIMEOUT_MS });
 }
 
-/** A server that is down is connected to nobody. That is not the cause, so we do not report it as the cause. */
+/** If the server is down, we say that. "Connected to no ZooKeeper server" would point to the wrong cause. */
 async function mustAnswer(work: Work<Args>): Promise<void> {
   const { done, found } = await answers(serverOf(work));
   if (done) return;

@@ -40,7 +40,7 @@ export interface SeenHost extends JavaFacts {
 /** What is looked up separately, once we know that the host can be reached. */
 type SeenLater = keyof JavaFacts | "listeners" | "otherServer";
 
-/** {@link NO_LOG} is no older data. We wrote it, as root, and we remove it before the server starts. */
+/** {@link NO_LOG} does not count as older data. We wrote it as root, and remove it before the server starts. */
 const LOOK = `
 home=$1 data=$2 user=$3; shift 3
 date +%s%3N | sed 's/^/clock=/'

@@ -161,7 +161,7 @@ test("a version-2 that belongs to somebody else, and flags that this machine's J
   ]);
 });
 
-test("the file with which we keep a server down is no older data, although it belongs to root", async () => {
+test("the file with which we keep a server down is not refused, although it belongs to root", async () => {
   const dataDir = mkdtempSync(join(tmpdir(), "pulumi-zookeeper-preflight-"));
   mkdirSync(join(dataDir, "version-2"));
   // Only root can give the folder away. Without root, this test shows less.
