@@ -53,6 +53,8 @@ interface Question<T> {
   readonly timeoutSeconds?: number;
   /** Content of a file that the command reads, under the name `FILE`. It is removed afterwards. */
   readonly file?: string;
+  /** The host of the only meta to ask. A backup passes the question on to the leader. @default any meta that runs */
+  readonly through?: string;
 }
 
 /**
@@ -80,7 +82,8 @@ export async function askShellOnce<T>(
   question: Question<T>,
 ): Promise<ShellAnswer<T>> {
   const { metas } = place;
-  const asked = await thatMayAnswer(world, metas);
+  const wanted = metas.filter(({ name }) => question.through === undefined || name === question.through);
+  const asked = await thatMayAnswer(world, wanted);
   if (asked.length === 0) return { ok: false, failure: { kind: "nobody-to-ask" } };
   const run = withoutMetas(
     place.run,

@@ -47,8 +47,8 @@ test.each<[string, keyof typeof cut, Method, ActiveSide, RegExp]>([
     line,
     () => cut[fault].begin(name),
   );
-  expectSaid(told, name);
   await cut[fault].end(name);
+  expectSaid(told, name);
   expect(await within(pegasus.scene.up(desired))).toMatchObject({ failed: "" });
 
   // A replica server that was switched off runs as another process now.

@@ -234,6 +234,24 @@ test.each(["up with active: source", "destroy"])(
   },
 );
 
+test("a backup meta that cannot reach the target does not count as started", async () => {
+  const desired = gated("copy");
+  const { backup } = await pegasus.leader();
+  const route = (verb: string) =>
+    pegasus.scene.on(backup, `ip route ${verb} blackhole ${pegasus.scene.newEnsemble[0]?.address}/32`);
+  await pegasus.scene.on(backup, "touch /root/hold-start");
+
+  const { failed } = await during(up(desired), /until it leads/, async () => {
+    await route("add");
+    await release("start");
+  });
+  await route("del");
+
+  expect(failed).toContain(`${backup}: the meta server ended by itself after it was started`);
+  expect((await pegasus.scene.up(desired)).failed).toBe("");
+  await goBack(desired);
+});
+
 test("the wait for the leases, cut short by force: the cluster is broken, and nobody calls it done", async () => {
   const desired = gated("recover", (consumer) => (consumer["healthTimeoutSeconds"] = 15));
   await pegasus.setLease(60);

@@ -1,8 +1,12 @@
 /**
- * Starts a meta server on the ensemble that is joined. It is up when it answers `/config` with that ensemble. This
- * answer comes from its memory, not from its file. We ask the shell which meta leads. If the meta ends while we wait
- * for it (ZooKeeper is out of reach, or there are tables although a recovery expects none), we report this at once, not
- * after the time-out.
+ * Starts a meta server on the ensemble that is joined. Its `/config` must name that ensemble. This answer comes from its
+ * memory, not from its file.
+ *
+ * A meta answers `/config` before it has a ZooKeeper session, and ends if it gets none. It answers the shell only once
+ * it has one (`meta_service::start`). So it is up when the shell, asked through this meta alone, says which meta leads.
+ *
+ * If the meta ends while we wait for it (ZooKeeper is out of reach, or there are tables although a recovery expects
+ * none), we report this at once, not after the time-out.
  */
 import type { Direction } from "../../consumer";
 import { UserError } from "../../engine/errors";
@@ -24,8 +28,8 @@ interface Args extends MetaService, JoinedEnsemble {
   readonly shell: ShellPlace;
   /** Hosts of the ZooKeeper servers that it works with. */
   readonly ensemble: { readonly hosts: readonly string[]; readonly clientPort: number };
-  /** What to wait for: that a meta leads, that this one waits for `recover`, or that it answers at all. */
-  readonly until: "leads" | "waits" | "answers";
+  /** What to wait for: that this meta knows which one leads, or that it waits for `recover`. */
+  readonly until: "leads" | "waits";
   /** The names that the leading meta may have. A backup may lead instead if its host boots meanwhile. */
   readonly names: readonly string[];
 }
@@ -46,8 +50,8 @@ export function startBackupStep(pegasus: Pegasus, meta: MetaFacts, direction: Di
   return startMeta.step({
     id: startId(meta.name),
     host: meta.name,
-    args: argsOf(pegasus, meta, { ...direction, until: "answers" }),
-    says: `${pegasus.desired.start}, until it answers`,
+    args: argsOf(pegasus, meta, { ...direction, until: "leads" }),
+    says: `${pegasus.desired.start}, until it knows the leader`,
     startsAgain: true,
   });
 }
@@ -133,12 +137,11 @@ async function isUp(work: Work<Args>): Promise<Finding> {
   if (!loaded) return { done: false, found: "no answer" };
   const difference = await findDifference(loaded, work);
   if (difference !== undefined) return { done: false, found: difference };
-  if (args.until === "answers") return { done: true, found: `answers, hosts_list ${loaded.hostsList}` };
-  const answer = await askShell(world, args.shell, CLUSTER_INFO);
+  const answer = await askShell(world, args.shell, { ...CLUSTER_INFO, through: host.name });
   if (answer.ok) {
     const primary = answer.value.primaryMetaServer;
     const leads = primary !== undefined && args.names.includes(primary);
-    return { done: args.until === "leads" && leads, found: `${primary ?? "nobody"} leads` };
+    return { done: args.until !== "waits" && leads, found: `${primary ?? "nobody"} leads` };
   }
   const waits = answer.failure.kind === "server-error" && answer.failure.code === "ERR_UNDER_RECOVERY";
   return { done: args.until === "waits" && waits, found: sayShellFailure(answer.failure) };

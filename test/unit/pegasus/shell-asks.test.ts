@@ -45,6 +45,16 @@ test("the metas that run are asked, and no other", async () => {
   expect(one.asked).toEqual(["pg-meta2:34601"]);
 });
 
+test("a question through one meta goes to no other, even if that one is stopped", async () => {
+  const question = { ...GET_META_LEVEL, through: "pg-meta2" };
+  const both = cluster(["pg-meta1", "pg-meta2"], STEADY);
+  expect(await askShell(both.world, PLACE, question)).toMatchObject({ ok: true });
+  expect(both.asked).toEqual(["pg-meta2:34601"]);
+
+  const other = cluster(["pg-meta1"], STEADY);
+  expect(await askShell(other.world, PLACE, question)).toMatchObject({ failure: { kind: "nobody-to-ask" } });
+});
+
 test("where every meta is stopped, the shell is not run", async () => {
   const none = cluster([], STEADY);
   expect(await none.ask()).toEqual({ ok: false, failure: { kind: "nobody-to-ask" } });
