@@ -16,7 +16,7 @@ import { until } from "../lab/wait";
 import { isEphemeral, readStats } from "../test/journeys/harness/tree";
 import { found, type Finding } from "./finding";
 import { leftOvers } from "./left-overs";
-import { serversOf, type Side, type Subject } from "./subject";
+import { clientsOf, serversOf, type Side, type Subject } from "./subject";
 
 /** Within this time, a side must come up, sessions must expire, and replicas must become active. */
 const WELL_WITHIN_MS = 60_000;
@@ -63,17 +63,13 @@ export class Invariants {
   }
 
   private async untilOnlyOn(active: Side): Promise<void> {
-    const { lab, clients, movesAll } = this.subject;
+    const { lab, movesAll } = this.subject;
     const others = serversOf(lab, active === "source" ? "target" : "source");
     await until(
       `nobody is served by the other side than the ${active}`,
       async () => {
         for (const spec of others) {
-          const left = lab
-            .host(spec.name)
-            .connectedTo(ZK_CLIENT_PORT)
-            .map(({ address }) => address)
-            .filter((peer) => clients.includes(peer));
+          const left = clientsOf(this.subject, spec).map(({ address }) => address);
           if (left.length > 0) return `${left.join(", ")} connected to ${spec.name}`;
           const mode = movesAll ? await modeOf(spec) : "";
           if (/leader|follower|standalone/.test(mode)) return `${spec.name} is ${mode}`;

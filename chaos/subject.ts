@@ -1,7 +1,8 @@
 /** What the explorer must know about what it moves: arguments, consumers, and when they work on one side. */
 import type { Arguments } from "../lab/arguments";
+import type { End } from "../lab/connections";
 import type { Lab } from "../lab/lab";
-import { withRole, type HostSpec } from "../lab/layout";
+import { withRole, ZK_CLIENT_PORT, type HostSpec } from "../lab/layout";
 import type { LoadOptions } from "../lab/load/process";
 
 export type Side = "source" | "target";
@@ -36,6 +37,12 @@ export interface Subject {
 /** Servers of that side. */
 export function serversOf(lab: Lab, side: Side): HostSpec[] {
   return withRole(lab.specs, side === "source" ? "old-zookeeper" : "new-zookeeper");
+}
+
+/** The connections of the consumers and their writers to that server. */
+export function clientsOf({ lab, clients }: Subject, server: HostSpec): End[] {
+  const peers = lab.host(server.name).connectedTo(ZK_CLIENT_PORT);
+  return peers.filter(({ address }) => clients.includes(address));
 }
 
 export function addressesOf(hosts: readonly HostSpec[]): string[] {

@@ -7,9 +7,8 @@
  * - Half written: a configuration file has a text that is not one of the intended texts.
  */
 import type { Finding } from "./finding";
-import { serversOf, type Side, type Subject } from "./subject";
+import { clientsOf, serversOf, type Side, type Subject } from "./subject";
 import type { End } from "../lab/connections";
-import { ZK_CLIENT_PORT } from "../lab/layout";
 
 const EVERY_MS = 100;
 const NO_FILE = Buffer.from("no such file").toString("base64");
@@ -76,8 +75,8 @@ export class Watch {
   }
 
   private lookAtConnections(): void {
-    const source = this.clientsOf("source");
-    const target = this.clientsOf("target");
+    const source = this.clientsOn("source");
+    const target = this.clientsOn("target");
     const [onSource, onTarget] = [this.seenBefore(source), this.seenBefore(target)];
     if (onSource !== "" && onTarget !== "") {
       const what = `${onSource} served by the source while ${onTarget} by the target`;
@@ -86,10 +85,8 @@ export class Watch {
     this.suspects = source.length > 0 && target.length > 0 ? this.notForwarded([...source, ...target]) : [];
   }
 
-  private clientsOf(side: Side): End[] {
-    const { lab, clients } = this.subject;
-    const peers = serversOf(lab, side).flatMap(({ name }) => lab.host(name).connectedTo(ZK_CLIENT_PORT));
-    return peers.filter(({ address }) => clients.includes(address));
+  private clientsOn(side: Side): End[] {
+    return serversOf(this.subject.lab, side).flatMap((server) => clientsOf(this.subject, server));
   }
 
   /** The addresses of those that were suspects at the last look. */

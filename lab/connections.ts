@@ -1,6 +1,6 @@
 /** Reads the TCP connections of a host from /proc of this machine. See proc_net(5). */
 import { readdirSync, readlinkSync } from "node:fs";
-import { readText } from "./processes";
+import { readText, unlessGone } from "./processes";
 
 /** One end of a connection. */
 export interface End {
@@ -39,13 +39,4 @@ export function socketsOf(pid: number): string[] {
 function endOf(text: string): End {
   const [address = "", port = ""] = text.split(":");
   return { address: Buffer.from(address.slice(-8), "hex").reverse().join("."), port: parseInt(port, 16) };
-}
-
-/** A process may end, or close a file, while we look at it. */
-function unlessGone<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch {
-    return undefined;
-  }
 }

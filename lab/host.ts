@@ -12,7 +12,7 @@ import { connectionsSeenBy, socketsOf, type End } from "./connections";
 import { hostDir, layersDir, SSH_PORT, stateDir, type HostSpec } from "./layout";
 import { namespaceOf, plug, unplug } from "./network";
 import { PARTS } from "./parts";
-import { pidNamespaceOf, readText, runningIn, startTime } from "./processes";
+import { pidNamespaceOf, readText, runningIn, startTime, unlessGone } from "./processes";
 import { capture, type Output } from "./shell";
 import { until } from "./wait";
 
@@ -114,11 +114,7 @@ export class LabHost {
 
   /** A file of the host, read from outside. */
   peek(path: string): Buffer | undefined {
-    try {
-      return readFileSync(this.seenFromOutside(path));
-    } catch {
-      return undefined;
-    }
+    return unlessGone(() => readFileSync(this.seenFromOutside(path)));
   }
 
   /** The folder on this machine with the host's own part of its disk, without the layers below. */
@@ -159,13 +155,7 @@ export class LabHost {
 }
 
 function childOf(pid: number): number | undefined {
-  try {
-    return (
-      Number(readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").trim().split(" ")[0]) || undefined
-    );
-  } catch {
-    return undefined;
-  }
+  return Number(readText(`/proc/${pid}/task/${pid}/children`).trim().split(" ")[0]) || undefined;
 }
 
 function readConsole(folder: string): string {

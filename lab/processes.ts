@@ -12,13 +12,7 @@ export function startTime(pid: number): string | undefined {
  * @param leader pid of the process that began the session
  */
 export function endSession(leader: number): void {
-  for (const pid of sessionMembers(leader)) {
-    try {
-      process.kill(pid, "SIGKILL");
-    } catch {
-      // It ended between the look and the kill.
-    }
-  }
+  for (const pid of sessionMembers(leader)) unlessGone(() => process.kill(pid, "SIGKILL"));
 }
 
 /** Pids of every process of the session that is still there. */
@@ -52,11 +46,7 @@ export function relativesOf(pid: number): { readonly parent: string; readonly ch
 
 /** `pid:[4026532201]`; undefined when gone. */
 export function pidNamespaceOf(pid: number): string | undefined {
-  try {
-    return readlinkSync(`/proc/${pid}/ns/pid`);
-  } catch {
-    return undefined;
-  }
+  return unlessGone(() => readlinkSync(`/proc/${pid}/ns/pid`));
 }
 
 /** The arguments of the process, with a space after each. Empty if the process is gone or a zombie. */
@@ -71,10 +61,15 @@ export function everyPid(): number[] {
 
 /** Empty if there is no such file. */
 export function readText(file: string): string {
+  return unlessGone(() => readFileSync(file, "utf8")) ?? "";
+}
+
+/** Undefined if `act` fails. A process may end, or close a file, at any moment. */
+export function unlessGone<T>(act: () => T): T | undefined {
   try {
-    return readFileSync(file, "utf8");
+    return act();
   } catch {
-    return "";
+    return undefined;
   }
 }
 
@@ -85,10 +80,6 @@ function sessionOf(pid: number): number | undefined {
 
 /** The fields of /proc/PID/stat behind the name: state, parent, group, session, … Undefined if the process is gone. */
 function statOf(pid: number): readonly string[] | undefined {
-  try {
-    const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
-    return stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-  } catch {
-    return undefined;
-  }
+  const stat = readText(`/proc/${pid}/stat`);
+  return stat === "" ? undefined : stat.slice(stat.lastIndexOf(")") + 2).split(" ");
 }
