@@ -18,7 +18,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "core/engine/execute.ts",
     text: "    const applied = before.done ?",
     instead:
-      '    await execution.journal.write([{ event: "done", step: step.id, found: "planned" }]);\n' +
+      '    await journal.write([{ event: "done", step: step.id, found: "planned" }]);\n' +
       "    const applied = before.done ?",
   },
   {

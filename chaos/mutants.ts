@@ -7,7 +7,7 @@
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, relative } from "node:path";
-import { spawn } from "node:child_process";
+import { spawn, spawnSync } from "node:child_process";
 import { checkout } from "../lab/layout";
 import { MUTANTS, type Mutant } from "./bugs";
 import { FOUND } from "./finding";
@@ -22,6 +22,7 @@ async function main(args: readonly string[]): Promise<void> {
     const copy = mkdtempSync(join(tmpdir(), "mutant-"));
     try {
       apply(mutant, copy);
+      checkTypes(copy);
       const found = await explore(copy, args);
       if (found) caught++;
       console.log(found ? "== caught" : "== NOT CAUGHT");
@@ -47,6 +48,13 @@ function apply({ file, text, instead }: Mutant, copy: string): void {
     join(copy, file),
     before.replace(text, () => instead),
   );
+}
+
+/** A mutant that no longer fits the code would crash, and count as caught without having tested anything. */
+function checkTypes(copy: string): void {
+  const tsc = join(copy, "node_modules/typescript-native/bin/tsc");
+  const { status } = spawnSync(process.execPath, [tsc, "--noEmit"], { cwd: copy, stdio: "inherit" });
+  if (status !== 0) throw new Error("This mutant does not compile. Correct it in chaos/bugs.ts.");
 }
 
 /** @returns whether the explorer found something wrong; it prints what */
