@@ -126,7 +126,7 @@ test("an old server is started again, and a client is left on it", async () => {
   await untilCounts({ "zookeeper_srvr_up == 1": 3 });
   const alerts = await withZooKeeper(scene.lab.inventory.old, async (session) => {
     await session.create("/left-behind", "");
-    return prometheus.untilFiring(["ZooKeeperStoppedServerRuns", "ZooKeeperClientOnUnusedEnsemble"]);
+    return prometheus.untilFiring({ ZooKeeperStoppedServerRuns: 3, ZooKeeperClientOnUnusedEnsemble: 1 });
   });
   expect(alerts.get("ZooKeeperStoppedServerRuns")).toEqual(old.map(({ name }) => name).sort());
   expect(alerts.get("ZooKeeperClientOnUnusedEnsemble")).toHaveLength(1);
@@ -136,7 +136,7 @@ test("an old server is started again, and a client is left on it", async () => {
 test("a disk of a server fills up", async () => {
   const full = smallDiskHost();
   await scene.on(full, "dd if=/dev/zero of=/srv/disk/log bs=1M count=15 status=none");
-  const alerts = await prometheus.untilFiring(["HostDiskAlmostFull"]);
+  const alerts = await prometheus.untilFiring({ HostDiskAlmostFull: 1 });
   expect(alerts.get("HostDiskAlmostFull")).toEqual([full]);
   await scene.on(full, "umount /srv/disk");
 });
@@ -145,11 +145,11 @@ test("a server loses its power", async () => {
   const leader = await scene.newLeader();
   const killed = scene.newEnsemble.find(({ name }) => name !== leader)!.name;
   await scene.lab.host(killed).kill();
-  const alerts = await prometheus.untilFiring([
-    "ZooKeeperServerDown",
-    "HostNotAnswering",
-    "ZooKeeperFollowersOutOfSync",
-  ]);
+  const alerts = await prometheus.untilFiring({
+    ZooKeeperServerDown: 1,
+    HostNotAnswering: 1,
+    ZooKeeperFollowersOutOfSync: 1,
+  });
   expect(alerts.get("ZooKeeperServerDown")).toEqual([killed]);
   expect(alerts.get("HostNotAnswering")).toEqual([killed]);
   expect(alerts.get("ZooKeeperFollowersOutOfSync")).toEqual([leader]);

@@ -135,15 +135,13 @@ export class Prometheus {
     return alerts;
   }
 
-  /** Waits until each of them fires now. */
-  async untilFiring(names: readonly string[]): Promise<Alerts> {
+  /** Waits until each alert fires now, for at least that many hosts. It may begin later for one host than for another. */
+  async untilFiring(wanted: Readonly<Record<string, number>>): Promise<Alerts> {
     let alerts: Alerts = new Map();
-    await until(`alerts ${names.join(", ")}`, async () => {
+    await until(`alerts ${JSON.stringify(wanted)}`, async () => {
       alerts = await this.fired("3s");
-      const silent = names.filter((name) => !alerts.has(name));
-      return silent.length === 0
-        ? undefined
-        : `${silent.join(", ")} silent; firing: ${[...alerts.keys()].join(", ")}`;
+      const fire = Object.entries(wanted).every(([name, hosts]) => (alerts.get(name)?.length ?? 0) >= hosts);
+      return fire ? undefined : `firing: ${JSON.stringify(Object.fromEntries(alerts))}`;
     });
     return alerts;
   }
