@@ -52,8 +52,7 @@ function apply({ file, text, instead }: Mutant, copy: string): void {
 
 /** A mutant that no longer fits the code would crash, and count as caught without having tested anything. */
 function checkTypes(copy: string): void {
-  const tsc = join(copy, "node_modules/typescript-native/bin/tsc");
-  const { status } = spawnSync(process.execPath, [tsc, "--noEmit"], { cwd: copy, stdio: "inherit" });
+  const { status } = spawnSync("npm", ["run", "--silent", "types"], { cwd: copy, stdio: "inherit" });
   if (status !== 0) throw new Error("This mutant does not compile. Correct it in chaos/bugs.ts.");
 }
 
