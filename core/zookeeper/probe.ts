@@ -1,15 +1,19 @@
 /**
- * Writes a znode on the first server, and checks that the others see it after a sync.
+ * Creates and deletes a znode on the first server, and checks that the others have applied that after a sync.
  *
  * The znode is below /zookeeper, so that we change no znode of the users, not even the cversion of the root. It is
  * ephemeral, so it disappears with its session even if we are killed in between.
+ *
+ * Only one session is open at a time. Servers before 3.4.6 that begin to serve in the same millisecond give out the
+ * same session ids (ZOOKEEPER-1622). Closing one of these sessions would end the others too.
  */
 import { UserError } from "../engine/errors";
 import { orNotYet, waitFor } from "../engine/wait";
 import type { Endpoint } from "../transports/contract";
-import { ConnectionLost, connectZooKeeper } from "../transports/zkwire";
+import { ConnectionLost, connectZooKeeper, type ZooKeeperClient } from "../transports/zkwire";
 
-const PROBE = "/zookeeper/pulumi-zookeeper-probe";
+const PARENT = "/zookeeper";
+const PROBE = `${PARENT}/pulumi-zookeeper-probe`;
 
 /** An ensemble that has just started may elect its leader once more. Then it closes every connection. */
 const SETTLES_WITHIN_MS = 30_000;
@@ -37,22 +41,28 @@ export async function probeWrite(servers: readonly Endpoint[]): Promise<void> {
 
 async function probeOnce([first, ...others]: readonly Endpoint[], path: string): Promise<void> {
   if (!first) return;
-  const writer = await connectZooKeeper(first);
+  const zxid = await write(first, path);
+  for (const server of others) await expectApplied(server, zxid);
+}
+
+/** @returns the zxid of the write */
+async function write(server: Endpoint, path: string): Promise<bigint> {
+  const writer = await connectZooKeeper(server);
   try {
     await writer.create(path, Buffer.from(new Date().toISOString()), { mode: "ephemeral" });
-    await Promise.all(others.map((server) => expectProbe(server, path)));
     await writer.delete(path);
+    return await lastChange(writer);
   } finally {
     await writer.close();
   }
 }
 
-async function expectProbe(server: Endpoint, path: string): Promise<void> {
+async function expectApplied(server: Endpoint, zxid: bigint): Promise<void> {
   const reader = await connectZooKeeper(server);
   try {
     const look = async () => {
-      await reader.sync(path);
-      return { done: (await reader.exists(path)) !== undefined, found: path };
+      await reader.sync(PARENT);
+      return { done: (await lastChange(reader)) >= zxid, found: PARENT };
     };
     const { done } = await waitFor(look, { timeoutMs: SEEN_WITHIN_MS });
     if (done) return;
@@ -62,4 +72,9 @@ async function expectProbe(server: Endpoint, path: string): Promise<void> {
   } finally {
     await reader.close();
   }
+}
+
+/** The zxid at which a child of the parent was last created or deleted. Every server has the parent. */
+async function lastChange(client: ZooKeeperClient): Promise<bigint> {
+  return (await client.exists(PARENT))?.pzxid ?? -1n;
 }

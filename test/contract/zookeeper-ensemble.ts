@@ -24,6 +24,8 @@ export interface EnsembleOptions {
   /** How to reach its servers. It must be this machine, over any transport. */
   readonly host: HostAccess;
   readonly jvm?: readonly string[];
+  /** Added to the environment of each server. */
+  readonly env?: Readonly<Record<string, string>>;
 }
 
 interface Member extends LiveServer {
@@ -117,13 +119,13 @@ export class Ensemble implements LiveEnsemble {
   }
 
   private launch(server: Member): void {
-    const { version, jvm = [] } = this.options;
+    const { version, jvm = [], env } = this.options;
     const { folder } = server;
     const classPath = [folder, join(this.home, "lib", "*"), join(this.home, `zookeeper-${version}.jar`)];
     const log = openSync(join(folder, "log"), "a");
     const main = "org.apache.zookeeper.server.quorum.QuorumPeerMain";
     const args = [...SMALL, ...jvm, "-cp", classPath.join(":"), main, join(folder, "zoo.cfg")];
-    server.process = spawn("java", args, { stdio: ["ignore", log, log] });
+    server.process = spawn("java", args, { stdio: ["ignore", log, log], env: { ...process.env, ...env } });
   }
 }
 

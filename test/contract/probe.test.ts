@@ -1,0 +1,52 @@
+/**
+ * The test write on ZooKeeper 3.4.5. Since 2022, its session ids no longer contain the server's id (ZOOKEEPER-1622). So
+ * servers that begin to serve in the same millisecond give out the same ids. Here their clocks stand still, so they
+ * always do.
+ */
+import { join } from "node:path";
+import type { Endpoint, HostAccess } from "../../core/transports/contract";
+import { connectZooKeeper } from "../../core/transports/zkwire";
+import { probeWrite } from "../../core/zookeeper/probe";
+import { makeAssets } from "../../lab/assets";
+import { loopback, startZooKeeper } from "./zookeeper";
+import { Ensemble } from "./zookeeper-ensemble";
+
+const VERSION = "3.4.5";
+/** Enough to fetch the release first. */
+const SET_UP_MS = 300_000;
+
+let ensemble: Ensemble;
+let servers: Endpoint[];
+beforeAll(async () => {
+  const { labPackages } = await makeAssets({ sourceVersion: VERSION }, () => undefined);
+  const env = {
+    LD_PRELOAD: join(labPackages, "clock/usr/$LIB/faketime/libfaketimeMT.so.1"),
+    FAKETIME: "2026-01-01 00:00:00",
+    FAKETIME_DONT_FAKE_MONOTONIC: "1",
+    FAKETIME_FORCE_MONOTONIC_FIX: "0",
+  };
+  ensemble = await Ensemble.lay({ version: VERSION, host: loopback() as HostAccess, env });
+  await ensemble.start();
+  servers = ensemble.servers.map(({ host, clientPort }) => ({ host, port: clientPort }));
+}, SET_UP_MS);
+afterAll(() => ensemble?.remove());
+
+test("servers that give out the same session ids pass", async () => {
+  const ids = new Set<bigint>();
+  for (const server of servers) {
+    const client = await connectZooKeeper(server);
+    ids.add(client.session.sessionId);
+    await client.close();
+  }
+  expect(ids.size).toBe(1);
+
+  await probeWrite(servers);
+});
+
+test("a server of another ensemble is found out", async () => {
+  const other = await startZooKeeper("3.4.14");
+  const stranger = { host: { ...loopback(), name: "stranger" }, port: other.port };
+  await expect(probeWrite([...servers, stranger]).finally(() => other.stop())).rejects.toThrow(
+    "stranger: a write acknowledged by the ensemble was not there 10 s later",
+  );
+});
