@@ -359,11 +359,14 @@ test("after all of these, nothing on any host was changed, but for the journals 
   expect(kept(await fingerprints())).toEqual(kept(before));
 });
 
-/** Changes the setting and reloads sshd. Waits until sshd listens again, because nobody can log in before. */
+/**
+ * Changes the setting and reloads sshd. Waits until the earlier connections are gone, so that none is used again, and
+ * until sshd listens again.
+ */
 const ALLOW_FORWARDING = `
 listener() { awk '$2 ~ /:0016$/ && $4 == "0A" { print $10 }' /proc/net/tcp; }
 before=$(listener)
 sed -i "s/^AllowTcpForwarding.*/AllowTcpForwarding $1/" /etc/ssh/sshd_config
 kill -HUP $(pgrep -o sshd)
-pkill -f "^sshd[^ ]*: root" || true
+while pkill -f "^sshd[^ ]*: root"; do sleep 0.02; done
 until now=$(listener) && [ -n "$now" ] && [ "$now" != "$before" ]; do sleep 0.02; done`;
