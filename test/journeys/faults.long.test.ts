@@ -6,8 +6,8 @@
 import type { ActiveSide } from "../../core/engine/operation";
 import { fourLetterWord, untilQuorum } from "../../lab/old-zookeeper";
 import { until } from "../../lab/wait";
-import { FaultScene } from "./direct/fault-scene";
 import { cutOffFromOperator, expectSaid, reconnectToOperator } from "./direct/faults";
+import { FaultScene } from "./faults/scene";
 
 let scene: FaultScene;
 beforeAll(async () => {

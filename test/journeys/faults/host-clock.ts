@@ -4,7 +4,7 @@
  * times of files do not change, as when a real clock is set.
  */
 import { untilQuorum } from "../../../lab/old-zookeeper";
-import type { Scene } from "./scene";
+import type { Scene } from "../direct/scene";
 
 const OFFSET = "/etc/clock-offset";
 const ENVIRONMENT = [

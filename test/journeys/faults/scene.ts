@@ -1,0 +1,104 @@
+/**
+ * Moves during which faults happen. All tests of a file share one lab, and nothing is reset in between. So the next
+ * move starts with whatever a fault has left behind.
+ */
+import type { ActiveSide } from "../../../core/engine/operation";
+import type { MigrationDesired } from "../../../core/run/migration/desired";
+import type { Lab } from "../../../lab/lab";
+import { happening, within } from "../direct/faults";
+import { Scene, type Told } from "../direct/scene";
+import { readTree, write, type Tree } from "../direct/tree";
+
+export const OLD_SERVER = "/opt/zookeeper-3.4.14/bin/zkServer.sh";
+
+/** Tests by their names. */
+export type Faults = Readonly<Record<string, (scene: FaultScene) => Promise<void>>>;
+
+export class FaultScene extends Scene {
+  /** The paths that {@link writeOnTarget} created last, oldest first. */
+  writtenOnTarget: readonly string[] = [];
+  /** Where the last move ended. Undefined if it failed. */
+  private active: ActiveSide | undefined = "source";
+
+  private constructor(
+    lab: Lab,
+    /** Every znode that a move must bring along. */
+    private expected: Tree,
+  ) {
+    super(lab);
+  }
+
+  static override async open(): Promise<FaultScene> {
+    const { lab } = await Scene.open("zookeeper");
+    const { old } = lab.inventory;
+    await write(old, "/kept", 200);
+    return new FaultScene(lab, await readTree(old));
+  }
+
+  /** Moves to that side without a fault, unless the last move has ended there. */
+  async beOn(side: ActiveSide): Promise<void> {
+    if (this.active !== side) await this.thenAgain(side);
+  }
+
+  /** Writes some more znodes on the target. */
+  async writeOnTarget(path: string): Promise<void> {
+    const { new: target } = this.lab.inventory;
+    this.writtenOnTarget = [path, ...(await write(target, path, 20))];
+    this.expected = await readTree(target);
+  }
+
+  /** Starts a move, and calls `happen` once it has said the line. */
+  moveWhile(to: ActiveSide, line: RegExp, happen: () => Promise<unknown>): Promise<Told> {
+    return happening((onLine) => this.move(this.desired(), to, onLine), line, happen);
+  }
+
+  /** Runs the same command again. It must succeed, and that side must have every znode. */
+  async thenAgain(to: ActiveSide): Promise<void> {
+    const told = await within(this.move(this.desired(), to));
+    expect(told).toMatchObject({ failed: "" });
+    await this.expectWhole(to);
+  }
+
+  async expectWhole(side: ActiveSide): Promise<void> {
+    const { old, new: target } = this.lab.inventory;
+    expect(await readTree(side === "target" ? target : old)).toEqual(this.expected);
+  }
+
+  backAcceptingLoss(): Promise<Told> {
+    return this.back({ ...this.desired(), acceptDataLoss: true });
+  }
+
+  /** The paths that are missing or different on the source, sorted. Later moves no longer have to bring them. */
+  async takeLosses(): Promise<string[]> {
+    const before = this.expected;
+    this.expected = await readTree(this.lab.inventory.old);
+    return Object.keys(before)
+      .filter((path) => this.expected[path] !== before[path])
+      .sort();
+  }
+
+  async newFollowers(): Promise<[string, string]> {
+    const leader = await this.newLeader();
+    return this.newEnsemble.map(({ name }) => name).filter((name) => name !== leader) as [string, string];
+  }
+
+  async cutPower(names: readonly string[]): Promise<void> {
+    await Promise.all(names.map((name) => this.lab.host(name).kill()));
+  }
+
+  /** Waits until no host is locked. A host that was cut off releases the lock after half a minute without its owner. */
+  async untilUnlocked(): Promise<void> {
+    const wait = "flock --verbose --wait 60 /var/lib/pulumi-zookeeper/lock true";
+    await Promise.all(this.lab.specs.map(({ name }) => this.on(name, wait)));
+  }
+
+  protected override async move(
+    desired: MigrationDesired,
+    to: ActiveSide,
+    onLine?: (line: string) => void,
+  ): Promise<Told> {
+    const told = await super.move(desired, to, onLine);
+    this.active = told.failed === "" ? to : undefined;
+    return told;
+  }
+}
