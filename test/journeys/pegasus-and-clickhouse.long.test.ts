@@ -1,35 +1,56 @@
 /**
  * ClickHouse and Pegasus use the same ensemble. One `pulumi up` moves both, with one fence, one copy and one timeline,
  * while both are written to. One `pulumi destroy` brings both back, with everything that was written since.
+ * The stack has secrets, and none of them shows up anywhere.
  */
+import { join } from "node:path";
 import { METRIKA_XML, untilWritable } from "../../lab/clickhouse";
 import type { Load } from "../../lab/load/process";
 import { PegasusCluster } from "./direct/pegasus";
 import { serversOf } from "./harness/connections";
 import { ended } from "./harness/expect";
+import { plantSecrets, type Secrets } from "./harness/secrets";
 import { useStage } from "./harness/stage";
 
 const stage = useStage({ znodes: 1_000, scenario: "full" });
 
-test("one up moves both, one destroy brings both back", async () => {
+let secrets: Secrets;
+beforeAll(async () => {
+  secrets = await plantSecrets(stage, { withLoad: true });
+});
+afterAll(() => secrets?.end());
+
+test("one up moves both, one destroy brings both back, and no secret is left or shown", async () => {
   const pegasus = new PegasusCluster(stage.lab);
   const before = await pegasus.look();
   const originals = [await pegasus.configs(), await metrikas()];
-  stage.configure(undefined, { withLoad: true });
   const load = await stage.startLoad();
   await load.untilWriting();
 
-  const text = ended(await stage.pulumi.up());
+  // The plan says how large the tree is, rounded up. So the tree must not grow until the move has begun.
+  await load.give("pause");
+  const planFile = join(stage.pulumi.folder, "plan.json");
+  const review = ended(await stage.pulumi.preview(["--diff", "--save-plan", planFile]));
+  const up = stage.pulumi.start(["up", "--yes", "--skip-preview", "--diff", "--plan", planFile]);
+  await up.printed(/prepare, while everything works/, 300_000);
+  await load.give("resume");
+  const text = ended(await up.done);
   // Pulumi prints each line at once, and again at the end.
   expect(new Set(text.match(/fence [\d.]+ s, copy.*/g)).size).toBe(1);
   expect(text).toMatch(/WRITES RESUMED: clickhouse, after [\d.]+ s/);
   expect(text).toMatch(/WRITES RESUMED: pegasus, after [\d.]+ s/);
   await pegasus.expectOn("new", before);
   await expectComplete(load, "new");
+  secrets.expectNowhere([
+    review,
+    text,
+    await stage.pulumi.export(),
+    JSON.stringify(await stage.pulumi.outputs()),
+  ]);
 
   await pegasus.shell("create made_on_new -p 4");
   const withMore = await pegasus.look();
-  ended(await stage.pulumi.destroy());
+  secrets.expectNowhere([ended(await stage.pulumi.destroy(["--diff"]))]);
   await pegasus.expectOn("old", withMore);
   await expectComplete(load, "old");
   expect([await pegasus.configs(), await metrikas()]).toEqual(originals);

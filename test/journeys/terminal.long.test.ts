@@ -1,6 +1,7 @@
 /**
  * What a person sees on the screen: the review, ^C during the pause, the run that continues, the way back and the end.
- * Each time the last screen says what the state is and what to type next.
+ * Each time the last screen says what the state is and what to type next. In between there are two operators, and one who
+ * disappears: the lock, a CLI that is killed alone, and `pulumi cancel`.
  *
  * Each command runs once, in a terminal of 100 columns. Pulumi records it, and shows it again in a narrow and in a wide
  * one.
@@ -8,17 +9,37 @@
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { moveData } from "../../core/run/migration/migration";
+import { migrationSchema } from "../../core/run/migration/schema";
+import { labArguments } from "../../lab/arguments";
+import type { HostSpec } from "../../lab/layout";
+import { commandLineOf, sessionMembers, startTime } from "../../lab/processes";
 import { TerminalRun } from "../../lab/terminal";
 import { until } from "../../lab/wait";
+import { ended } from "./harness/expect";
 import { useStage } from "./harness/stage";
 
 const WIDTHS = [80, 100, 160];
 const ROWS = 50;
+/** While this file exists on a host, its old server does not stop and its ClickHouse is not restarted. So a run waits there. */
 const HOLD = "/root/hold";
+/** A provider checks once a second whether its engine is still there. */
+const PROVIDER_GONE_WITHIN_MS = 20_000;
 
 const stage = useStage({ scenario: "clickhouse-single" });
-const onOld = (script: string) =>
-  Promise.all(stage.old.map(({ name }) => stage.lab.host(name).exec(["sh", "-c", script])));
+beforeAll(() =>
+  stage.configure((config) => {
+    const wait = `while [ -e ${HOLD} ]; do sleep 0.05; done`;
+    const source = config["source"] as { stop: string };
+    const { clickhouse } = config["consumers"] as { clickhouse: { restart: string } };
+    source.stop = `${wait}; ${source.stop}`;
+    clickhouse.restart = `${wait}; ${clickhouse.restart}`;
+  }),
+);
+const on = (hosts: readonly HostSpec[], argv: string[]) =>
+  Promise.all(hosts.map(({ name }) => stage.lab.host(name).exec(argv)));
+const hold = (hosts: readonly HostSpec[]) => on(hosts, ["touch", HOLD]);
+const release = (hosts: readonly HostSpec[]) => on(hosts, ["rm", HOLD]);
 
 const folder = mkdtempSync(join(tmpdir(), "terminal-"));
 const events = join(folder, "events");
@@ -80,11 +101,7 @@ test("the review fits on a screen", async () => {
 });
 
 test("^C in the pause says that writes are paused; up goes on, and each way ends with where things stand", async () => {
-  stage.configure((config) => {
-    const source = config["source"] as { stop: string };
-    source.stop = `while [ -e ${HOLD} ]; do sleep 0.05; done; ${source.stop}`;
-  });
-  await onOld(`touch ${HOLD}`);
+  await hold(stage.old);
   const up = record(["up", "--yes", "--skip-preview"]);
   // The resource's row on the screen has no room for this.
   const paused = async () => {
@@ -104,7 +121,7 @@ test("^C in the pause says that writes are paused; up goes on, and each way ends
       /pulumi config set active source && pulumi up/,
     ],
   );
-  await onOld(`rm ${HOLD}`);
+  await release(stage.old);
 
   await ends(["cancel", "--yes"]);
   await shows(
@@ -113,8 +130,7 @@ test("^C in the pause says that writes are paused; up goes on, and each way ends
     /WRITES RESUMED: clickhouse/,
     /Way back +pulumi config set active source && pulumi up/,
   );
-  for (const columns of WIDTHS)
-    expectOn([await ends(["up", "--yes"], columns)], [/nothing to do: the target is active/]);
+  await shows(["preview"], /nothing to do: the target is active/);
 
   // Pulumi warns of the interrupted run until then.
   await ends(["refresh", "--clear-pending-creates", "--yes", "--non-interactive"]);
@@ -125,11 +141,55 @@ test("^C in the pause says that writes are paused; up goes on, and each way ends
     /DONE +the source is active; writes were paused for [\d.]+ s/,
     /Way back +pulumi config set active target && pulumi up/,
   );
+});
 
+test("a second operator is refused while a run goes on; its CLI is killed alone, and the next up continues", async () => {
   await ends(["config", "set", "active", "target"]);
-  await ends(["up", "--yes"]);
+  await hold(stage.old);
+  const up = stage.pulumi.start(["up", "--yes", "--skip-preview"]);
+  await up.printed(/make sure that it still leads/);
+  const held = moveData(migrationSchema.parse(labArguments(stage.lab.inventory)), "source", {
+    say: () => undefined,
+  });
+  await expect(held).rejects.toThrow(
+    /^zk-\w+\d: another run is in progress: \S+@\S+, pid \d+, since \d{4}-\d\d-\d\dT[\d:.]+Z\. Nothing was changed\. Wait for it to end, or stop it: its lock is released when its process ends\.$/,
+  );
+
+  const provider = providersOf(up.pid);
+  expect(provider.length).toBeGreaterThan(0);
+  up.killCli();
+  await until(
+    "the provider ends with its CLI",
+    async () => provider.filter((pid) => startTime(pid) !== undefined).join(", ") || undefined,
+    PROVIDER_GONE_WITHIN_MS,
+  );
+  await up.done;
+  await release(stage.old);
+
+  ended(await stage.pulumi.run(["cancel", "--yes"]));
+  const second = ended(await stage.pulumi.run(["up", "--yes"]));
+  expect(second).toContain("going on with: move to the target");
+});
+
+test("destroy goes on after the first ^C and ends with the second; the next destroy finishes it", async () => {
+  await hold(stage.clickhouse);
+  const destroy = stage.pulumi.start(["destroy", "--yes", "--skip-preview"]);
+  await destroy.printed(/stage the newest/);
+  destroy.interrupt();
+  await destroy.printed(/remove what was staged|release/);
+  destroy.interrupt();
+  expect((await destroy.done).code).not.toBe(0);
+  await release(stage.clickhouse);
+
+  await stage.pulumi.run(["cancel", "--yes"]);
   await shows(
     ["destroy", "--yes", "--skip-preview"],
     /DONE +the source is active; writes were paused for [\d.]+ s/,
+    /Resources:\s+- \d+ deleted/,
   );
 });
+
+/** The provider of the dynamic resources, and the processes that started it. */
+function providersOf(session: number): number[] {
+  return sessionMembers(session).filter((pid) => commandLineOf(pid).includes("dynamic-provider"));
+}

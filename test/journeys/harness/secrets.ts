@@ -1,73 +1,72 @@
 /**
  * Plants secrets: an SSH key with its passphrase, ClickHouse's password, and the digest with which ClickHouse logs in
- * to ZooKeeper. Then searches everything that a preview, an up and a destroy leave behind: their output, Pulumi's state
- * and plan, the disks of every host with journals and logs, and the command lines of all processes meanwhile.
+ * to ZooKeeper. Then searches everything that Pulumi's commands leave behind: their output, Pulumi's state and plan,
+ * the disks of every host with journals and logs, and the command lines of all processes meanwhile.
  */
 import { execFileSync, spawnSync } from "node:child_process";
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { CLICKHOUSE_SERVICE, METRIKA_XML, untilWritable } from "../../lab/clickhouse";
-import { checkout, hostDir } from "../../lab/layout";
-import { commandLineOf, everyPid } from "../../lab/processes";
-import { STACK_NAME } from "../../lab/stack-config";
-import { ended } from "./harness/expect";
-import { useStage } from "./harness/stage";
+import { CLICKHOUSE_SERVICE, METRIKA_XML, untilWritable } from "../../../lab/clickhouse";
+import { checkout, hostDir } from "../../../lab/layout";
+import { commandLineOf, everyPid } from "../../../lab/processes";
+import { STACK_NAME, type StackOptions } from "../../../lab/stack-config";
+import type { Stage } from "./stage";
 
 const PASSPHRASE = "planted-passphrase-0a51";
 const PASSWORD = "planted-password-7c2e";
 const IDENTITY = "planted:digest-93bd";
 const USERS_XML = "/etc/clickhouse-server/users.d/planted.xml";
 
-const stage = useStage({ znodes: 100, scenario: "clickhouse-single" });
-const folder = mkdtempSync(join(tmpdir(), "planted-"));
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+export interface Secrets {
+  /** Expects no secret in these outputs, on the hosts' disks, in Pulumi's folder, or in any command line so far. */
+  expectNowhere(printed: readonly string[]): void;
+  end(): void;
+}
 
-test("nothing that is secret is left or shown anywhere", async () => {
+/** Configures the stack with the secrets, and begins to watch the command lines. */
+export async function plantSecrets(stage: Stage, options: StackOptions): Promise<Secrets> {
+  const folder = mkdtempSync(join(tmpdir(), "planted-"));
   const keyFile = join(folder, "key");
   execFileSync("ssh-keygen", ["-q", "-t", "ed25519", "-N", PASSPHRASE, "-f", keyFile]);
   const key = readFileSync(keyFile, "utf8").split("\n")[2] ?? "";
   const plants = [PASSPHRASE, PASSWORD, IDENTITY, key];
-  await letIn(readFileSync(`${keyFile}.pub`, "utf8"));
-  await guardClickHouse();
+  await letIn(stage, readFileSync(`${keyFile}.pub`, "utf8"));
+  await guardClickHouse(stage);
   stage.configure((config) => {
     const { clickhouse } = config.consumers as Record<string, Record<string, unknown>>;
     Object.assign(clickhouse!, { query: { user: "planted" } });
     config.ssh = { user: "root", privateKeyFile: keyFile };
-  });
+  }, options);
   // Set as the documentation says, because Pulumi copies the configuration from the file into its state as it is.
-  setSecret("sshPrivateKeyPassword", PASSPHRASE);
-  setSecret("clickhousePassword", PASSWORD);
+  setSecret(stage, "sshPrivateKeyPassword", PASSPHRASE);
+  setSecret(stage, "clickhousePassword", PASSWORD);
 
   // The files in which we planted them.
-  const planted = new Set(foundOnDisks(plants));
-  const added = () => foundOnDisks(plants).filter((path) => !planted.has(path));
+  const planted = foundOnDisks(stage, plants);
   const watch = watchCommandLines(plants);
-  const planFile = join(stage.pulumi.folder, "plan.json");
-  const printed = [
-    ended(await stage.pulumi.preview(["--diff", "--save-plan", planFile])),
-    ended(await stage.pulumi.up(["--diff", "--plan", planFile])),
-    await stage.pulumi.export(),
-    JSON.stringify(await stage.pulumi.outputs()),
-  ];
-  const left = { disks: added(), state: foundBelow(stage.pulumi.folder, plants) };
-  printed.push(ended(await stage.pulumi.destroy(["--diff"])));
-  const seen = watch.end();
+  return {
+    expectNowhere(printed) {
+      expect({
+        printed: plants.filter((plant) => printed.some((text) => text.includes(plant))),
+        disks: foundOnDisks(stage, plants).filter((path) => !planted.includes(path)),
+        state: foundBelow(stage.pulumi.folder, plants),
+        commandLines: [...watch.found],
+      }).toEqual({ printed: [], disks: [], state: [], commandLines: [] });
+      // Makes sure that there was something to find: the secrets, a diff that could leak them, and command lines.
+      expect(planted).toEqual(expect.arrayContaining([`ck1:${METRIKA_XML}`, `ck2:${USERS_XML}`]));
+      const [plan = ""] = readdirSync(stage.pulumi.reports).filter((name) => /^plan-.*\.json$/.test(name));
+      expect(readFileSync(join(stage.pulumi.reports, plan), "utf8")).toContain("<identity>");
+      expect(watch.looks).toBeGreaterThan(20);
+    },
+    end() {
+      watch.end();
+      rmSync(folder, { recursive: true, force: true });
+    },
+  };
+}
 
-  expect(plants.filter((plant) => printed.some((text) => text.includes(plant)))).toEqual([]);
-  expect(left).toEqual({ disks: [], state: [] });
-  expect(added()).toEqual([]);
-  expect(foundBelow(stage.pulumi.folder, plants)).toEqual([]);
-  expect(seen.found).toEqual([]);
-  // Makes sure that there was something to find: the planted secrets, a diff that could leak them, and command lines.
-  expect(planted).toContain(`ck1:${METRIKA_XML}`);
-  expect(planted).toContain(`ck2:${USERS_XML}`);
-  const [plan = ""] = readdirSync(stage.pulumi.reports).filter((name) => /^plan-.*\.json$/.test(name));
-  expect(readFileSync(join(stage.pulumi.reports, plan), "utf8")).toContain("<identity>");
-  expect(seen.looks).toBeGreaterThan(20);
-});
-
-function setSecret(key: string, value: string): void {
+function setSecret(stage: Stage, key: string, value: string): void {
   execFileSync("pulumi", ["config", "set", "--secret", key, "--stack", STACK_NAME], {
     cwd: checkout(),
     env: { ...process.env, ...stage.pulumi.env },
@@ -75,7 +74,7 @@ function setSecret(key: string, value: string): void {
   });
 }
 
-async function letIn(publicKey: string): Promise<void> {
+async function letIn(stage: Stage, publicKey: string): Promise<void> {
   const script = 'printf "%s" "$1" > /root/.ssh/authorized_keys';
   await Promise.all(
     stage.lab.specs.map(({ name }) => stage.lab.host(name).exec(["sh", "-c", script, "sh", publicKey])),
@@ -83,7 +82,7 @@ async function letIn(publicKey: string): Promise<void> {
 }
 
 /** A user with a password, and a digest for ZooKeeper beside the nodes that will be edited. */
-async function guardClickHouse(): Promise<void> {
+async function guardClickHouse(stage: Stage): Promise<void> {
   const users = `<yandex><users><planted><password>${PASSWORD}</password><networks><ip>::/0</ip></networks>
 <profile>default</profile><quota>default</quota></planted></users></yandex>`;
   // Written in place: on one of the replicas the file is a mount point.
@@ -105,7 +104,7 @@ const COPIES = [
 ];
 
 /** Files on the hosts that contain a planted secret, except these copies. */
-function foundOnDisks(plants: readonly string[]): string[] {
+function foundOnDisks(stage: Stage, plants: readonly string[]): string[] {
   return stage.lab.specs.flatMap(({ name }) =>
     foundBelow(join(hostDir(name), "upper"), plants)
       .filter((path) => !COPIES.some((copies) => copies.test(path)))
@@ -124,23 +123,17 @@ function foundBelow(root: string, plants: readonly string[]): string[] {
 }
 
 /** Reads the arguments of every process on this machine again and again, including those of the hosts. */
-function watchCommandLines(plants: readonly string[]): { end(): { looks: number; found: string[] } } {
-  const found = new Set<string>();
-  let looks = 0;
+function watchCommandLines(plants: readonly string[]) {
+  const watch = { looks: 0, found: new Set<string>(), end: () => clearTimeout(timer) };
   const look = () => {
-    looks++;
+    watch.looks++;
     for (const pid of everyPid()) {
       const line = commandLineOf(pid);
-      if (plants.some((plant) => line.includes(plant))) found.add(line);
+      if (plants.some((plant) => line.includes(plant))) watch.found.add(line);
     }
     // Waits between two looks, because other journeys need the machine too.
     timer = setTimeout(look, 50).unref();
   };
   let timer = setTimeout(look).unref();
-  return {
-    end: () => {
-      clearTimeout(timer);
-      return { looks, found: [...found] };
-    },
-  };
+  return watch;
 }

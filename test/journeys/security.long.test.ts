@@ -2,34 +2,54 @@
  * Installs, moves, repoints and goes back as a user who is not root. This user has dash as the shell and only the
  * sudoers list of SECURITY.md, and reaches every host through another one. No host has curl, rsync or python. What is
  * left on the hosts has the right owners, and nobody else can read what is for root alone.
+ *
+ * All the while, the arguments that are not the user's own commands contain shell metacharacters, blanks, quotes and
+ * Unicode. They reach the host as data, or we refuse them before.
  */
-import { readFileSync } from "node:fs";
+import { copyFileSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { readArguments } from "../../core/arguments/read";
 import type { MigrationDesired } from "../../core/run/migration/desired";
+import { ensembleSchema } from "../../core/zookeeper/desired";
 import { METRIKA_XML } from "../../lab/clickhouse";
 import type { Arguments, Ensemble } from "../../lab/arguments";
 import { clientKeyFile, PLAIN_USER } from "../../lab/disk";
-import { checkout } from "../../lab/layout";
+import { checkout, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../../lab/layout";
 import { Scene } from "./direct/scene";
 import { readTree } from "./direct/tree";
+import { findOn } from "./harness/disks";
+
+const EVIL = `a b'c"d;$(touch /pwned)\`touch /pwned\`|&*节点 -n`;
+const DATA = `/srv/data ${EVIL}`;
+const LOGS = `/srv/logs ${EVIL}`;
+const CONFIG = `/etc/click ${EVIL}/metrika ${EVIL}.xml`;
+
+const folder = mkdtempSync(join(tmpdir(), "injection $(touch pwned) "));
+const tarball = join(folder, `zookeeper ${EVIL.replaceAll("/", "")}.tar.gz`);
 
 let scene: Scene;
 beforeAll(async () => {
   scene = await Scene.bare();
+  await Promise.all(
+    scene.lab.specs.map(async ({ name }) => {
+      await scene.on(name, 'printf %s "$1" > "$2"', sudoersOf(PLAIN_USER), `/etc/sudoers.d/${PLAIN_USER}`);
+      await scene.on(name, WITHOUT, "curl", "wget", "rsync", "python3", "perl", "nc");
+    }),
+  );
+  for (const { name } of scene.lab.oldEnsemble) {
+    await link(name, ZK_DATA_DIR, DATA);
+    await link(name, ZK_DATA_LOG_DIR, LOGS);
+  }
+  for (const { name } of scene.lab.clickhouse) await link(name, METRIKA_XML, CONFIG);
+  copyFileSync(scene.lab.inventory.distribution.path, tarball);
 });
-afterAll(() => scene?.close());
+afterAll(async () => {
+  await scene?.close();
+  rmSync(folder, { recursive: true, force: true });
+});
 
-test("the sudoers list of SECURITY.md is enough, and modes and owners are what they should be", async () => {
-  await Promise.all(
-    scene.lab.specs.map(({ name }) =>
-      scene.on(name, 'printf %s "$1" > "$2"', sudoersOf(PLAIN_USER), `/etc/sudoers.d/${PLAIN_USER}`),
-    ),
-  );
-  await Promise.all(
-    scene.lab.specs.map(({ name }) =>
-      scene.on(name, WITHOUT, "curl", "wget", "rsync", "python3", "perl", "nc"),
-    ),
-  );
+test("the sudoers list of SECURITY.md is enough, modes and owners are right, and nothing in a path is run", async () => {
   const asUser = ["setpriv", "--reuid", PLAIN_USER, "--clear-groups", "sudo", "-n", "cat", "/etc/shadow"];
   expect((await scene.lab.host("zk-new1").exec(asUser)).stderr).toMatch(/password is required|not allowed/);
   const [desired, back] = [desiredTo("target"), desiredTo("source")];
@@ -37,6 +57,12 @@ test("the sudoers list of SECURITY.md is enough, and modes and owners are what t
   const config = await ownedBy("ck1", METRIKA_XML);
 
   await scene.install(desired.target);
+  const elsewhere = desiredTo("target", (args) =>
+    Object.assign(args.source, { dataDir: DATA, dataLogDir: LOGS }),
+  );
+  // The zoo.cfg of a running server names its folders, and the arguments must agree with it.
+  expect((await scene.forward(elsewhere)).failed).toContain(`expected dataDir=${DATA}, as the arguments say`);
+
   expect(await scene.up(desired)).toMatchObject({ failed: "" });
   expect(await readTree(scene.lab.inventory.new)).toMatchObject(before);
 
@@ -52,7 +78,22 @@ test("the sudoers list of SECURITY.md is enough, and modes and owners are what t
   expect(await readTree(scene.lab.inventory.old)).toMatchObject(before);
   expect(await ownedBy("ck1", METRIKA_XML)).toBe(config);
   for (const { name } of scene.lab.specs) expect(await scene.on(name, FOREIGN, PLAIN_USER)).toBe("");
+  expect(await findOn(scene.lab, "-name pwned")).toEqual([]);
 });
+
+test.each(["installDir", "dataDir", "dataLogDir", "logDir", "runAs", "version"])(
+  "%s, which ZooKeeper's own scripts read, is refused",
+  (argument) => {
+    const args = scene.arguments().target;
+    expect(readArguments(ensembleSchema, { ...args, [argument]: `/srv/${EVIL}` })).toMatchObject({
+      complaints: [{ where: argument }],
+    });
+  },
+);
+
+/** Links the path that the arguments name to the real one. */
+const link = (host: string, real: string, named: string) =>
+  scene.on(host, 'mkdir -p "$(dirname "$2")" && ln -s "$1" "$2"', real, named);
 
 /** Hides programs of this machine from the host. */
 const WITHOUT = `
@@ -64,10 +105,13 @@ done`;
 const FOREIGN = `find /opt/zookeeper /var/lib/pulumi-zookeeper /etc/clickhouse-server \\
   \\( -user "$1" -o -perm /022 -not -type l \\) 2>/dev/null; true`;
 
-function desiredTo(active: "target" | "source"): MigrationDesired {
+function desiredTo(active: "target" | "source", change?: (args: Arguments) => void): MigrationDesired {
   return scene.desired((args) => {
     args.consumers = args["lab consumers"] as Arguments["consumers"];
     args["active"] = active;
+    args.target["distribution"] = { path: tarball, sha512: scene.lab.inventory.distribution.sha512 };
+    Object.assign(args.consumers["clickhouse"]!, { configPath: CONFIG });
+    change?.(args);
     const login = { user: PLAIN_USER, privateKey: readFileSync(clientKeyFile(PLAIN_USER), "utf8") };
     const proxy = { ...args.target.hosts["zk-new3"]?.connection, ...login };
     for (const part of [args.source, args.target, ...Object.values(args.consumers)] as Ensemble[]) {
