@@ -1,7 +1,8 @@
 /**
  * A ClickHouse host loses its power, or the operator cannot reach it, at every phase of a move. The move succeeds, or
  * fails within a time limit with a message that names the host. Once the host is back, the same command succeeds. Then
- * the replicas are writable, and both have every row.
+ * the replicas are writable, and both have every row. The tests share one lab. The last one moves forward, with
+ * everything that the others have left behind.
  */
 import type { MigrationDesired } from "../../core/run/migration/desired";
 import { previewMigration } from "../../core/run/migration/preview";
@@ -87,9 +88,6 @@ describe("what is left takes a write after the copy: refused, and the way back h
     const { failed } = await within(scene.up(to("target")));
     expect(await within(scene.up(to("source")))).toMatchObject({ failed: "" });
     await expectRows(written);
-    expect(await within(scene.up(to("target")))).toMatchObject({ failed: "" });
-    await expectRows(written);
-    expect(await within(scene.up(to("source")))).toMatchObject({ failed: "" });
     return failed;
   }
 
@@ -144,9 +142,6 @@ test("ck2 never comes back: taken out of the arguments, it keeps nobody from goi
   await scene.on("ck2", 'cp -p /var/lib/pulumi-zookeeper/*/originals"$1" "$1"', METRIKA_XML);
   await scene.on("ck2", `${CLICKHOUSE_SERVICE} restart`);
   await expectRows(written);
-  expect(await within(scene.up(desired("target")))).toMatchObject({ failed: "" });
-  await expectRows(written);
-  expect(await within(scene.up(desired("source")))).toMatchObject({ failed: "" });
 });
 
 test("a half done move: preview says what up will do; once taken back, the next one waits until ClickHouse works with its ensemble again", async () => {

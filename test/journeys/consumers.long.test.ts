@@ -1,6 +1,7 @@
 /**
  * What happens to ClickHouse and its writers when a move fails half way, when ClickHouse is repointed too early, and
- * when the old ensemble continues to serve others. The tests share one lab.
+ * when the old ensemble continues to serve others. The tests share one lab, and each goes on where the one before has
+ * ended, unless it resets the lab.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { migration as zkDataMigration } from "../../core/resources/migration";
@@ -20,8 +21,11 @@ import { readTree, withZooKeeper, write } from "./direct/tree";
 import { serversOf } from "./harness/connections";
 
 let scene: Scene;
+/** metrika.xml before any move. */
+let original: string;
 beforeAll(async () => {
   scene = await Scene.open("clickhouse");
+  original = await config("ck1");
 });
 afterAll(() => scene.close());
 
@@ -60,8 +64,6 @@ async function repointAll(migration: MigrationDesired): Promise<Told> {
 }
 
 describe("before a move", () => {
-  beforeAll(() => scene.reset());
-
   test("a migration that begins with the source active touches no consumer", async () => {
     const before = await config("ck1");
     const stay = desired((args) => {
@@ -98,6 +100,29 @@ describe("before a move", () => {
 describe("the first move", () => {
   beforeEach(() => scene.reset());
 
+  test("the servers go by names, and ClickHouse is stopped before its ensemble: there with distributed DDL, and back", async () => {
+    await insertRow(scene.lab.clickhouse, "names", 1);
+    const named = (args: Arguments) => {
+      for (const [name, host] of Object.entries({ ...args.source.hosts, ...args.target.hosts }))
+        host.address = name;
+    };
+    const stopped = desired((args) => {
+      named(args);
+      Object.assign(args.consumers["clickhouse"]!, { fence: "stopped", query: { cluster: "lab_cluster" } });
+    });
+
+    const { said, failed } = await scene.up(stopped);
+    expect(failed).toBe("");
+    expect(said).toContain("stop ClickHouse");
+    expect(said.indexOf("stop ClickHouse")).toBeLessThan(said.indexOf("stop (follower)"));
+    expect(said).toContain("the same by distributed DDL on cluster lab_cluster");
+    await expectRowsOf(scene.lab.clickhouse, "names", 1);
+    expect(await config("ck1")).toContain("<host>zk-new1</host>");
+
+    expect((await scene.up({ ...desired(named), active: "source" })).failed).toBe("");
+    await expectRowsOf(scene.lab.clickhouse, "names", 1);
+  });
+
   test("a target host loses power after the fence: the source serves again by itself, and the next run goes through", async () => {
     const before = await readTree(scene.lab.inventory.old, "/seed");
     const victim = scene.lab.host("zk-new2");
@@ -121,42 +146,9 @@ describe("the first move", () => {
     await untilWritable(scene.lab.clickhouse);
     expect(await writers()).toEqual(["pause", "resume", "pause", "resume"]);
   });
-
-  test("ClickHouse that is to be stopped is stopped before its ensemble, and works on the new one with distributed DDL", async () => {
-    const stopped = desired((args) =>
-      Object.assign(args.consumers["clickhouse"]!, { fence: "stopped", query: { cluster: "lab_cluster" } }),
-    );
-    const { said, failed } = await scene.forward(stopped);
-    expect(failed).toBe("");
-    const at = (text: string) => said.indexOf(text);
-    expect(at("stop ClickHouse")).toBeGreaterThan(-1);
-    expect(at("stop ClickHouse")).toBeLessThan(at("stop (follower)"));
-    const repointed = await repointAll(stopped);
-    expect(repointed.failed).toBe("");
-    expect(repointed.said).toContain("the same by distributed DDL on cluster lab_cluster");
-    await untilWritable(scene.lab.clickhouse);
-  });
-
-  test("the servers of both ensembles go by names: there and back", async () => {
-    await insertRow(scene.lab.clickhouse, "names", 1);
-    const named = desired(({ source, target }) => {
-      for (const [name, host] of Object.entries({ ...source.hosts, ...target.hosts })) host.address = name;
-    });
-
-    expect((await scene.up(named)).failed).toBe("");
-    await expectRowsOf(scene.lab.clickhouse, "names", 1);
-    expect(await config("ck1")).toContain("<host>zk-new1</host>");
-    expect((await scene.up({ ...named, active: "source" })).failed).toBe("");
-    await expectRowsOf(scene.lab.clickhouse, "names", 1);
-  });
 });
 
 describe("after a move", () => {
-  let original: string;
-  beforeAll(async () => {
-    await scene.reset();
-    original = await config("ck1");
-  });
   // This moves only if the test before has not ended on the target.
   beforeEach(async () => {
     expect((await scene.up(desired())).failed).toBe("");
@@ -259,6 +251,28 @@ describe("fence consumersOnly", () => {
   const others = () => desired((args) => (args["fence"] = "consumersOnly"));
   beforeAll(() => scene.reset());
 
+  test("anyone who writes on is found out, and ClickHouse runs on the source again", async () => {
+    await withZooKeeper(scene.lab.inventory.old, async (client) => {
+      await client.create("/late", "");
+      let writing: Promise<void> | undefined;
+      let moving = true;
+      const write = async () => {
+        for (let n = 0; moving; n++) await client.create(`/late/n${n}`, "").then(() => sleep(100));
+      };
+      const { failed } = await scene.forward(others(), (line) => {
+        if (/wait until the last zxid stands still/.test(line)) writing = write();
+      });
+      moving = false;
+      await writing;
+      expect(failed).toContain("somebody still writes there");
+      expect(failed).toContain("No consumer was repointed");
+    });
+    await untilWritable(scene.lab.clickhouse);
+    const [first] = scene.lab.clickhouse;
+    expect(first && (await query(first, "SELECT count() FROM lab.events"))).toBe("0");
+    expect(await writers()).toEqual(["pause", "resume"]);
+  });
+
   test("the source serves others on, ClickHouse is with the new servers alone", async () => {
     await withZooKeeper(scene.lab.inventory.old, async (client) => {
       await client.create("/others", "are at rest");
@@ -303,28 +317,5 @@ describe("fence consumersOnly", () => {
     expect(Object.keys(await readTree(scene.lab.inventory.old, "/since"))).toEqual(
       expect.arrayContaining(written),
     );
-  });
-
-  test("anyone who writes on is found out, and ClickHouse runs on the source again", async () => {
-    await scene.reset();
-    await withZooKeeper(scene.lab.inventory.old, async (client) => {
-      await client.create("/late", "");
-      let writing: Promise<void> | undefined;
-      let moving = true;
-      const write = async () => {
-        for (let n = 0; moving; n++) await client.create(`/late/n${n}`, "").then(() => sleep(100));
-      };
-      const { failed } = await scene.forward(others(), (line) => {
-        if (/wait until the last zxid stands still/.test(line)) writing = write();
-      });
-      moving = false;
-      await writing;
-      expect(failed).toContain("somebody still writes there");
-      expect(failed).toContain("No consumer was repointed");
-    });
-    await untilWritable(scene.lab.clickhouse);
-    const [first] = scene.lab.clickhouse;
-    expect(first && (await query(first, "SELECT count() FROM lab.events"))).toBe("0");
-    expect(await writers()).toEqual(["pause", "resume"]);
   });
 });

@@ -1,6 +1,6 @@
 /**
  * A migration as the business sees it: its checks and its writers at every outcome, and the report about it. The tests
- * call the resources' own functions, without Pulumi's CLI.
+ * call the resources' own functions, without Pulumi's CLI. They share one lab, and all but the last end on the source.
  */
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -27,7 +27,7 @@ beforeAll(async () => {
 afterAll(() => scene?.close());
 beforeEach(async () => {
   reports = mkdtempSync(join(tmpdir(), "reports-"));
-  await scene.reset();
+  await scene.on("ck1", `rm -f ${LOG}`);
   await untilWritable(scene.lab.clickhouse);
 });
 afterEach(() => rmSync(reports, { recursive: true, force: true }));
@@ -156,52 +156,6 @@ test("a check that fails already is a refusal: nobody is fenced, and the report 
   ]);
 });
 
-test("a check that fails after the repointing: it stays there, says both commands, and goes on once fixed", async () => {
-  const args = night((one) => (one["verify"] = { clickhouse: [failsOnTheTarget()] }));
-
-  const { failed } = await up(args);
-
-  expect(failed).toMatch(/clickhouse stays fenced.*pulumi up again.*pulumi destroy/s);
-  expect(await noted()).toBe("pause-offline\npause-real-time");
-  expect(reportsWritten()).toMatchObject([
-    { outcome: "not finished", error: expect.stringContaining("stays fenced") },
-  ]);
-
-  await scene.on("ck1", "touch /var/tmp/fixed");
-  expect(
-    await withLines(() => repoint.update("", {}, { consumer: consumerOf(args), migration: args })),
-  ).toMatchObject({
-    failed: "",
-  });
-  expect((await noted()).split("\n").slice(2).join(" ")).toBe("resume-real-time resume-offline");
-  expect(reportsWritten()).toMatchObject([{ outcome: "done" }]);
-});
-
-test("a restart that fails is corrected in the arguments, and the same command goes on with it", async () => {
-  const wrong = night((one) => {
-    one.consumers["clickhouse"] = {
-      ...one.consumers["clickhouse"],
-      restart: "echo no such unit >&2; exit 5",
-    };
-  });
-
-  const { failed } = await up(wrong);
-
-  expect(failed).toMatch(/no such unit.*clickhouse stays fenced.*pulumi up again/s);
-  expect(await servesOld()).toBe(false);
-
-  const args = night();
-  const { failed: failedAgain, said } = await withLines(() =>
-    repoint.update("", {}, { consumer: consumerOf(args), migration: args }),
-  );
-  expect(failedAgain).toBe("");
-  expect(said).not.toContain("no such unit");
-  expect(await noted()).toBe(
-    "checked pause-offline pause-real-time checked resume-real-time resume-offline".replaceAll(" ", "\n"),
-  );
-  await untilWritable(scene.lab.clickhouse);
-});
-
 test("onFailure rollBack: data and consumer go back by themselves, with what was written since", async () => {
   const args = night((one) => {
     one["verify"] = { clickhouse: [failsOnTheTarget()] };
@@ -252,5 +206,35 @@ test("a pause without effect shows by the zxid that keeps changing: refused, and
 
   expect(failed).toMatch(/zxid.*still|writes.*pause/i);
   expect((await noted()).split("\n").slice(-2).join(" ")).toBe("resume-real-time resume-offline");
+  await untilWritable(scene.lab.clickhouse);
+});
+
+test("a restart fails, and then a check: each time it stays there, says both commands, and goes on once fixed", async () => {
+  const withCheck = (one: Arguments) =>
+    (one["verify"] = { clickhouse: [failsOnTheTarget(), note("checked")] });
+  const args = night(withCheck);
+  const again = () =>
+    withLines(() => repoint.update("", {}, { consumer: consumerOf(args), migration: args }));
+  const wrong = night((one) => {
+    withCheck(one);
+    Object.assign(one.consumers["clickhouse"]!, { restart: "echo no such unit >&2; exit 5" });
+  });
+
+  expect((await up(wrong)).failed).toMatch(/no such unit.*clickhouse stays fenced.*pulumi up again/s);
+  expect(await servesOld()).toBe(false);
+
+  // The restart is corrected in the arguments.
+  const { failed, said } = await again();
+  expect(said + failed).not.toContain("no such unit");
+  expect(failed).toMatch(/clickhouse stays fenced.*pulumi up again.*pulumi destroy/s);
+  expect(await noted()).toBe("checked\npause-offline\npause-real-time");
+  expect(reportsWritten()).toMatchObject([
+    { outcome: "not finished", error: expect.stringContaining("stays fenced") },
+  ]);
+
+  await scene.on("ck1", "touch /var/tmp/fixed");
+  expect(await again()).toMatchObject({ failed: "" });
+  expect((await noted()).split("\n").slice(3).join(" ")).toBe("checked resume-real-time resume-offline");
+  expect(reportsWritten()).toMatchObject([{ outcome: "done" }]);
   await untilWritable(scene.lab.clickhouse);
 });

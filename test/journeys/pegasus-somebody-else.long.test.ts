@@ -130,8 +130,33 @@ test("a meta is started before it shall recover: the run starts over, and keeps 
   await pegasus.expectOn("old", before);
 });
 
+// A recovery would be refused from here on, because it would restore the dropped table.
+test("a table that somebody drops once it is recorded stops the repointing, until that is said to be wanted", async () => {
+  await make("to_be_dropped");
+  const onMetas = (script: string) =>
+    Promise.all(pegasus.metas.map(({ name }) => pegasus.scene.on(name, script)));
+  await onMetas("touch /root/hold");
+  const held = pegasus.desired("copy", (consumer) => {
+    consumer["stop"] = `while [ -e /root/hold ]; do sleep 0.05; done; ${PEGASUS_SERVICE} stop`;
+    consumer["healthTimeoutSeconds"] = 30;
+  });
+  const told = await happening(
+    (onLine) => pegasus.scene.up({ ...held, active: "target" }, onLine),
+    /ls -a -d into the journal/,
+    async () => {
+      await pegasus.shell("drop to_be_dropped");
+      await onMetas("rm /root/hold");
+    },
+  );
+  expect(told.failed).toMatch(/table to_be_dropped .* is gone.*acceptLost: true/);
+
+  const accepting = pegasus.desired("copy", (consumer) => (consumer["acceptLost"] = true));
+  expect(await within(pegasus.scene.up({ ...accepting, active: "target" }))).toMatchObject({ failed: "" });
+  before = { ...(await pegasus.look()), level: before.level };
+  await pegasus.expectOn("new", before);
+});
+
 test("too few replica servers are ALIVE on the way back: once they are fixed, the same command gives back the level of before", async () => {
-  expect(await within(pegasus.scene.up(by("copy", "target")))).toMatchObject({ failed: "" });
   const desired = by("copy", "source");
   const dead = ["pg-rep1", "pg-rep2"];
   await Promise.all(dead.map(cut["loses its power"].begin));
@@ -203,31 +228,6 @@ test("made by a meta whose file was edited before a repointing failed: going bac
   expect(await within(pegasus.scene.up(by("copy", "source")))).toMatchObject({ failed: "" });
   await pegasus.expectOn("old", before);
   expect(await pegasus.configs()).toEqual(originals);
-});
-
-test("a table that somebody drops once it is recorded stops the repointing, until that is said to be wanted", async () => {
-  await make("to_be_dropped");
-  const onMetas = (script: string) =>
-    Promise.all(pegasus.metas.map(({ name }) => pegasus.scene.on(name, script)));
-  await onMetas("touch /root/hold");
-  const held = pegasus.desired("copy", (consumer) => {
-    consumer["stop"] = `while [ -e /root/hold ]; do sleep 0.05; done; ${PEGASUS_SERVICE} stop`;
-    consumer["healthTimeoutSeconds"] = 30;
-  });
-  const told = await happening(
-    (onLine) => pegasus.scene.up({ ...held, active: "target" }, onLine),
-    /ls -a -d into the journal/,
-    async () => {
-      await pegasus.shell("drop to_be_dropped");
-      await onMetas("rm /root/hold");
-    },
-  );
-  expect(told.failed).toMatch(/table to_be_dropped .* is gone.*acceptLost: true/);
-
-  const accepting = pegasus.desired("copy", (consumer) => (consumer["acceptLost"] = true));
-  expect(await within(pegasus.scene.up({ ...accepting, active: "target" }))).toMatchObject({ failed: "" });
-  before = { ...(await pegasus.look()), level: before.level };
-  await pegasus.expectOn("new", before);
 });
 
 /** The first dump, in lines. The run that started over has made the `second` one. */

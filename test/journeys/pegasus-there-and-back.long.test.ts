@@ -7,28 +7,22 @@
  *
  * Clients read and write every partition all the time. With `copy` they notice nothing. With `recover` they wait for
  * the leases and for the replica servers, but lose nothing. `npm run bench -- pegasus` measures how long they wait.
+ *
+ * The user's own `hosts_list` goes by names, and leaves out a server. Each way back restores it. The tests share one lab.
  */
 import type { MigrationDesired } from "../../core/run/migration/desired";
 import { PegasusClients } from "../../lab/pegasus/clients";
 import { PEGASUS_CONFIG } from "../../lab/pegasus-hosts";
 import { until } from "../../lab/wait";
-import { ask, PegasusScene, readStoppedMs } from "./direct/pegasus";
+import { ask, PegasusScene, readStoppedMs, type ClusterLook } from "./direct/pegasus";
+
+const USERS_LIST = "zk-old2:2181, zk-old1:2181";
 
 let pegasus: PegasusScene;
 beforeAll(async () => {
   pegasus = await PegasusScene.open();
-});
-afterAll(() => pegasus?.close());
-beforeEach(() => pegasus.reset());
-
-test.each(["copy", "recover"] as const)("method %s: there and back, twice", async (method) => {
-  // Replica servers now serve without a meta server for as long as with the default leases. A recovery would have to
-  // wait that long.
-  if (method === "copy") await pegasus.setLease(16);
-  const originals = await pegasus.configs();
-  const desired = pegasus.desired(method);
-  const before = await pegasus.look();
-  expect(before).toMatchObject({
+  for (const { name } of pegasus.metas) await setHostsList(name, USERS_LIST);
+  expect(await pegasus.look()).toMatchObject({
     tables: [
       "1 stat AVAILABLE 4/3 {}",
       "2 temp AVAILABLE 8/3 {}",
@@ -37,30 +31,64 @@ test.each(["copy", "recover"] as const)("method %s: there and back, twice", asyn
     nodes: ["pg-rep1:34801 ALIVE", "pg-rep2:34801 ALIVE", "pg-rep3:34801 ALIVE"],
     level: "steady",
   });
+});
+afterAll(() => pegasus?.close());
 
-  const felt = { copy: expectNothingFailed, recover: expectNothingLost }[method];
-  await felt(() => up(desired));
+// With 16 s, replica servers serve without a meta server for as long as with the default leases. A recovery would have
+// to wait that long.
+test.each([
+  ["copy", 16, expectNothingFailed],
+  ["recover", 3, expectNothingLost],
+] as const)(
+  "method %s: there and back, twice, and a mistake in the new list is put right",
+  async (method, lease, felt) => {
+    await pegasus.setLease(lease);
+    const desired = pegasus.desired(method);
+    const before = await pegasus.look();
+    const originals = await pegasus.configs();
+    await expectBack(before, originals);
+
+    await felt(() => up(desired));
+    await pegasus.expectOn("new", before);
+
+    const table = `made_after_${method}`;
+    expect(await pegasus.shell(`create ${table} -p 4 -e region=eu`)).toContain(
+      `create app "${table}" succeed`,
+    );
+    const withMore = await pegasus.look();
+    expect(withMore.tables).toEqual([
+      ...before.tables,
+      `${before.tables.length + 1} ${table} AVAILABLE 4/3 {"region":"eu"}`,
+    ]);
+
+    await felt(() => up({ ...desired, active: "source" }));
+    await expectBack(withMore, originals);
+
+    await up(desired);
+    await pegasus.expectOn("new", withMore);
+
+    const moved = await pegasus.configs();
+    await setHostsList("pg-meta1", "10.9.9.9:2181");
+    expect(await up(desired)).toContain(`pg-meta1:${PEGASUS_CONFIG} was changed`);
+    expect(await pegasus.configs()).toEqual(moved);
+    await pegasus.expectOn("new", withMore);
+
+    expect((await pegasus.scene.destroy(desired)).failed).toBe("");
+    await expectBack(withMore, originals);
+  },
+);
+
+test("there by copy, back by recovery, there by copy again: the metas' lock has counted on meanwhile", async () => {
+  const before = await pegasus.look();
+  const originals = await pegasus.configs();
+  await up(pegasus.desired("copy"));
+  await up({ ...pegasus.desired("recover"), active: "source" });
+  await expectBack(before, originals);
+  await up(pegasus.desired("copy"));
   await pegasus.expectOn("new", before);
+});
 
-  expect(await pegasus.shell("create made_on_new -p 4 -e region=eu")).toContain(
-    'create app "made_on_new" succeed',
-  );
-  const withMore = await pegasus.look();
-  expect(withMore.tables.slice(3)).toEqual(['4 made_on_new AVAILABLE 4/3 {"region":"eu"}']);
-
-  await felt(() => up({ ...desired, active: "source" }));
-  await pegasus.expectOn("old", withMore);
-  expect(await pegasus.configs()).toEqual(originals);
-
-  await up(desired);
-  await pegasus.expectOn("new", withMore);
-
-  expect((await pegasus.scene.destroy(desired)).failed).toBe("");
-  await pegasus.expectOn("old", withMore);
-  expect(await pegasus.configs()).toEqual(originals);
-
-  // In none of the four moves did we request /meta/* from a meta server that was starting. It would have crashed, as it
-  // does now.
+test("no move has requested /meta/* from a meta server that was starting, which would have crashed it", async () => {
   expect(await pegasus.printed()).not.toContain(CRASH);
   const { backup } = await pegasus.leader();
   await pegasus.service(backup, "stop");
@@ -72,43 +100,12 @@ test.each(["copy", "recover"] as const)("method %s: there and back, twice", asyn
   });
 });
 
-test("there by copy, back by recovery, there by copy again: the metas' lock has counted on meanwhile", async () => {
-  const before = await pegasus.look();
-  await up(pegasus.desired("copy"));
-  await up({ ...pegasus.desired("recover"), active: "source" });
-  await pegasus.expectOn("old", before);
-  await up(pegasus.desired("copy"));
-  await pegasus.expectOn("new", before);
-});
-
-test.each(["copy", "recover"] as const)(
-  "method %s: the user's list goes by names, and not by every server; it is put back, also after a mistake in the new list was put right",
-  async (method) => {
-    const named = "zk-old2:2181, zk-old1:2181";
-    for (const { name } of pegasus.metas) {
-      await pegasus.service(name, "stop");
-      await setHostsList(name, named);
-    }
-    for (const { name } of pegasus.metas) await pegasus.service(name, "start");
-    const originals = await pegasus.configs();
-    const before = await pegasus.look();
-    expect(await pegasus.hostsLists()).toEqual([named, named]);
-
-    await up(pegasus.desired(method));
-    await pegasus.expectOn("new", before);
-
-    const moved = await pegasus.configs();
-    await setHostsList("pg-meta1", "10.9.9.9:2181");
-    expect(await up(pegasus.desired(method))).toContain(`pg-meta1:${PEGASUS_CONFIG} was changed`);
-    expect(await pegasus.configs()).toEqual(moved);
-    await pegasus.expectOn("new", before);
-
-    await up({ ...pegasus.desired(method), active: "source" });
-    expect(await pegasus.look()).toEqual(before);
-    expect(await pegasus.hostsLists()).toEqual([named, named]);
-    expect(await pegasus.configs()).toEqual(originals);
-  },
-);
+/** Expects this cluster on the old ensemble, with the user's own list and files. */
+async function expectBack(look: ClusterLook, originals: readonly string[]): Promise<void> {
+  expect(await pegasus.look()).toEqual(look);
+  expect(await pegasus.hostsLists()).toEqual([USERS_LIST, USERS_LIST]);
+  expect(await pegasus.configs()).toEqual(originals);
+}
 
 const CRASH = "got signal id: 11";
 

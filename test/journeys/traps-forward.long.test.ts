@@ -89,26 +89,15 @@ test("the leader has no snapshot: its logs are folded from the first on, and an 
   }
 });
 
-test("the newest pair is not enough: all logs since the only snapshot come along; strays do not", async () => {
+test("the newest snapshot is truncated: that is said, and the oldest is taken with all logs since; strays are not", async () => {
   const { leader, logs, snapshots } = await busyLeader();
   const before = await readTree(oldServers());
-  const newest = snapshots[snapshots.length - 1] ?? "";
+  const [oldest = "", ...between] = snapshots;
+  const newest = between.pop() ?? "";
   // Copies that a colleague may have left behind. A server that finds them would load them.
   await scene.on(leader, `cp ${newest} ${DATA}/snapshot.ffffffffff.bak; cp ${newest} ${DATA}/snapshot.`);
-  await scene.on(leader, `rm ${snapshots.slice(1).join(" ")}`);
-  expect(logs.filter((log) => zxidOf(log) > zxidOf(snapshots[0] ?? "")).length).toBeGreaterThan(1);
-
-  expect(await scene.forward()).toMatchObject({ failed: "" });
-
-  expect(await readTree(newServers())).toEqual(before);
-});
-
-test("the newest snapshot is truncated: an older one is taken, with its logs, and that is said", async () => {
-  const { leader, snapshots } = await busyLeader();
-  const before = await readTree(oldServers());
-  const newest = snapshots[snapshots.length - 1] ?? "";
-  expect(snapshots.length).toBeGreaterThan(1);
-  await scene.on(leader, `truncate -s -100 ${newest}`);
+  await scene.on(leader, `rm -f ${between.join(" ")}; truncate -s -100 ${newest}`);
+  expect(logs.filter((log) => zxidOf(log) > zxidOf(oldest)).length).toBeGreaterThan(1);
 
   const { said, failed } = await scene.forward();
 
