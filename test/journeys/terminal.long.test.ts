@@ -1,10 +1,10 @@
 /**
  * What a person sees on the screen: the review, ^C during the pause, the run that continues, the way back and the end.
- * Each time the last screen says what the state is and what to type next. In between there are two operators, and one who
- * disappears: the lock, a CLI that is killed alone, and `pulumi cancel`.
+ * Each time the last screen says what the state is and what to type next. In between, a second operator meets the lock,
+ * and a CLI is killed alone.
  *
- * Each command runs once, in a terminal of 100 columns. Pulumi records it, and shows it again in a narrow and in a wide
- * one.
+ * A command whose screen we check runs once, in a terminal of 100 columns. Pulumi records it, and shows it again in a
+ * narrow and in a wide one.
  */
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -21,7 +21,7 @@ import { useStage } from "./harness/stage";
 
 const WIDTHS = [80, 100, 160];
 const ROWS = 50;
-/** While this file exists on a host, its old server does not stop and its ClickHouse is not restarted. So a run waits there. */
+/** While this file exists on a host, a run waits there: before it stops an old server, or restarts ClickHouse. */
 const HOLD = "/root/hold";
 /** A provider checks once a second whether its engine is still there. */
 const PROVIDER_GONE_WITHIN_MS = 20_000;

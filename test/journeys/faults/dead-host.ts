@@ -9,10 +9,9 @@ export const DEAD_ON_THE_WAY_FORWARD: Faults = {
     scene,
   ) {
     const name = (await scene.oldLeader()) === "zk-old1" ? "zk-old2" : "zk-old1";
-    const told = await scene.moveWhile("target", /bring the rest of/, async () => {
-      await scene.lab.host(name).kill();
-      await scene.lab.host("zk-new3").kill();
-    });
+    const told = await scene.moveWhile("target", /bring the rest of/, () =>
+      scene.cutPower([name, "zk-new3"]),
+    );
     expect(told.failed).toContain("zk-new3");
     expect(told.failed).toContain("the source serves again");
     expect(told.said).toContain(`${name}  could not start; continuing without it`);
