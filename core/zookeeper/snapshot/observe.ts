@@ -89,19 +89,10 @@ export async function chooseAnyhow(
     (a, b) => (a === undefined || b.lastZxid > a.lastZxid ? b : a),
     undefined,
   );
-  if (!best) {
-    return {
-      complaints: [
-        ...judged.map(({ server, files }) => ({
-          where: server.name,
-          found: files.kind === "usable" ? "usable files" : files.why,
-          expected: "a snapshot and logs that can be read",
-          next: "Start a host whose disk is intact.",
-        })),
-        ...complainUnreachable(facts),
-      ],
-    };
-  }
+  const unusable = judged.flatMap(({ server, files }) =>
+    files.kind === "usable" ? [] : [complainUnusable(server, files.why, leader?.server)],
+  );
+  if (!best) return { complaints: [...unusable, ...complainUnreachable(facts)] };
   const origin = {
     from: best.server,
     fromIs: `last zxid ${showZxid(best.lastZxid)}`,
@@ -111,7 +102,9 @@ export async function chooseAnyhow(
   if (usable.length >= needed || acceptDataLoss) return { origin, complaints: [] };
   const missing = side.servers.filter(({ name }) => !usable.some((one) => one.server.name === name));
   return {
+    origin,
     complaints: [
+      ...unusable,
       {
         where: missing.map((server) => server.name).join(", "),
         found: `${usable.length} usable disk${usable.length === 1 ? "" : "s"} of ${side.servers.length} (${best.server.name}, ${origin.fromIs})`,
@@ -121,6 +114,22 @@ export async function chooseAnyhow(
           `every write acknowledged after zxid ${showZxid(best.lastZxid)} would be lost, and none up to it.`,
       },
     ],
+  };
+}
+
+/**
+ * A follower of 3.7.1 whose sync with the leader fails may log transactions twice. Such a break no longer matters once
+ * a snapshot covers it, and each new leader writes one (`ZooKeeperServer.loadData`).
+ * @param leader if the ensemble serves
+ */
+function complainUnusable(server: Server, why: string, leader: Server | undefined): Complaint {
+  return {
+    where: server.name,
+    found: why,
+    expected: "a snapshot and logs that can be read",
+    next: leader
+      ? `The ensemble serves, so nothing has to be lost. Restart ZooKeeper on ${leader.name}: the next leader writes a new snapshot. Then run the same command again.`
+      : "Start a host whose disk is intact.",
   };
 }
 
