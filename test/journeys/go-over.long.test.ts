@@ -35,7 +35,7 @@ async function expectRows(): Promise<void> {
   for (const { name } of scene.lab.clickhouse) expect(await scene.on(name, "nft list ruleset")).toBe("");
 }
 
-test("it writes on the new servers before it is restarted, there and back", async () => {
+test("it writes on the new servers before it is restarted, there and back by destroy", async () => {
   const startOf = () => scene.on("ck1", "stat -c %Y /proc/$(cat /run/clickhouse-server.pid)");
   const before = await startOf();
   const moved = await scene.up(desired(), diesAt(/edit .*metrika/));
@@ -46,8 +46,9 @@ test("it writes on the new servers before it is restarted, there and back", asyn
   expect(await scene.up(desired())).toMatchObject({ failed: "" });
   expect(await startOf()).not.toBe(before);
   await expectRows();
-  const back = await scene.up(desired((args) => (args["active"] = "source")));
+  const back = await scene.destroy(desired());
   expect(back).toMatchObject({ failed: "", said: expect.stringMatching(/without a restart/) });
+  expect(back.said).toMatch(/follow zk-new\d live until nothing is missing/);
   await expectRows();
 });
 

@@ -55,9 +55,7 @@ test.each(languages)("%s: there and back, and nothing acknowledged is missing", 
   expect(outputs).toMatchObject({ activeSide: "target", connectString: stage.lab.inventory.new });
   await stage.expectComplete("new");
 
-  const back = await pulumi("destroy", "--yes", "--skip-preview");
-  expectDone(back);
-  expect(back.stdout).toMatch(/follow zk-new\d live until nothing is missing/);
+  expectDone(await pulumi("destroy", "--yes", "--skip-preview"));
   await stage.expectComplete("old");
 });
 
