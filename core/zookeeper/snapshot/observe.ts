@@ -118,7 +118,7 @@ export async function chooseAnyhow(
 }
 
 /**
- * A follower of 3.7.1 whose sync with the leader fails may log transactions twice. Such a break no longer matters once
+ * A follower of 3.7.1 that rejoins its ensemble under load may log transactions twice. Such a break no longer matters once
  * a snapshot covers it, and each new leader writes one (`ZooKeeperServer.loadData`).
  * @param leader if the ensemble serves
  */
