@@ -4,14 +4,13 @@
  */
 import { connectZooKeeper } from "../../core/transports/zkwire";
 import { dialDirectly } from "./direct/dial";
-import { Scene } from "./direct/scene";
+import { OLD_SERVER, Scene } from "./direct/scene";
 import { readTree, withZooKeeper, write } from "./direct/tree";
 import { modeOf, untilQuorum } from "../../lab/old-zookeeper";
 import { until } from "../../lab/wait";
 
 const DATA = "/opt/zookeeper/data/version-2";
 const LOGS = "/opt/zookeeper/log/version-2";
-const OLD_SERVER = "/opt/zookeeper-3.4.14/bin/zkServer.sh";
 /** The most transactions between two snapshots of an old server. */
 const SNAP_COUNT = 200;
 

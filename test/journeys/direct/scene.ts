@@ -31,6 +31,9 @@ interface SceneOptions extends LabOptions {
   readonly metrics?: boolean;
 }
 
+/** The script that starts and stops an old server of the default version. */
+export const OLD_SERVER = "/opt/zookeeper-3.4.14/bin/zkServer.sh";
+
 const INSTALLED = "direct-installed";
 
 export class Scene {

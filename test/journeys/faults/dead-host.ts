@@ -2,7 +2,8 @@
 import { modeOf, untilQuorum } from "../../../lab/old-zookeeper";
 import { until } from "../../../lab/wait";
 import { diesAt, within } from "../direct/faults";
-import { OLD_SERVER, type FaultScene, type Faults } from "./scene";
+import { OLD_SERVER } from "../direct/scene";
+import type { FaultScene, Faults } from "./scene";
 
 export const DEAD_ON_THE_WAY_FORWARD: Faults = {
   async "an old server dies for good after the fence: the move is taken back without it, and nothing is left to settle"(

@@ -8,8 +8,9 @@ import { capture, must } from "../../../lab/shell";
 import { until } from "../../../lab/wait";
 import { setOperatorClock } from "../../operator-clock";
 import { expectSaid, happening, within } from "../direct/faults";
+import { OLD_SERVER } from "../direct/scene";
 import { giveClocks, setHostClock } from "./host-clock";
-import { OLD_SERVER, type Faults } from "./scene";
+import type { Faults } from "./scene";
 
 const HOUR_MS = 3_600_000;
 const NEW_SERVER = "/opt/zookeeper/apache-zookeeper-3.7.1-bin/bin/zkServer.sh";

@@ -9,8 +9,6 @@ import { happening, within } from "../direct/faults";
 import { Scene, type Told } from "../direct/scene";
 import { readTree, write, type Tree } from "../direct/tree";
 
-export const OLD_SERVER = "/opt/zookeeper-3.4.14/bin/zkServer.sh";
-
 /** Tests by their names. */
 export type Faults = Readonly<Record<string, (scene: FaultScene) => Promise<void>>>;
 
