@@ -1,13 +1,24 @@
 /** A real server folds a staged set into one snapshot. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdirSync } from "node:fs";
+import { createReadStream, mkdirSync, writeFileSync } from "node:fs";
+import { drain } from "../../core/zookeeper/files/drain";
+import { unread, walkLog } from "../../core/zookeeper/files/log";
+import { FRAME_BYTES } from "../../core/zookeeper/files/log-end";
+import { describeSnapshot } from "../../core/zookeeper/files/refit-snapshot";
 import { foldOffline } from "../../core/zookeeper/snapshot/offline-start";
 import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/side";
+import { inChunks, logOf, recorded } from "../unit/zookeeper/files/recorded";
 import { sshScene } from "./ssh-scene";
 import { releaseOf } from "./zookeeper";
 
 const scene = sshScene();
+const LIMITS = { runAs: "root", maxHeap: "128m", juteMaxBuffer: DEFAULT_JUTE_MAX_BUFFER, trustEmpty: true };
+
+let home: string;
+beforeAll(() => {
+  home = releaseOf("3.7.1", scene.path("."));
+});
 
 /** Holds a port as an outgoing connection does: bound, but not listening. Node itself would share the port. */
 const HOLD_PORT = `
@@ -20,17 +31,37 @@ sys.stdin.read()`;
 test("a connection of somebody else has the port that the server would take", async () => {
   const folder = scene.path("staging");
   mkdirSync(folder);
-  const home = releaseOf("3.7.1", scene.path("."));
   // foldOffline starts at this port to look for one on which nobody listens.
   const port = 20_000 + (process.pid % 20_000);
   const holder = spawn("python3", ["-c", HOLD_PORT, String(port)], { stdio: ["pipe", "pipe", "inherit"] });
   await once(holder.stdout, "data");
   try {
-    const limits = { maxHeap: "128m", juteMaxBuffer: DEFAULT_JUTE_MAX_BUFFER, trustEmpty: true };
-    const empty = { folder, home, runAs: "root", settings: [], lastZxid: 0n };
-    expect(await foldOffline(scene.zk1, { ...limits, ...empty })).toMatch(/snapshot\.0$/);
+    const empty = { folder, home, settings: [], lastZxid: 0n };
+    expect(await foldOffline(scene.zk1, { ...LIMITS, ...empty })).toMatch(/snapshot\.0$/);
   } finally {
     holder.stdin.end();
     await once(holder, "exit");
   }
+});
+
+test("a log that repeats transactions gives the same tree as one that has each of them once", async () => {
+  const records: Buffer[] = [];
+  for (const name of ["log.1", "log.3a"]) {
+    const log = recorded("3.7.1", name);
+    const keep = (payload: Buffer, at: number) =>
+      records.push(log.subarray(at, at + FRAME_BYTES + payload.length + 1));
+    await drain(walkLog(unread(name), inChunks(log), keep));
+  }
+  const treeOf = async (name: string, log: readonly Buffer[]) => {
+    const folder = scene.path(name);
+    mkdirSync(`${folder}/log/version-2`, { recursive: true });
+    writeFileSync(`${folder}/log/version-2/log.1`, Buffer.concat([logOf(), ...log]));
+    const set = { folder, home, settings: ["extendedTypesEnabled=true"], lastZxid: BigInt(records.length) };
+    const path = await foldOffline(scene.zk1, { ...LIMITS, ...set });
+    return (await describeSnapshot(path, createReadStream(path))).summary;
+  };
+
+  const tree = await treeOf("once", records);
+  expect(tree.znodes).toBe(70);
+  expect(await treeOf("twice", [...records.slice(0, 70), ...records.slice(10)])).toEqual(tree);
 });

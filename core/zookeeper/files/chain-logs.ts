@@ -7,6 +7,7 @@
  * it only if the next log continues with exactly the next zxid, because then nothing can be missing.
  */
 import type { Complaint } from "../../engine/errors";
+import { breaksIn } from "./breaks";
 import { parseFileName, showZxid } from "./file-name";
 import type { LogVerdict } from "./log";
 import { counterOf, zxidOrder } from "./zxid-order";
@@ -94,9 +95,9 @@ class Chaining {
       return;
     }
     this.join(name, firstZxid, lastZxid);
-    for (const step of verdict.steps) {
+    for (const step of breaksIn(verdict)) {
       const harmless = (step.after > step.found ? step.after : step.found) <= this.start.zxid + 1n;
-      if (step.kind === "new-epoch" || harmless) continue;
+      if (harmless) continue;
       const found = `${showZxid(step.found)} directly after ${showZxid(step.after)} at byte ${step.offset}`;
       this.complain(name, found, "zxids without a gap");
     }

@@ -118,8 +118,8 @@ export async function chooseAnyhow(
 }
 
 /**
- * A follower of 3.7.1 that rejoins its ensemble under load may log transactions twice. Such a break no longer matters once
- * a snapshot covers it, and each new leader writes one (`ZooKeeperServer.loadData`).
+ * A break in a log no longer matters once a snapshot covers it, and each new leader writes one
+ * (`ZooKeeperServer.loadData`).
  * @param leader if the ensemble serves
  */
 function complainUnusable(server: Server, why: string, leader: Server | undefined): Complaint {

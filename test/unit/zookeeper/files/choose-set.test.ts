@@ -175,6 +175,32 @@ describe("epochs", () => {
   });
 });
 
+describe("a log that goes back", () => {
+  const E2 = 0x2_0000_0000n;
+  const chosen = async (...zxids: bigint[]) => choose([whole(0n)], [await log(logOf(...zxids))]);
+
+  it.each([
+    ["one transaction", [1n, 2n, 2n, 3n], 3n],
+    ["several, at its end", [1n, 2n, 3n, 2n, 3n], 3n],
+    ["the same ones twice", [1n, 2n, 2n, 3n, 4n, 2n, 3n, 4n, 5n], 5n],
+    ["a change of epoch", [1n, 2n, E2 + 1n, E2 + 2n, 2n, E2 + 1n, E2 + 2n, E2 + 3n], E2 + 3n],
+  ])("is accepted if it repeats %s", async (_, zxids, lastZxid) => {
+    expect(await chosen(...zxids)).toMatchObject({ lastZxid });
+  });
+
+  it.each([
+    ["ends before it has caught up", [1n, 2n, 3n, 4n, 2n, 3n], "0x2 directly after 0x4"],
+    ["leaves one out", [1n, 2n, 3n, 4n, 2n, 4n, 5n], "0x4 directly after 0x2"],
+    ["leaves out the end of an epoch", [1n, 2n, E2 + 1n, 1n, E2 + 1n], "0x200000001 directly after 0x1"],
+    ["gives up an epoch", [1n, 2n, E2 + 1n, 2n, 0x3_0000_0001n], "0x300000001 directly after 0x2"],
+    ["adds one to an old epoch", [1n, 2n, E2 + 1n, 2n, 3n, E2 + 1n], "0x200000001 directly after 0x3"],
+    ["adds one and goes back again", [1n, 2n, E2 + 1n, 2n, 3n, 2n, E2 + 1n], "0x2 directly after 0x3"],
+    ["starts at one that it never had", [1n, 2n, E2 + 1n, 3n, E2 + 1n], "0x3 directly after 0x200000001"],
+  ])("is refused if it %s", async (_, zxids, found) => {
+    expect(await chosen(...zxids)).toContain(found);
+  });
+});
+
 it("needs a snapshot unless the logs begin with the very first transaction", async () => {
   const young = choose([], [await log(range(0x1_0000_0001n, 0x1_0000_0005n))]);
   expect(young).toMatchObject({ trustEmpty: true, snapshot: undefined, lastZxid: 0x1_0000_0005n });

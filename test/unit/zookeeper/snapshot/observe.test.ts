@@ -84,11 +84,11 @@ describe("the way back", () => {
     expect(said(choice.complaints)).toContainEqual(expect.stringContaining("found no snapshot and no log"));
   });
 
-  test("transactions twice in the logs of the leader and a follower: both say so, and how to lose nothing", async () => {
+  test("a gap in the logs of the leader and a follower: both say so, and how to lose nothing", async () => {
     const world = new World(source.servers.map(({ name }) => name));
     const logs = [{ name: "log.1", bytes: 100 }];
     const servers = facts().servers.map(({ server, seen }) => {
-      const log = server.name === "zk-old3" ? logOf(1n, 2n, 3n) : logOf(1n, 2n, 2n, 3n);
+      const log = server.name === "zk-old3" ? logOf(1n, 2n, 3n) : logOf(1n, 3n);
       Object.assign(world.host(server.name), {
         answer: () => "100 log.1\n",
         readStream: async () => Readable.from([log]),
@@ -98,8 +98,8 @@ describe("the way back", () => {
     const choice = await chooseAnyhow(world, source, { ...facts({ servers }), acceptDataLoss: false });
     expect(choice.origin?.from.name).toBe("zk-old3");
     expect(said(choice.complaints)).toEqual([
-      expect.stringMatching(/^zk-old1: .*log\.1: 0x2 directly after 0x2 .*Restart ZooKeeper on zk-old2/),
-      expect.stringMatching(/^zk-old2: .*log\.1: 0x2 directly after 0x2 .*Restart ZooKeeper on zk-old2/),
+      expect.stringMatching(/^zk-old1: .*log\.1: 0x3 directly after 0x1 .*Restart ZooKeeper on zk-old2/),
+      expect.stringMatching(/^zk-old2: .*log\.1: 0x3 directly after 0x1 .*Restart ZooKeeper on zk-old2/),
       expect.stringMatching(/^zk-old1, zk-old2: found 1 usable disk of 3 \(zk-old3, /),
     ]);
   });
