@@ -6,6 +6,8 @@
  * that nobody may touch. Lab hosts have no systemd, so a script at a fixed path starts and stops the server.
  */
 import { readFileSync } from "node:fs";
+import { directlyTo } from "../core/transports/direct";
+import { endpointOn, removeTree } from "../core/zookeeper/tree";
 import { CLICKHOUSE_UID, type Disk } from "./disk";
 import * as layout from "./layout";
 import { until } from "./wait";
@@ -50,29 +52,52 @@ export async function untilWritable(hosts: readonly layout.HostSpec[]): Promise<
 }
 
 /**
- * Creates the lab's tables, on all replicas in parallel, and in order on each replica.
+ * Creates the lab's tables. The replicas take turns on each table, so that they do not compete for its znodes.
  *
  * Every statement is retried, because a server that answers may still end. We have seen that after a boot on a busy
  * machine, in the middle of the server's next answer. Its keeper starts it again.
  */
-export async function createTables(hosts: readonly layout.HostSpec[]): Promise<void> {
+export async function createTables(
+  hosts: readonly layout.HostSpec[],
+  old: readonly layout.HostSpec[],
+): Promise<void> {
   await Promise.all(
-    hosts.map(async (host) => {
-      const done = (sql: string) =>
-        until(`${host.name}: ${sql}`, async () => {
-          await query(host, sql);
-          return undefined;
-        });
-      await done("SELECT count() FROM system.zookeeper WHERE path = '/'");
-      await done("CREATE DATABASE IF NOT EXISTS lab");
-      for (const table of TABLES) {
-        await done(
-          `CREATE TABLE IF NOT EXISTS lab.${table} (${TABLE_COLUMNS}) ENGINE = ReplicatedMergeTree` +
-            `('/clickhouse/tables/{layer}-{shard}/${table}', '{replica}') PARTITION BY day ORDER BY (writer, id)`,
-        );
-      }
+    hosts.map((host) =>
+      until(`${host.name}: the database is created`, async () => {
+        await query(host, "SELECT count() FROM system.zookeeper WHERE path = '/'");
+        await query(host, "CREATE DATABASE IF NOT EXISTS lab");
+        return undefined;
+      }),
+    ),
+  );
+  await Promise.all(
+    TABLES.map(async (table) => {
+      for (const host of hosts)
+        await until(`${host.name}: lab.${table} is created`, () => createTable(host, table, old));
     }),
   );
+}
+
+/**
+ * An interrupted CREATE can leave the replica's znodes without a table. ClickHouse then refuses every further try, so we
+ * remove them.
+ * @returns why it has to be tried again
+ */
+async function createTable(host: layout.HostSpec, table: string, old: readonly layout.HostSpec[]) {
+  try {
+    await query(
+      host,
+      `CREATE TABLE IF NOT EXISTS lab.${table} (${TABLE_COLUMNS}) ENGINE = ReplicatedMergeTree` +
+        `('/clickhouse/tables/{layer}-{shard}/${table}', '{replica}') PARTITION BY day ORDER BY (writer, id)`,
+    );
+    return undefined;
+  } catch (error) {
+    const left = /Replica (\S+) already exists/.exec(String(error))?.[1];
+    if (left === undefined) throw error;
+    const servers = old.map(({ address }) => ({ host: directlyTo(address), port: layout.ZK_CLIENT_PORT }));
+    await removeTree(endpointOn({ name: "the old ensemble", servers }), [left]);
+    return String(error);
+  }
 }
 
 /**
@@ -160,6 +185,9 @@ const SERVICE = `#!/bin/sh
 # It keeps the server running as its systemd unit does (Restart=always): 18.16 ends by itself when it finds no
 # ZooKeeper at its start, and has to be there again once there is one. It may also hang then, and ignore SIGTERM. So a
 # server that has not ended after half a minute is killed, as systemd does it (TimeoutStopSec).
+#
+# As with systemd, commands run one after the other. A move may start the server at the same moment as the boot does, and
+# nobody could stop a second server.
 keeper=/run/clickhouse-keeper.pid
 server=/run/clickhouse-server.pid
 alive() { [ -s "$1" ] && kill -0 "$(cat "$1")" 2>/dev/null; }
@@ -171,6 +199,7 @@ keep() {
     setpriv --reuid clickhouse --regid clickhouse --clear-groups env HOME=/var/lib/clickhouse \\
       /usr/sbin/clickhouse-server --config-file=/etc/clickhouse-server/config.xml &
     child=$!
+    [ -z "$stopping" ] || kill "$child"
     echo "$child" >"$server"
     # A signal ends wait before the server has ended.
     while kill -0 "$child" 2>/dev/null; do wait "$child"; done
@@ -180,7 +209,7 @@ keep() {
 }
 start() {
   if alive "$keeper"; then echo "clickhouse-server already runs: $(cat "$server")"; return 0; fi
-  setsid "$0" keep >>/var/log/clickhouse-server/stdout.log 2>&1 </dev/null &
+  setsid "$0" keep >>/var/log/clickhouse-server/stdout.log 2>&1 </dev/null 9>&- &
   echo $! >"$keeper"
   echo "started clickhouse-server"
 }
@@ -197,10 +226,11 @@ stop() {
   done
   echo "stopped clickhouse-server"
 }
+lock() { exec 9>/run/clickhouse-service.lock && flock 9; }
 case "$1" in
-  start) start ;;
-  stop) stop ;;
-  restart) stop && start ;;
+  start) lock && start ;;
+  stop) lock && stop ;;
+  restart) lock && stop && start ;;
   status) if alive "$server"; then echo "running: $(cat "$server")"; else echo "not running"; exit 3; fi ;;
   keep) keep ;;
   *) echo "usage: $0 start|stop|restart|status" >&2; exit 2 ;;

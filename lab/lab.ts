@@ -65,7 +65,7 @@ export async function bootLab(options: LabOptions = {}): Promise<Lab> {
   await untilQuorum(lab.oldEnsemble);
   say(`old ensemble: ${assets.source.version} serves at ${lab.inventory.old}`);
   await Promise.all([
-    createTables(clickhouse).then(
+    createTables(clickhouse, lab.oldEnsemble).then(
       () => clickhouse.length > 0 && say("ClickHouse: tables created on both replicas"),
     ),
     znodes > 0 &&
