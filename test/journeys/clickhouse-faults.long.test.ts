@@ -20,7 +20,7 @@ import {
   within,
 } from "./direct/faults";
 import { expectRowsOf, insertRow } from "./direct/rows";
-import { Scene } from "./direct/scene";
+import { OLD_SERVER, Scene } from "./direct/scene";
 
 let scene: Scene;
 beforeAll(async () => {
@@ -112,7 +112,7 @@ describe("what is left takes a write after the copy: refused, and the way back h
           `${name}: its server has ended`,
           async () => (await scene.on(name, "pgrep -x java || true")) || undefined,
         );
-        await scene.startAllTheSame(name, "/opt/zookeeper-3.4.14/bin/zkServer.sh start");
+        await scene.startAllTheSame(name, `${OLD_SERVER} start`);
       }
       await untilQuorum(scene.lab.oldEnsemble);
     });

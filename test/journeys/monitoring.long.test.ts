@@ -13,7 +13,7 @@ import { until } from "../../lab/wait";
 import { both } from "../unit/monitoring/desired";
 import { everyQuery, namesAnswered, namesIn } from "../unit/monitoring/names";
 import { Prometheus, PROMETHEUS_HOST } from "./direct/prometheus";
-import { Scene } from "./direct/scene";
+import { OLD_SERVER, Scene } from "./direct/scene";
 import { withZooKeeper, write } from "./direct/tree";
 
 let scene: Scene;
@@ -120,9 +120,7 @@ test("files that promtool refuses are not left on the host, and the ones before 
 
 test("an old server is started again, and a client is left on it", async () => {
   const old = scene.lab.oldEnsemble;
-  await Promise.all(
-    old.map(({ name }) => scene.startAllTheSame(name, "/opt/zookeeper-3.4.14/bin/zkServer.sh start")),
-  );
+  await Promise.all(old.map(({ name }) => scene.startAllTheSame(name, `${OLD_SERVER} start`)));
   await untilCounts({ "zookeeper_srvr_up == 1": 3 });
   const alerts = await withZooKeeper(scene.lab.inventory.old, async (session) => {
     await session.create("/left-behind", "");
@@ -130,7 +128,7 @@ test("an old server is started again, and a client is left on it", async () => {
   });
   expect(alerts.get("ZooKeeperStoppedServerRuns")).toEqual(old.map(({ name }) => name).sort());
   expect(alerts.get("ZooKeeperClientOnUnusedEnsemble")).toHaveLength(1);
-  await Promise.all(old.map(({ name }) => scene.on(name, "/opt/zookeeper-3.4.14/bin/zkServer.sh stop")));
+  await Promise.all(old.map(({ name }) => scene.on(name, `${OLD_SERVER} stop`)));
 });
 
 test("a disk of a server fills up", async () => {
