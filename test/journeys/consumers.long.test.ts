@@ -14,7 +14,7 @@ import { METRIKA_XML, query, untilWritable } from "../../lab/clickhouse";
 import { modeOf, untilQuorum } from "../../lab/old-zookeeper";
 import type { Arguments } from "../../lab/arguments";
 import type { LabHost } from "../../lab/host";
-import { happening } from "./direct/faults";
+import { betweenSteps } from "./direct/faults";
 import { expectRowsOf, insertRow } from "./direct/rows";
 import { Scene, tell, type Told } from "./direct/scene";
 import { readTree, withZooKeeper, write } from "./direct/tree";
@@ -51,7 +51,7 @@ const addresses = (servers: readonly { address: string }[]) => servers.map(({ ad
 
 /** A move forward. Once the source is stopped, a target host loses its power. */
 const forwardLosing = (victim: LabHost) =>
-  happening(
+  betweenSteps(
     (onLine) => scene.forward(desired(), onLine),
     /stop \(leader\)/,
     () => victim.kill(),

@@ -70,10 +70,12 @@ test.each<[Method, ActiveSide, string]>([
     const dead = names.split(" ");
     await Promise.all(dead.map(begin));
 
-    expect(await within(pegasus.scene.up(by(method, active)))).toMatchObject({ failed: "" });
-    await pegasus.expectOn(active === "target" ? "new" : "old", before);
-
-    for (const name of dead) await end(name);
+    try {
+      expect(await within(pegasus.scene.up(by(method, active)))).toMatchObject({ failed: "" });
+      await pegasus.expectOn(active === "target" ? "new" : "old", before);
+    } finally {
+      for (const name of dead) await end(name);
+    }
     if (active === "source") expect(await pegasus.configs()).toEqual(originals);
   },
 );

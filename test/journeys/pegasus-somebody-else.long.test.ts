@@ -6,14 +6,14 @@
 import type { ActiveSide } from "../../core/engine/operation";
 import { connectZooKeeper } from "../../core/transports/zkwire";
 import type { HostSpec } from "../../lab/layout";
-import { PEGASUS_ROOT, PEGASUS_SERVICE } from "../../lab/pegasus-hosts";
+import { PEGASUS_ROOT } from "../../lab/pegasus-hosts";
 import { until } from "../../lab/wait";
 import { dialDirectly } from "./direct/dial";
 import {
+  betweenSteps,
   cutOffFromOperator,
   diesAt,
   expectSaid,
-  happening,
   reconnectToOperator,
   within,
 } from "./direct/faults";
@@ -45,7 +45,7 @@ test.each<[Method, ActiveSide, RegExp]>([
     const table = `by_${method}_to_${active}`;
     const left = active === "target" ? "old" : "new";
 
-    const told = await happening(
+    const told = await betweenSteps(
       (onLine) => pegasus.scene.up(desired, onLine),
       line,
       () => cut["loses its power"].begin("pg-meta2"),
@@ -66,7 +66,7 @@ test("a run that starts over gives back the level of before, not the one that it
   const desired = by("copy", "source");
   const { primary, backup } = await pegasus.leader();
 
-  const told = await happening(
+  const told = await betweenSteps(
     (onLine) => pegasus.scene.up(desired, onLine),
     /set_meta_level blind/,
     () => cutOffFromOperator(pegasus.scene, primary),
@@ -133,20 +133,10 @@ test("a meta is started before it shall recover: the run starts over, and keeps 
 // A recovery would be refused from here on, because it would restore the dropped table.
 test("a table that somebody drops once it is recorded stops the repointing, until that is said to be wanted", async () => {
   await make("to_be_dropped");
-  const onMetas = (script: string) =>
-    Promise.all(pegasus.metas.map(({ name }) => pegasus.scene.on(name, script)));
-  await onMetas("touch /root/hold");
-  const held = pegasus.desired("copy", (consumer) => {
-    consumer["stop"] = `while [ -e /root/hold ]; do sleep 0.05; done; ${PEGASUS_SERVICE} stop`;
-    consumer["healthTimeoutSeconds"] = 30;
-  });
-  const told = await happening(
-    (onLine) => pegasus.scene.up({ ...held, active: "target" }, onLine),
+  const told = await betweenSteps(
+    (onLine) => pegasus.scene.up(by("copy", "target"), onLine),
     /ls -a -d into the journal/,
-    async () => {
-      await pegasus.shell("drop to_be_dropped");
-      await onMetas("rm /root/hold");
-    },
+    () => pegasus.shell("drop to_be_dropped"),
   );
   expect(told.failed).toMatch(/table to_be_dropped .* is gone.*acceptLost: true/);
 
@@ -209,7 +199,7 @@ test("made by a meta that was started there after the cluster was recorded: noth
 });
 
 test("made by a meta whose file was edited before a repointing failed: going back brings it along", async () => {
-  const told = await happening(
+  const told = await betweenSteps(
     (onLine) => pegasus.scene.up(by("copy", "target"), onLine),
     /copy again/,
     () => cut["loses its power"].begin("pg-meta2"),

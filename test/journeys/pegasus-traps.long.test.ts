@@ -16,24 +16,19 @@ import {
 import { untilQuorum } from "../../lab/old-zookeeper";
 import { until } from "../../lab/wait";
 import { dialDirectly } from "./direct/dial";
+import { betweenSteps } from "./direct/faults";
 import { PegasusScene, type ClusterLook, type Method } from "./direct/pegasus";
-import type { Told } from "./direct/scene";
 
-/**
- * Wraps Pegasus's shell. WORD is the first word of a command. Waits while /root/hold-WORD exists. If /root/say-WORD
- * exists, prints it instead of running the command.
- */
+/** Wraps Pegasus's shell. If /root/say-WORD exists, prints it instead of running a command that begins with WORD. */
 const SHELL = `#!/bin/sh
 command=$(cat)
 word=\${command%%[!a-z_]*}
-while [ -e "/root/hold-$word" ]; do sleep 0.05; done
 [ -e "/root/say-$word" ] && exec cat "/root/say-$word"
 printf '%s\\n' "$command" | ${PEGASUS_RUN} shell "$@"
 `;
-/** Records the configuration with which a meta server is started. Waits while /root/hold-start exists. */
+/** Records the configuration with which a meta server is started. */
 const START = `#!/bin/sh
 sed -n -E 's/^ *(hosts_list|recover_from_replica_server) *= *//p' ${PEGASUS_CONFIG} | xargs echo >>/root/starts
-while [ -e /root/hold-start ]; do sleep 0.05; done
 exec ${PEGASUS_SERVICE} start
 `;
 
@@ -43,13 +38,14 @@ let originals: string[];
 
 beforeAll(async () => {
   pegasus = await PegasusScene.open("pegasus-single");
-  const put = 'printf %s "$1" >/root/gate-shell; printf %s "$2" >/root/gate-start; chmod +x /root/gate-*';
+  const put =
+    'printf %s "$1" >/root/wrapped-shell; printf %s "$2" >/root/wrapped-start; chmod +x /root/wrapped-*';
   await onMetas(put, SHELL, START);
   before = await pegasus.look();
   originals = await pegasus.configs();
 });
 afterAll(() => pegasus?.close());
-beforeEach(() => onMetas("rm -f /root/starts /root/hold-* /root/say-*"));
+beforeEach(() => onMetas("rm -f /root/starts /root/say-*"));
 afterEach(async () => {
   expect(await pegasus.look()).toEqual(before);
   const old = pegasus.ensemble("old");
@@ -57,31 +53,14 @@ afterEach(async () => {
   expect(await pegasus.configs()).toEqual(originals);
 });
 
-const gated = (method: Method, change: (consumer: Record<string, unknown>) => void = () => undefined) =>
+const wrapped = (method: Method, change: (consumer: Record<string, unknown>) => void = () => undefined) =>
   pegasus.desired(method, (consumer) => {
-    const shell = `/root/gate-shell --cluster ${metaList(pegasus.lab.specs)}`;
-    Object.assign(consumer, { shell, start: "/root/gate-start" });
+    const shell = `/root/wrapped-shell --cluster ${metaList(pegasus.lab.specs)}`;
+    Object.assign(consumer, { shell, start: "/root/wrapped-start" });
     change(consumer);
   });
 const onMetas = (script: string, ...args: string[]) =>
   Promise.all(pegasus.metas.map(({ name }) => pegasus.scene.on(name, script, ...args)));
-const hold = (word: string) => onMetas(`touch /root/hold-${word}`);
-const release = (word: string) => onMetas(`rm -f /root/hold-${word}`);
-
-/** Calls `run`, and starts `act` beside it when a line matches `trigger`. */
-async function during(
-  run: (onLine: (line: string) => void) => Promise<Told>,
-  trigger: RegExp,
-  act: () => Promise<unknown>,
-): Promise<Told> {
-  let acting: Promise<unknown> | undefined;
-  const told = await run((line) => {
-    if (trigger.test(line)) acting ??= act();
-  });
-  if (!acting) throw new Error(`nothing said ${String(trigger)}:\n${told.said}\n${told.failed}`);
-  await acting;
-  return told;
-}
 
 const up = (desired: MigrationDesired) => (onLine?: (line: string) => void) =>
   pegasus.scene.up(desired, onLine);
@@ -112,7 +91,7 @@ test.each(["copy", "recover"] as const)(
     await pegasus.service("pg-rep3", "stop");
     await untilNodeIs("UNALIVE", "pg-rep3");
 
-    const { failed } = await pegasus.scene.up(gated(method));
+    const { failed } = await pegasus.scene.up(wrapped(method));
 
     expect(failed).toContain("replica server pg-rep3:34801 is UNALIVE");
     expect(failed).toContain("expected every node ALIVE and every partition fully healthy");
@@ -125,13 +104,13 @@ test.each(["copy", "recover"] as const)(
 
 test("a shell that prints an error and ends with 0: refused before, or taken back", async () => {
   await sayInstead("cluster_info", "list nodes failed, error=ERR_NETWORK_FAILURE");
-  expect((await pegasus.scene.up(gated("copy"))).failed).toContain(
+  expect((await pegasus.scene.up(wrapped("copy"))).failed).toContain(
     "list nodes failed, error=ERR_NETWORK_FAILURE",
   );
   await sayAgain("cluster_info");
 
   await sayInstead("set_meta_level", "control meta level got error ERR_TIMEOUT");
-  const { failed } = await pegasus.scene.up(gated("copy"));
+  const { failed } = await pegasus.scene.up(wrapped("copy"));
   expect(failed).toContain("set_meta_level blind: control meta level got error ERR_TIMEOUT");
   expect(failed).toContain("No consumer was repointed");
   await sayAgain("set_meta_level");
@@ -142,7 +121,7 @@ test("a primary that does not stop: taken back, with the level that was there", 
   await pegasus.shell("set_meta_level lively");
 
   const { failed } = await pegasus.scene.up(
-    gated("copy", (consumer) => {
+    wrapped("copy", (consumer) => {
       consumer["stop"] = `[ "$(hostname)" = ${primary} ] && exit 0; ${PEGASUS_SERVICE} stop`;
     }),
   );
@@ -154,12 +133,10 @@ test("a primary that does not stop: taken back, with the level that was there", 
 });
 
 test("recover with ERR_TRY_AGAIN: nothing was written, and the way back needs no recovery", async () => {
-  const desired = gated("recover");
-  await hold("recover");
-  const { failed } = await during(up(desired), /until it waits for recover/, async () => {
-    await pegasus.service("pg-rep3", "stop");
-    await release("recover");
-  });
+  const desired = wrapped("recover");
+  const { failed } = await betweenSteps(up(desired), /until it waits for recover/, () =>
+    pegasus.service("pg-rep3", "stop"),
+  );
 
   expect(failed).toContain(
     "recover: ERR_TRY_AGAIN, nothing was written: node pg-rep3:34801 answered ERR_NETWORK_FAILURE",
@@ -175,15 +152,13 @@ test("recover with ERR_TRY_AGAIN: nothing was written, and the way back needs no
 });
 
 test("a lost partition: refused, and gone on with once its replica is back", async () => {
-  const desired = gated("recover");
+  const desired = wrapped("recover");
   const folder = "/pegasus/data/replica/reps/1.0.pegasus";
   const onReplicas = (script: string) =>
     Promise.all(pegasus.replicaServers.map(({ name }) => pegasus.scene.on(name, script)));
-  await hold("recover");
-  const { failed } = await during(up(desired), /until it waits for recover/, async () => {
+  const { failed } = await betweenSteps(up(desired), /until it waits for recover/, async () => {
     await onReplicas(`${PEGASUS_SERVICE} stop && mv ${folder} /root/lost && ${PEGASUS_SERVICE} start`);
     await untilRecoverable();
-    await release("recover");
   });
 
   expect(failed).toContain("recover: ERR_TRY_AGAIN, nothing was written: partition 1.0 has no replica left");
@@ -197,12 +172,10 @@ test("a lost partition: refused, and gone on with once its replica is back", asy
 });
 
 test("recover on a root that somebody has filled meanwhile: the meta ends by itself, and the way back is free", async () => {
-  const desired = gated("recover");
-  await hold("start");
-  const { failed } = await during(up(desired), /wait \d+ s with every meta down/, async () => {
-    await copyTree({ source: endpoint("old"), target: endpoint("new"), roots: [PEGASUS_ROOT] });
-    await release("start");
-  });
+  const desired = wrapped("recover");
+  const { failed } = await betweenSteps(up(desired), /wait \d+ s with every meta down/, () =>
+    copyTree({ source: endpoint("old"), target: endpoint("new"), roots: [PEGASUS_ROOT] }),
+  );
 
   expect(failed).toContain("the meta server ended by itself after it was started");
   expect(failed).toContain("find apps from remote storage");
@@ -212,13 +185,11 @@ test("recover on a root that somebody has filled meanwhile: the meta ends by its
 test.each(["up with active: source", "destroy"])(
   "the target cannot be reached when the metas start: %s brings the cluster back",
   async (command) => {
-    const desired = gated("recover");
-    await hold("start");
+    const desired = wrapped("recover");
     try {
-      const { failed } = await during(up(desired), /wait \d+ s with every meta down/, async () => {
-        await newEnsemble("stop");
-        await release("start");
-      });
+      const { failed } = await betweenSteps(up(desired), /wait \d+ s with every meta down/, () =>
+        newEnsemble("stop"),
+      );
       expect(failed).toContain("the meta server ended by itself after it was started");
       expect(failed).toContain("ERR_TIMEOUT means an ensemble that it cannot reach");
       expect(failed).toContain("pegasus stays fenced");
@@ -235,16 +206,12 @@ test.each(["up with active: source", "destroy"])(
 );
 
 test("a backup meta that cannot reach the target does not count as started", async () => {
-  const desired = gated("copy");
+  const desired = wrapped("copy");
   const { backup } = await pegasus.leader();
   const route = (verb: string) =>
     pegasus.scene.on(backup, `ip route ${verb} blackhole ${pegasus.scene.newEnsemble[0]?.address}/32`);
-  await pegasus.scene.on(backup, "touch /root/hold-start");
 
-  const { failed } = await during(up(desired), /until it leads/, async () => {
-    await route("add");
-    await release("start");
-  });
+  const { failed } = await betweenSteps(up(desired), /until it leads/, () => route("add"));
   await route("del");
 
   expect(failed).toContain(`${backup}: the meta server ended by itself after it was started`);
@@ -253,7 +220,7 @@ test("a backup meta that cannot reach the target does not count as started", asy
 });
 
 test("the wait for the leases, cut short by force: the cluster is broken, and nobody calls it done", async () => {
-  const desired = gated("recover", (consumer) => (consumer["healthTimeoutSeconds"] = 15));
+  const desired = wrapped("recover", (consumer) => (consumer["healthTimeoutSeconds"] = 15));
   await pegasus.setLease(60);
   originals = await pegasus.configs();
   const waiting = handlers["pg.lease"];

@@ -1,5 +1,6 @@
 /** Helpers for journeys with faults: something happens once a line was said, and everything ends in time. */
 import { setTimeout as sleep } from "node:timers/promises";
+import { handlers } from "../../../core/run/session/handlers";
 import type { LabHost } from "../../../lab/host";
 import { BRIDGE_ADDRESS } from "../../../lab/layout";
 import type { Scene, Told } from "./scene";
@@ -7,12 +8,14 @@ import type { Scene, Told } from "./scene";
 /** Every command must end within this many seconds, whatever happened. On a quiet machine it needs a tenth of that. */
 const BOUND_S = 300;
 
-/** Runs a command, and calls `happen` once the line was said. Both have ended when this returns. */
-export async function happening(
-  command: (onLine: (said: string) => void) => Promise<Told>,
-  line: RegExp,
-  happen: () => Promise<unknown>,
-): Promise<Told> {
+type Command = (onLine: (said: string) => void) => Promise<Told>;
+type Fault = () => Promise<unknown>;
+
+/**
+ * Runs a command, and calls `happen` once the line was said. Both have ended when this returns. The command does not
+ * wait, so the fault may hit any later step. If a test expects it at one place, use {@link betweenSteps}.
+ */
+export async function happening(command: Command, line: RegExp, happen: Fault): Promise<Told> {
   let happened: Promise<unknown> | undefined;
   const told = await within(
     command((said) => {
@@ -22,6 +25,33 @@ export async function happening(
   if (!happened) throw new Error(`nothing happened: "${line}" was never said\n${told.said}\n${told.failed}`);
   await happened;
   return told;
+}
+
+/**
+ * Runs a command, and calls `happen` after the step that says the line and all steps that run beside it. The next steps
+ * wait until `happen` has ended, so the fault hits the same place on a machine of any speed.
+ */
+export async function betweenSteps(command: Command, line: RegExp, happen: Fault): Promise<Told> {
+  let isDue = false;
+  let happened: Promise<unknown> | undefined;
+  const replaced = Object.entries(handlers).map(([kind, handler]) =>
+    jest.replaceProperty(handlers, kind, {
+      ...handler,
+      // Every step begins with a look.
+      async look(context) {
+        if (isDue && !context.applied) await (happened ??= happen());
+        return handler.look(context);
+      },
+    }),
+  );
+  try {
+    const told = await within(command((said) => (isDue ||= line.test(said))));
+    if (!happened) throw new Error(`nothing happened: no step after "${line}"\n${told.said}\n${told.failed}`);
+    await happened;
+    return told;
+  } finally {
+    for (const each of replaced) each.restore();
+  }
 }
 
 /** Called with each line. Throws when the line matches, as if the operator's process died there. */

@@ -10,7 +10,7 @@ export const DEAD_ON_THE_WAY_FORWARD: Faults = {
     scene,
   ) {
     const name = (await scene.oldLeader()) === "zk-old1" ? "zk-old2" : "zk-old1";
-    const told = await scene.moveWhile("target", /bring the rest of/, () =>
+    const told = await scene.moveWaitingFor("target", /bring the rest of/, () =>
       scene.cutPower([name, "zk-new3"]),
     );
     expect(told.failed).toContain("zk-new3");
@@ -33,7 +33,7 @@ export const DEAD_ON_THE_WAY_FORWARD: Faults = {
 export const DEAD_ON_THE_WAY_BACK: Faults = {
   async "the leader dies for good before the fence: the way back is planned without it"(scene) {
     const name = await scene.newLeader();
-    const told = await scene.moveWhile("source", /stage the newest/, () => scene.lab.host(name).kill());
+    const told = await scene.moveWaitingFor("source", /stage the newest/, () => scene.lab.host(name).kill());
     expect(told.failed).toContain(name);
     expect(told.failed).toContain("the target still serves");
     await scene.thenAgain("source");
@@ -56,7 +56,7 @@ export const DEAD_ON_THE_WAY_BACK: Faults = {
     scene,
   ) {
     const dead = await scene.newFollowers();
-    const told = await scene.moveWhile("source", /fold the set/, () => scene.cutPower(dead));
+    const told = await scene.moveWaitingFor("source", /fold the set/, () => scene.cutPower(dead));
     expect(told.failed).toContain("nothing is lost");
     expect((await within(scene.forward())).failed).toContain(
       "Bring the host back and run the same command again",
@@ -100,7 +100,7 @@ export const DEAD_ON_THE_WAY_BACK: Faults = {
 };
 
 async function diesInTheFence(scene: FaultScene, name: string, line: RegExp): Promise<void> {
-  const told = await scene.moveWhile("source", line, () => scene.lab.host(name).kill());
+  const told = await scene.moveWaitingFor("source", line, () => scene.lab.host(name).kill());
   expect(told.failed).toContain(name);
   expect(told.failed).toContain("active: target makes the target serve again, even if a host is gone");
   await scene.thenAgain("target");

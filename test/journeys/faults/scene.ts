@@ -5,7 +5,7 @@
 import type { ActiveSide } from "../../../core/engine/operation";
 import type { MigrationDesired } from "../../../core/run/migration/desired";
 import type { Lab } from "../../../lab/lab";
-import { happening, within } from "../direct/faults";
+import { betweenSteps, happening, within } from "../direct/faults";
 import { Scene, type Told } from "../direct/scene";
 import { readTree, write, type Tree } from "../direct/tree";
 
@@ -48,6 +48,11 @@ export class FaultScene extends Scene {
   /** Starts a move, and calls `happen` once it has said the line. */
   moveWhile(to: ActiveSide, line: RegExp, happen: () => Promise<unknown>): Promise<Told> {
     return happening((onLine) => this.move(this.desired(), to, onLine), line, happen);
+  }
+
+  /** The same, but the next step waits for `happen`. */
+  moveWaitingFor(to: ActiveSide, line: RegExp, happen: () => Promise<unknown>): Promise<Told> {
+    return betweenSteps((onLine) => this.move(this.desired(), to, onLine), line, happen);
   }
 
   /** Runs the same command again. It must succeed, and that side must have every znode. */
