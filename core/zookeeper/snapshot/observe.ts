@@ -47,7 +47,7 @@ export function complainQuorumServes(facts: EnsembleFacts): Complaint[] {
       where: facts.servers.map(({ server }) => server.name).join(", "),
       found: `${facts.leader ? "no quorum" : "no single leader"}: ${facts.servers.map(sayMode).join(", ")}`,
       expected: "one leader and its followers",
-      next: "Fix that ensemble first; moving would not.",
+      next: "Fix that ensemble first. A move would not fix it.",
     },
   ];
 }
