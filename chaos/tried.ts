@@ -19,12 +19,17 @@ export class Tried {
     return new Tried(file);
   }
 
-  /** @throws Error if nothing was tried yet, or if another version of the program was tried */
+  /**
+   * Begins anew if the earlier run was stopped before it came to this share.
+   * @throws Error if the file is not ours, or if another version of the program was tried
+   */
   static goOn(file: string, mover: string): Tried {
-    const lines = existsSync(file) ? readFileSync(file, "utf8").trim().split("\n") : [];
+    if (!existsSync(file)) return Tried.begin(file, mover);
+    const lines = readFileSync(file, "utf8").trim().split("\n");
     const tried = new Tried(file);
     const [first, ...rest] = lines.map((line) => JSON.parse(line) as Line);
-    if (!first || !("mover" in first)) throw new Error(`${file}: nothing was tried yet. Leave out --resume.`);
+    if (!first || !("mover" in first))
+      throw new Error(`${file}: its first line does not say what was tried. Leave out --resume.`);
     if (first.mover !== sumOf(mover))
       throw new Error(
         `${file}: another version of what is killed was tried, SHA-256 ${first.mover}. Leave out --resume.`,
