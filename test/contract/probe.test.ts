@@ -26,6 +26,8 @@ beforeAll(async () => {
     FAKETIME_FORCE_MONOTONIC_FIX: "0",
   };
   ensemble = await Ensemble.lay({ version: VERSION, host: loopback() as HostAccess, env });
+  // Of three that start together, one may take itself for the leader. With this clock, it would never give up.
+  await ensemble.start(ensemble.servers.slice(0, 2));
   await ensemble.start();
   servers = ensemble.servers.map(({ host, clientPort }) => ({ host, port: clientPort }));
 }, SET_UP_MS);

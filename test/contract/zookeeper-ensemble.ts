@@ -74,11 +74,11 @@ export class Ensemble implements LiveEnsemble {
     return new Ensemble(options, folder, home, servers);
   }
 
-  /** Starts all servers that are not running. Resolves when there is a leader and all others follow it. */
-  async start(): Promise<this> {
-    for (const server of this.servers) if (!server.process) this.launch(server);
+  /** Starts those servers that are not running. Resolves when one of them leads and the others follow it. */
+  async start(servers = this.servers): Promise<this> {
+    for (const server of servers) if (!server.process) this.launch(server);
     await until(`${this.options.version} has a leader`, async () => {
-      const modes = await Promise.all(this.servers.map(modeOf));
+      const modes = await Promise.all(servers.map(modeOf));
       const isLed =
         modes.includes("leader") && modes.every((mode) => mode === "leader" || mode === "follower");
       return isLed ? undefined : `modes are ${modes.join(", ")}`;
