@@ -6,6 +6,7 @@
  */
 import { existsSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { lt } from "semver";
 import { UserError } from "../core/engine/errors";
 import { makeAssets, type Versions } from "./assets";
 import { createTables } from "./clickhouse";
@@ -17,7 +18,7 @@ import { writeStackConfig } from "./stack-config";
 import { hostDir, hostsOf, savedDir, withRole, type HostSpec, type Scenario } from "./layout";
 import { createNetwork } from "./network";
 import { bundlePegasus } from "./pegasus/bundle";
-import { untilQuorum } from "./old-zookeeper";
+import { modeOf, untilQuorum } from "./old-zookeeper";
 import { SHELL_SEED } from "./pegasus-hosts";
 import { PARTS } from "./parts";
 import { seedZnodes } from "./seed";
@@ -60,7 +61,7 @@ export async function bootLab(options: LabOptions = {}): Promise<Lab> {
   await Promise.all([layLayers(assets, clickhouse.length > 0), createKeys(specs), createNetwork(specs)]);
 
   const lab = new Lab(specs, takeInventory(scenario, specs, assets, sourceSettings), znodes);
-  await Promise.all(specs.map((spec) => lab.resetHost(spec.name)));
+  await lab.bootAll((host) => lab.resetHost(host.name));
   say(`${specs.length} hosts are up: ${specs.map((spec) => spec.name).join(", ")}`);
   await untilQuorum(lab.oldEnsemble);
   say(`old ensemble: ${assets.source.version} serves at ${lab.inventory.old}`);
@@ -176,8 +177,25 @@ export class Lab {
     return clearGround();
   }
 
+  /**
+   * Boots all hosts at once. But servers before 3.4.6 may give out the same session ids if they join in the same
+   * millisecond (ZOOKEEPER-1622). So these boot before any client, and their followers boot once more, one by one.
+   */
+  async bootAll(boot: (host: LabHost) => Promise<unknown>): Promise<void> {
+    const first = lt(this.inventory.source.version, "3.4.6") ? this.oldEnsemble : [];
+    await Promise.all(first.map(({ name }) => boot(this.host(name))));
+    for (const spec of first) {
+      await untilQuorum(first);
+      if ((await modeOf(spec)) === "leader") continue;
+      await this.host(spec.name).kill();
+      await this.host(spec.name).start();
+    }
+    const others = this.specs.filter((spec) => !first.includes(spec));
+    await Promise.all(others.map(({ name }) => boot(this.host(name))));
+  }
+
   private async startAll(): Promise<void> {
-    await Promise.all([...this.hosts.values()].map((host) => host.start()));
+    await this.bootAll((host) => host.start());
     await this.untilReady();
   }
 }

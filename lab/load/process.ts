@@ -96,7 +96,9 @@ export class Load {
           .map(whose),
       );
       const silent = [...all].filter((who) => !now.has(who));
-      return silent.length === 0 ? undefined : `silent: ${silent.join(", ")}`;
+      if (silent.length === 0) return undefined;
+      const notes = this.entries().flatMap((entry) => (entry.kind === "note" ? [entry.text] : []));
+      return [`silent: ${silent.join(", ")}. The load's last notes:`, ...notes.slice(-5)].join("\n");
     });
   }
 
