@@ -1,5 +1,6 @@
 /**
- * Creates and deletes a znode on the first server, and checks that the others have applied that after a sync.
+ * Tries out servers as a client. The test write creates and deletes a znode on the first server, and checks that the
+ * others have applied that after a sync.
  *
  * The znode is below /zookeeper, so that we change no znode of the users, not even the cversion of the root. It is
  * ephemeral, so it disappears with its session even if we are killed in between.
@@ -27,16 +28,36 @@ const SEEN_WITHIN_MS = 10_000;
 /** @throws UserError naming the server on which the write was not seen, or which does not stay connected */
 export async function probeWrite(servers: readonly Endpoint[]): Promise<void> {
   let tries = 0;
+  // Each try has its own path: after a lost connection, the old znode stays until its session times out.
+  await onceSettled(() => probeOnce(servers, `${PROBE}-${++tries}`));
+}
+
+/**
+ * Opens a session and closes it again.
+ * @returns the id that the server gave it
+ * @throws UserError if the server does not stay connected
+ */
+export function probeSessionId(server: Endpoint): Promise<bigint> {
+  return onceSettled(async () => {
+    const client = await connectZooKeeper(server);
+    await client.close();
+    return client.session.sessionId;
+  });
+}
+
+/** Tries again as long as connections are lost. */
+async function onceSettled<Result>(probe: () => Promise<Result>): Promise<Result> {
+  let result: Result | undefined;
   const { done, found } = await waitFor(
     () =>
       orNotYet(async () => {
-        // Each try has its own path: after a lost connection, the old znode stays until its session times out.
-        await probeOnce(servers, `${PROBE}-${++tries}`);
-        return { done: true, found: "seen on every server" };
+        result = await probe();
+        return { done: true, found: "stayed connected" };
       }, ConnectionLost),
     { timeoutMs: SETTLES_WITHIN_MS, everyMs: 500 },
   );
   if (!done) throw new UserError(found);
+  return result as Result;
 }
 
 async function probeOnce([first, ...others]: readonly Endpoint[], path: string): Promise<void> {

@@ -1,7 +1,8 @@
 /**
  * Clients that know both ensembles, while the new one follows live. They cannot connect to the new one before the
  * switch. A client's session, its ephemeral and everything that it wrote survive, there and back. The old ensemble is the
- * oldest that we support, which keeps the fewest transactions for a follower.
+ * oldest that we support. It keeps the fewest transactions for a follower, and its servers can give out the same session
+ * ids (ZOOKEEPER-1622).
  */
 import { connect } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -9,17 +10,22 @@ import type { Span } from "../../core/engine/timeline";
 import { ensureEnsemble } from "../../core/run/ensemble";
 import type { MigrationDesired } from "../../core/run/migration/desired";
 import { moveData, rollBack } from "../../core/run/migration/migration";
+import { directlyTo } from "../../core/transports/direct";
+import { probeSessionId, probeWrite } from "../../core/zookeeper/probe";
 import { connectString, ZK_CLIENT_PORT, type HostSpec } from "../../lab/layout";
 import { Scene } from "./direct/scene";
+import { withCoarseClocks } from "./faults/host-clock";
 import { SessionWriter } from "../../lab/load/session-writer";
 
-let scene: Scene | undefined;
+let scene: Scene;
+beforeAll(async () => {
+  scene = await Scene.bare({ scenario: "zookeeper", sourceVersion: "3.4.5", metrics: false });
+});
 afterAll(() => scene?.close());
 
 const SILENT = { say: () => undefined };
 
 test("one session, from before the move until after destroy", async () => {
-  scene = await Scene.bare({ scenario: "zookeeper", sourceVersion: "3.4.5" });
   const { newEnsemble, lab } = scene;
   const { oldEnsemble } = lab;
   const desired = scene.desired((args) => {
@@ -31,7 +37,8 @@ test("one session, from before the move until after destroy", async () => {
   await ensureEnsemble(desired.target, SILENT);
 
   await move(newEnsemble, desired, "target");
-  await move(oldEnsemble, desired, "source");
+  await withCoarseClocks(scene, () => move(oldEnsemble, desired, "source"));
+  await expectOwnSessionIds();
   await move(newEnsemble, desired, "target");
   await rollBack(desired, SILENT);
 
@@ -40,6 +47,29 @@ test("one session, from before the move until after destroy", async () => {
   expect({ missing, lost }).toEqual({ missing: [], lost: "" });
   expect(acknowledged).toBeGreaterThan(100);
 });
+
+test.each([
+  ["is undone", false],
+  ["is followed by a way back", true],
+])("the old servers have their own session ids after a move by snapshot that %s", async (_, isUsed) => {
+  const desired = scene.desired((args) => (args["strategy"] = "snapshot"));
+  expect((await scene.forward(desired)).failed).toBe("");
+  if (isUsed) await probeWrite([clientPortOf(scene.newEnsemble[0]!)]);
+  const { said, failed } = await withCoarseClocks(scene, () => scene.back(desired));
+  expect([failed, said.includes("prove: znodes")]).toEqual(["", isUsed]);
+  await expectOwnSessionIds();
+});
+
+/** Servers of 3.4.5 that have joined in the same millisecond differ only in the lower 16 bits of their ids. */
+async function expectOwnSessionIds(): Promise<void> {
+  const joinedAt = new Set<bigint>();
+  for (const host of scene.lab.oldEnsemble) joinedAt.add((await probeSessionId(clientPortOf(host))) >> 16n);
+  expect(joinedAt.size).toBe(3);
+}
+
+function clientPortOf({ address }: HostSpec) {
+  return { host: directlyTo(address), port: ZK_CLIENT_PORT };
+}
 
 /** Moves, and keeps trying to connect to the destination. It must accept nobody but the relay before the switch. */
 async function move(

@@ -27,6 +27,7 @@ import { redirectStep } from "../live/redirect";
 import { switchOverStep } from "../live/switch-over";
 import { tellClientsStep } from "../live/tell-clients";
 import { joinedStep } from "../service/joined";
+import { sessionIdsOnUndoSteps, sessionIdsSteps } from "../service/session-ids";
 import { startStep } from "../service/start";
 import { fenceStep, stopStep } from "../service/stop";
 import { sayServers, type Server, type Side } from "../side";
@@ -155,8 +156,16 @@ function startStages(desired: MoveDesired, facts: MoveFacts): Stage[] {
         expectedTreeStep(desired, facts),
       ],
     },
-    { phase: "start", steps: [joinedStep(withServers(destination, targets), targets[0] as Server, 120_000)] },
+    ...joinStages({ ...destination, servers: targets }, desired.follows),
     { phase: "start", steps: [proveStep(desired, facts)] },
+  ];
+}
+
+/** @param started the side, with only those servers that were started */
+function joinStages(started: Side, follows?: boolean): Stage[] {
+  return [
+    { phase: "start", steps: [joinedStep(started, started.servers[0] as Server, 120_000)] },
+    { phase: "start", steps: sessionIdsSteps(started, follows) },
   ];
 }
 
@@ -166,7 +175,6 @@ export function planOwnFiles(
   { reachableOrigin, reachableDestination }: ReachableHosts,
 ): Plan {
   const { origin, destination } = desired;
-  const via = reachableDestination[0] as Server;
   const stages: Stage[] = [
     ...desired.consumerFence,
     {
@@ -177,7 +185,7 @@ export function planOwnFiles(
       phase: "start",
       steps: reachableDestination.map((server) => startStep(destination, server, "start on its own files")),
     },
-    { phase: "start", steps: [joinedStep(withServers(destination, reachableDestination), via, 120_000)] },
+    ...joinStages({ ...destination, servers: reachableDestination }),
   ];
   return {
     title: `let ${sayServers(destination)} continue with their own files; what ${sayServers(origin)} took is lost`,
@@ -192,6 +200,7 @@ function stopStages({ origin, follows }: MoveDesired, facts: MoveFacts): Stage[]
   const stop = (server: Server, says: string) =>
     fenceStep(origin, server, { ...stopping(says), atOnce: follows });
   return [
+    { phase: "fence", steps: sessionIdsOnUndoSteps(origin) },
     { phase: "fence", steps: others.map((server) => stop(server, "stop (follower)")) },
     { phase: "fence", steps: [stop(facts.from, `stop (${facts.fromIs})`)] },
   ];
@@ -200,8 +209,4 @@ function stopStages({ origin, follows }: MoveDesired, facts: MoveFacts): Stage[]
 /** Once the tail is copied, we need nothing more from a stopped server. */
 function stopping(says: string) {
   return { says, mayBeLostAfter: tail.id };
-}
-
-function withServers(side: Side, servers: readonly Server[]): Side {
-  return { ...side, servers };
 }

@@ -5,6 +5,7 @@ import { sketchConsumers } from "../../../core/run/consumers/consumers";
 import { migrationSchema } from "../../../core/run/migration/schema";
 import { sketchBack, sketchMove } from "../../../core/run/migration/plan/sketch";
 import { repointStages } from "../../../core/run/migration/plan/consumer-stages";
+import { sessionIds, sessionIdsOnUndo } from "../../../core/zookeeper/service/session-ids";
 import { ensembleInput, existing } from "../zookeeper/samples";
 
 const ROWS = readFileSync("docs/cut-over.md", "utf8")
@@ -53,7 +54,9 @@ function kindsBehindTheFence(): Set<string> {
     ];
   });
   const behind = stages.filter(({ phase }) => BEHIND.includes(phase));
-  return new Set(behind.flatMap(({ steps }) => steps.map(({ kind }) => kind)));
+  // These are only planned for one version of the source, which a sketch does not know.
+  const others = [sessionIds, sessionIdsOnUndo];
+  return new Set([...behind.flatMap(({ steps }) => steps), ...others].map(({ kind }) => kind));
 }
 
 test("the table has a row for each of them, and none is empty", () => {

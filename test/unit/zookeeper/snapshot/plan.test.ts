@@ -68,6 +68,19 @@ test("back: the same with the sides changed; hosts that are gone are neither sto
 });
 
 test.each([
+  ["3.4.5", source.servers, ["zk.joined", "zk.sessionIds", "zk.prove"]],
+  ["3.4.5", source.servers.slice(0, 1), ["zk.joined", "zk.prove"]],
+  ["3.4.6", source.servers, ["zk.joined", "zk.prove"]],
+])("back to %s: session ids are checked only where they can be the same (%#)", (version, servers, kinds) => {
+  const { stages } = plan(
+    { operation: moveTo("source"), origin: target, destination: { ...source, version } },
+    { from: target.servers[0]!, reachableOrigin: target.servers, reachableDestination: servers },
+  );
+  const afterStart = stages.filter(({ phase }) => phase === "start").slice(1);
+  expect(afterStart.flatMap(({ steps }) => steps.map(({ kind }) => kind))).toEqual(kinds);
+});
+
+test.each([
   ["forward", plan()],
   ["back", back()],
 ])(
