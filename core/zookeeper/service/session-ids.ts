@@ -1,9 +1,10 @@
 /**
  * Makes sure that servers before 3.4.6 give out different session ids, after we have started them together.
  *
- * Their ids count up from the millisecond in which they joined. Since 2022, the server's own id is no longer part of
- * them (ZOOKEEPER-1622). If two clients get the same id, the leader refuses every write of the first with "Session
- * moved". ClickHouse then refuses inserts and does not recover, although its tables look healthy.
+ * Their ids count up from the millisecond in which they joined. For dates from 2022 on, that time overflows into the
+ * byte that should tell the servers apart (ZOOKEEPER-1622). If two clients get the same id, the leader refuses every
+ * write of the first with "Session moved". ClickHouse then refuses inserts and does not recover, although its tables
+ * look healthy.
  *
  * A restart gives a follower new ids. We never restart the leader, because then all servers would join together again.
  */
@@ -23,8 +24,8 @@ import { stopServer } from "./stop-server";
 interface Args extends Service {
   readonly servers: readonly Server[];
   /**
-   * They will follow the origin live, so we may not open a session to see their ids. Every follower is restarted
-   * instead. No writer waits for that.
+   * Whether the move is live. Then we cannot open a session to see the ids: the relay would take its end for a write by
+   * somebody else. So we restart the followers without looking. No writer waits for that.
    */
   readonly follows?: boolean;
 }
@@ -37,7 +38,7 @@ export function sessionIdsSteps(side: Side, follows?: boolean): Step[] {
 
 /** For servers that a plan is about to stop. If it is taken back, this runs after they were started again. */
 export function sessionIdsOnUndoSteps(side: Side): Step[] {
-  const says = `nothing to do now: ${side.version} needs a check if it is started again`;
+  const says = `nothing to do now: if ${side.version} is started again, its session ids are checked`;
   return plannedFor(side).map((planned) => sessionIdsOnUndo.step({ ...planned, says, undo: RESTART }));
 }
 
@@ -57,7 +58,7 @@ export const sessionIds = defineStep<Args>({
     if (work.args.follows) return onceDone("restarted", "not restarted yet")(work);
     const names = await toRestart(work);
     return names.length === 0
-      ? { done: true, found: "every server gives out its own session ids" }
+      ? { done: true, found: "no two serving servers give out the same session ids" }
       : { done: false, found: `another server gives out the same session ids as ${names.join(", ")}` };
   },
   apply: restartFollowers,
@@ -98,7 +99,8 @@ async function toRestart(work: Work<Args>): Promise<string[]> {
   const { world, args } = work;
   const serving = await findServing(work);
   const followers = serving.filter((one) => !leads(one)).map(({ name }) => name);
-  if (args.follows) return followers;
+  // A single follower has no other to join with, and its leader needs it for the quorum.
+  if (args.follows) return followers.length > 1 ? followers : [];
   const joinedAt = new Map<string, bigint>();
   for (const { name } of serving) {
     const id = await probeSessionId({ host: world.host(name), port: args.clientPort });
@@ -112,12 +114,16 @@ async function toRestart(work: Work<Args>): Promise<string[]> {
 const SYNCS_WITHIN_MS = 10_000;
 
 /** Waits for servers that run but do not serve yet. A server that is down gets new ids when it comes back. */
-async function findServing({ world, args }: Work<Args>): Promise<Answered[]> {
+async function findServing({ world, args, say }: Work<Args>): Promise<Answered[]> {
   const look = async () => {
-    const answers = await askEach(world, args);
+    const answers = await askEach(world, args, askPatiently);
     return { done: answers.filter(runs).every(isLed), found: sayEach(answers), answers };
   };
-  return (await waitFor(look, { timeoutMs: SYNCS_WITHIN_MS })).answers.filter(isLed);
+  const { answers } = await waitFor(look, { timeoutMs: SYNCS_WITHIN_MS });
+  const others = answers.filter((one) => !isLed(one));
+  if (others.length > 0)
+    say(`${sayEach(others)}: session ids not checked there. Start or restart ZooKeeper there.`);
+  return answers.filter(isLed);
 }
 
 function leads({ answer }: Answered): boolean {

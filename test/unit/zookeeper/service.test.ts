@@ -2,6 +2,7 @@
 import { CommandFailed } from "../../../core/engine/errors";
 import type { JsonObject, Step } from "../../../core/engine/step";
 import { joined } from "../../../core/zookeeper/service/joined";
+import { sessionIds } from "../../../core/zookeeper/service/session-ids";
 import { start } from "../../../core/zookeeper/service/start";
 import { stop } from "../../../core/zookeeper/service/stop";
 import { saySockets } from "../sockets";
@@ -85,6 +86,27 @@ test.each([
     await expect(started).rejects.toThrow(
       'zk1: "zkServer.sh start" ended with exit code 1, and no server runs',
     );
+});
+
+test.each<[readonly State[], readonly string[], RegExp]>([
+  [["follower", "leader", "follower"], ["zk1", "zk3"], /^$/],
+  [["follower", "leader", "stopped"], [], /^zk3 nobody listens: session ids not checked/],
+])("session ids before a live move: of %j, only %j are restarted", async (modes, restarted, warning) => {
+  const { world, args } = ensembleOf(modes);
+  const service = {
+    start: "zkServer.sh start",
+    stop: "zkServer.sh stop",
+    dataDir: "/data",
+    dataLogDir: "/logs",
+  };
+  const step = sessionIds.step({ host: "zk1", args: { ...args, ...service, follows: true }, says: "" });
+  const said: string[] = [];
+  await sessionIds.handler.apply({ ...contextOf(step, world), say: (line) => said.push(line) });
+  const stopped = [...world.hosts.values()].filter(({ scripts }) =>
+    scripts.some((one) => one.args.includes(service.stop)),
+  );
+  expect(stopped.map(({ name }) => name)).toEqual(restarted);
+  expect(said.join("\n")).toMatch(warning);
 });
 
 function canStayStopped(world: World, args: JsonObject): Promise<boolean> {
