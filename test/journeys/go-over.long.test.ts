@@ -96,3 +96,10 @@ test("a new server goes down when the operator dies after it went over: nothing 
   await expectRows();
   expect(await Promise.all(scene.lab.oldEnsemble.map(modeOf))).not.toContain("leader");
 });
+
+test("a way back by snapshot is killed after its test write: the second proof passes too", async () => {
+  const back = { ...desired(), strategy: { kind: "snapshot" }, active: "source" } as const;
+  expect((await scene.up(back, diesAt(/prove: znodes/))).failed).toContain("dies here");
+  expect(await scene.up(back)).toMatchObject({ failed: "", said: expect.stringContaining("prove: znodes") });
+  await expectRows();
+});
