@@ -1,6 +1,6 @@
 /**
  * A part of `npm version minor` (or `patch`, or `major`), which makes a release: npm refuses a checkout with changes, runs
- * `.ci/run`, raises the version, runs this, commits, tags, and packs. This refuses a release that CHANGELOG.md does not describe.
+ * `.ci/run --release`, raises the version, runs this, commits, tags, and packs. This refuses a release that CHANGELOG.md does not describe.
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

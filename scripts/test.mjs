@@ -1,54 +1,89 @@
 /**
- * `node scripts/test.mjs [unit|contract|journeys|long]… [options of jest]`: sets up what the tests need and runs them,
- * the fast ones first. Without a name, it runs the first three. It goes on after a failure, and the exit code is 0 only
- * if all passed.
+ * Sets up what tests need, and runs them. The exit code is 0 only if all passed.
  *
- * Unit tests use all cores. Contract tests run two files at a time: they often wait, but some have short deadlines.
- * Journeys run as scripts/journeys.mjs says. With options of Jest, they run one file after the other.
+ * - `test.mjs [--check|--ci|--release] [--keep-logs]`: a tier of tiers/parts.mjs. By default, that of `npm test`.
+ * - `test.mjs unit|contract… [options of Jest]`: Unit tests use all cores. Contract tests run two files at a time: they
+ *   often wait, but some have short deadlines.
+ * - `test.mjs journeys NAME… [options of Jest]`: these end-to-end files, long or not, on the lab `PULUMI_ZOOKEEPER_LAB`.
+ * - `test.mjs journeys|long…`: all end-to-end files of that kind, on several labs. With options of Jest, on one.
  */
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
-import { CHECKOUT, withPulumi } from "./setup/paths.mjs";
-import { disksInMemory, runJourneys } from "./journeys.mjs";
+import { allJourneys, disksInMemory, findJourney } from "./journeys.mjs";
 import { asProgram, setUp, setUpLabOnly } from "./setup.mjs";
+import { CHECKOUT, withPulumi } from "./setup/paths.mjs";
+import { SetupStop } from "./setup/steps.mjs";
+import { partsOf, partsOfProjects } from "./tiers/parts.mjs";
+import { runParts } from "./tiers/schedule.mjs";
 
-const IN_ORDER = ["--runInBand", "--verbose"];
-const PROJECTS = {
+const WITHOUT_LAB = {
   unit: { prepare: () => setUp("unit"), options: ["--maxWorkers=100%"] },
   contract: { prepare: setUpLabOnly, options: ["--maxWorkers=2", "--verbose"] },
-  journeys: { prepare: prepareJourneys, options: IN_ORDER, onLabs: true },
-  long: { prepare: prepareJourneys, options: IN_ORDER, onLabs: true },
 };
-const DEFAULT = ["unit", "contract", "journeys"];
+const ON_LABS = ["journeys", "long"];
+const TIER_OPTIONS = ["--release", "--ci", "--check"];
+const KEEP_LOGS = "--keep-logs";
+/** CI cuts a run off after 90 minutes. Ending before that leaves time to say what was not done. */
+const CI_MINUTES = 85;
 
 await asProgram(async () => {
   const args = process.argv.slice(2);
-  const firstOption = args.findIndex((arg) => !(arg in PROJECTS));
-  const named = firstOption < 0 ? args : args.slice(0, firstOption);
-  const more = firstOption < 0 ? [] : args.slice(firstOption);
-  const projects = named.length > 0 ? named : DEFAULT;
-  // Run these together, so that no lab is idle while the others finish.
-  const onLabs = projects.filter((name) => PROJECTS[name].onLabs && more.length === 0);
-  for (const name of projects.filter((one) => !onLabs.includes(one))) {
-    const { prepare, options } = PROJECTS[name];
-    await prepare();
-    const code = node("node_modules/jest/bin/jest.js", ...options, ...more, "--selectProjects", name);
-    if (code !== 0) process.exitCode = 1;
+  const [projects, rest] = split(args, (arg) => arg in WITHOUT_LAB || ON_LABS.includes(arg));
+  if (projects.length === 0) return runTier(args);
+  for (const name of projects.filter((one) => one in WITHOUT_LAB)) {
+    await WITHOUT_LAB[name].prepare();
+    jest(...WITHOUT_LAB[name].options, ...rest, "--selectProjects", name);
   }
-  if (onLabs.length === 0) return;
-  await setUpLabOnly();
-  build();
-  if (!(await runJourneys(onLabs, setUp("pulumi")))) process.exitCode = 1;
+  const onLabs = projects.filter((one) => ON_LABS.includes(one));
+  if (onLabs.length > 0) await runJourneys(onLabs, rest);
 });
 
-async function prepareJourneys() {
-  await setUp("lab");
-  build();
+async function runTier(args) {
+  const known = [...TIER_OPTIONS, KEEP_LOGS];
+  const unknown = args.find((arg) => !known.includes(arg));
+  if (unknown !== undefined) {
+    const expected = [...Object.keys(WITHOUT_LAB), ...ON_LABS, ...known].join(", ");
+    throw new SetupStop(
+      `found "${unknown}"; expected one of ${expected}. For one end-to-end test: npm run test:journeys -- NAME`,
+    );
+  }
+  const tier = TIER_OPTIONS.find((option) => args.includes(option))?.slice(2) ?? "test";
+  const options = { keepLogs: args.includes(KEEP_LOGS), minutes: tier === "ci" ? CI_MINUTES : undefined };
+  if (!(await runParts(partsOf(tier), options))) process.exitCode = 1;
+}
+
+async function runJourneys(projects, args) {
+  if (args.every((arg) => arg === KEEP_LOGS)) {
+    build();
+    if (!(await runParts(partsOfProjects(projects), { keepLogs: args.length > 0 }))) process.exitCode = 1;
+    return;
+  }
+  const [names, options] = split(args, (arg) => !arg.startsWith("-"));
+  const journeys =
+    names.length > 0 ? names.map(findJourney) : allJourneys().filter(({ project }) => projects.includes(project));
+  if (journeys.some(({ usesPulumi }) => usesPulumi)) {
+    await setUp("lab");
+    build();
+  } else {
+    await setUpLabOnly();
+  }
+  // A process for each file, so that what one leaves open is blamed on the right one.
+  for (const { file } of journeys) jest("--runInBand", "--verbose", "--runTestsByPath", file, ...options);
+}
+
+/** The items at the beginning that fit, and all others. */
+function split(items, fits) {
+  const end = items.findIndex((item) => !fits(item));
+  return end < 0 ? [items, []] : [items.slice(0, end), items.slice(end)];
 }
 
 /** The Pulumi CLI runs the compiled program. */
 function build() {
-  if (node("scripts/build.mjs") !== 0) throw new Error("the build failed");
+  if (node("scripts/build.mjs") !== 0) throw new SetupStop("the build failed; see above.");
+}
+
+function jest(...args) {
+  if (node("node_modules/jest/bin/jest.js", ...args) !== 0) process.exitCode = 1;
 }
 
 function node(program, ...args) {

@@ -1,0 +1,119 @@
+/**
+ * What each test tier runs. Each tier includes the ones before it. A part is a command that also works alone.
+ *
+ * @typedef {object} Part
+ * @property {string} name
+ * @property {string} command for a shell, in the checkout
+ * @property {number} minutes after which it is given up. This is for a part that hangs, not for a slow machine.
+ * @property {string} [tier] the first tier that has it
+ * @property {"quick" | "alone" | "lab" | "beside" | "set-up"} runs see schedule.mjs
+ * @property {boolean} [usesPulumi]
+ */
+import { allJourneys, findJourney } from "../journeys.mjs";
+
+/** The command of each tier, the smallest first. */
+export const TIERS = {
+  check: "npm run check",
+  test: "npm test",
+  ci: ".ci/run",
+  release: ".ci/run --release",
+};
+
+/** The longest first, here and below, so that none of them is left for the end. */
+const QUICK = {
+  unit: "test:unit",
+  lint: "lint",
+  format: "format:check",
+  "dead-code": "dead-code",
+  imports: "imports",
+  types: "types",
+  build: "build",
+};
+const TEST_JOURNEYS = ["up-and-destroy"];
+/** A fixed list. Imports cannot choose the files for a change, because each file imports all of core. */
+const CI_JOURNEYS = ["forward-back-forward", "live", "pegasus-pulumi", "chaos", "refusals"];
+/** Only an order. A file that is missing here runs before these. */
+const BY_LENGTH = [
+  "there-and-back-faults",
+  "there-and-back-snapshot-faults",
+  "other-languages",
+  "pegasus-faults",
+  "faults",
+  "pegasus-somebody-else",
+  "ensemble",
+  "terminal",
+  "consumers",
+  "clickhouse-faults",
+  "pegasus-traps",
+  "preview",
+  "pegasus-and-clickhouse",
+  "traps-forward",
+  "installed-elsewhere",
+  "finalize",
+  "pegasus-there-and-back",
+  "go-over",
+  "night",
+  "pegasus-night",
+  "monitoring",
+  "live-clients",
+  "security",
+  "install",
+];
+
+/** In full, `chaos` and `versions` take hours. So a release tries a sample of each. */
+const SAMPLES = [
+  { name: "mutants", command: "npm run chaos -- mutants", minutes: 60 },
+  { name: "crash-points", command: "npm run chaos -- --lanes 1 --no-relays --points 12", minutes: 30 },
+  { name: "versions", command: "npm run versions -- --sample", minutes: 30 },
+];
+
+/** A stranger's first command, in a clone with nothing installed. */
+const IN_FRESH_CLONE =
+  'clone=$(mktemp -d) && git clone --quiet . "$clone" && npm --prefix "$clone" run test:unit -- engine/ && rm -rf "$clone"';
+
+/** @returns {Part[]} */
+export function partsOf(tier) {
+  const tiers = Object.keys(TIERS);
+  return tiers
+    .slice(0, tiers.indexOf(tier) + 1)
+    .flatMap((one) => ADDED_BY[one]().map((part) => ({ ...part, tier: one })));
+}
+
+/** @returns {Part[]} the files of these projects of Jest, and their set-up */
+export function partsOfProjects(projects) {
+  return [SET_UP, ...journeyParts(allJourneys().filter(({ project }) => projects.includes(project)))];
+}
+
+const SET_UP = { name: "set-up", command: "nice npm run setup", minutes: 40, runs: "set-up" };
+
+const ADDED_BY = {
+  check: () =>
+    Object.entries(QUICK).map(([name, script]) => ({
+      name,
+      command: `npm run ${script}`,
+      minutes: 15,
+      runs: "quick",
+    })),
+  test: () => [
+    SET_UP,
+    { name: "contract", command: "npm run test:contract", minutes: 15, runs: "alone" },
+    ...TEST_JOURNEYS.map(findJourney).map(journeyPart),
+  ],
+  ci: () => CI_JOURNEYS.map(findJourney).map(journeyPart),
+  release: () => [
+    ...SAMPLES.map((part) => ({ ...part, runs: "lab" })),
+    ...journeyParts(allJourneys().filter(({ name }) => ![...TEST_JOURNEYS, ...CI_JOURNEYS].includes(name))),
+    { name: "demo", command: "npm run demo", minutes: 20, runs: "lab", usesPulumi: true },
+    { name: "fuzz", command: "npm run fuzz", minutes: 60, runs: "beside" },
+    { name: "fresh-clone", command: IN_FRESH_CLONE, minutes: 15, runs: "beside" },
+  ],
+};
+
+function journeyParts(journeys) {
+  const rank = ({ name }) => BY_LENGTH.indexOf(name);
+  return journeys.toSorted((one, other) => rank(one) - rank(other)).map(journeyPart);
+}
+
+function journeyPart({ name, usesPulumi }) {
+  return { name, command: `npm run test:journeys -- ${name}`, minutes: 40, runs: "lab", usesPulumi };
+}

@@ -1,0 +1,82 @@
+/**
+ * Runs the command of a part, with its output in a log. Each part is a process group, so that all of it can be ended
+ * when its time is up, or after ^C.
+ */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { appendFileSync, closeSync, openSync } from "node:fs";
+import { CHECKOUT } from "../setup/paths.mjs";
+
+const MINUTE_MS = 60_000;
+/** How long a part gets to end by itself. */
+const GRACE_MS = 10_000;
+
+export class Runner {
+  /** Why no more parts begin. Undefined while they do. */
+  stoppedBecause;
+  #report;
+  /** For each part that runs, a function that ends it. */
+  #running = new Set();
+
+  /**
+   * @param {import("./report.mjs").Report} report
+   * @param {number} [minutes] limits all parts together
+   */
+  constructor(report, minutes) {
+    this.#report = report;
+    for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.once(signal, () => this.stop(`got ${signal}`));
+    if (minutes) setTimeout(() => this.stop(`${minutes} minutes are over`), minutes * MINUTE_MS).unref();
+  }
+
+  /** Ends the parts that run, and begins no more. */
+  stop(because) {
+    this.stoppedBecause ??= because;
+    for (const end of this.#running) end({ stopped: true });
+  }
+
+  /**
+   * @param {import("./parts.mjs").Part} part
+   * @param {number} [lab] the number of its lab
+   */
+  async run(part, lab) {
+    if (this.stoppedBecause) return;
+    const began = Date.now();
+    const log = this.#report.logOf(part);
+    const env = lab === undefined ? process.env : { ...process.env, PULUMI_ZOOKEEPER_LAB: String(lab) };
+    const child = start(part.command, log, env);
+    let ended;
+    let kill;
+    const end = (how) => {
+      ended ??= how;
+      signalGroup(child, "SIGTERM");
+      kill ??= setTimeout(() => signalGroup(child, "SIGKILL"), GRACE_MS);
+    };
+    const limit = setTimeout(() => end({ fault: `given up after ${part.minutes} min` }), part.minutes * MINUTE_MS);
+    this.#running.add(end);
+    const [code, signal] = await once(child, "exit");
+    this.#running.delete(end);
+    clearTimeout(limit);
+    clearTimeout(kill);
+    if (ended) signalGroup(child, "SIGKILL");
+    // A part that was ended could not take its lab down.
+    if (ended && lab !== undefined) await once(start("npm run lab -- down", log, env), "exit");
+    if (ended?.stopped) return appendFileSync(log, `\nstopped: ${this.stoppedBecause}\n`);
+    const fault = ended?.fault ?? (code === 0 ? undefined : signal ? `ended by ${signal}` : `exit code ${code}`);
+    this.#report.add(part, { ms: Date.now() - began, fault });
+  }
+}
+
+function start(command, log, env) {
+  const output = openSync(log, "a");
+  const child = spawn(command, { shell: true, cwd: CHECKOUT, env, detached: true, stdio: ["ignore", output, output] });
+  closeSync(output);
+  return child;
+}
+
+function signalGroup(child, signal) {
+  try {
+    process.kill(-child.pid, signal);
+  } catch (error) {
+    if (error.code !== "ESRCH") throw error;
+  }
+}

@@ -1,0 +1,58 @@
+/**
+ * Runs parts in the order that gives an answer soonest, by their `runs`:
+ *
+ * - `set-up` begins at once. It may compile the Pulumi CLI for minutes, and only the parts that use the CLI wait for it.
+ * - `quick` parts come first, one for each core. If one fails, nothing else begins.
+ * - `alone` parts follow, with no lab beside them: some of their tests have short deadlines.
+ * - `lab` parts run one for each lab, the lower tiers first. A failure does not stop the others.
+ * - `beside` parts need no lab. They run next to the labs, once the lower tiers are through.
+ */
+import { availableParallelism } from "node:os";
+import { labNumbers } from "../journeys.mjs";
+import { pulumiBinDir } from "../setup/paths.mjs";
+import { Report } from "./report.mjs";
+import { Runner } from "./runner.mjs";
+
+/**
+ * @param {import("./parts.mjs").Part[]} parts
+ * @param {{ keepLogs: boolean, minutes?: number }} options `minutes` limits the whole run; by default nothing does
+ * @returns {Promise<boolean>} whether all of them passed
+ */
+export async function runParts(parts, { keepLogs, minutes }) {
+  const report = new Report(parts, keepLogs);
+  const runner = new Runner(report, minutes);
+  const that = (runs) => parts.filter((part) => part.runs === runs);
+  const setUp = Promise.all(that("set-up").map((part) => runner.run(part)));
+  const inTurn = async (waiting) => {
+    while (waiting.length > 0) await runner.run(waiting.shift());
+  };
+
+  const quick = that("quick");
+  await Promise.all(Array.from({ length: availableParallelism() }, () => inTurn(quick)));
+  if (report.hasFailed("quick")) runner.stop("a quick check failed");
+  await inTurn(that("alone"));
+
+  const waiting = that("lab");
+  const beside = that("beside");
+  const lane = async (lab, index) => {
+    while (waiting.length > 0) {
+      if (waiting.every((part) => part.usesPulumi) && pulumiBinDir() === undefined) await setUp;
+      const part = takeNext(waiting, index % 2 === 0);
+      if (part) await runner.run(part, lab);
+    }
+  };
+  const labs = Promise.all(labNumbers().map(lane));
+  await Promise.race([labs, report.throughBefore(beside[0]?.tier)]);
+  await Promise.all([inTurn(beside), labs, setUp]);
+  return report.end(runner.stoppedBecause);
+}
+
+/** Parts with Pulumi use much CPU, and the others mostly wait. So within a tier, every other lane prefers one kind. */
+function takeNext(waiting, prefersPulumi) {
+  const hasPulumi = pulumiBinDir() !== undefined;
+  const ready = waiting.filter((part) => hasPulumi || !part.usesPulumi);
+  const first = ready[0] ?? waiting[0];
+  if (!first) return undefined;
+  const preferred = ready.find((part) => part.tier === first.tier && !!part.usesPulumi === prefersPulumi);
+  return waiting.splice(waiting.indexOf(preferred ?? first), 1)[0];
+}
