@@ -8,6 +8,7 @@ import { existsSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { lt } from "semver";
 import { UserError } from "../core/engine/errors";
+import { closeSpares } from "../core/transports/ssh/spare";
 import { makeAssets, type Versions } from "./assets";
 import { createTables } from "./clickhouse";
 import { createKeys, Disk } from "./disk";
@@ -172,9 +173,10 @@ export class Lab {
     return existsSync(savedDir(name)) ? this.restore(name) : this.save(name);
   }
 
-  /** Takes everything down; nothing of the lab is left on the machine. */
-  down(): Promise<void> {
-    return clearGround();
+  /** Takes everything down; nothing of the lab is left on the machine, and no connection to it in this process. */
+  async down(): Promise<void> {
+    await closeSpares();
+    await clearGround();
   }
 
   /**

@@ -2,6 +2,7 @@
 import { join } from "node:path";
 import type { Connection, HostAccess } from "../../core/transports/contract";
 import { openHost, type OpenHostOptions } from "../../core/transports/ssh";
+import { closeSpares } from "../../core/transports/ssh/spare";
 import { startSshd, type Sshd } from "./sshd";
 
 export interface SshScene {
@@ -39,6 +40,7 @@ export function sshScene(): SshScene {
   });
   afterAll(async () => {
     await Promise.all(opened.map((each) => each.close()));
+    await closeSpares();
     await sshd.stop();
   });
   return scene;

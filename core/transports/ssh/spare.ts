@@ -31,3 +31,8 @@ export function take(key: string): Link | undefined {
   spares.delete(key);
   return spare.link.lost.aborted ? undefined : spare.link;
 }
+
+/** Closes all connections that were kept. Until then, they keep the process alive. */
+export async function closeSpares(): Promise<void> {
+  await Promise.all([...spares.keys()].flatMap((key) => take(key)?.close() ?? []));
+}
