@@ -6,10 +6,11 @@ import { BRIDGE_ADDRESS, type Scenario } from "../lab/layout";
 import { pegasusSubject } from "./pegasus";
 import { addressesOf, type Subject } from "./subject";
 
-/** The subjects of each scenario. Pegasus has one for each method. */
+/** The subjects of each scenario. `clickhouse` has the default strategy. Pegasus has one for each method. */
 export const SUBJECTS_OF = {
   clickhouse: ["clickhouse"],
   live: ["clickhouse live"],
+  snapshot: ["clickhouse snapshot"],
   pegasus: ["pegasus copy", "pegasus recover"],
 } as const;
 
@@ -23,10 +24,10 @@ export function subjectOf(lab: Lab, name: SubjectName): Subject {
   switch (name) {
     case "clickhouse":
       return clickhouseSubject(lab);
-    case "clickhouse live": {
-      const subject = clickhouseSubject(lab);
-      return { ...subject, args: { ...subject.args, strategy: "live" } };
-    }
+    case "clickhouse live":
+      return clickhouseSubject(lab, { strategy: "live" });
+    case "clickhouse snapshot":
+      return clickhouseSubject(lab, { strategy: "snapshot" });
     case "pegasus copy":
       return pegasusSubject(lab, "copy");
     case "pegasus recover":
@@ -34,10 +35,10 @@ export function subjectOf(lab: Lab, name: SubjectName): Subject {
   }
 }
 
-function clickhouseSubject(lab: Lab): Subject {
+function clickhouseSubject(lab: Lab, more: { strategy?: string } = {}): Subject {
   return {
     lab,
-    args: labArguments(lab.inventory, { withLoad: true }),
+    args: { ...labArguments(lab.inventory, { withLoad: true }), ...more },
     clients: [...addressesOf(lab.clickhouse), BRIDGE_ADDRESS],
     configs: lab.clickhouse.map(({ name }) => ({ host: name, path: METRIKA_XML })),
     intendedTexts: 2,

@@ -25,8 +25,7 @@ export function labArguments(inventory: Inventory, options: StackOptions = {}): 
     ssh: { readonly user: string; readonly privateKeyFile: string };
     options?: Record<string, unknown>;
   };
-  // Most tests are about moves by snapshot. Those about moves that follow live say so.
-  const args: Arguments = { strategy: "snapshot", ...rest, ...more };
+  const args: Arguments = { ...rest, ...more };
   // A host that is off has no address, so we notice that at once. A busy machine may need long for the SSH handshake.
   const login = {
     user: ssh.user,

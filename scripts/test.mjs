@@ -60,7 +60,9 @@ async function runJourneys(projects, args) {
   }
   const [names, options] = split(args, (arg) => !arg.startsWith("-"));
   const journeys =
-    names.length > 0 ? names.map(findJourney) : allJourneys().filter(({ project }) => projects.includes(project));
+    names.length > 0
+      ? names.map(findJourney)
+      : allJourneys().filter(({ project }) => projects.includes(project));
   if (journeys.some(({ usesPulumi }) => usesPulumi)) {
     await setUp("lab");
     build();

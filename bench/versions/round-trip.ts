@@ -34,7 +34,7 @@ export async function roundTrip(one: Case): Promise<Trip> {
     const desired = scene.desired((args) => {
       const zooCfg = { ...(change["zooCfg"] as object), ...(newKinds ? { [EXTENDED]: "true" } : {}) };
       Object.assign(args.target, change, { zooCfg, removeData: true });
-      if (strategy) args["strategy"] = strategy;
+      args["strategy"] = strategy ?? "snapshot";
     });
     const { oldEnsemble } = scene.lab;
     const move = async (

@@ -75,7 +75,8 @@ export class Report {
     console.log("");
     for (const part of failed) console.log(`${this.#lineOf(part)}\n${this.#reasonOf(part)}`);
     for (const line of this.#through.values()) console.log(line);
-    if (left.length > 0) console.log(`No result, since ${stoppedBecause}: ${left.map(({ name }) => name).join(", ")}`);
+    if (left.length > 0)
+      console.log(`No result, since ${stoppedBecause}: ${left.map(({ name }) => name).join(", ")}`);
     if (this.#parts.some((part) => existsSync(this.logOf(part)))) console.log(`Logs: ${this.#folder}`);
     else rmSync(this.#folder, { recursive: true });
     // A run that was cut short must not read as if all were well.

@@ -24,7 +24,8 @@ export class Runner {
    */
   constructor(report, minutes) {
     this.#report = report;
-    for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.once(signal, () => this.stop(`got ${signal}`));
+    for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"])
+      process.once(signal, () => this.stop(`got ${signal}`));
     if (minutes) setTimeout(() => this.stop(`${minutes} minutes are over`), minutes * MINUTE_MS).unref();
   }
 
@@ -51,7 +52,10 @@ export class Runner {
       signalGroup(child, "SIGTERM");
       kill ??= setTimeout(() => signalGroup(child, "SIGKILL"), GRACE_MS);
     };
-    const limit = setTimeout(() => end({ fault: `given up after ${part.minutes} min` }), part.minutes * MINUTE_MS);
+    const limit = setTimeout(
+      () => end({ fault: `given up after ${part.minutes} min` }),
+      part.minutes * MINUTE_MS,
+    );
     this.#running.add(end);
     const [code, signal] = await once(child, "exit");
     this.#running.delete(end);
@@ -61,14 +65,21 @@ export class Runner {
     // A part that was ended could not take its lab down.
     if (ended && lab !== undefined) await once(start("npm run lab -- down", log, env), "exit");
     if (ended?.stopped) return appendFileSync(log, `\nstopped: ${this.stoppedBecause}\n`);
-    const fault = ended?.fault ?? (code === 0 ? undefined : signal ? `ended by ${signal}` : `exit code ${code}`);
+    const fault =
+      ended?.fault ?? (code === 0 ? undefined : signal ? `ended by ${signal}` : `exit code ${code}`);
     this.#report.add(part, { ms: Date.now() - began, fault });
   }
 }
 
 function start(command, log, env) {
   const output = openSync(log, "a");
-  const child = spawn(command, { shell: true, cwd: CHECKOUT, env, detached: true, stdio: ["ignore", output, output] });
+  const child = spawn(command, {
+    shell: true,
+    cwd: CHECKOUT,
+    env,
+    detached: true,
+    stdio: ["ignore", output, output],
+  });
   closeSync(output);
   return child;
 }

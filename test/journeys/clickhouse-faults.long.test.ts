@@ -24,7 +24,7 @@ import { OLD_SERVER, Scene } from "./direct/scene";
 
 let scene: Scene;
 beforeAll(async () => {
-  scene = await Scene.open("clickhouse-single");
+  scene = await Scene.open("clickhouse-single", { strategy: "snapshot" });
 });
 afterAll(() => scene?.close());
 

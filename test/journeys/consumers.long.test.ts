@@ -2,6 +2,8 @@
  * What happens to ClickHouse and its writers when a move fails half way, when ClickHouse is repointed too early, and
  * when the old ensemble continues to serve others. The tests share one lab, and each goes on where the one before has
  * ended, unless it resets the lab.
+ *
+ * The moves are by snapshot, where ClickHouse stays fenced until it is repointed. go-over.long.test.ts has the live ones.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { migration as zkDataMigration } from "../../core/resources/migration";
@@ -24,7 +26,7 @@ let scene: Scene;
 /** metrika.xml before any move. */
 let original: string;
 beforeAll(async () => {
-  scene = await Scene.open("clickhouse");
+  scene = await Scene.open("clickhouse", { strategy: "snapshot" });
   original = await config("ck1");
 });
 afterAll(() => scene.close());
@@ -103,6 +105,8 @@ describe("the first move", () => {
   test("the servers go by names, and ClickHouse is stopped before its ensemble: there with distributed DDL, and back", async () => {
     await insertRow(scene.lab.clickhouse, "names", 1);
     const named = (args: Arguments) => {
+      // Names and `fence: stopped` matter to the default strategy, too.
+      delete args["strategy"];
       for (const [name, host] of Object.entries({ ...args.source.hosts, ...args.target.hosts }))
         host.address = name;
     };

@@ -11,7 +11,7 @@ import { FaultScene } from "./faults/scene";
 
 let scene: FaultScene;
 beforeAll(async () => {
-  scene = await FaultScene.open();
+  scene = await FaultScene.openFor("snapshot");
 });
 afterAll(() => scene?.close());
 

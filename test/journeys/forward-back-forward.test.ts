@@ -1,7 +1,8 @@
 /**
- * The whole way from 3.4.5 under load: forward, back by `active: source`, forward again, back by `destroy`. After each
- * move we check that no acknowledged write is missing. We compare the trees znode by znode only while nobody writes:
- * after the data was moved, and before any consumer uses it. On the way, Pulumi's state is once outdated and once lost.
+ * The whole way by snapshot, from 3.4.5 and under load: forward, back by `active: source`, forward again, back by
+ * `destroy`. After each move we check that no acknowledged write is missing. We compare the trees znode by znode only
+ * while nobody writes: after the data was moved, and before any consumer uses it. A live move has no such moment. On the
+ * way, Pulumi's state is once outdated and once lost.
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -17,7 +18,7 @@ import { useStage } from "./harness/stage";
 import { differences, isEphemeral, nextNumber, readTree } from "./harness/tree";
 
 /** The published procedure moves CDH's ensemble, which is 3.4.5. */
-const stage = useStage({ znodes: 3_000, sourceVersion: "3.4.5", metrics: true });
+const stage = useStage({ znodes: 3_000, sourceVersion: "3.4.5", metrics: true, strategy: "snapshot" });
 
 let load: Load;
 let originals: string[];

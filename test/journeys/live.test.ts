@@ -16,13 +16,7 @@ import { useStage } from "./harness/stage";
 
 const stage = useStage({ targetVersion: "3.9.4", metrics: true });
 const configure = (active: "source" | "target") =>
-  stage.configure(
-    (config) => {
-      delete config.options["strategy"];
-      config["active"] = active;
-    },
-    { withLoad: true },
-  );
+  stage.configure((config) => (config["active"] = active), { withLoad: true });
 beforeAll(() => configure("target"));
 
 let load: Load;

@@ -1,5 +1,5 @@
 /**
- * ClickHouse and Pegasus use the same ensemble. One `pulumi up` moves both, with one fence, one copy and one timeline,
+ * ClickHouse and Pegasus use the same ensemble. One `pulumi up` moves both, with one fence, one switch and one timeline,
  * while both are written to. One `pulumi destroy` brings both back, with everything that was written since.
  * The stack has secrets, and none of them shows up anywhere.
  */
@@ -36,7 +36,7 @@ test("one up moves both, one destroy brings both back, and no secret is left or 
   await load.give("resume");
   const text = ended(await up.done);
   // Pulumi prints each line at once, and again at the end.
-  expect(new Set(text.match(/fence [\d.]+ s, copy.*/g)).size).toBe(1);
+  expect(new Set(text.match(/fence [\d.]+ s, switch.*/g)).size).toBe(1);
   expect(text).toMatch(/WRITES RESUMED: clickhouse, after [\d.]+ s/);
   expect(text).toMatch(/WRITES RESUMED: pegasus, after [\d.]+ s/);
   await pegasus.expectOn("new", before);

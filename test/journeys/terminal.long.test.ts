@@ -26,7 +26,8 @@ const HOLD = "/root/hold";
 /** A provider checks once a second whether its engine is still there. */
 const PROVIDER_GONE_WITHIN_MS = 20_000;
 
-const stage = useStage({ scenario: "clickhouse-single" });
+// With a snapshot, writes stay paused while the stop and restart commands run. So a test can hold the run in the pause.
+const stage = useStage({ scenario: "clickhouse-single", strategy: "snapshot" });
 beforeAll(() =>
   stage.configure((config) => {
     const wait = `while [ -e ${HOLD} ]; do sleep 0.05; done`;

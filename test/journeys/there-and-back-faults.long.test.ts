@@ -10,7 +10,7 @@ import { FaultScene } from "./faults/scene";
 
 let scene: FaultScene;
 beforeAll(async () => {
-  scene = await FaultScene.open();
+  scene = await FaultScene.openFor("snapshot");
 });
 afterAll(() => scene?.close());
 afterEach(() => Promise.all(scene.newEnsemble.map(({ name }) => scene.lab.host(name).start())));

@@ -212,8 +212,10 @@ describe("a znode above the default jute.maxbuffer", () => {
 });
 
 test("TTL and container znodes, which 3.4 does not know: the way back asks before it makes them persistent", async () => {
-  const desired = scene.desired(({ target }) => {
-    target["zooCfg"] = { extendedTypesEnabled: "true" };
+  const desired = scene.desired((args) => {
+    // A live move cannot take such znodes along.
+    args["strategy"] = "snapshot";
+    args.target["zooCfg"] = { extendedTypesEnabled: "true" };
   });
   await scene.install(desired.target);
   expect(await scene.forward(desired)).toMatchObject({ failed: "" });

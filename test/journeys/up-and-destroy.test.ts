@@ -13,7 +13,6 @@ const stage = useStage();
 test("up is killed while writes are paused; the next up goes on, and nothing acknowledged is missing", async () => {
   stage.configure(
     (config) => {
-      delete config.options["strategy"];
       const { clickhouse } = config["consumers"] as { clickhouse: { writers: { pause: object[] } } };
       clickhouse.writers.pause.push({ run: `while [ -e ${HOLD} ]; do sleep 0.05; done`, on: "ck1" });
     },

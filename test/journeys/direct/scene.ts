@@ -26,7 +26,12 @@ export interface Told {
   readonly failed: string;
 }
 
+/** `undefined` leaves it to the product's default, which is live where that is possible. */
+export type SceneStrategy = "snapshot" | undefined;
+
 interface SceneOptions extends LabOptions {
+  /** For a file that is about the steps of that strategy. */
+  readonly strategy?: SceneStrategy;
   /** Whether the new servers export metrics. Without the web server for that, they start faster. */
   readonly metrics?: boolean;
 }
@@ -40,6 +45,7 @@ export class Scene {
   protected constructor(
     readonly lab: Lab,
     private readonly metrics = false,
+    readonly strategy?: SceneStrategy,
   ) {}
 
   /** Boots a lab with some znodes and installs the target, so that each test begins with the move itself. */
@@ -53,8 +59,8 @@ export class Scene {
   }
 
   /** A freshly booted lab, with nothing installed on the new hosts. */
-  static async bare({ metrics = true, ...options }: SceneOptions = {}): Promise<Scene> {
-    return new Scene(await bootLab({ znodes: 300, replace: true, ...options }), metrics);
+  static async bare({ metrics = true, strategy, ...options }: SceneOptions = {}): Promise<Scene> {
+    return new Scene(await bootLab({ znodes: 300, replace: true, ...options }), metrics, strategy);
   }
 
   /**
@@ -73,6 +79,7 @@ export class Scene {
   arguments(change: (args: Arguments) => void = () => undefined): Arguments {
     const args = labArguments(this.lab.inventory);
     if (!this.metrics) args.target["metrics"] = false;
+    if (this.strategy) args["strategy"] = this.strategy;
     const consumers = args.consumers;
     args.consumers = {};
     args["lab consumers"] = consumers;

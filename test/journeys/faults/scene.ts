@@ -6,7 +6,7 @@ import type { ActiveSide } from "../../../core/engine/operation";
 import type { MigrationDesired } from "../../../core/run/migration/desired";
 import type { Lab } from "../../../lab/lab";
 import { betweenSteps, happening, within } from "../direct/faults";
-import { Scene, type Told } from "../direct/scene";
+import { Scene, type SceneStrategy, type Told } from "../direct/scene";
 import { readTree, write, type Tree } from "../direct/tree";
 
 /** Tests by their names. */
@@ -22,15 +22,16 @@ export class FaultScene extends Scene {
     lab: Lab,
     /** Every znode that a move must bring along. */
     private expected: Tree,
+    strategy: SceneStrategy,
   ) {
-    super(lab);
+    super(lab, false, strategy);
   }
 
-  static override async open(): Promise<FaultScene> {
+  static async openFor(strategy: SceneStrategy): Promise<FaultScene> {
     const { lab } = await Scene.open("zookeeper");
     const { old } = lab.inventory;
     await write(old, "/kept", 200);
-    return new FaultScene(lab, await readTree(old));
+    return new FaultScene(lab, await readTree(old), strategy);
   }
 
   /** Moves to that side without a fault, unless the last move has ended there. */

@@ -27,11 +27,13 @@ export interface StageOptions extends Versions {
   readonly scenario?: Scenario;
   /** Whether the new servers export metrics. Without the web server for that, they start faster. @default false */
   readonly metrics?: boolean;
+  /** For a file that is about the steps of that strategy. @default the product's default */
+  readonly strategy?: "snapshot";
 }
 
 /** Call this at the top of a test file. The stage is ready in each test. */
-export function useStage({ metrics = false, ...options }: StageOptions = {}): Stage {
-  const stage = new Stage(metrics);
+export function useStage({ metrics = false, strategy, ...options }: StageOptions = {}): Stage {
+  const stage = new Stage(metrics, strategy);
   process.env.NODE_OPTIONS = `${process.env.NODE_OPTIONS ?? ""} --require "${require.resolve("./code-cache.cjs")}"`;
   beforeAll(() => stage.boot({ znodes: 500, ...options }));
   afterAll(() => stage.down());
@@ -44,7 +46,10 @@ export class Stage {
   private load: Load | undefined;
   private folder = "";
 
-  constructor(private readonly metrics: boolean) {}
+  constructor(
+    private readonly metrics: boolean,
+    private readonly strategy: StageOptions["strategy"],
+  ) {}
 
   get lab(): Lab {
     if (!this.booted) throw new Error("the lab is not up yet");
@@ -75,11 +80,14 @@ export class Stage {
     this.pulumi.configure(config);
   }
 
-  /** Most journeys are about moves by snapshot. Those about moves that follow live remove the strategy. */
   config(options: StackOptions = {}): StackConfig {
     const config = structuredClone(stackConfig(this.lab.inventory, options));
     if (!this.metrics) Object.assign(config["target"] as object, { metrics: false });
-    return { ...config, options: { strategy: "snapshot", ...(config["options"] as object | undefined) } };
+    const { strategy } = this;
+    return {
+      ...config,
+      options: { ...(strategy && { strategy }), ...(config["options"] as object | undefined) },
+    };
   }
 
   /** The whole plan of the last preview, as a reviewer reads it in a terminal. */
