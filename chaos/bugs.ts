@@ -30,9 +30,9 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a fence is skipped: the source's servers count as stopped, and serve on",
     file: "core/zookeeper/service/stop.ts",
-    text: "  const looked = isFree({ host, port: args.clientPort });",
+    text: "  const looked = observeStopped(world, { host, port: args.clientPort }, patienceMs);",
     instead:
       '  if (step.lasting) return { done: true, found: "stopped" };\n' +
-      "  const looked = isFree({ host, port: args.clientPort });",
+      "  const looked = observeStopped(world, { host, port: args.clientPort }, patienceMs);",
   },
 ];

@@ -123,6 +123,8 @@ export interface HostAccess {
   readonly name: string;
   /** The address that other servers and clients use. */
   readonly address: string;
+  /** The IP address of its SSH server. Absent for a name or another port than 22, which may mean another machine. */
+  readonly sshAddress?: string;
   /** Runs a program. Its arguments are not read by a shell. */
   run(argv: readonly string[], options?: RunOptions): Promise<RunResult>;
   /** Runs a script with `sh -c`. `args` become "$1", "$2", … */
@@ -216,6 +218,8 @@ export interface UserCommand {
 export interface World {
   /** @throws Refusal when there is no host of that name */
   host(name: string): HostAccess;
+  /** The names of all hosts: the source's, then the target's, then the consumers'. */
+  readonly hostNames: readonly string[];
   /** Runs a command of the user on its host, and checks exit code and output. @throws CommandFailed */
   command(command: UserCommand): Promise<RunResult>;
   /** A secret by its name: `clickhouse/password`. Steps use this, because plans must not contain secrets. */

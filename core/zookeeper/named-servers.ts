@@ -49,6 +49,11 @@ export async function resolveNames(
   return known;
 }
 
+/** Whether it means the host that uses it, whichever that is: a loopback address or the wildcard. */
+export function isLoopback(address: string): boolean {
+  return /^(127\.|(localhost|::1?|0\.0\.0\.0|(0:){7}[01])$)/.test(address);
+}
+
 /** Prints `address name` for each address of each name in the arguments. getent exits with 2 if a name is unknown. */
 const RESOLVE = `
 for name in "$@"; do

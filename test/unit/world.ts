@@ -1,7 +1,8 @@
-/** Fake hosts with their files in a map. A test answers scripts with `answer`. Any other request is an error. */
+/** Fake hosts with their files in a map. A test answers scripts with `answer`. Ports refuse. Any other request is an error. */
 import { createHash } from "node:crypto";
 import { HostUnreachable, UnknownHost, UserError } from "../../core/engine/errors";
 import type { Step, StepContext } from "../../core/engine/step";
+import { DialFailed } from "../../core/transports/contract";
 import type {
   HostAccess,
   Held,
@@ -75,9 +76,26 @@ export class FakeHost implements HostAccess {
 
   readStream = () => Promise.reject(new Error("not in this test"));
   writeStream = () => Promise.reject(new Error("not in this test"));
-  dial: HostAccess["dial"] = () => Promise.reject(new Error("not in this test"));
   inTurn = () => this;
   close = () => Promise.resolve();
+
+  /** The other hosts that it reaches, by their address. */
+  network?: ReadonlyMap<string, FakeHost>;
+  private accept: HostAccess["dial"] = () =>
+    Promise.reject(new DialFailed(this.name, "refused", { reason: "nobody listens", next: "" }));
+
+  /** A test sets what this host's ports do. A connection to another host of the network gets what is set there. */
+  get dial(): HostAccess["dial"] {
+    const { accept } = this;
+    return (port, address) => {
+      const other = address === this.address ? undefined : this.network?.get(address ?? "");
+      return (other?.accept ?? accept)(port, address);
+    };
+  }
+
+  set dial(accept: HostAccess["dial"]) {
+    this.accept = accept;
+  }
 
   private reach(): void {
     if (this.down !== undefined) throw new HostUnreachable(this.name, this.down, "Start it.");
@@ -91,6 +109,11 @@ export class World implements WorldContract {
 
   constructor(names: readonly string[]) {
     this.hosts = new Map(names.map((name) => [name, new FakeHost(name)]));
+    for (const host of this.hosts.values()) host.network = this.hosts;
+  }
+
+  get hostNames(): string[] {
+    return [...this.hosts.keys()];
   }
 
   host(name: string): FakeHost {

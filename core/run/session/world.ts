@@ -26,6 +26,7 @@ export async function withWorld<T>(options: WorldOptions, act: (world: World) =>
   const world: World = {
     migration: options.migration,
     ending: ending.signal,
+    hostNames: [...byName.keys()],
     host(name) {
       const host = byName.get(name);
       if (host) return host;

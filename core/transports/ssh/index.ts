@@ -5,6 +5,7 @@
  * host key), {@link HostUnreachable} (no connection, connection lost, too late), {@link CommandFailed} (exit code),
  * {@link DialFailed}. The login shell must be like a POSIX shell (sh, bash, dash, ksh, zsh). It may print anything.
  */
+import { isIP } from "node:net";
 import { Refusal } from "../../engine/errors";
 import type { Host, HostAccess } from "../contract";
 import { Deadline } from "../deadline";
@@ -39,10 +40,12 @@ export async function openHost(name: string, host: Host, options: OpenHostOption
   const connection = new HostConnection(name, host.connection, { where, deadAfterMs });
   const reader: Starter = { connection, sudo: host.sudo ?? false };
   const address = host.address ?? host.connection.host;
+  const { host: sshAddress, port = 22 } = host.connection;
   const appenders = new Map<string, Appender>();
   const accessOf = (writer: Starter): HostAccess => ({
     name,
     address,
+    sshAddress: port === 22 && isIP(sshAddress) !== 0 ? sshAddress : undefined,
     run: (argv, runOptions) => run(writer, argv, runOptions),
     script: (text, args = [], runOptions) => run(writer, ["sh", "-c", text, "sh", ...args], runOptions),
     command: (text, args = [], runOptions) => runUserCommand(writer, text, { ...runOptions, args }),

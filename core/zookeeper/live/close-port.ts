@@ -2,7 +2,7 @@
 import { UserError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { defineStep } from "../../step-kind";
-import { isListening } from "../../transports/sockets";
+import { observeStopped } from "../service/stopped";
 import type { Server, Side } from "../side";
 import { close, endConnections, findingOf, isPortClosed, letIn, type PortRule } from "./port-rule";
 
@@ -30,9 +30,9 @@ export const closePort = defineStep<PortRule>({
   kind: "zk.closePort",
   look: async ({ host, args }) => findingOf(await isPortClosed({ host, port: args.port }), true),
   apply: ({ host, args }) => close(host, args),
-  async undo({ host, args }) {
+  async undo({ world, host, args }) {
     // The server that followed was stopped before. If that failed, clients that know both ensembles would write there.
-    if (!args.silent && (await isListening({ host, port: args.port })))
+    if (!args.silent && !(await observeStopped(world, { host, port: args.port })).done)
       throw new UserError(`${host.name}: ZooKeeper still runs there, so no client is let in. Stop it.`);
     await letIn(host, args);
     if (args.silent) await endConnections({ host, port: args.port }, "fin-wait-1");

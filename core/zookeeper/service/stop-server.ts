@@ -72,6 +72,7 @@ await_port() {
   done
 }`;
 
+/** Only whether a process of the host listens. For a ZooKeeper server, ask `observeStopped`. */
 export async function isFree(server: Endpoint<HostAccess>): Promise<Finding<never>> {
   const listeners = await listenersOn(server);
   if (listeners.length === 0) return { done: true, found: `nobody listens on ${server.port}` };

@@ -12,7 +12,8 @@ import type { Server, Side } from "../side";
 import { isQuorumDown, servesWithQuorum, waitForLeader } from "./quorum";
 import { serviceOf, type Service } from "./service";
 import { startServer } from "./start-server";
-import { isFree, stopServer } from "./stop-server";
+import { stopServer } from "./stop-server";
+import { observeStopped, PATIENCE_MS } from "./stopped";
 
 interface Args extends Service {
   /** All servers of its ensemble. */
@@ -99,7 +100,8 @@ async function stayedStopped({
   applied,
   say,
 }: Work<Args>): Promise<Finding<never>> {
-  const looked = isFree({ host, port: args.clientPort });
+  const patienceMs = args.atOnce ? PATIENCE_MS.cutover : PATIENCE_MS.step;
+  const looked = observeStopped(world, { host, port: args.clientPort }, patienceMs);
   const now = await ifReachable(looked);
   // For servers that nobody can see, it is enough that they cannot serve by themselves.
   const mayBeLost = args.mayBeLostAfter !== undefined && has(args.mayBeLostAfter);

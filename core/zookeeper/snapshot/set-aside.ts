@@ -7,9 +7,9 @@ import type { ActiveSide } from "../../engine/operation";
 import type { Step } from "../../engine/step";
 import type { Work } from "../../step-kind";
 import { defineStep } from "../../step-kind";
-import { isListening } from "../../transports/sockets";
 import { exists } from "../exists";
 import { servesWithQuorum } from "../service/quorum";
+import { observeStopped } from "../service/stopped";
 import type { Ensemble, Server } from "../side";
 import { handOver } from "./hand-over";
 import type { Folders } from "./judge-files";
@@ -65,12 +65,13 @@ async function keepOnlyCopy(work: Work<Args>): Promise<void> {
   );
 }
 
-async function refuseRunning({ host, args: { clientPort } }: Work<Args>): Promise<void> {
-  if (!(await isListening({ host, port: clientPort }))) return;
+async function refuseRunning({ world, host, args: { clientPort } }: Work<Args>): Promise<void> {
+  const { done, found } = await observeStopped(world, { host, port: clientPort });
+  if (done) return;
   throw new Refusal([
     {
       where: host.name,
-      found: `a server that listens on ${clientPort}`,
+      found: `a server that runs (${found})`,
       expected: "a stopped server: its folders are about to be changed",
       next: "Find out who started it, stop it, and run the same command again.",
     },

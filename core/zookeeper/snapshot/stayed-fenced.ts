@@ -8,7 +8,8 @@ import type { ActiveSide } from "../../engine/operation";
 import type { Step } from "../../engine/step";
 import { defineStep } from "../../step-kind";
 import { highestZxid } from "../ask";
-import { sayServers, type Ensemble, type Side } from "../side";
+import { askEverywhere } from "../service/stopped";
+import { endpointsOf, sayServers, type Ensemble, type Side } from "../side";
 import { saySupervisors } from "../supervisor";
 
 interface Args extends Ensemble {
@@ -34,7 +35,12 @@ export const stayedFenced = defineStep<Args>({
   kind: "zk.stayedFenced",
   id: "what is left stayed fenced",
   async look({ world, args }) {
-    const zxid = await highestZxid(world, args);
+    // A host that we cannot reach, or that does not reach its own server, may still serve others.
+    const [own, ...replies] = await Promise.all([
+      highestZxid(world, args),
+      ...endpointsOf(world, args).map((server) => askEverywhere(world, server)),
+    ]);
+    const zxid = own ?? replies.flat().find((reply) => reply.zxid !== undefined)?.zxid;
     const found = zxid === undefined ? "does not serve" : `serves, at zxid ${showZxid(zxid)}`;
     return { done: zxid === undefined, found };
   },

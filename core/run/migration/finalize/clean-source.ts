@@ -2,7 +2,7 @@
 import { UserError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { defineStep } from "../../../step-kind";
-import { isListening } from "../../../transports/sockets";
+import { observeStopped, PATIENCE_MS } from "../../../zookeeper/service/stopped";
 import type { Side } from "../../../zookeeper/side";
 
 type Args = Pick<Side, "dataDir" | "dataLogDir" | "clientPort">;
@@ -23,10 +23,9 @@ export const cleanSource = defineStep<Args>({
     const { stdout } = await host.script(LEFT, [args.dataDir, args.dataLogDir]);
     return { done: stdout.trim() === "", found: stdout.trim() || "no data" };
   },
-  async apply({ host, args }) {
-    if (await isListening({ host, port: args.clientPort })) {
-      throw new UserError(`${host.name}: a server still listens on ${args.clientPort}. Stop it first.`);
-    }
+  async apply({ world, host, args }) {
+    const { done, found } = await observeStopped(world, { host, port: args.clientPort }, PATIENCE_MS.preview);
+    if (!done) throw new UserError(`${host.name}: a server still runs (${found}). Stop it first.`);
     await host.script(CLEAN, [args.dataDir, args.dataLogDir]);
   },
 });

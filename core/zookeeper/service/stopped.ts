@@ -1,0 +1,128 @@
+/**
+ * Decides whether a server is stopped: no process of its host listens on its port, and it answers nowhere.
+ *
+ * Neither is enough alone. A server behind NAT answers although nothing listens on its host, and sometimes only to other
+ * hosts. A server that hangs, or is behind a firewall, is silent although it runs.
+ */
+import { setTimeout as pause } from "node:timers/promises";
+import { ifReachable, UserError } from "../../engine/errors";
+import type { Finding } from "../../engine/step";
+import { waitFor } from "../../engine/wait";
+import type { Endpoint, HostAccess, World } from "../../transports/contract";
+import { sayEndpoint } from "../../transports/contract";
+import { ask, parseSrvr } from "../../transports/fourlw";
+import { listenersOn } from "../../transports/sockets";
+import { sentElsewhere } from "../live/redirect";
+import { isLoopback } from "../named-servers";
+
+/**
+ * Milliseconds to wait for hosts that are neither answered nor refused, as behind a firewall that drops packets.
+ * They always get as long as the search for the process takes, which grows with the distance to the hosts.
+ */
+export const PATIENCE_MS = {
+  /** Clients are held by our own firewall rule, so other hosts never get an answer. */
+  cutover: 40,
+  /** Writes may be paused. */
+  step: 250,
+  preview: 2000,
+} as const;
+
+/** The kernel accepts connections for a killed server until it has freed its memory. */
+const PORT_FREED_WITHIN_MS = 3000;
+
+/** What came back from an address that did not refuse the connection. */
+export interface Reply {
+  /** `10.0.0.11:2181, asked from zk-old2` */
+  readonly at: string;
+  /** Whether anything was said. If not, the connection was only accepted. */
+  readonly answers: boolean;
+  /** The last zxid, if the server serves. */
+  readonly zxid?: bigint;
+}
+
+/**
+ * @param patienceMs one of {@link PATIENCE_MS}. With `cutover`, a connection that is only accepted does not count: the
+ * server was killed a moment ago
+ * @throws HostUnreachable if its own host cannot be asked
+ */
+export async function observeStopped(
+  world: World,
+  server: Endpoint<HostAccess>,
+  patienceMs: number = PATIENCE_MS.step,
+): Promise<Finding<never>> {
+  const look = async () => {
+    const listeners = listenersOn(server);
+    const asked = askEverywhere(world, server, Promise.allSettled([listeners, pause(patienceMs)]));
+    asked.catch(() => undefined);
+    const pids = (await listeners).map(({ pid }) => pid).join(", ");
+    if (pids !== "") return { done: true, stopped: false, found: `pid ${pids} listens on ${server.port}` };
+    const replies = await asked;
+    const answered = replies.find(({ answers }) => answers);
+    const unseen = `although no process of ${server.host.name} listens there`;
+    if (answered) return { done: true, stopped: false, found: `an answer at ${answered.at}, ${unseen}` };
+    const [accepted] = patienceMs === PATIENCE_MS.cutover ? [] : replies;
+    if (accepted) return { done: false, stopped: false, found: `an open port at ${accepted.at}, ${unseen}` };
+    return { done: true, stopped: true, found: `nobody listens or answers on ${server.port}` };
+  };
+  const { stopped, found } = await waitFor(look, { timeoutMs: PORT_FREED_WITHIN_MS });
+  return { done: stopped, found };
+}
+
+/**
+ * Sends `srvr` to every known address of the server, from its own host and from two others, all at the same time. One
+ * of the two may be down. Hosts that cannot be reached add nothing.
+ * @param timeUp ends the wait for those that have not replied
+ */
+export async function askEverywhere(
+  world: World,
+  { host, port }: Endpoint<HostAccess>,
+  timeUp: Promise<unknown> = pause(PATIENCE_MS.step),
+): Promise<Reply[]> {
+  const addresses = [...new Set([host.address, host.sshAddress ?? host.address])];
+  const own = [...new Set([...addresses, "127.0.0.1", "::1"])].map((address) =>
+    askOnce({ host, port, address }, timeUp),
+  );
+  const others = neighboursOf(world, host.name).flatMap((other) =>
+    addresses
+      .filter((address) => !isLoopback(address))
+      .map(async (address) => {
+        const from = { host: other, port, address };
+        const reply = await askOnce(from, timeUp);
+        // On a consumer's host, our own rule may lead this address to the other ensemble.
+        const redirected = reply && (await ifReachable(sentElsewhere(other, [sayEndpoint(from)])));
+        return redirected?.length ? undefined : reply;
+      }),
+  );
+  return (await Promise.all([...own, ...others])).flatMap((reply) => reply ?? []);
+}
+
+/** The hosts of an ensemble follow each other in the list, so at least one of these is of the same, if it has two. */
+function neighboursOf(world: World, name: string): HostAccess[] {
+  const names = world.hostNames;
+  const at = names.indexOf(name);
+  const neighbours = new Set([names.at(at - 1), names[(at + 1) % names.length]]);
+  return [...neighbours].flatMap((one) => (one === undefined || one === name ? [] : [world.host(one)]));
+}
+
+/** @returns undefined if no connection was made */
+async function askOnce(server: Endpoint, timeUp: Promise<unknown>): Promise<Reply | undefined> {
+  const { host } = server;
+  const at = `${sayEndpoint(server)}, asked from ${host.name}`;
+  let connected = false;
+  const dial: typeof host.dial = async (port, address) => {
+    const socket = await host.dial(port, address);
+    connected = true;
+    return socket;
+  };
+  const over = new AbortController();
+  const watched = { ...server, host: { name: host.name, address: host.address, dial } };
+  const asked = ask(watched, "srvr", { signal: over.signal }).catch((error: unknown) => {
+    if (error instanceof UserError) return undefined;
+    throw error;
+  });
+  const answer = await Promise.race([asked, timeUp.then(() => undefined)]);
+  over.abort();
+  if (!connected) return undefined;
+  const zxid = answer?.kind === "answered" ? parseSrvr(answer.text).zxid : undefined;
+  return { at, answers: answer !== undefined && answer.kind !== "silent", zxid };
+}
