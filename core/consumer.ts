@@ -52,6 +52,11 @@ export interface ConsumerKind<Desired extends ConsumerArguments> {
   /** Whether an interrupted repointing must be planned again from the beginning. */
   beginsAgain(interrupted: Run): boolean;
   readonly handlers: Handlers<World>;
+  /**
+   * Names of its steps' arguments that are found on the hosts, and are a port or more than one word. They are taken from
+   * a journal unchecked, so no step may run them or use them as a file. @default none
+   */
+  readonly facts?: readonly string[];
 }
 
 /** A secret with a key of its own: `pulumi config set --secret KEY`. */

@@ -12,6 +12,7 @@
 import { HostUnreachable, UserError } from "./errors";
 import type { Event, Journal, Run } from "./journal";
 import type { Handlers, JsonObject, Phase, Plan, Finding, Stage, Step, StepContext } from "./step";
+import { stepsOf } from "./step";
 
 /** Tells the user what is done. A line is a whole sentence, or `host  what  1.2 s`. */
 export interface Progress {
@@ -188,6 +189,22 @@ export function isPastReturn(run: Run): boolean {
   return run.begunSteps.some((step) => step.pointOfNoReturn === true);
 }
 
+/** Every step that may be looked at or applied if the run is resumed. */
+export function stepsAhead(run: Run): Step[] {
+  return stepsOf({ stages: run.plan.stages.slice(repeatsNothing(run) ? stageReached(run) : 0) });
+}
+
+/** Clients already write to the new side, so no earlier step may be repeated. */
+function repeatsNothing(run: Run): boolean {
+  return run.plan.operation.kind === "move" && isPastReturn(run);
+}
+
+/** Index of the first stage that is not done. */
+function stageReached({ plan: { stages }, results }: Run): number {
+  const unfinished = stages.findIndex((stage) => stage.steps.some((step) => !results.has(step.id)));
+  return unfinished === -1 ? stages.length : unfinished;
+}
+
 /**
  * The first stage that is not done, or an earlier one if what it started has stopped. If somebody has undone a step
  * that had to last, it is stage 0.
@@ -197,11 +214,8 @@ async function whereToResume<World>(
   earlier: Run,
 ): Promise<{ from: number; startedOver: boolean }> {
   const stages = execution.plan.stages;
-  const unfinished = stages.findIndex((stage) => stage.steps.some((step) => !earlier.results.has(step.id)));
-  const reached = unfinished === -1 ? stages.length : unfinished;
-  // Clients already write to the new side, so no earlier step may be repeated.
-  if (earlier.plan.operation.kind === "move" && isPastReturn(earlier))
-    return { from: reached, startedOver: earlier.rewound };
+  const reached = stageReached(earlier);
+  if (repeatsNothing(earlier)) return { from: reached, startedOver: earlier.rewound };
   const begun = new Set(earlier.begunSteps.map(({ id }) => id));
   const holds = (step: Step) =>
     step.lasting ?? (step.holdsUntil !== undefined && !begun.has(step.holdsUntil));

@@ -80,6 +80,14 @@ export interface Run {
   readonly takingBack: boolean;
 }
 
+/** The same run with each of its steps replaced. */
+export function withSteps(run: Run, replace: (step: Step) => Step): Run {
+  const steps = new Map(stepsOf(run.plan).map((step) => [step, replace(step)]));
+  const now = (step: Step) => steps.get(step) ?? replace(step);
+  const stages = run.plan.stages.map((stage) => ({ ...stage, steps: stage.steps.map(now) }));
+  return { ...run, plan: { ...run.plan, stages }, begunSteps: run.begunSteps.map(now) };
+}
+
 /** The person in the owner of a run: `ops@laptop`. The owner also names the process. */
 export function personOf(owner: string): string {
   return owner.split(",")[0] ?? owner;

@@ -13,18 +13,21 @@ export type Json =
 export type JsonObject = { readonly [key: string]: Json | undefined };
 
 /** The part of the work that a stage belongs to. The report's timeline has a row for each. */
-export type Phase =
-  | "install"
-  | "prepare"
-  | "follow"
-  | "fence"
-  | "copy"
-  | "fold"
-  | "switch"
-  | "start"
-  | "repoint"
-  | "release"
-  | "clean up";
+export type Phase = (typeof PHASE_NAMES)[number];
+
+export const PHASE_NAMES = [
+  "install",
+  "prepare",
+  "follow",
+  "fence",
+  "copy",
+  "fold",
+  "switch",
+  "start",
+  "repoint",
+  "release",
+  "clean up",
+] as const;
 
 export interface Step {
   /** Unique in its plan, and the same each time the plan is made: `stop zk-old1`. */

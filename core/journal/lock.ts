@@ -40,12 +40,18 @@ export interface LockOptions {
   readonly yields?: boolean;
 }
 
+interface Locking extends LockOptions {
+  /** How many of the hosts belong to the source, see `quorum.ts`. @default all */
+  readonly sourceHosts?: number;
+}
+
 /** @param owner is shown to others who want the lock: `ana@ops1, pid 4711, since 2026-01-02T03:04:05Z` */
 export async function lockHosts(
   hosts: readonly HostAccess[],
   owner: string,
-  options: LockOptions = {},
+  options: Locking = {},
 ): Promise<Lock> {
+  const { sourceHosts = hosts.length } = options;
   const settled = await Promise.allSettled(hosts.map((host) => lockHost(host, owner, options)));
   const holders = settled.map((one) => (one.status === "fulfilled" ? one.value : undefined));
   const release = async () => {
@@ -54,7 +60,13 @@ export async function lockHosts(
   const failures = settled.flatMap((one) => (one.status === "rejected" ? [one.reason as Error] : []));
   const refused = failures.find((failure) => failure instanceof LockHeld);
   // Another run may still hold the lock on a few hosts, if it got no majority either or has lost its network.
-  if (isQuorum(holders.map((one) => one !== undefined))) return { lost: lossOf(holders), release };
+  if (
+    isQuorum(
+      holders.map((one) => one !== undefined),
+      sourceHosts,
+    )
+  )
+    return { lost: lossOf(holders, sourceHosts), release };
   await release();
   if (refused) throw refused;
   throw new UserError(
@@ -63,11 +75,11 @@ export async function lockHosts(
   );
 }
 
-function lossOf(holders: readonly (Held | undefined)[]): AbortSignal {
+function lossOf(holders: readonly (Held | undefined)[], sourceHosts: number): AbortSignal {
   const losing = new AbortController();
   const look = () => {
-    if (!isQuorum(holders.map((one) => one !== undefined && one.lost?.aborted !== true)))
-      losing.abort(new LockLost());
+    const held = holders.map((one) => one !== undefined && one.lost?.aborted !== true);
+    if (!isQuorum(held, sourceHosts)) losing.abort(new LockLost());
   };
   for (const holder of holders) holder?.lost?.addEventListener("abort", look, { once: true });
   look();

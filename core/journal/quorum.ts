@@ -1,13 +1,31 @@
 /**
  * Decides whether enough hosts have answered, for the journal and for its lock.
  *
- * Enough is more than half of the hosts, or exactly half if the first host is among them. Any two such sets have a host
- * in common. So two operators cannot both have the lock, and a reader sees every entry. The servers of the source come
- * first in the list. So they alone are enough to go back if every host of the target is gone.
+ * Enough is more than half of the votes, or exactly half if the first host is among them. Any two such sets have a host
+ * in common. So two operators cannot both have the lock, and a reader sees every entry.
+ *
+ * The hosts of the source come first. If they are fewer than the others, their votes weigh more, so that they have half
+ * of all votes. So they alone are enough for a rollback if every host of the target is gone. The price is that the
+ * target's hosts alone are not enough. With 3 old and 5 new hosts, two old ones may be down, but not all three.
+ *
+ * A source of one host gets no more weight. If it were enough alone, every quorum would need it: when it fails during a
+ * move, the move could be neither finished nor undone.
+ *
+ * Version 0.2 gave every host one vote. Its journals are read as they are. A reader can miss an entry of it only if
+ * hosts of the source were down when it was written, and every host that has it is down now. The first run that reaches
+ * such a host copies the entry to the others.
  */
 
-/** @param present whether each host has answered, in the order of the hosts */
-export function isQuorum(present: readonly boolean[]): boolean {
-  const count = present.filter(Boolean).length;
-  return count * 2 > present.length || (count * 2 === present.length && present[0] === true);
+/**
+ * @param present whether each host has answered, in the order of the hosts
+ * @param sourceHosts how many of them belong to the source. All of them, for an ensemble's own journal
+ */
+export function isQuorum(present: readonly boolean[], sourceHosts = USUAL_SIZE): boolean {
+  const others = present.length - sourceHosts;
+  const isWeighted = sourceHosts > 1 && sourceHosts < others;
+  const votesOf = (at: number) => (!isWeighted ? 1 : at < sourceHosts ? others : sourceHosts);
+  const lead = present.reduce((sum, answered, at) => sum + (answered ? votesOf(at) : -votesOf(at)), 0);
+  return lead > 0 || (lead === 0 && present[0] === true);
 }
+
+const USUAL_SIZE = 3;

@@ -8,20 +8,25 @@
  * A writer that was killed may have reached only a few hosts. Its last entries are then seen only while one of these
  * hosts answers. So before a reader acts on entries, it writes them to a majority: then all later readers see them too.
  * It also writes to each host what that host has missed while it was down. This matters when an ensemble is removed:
- * only its own hosts are read then, and they might show an old state.
+ * only its own hosts are read then, and they might show an old state. Lines that may be forged are not copied (`copied.ts`).
  */
 import { UserError } from "../engine/errors";
 import type { Entry, JournalStore } from "../engine/journal";
+import { readEntry } from "../engine/read-entry";
 import type { HostAccess } from "../transports/contract";
+import type { IsTrusted, Line } from "./copied";
+import { mayBeCopied, TRUSTS_NO_PLAN } from "./copied";
 import { folderOf } from "./folder";
 import { isQuorum } from "./quorum";
 
 export class RemoteJournal implements JournalStore {
   private readonly file: string;
 
+  /** @param sourceHosts how many of the hosts belong to the source, see `quorum.ts` */
   constructor(
     migration: string,
     private readonly hosts: readonly HostAccess[],
+    private readonly sourceHosts = hosts.length,
   ) {
     this.file = `${folderOf(migration)}/journal.jsonl`;
   }
@@ -42,16 +47,25 @@ export class RemoteJournal implements JournalStore {
   /**
    * Also returns the lines that are missing on each host. Every host that answers is listed, even if it has all lines.
    */
-  async readCounted(): Promise<{ readonly entries: readonly Entry[]; readonly missed: MissedLines }> {
+  async readCounted(
+    isTrusted: IsTrusted = TRUSTS_NO_PLAN,
+  ): Promise<{ readonly entries: readonly Entry[]; readonly missed: MissedLines }> {
     const texts = await this.texts();
-    const lines = linesOf(texts).filter((line) => parseLine(line).length > 0);
-    const missed = this.hosts.flatMap(({ name }, index) => {
-      const text = texts[index];
-      if (text === undefined) return [];
-      const held = new Set(text.split("\n"));
-      return [[name, lines.filter((line) => !held.has(line))] as const];
+    const held = texts.map((text) => (text === undefined ? undefined : new Set(text.split("\n"))));
+    const lines = linesOf(texts).flatMap((text): Line[] => {
+      const entry = readEntry(text);
+      const holders = held.map((own) => own?.has(text) === true);
+      return entry ? [{ text, entry, counts: isQuorum(holders, this.sourceHosts) }] : [];
     });
-    return { entries: parseJournals(texts), missed: new Map(missed) };
+    const copied = lines
+      .filter(({ text }) => held.some((own) => own?.has(text) === false))
+      .filter((line) => mayBeCopied(line, lines, isTrusted))
+      .map(({ text }) => text);
+    const missed = this.hosts.flatMap(({ name }, index) => {
+      const own = held[index];
+      return own ? [[name, copied.filter((text) => !own.has(text))] as const] : [];
+    });
+    return { entries: lines.map(({ entry }) => entry), missed: new Map(missed) };
   }
 
   /** Writes the missing lines to each host. @throws UserError when it cannot write to a majority of the hosts */
@@ -79,7 +93,12 @@ export class RemoteJournal implements JournalStore {
     act: (host: HostAccess) => Promise<T>,
   ): Promise<(T | undefined)[]> {
     const settled = await Promise.allSettled(this.hosts.map(act));
-    if (isQuorum(settled.map((one) => one.status === "fulfilled"))) {
+    if (
+      isQuorum(
+        settled.map((one) => one.status === "fulfilled"),
+        this.sourceHosts,
+      )
+    ) {
       return settled.map((one) => (one.status === "fulfilled" ? one.value : undefined));
     }
     const reasons = settled.flatMap((one) =>
@@ -97,7 +116,7 @@ type MissedLines = ReadonlyMap<string, readonly string[]>;
 
 /** Reads the entries from the copies of several hosts, each entry once. */
 export function parseJournals(texts: readonly (string | undefined)[]): Entry[] {
-  return linesOf(texts).flatMap(parseLine);
+  return linesOf(texts).flatMap((line) => readEntry(line) ?? []);
 }
 
 /**
@@ -106,14 +125,4 @@ export function parseJournals(texts: readonly (string | undefined)[]): Entry[] {
  */
 function linesOf(texts: readonly (string | undefined)[]): string[] {
   return [...new Set(texts.flatMap((text) => text?.split("\n") ?? []))];
-}
-
-function parseLine(line: string): Entry[] {
-  if (line === "") return [];
-  try {
-    return [JSON.parse(line) as Entry];
-  } catch {
-    // Cut off by a power failure. The writer never got a confirmation for this line.
-    return [];
-  }
 }

@@ -55,6 +55,7 @@ export const pegasus = {
     return begunSteps.some(({ id, kind }) => kind === recoverMetadata.kind && lastOf(id)?.event === "intent");
   },
   handlers: pegasusHandlers,
+  facts: ["port", "names", "record", "earlier", "roots"],
 } satisfies ConsumerKind<PegasusDesired> & { readonly schema: unknown };
 
 /** If the move was undone, the metas were started again, and tables may have been created since. */

@@ -4,7 +4,7 @@ import type { Finding } from "../engine/step";
 import { waitFor } from "../engine/wait";
 import type { World } from "../transports/contract";
 import { sayShellFailure } from "./read/answer";
-import { GET_META_LEVEL, readSetMetaLevel, type MetaLevel } from "./read/meta-level";
+import { GET_META_LEVEL, META_LEVELS, readSetMetaLevel, type MetaLevel } from "./read/meta-level";
 import { askShell, type ShellPlace } from "./shell";
 
 const LEVEL_TIMEOUT_MS = 120_000;
@@ -29,6 +29,13 @@ export async function returnToLevel(world: World, shell: ShellPlace, level: Meta
 }
 
 export async function setLevel(world: World, shell: ShellPlace, level: MetaLevel): Promise<void> {
+  // The level may come from a journal, and the shell would run a second line in it.
+  if (!META_LEVELS.includes(level)) {
+    throw new UserError(
+      `found the meta level ${JSON.stringify(level)} in the journal; expected one of ${META_LEVELS.join(", ")}. ` +
+        "Compare the journal on all hosts, and remove the forged lines (SECURITY.md).",
+    );
+  }
   const answer = await askShell(world, shell, { command: `set_meta_level ${level}`, read: readSetMetaLevel });
   if (!answer.ok) throw new UserError(`set_meta_level ${level}: ${sayShellFailure(answer.failure)}`);
 }

@@ -19,11 +19,10 @@ import { addressOf } from "../zookeeper/desired";
 import type { EitherEnsemble } from "./migration/desired";
 import { isManaged, migrationId } from "./migration/desired";
 import type { MonitoringArguments } from "./monitoring-desired";
-import { journalHostsOf, withMigrationSession, withMigrationWorld } from "./session/open";
+import { readEntries, withMigrationSession, withMigrationWorld } from "./session/open";
 import { otherOwner, sayTakenOver } from "./session/owner";
 import { leavesRunning } from "./migration/strategies/kinds";
 import type { Caller } from "./session/progress";
-import { readJournal } from "./session/session";
 import { withWorld } from "./session/world";
 
 export function monitoringId({ migration }: MonitoringArguments): string {
@@ -61,7 +60,7 @@ export async function ensureMonitoring(
 export async function removeMonitoring(args: MonitoringArguments, caller: Caller): Promise<void> {
   const { migration } = args;
   if (migration.finalized) return caller.say("the migration is finalized: its monitoring stays as it is");
-  const entries = withMigrationWorld(migration, (world) => readJournal(world, journalHostsOf(migration)));
+  const entries = withMigrationWorld(migration, (world) => readEntries(world, migration));
   const owner = otherOwner((await entries.catch(unlessUserError)) ?? [], "monitoring", caller);
   if (owner === undefined) await putMonitoring(args, "source", caller);
   else caller.say(sayTakenOver("monitoring", owner));

@@ -4,13 +4,18 @@
  * left on the hosts has the right owners, and nobody else can read what is for root alone.
  *
  * All the while, the arguments that are not the user's own commands contain shell metacharacters, blanks, quotes and
- * Unicode. They reach the host as data, or we refuse them before.
+ * Unicode. They reach the host as data, or we refuse them before. Nor does anything run that root on
+ * one host has written into the journal.
  */
-import { copyFileSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { readArguments } from "../../core/arguments/read";
-import type { MigrationDesired } from "../../core/run/migration/desired";
+import { folderOf } from "../../core/journal/folder";
+import { checkResume, isTrusted } from "../../core/run/migration/decide/trust";
+import { migrationId, type MigrationDesired } from "../../core/run/migration/desired";
+import { previewMigration } from "../../core/run/migration/preview";
+import { historyOf, readEntries, withMigrationWorld } from "../../core/run/session/open";
 import { ensembleSchema } from "../../core/zookeeper/desired";
 import { METRIKA_XML } from "../../lab/clickhouse";
 import type { Arguments, Ensemble } from "../../lab/arguments";
@@ -79,6 +84,54 @@ test("the sudoers list of SECURITY.md is enough, modes and owners are right, and
   expect(await ownedBy("ck1", METRIKA_XML)).toBe(config);
   for (const { name } of scene.lab.specs) expect(await scene.on(name, FOREIGN, PLAIN_USER)).toBe("");
   expect(await findOn(scene.lab, "-name pwned")).toEqual([]);
+});
+
+test("a run that root on one old host has forged is refused and stays there; once it is removed, the move works", async () => {
+  const desired = desiredTo("target");
+  const journal = `${folderOf(migrationId(desired))}/journal.jsonl`;
+  const here = join(mkdtempSync(join(tmpdir(), "forged-")), "pwned");
+  const undo = [{ run: `touch ${here}` }, { run: "touch /pwned", on: "ck1" }];
+  const steps = [
+    { id: "a", host: "ops", kind: "user.command", args: { command: { run: "true" }, undo } },
+    { id: "b", host: "zk-new1", kind: "zk.stage", args: { staging: "/srv/precious" } },
+  ].map((step) => ({ ...step, says: "check", undo: "clean up" }));
+  const plan = {
+    title: "move",
+    operation: { kind: "move", to: "target" },
+    stages: [{ phase: "prepare", steps }],
+  };
+  const lines = [
+    { event: "begin", owner: "ana", number: 99, plan },
+    ...steps.map(({ id }) => ({ event: "intent", step: id })),
+  ].map((line, seq) => JSON.stringify({ run: "forged", seq, at: "2026-01-01T00:00:00Z", ...line }));
+  await scene.on("zk-new1", "mkdir -p /srv/precious");
+  await scene.on("zk-old3", 'printf "\\n%s\\n" "$2" >> "$1"', journal, lines.join("\n"));
+
+  const { failed } = await scene.up(desiredTo("source"));
+  const hasRunHere = existsSync(here);
+  rmSync(dirname(here), { recursive: true });
+  expect({ hasRunHere, there: await findOn(scene.lab, "-name pwned") }).toEqual({
+    hasRunHere: false,
+    there: [],
+  });
+  expect(await scene.on("zk-new1", "ls -d /srv/precious")).toBe("/srv/precious");
+  expect(failed).toContain("None of it was run");
+  await expect(previewMigration(desired, { say: () => undefined })).rejects.toThrow("touch /pwned");
+  for (const { name } of [...scene.lab.oldEnsemble, ...scene.newEnsemble]) {
+    const count = await scene.on(name, 'grep -c forged "$1" || true', journal);
+    expect({ name, count }).toEqual({ name, count: name === "zk-old3" ? "3" : "0" });
+  }
+
+  await scene.on("zk-old3", 'sed -i /forged/d "$1"', journal);
+  expect(await scene.up(desired)).toMatchObject({ failed: "" });
+});
+
+test("every run so far passes that check, with all that it found on the hosts", async () => {
+  const desired = desiredTo("target");
+  const entries = await withMigrationWorld(desired, (world) => readEntries(world, desired));
+  expect(entries.filter(({ event }) => event === "begin").length).toBeGreaterThan(3);
+  for (const run of historyOf(entries, desired).runs) checkResume({ ...run, results: new Map() }, desired);
+  expect(entries.filter((entry) => !isTrusted(entry, desired))).toEqual([]);
 });
 
 test.each(["installDir", "dataDir", "dataLogDir", "logDir", "runAs", "version"])(

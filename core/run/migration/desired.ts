@@ -9,7 +9,7 @@ import type { Hosts } from "../../transports/contract";
 import type { EnsembleDesired, ExistingDesired } from "../../zookeeper/desired";
 import { connectStringOf, ensembleSchema, existingEnsembleSchema } from "../../zookeeper/desired";
 import type { Consumer } from "../consumers/consumer-kinds";
-import { consumerSchema } from "../consumers/consumer-kinds";
+import { consumerSchema, kindOf } from "../consumers/consumer-kinds";
 
 /** Either kind of ensemble. One that is managed here has a `distribution`. */
 const eitherEnsemble = z
@@ -118,6 +118,12 @@ export function migrationId(desired: Pick<MigrationDesired, "source" | "target">
 
 export function ensembleId(desired: EnsembleDesired): string {
   return `ensemble-${createHash("sha256").update(connectStringOf(desired)).digest("hex").slice(0, 12)}`;
+}
+
+/** The hosts of both sides and of every consumer. */
+export function hostMapsOf(desired: MigrationDesired): Hosts[] {
+  const ofConsumers = desired.consumers.map((one) => kindOf(one).hostsOf(one));
+  return [desired.source.hosts, desired.target.hosts, ...ofConsumers];
 }
 
 /** All hosts of a migration by name. Complains about two different hosts with the same name. */

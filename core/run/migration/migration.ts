@@ -29,6 +29,7 @@ import type { History, RunOf } from "./decide/history";
 import { isStandby, readHistory } from "./decide/history";
 import type { Act } from "./decide/next";
 import { howToMove, next } from "./decide/next";
+import { checkResume } from "./decide/trust";
 import { isUnused } from "./decide/unused";
 import { wishOf } from "./decide/wish";
 import type { MigrationDesired, RepointDesired } from "./desired";
@@ -119,6 +120,8 @@ async function activate(session: Session, desired: MigrationDesired): Promise<Mo
 async function carryOut(session: Session, desired: MigrationDesired, act: Act): Promise<Run | undefined> {
   switch (act.kind) {
     case "resume":
+      // Before the guard, which would take the refusal for a step that has failed.
+      checkResume(act.run, desired);
       if (isStandby(act.run)) await refuseNewClients({ world: session.world, desired });
       return guard(session, guardedBy(desired, act.run.plan.operation.to), () => session.resume(act.run));
     case "take back":

@@ -14,15 +14,15 @@ import { sketchConsumers } from "../consumers/consumers";
 import type { ShownPlan } from "../reports/plan-page";
 import { writePlanPage } from "../reports/plan-page";
 import { refuseAnother } from "../session/journals";
-import { historyOf, journalHostsOf, readMigration, withMigrationWorld } from "../session/open";
+import { historyOf, readEntries, readMigration, withMigrationWorld } from "../session/open";
 import { otherOwner, sayTakesOver } from "../session/owner";
 import type { Caller } from "../session/progress";
-import { readJournal } from "../session/session";
 import { rehearse } from "./checks/rehearse";
 import type { Context } from "./context";
 import { isStandby } from "./decide/history";
 import type { Act } from "./decide/next";
 import { howToMove, isSettled, next } from "./decide/next";
+import { checkResume, checkUndo, withKinds } from "./decide/trust";
 import { isUnused } from "./decide/unused";
 import { wishOf } from "./decide/wish";
 import type { MigrationDesired } from "./desired";
@@ -50,17 +50,22 @@ export async function previewMigration(desired: MigrationDesired, caller: Caller
       case "tidy":
         return { isSettled: true, takesOver: owner && sayTakesOver(owner) };
       case "resume":
+        checkResume(first.run, desired);
         if (isStandby(first.run)) await refuseNewClients(context);
-        return shown([["Goes on", `with the ${sayRun(first.run)}`]], describeSteps(first.run.plan));
+        return shown(
+          [["Goes on", `with the ${sayRun(first.run)}`]],
+          describeSteps(withKinds(first.run, desired).plan),
+        );
       case "take back":
-        return takeBack(first.run, sayThen(then, desired));
+        return takeBack(first.run, desired, sayThen(then, desired));
       case "finalize": {
         const { closes, steps } = reviewFinalize(desired);
         return shown([["Closes", closes]], steps);
       }
       case "move": {
         const how = await howToMove(history, first.to, () => isUnused(context));
-        if (how.kind === "take back") return takeBack(how.run, "nothing: nobody has used the target yet");
+        if (how.kind === "take back")
+          return takeBack(how.run, desired, "nothing: nobody has used the target yet");
         return first.to === "target" ? previewForward(context, caller) : previewBack(context, caller);
       }
     }
@@ -93,7 +98,8 @@ async function previewBack(context: Context, progress: Progress): Promise<Previe
   };
 }
 
-function takeBack(run: Run, then: string): Preview {
+function takeBack(read: Run, desired: MigrationDesired, then: string): Preview {
+  const run = withKinds(checkUndo(read, desired).run, desired);
   const summary = [["Takes back", `the ${sayRun(run)}`] as const, ["Then", then] as const];
   return shown(summary, describeTakingBack(run));
 }
@@ -126,7 +132,7 @@ export async function activeSideOf(desired: MigrationDesired): Promise<ActiveSid
 }
 
 async function decide(world: World, desired: MigrationDesired, caller: Caller) {
-  const entries = await readJournal(world, journalHostsOf(desired));
+  const entries = await readEntries(world, desired);
   const history = historyOf(entries, desired);
   return { history, acts: next(history, wishOf(desired)), owner: otherOwner(entries, "migration", caller) };
 }

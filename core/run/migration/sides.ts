@@ -1,4 +1,6 @@
 /** The two sides of a migration, and which is left and which is joined. */
+import { valid } from "semver";
+import { z } from "zod";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
 import type { EnsembleFacts } from "../../zookeeper/observe";
@@ -36,12 +38,22 @@ export function withFlags(ensemble: EitherEnsemble, facts: EnsembleFacts): Side 
   });
 }
 
+/** Drops all other fields. They come from a journal, and would replace the commands and folders of the arguments. */
+const limitsSchema = z.object({
+  version: z
+    .string()
+    .refine((version) => valid(version) !== null)
+    .optional(),
+  juteMaxBuffer: z.number(),
+  extendedTypes: z.boolean(),
+});
+
 /**
  * A stopped server shows neither its version nor its flags. Then we use those from when the move forward was planned.
  */
 export function withLimitsThen(source: Side, facts: EnsembleFacts, forward: Run | undefined): Side {
   const runs = facts.servers.some(({ seen }) => seen?.pid !== undefined);
-  const limits = forward && stage.argsIn(forward.plan)?.originLimits;
+  const limits = limitsSchema.safeParse(forward && stage.argsIn(forward.plan)?.originLimits).data;
   // A server that runs without a quorum does not say its version.
   const version = source.version ?? limits?.version;
   return runs ? { ...source, version } : { ...source, ...limits, version };

@@ -12,7 +12,7 @@ import type { EitherEnsemble, MigrationDesired } from "../migration/desired";
 import { gatherHosts, isManaged } from "../migration/desired";
 import { sketchBack } from "../migration/plan/sketch";
 import { strategyOf } from "../migration/strategies/kinds";
-import { hostMapsOf } from "../session/open";
+import { hostMapsOf } from "../migration/desired";
 
 /** @param to the side that becomes active */
 export function factsOf(desired: MigrationDesired, to: ActiveSide): Fact[] {

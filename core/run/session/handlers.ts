@@ -12,11 +12,17 @@ import { consumerHandlers } from "../consumers/consumer-kinds";
 import { cleanSource } from "../migration/finalize/clean-source";
 import { markFinalized } from "../migration/finalize/mark-finalized";
 
-export const handlers: Handlers<World> = {
-  ...handlersOf([userCommand, rewriteFile, cleanSource, markFinalized]),
+/** The kinds that a move or a repointing may have. Only these runs are ever resumed or undone from a journal. */
+export const movingHandlers: Handlers<World> = {
+  ...handlersOf([userCommand, rewriteFile]),
   ...serviceHandlers,
-  ...ensembleHandlers,
   ...snapshotHandlers,
   ...treeHandlers,
   ...consumerHandlers,
+};
+
+export const handlers: Handlers<World> = {
+  ...movingHandlers,
+  ...handlersOf([cleanSource, markFinalized]),
+  ...ensembleHandlers,
 };

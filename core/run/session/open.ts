@@ -2,15 +2,16 @@
 import { namesOf } from "../../arguments/hosts";
 import type { Entry, JournalStore, Run } from "../../engine/journal";
 import { runsOf } from "../../engine/journal";
-import type { Hosts, World } from "../../transports/contract";
+import type { World } from "../../transports/contract";
 import { kindOf } from "../consumers/consumer-kinds";
 import { corrected } from "../migration/decide/corrected";
 import type { MigrationDesired } from "../migration/desired";
-import { migrationId } from "../migration/desired";
+import { hostMapsOf, migrationId } from "../migration/desired";
 import type { History } from "../migration/decide/history";
 import { readHistory } from "../migration/decide/history";
+import { checkResume, checkUndo, isTrusted } from "../migration/decide/trust";
 import type { Caller } from "./progress";
-import type { Session } from "./session";
+import type { Session, Trust } from "./session";
 import { readJournal, withSession } from "./session";
 import { remembered } from "./standing";
 import { withWorld } from "./world";
@@ -25,20 +26,19 @@ export function withMigrationWorld<T>(
   return withWorld({ migration: migrationId(desired), hosts: hostMapsOf(desired), secrets }, act);
 }
 
-/** The hosts of both sides and of every consumer. */
-export function hostMapsOf(desired: MigrationDesired): Hosts[] {
-  const ofConsumers = desired.consumers.map((one) => kindOf(one).hostsOf(one));
-  return [desired.source.hosts, desired.target.hosts, ...ofConsumers];
-}
-
 /** The servers of both sides have the journal and the lock. Those of the source come first, see `journal/quorum.ts`. */
 export function journalHostsOf(desired: MigrationDesired): string[] {
   return [...new Set([...namesOf(desired.source.hosts), ...namesOf(desired.target.hosts)])];
 }
 
+/** Reads the migration's journal without the lock. */
+export function readEntries(world: World, desired: MigrationDesired): Promise<readonly Entry[]> {
+  return readJournal(world, journalHostsOf(desired), namesOf(desired.source.hosts).length);
+}
+
 /** What has happened to the migration so far. Takes no lock: this is for previews, which change nothing. */
 export async function readMigration(world: World, desired: MigrationDesired): Promise<History> {
-  return historyOf(await readJournal(world, journalHostsOf(desired)), desired);
+  return historyOf(await readEntries(world, desired), desired);
 }
 
 export function historyOf(entries: readonly Entry[], desired: MigrationDesired): History {
@@ -55,7 +55,13 @@ export function withMigrationSession<T>(
   const consumers = desired.consumers.map(({ name }) => name);
   const watch = (journal: JournalStore) =>
     remembered(journal, { migration: migrationId(desired), consumers });
+  const trust: Trust = {
+    isTrusted: (entry) => isTrusted(entry, desired),
+    checkResume: (run) => checkResume(run, desired),
+    checkUndo: (run) => checkUndo(run, desired),
+  };
+  const hosts = { journalHosts: journalHostsOf(desired), sourceHosts: namesOf(desired.source.hosts).length };
   return withMigrationWorld(desired, (opened) =>
-    withSession({ opened, journalHosts: journalHostsOf(desired), caller, correct, watch }, act),
+    withSession({ opened, ...hosts, caller, correct, trust, watch }, act),
   );
 }

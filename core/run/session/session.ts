@@ -11,7 +11,10 @@ import { execute, takeBack } from "../../engine/execute";
 import { inOrder } from "../../engine/in-order";
 import type { Entry, JournalStore, Run } from "../../engine/journal";
 import { Journal, ownedBy, ownerOf, runsOf, sayRun } from "../../engine/journal";
-import type { Plan } from "../../engine/step";
+import { fingerprint } from "../../engine/plan-text";
+import type { Plan, Step } from "../../engine/step";
+import type { IsTrusted } from "../../journal/copied";
+import { TRUSTS_NO_PLAN } from "../../journal/copied";
 import type { Lock } from "../../journal/lock";
 import { lockHosts } from "../../journal/lock";
 import { readOnce } from "../../journal/read-once";
@@ -31,9 +34,9 @@ export interface Session {
   runs(): Promise<Run[]>;
   /** Carries out a new plan, or a part of it. */
   run(plan: Plan, part?: Part): Promise<Run>;
-  /** Continues an interrupted run. */
+  /** Continues an interrupted run. @throws Refusal if it is not trusted */
   resume(run: Run, part?: Part): Promise<Run>;
-  /** Takes a run back, finished or not. */
+  /** Takes a run back, finished or not. @throws Refusal if it is not trusted */
   takeBack(run: Run): Promise<void>;
   /** Makes the calling resource the owner, see owner.ts. */
   own(what: string): Promise<void>;
@@ -50,25 +53,45 @@ export interface SessionOptions {
   readonly opened: World;
   /** Names of the hosts that have the journal and the lock. */
   readonly journalHosts: readonly string[];
+  /** How many of them belong to the source, see `journal/quorum.ts`. @default all */
+  readonly sourceHosts?: number;
   readonly caller: Caller;
   /** Changes a run that was read, for example to arguments that the user has corrected since. @default no change */
   readonly correct?: (run: Run) => Run;
+  /** @default no run of another session is resumed or undone */
+  readonly trust?: Trust;
   /** Wraps the journal, to see what is read and written. @default not wrapped */
   readonly watch?: (journal: JournalStore) => JournalStore;
 }
 
+/** Judges what was read from the hosts. See `migration/decide/trust.ts`. */
+export interface Trust {
+  readonly isTrusted: IsTrusted;
+  checkResume(run: Run): void;
+  checkUndo(run: Run): { readonly run: Run; readonly skipped: readonly Step[] };
+}
+
+const NO_TRUST: Trust = { isTrusted: TRUSTS_NO_PLAN, checkResume: never, checkUndo: never };
+
+function never({ id }: Run): never {
+  throw new Error(`run ${id} is from the journal, and this session has no arguments to check it with`);
+}
+
 export async function withSession<T>(
-  { opened, journalHosts, caller, correct = (run) => run, watch = (journal) => journal }: SessionOptions,
+  options: SessionOptions,
   act: (session: Session) => Promise<T>,
 ): Promise<T> {
+  const { opened, journalHosts, sourceHosts, caller } = options;
+  const { correct = (run: Run) => run, trust = NO_TRUST, watch = (journal: JournalStore) => journal } = options;
   const hosts = journalHosts.map((name) => opened.host(name));
   return alone(async () => {
     const owner = ownerName();
-    const lock = await lockHosts(hosts, owner, caller);
+    const lock = await lockHosts(hosts, owner, { yields: caller.yields, sourceHosts });
     try {
       const world = inTurn(opened, owner, caller);
-      const store = watch(readOnce(guarded(new RemoteJournal(world.migration, hosts), lock)));
-      return await act(openSession({ world, caller, store, owner, correct, lost: lock.lost }));
+      const remote = new RemoteJournal(world.migration, hosts, sourceHosts);
+      const store = watch(readOnce(guarded(remote, lock, trust)));
+      return await act(openSession({ world, caller, store, owner, correct, trust, lost: lock.lost }));
     } finally {
       await lock.release();
     }
@@ -76,9 +99,13 @@ export async function withSession<T>(
 }
 
 /** Reads the journal without the lock: for previews, which change nothing. */
-export async function readJournal(world: World, journalHosts: readonly string[]): Promise<readonly Entry[]> {
+export async function readJournal(
+  world: World,
+  journalHosts: readonly string[],
+  sourceHosts?: number,
+): Promise<readonly Entry[]> {
   const hosts = journalHosts.map((name) => world.host(name));
-  return new RemoteJournal(world.migration, hosts).read();
+  return new RemoteJournal(world.migration, hosts, sourceHosts).read();
 }
 
 /**
@@ -88,7 +115,7 @@ export async function readJournal(world: World, journalHosts: readonly string[])
  * When some hosts lack lines, reading also writes these to them. A killed run may have written its last line to a
  * single host, and that host may be down at the next read.
  */
-function guarded(journal: RemoteJournal, lock: Lock): JournalStore {
+function guarded(journal: RemoteJournal, lock: Lock, { isTrusted }: Trust): JournalStore {
   const write = async (act: () => Promise<void>) => {
     lock.lost.throwIfAborted();
     crashPoint();
@@ -98,7 +125,7 @@ function guarded(journal: RemoteJournal, lock: Lock): JournalStore {
   return {
     append: (entries) => write(() => journal.append(entries)),
     async read() {
-      const { entries, missed } = await journal.readCounted();
+      const { entries, missed } = await journal.readCounted(isTrusted);
       const isLacking = [...missed.values()].some((lines) => lines.length > 0);
       if (isLacking) await write(() => journal.spread(missed));
       return entries;
@@ -112,6 +139,7 @@ function openSession({
   store,
   owner,
   correct,
+  trust,
   lost,
 }: {
   readonly world: World;
@@ -119,6 +147,7 @@ function openSession({
   readonly store: JournalStore;
   readonly owner: string;
   readonly correct: (run: Run) => Run;
+  readonly trust: Trust;
   readonly lost: AbortSignal;
 }): Session {
   const progress = caller;
@@ -129,6 +158,10 @@ function openSession({
     if (!run) throw new Error(`run ${id} vanished from the journal`);
     return run;
   };
+  // What this session has planned itself needs no check. A failed move is then undone whatever facts its steps hold.
+  const planned = new Set<string>();
+  const isOwn = ({ entries: [first] }: Run) =>
+    first?.event === "begin" && planned.has(fingerprint(first.plan));
   return {
     world,
     progress,
@@ -137,17 +170,24 @@ function openSession({
     async run(plan, part) {
       const run = `${clock().toISOString().replace(/[-:.]/g, "")}-${randomBytes(3).toString("hex")}`;
       const number = (await runs()).length;
+      planned.add(fingerprint(plan));
       const journal = await Journal.begin(store, { run, owner, plan, number }, clock);
       await execute({ plan, journal, handlers, world, progress, ...part });
       return reread(run);
     },
     async resume(run, part) {
+      if (!isOwn(run)) trust.checkResume(run);
       progress.say(`going on with: ${sayRun(run)}`);
       const journal = Journal.resume(store, run, clock);
       await execute({ plan: run.plan, journal, earlier: run, handlers, world, progress, ...part });
       return reread(run.id);
     },
-    async takeBack(run) {
+    async takeBack(read) {
+      const { run, skipped } = isOwn(read) ? { run: read, skipped: [] } : trust.checkUndo(read);
+      for (const { host, id } of skipped)
+        progress.say(
+          `${host}  ${JSON.stringify(id)} is not undone: this host was removed from the arguments`,
+        );
       const journal = Journal.resume(store, run, clock);
       await takeBack(run, { journal, handlers, world, progress });
     },

@@ -58,8 +58,11 @@ export async function copySet(
 function settingsFor(set: FileSet, tree: TreeSummary | undefined): string[] {
   const of353 = (tree?.ttls353.count ?? 0) > 0;
   const hasTtls = of353 || (tree?.ttls.count ?? 0) > 0 || set.types.includes(OpCode.createTTL);
-  return [...(hasTtls ? ["extendedTypesEnabled=true"] : []), ...(of353 ? ["emulate353TTLNodes=true"] : [])];
+  return [...(hasTtls ? [TTL_SETTINGS.any] : []), ...(of353 ? [TTL_SETTINGS.of353] : [])];
 }
+
+/** All lines of zoo.cfg that a set may need. */
+export const TTL_SETTINGS = { any: "extendedTypesEnabled=true", of353: "emulate353TTLNodes=true" };
 
 /** Ends a fold that still runs there, and removes what was staged. */
 export async function removeStaged(on: HostAccess, folder: string): Promise<void> {

@@ -4,6 +4,7 @@
  */
 import type { Step } from "../../engine/step";
 import { defineStep } from "../../step-kind";
+import { TTL_SETTINGS } from "./copy-set";
 import { stagingOf, type MoveDesired, type MoveFacts } from "./move";
 import { foldedSnapshot, foldOffline } from "./offline-start";
 import { stage } from "./stage";
@@ -49,7 +50,9 @@ export const fold = defineStep<Args, Folded>({
     return { done: path !== undefined, found: path ?? "not folded" };
   },
   async apply({ host, args: { staging, ...release }, result }) {
-    const { lastZxid, trustEmpty, settings } = result(stage);
+    const { lastZxid, trustEmpty, settings: needed } = result(stage);
+    // The result may come from a journal. Other lines could make the server load other classes, or open other folders.
+    const settings = Object.values(TTL_SETTINGS).filter((line) => needed.includes(line));
     const set = { folder: staging, trustEmpty, settings, lastZxid: BigInt(lastZxid) };
     return { path: await foldOffline(host, { ...release, ...set }) };
   },

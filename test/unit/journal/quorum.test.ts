@@ -6,14 +6,37 @@ const setsOf = (hosts: number) =>
     Array.from({ length: hosts }, (__, at) => ((bits >> at) & 1) === 1),
   );
 
-test.each([1, 2, 3, 4, 5, 6, 7])("of %i hosts, any two quorums have one in common", (hosts) => {
-  const quorums = setsOf(hosts).filter(isQuorum);
-  expect(quorums.length).toBeGreaterThan(0);
-  for (const a of quorums)
-    for (const b of quorums) expect(a.some((present, at) => present && b[at])).toBe(true);
+test.each([1, 2, 3, 4, 5, 6, 7, 8])("of %i hosts, any two quorums have one in common", (hosts) => {
+  for (let source = 1; source <= hosts; source++) {
+    const quorums = setsOf(hosts).filter((present) => isQuorum(present, source));
+    expect(quorums.length).toBeGreaterThan(0);
+    expect(quorums.filter((a) => quorums.some((b) => !a.some((present, at) => present && b[at])))).toEqual(
+      [],
+    );
+  }
 });
 
 test("the source's three are enough when all three of the target are gone, not the other way round", () => {
   expect(isQuorum([true, true, true, false, false, false])).toBe(true);
   expect(isQuorum([false, false, false, true, true, true])).toBe(false);
 });
+
+test("three old hosts are enough for a rollback if five new ones are gone", () => {
+  expect(isQuorum([true, true, true, false, false, false, false, false])).toBe(true);
+});
+
+const SIZES = [1, 2, 3, 5].flatMap((source) => [3, 5, 7].map((target) => [source, target] as const));
+
+test.each(SIZES)("with %i old and %i new hosts, any one host may be down", (source, target) => {
+  const hosts = Array.from({ length: source + target }, (_, at) => at);
+  const without = (down: number) => hosts.map((at) => at !== down);
+  expect(hosts.filter((down) => !isQuorum(without(down), source))).toEqual([]);
+});
+
+test.each(SIZES)(
+  "%i old hosts are enough without the %i new ones, unless it is a single one",
+  (source, target) => {
+    const present = Array.from({ length: source + target }, (_, at) => at < source);
+    expect(isQuorum(present, source)).toBe(source > 1);
+  },
+);

@@ -7,6 +7,9 @@ import { corrected, fingerprintOf } from "../../../core/run/migration/decide/cor
 import type { MigrationDesired } from "../../../core/run/migration/desired";
 import { migrationSchema } from "../../../core/run/migration/schema";
 import { sketchMove } from "../../../core/run/migration/plan/sketch";
+import { withConsumers } from "../../../core/run/migration/plan/consumer-stages";
+import { sidesOf } from "../../../core/run/migration/sides";
+import { strategyOf } from "../../../core/run/migration/strategies/kinds";
 import { runWith } from "../engine/scene";
 import { ensembleInput, existing } from "../zookeeper/samples";
 
@@ -84,6 +87,28 @@ test("what is left of a run, and what is taken back, uses the commands of today;
   });
   expect(begunSteps).toEqual(stepsOf(plan));
   expect(plan.stages.every(({ steps }) => steps.every((one) => begunSteps.includes(one)))).toBe(true);
+});
+
+test("a corrected command reaches every step", () => {
+  const alone = { consumers: [], fence: "stopSource" };
+  const before = desired({ source: { start: "typo" }, migration: alone });
+  const { from, to } = sidesOf(before, "source");
+  const move = { desired: before, operation: BACK, origin: from, destination: { ...to, version: "3.4.5" } };
+  const plan = strategyOf(before).sketch(withConsumers(move, []));
+  const now = corrected(runWith({ plan }), desired({ migration: alone }));
+  expect(
+    stepsOf(now.plan)
+      .filter(({ args }) => args["start"] === "typo")
+      .map(({ id }) => id),
+  ).toEqual([]);
+});
+
+test("it also reaches a stop of ClickHouse that was planned because of what was found", () => {
+  const now = corrected(
+    begun(desired()),
+    desired({ consumer: { restart: "fixed" }, migration: { fence: "stopSource" } }),
+  );
+  expect(now.begunSteps.find(({ kind }) => kind === "ck.stop")?.args["restart"]).toBe("fixed");
 });
 
 const pegasus = {

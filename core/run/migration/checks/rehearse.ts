@@ -4,7 +4,7 @@
  */
 import { CommandFailed, HostUnreachable, Refusal, type Complaint } from "../../../engine/errors";
 import type { HostAccess, World } from "../../../transports/contract";
-import { hostMapsOf } from "../../session/open";
+import { hostMapsOf } from "../desired";
 import type { MigrationDesired } from "../desired";
 
 /**

@@ -6,18 +6,17 @@
  * If the arguments now ask for something else, the run is not continued. It is taken back and planned again.
  *
  * To find the changes, we plan again from the arguments alone. So every argument that reaches a step counts.
+ * `trust.ts` checks what is left before a step runs.
  */
 import { userCommand } from "../../../command-step";
 import type { Run } from "../../../engine/journal";
+import { withSteps } from "../../../engine/journal";
 import type { Operation } from "../../../engine/operation";
 import { fingerprint } from "../../../engine/plan-text";
-import type { Json, JsonObject, Plan, Step } from "../../../engine/step";
-import { stepsOf } from "../../../engine/step";
-import { sketchConsumers } from "../../consumers/consumers";
+import type { Json, JsonObject, Step } from "../../../engine/step";
 import type { MigrationDesired } from "../desired";
-import { repointStages } from "../plan/consumer-stages";
-import { sketchMove } from "../plan/sketch";
-import { withVerify } from "../plan/verify";
+import { possibleSteps, stepsBeside } from "../plan/possible-steps";
+import { sketchOperation } from "../plan/sketch";
 
 /** Names of step arguments that say how something is done, in the user's own words. */
 const HOW = ["start", "stop", "restart", "stopAgain", "command", "undo", "shell", "user", "timeoutSeconds"];
@@ -26,7 +25,7 @@ const FOUND = "metas";
 
 /** The fingerprint of what the arguments ask for, without how it is done. */
 export function fingerprintOf(desired: MigrationDesired, operation: Operation): string {
-  const asked = sketch(desired, operation).stages.flatMap(({ phase, steps }) =>
+  const asked = sketchOperation(desired, operation).stages.flatMap(({ phase, steps }) =>
     steps.map(({ id, host, kind, args }) => {
       // If a command should have stopped the writers and did not, the corrected one must run.
       const isPause = phase === "fence" && kind === userCommand.kind;
@@ -41,16 +40,29 @@ export function fingerprintOf(desired: MigrationDesired, operation: Operation): 
 
 /** The run with its steps as they would be carried out, or taken back, with the current arguments. */
 export function corrected(run: Run, desired: MigrationDesired): Run {
-  const { stages: planned } = sketch(desired, run.plan.operation);
-  const today = new Map(planned.flatMap(({ steps }) => steps).map((step) => [step.id, step]));
-  const steps = new Map(stepsOf(run.plan).map((step) => [step, correct(step, today.get(step.id))]));
-  const now = (step: Step) => steps.get(step) ?? step;
-  const stages = run.plan.stages.map((stage) => ({ ...stage, steps: stage.steps.map(now) }));
-  return { ...run, plan: { ...run.plan, stages }, begunSteps: run.begunSteps.map(now) };
+  const possible = possibleSteps(desired, run.plan.operation);
+  return withSteps(run, (step) => {
+    const today = possible.find(({ id, kind }) => id === step.id && kind === step.kind);
+    if (today?.kind === userCommand.kind)
+      return {
+        ...step,
+        args: today.args,
+        says: today.says,
+        undo: step.undo === undefined ? undefined : (today.undo ?? "nothing"),
+      };
+    if (today) return correct(step, today);
+    // It was planned because of a fact. Other steps have the commands for the same server.
+    return stepsBeside(desired, possible, step.host)
+      .filter((other) => portOf(step) !== undefined && portOf(other) === portOf(step))
+      .reduce(correct, step);
+  });
 }
 
-function correct(step: Step, today: Step | undefined): Step {
-  if (today?.kind !== step.kind) return step;
+function portOf({ args }: Step): Json | undefined {
+  return args["clientPort"] ?? args["port"];
+}
+
+function correct(step: Step, today: Step): Step {
   const changed = HOW.filter((name) => name in step.args && today.args[name] !== undefined);
   if (changed.length === 0) return step;
   const args: JsonObject = {
@@ -85,13 +97,4 @@ function wordsOf(value: Json | undefined): string {
 
 function isObject(value: Json | undefined): value is JsonObject {
   return typeof value === "object" && value !== null && !Array.isArray(value);
-}
-
-function sketch(desired: MigrationDesired, operation: Operation): Pick<Plan, "stages"> {
-  if (operation.kind === "move") return sketchMove(desired, operation.to);
-  if (operation.kind !== "repoint") return { stages: [] };
-  const consumer = sketchConsumers(desired).find((one) => one.consumer.name === operation.consumer);
-  if (!consumer) return { stages: [] };
-  const stages = repointStages(desired, consumer, operation.to);
-  return { stages: withVerify(stages, desired, operation.consumer) };
 }

@@ -51,11 +51,16 @@ export async function reviewForward(
     warnings: [
       ...(instead === undefined ? [] : [`by snapshot, with a longer pause than live, because of ${instead}`]),
       ...warnOfClientLimit(facts, desired),
+      ...(source.servers.length === 1 && target.servers.length > 1 ? [NEEDS_TARGET] : []),
     ],
     files: Object.assign({}, ...consumers.map(({ files }) => files)) as Record<string, string>,
     steps: describeSteps(plan),
   };
 }
+
+/** See `journal/quorum.ts`. */
+const NEEDS_TARGET =
+  "a rollback needs hosts of the target too: the single old host is no majority for the journal";
 
 /** If the new limit is lower, clients that share an address and had enough connections before would be refused. */
 function warnOfClientLimit({ ensemble }: ForwardFacts, { target }: MigrationDesired): string[] {

@@ -3,7 +3,7 @@
  * the user still asks for a run that was begun. Pure.
  */
 import type { ObservedConsumer } from "../../../consumer";
-import type { ActiveSide } from "../../../engine/operation";
+import type { ActiveSide, Operation } from "../../../engine/operation";
 import { moveTo } from "../../../engine/operation";
 import type { Plan } from "../../../engine/step";
 import { sketchConsumers } from "../../consumers/consumers";
@@ -11,7 +11,7 @@ import type { MigrationDesired } from "../desired";
 import { sidesOf } from "../sides";
 import { strategyOf } from "../strategies/kinds";
 import { repointStages, withConsumers } from "./consumer-stages";
-import { checksBefore } from "./verify";
+import { checksBefore, withVerify } from "./verify";
 
 /**
  * What `pulumi destroy` prints before it begins.
@@ -33,4 +33,14 @@ export function sketchMove(
   const plan = strategyOf(desired).sketch(move);
   const checks = to === "target" ? checksBefore(desired, consumers) : [];
   return { ...plan, stages: [...checks, ...plan.stages] };
+}
+
+/** A move or a repointing. Other operations, and consumers that are no longer declared, have no steps. */
+export function sketchOperation(desired: MigrationDesired, operation: Operation): Pick<Plan, "stages"> {
+  if (operation.kind === "move") return sketchMove(desired, operation.to);
+  if (operation.kind !== "repoint") return { stages: [] };
+  const consumer = sketchConsumers(desired).find((one) => one.consumer.name === operation.consumer);
+  if (!consumer) return { stages: [] };
+  const stages = repointStages(desired, consumer, operation.to);
+  return { stages: withVerify(stages, desired, operation.consumer) };
 }
