@@ -1,5 +1,5 @@
 /** Closes a server's client port in its host's firewall. Clients are refused, or they wait. */
-import { UserError } from "../../engine/errors";
+import { HostUnreachable, UserError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { defineStep } from "../../step-kind";
 import { observeStopped } from "../service/stopped";
@@ -37,4 +37,6 @@ export const closePort = defineStep<PortRule>({
     await letIn(host, args);
     if (args.silent) await endConnections({ host, port: args.port }, "fin-wait-1");
   },
+  // The host may be gone for good, and a reboot removes the rule. Whether the others serve is for `stop.ts` to say.
+  canStayAsItIs: async ({ args }, failure) => args.silent === true && failure instanceof HostUnreachable,
 });
