@@ -1,5 +1,5 @@
 /** Builds programs of Pulumi from Go modules, for machines that cannot reach the vendor's site. */
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { isExecutable, onPath } from "./paths.mjs";
 import { run } from "./steps.mjs";
@@ -15,14 +15,13 @@ export function findGo() {
 
 /**
  * Builds programs into `folder`/bin. What they share is compiled once.
- * @param {{ name: string, version: string, packages: Record<string, string>, like?: string }} what `version` is what the
- *   programs say of themselves; `packages` has the version of each package; `like` names an earlier build in that
- *   folder. Its libraries are used again, so that no other versions of them are fetched and compiled.
+ * @param {{ name: string, version: string, packages: Record<string, string>, libraries?: string[] }} what `version` is
+ *   what the programs say of themselves; `packages` has the version of each package; `libraries` are those of an earlier
+ *   build. They are used again, so that no other versions of them are fetched and compiled.
  */
-export async function goBuild(go, folder, { name, version, packages, like }) {
+export async function goBuild(go, folder, { name, version, packages, libraries = [] }) {
   const module = join(folder, `module-${name}`);
   mkdirSync(module);
-  const libraries = like ? librariesOf(join(folder, `module-${like}`)) : [];
   const lines = [`module local/${name}`, "go 1.23", CLIPBOARD, ...libraries.map((one) => `require ${one}`)];
   writeFileSync(join(module, "go.mod"), `${lines.join("\n")}\n`);
   const options = {
@@ -44,8 +43,12 @@ export async function goBuild(go, folder, { name, version, packages, like }) {
   });
 }
 
-/** `PATH VERSION` of all that a module requires, except Pulumi's own modules. */
-function librariesOf(module) {
-  const required = readFileSync(join(module, "go.mod"), "utf8").match(/(?<=^\t)\S+ v\S+/gm) ?? [];
-  return required.filter((one) => !one.startsWith("github.com/pulumi/"));
+/**
+ * `PATH VERSION` of all that the CLI in `folder` was built with. Empty if it was not built here.
+ * @param {{ withPulumi: boolean }} options whether to include Pulumi's own modules
+ */
+export function librariesOfCli(folder, { withPulumi }) {
+  const file = join(folder, "module-pulumi/go.mod");
+  const required = (existsSync(file) && readFileSync(file, "utf8").match(/(?<=^\t)\S+ v\S+/gm)) || [];
+  return required.filter((one) => withPulumi || !one.startsWith("github.com/pulumi/"));
 }

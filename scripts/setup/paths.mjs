@@ -16,7 +16,7 @@ export const CHECKOUT = resolve(dirname(fileURLToPath(import.meta.url)), "../.."
  * cores, because of a command that nothing here uses.
  */
 export const PULUMI_VERSION = "3.206.0";
-/** It must use the same packages as the CLI: they are compiled together. */
+/** It must fit the CLI's packages. */
 export const YAML_HOST_VERSION = "1.25.0";
 /** The last release of the hosts for Node and Python that every module proxy still has. */
 export const LANGUAGE_HOST_VERSION = "3.68.0";
@@ -29,7 +29,7 @@ export function cacheDir() {
   return join(process.env.XDG_CACHE_HOME || join(homedir(), ".cache"), "pulumi-zookeeper");
 }
 
-/** The Pulumi CLI, its language hosts and its dynamic-provider plugin, built from Go modules. */
+/** The Pulumi CLI, its language host for Node and its dynamic-provider plugin, built from Go modules. */
 export const builtPulumiDir = () => join(cacheDir(), `pulumi-${PULUMI_VERSION}-1`);
 /** Which Pulumi set-up chose: `{ bin, origin, version }`. */
 export const pulumiChoiceFile = () => join(cacheDir(), "pulumi.json");
@@ -58,11 +58,8 @@ export function zookeeperRelease({ side, version }) {
 }
 export const logDir = () => join(cacheDir(), "logs");
 
-/** What the tests run: the CLI, and the programs that it needs for TypeScript, Python and YAML. */
-export const PULUMI_PROGRAMS = [
-  "pulumi",
-  ...["nodejs", "python", "yaml"].map((name) => `pulumi-language-${name}`),
-];
+/** The CLI, and the program that it needs for TypeScript. */
+export const PULUMI_PROGRAMS = ["pulumi", "pulumi-language-nodejs"];
 
 /**
  * Folder of the `pulumi` executable; undefined until set-up has run. It must lead PATH, because the plugins are in it.

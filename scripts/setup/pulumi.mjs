@@ -1,6 +1,7 @@
 /**
- * Finds or builds the Pulumi CLI with its language hosts for Node, Python and YAML. It takes the one on PATH, else the
- * vendor's through the npm launcher, else it builds one from Go modules and caches it.
+ * Finds or builds the Pulumi CLI with its language host for Node. It takes the one on PATH, else the
+ * vendor's through the npm launcher, else it builds one from Go modules and caches it. language-host.mjs adds
+ * other languages.
  *
  * The order is from least to most work. We first check with a short deadline whether the vendor's site answers, because
  * the launcher itself has no deadline. The dynamic-provider plugin must be next to the CLI, because the engine looks
@@ -19,14 +20,13 @@ import {
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
-import { findGo, goBuild } from "./go.mjs";
+import { findGo, goBuild, librariesOfCli } from "./go.mjs";
 import * as paths from "./paths.mjs";
 import { makeFolder, run, SetupStop } from "./steps.mjs";
 
 const VENDOR_SITE = "https://get.pulumi.com/";
 const VENDOR_DEADLINE_MS = 4_000;
 const DOWNLOAD_DEADLINE_MS = 300_000;
-const HOSTS = "language-hosts";
 
 export async function pulumi() {
   if (paths.pulumiBinDir()) {
@@ -100,18 +100,17 @@ async function fromGoModules() {
     await goBuild(go, folder, {
       name: "pulumi",
       version: paths.PULUMI_VERSION,
-      packages: {
-        "github.com/pulumi/pulumi/pkg/v3/cmd/pulumi": paths.PULUMI_VERSION,
-        "github.com/pulumi/pulumi-yaml/cmd/pulumi-language-yaml": paths.YAML_HOST_VERSION,
-      },
+      packages: { "github.com/pulumi/pulumi/pkg/v3/cmd/pulumi": paths.PULUMI_VERSION },
+      // Not compiled here. It only chooses the versions of libraries, so that the YAML host can use them again.
+      libraries: [`github.com/pulumi/pulumi-yaml v${paths.YAML_HOST_VERSION}`],
     });
-    const [node, python] = ["nodejs", "python"].map(
-      (language) => `github.com/pulumi/pulumi/sdk/v3/${language}/cmd/pulumi-language-${language}`,
-    );
     const version = paths.LANGUAGE_HOST_VERSION;
-    const packages = { [node]: version, [python]: version };
-    await goBuild(go, folder, { name: HOSTS, version, packages, like: "pulumi" });
-    await copyPythonStarter(go, folder);
+    await goBuild(go, folder, {
+      name: "pulumi-language-nodejs",
+      version,
+      packages: { "github.com/pulumi/pulumi/sdk/v3/nodejs/cmd/pulumi-language-nodejs": version },
+      libraries: librariesOfCli(folder, { withPulumi: false }),
+    });
     const plugin = "pulumi-resource-pulumi-nodejs";
     copyFileSync(dynamicProviderPlugin(plugin), join(bin, plugin));
     chmodSync(join(bin, plugin), 0o755);
@@ -120,17 +119,6 @@ async function fromGoModules() {
   const version = await versionOf(join(bin, "pulumi"));
   if (!version) throw new SetupStop(`The Pulumi CLI in ${bin} was built but does not start.`);
   return { bin, origin: "built from Go modules", version };
-}
-
-/** The Python language host starts this script, which is next to the host's source. */
-async function copyPythonStarter(go, folder) {
-  const name = "pulumi-language-python-exec";
-  const list = ["list", "-mod=mod", "-m", "-f", "{{.Dir}}", "github.com/pulumi/pulumi/sdk/v3"];
-  const { stdout } = await promisify(execFile)(go, list, {
-    cwd: join(folder, `module-${HOSTS}`),
-  });
-  copyFileSync(join(stdout.trim(), "python/cmd", name), join(folder, "bin", name));
-  chmodSync(join(folder, "bin", name), 0o755);
 }
 
 function dynamicProviderPlugin(plugin) {

@@ -26,8 +26,8 @@ beforeAll(async () => (await stage.startLoad()).untilWriting());
 const folder = mkdtempSync(join(tmpdir(), "other-languages-"));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-/** Makes a program ready to run. @returns the folders that must be on PATH */
-const INSTALL: Readonly<Record<string, (program: string) => Promise<string[]>>> = {
+/** Makes a program ready to run. `host` is what its language host needs on PATH. @returns more folders for PATH */
+const INSTALL: Readonly<Record<string, (program: string, host: string) => Promise<string[]>>> = {
   async python(program) {
     await must(["python3", "-m", "venv", join(program, "venv")]);
     const requirements = join(program, "requirements.txt");
@@ -35,16 +35,14 @@ const INSTALL: Readonly<Record<string, (program: string) => Promise<string[]>>> 
     // The language host that the set-up builds is too old for the option `virtualenv`, as today's Pulumi CLI passes it.
     return [join(program, "venv/bin")];
   },
-  async go(program) {
-    const output = await must([process.execPath, join(checkout(), "scripts/setup/language-host.mjs")]);
-    const path = lastLine(output);
-    await must(["env", `PATH=${path}:${process.env.PATH}`, "go", "-C", program, "mod", "tidy"]);
-    return [path];
+  async go(program, host) {
+    await must(["env", `PATH=${host}:${process.env.PATH}`, "go", "-C", program, "mod", "tidy"]);
+    return [];
   },
 };
 
-/** `OTHER_LANGUAGES=go npm test -- journeys other-languages` runs the one that takes minutes to compile. */
-const languages = process.env.OTHER_LANGUAGES?.split(",") ?? ["python", "yaml"];
+/** Go takes minutes to compile. `OTHER_LANGUAGES=python,yaml npm run test:journeys -- other-languages` leaves it out. */
+const languages = process.env.OTHER_LANGUAGES?.split(",") ?? ["python", "yaml", "go"];
 
 // Each language after the first finds the data that `destroy` has left on the new host.
 test.each(languages)("%s: there and back, and nothing acknowledged is missing", async (language) => {
@@ -63,7 +61,10 @@ test.each(languages)("%s: there and back, and nothing acknowledged is missing", 
 async function install(language: string): Promise<(...args: string[]) => Promise<Output>> {
   const program = join(folder, language);
   cpSync(join(checkout(), "examples", language), program, { recursive: true });
-  const path = (await INSTALL[language]?.(program)) ?? [];
+  const host = lastLine(
+    await must([process.execPath, join(checkout(), "scripts/setup/language-host.mjs"), language]),
+  );
+  const path = [...((await INSTALL[language]?.(program, host)) ?? []), host];
   symlinkSync(await plugin(), join(program, "node_modules"));
   const pulumi = await programIn(program, ...path);
   const { source, target, consumers } = labArguments(stage.lab.inventory, { withLoad: true });
