@@ -8,6 +8,7 @@
 import { appendFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { STATE_FOLDER } from "../core/journal/folder";
+import { keepEvidence } from "../lab/evidence";
 import { Load } from "../lab/load/process";
 import { bundleMover, carryOut, type Command, type Ended } from "./command";
 import type { Finding } from "./finding";
@@ -168,12 +169,14 @@ export class Explorer {
 
   /**
    * Checks the invariants, unless there are findings already, and adds what the watch has seen. After any finding, it
-   * restores the lab.
+   * keeps the hosts' logs and restores the lab.
    */
   private async judge(findings: Finding[]): Promise<Finding[]> {
     if (findings.length === 0) findings.push(...(await this.checkNow()));
     findings.push(...this.watch.take());
-    if (findings.length > 0) await this.startOver();
+    if (findings.length === 0) return findings;
+    console.log(keepEvidence("chaos", findings.map(({ kind, what }) => `${kind}: ${what}`).join("\n")));
+    await this.startOver();
     return findings;
   }
 

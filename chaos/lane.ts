@@ -23,6 +23,10 @@ export interface Share {
   readonly seed: number;
   /** Count what was tried before, and do not try it again. */
   readonly resume: boolean;
+  /** Whether to try relays: runs that are killed again and again. */
+  readonly relays: boolean;
+  /** Stop at the first finding. */
+  readonly bail: boolean;
 }
 
 export interface Verdict {
@@ -62,8 +66,10 @@ async function explore(share: Share, verdict: Verdict): Promise<void> {
     const mine = <T>(all: readonly T[]) => all.filter((_, index) => index % parts === part);
     const gaps = gapsOf(seed);
     const relays = directions.flatMap((direction) => MANNERS.map((manner) => ({ direction, manner })));
-    for (const { direction, manner } of mine(relays)) {
-      if (interrupted) break;
+    const hasFound = () => [...tried.relays, ...tried.outcomes].some(({ findings }) => findings.length > 0);
+    const stops = () => interrupted || (share.bail && hasFound());
+    for (const { direction, manner } of share.relays ? mine(relays) : []) {
+      if (stops()) break;
       if (tried.hasRelay(direction.name, manner)) continue;
       const count = counts.get(direction.name) ?? 1;
       const relay = await explorer.relay(
@@ -77,7 +83,7 @@ async function explore(share: Share, verdict: Verdict): Promise<void> {
     const all = new Map(directions.map(({ name }) => [name, counts.get(name) ?? 0]));
     const chosen = choosePoints(all, { seed, atMost: points, part, parts });
     for (const [index, point] of chosen.entries()) {
-      if (interrupted) break;
+      if (stops()) break;
       if (tried.has(point)) continue;
       const outcome = await explorer.explore(point);
       if (!outcome) continue;

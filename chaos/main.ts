@@ -1,5 +1,5 @@
 /**
- * `npm run chaos -- --scenario clickhouse`: tries every crash point of every direction, shows its progress, and prints
+ * `npm run chaos`: tries every crash point of every direction, shows its progress, and prints
  * a table at the end. It exits with 0 only if nothing was found.
  *
  * Several lanes run in parallel, because a lane spends half of its time waiting. Each is a process with its own lab.
@@ -25,9 +25,11 @@ interface Options {
   readonly only?: string;
   readonly seed: number;
   readonly resume: boolean;
+  readonly relays: boolean;
+  readonly bail: boolean;
 }
 
-async function main({ scenario, lanes, points, only, seed, resume }: Options): Promise<void> {
+async function main({ scenario, lanes, ...choices }: Options): Promise<void> {
   const subjects = SUBJECTS_OF[scenario];
   // Split each subject into as many parts as there are lanes, because one subject may take twice as long as another.
   const shares = subjects.flatMap((subject) =>
@@ -35,10 +37,7 @@ async function main({ scenario, lanes, points, only, seed, resume }: Options): P
       subject,
       part,
       parts: lanes,
-      points,
-      only,
-      seed,
-      resume,
+      ...choices,
     })),
   );
   let interrupted = false;
@@ -97,7 +96,9 @@ function oneOrMore(value: string): number {
 
 void new Command("chaos")
   .addOption(
-    new Option("--scenario <name>", "what is moved").choices(Object.keys(SUBJECTS_OF)).default("clickhouse"),
+    new Option("--scenario <name>", "what is moved; clickhouse has the default strategy")
+      .choices(Object.keys(SUBJECTS_OF))
+      .default("clickhouse"),
   )
   .option("--lanes <n>", "labs at a time, a core and some 4 GiB of memory each", oneOrMore, LANES)
   .option("--points <n>", "only this many crash points, chosen by the seed (default: all)", wholeNumber)
@@ -112,6 +113,8 @@ void new Command("chaos")
     wholeNumber,
     Date.now() % 100_000,
   )
+  .option("--no-relays", "only single crash points, and no runs that are killed again and again")
+  .option("--bail", "end each lane at its first finding", false)
   .option("--resume", "continue an earlier run, without repeating what it tried", false)
   .showHelpAfterError()
   .action(main)

@@ -2,7 +2,7 @@
  * Copies what explains a failure out of the lab, before the lab is restored or taken down. It reads the hosts' disks
  * from outside, so it also works for a host that is off, and for a lab that has not finished booting.
  */
-import { copyFileSync, existsSync, mkdirSync, readdirSync } from "node:fs";
+import { copyFileSync, existsSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import { STATE_FOLDER } from "../core/journal/folder";
 import { checkout, hostDir } from "./layout";
@@ -11,12 +11,14 @@ import { unlessGone } from "./processes";
 /**
  * Keeps each host's logs, console and journals in a new folder below `.lab/failed/`, under their paths on the host.
  * @param what failed; it becomes a part of the folder's name
+ * @param why goes into the file `failure.txt`
  * @returns a sentence that says where they are
  */
-export function keepEvidence(what: string): string {
+export function keepEvidence(what: string, why: string): string {
   const time = new Date().toISOString().replaceAll(":", "");
   const folder = join(checkout(), ".lab/failed", `${time}-${what.replace(/\W+/g, "-").slice(0, 80)}`);
   mkdirSync(folder, { recursive: true, mode: 0o700 });
+  writeFileSync(join(folder, "failure.txt"), `${what}\n${why}\n`);
   for (const host of existsSync(hostDir("")) ? readdirSync(hostDir("")) : []) {
     copy(join(hostDir(host), "console.log"), join(folder, host, "console.log"));
     const disk = join(hostDir(host), "upper");

@@ -64,5 +64,13 @@ export const CASES: readonly Case[] = [
 export const nameOf = ({ source, target, what }: Case) =>
   `${source} → ${target}${what === undefined ? "" : `, ${what}`}`;
 
+/** What a release tries: an observer, and versions that no end-to-end test has. */
+export const SAMPLE = [
+  "3.4.5 → 3.7.1, five, one an observer",
+  "3.5.9 → 3.8.5, dynamic configuration",
+  "3.6.4 → 3.8.5, live",
+  "3.9.4 → 3.9.4, live",
+];
+
 /** Whether to test container and TTL znodes. Sources before 3.5.5 have none, and `live` cannot follow them. */
 export const hasNewKinds = ({ source, strategy }: Case) => gte(source, "3.5.5") && strategy !== "live";

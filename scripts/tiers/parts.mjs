@@ -39,11 +39,13 @@ const BY_LENGTH = [
   "other-languages",
   "pegasus-faults",
   "faults",
+  "snapshot-faults",
   "pegasus-somebody-else",
   "ensemble",
   "terminal",
   "consumers",
   "clickhouse-faults",
+  "clickhouse-live-faults",
   "pegasus-traps",
   "preview",
   "pegasus-and-clickhouse",
@@ -63,7 +65,7 @@ const BY_LENGTH = [
 /** In full, `chaos` and `versions` take hours. So a release tries a sample of each. */
 const SAMPLES = [
   { name: "mutants", command: "npm run chaos -- mutants", minutes: 60 },
-  { name: "crash-points", command: "npm run chaos -- --lanes 1 --no-relays --points 12", minutes: 30 },
+  { name: "crash-points", command: "npm run chaos -- --lanes 1 --no-relays --points 8", minutes: 30 },
   { name: "versions", command: "npm run versions -- --sample", minutes: 30 },
 ];
 

@@ -3,6 +3,7 @@
  * the next hook may restore the lab, or take it down.
  */
 import { basename } from "node:path";
+import { inspect } from "node:util";
 import { TestEnvironment } from "jest-environment-node";
 import { keepEvidence } from "../../../lab/evidence";
 import { clearGround, readRecord } from "../../../lab/ground";
@@ -10,6 +11,7 @@ import { clearGround, readRecord } from "../../../lab/ground";
 /** What we use of the events of jest-circus. */
 interface Event {
   readonly name: string;
+  readonly error?: { readonly stack?: string };
   readonly test?: { readonly name: string };
   readonly hook?: { readonly type: string };
 }
@@ -25,10 +27,10 @@ export default class LabEnvironment extends TestEnvironment {
     this.file = basename(context.testPath).replace(/\..*/, "");
   }
 
-  handleTestEvent({ name, test, hook }: Event): void {
+  handleTestEvent({ name, error, test, hook }: Event): void {
     if (!FAILURES.includes(name) || !isOurLab()) return;
     const what = `${this.file}: ${test?.name ?? hook?.type ?? "uncaught error"}`;
-    process.stderr.write(`Failed: ${what}. ${keepEvidence(what)}\n`);
+    process.stderr.write(`Failed: ${what}. ${keepEvidence(what, error?.stack ?? inspect(error))}\n`);
   }
 
   /** A file whose `beforeAll` has failed has no lab object that it could take down. */

@@ -1,4 +1,4 @@
-/** `npm run chaos -- mutants` runs for an hour. This checks that the bugs that it inserts still fit the sources. */
+/** `npm run chaos -- mutants` needs a lab and many minutes. This checks that the bugs that it inserts still fit the sources. */
 import { readFileSync } from "node:fs";
 import { MUTANTS } from "../../../chaos/bugs";
 
