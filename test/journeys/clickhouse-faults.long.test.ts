@@ -3,6 +3,8 @@
  * fails within a time limit with a message that names the host. Once the host is back, the same command succeeds. Then
  * the replicas are writable, and both have every row. The tests share one lab. The last one moves forward, with
  * everything that the others have left behind.
+ *
+ * These moves are by snapshot. clickhouse-live-faults.long.test.ts has the same faults with the default strategy.
  */
 import type { MigrationDesired } from "../../core/run/migration/desired";
 import { previewMigration } from "../../core/run/migration/preview";
@@ -11,16 +13,10 @@ import { CLICKHOUSE_SERVICE, METRIKA_XML, untilWritable } from "../../lab/clickh
 import type { Arguments } from "../../lab/arguments";
 import { untilQuorum } from "../../lab/old-zookeeper";
 import { until } from "../../lab/wait";
-import {
-  cutOffFromOperator,
-  diesAt,
-  expectSaid,
-  happening,
-  reconnectToOperator,
-  within,
-} from "./direct/faults";
+import { diesAt, expectSaid, happening, within } from "./direct/faults";
 import { expectRowsOf, insertRow } from "./direct/rows";
 import { OLD_SERVER, Scene } from "./direct/scene";
+import { CLICKHOUSE_LOSSES, moveLosing } from "./faults/clickhouse-host";
 
 let scene: Scene;
 beforeAll(async () => {
@@ -34,41 +30,14 @@ const desired = (active: ActiveSide) =>
     args["active"] = active;
   });
 
-const cut = {
-  "loses its power": {
-    begin: (name: string) => scene.lab.host(name).kill(),
-    end: (name: string) => scene.lab.host(name).start(),
-  },
-  "is cut off from the operator": {
-    begin: (name: string) => cutOffFromOperator(scene, name),
-    end: (name: string) => reconnectToOperator(scene, name),
-  },
-};
-
 let row = 0;
 const insert = (id: number) => insertRow(scene.lab.clickhouse, "faults", id);
 const expectRows = (count: number) => expectRowsOf(scene.lab.clickhouse, "faults", count);
 
-test.each<[string, keyof typeof cut, ActiveSide, RegExp]>([
-  ["ck1", "loses its power", "target", /set version-2 aside/],
-  ["ck2", "loses its power", "source", /stop \(leader\)/],
-  ["ck2", "loses its power", "target", /edit \/etc\/clickhouse-server/],
-  ["ck1", "loses its power", "source", /put .* back/],
-  ["ck2", "is cut off from the operator", "target", /stop \(leader\)/],
-  ["ck1", "is cut off from the operator", "source", /put .* back/],
-])("%s %s on the way to the %s", async (name, fault, to, line) => {
+test.each(CLICKHOUSE_LOSSES)("%s %s on the way to the %s", async (name, fault, to, line) => {
   const written = ++row;
   await insert(written);
-
-  const told = await happening(
-    (onLine) => scene.up(desired(to), onLine),
-    line,
-    () => cut[fault].begin(name),
-  );
-  expectSaid(told, name);
-  await cut[fault].end(name);
-  // A ClickHouse that boots while its ensemble is fenced does not come up. The move has to start it.
-  expect(await within(scene.up(desired(to)))).toMatchObject({ failed: "" });
+  await moveLosing(scene, desired(to), { name, fault, line });
   await expectRows(written);
 });
 
@@ -77,10 +46,10 @@ describe("what is left takes a write after the copy: refused, and the way back h
     const told = await happening(
       (onLine) => scene.up(to("target"), onLine),
       /prove: znodes, digest/,
-      () => cut["loses its power"].begin("ck1"),
+      () => scene.lab.host("ck1").kill(),
     );
     expectSaid(told, "ck1");
-    await cut["loses its power"].end("ck1");
+    await scene.lab.host("ck1").start();
     await boot();
     const written = ++row;
     await until("ck1 takes a row", () => insert(written).then(() => undefined, String));
@@ -131,13 +100,13 @@ test("ck2 never comes back: taken out of the arguments, it keeps nobody from goi
   await insert(written);
   const dies = diesAt(/^ck2  edit/);
   expect((await within(scene.up(desired("target"), dies))).failed).toContain("dies here");
-  await cut["loses its power"].begin("ck2");
+  await scene.lab.host("ck2").kill();
   expect((await within(scene.up(desired("target")))).failed).toContain("ck2");
   expect((await within(scene.up(desired("source")))).failed).toContain("ck2");
 
   expect(await within(scene.up(without("source")))).toMatchObject({ failed: "" });
   await untilWritable(scene.lab.clickhouse.slice(0, 1));
-  await cut["loses its power"].end("ck2");
+  await scene.lab.host("ck2").start();
   // To use this host again, you put its file back from the saved original.
   await scene.on("ck2", 'cp -p /var/lib/pulumi-zookeeper/*/originals"$1" "$1"', METRIKA_XML);
   await scene.on("ck2", `${CLICKHOUSE_SERVICE} restart`);

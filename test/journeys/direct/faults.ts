@@ -19,7 +19,9 @@ export async function happening(command: Command, line: RegExp, happen: Fault): 
   let happened: Promise<unknown> | undefined;
   const told = await within(
     command((said) => {
-      if (line.test(said)) happened ??= happen();
+      if (happened || !line.test(said)) return;
+      happened = happen();
+      happened.catch(() => undefined); // It is thrown below, once the command has ended.
     }),
   );
   if (!happened) throw new Error(`nothing happened: "${line}" was never said\n${told.said}\n${told.failed}`);

@@ -3,17 +3,22 @@ import { modeOf, untilQuorum } from "../../../lab/old-zookeeper";
 import { until } from "../../../lab/wait";
 import { diesAt, within } from "../direct/faults";
 import { OLD_SERVER } from "../direct/scene";
-import type { FaultScene, Faults } from "./scene";
+import { LAST_WRITES, type FaultScene, type Faults } from "./scene";
 
 export const DEAD_ON_THE_WAY_FORWARD: Faults = {
   async "an old server dies for good after the fence: the move is taken back without it, and nothing is left to settle"(
     scene,
   ) {
-    const name = (await scene.oldLeader()) === "zk-old1" ? "zk-old2" : "zk-old1";
-    const told = await scene.moveWaitingFor("target", /bring the rest of/, () =>
-      scene.cutPower([name, "zk-new3"]),
+    const leader = await scene.oldLeader();
+    const follower = leader === "zk-old1" ? "zk-old2" : "zk-old1";
+    // The move must fail. A snapshot needs every new server to start. A live move needs the old leader's log.
+    const { name, needed, line } = scene.strategy
+      ? { name: follower, needed: "zk-new3", line: LAST_WRITES }
+      : { name: leader, needed: leader, line: /stop \(leader\)/ };
+    const told = await scene.moveWaitingFor("target", line, () =>
+      scene.cutPower([...new Set([name, needed])]),
     );
-    expect(told.failed).toContain("zk-new3");
+    expect(told.failed).toContain(needed);
     expect(told.failed).toContain("the source serves again");
     expect(told.said).toContain(`${name}  could not start; continuing without it`);
     await scene.thenAgain("source");
@@ -43,7 +48,7 @@ export const DEAD_ON_THE_WAY_BACK: Faults = {
     scene,
   ) {
     const [follower] = await scene.newFollowers();
-    await diesInTheFence(scene, follower, /fold the set/);
+    await diesInTheFence(scene, follower, scene.places.beforeFence);
   },
 
   async "the leader dies for good in the fence: the target serves again without it, and then the way back works"(
@@ -56,7 +61,7 @@ export const DEAD_ON_THE_WAY_BACK: Faults = {
     scene,
   ) {
     const dead = await scene.newFollowers();
-    const told = await scene.moveWaitingFor("source", /fold the set/, () => scene.cutPower(dead));
+    const told = await scene.moveWaitingFor("source", scene.places.beforeFence, () => scene.cutPower(dead));
     expect(told.failed).toContain("nothing is lost");
     expect((await within(scene.forward())).failed).toContain(
       "Bring the host back and run the same command again",
@@ -109,6 +114,6 @@ async function diesInTheFence(scene: FaultScene, name: string, line: RegExp): Pr
 
 /** Goes back until the source has all data. Then the operator's process dies. */
 async function bringEverything(scene: FaultScene): Promise<void> {
-  const dies = diesAt(/^zk-old\d  wait for one leader/);
+  const dies = diesAt(scene.places.afterLastWrites);
   expect((await within(scene.back(scene.desired(), dies))).failed).toContain("dies here");
 }

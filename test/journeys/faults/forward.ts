@@ -2,6 +2,7 @@
  * Faults of networks, disks, clocks and the old leader on the way forward. The move succeeds, or fails with a message
  * that says what to do. Then the same command succeeds, with every znode.
  */
+import { ZK_CLIENT_PORT } from "../../../lab/layout";
 import { namespaceOf } from "../../../lab/network";
 import { untilQuorum } from "../../../lab/old-zookeeper";
 import { capture, must } from "../../../lab/shell";
@@ -10,10 +11,11 @@ import { setOperatorClock } from "../../operator-clock";
 import { expectSaid, happening, within } from "../direct/faults";
 import { OLD_SERVER } from "../direct/scene";
 import { giveClocks, setHostClock } from "./host-clock";
-import type { Faults } from "./scene";
+import { LAST_WRITES, type Faults } from "./scene";
 
 const HOUR_MS = 3_600_000;
 const NEW_SERVER = "/opt/zookeeper/apache-zookeeper-3.7.1-bin/bin/zkServer.sh";
+const SRVR = `exec 3<>/dev/tcp/127.0.0.1/${ZK_CLIENT_PORT} && echo srvr >&3 && cat <&3`;
 
 /** `2026-12-09`, which is the Swedish format. */
 const dayOf = (date: Date) => date.toLocaleDateString("sv");
@@ -33,14 +35,13 @@ export const ON_THE_WAY_FORWARD: Faults = {
       Promise.all(
         peers.map(({ address }) => scene.on("zk-new3", `ip route ${verb} blackhole ${address}/32`)),
       );
-    const told = await scene.moveWhile("target", /bring the rest of/, async () => {
+    const told = await scene.moveWhile("target", scene.places.beforeStart, async () => {
       await route("add");
-      await until("two of the new servers lead and follow", () =>
-        scene.newLeader().then(
-          () => undefined,
-          (error: Error) => error.message,
-        ),
-      );
+      // Asked on their own hosts, because the servers of a live move refuse all others until the switch.
+      await until("two of the new servers lead and follow", async () => {
+        const answers = await Promise.all(peers.map(({ name }) => scene.on(name, 'bash -c "$1"', SRVR)));
+        return answers.some((answer) => answer.includes("Mode: leader")) ? undefined : answers.join("\n");
+      });
       await route("del");
     });
     expect(told).toMatchObject({ failed: "" });
@@ -119,7 +120,7 @@ export const ON_THE_WAY_FORWARD: Faults = {
       const told = await happening(
         (onLine) =>
           scene.forward(scene.desired(), (said) => {
-            if (/bring the rest of/.test(said)) setOperatorClock(-HOUR_MS);
+            if (LAST_WRITES.test(said)) setOperatorClock(-HOUR_MS);
             onLine(said);
           }),
         /set version-2 aside/,

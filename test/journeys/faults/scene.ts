@@ -12,6 +12,25 @@ import { readTree, write, type Tree } from "../direct/tree";
 /** Tests by their names. */
 export type Faults = Readonly<Record<string, (scene: FaultScene) => Promise<void>>>;
 
+/** The progress line of the step that brings the last writes, with either strategy. */
+export const LAST_WRITES = /bring the (rest|last transactions) of/;
+
+/** Places in a move that each strategy reaches after another step. */
+const PLACES = {
+  snapshot: { beforeFence: /fold the set/, beforeStart: LAST_WRITES, afterLastWrites: /wait for one leader/ },
+  live: { beforeFence: /still follows/, beforeStart: /hand it to/, afterLastWrites: /let clients in/ },
+};
+
+/** Call this at the top of a test file. @returns a function that gives each test the scene */
+export function useFaultScene(strategy: SceneStrategy): () => FaultScene {
+  let scene: FaultScene;
+  beforeAll(async () => {
+    scene = await FaultScene.openFor(strategy);
+  });
+  afterAll(() => scene?.close());
+  return () => scene;
+}
+
 export class FaultScene extends Scene {
   /** The paths that {@link writeOnTarget} created last, oldest first. */
   writtenOnTarget: readonly string[] = [];
@@ -32,6 +51,11 @@ export class FaultScene extends Scene {
     const { old } = lab.inventory;
     await write(old, "/kept", 200);
     return new FaultScene(lab, await readTree(old), strategy);
+  }
+
+  /** The progress lines at which a move of this scene's strategy is at these places. */
+  get places(): (typeof PLACES)["live"] {
+    return PLACES[this.strategy ?? "live"];
   }
 
   /** Moves to that side without a fault, unless the last move has ended there. */
@@ -102,6 +126,8 @@ export class FaultScene extends Scene {
     onLine?: (line: string) => void,
   ): Promise<Told> {
     const told = await super.move(desired, to, onLine);
+    // Otherwise the tests of the default strategy could pass by snapshot. A rollback needs it if the target is broken.
+    if (!this.strategy && to === "target") expect(told.said).not.toContain("bring the rest of");
     this.active = told.failed === "" ? to : undefined;
     return told;
   }
