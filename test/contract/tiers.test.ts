@@ -1,0 +1,102 @@
+/** The program behind `npm test` and `.ci/run`. The parts that it runs here are fakes: shell commands that boot no lab. */
+import { readdirSync, readFileSync, rmSync } from "node:fs";
+import { availableParallelism } from "node:os";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { checkout } from "../../lab/layout";
+import { capture } from "../../lab/shell";
+
+const folders: string[] = [];
+afterAll(() => folders.forEach((folder) => rmSync(folder, { recursive: true, force: true })));
+
+test("each tier includes the one before, and the release tier has every end-to-end file once", async () => {
+  const { stdout } = await evaluate(`
+    const { partsOf, TIERS } = await import("${scriptUrl("tiers/parts.mjs")}");
+    console.log(JSON.stringify(Object.keys(TIERS).map((tier) => partsOf(tier).map(({ command }) => command))));`);
+  const [check = [], test = [], ci = [], release = []] = JSON.parse(stdout) as string[][];
+  expect([test.slice(0, check.length), ci.slice(0, test.length), release.slice(0, ci.length)]).toEqual([
+    check,
+    test,
+    ci,
+  ]);
+  const files = readdirSync(join(checkout(), "test/journeys")).flatMap(
+    (file) => /^[^.]+(?=.*\.test\.ts$)/.exec(file) ?? [],
+  );
+  expect(release.flatMap((command) => /(?<=test:journeys -- ).*/.exec(command) ?? []).sort()).toEqual(
+    files.sort(),
+  );
+});
+
+test("a failed quick check ends the set-up, and no lab part begins", async () => {
+  const { code, lines } = await run([
+    { name: "types", tier: "check", runs: "quick", command: "echo no such name; exit 2" },
+    { name: "set-up", tier: "test", runs: "set-up", command: "sleep 600" },
+    { name: "move", tier: "test", runs: "lab", command: "true" },
+  ]);
+  expect(lines).toContainEqual(expect.stringMatching(/^ +no such name$/));
+  expect(lines).toContain("No result, since a quick check failed: set-up, move");
+  expect([code, lines.at(-1)]).toEqual([1, "0 passed, 1 failed"]);
+});
+
+test("a failed lab part keeps its log and stops nothing; each tier says when it was through", async () => {
+  const { code, lines, logs } = await run([
+    { name: "types", tier: "check", runs: "quick", command: "true" },
+    { name: "move", tier: "test", runs: "lab", command: "echo lost; false" },
+    { name: "faults", tier: "ci", runs: "lab", command: "true" },
+    { name: "fuzz", tier: "release", runs: "beside", command: "true" },
+  ]);
+  expect(readdirSync(logs)).toEqual(["move.log"]);
+  const through = lines.flatMap((line) => /(?<=^== through after .* s: ).*/.exec(line) ?? []);
+  expect(through.slice(-4)).toEqual(["npm run check", "npm test", ".ci/run", ".ci/run --release"]);
+  expect([code, lines.at(-1)]).toEqual([1, "3 passed, 1 failed"]);
+});
+
+test("there is at most one lab for each core", async () => {
+  const parts = Array.from({ length: 12 }, (_, at) => ({
+    name: `move-${at}`,
+    runs: "lab",
+    command: "echo $PULUMI_ZOOKEEPER_LAB",
+  }));
+  const { code, logs } = await run(parts, { keepLogs: true });
+  const labs = new Set(parts.map(({ name }) => readFileSync(join(logs, `${name}.log`), "utf8")));
+  expect(code).toBe(0);
+  expect([...labs].join("")).toMatch(/^(\d\n)+$/);
+  expect(labs.size).toBeLessThanOrEqual(availableParallelism());
+});
+
+test("a part that hangs is given up", async () => {
+  const { lines } = await run([{ name: "contract", runs: "alone", command: "sleep 600", minutes: 0.001 }]);
+  expect(lines).toContainEqual(expect.stringContaining("given up after 0.001 min"));
+  expect(lines.at(-1)).toBe("0 passed, 1 failed");
+});
+
+test("an unknown name of an end-to-end test is refused with all names", async () => {
+  const { code, stderr } = await capture([
+    process.execPath,
+    join(checkout(), "scripts/test.mjs"),
+    "journeys",
+    "fault",
+  ]);
+  expect([code, stderr]).toEqual([
+    1,
+    expect.stringMatching(/found "fault"; expected the name .*\n {2}faults\n/s),
+  ]);
+});
+
+async function run(parts: readonly object[], options = { keepLogs: false }) {
+  const all = parts.map((part) => ({ minutes: 1, ...part }));
+  const { code, stdout } = await evaluate(`
+    const { runParts } = await import("${scriptUrl("tiers/schedule.mjs")}");
+    process.exitCode = (await runParts(${JSON.stringify(all)}, ${JSON.stringify(options)})) ? 0 : 1;`);
+  const [logs = ""] = /(?<=Their logs are in ).*/.exec(stdout) ?? [];
+  folders.push(logs);
+  return { code, lines: stdout.trimEnd().split("\n"), logs };
+}
+
+function evaluate(program: string) {
+  return capture([process.execPath, "--input-type=module", "--eval", program]);
+}
+
+function scriptUrl(path: string): string {
+  return pathToFileURL(join(checkout(), "scripts", path)).href;
+}
