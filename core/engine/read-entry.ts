@@ -24,6 +24,8 @@ const step = z.object({
   kind: name,
   args: object,
   says: z.string(),
+  brief: z.string().optional(),
+  restarts: flag,
   proves: z.string().optional(),
   undo: z.string().optional(),
   lasting: flag,

@@ -40,6 +40,10 @@ export interface Step {
   readonly args: JsonObject;
   /** For the reviewer, without the host: `stop (follower)`. */
   readonly says: string;
+  /** Its few words in the preview's summary, if it edits a file, restarts a server or proves something. @default says */
+  readonly brief?: string;
+  /** It makes a consumer's server use the other ensemble, by a start, a restart or a reload. */
+  readonly restarts?: true;
   /** What it proves when it is done, for the report: `the business's own check`. Absent when it proves nothing. */
   readonly proves?: string;
   /** What is done to take it back. Absent when there is nothing to take back. */

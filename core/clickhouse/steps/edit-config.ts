@@ -38,6 +38,7 @@ export function editConfigStep(
     host: name,
     args: { path, element, nodes: file.nodesOf(to), left: file.nodesOf(from), restore },
     says: restore ? `put ${path} back` : `edit ${path}`,
+    brief: restore ? undefined : path,
     undo: restore ? undefined : "put the original back",
   });
 }

@@ -32,11 +32,14 @@ export function reconnectStep(
   const { configPath: path, element, restart } = desired;
   const reload = reloadsZooKeeper(version);
   const only = `connected to the ${direction.restore ? "old" : "new"} servers only`;
+  const brief = reload ? "reload the configuration" : `restart (${restart})`;
   return reconnect.step({
     id: reconnectId(name),
     host: name,
     args: { ...loginArgs(desired), ...sidesArgs(direction), path, element, reload, restart },
-    says: reload ? `reload the configuration, ${only}` : `restart (${restart}), ${only}`,
+    says: `${brief}, ${only}`,
+    brief,
+    restarts: true,
     pointOfNoReturn: true,
     startsAgain: true,
   });

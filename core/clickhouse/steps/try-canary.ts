@@ -27,6 +27,7 @@ export function tryCanarySteps(
     host: servers[0]?.name ?? "ops",
     args: { ...loginArgs(desired), database, cluster, servers: servers.map(({ name }) => name) },
     says: `canary: create a replicated table, insert, read on every other replica, drop it${distributed}`,
+    brief: "canary",
     proves: "ClickHouse's own work goes through",
   });
   return [step];

@@ -39,6 +39,7 @@ export function editConfigSteps(
         recover: recover ? "true" : method === "recover" ? "false" : undefined,
       },
       says: restore && !recover ? `put ${configPath} back` : `edit ${configPath}: ${values}`,
+      brief: restore && !recover ? undefined : `${configPath}: ${values}`,
       undo: restore ? undefined : "put the original back",
     }),
   );
@@ -55,6 +56,7 @@ export function endRecoverySteps({ desired, facts }: Pegasus, direction: Directi
       says: direction.restore
         ? `put ${configPath} back`
         : `edit ${configPath}: recover_from_replica_server = false`,
+      brief: direction.restore ? undefined : configPath,
     }),
   );
 }

@@ -13,6 +13,9 @@ import { proveCluster, type Expected, type ClusterProof } from "../verify";
 import { downId, ensureMetaIsDown } from "./ensure-meta-is-down";
 import { leasesId, waitForLeases } from "./wait-for-leases";
 
+const PROVEN =
+  "every meta with the new hosts_list, one leads, level, nodes and tables as before, every partition fully healthy";
+
 interface Args extends Expected {
   readonly consumer: string;
   readonly timeoutSeconds: number;
@@ -40,7 +43,8 @@ export function proveHealthyStep({ desired, facts }: Pegasus, direction: Directi
       mayChange: method === "copy" ? acceptLost : undefined,
     },
     proves: "the cluster is what it was",
-    says: "prove: every meta with the new hosts_list, one leads, level, nodes and tables as before, every partition fully healthy",
+    says: `prove: ${PROVEN}`,
+    brief: PROVEN,
   });
 }
 

@@ -41,6 +41,8 @@ export function startPrimaryStep(pegasus: Pegasus, meta: MetaFacts, direction: D
     host: meta.name,
     args: argsOf(pegasus, meta, { ...direction, until: "leads" }),
     says: `${pegasus.desired.start}, until it leads`,
+    brief: pegasus.desired.start,
+    restarts: true,
     startsAgain: true,
     pointOfNoReturn: true,
   });
@@ -52,6 +54,8 @@ export function startBackupStep(pegasus: Pegasus, meta: MetaFacts, direction: Di
     host: meta.name,
     args: argsOf(pegasus, meta, { ...direction, until: "leads" }),
     says: `${pegasus.desired.start}, until it knows the leader`,
+    brief: pegasus.desired.start,
+    restarts: true,
     startsAgain: true,
   });
 }

@@ -18,6 +18,7 @@ export function tryCanarySteps({ desired, facts }: Pegasus, id: string): Step[] 
       host: facts.shell.on ?? "ops",
       args: { shell: facts.shell },
       says: "canary: create a table, every partition fully healthy, set_app_envs, drop it",
+      brief: "canary",
       proves: "Pegasus's own work goes through",
     }),
   ];

@@ -13,6 +13,7 @@ import { stepsOf } from "../../engine/step";
 import { WRITES_PAUSE, type Fact, type Report } from "../../report/model";
 import type { PlanReview } from "../../report/page/plan-page";
 import type { EnsembleDesired } from "../../zookeeper/desired";
+import { warnOfVersion } from "../../zookeeper/vulnerabilities";
 import { letsGoOver, repointStages } from "../migration/plan/consumer-stages";
 import type { MigrationDesired } from "../migration/desired";
 import type { Review } from "../migration/plan/review";
@@ -48,11 +49,7 @@ export function summaryOf(reviewed: Reviewed, chapters: readonly Chapter[]): Fac
     ),
     [
       "Edits",
-      join(
-        repointings.map(({ one, stages }) =>
-          sayRows([{ phase: "repoint", steps: one.edits(stages) }]).replaceAll(" edit ", " "),
-        ),
-      ),
+      join(repointings.map(({ one, stages }) => sayRows([{ phase: "repoint", steps: one.edits(stages) }]))),
     ],
     ["Restarts", join(repointings.map(({ stages }) => restartsIn(stages)))],
     ["Checks", join([...new Set(repointings.flatMap(({ one, stages }) => checksOf(desired, one, stages)))])],
@@ -94,20 +91,24 @@ function clientsOf({ clients }: Review): string {
 
 /** `ck1, ck2 restart (/usr/local/sbin/ck restart)`: what makes the servers use the other ensemble. */
 function restartsIn(stages: readonly Stage[]): string {
-  const isRestart = ({ says }: Step) => /^(restart|reload|start)\b/.test(says);
-  return sayRows(stages.map(({ phase, steps }) => ({ phase, steps: steps.filter(isRestart) })));
+  return sayRows(
+    stages.map(({ phase, steps }) => ({ phase, steps: steps.filter(({ restarts }) => restarts) })),
+  );
 }
 
 function checksOf({ verify }: MigrationDesired, one: ObservedConsumer, stages: readonly Stage[]): string[] {
   const own = (verify[one.consumer.name] ?? []).map(({ run }) => run);
-  const builtIn = stepsOf({ stages }).flatMap(({ kind, proves, says }) =>
-    proves !== undefined && kind !== userCommand.kind ? [firstPart(says.replace(/^prove: /, ""), ":")] : [],
+  const builtIn = stepsOf({ stages }).flatMap(({ kind, proves, says, brief = says }) =>
+    proves !== undefined && kind !== userCommand.kind ? [brief] : [],
   );
   return [...builtIn, ...own];
 }
 
 function sayRows(stages: readonly Stage[]): string {
-  return join(rowsOfPlan({ stages }).map(({ hosts, says }) => `${hosts} ${firstPart(says, ", ")}`));
+  const steps = stepsOf({ stages }).map((step): Step => ({ ...step, says: step.brief ?? step.says }));
+  return join(
+    rowsOfPlan({ stages: [{ phase: "repoint", steps }] }).map(({ hosts, says }) => `${hosts} ${says}`),
+  );
 }
 
 function firstPart(text: string, end: string): string {
@@ -192,10 +193,7 @@ function changesIn(diffs: Readonly<Record<string, readonly string[]>>): [string,
   return [...changes.values()].map(({ hosts, path, lines }) => [`${hosts.join(", ")} ${path}`, lines]);
 }
 
-/** The fixed versions: 3.7.2 for CVE-2023-44981; 3.8.4 and 3.9.2, but no 3.7, for CVE-2024-23944. */
 export function warningsOf({ version }: EnsembleDesired): string[] {
-  if (!/^3\.[0-7]\./.test(version)) return [];
-  return [
-    `${version} is past its end of life, and has known vulnerabilities (CVE-2024-23944): 3.8.4 or later is better`,
-  ];
+  const warning = warnOfVersion(version);
+  return warning === undefined ? [] : [warning];
 }
