@@ -1,6 +1,7 @@
 /** `ZooKeeperMigration` is the whole migration as one component: the new ensemble, the data, and every consumer. */
 import * as pulumi from "@pulumi/pulumi";
 import { targetStartsWithData } from "../core/run/migration/strategies/kinds";
+import { COMPONENT_TYPE, EARLIER_COMPONENT_TYPE } from "../core/run/session/component-type";
 import type { ZooKeeperMonitoringArgs } from "../providers/zookeeper-monitoring";
 import { ZooKeeperMonitoring } from "../providers/zookeeper-monitoring";
 import { ConsumerRepoint } from "../providers/consumer-repoint";
@@ -35,7 +36,13 @@ export class ZooKeeperMigration extends pulumi.ComponentResource {
   readonly report: pulumi.Output<string | undefined>;
 
   constructor(name: string, args: ZooKeeperMigrationArgs, options?: pulumi.ComponentResourceOptions) {
-    super("pulumi-zookeeper:index:ZooKeeperMigration", name, {}, options);
+    // The children inherit the alias. Their URNs have the type, too.
+    super(
+      COMPONENT_TYPE,
+      name,
+      {},
+      pulumi.mergeOptions({ aliases: [{ type: EARLIER_COMPONENT_TYPE }] }, options),
+    );
     const { target, consumers = {}, verify = {}, monitoring, ...move } = args;
     const startsWithData = pulumi.output(move.strategy).apply(targetStartsWithData);
     this.ensemble = new ZooKeeperEnsemble(

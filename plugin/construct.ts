@@ -4,6 +4,7 @@ import type { ConstructResult } from "@pulumi/pulumi/provider";
 import type { ZooKeeperMigrationArgs } from "../components/zookeeper-migration";
 import { ZooKeeperMigration } from "../components/zookeeper-migration";
 import { isMap } from "../core/arguments/place";
+import { COMPONENT_TYPE } from "../core/run/session/component-type";
 
 /** The component reads these arguments itself. For example, it creates a resource for each consumer. */
 const LOOKED_INTO = ["target", "consumers", "monitoring", "verify"];
@@ -11,7 +12,7 @@ const LOOKED_INTO = ["target", "consumers", "monitoring", "verify"];
 export async function construct(
   ...[name, type, inputs, options]: [string, string, pulumi.Inputs, pulumi.ComponentResourceOptions]
 ): Promise<ConstructResult> {
-  if (type !== "zookeeper:index:ZooKeeperMigration") throw new Error(`there is no component ${type}`);
+  if (type !== COMPONENT_TYPE) throw new Error(`there is no component ${type}`);
   const args = Object.entries(inputs).map(async ([key, value]) => [
     key,
     LOOKED_INTO.includes(key) ? await lookInto(key, value) : (value as unknown),
