@@ -4,7 +4,7 @@ import { namesOf } from "../arguments/hosts";
 import type { Complaint } from "../engine/errors";
 import { Refusal } from "../engine/errors";
 import { describeSteps } from "../engine/plan-text";
-import { readArguments } from "../arguments/read";
+import { readStored } from "../arguments/read";
 import { ensembleId } from "../run/migration/desired";
 import { ensureEnsemble, isUnsettled, readDrift, removeEnsemble, reviewEnsemble } from "../run/ensemble";
 import { installFacts } from "../run/reports/summary";
@@ -35,8 +35,7 @@ export const ensemble: Lifecycle = {
     const read = readForCheck(ensembleSchema, news);
     if ("answer" in read) return read.answer;
     const { desired } = read;
-    const before =
-      Object.keys(olds).length > 0 ? readArguments(ensembleSchema, argumentsOf(olds)) : undefined;
+    const before = Object.keys(olds).length > 0 ? readStored(ensembleSchema, argumentsOf(olds)) : undefined;
     const old = before && "desired" in before ? before.desired : undefined;
     const same = old !== undefined && isDeepStrictEqual(old, desired);
     // After a removal that was killed, Pulumi's state is not up to date. The journal is.

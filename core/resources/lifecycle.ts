@@ -8,7 +8,7 @@ import type { z } from "zod";
 import type { Complaint } from "../engine/errors";
 import { UserError, sayComplaint } from "../engine/errors";
 import { fingerprint } from "../engine/plan-text";
-import { readArguments } from "../arguments/read";
+import { readArguments, readStored } from "../arguments/read";
 import { callerOf } from "../run/session/progress";
 import { sayStanding } from "../run/session/standing";
 
@@ -70,7 +70,7 @@ export function urnOf(properties: Properties): string | undefined {
 
 /** @throws UserError with all complaints. That should not happen, since `check` has accepted these properties. */
 export function readDesired<T extends z.ZodType>(schema: T, properties: Properties): z.output<T> {
-  const result = readArguments(schema, argumentsOf(properties));
+  const result = readStored(schema, argumentsOf(properties));
   if ("desired" in result) return result.desired;
   throw new UserError(result.complaints.map(sayComplaint).join("\n"));
 }

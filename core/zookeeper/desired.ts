@@ -5,14 +5,16 @@
  * Pulumi passes arguments as untyped JSON, so all of them go through the schema.
  */
 import { isIP } from "node:net";
-import { posix } from "node:path";
 import { z } from "zod";
 import type { OwnWords } from "../arguments/complain";
 import { complaintIn } from "../arguments/complain";
 import { absolutePath, command, port, shortName } from "../arguments/fields";
 import { sayList } from "../arguments/describe";
 import { hostsSchema, namesOf } from "../arguments/hosts";
+import { isNewInput } from "../arguments/read";
 import type { Hosts } from "../transports/contract";
+import type { FolderArgument } from "./ensemble/own-folders";
+import { FOLDER_ARGUMENTS, isIn, isSystemFolder } from "./ensemble/own-folders";
 import { argumentOf } from "./zoo-cfg-keys";
 
 /**
@@ -141,7 +143,8 @@ export const ensembleSchema = z
     removeData: z.boolean().default(false).describe("whether removing the ensemble removes its data"),
   })
   .superRefine((desired, context) => {
-    for (const { path, ...words } of [...problemsOf(desired), ...secretsIn(desired)])
+    const unsafe = isNewInput() ? [...secretsIn(desired), ...systemFoldersIn(desired)] : [];
+    for (const { path, ...words } of [...problemsOf(desired), ...unsafe])
       context.addIssue(complaintIn(path, words));
   })
   .describe("the ensemble to install");
@@ -205,22 +208,31 @@ function secretsIn(desired: Pick<EnsembleDesired, "zooCfg" | "jvm">): Problem[] 
       .filter((key) => isSecret(key) && !/(path|file|location)$/i.test(key))
       .map((key) => ({ path: ["zooCfg", key], found: "a secret in zoo.cfg", ...words })),
     ...desired.jvm.flags.flatMap((flag, index) =>
-      isSecret(flag.split("=")[0] ?? "")
+      flag.split(/\s+/).some((one) => isSecret(one.split("=")[0] ?? ""))
         ? [{ path: ["jvm", "flags", String(index)], found: "a secret among the JVM's flags", ...words }]
         : [],
     ),
   ];
 }
 
+function systemFoldersIn(desired: Pick<EnsembleDesired, FolderArgument>): Problem[] {
+  // A path of the wrong form has its own complaint.
+  const isRefused = (path: string) => installedPath.safeParse(path).success && isSystemFolder(path);
+  return FOLDER_ARGUMENTS.filter((argument) => isRefused(desired[argument])).map((argument) => ({
+    path: [argument],
+    found: `the system's folder ${desired[argument]}`,
+    expected:
+      "a folder for this ensemble alone: it is given to the servers' user, and closed to everybody else",
+    next: `Name a folder of its own, such as ${argument === "logDir" ? "/var/log" : "/var/lib"}/zookeeper.`,
+  }));
+}
+
 /**
  * Arguments whose folder is inside the release's own folder. The preflight complains about them, not the schema: older
  * Pulumi states may have such folders, and must stay readable so that they can be destroyed.
  */
-export function foldersInHome(desired: EnsembleDesired): ("dataDir" | "dataLogDir" | "logDir")[] {
-  const home = posix.join(homeOf(desired), "/");
-  return (["dataDir", "dataLogDir", "logDir"] as const).filter((key) =>
-    posix.join(desired[key], "/").startsWith(home),
-  );
+export function foldersInHome(desired: EnsembleDesired): FolderArgument[] {
+  return FOLDER_ARGUMENTS.filter((key) => isIn(homeOf(desired), desired[key]));
 }
 
 interface Problem extends OwnWords {

@@ -89,6 +89,9 @@ function complainHost(desired: EnsembleDesired, name: string, seen: SeenHost): C
       where: `${name}:${path}`,
     });
   }
+  // A folder that is named inside the release, or that another version has, is refused for that reason already.
+  if (foldersInHome(desired).length === 0 && seen.otherVersion === undefined)
+    complaints.push(...(seen.folders ?? []));
   const { otherServer } = seen;
   if (otherServer && seen.otherVersion === undefined) {
     const { pid, znodes } = otherServer;

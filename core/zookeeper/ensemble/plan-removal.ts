@@ -6,6 +6,7 @@ import { homeOf } from "../desired";
 import type { EnsembleFacts } from "../observe";
 import { stopStep } from "../service/stop";
 import { sayServers, type Side } from "../side";
+import { FOLDER_ARGUMENTS, OWN_NAMES } from "./own-folders";
 import { removeStep } from "./remove";
 
 export function planRemoval(desired: EnsembleDesired, side: Side, facts: EnsembleFacts): Plan {
@@ -16,15 +17,20 @@ export function planRemoval(desired: EnsembleDesired, side: Side, facts: Ensembl
       .filter(({ name }) => isLeader(name) === leader)
       .map((server) => stopStep(side, server, { says: leader ? "stop (leader)" : "stop" })),
   });
-  const paths = [
-    homeOf(desired),
-    ...(desired.service === "systemd" ? [UNIT_PATH] : []),
-    ...(desired.removeData ? [desired.dataDir, desired.dataLogDir, desired.logDir] : []),
-  ];
+  const paths = [homeOf(desired), ...(desired.service === "systemd" ? [UNIT_PATH] : [])];
+  const folders = FOLDER_ARGUMENTS.map((argument) => ({
+    path: desired[argument],
+    names: OWN_NAMES[argument],
+  }));
   const stages: Stage[] = [
     stops(false),
     stops(true),
-    { phase: "clean up", steps: side.servers.map((server) => removeStep(server, paths)) },
+    {
+      phase: "clean up",
+      steps: side.servers.map((server) =>
+        removeStep(server, { paths, folders: desired.removeData ? folders : [] }),
+      ),
+    },
   ];
   return {
     title: `remove ZooKeeper ${desired.version} from ${sayServers(side)}`,

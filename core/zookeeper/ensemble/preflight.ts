@@ -1,5 +1,6 @@
 /** Looks at every host before ZooKeeper is installed on any. `complain-preflight.ts` judges what was found. */
 import { namesOf } from "../../arguments/hosts";
+import type { Complaint } from "../../engine/errors";
 import { CommandFailed, HostUnreachable, Refusal } from "../../engine/errors";
 import type { HostAccess, World } from "../../transports/contract";
 import { listenersOnPorts, type Listener } from "../../transports/sockets";
@@ -7,6 +8,7 @@ import { askSrvr } from "../ask";
 import type { EnsembleDesired } from "../desired";
 import { homeOf } from "../desired";
 import { NO_LOG } from "../files/file-name";
+import { checkFolders } from "./check-folders";
 import { lookAtJava, type JavaFacts } from "./java";
 
 export interface HostFacts {
@@ -33,12 +35,14 @@ export interface SeenHost extends JavaFacts {
   readonly unpacked: boolean;
   /** Older data that does not belong to the user that the servers run as, each with its owner. */
   readonly foreignFiles: ReadonlyMap<string, string>;
+  /** Reasons not to give the folders to the servers' user. */
+  readonly folders?: readonly Complaint[];
   /** Another ZooKeeper that listens on our client port, and how many znodes it serves. */
   readonly otherServer?: { readonly pid: number; readonly znodes?: number };
 }
 
 /** What is looked up separately, once we know that the host can be reached. */
-type SeenLater = keyof JavaFacts | "listeners" | "otherServer";
+type SeenLater = keyof JavaFacts | "listeners" | "otherServer" | "folders";
 
 /** {@link NO_LOG} does not count as older data. We wrote it as root, and remove it before the server starts. */
 const LOOK = `
@@ -76,13 +80,14 @@ async function lookAtHost(world: World, desired: EnsembleDesired, name: string):
     const given = [homeOf(desired), desired.dataDir, desired.runAs, ...folders];
     const { stdout } = await host.script(LOOK, given, { timeoutMs: 20_000 });
     const seen = readLook(stdout, asked.getTime(), new Date().getTime());
-    const [listeners, java] = await Promise.all([
+    const [listeners, java, unfit] = await Promise.all([
       // Without root, we may not see which process uses a port. That complaint comes first.
       seen.isRoot ? portsTaken(host, desired) : new Map<number, Listener>(),
       lookAtJava(host, desired.jvm.flags),
+      seen.isRoot ? checkFolders(host, desired) : [],
     ]);
     const otherServer = await lookAtOther(host, desired, listeners.get(desired.clientPort));
-    return { name, seen: { ...seen, ...java, listeners, otherServer } };
+    return { name, seen: { ...seen, ...java, listeners, otherServer, folders: unfit } };
   } catch (error) {
     if (error instanceof HostUnreachable || error instanceof Refusal || error instanceof CommandFailed) {
       return { name, unreachable: error.message };

@@ -7,9 +7,9 @@
  * So under the names for these, only the value from the arguments is accepted.
  */
 import { isIP } from "node:net";
-import { posix } from "node:path";
 import type { Json, JsonObject, Step } from "../../../engine/step";
 import { STATE_FOLDER } from "../../../journal/folder";
+import { isIn } from "../../../zookeeper/ensemble/own-folders";
 
 export interface Value {
   /** The innermost name that it has: `run` for `args.command.run`. The items of a list have the list's name. */
@@ -18,7 +18,7 @@ export interface Value {
 }
 
 /** Names of commands for a shell. */
-const COMMANDS = ["run", "start", "stop", "restart", "stopAgain"];
+export const COMMANDS = ["run", "start", "stop", "restart", "stopAgain"];
 const PATH = /^(path|dir|file|folder|home|staging)s?$|[a-z](Path|Dir|File|Folder)s?$/;
 const OTHER_NAMES = ["runAs", "user", "secret", "element", "host", "port", "clientPort"];
 
@@ -59,10 +59,6 @@ export function foreignResults(result: JsonObject, all: readonly Step[]): Value[
     const folders = [STATE_FOLDER, ...paths.map((one) => one.value).filter((one) => typeof one === "string")];
     return value.includes("/..") || !folders.some((folder) => isIn(folder, value));
   });
-}
-
-function isIn(folder: string, path: string): boolean {
-  return posix.join(path, "/").startsWith(posix.join(folder, "/"));
 }
 
 function isFromArguments(name: string): boolean {

@@ -30,10 +30,13 @@ test("followers stop first, the leader last; the data stays, the release and its
 });
 
 test("without systemd there is no unit to remove; the data goes where that is asked for", () => {
-  expect(removalOf({ removeData: true })[3]?.args["paths"]).toEqual([
-    "/opt/zookeeper/apache-zookeeper-3.7.1-bin",
-    "/opt/zookeeper/data",
-    "/opt/zookeeper/log",
-    "/alidata1/log/zookeeper",
-  ]);
+  expect(removalOf({ removeData: true })[3]?.args).toMatchObject({
+    paths: ["/opt/zookeeper/apache-zookeeper-3.7.1-bin"],
+    folders: [
+      { path: "/opt/zookeeper/data" },
+      { path: "/opt/zookeeper/log" },
+      { path: "/alidata1/log/zookeeper" },
+    ],
+  });
+  expect(removalOf({})[3]?.args["folders"]).toEqual([]);
 });

@@ -1,0 +1,59 @@
+/**
+ * Which folders an ensemble may have, and which files in them are its own. The installation gives `dataDir`,
+ * `dataLogDir` and `logDir` to the servers' user and locks everybody else out. So they must not hold files of others.
+ */
+import { posix } from "node:path";
+import { STATE_FOLDER } from "../../journal/folder";
+
+export const FOLDER_ARGUMENTS = ["dataDir", "dataLogDir", "logDir"] as const;
+export type FolderArgument = (typeof FOLDER_ARGUMENTS)[number];
+
+/** With our own: data that is set aside or staged, a renamed `myid`, and a file whose write was cut off. */
+const DATA = ["version-2*", "myid*", "zookeeper_server.pid", ".pulumi-zookeeper-*", ".*.pulumi-zookeeper-*"];
+
+/** What ZooKeeper, its JVM and we make in each folder, as patterns for a shell. See `config-files.ts` for the logs. */
+export const OWN_NAMES: Readonly<Record<FolderArgument, readonly string[]>> = {
+  dataDir: DATA,
+  dataLogDir: DATA,
+  logDir: ["zookeeper*.log*", "zookeeper*.out", "gc.log*", "java_pid*.hprof"],
+};
+
+/** Folders that many programs share, by the Filesystem Hierarchy Standard. A folder inside them is fine. */
+const SHARED = [
+  ...[
+    "/",
+    "/home",
+    "/media",
+    "/opt",
+    "/root",
+    "/run",
+    "/tmp",
+    "/usr",
+    "/usr/local",
+    "/usr/share",
+    "/dev/shm",
+  ],
+  ...[
+    "/var",
+    "/var/cache",
+    "/var/lib",
+    "/var/local",
+    "/var/log",
+    "/var/opt",
+    "/var/run",
+    "/var/spool",
+    "/var/tmp",
+  ],
+  ...["/dev", "/etc", "/lib", "/lib64", "/usr/lib", "/usr/lib64"],
+];
+/** No folder inside these is. */
+const RESERVED = ["/bin", "/boot", "/proc", "/sbin", "/sys", "/usr/bin", "/usr/sbin", STATE_FOLDER];
+
+export function isSystemFolder(path: string): boolean {
+  return SHARED.some((one) => isIn(one, path) && isIn(path, one)) || RESERVED.some((one) => isIn(one, path));
+}
+
+/** Whether `path` is that folder, or inside it. */
+export function isIn(folder: string, path: string): boolean {
+  return posix.join(path, "/").startsWith(posix.join(folder, "/"));
+}
