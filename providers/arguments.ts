@@ -298,6 +298,10 @@ export interface MigrationStrategyTree {
    * The znodes that are copied with all below them.
    */
   readonly roots: (string)[];
+  /**
+   * The user:password of each digest login that the ACLs of these znodes need, for both ensembles. Always encrypted.
+   */
+  readonly digests?: (string)[];
 }
 
 export interface MigrationStrategyNone {

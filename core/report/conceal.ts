@@ -1,20 +1,27 @@
 /**
- * Removes secrets from reports and plan pages: the values of all secret arguments are replaced wherever they appear,
- * also in the output of the user's own commands. Journals and plans have no secrets in them anyway; this is an
- * additional check.
+ * Replaces the values of all secret arguments wherever they appear, also in the output of the user's own commands. Reports
+ * and plan pages use it, and `run/session/concealed.ts` does for the journal, the progress and errors.
  */
 
 const SECRET_KEY = /passw(?:or)?d|passphrase|privateKey$|secret|token/i;
 const STRUCK = "•••";
 
-/** All values in `args` with a name that means a secret. */
+/** All values in `args` with a name that means a secret, in the forms in which they may be printed. */
 export function secretsIn(args: unknown): string[] {
   if (typeof args !== "object" || args === null) return [];
   return Object.entries(args).flatMap(([key, value]: [string, unknown]) => {
+    // `user:password` each.
+    if (key === "digests" && Array.isArray(value))
+      return value.flatMap((one) => formsOf(String(one).replace(/^[^:]*:/, "")));
     if (typeof value !== "string") return secretsIn(value);
-    // A private key has many lines, and an error may quote a single one.
-    return SECRET_KEY.test(key) ? [value, ...value.split("\n")].filter((part) => part.trim().length > 3) : [];
+    return SECRET_KEY.test(key) ? formsOf(value) : [];
   });
+}
+
+/** A private key has many lines, and an error may quote a single one. Errors quote as JSON, and `set -x` as a shell. */
+function formsOf(secret: string): string[] {
+  const quoted = [JSON.stringify(secret).slice(1, -1), secret.replaceAll("'", "'\\''")];
+  return [...new Set([secret, ...secret.split("\n"), ...quoted])].filter((part) => part.trim().length > 3);
 }
 
 /** The same value, with all secrets replaced in all texts. */

@@ -16,6 +16,7 @@ import { callerOf } from "../run/session/progress";
 import { logged } from "../run/reports/progress-log";
 import { reported } from "../run/reports/report";
 import { previewFacts, settledFacts } from "../run/reports/summary";
+import { conceal, secretsIn } from "../report/conceal";
 import { sayFacts } from "../report/plan-text";
 import type { Lifecycle, Properties } from "./lifecycle";
 import {
@@ -53,7 +54,7 @@ export const migration: Lifecycle = {
         const plan = isAsBefore ? olds["plan"] : partsOf({ takesOver });
         return accepted(news, { plan, planPage: olds["planPage"] });
       }
-      if ("complaints" in shown) return refused(news, shown.complaints);
+      if ("complaints" in shown) return refused(news, conceal(shown.complaints, secretsIn(desired)));
       const { plan, summary, page } = shown;
       if (isReview(news)) caller.say(sayFacts(previewFacts(summary, page)));
       const { files = {}, ...parts } = plan as { readonly files?: Readonly<Record<string, string>> };

@@ -11,6 +11,7 @@ import type { Plan } from "../engine/step";
 import type { Span } from "../engine/timeline";
 import { timelineOf } from "../engine/timeline";
 import { FINALIZED_MARK } from "../journal/folder";
+import { secretsIn } from "../report/conceal";
 import type { World } from "../transports/contract";
 import type { EnsembleDesired } from "../zookeeper/desired";
 import { findGone } from "../zookeeper/ensemble/gone";
@@ -38,16 +39,19 @@ import { withWorld } from "./session/world";
  */
 export async function ensureEnsemble(desired: EnsembleDesired, caller: Caller): Promise<readonly Span[]> {
   return withEnsembleWorld(desired, (opened) =>
-    withSession({ opened, journalHosts: namesOf(desired.hosts), caller }, async (session) => {
-      const { observed, complaints, leftDown } = await observe(session.world, desired);
-      if (!observed) throw new Refusal(complaints);
-      await session.own("ensemble");
-      const plan = planEnsemble(desired, observed, leftDown !== undefined);
-      const down = observed.servers.filter(({ mode }) => mode === "down").map(({ name }) => name);
-      if (leftDown && down.length > 0) caller.say(`left stopped: ${down.join(", ")}; ${leftDown}`);
-      if (plan.stages.length === 0 && !leftHalfWay(await session.runs())) return [];
-      return timelineOf(await session.run(plan));
-    }),
+    withSession(
+      { opened, journalHosts: namesOf(desired.hosts), caller, concealed: secretsIn(desired) },
+      async (session) => {
+        const { observed, complaints, leftDown } = await observe(session.world, desired);
+        if (!observed) throw new Refusal(complaints);
+        await session.own("ensemble");
+        const plan = planEnsemble(desired, observed, leftDown !== undefined);
+        const down = observed.servers.filter(({ mode }) => mode === "down").map(({ name }) => name);
+        if (leftDown && down.length > 0) caller.say(`left stopped: ${down.join(", ")}; ${leftDown}`);
+        if (plan.stages.length === 0 && !leftHalfWay(await session.runs())) return [];
+        return timelineOf(await session.run(plan));
+      },
+    ),
   );
 }
 
@@ -136,25 +140,31 @@ export async function removeEnsemble(desired: EnsembleDesired, caller: Caller): 
       caller.say("the migration to this ensemble is finalized: it stays as it is");
       return false;
     }
-    return withSession({ opened, journalHosts: namesOf(desired.hosts), caller }, async (session) => {
-      const { world } = session;
-      const owner = await session.otherOwner("ensemble");
-      if (owner !== undefined) {
-        caller.say(sayTakenOver("ensemble", owner));
-        return false;
-      }
-      await refuseUnsettled(world, desired);
-      const whole = sideOfManaged(desired);
-      const gone = await findGone(world, whole);
-      for (const { name } of gone)
-        caller.say(`${name}  gone: the others are removed without it. What was installed on it stays there.`);
-      const side = { ...whole, servers: whole.servers.filter((server) => !gone.includes(server)) };
-      const facts = await observeEnsemble(world, side);
-      const foreign = foreignClients(facts, new Set());
-      if (foreign.size > 0) throw new Refusal([...foreign].map(([address, n]) => complainClient(address, n)));
-      await session.run(planRemoval(desired, side, facts));
-      return true;
-    });
+    return withSession(
+      { opened, journalHosts: namesOf(desired.hosts), caller, concealed: secretsIn(desired) },
+      async (session) => {
+        const { world } = session;
+        const owner = await session.otherOwner("ensemble");
+        if (owner !== undefined) {
+          caller.say(sayTakenOver("ensemble", owner));
+          return false;
+        }
+        await refuseUnsettled(world, desired);
+        const whole = sideOfManaged(desired);
+        const gone = await findGone(world, whole);
+        for (const { name } of gone)
+          caller.say(
+            `${name}  gone: the others are removed without it. What was installed on it stays there.`,
+          );
+        const side = { ...whole, servers: whole.servers.filter((server) => !gone.includes(server)) };
+        const facts = await observeEnsemble(world, side);
+        const foreign = foreignClients(facts, new Set());
+        if (foreign.size > 0)
+          throw new Refusal([...foreign].map(([address, n]) => complainClient(address, n)));
+        await session.run(planRemoval(desired, side, facts));
+        return true;
+      },
+    );
   });
 }
 

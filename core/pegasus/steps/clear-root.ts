@@ -8,6 +8,7 @@ import type { Step } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import { defineStep, type Work } from "../../step-kind";
 import {
+  digestsIn,
   dumpTree,
   endpointOn,
   keepDump,
@@ -94,6 +95,7 @@ async function rootsOf({
     name: args.servers.join(", "),
     servers: args.servers.map((name) => ({ host: world.host(name), port: args.clientPort })),
     chroot: chrootOf(readSettings(config).hostsList),
+    digest: digestsIn(world),
   });
   return { endpoint, roots: lock === root || lock.startsWith(`${root}/`) ? [root] : [root, lock] };
 }

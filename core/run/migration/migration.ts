@@ -86,7 +86,7 @@ export async function repointOrRollBack(desired: RepointDesired, caller: Caller)
     } catch (error) {
       const chosen = migration.onFailure === "rollBack" && migration.active === "target";
       if (!(error instanceof StaysFenced) || !chosen) throw error;
-      caller.say(`${error.message}\nonFailure: rollBack: going back to the source`);
+      session.progress.say(`${error.message}\nonFailure: rollBack: going back to the source`);
       // Other clients may use the target by now. They must not keep the consumers fenced.
       await returnToSource(session, { ...migration, acceptForeignClients: true }).catch((second: Error) => {
         throw new NotRolledBack(error, second);

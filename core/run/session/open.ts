@@ -2,6 +2,7 @@
 import { namesOf } from "../../arguments/hosts";
 import type { Entry, JournalStore, Run } from "../../engine/journal";
 import { runsOf } from "../../engine/journal";
+import { secretsIn } from "../../report/conceal";
 import type { World } from "../../transports/contract";
 import { kindOf } from "../consumers/consumer-kinds";
 import { corrected } from "../migration/decide/corrected";
@@ -10,6 +11,7 @@ import { hostMapsOf, migrationId } from "../migration/desired";
 import type { History } from "../migration/decide/history";
 import { readHistory } from "../migration/decide/history";
 import { checkResume, checkUndo, isTrusted } from "../migration/decide/trust";
+import { strategyOf } from "../migration/strategies/kinds";
 import type { Caller } from "./progress";
 import type { Session, Trust } from "./session";
 import { readJournal, withSession } from "./session";
@@ -21,9 +23,15 @@ export function withMigrationWorld<T>(
   act: (world: World) => Promise<T>,
 ): Promise<T> {
   const secrets = Object.fromEntries(
-    desired.consumers.flatMap((one) => Object.entries(kindOf(one).secretsOf(one))),
+    [
+      strategyOf(desired).secrets ?? {},
+      ...desired.consumers.map((one) => kindOf(one).secretsOf(one)),
+    ].flatMap((own) => Object.entries(own)),
   );
-  return withWorld({ migration: migrationId(desired), hosts: hostMapsOf(desired), secrets }, act);
+  return withWorld(
+    { migration: migrationId(desired), hosts: hostMapsOf(desired), secrets, concealed: secretsIn(desired) },
+    act,
+  );
 }
 
 /** The servers of both sides have the journal and the lock. Those of the source come first, see `journal/quorum.ts`. */
@@ -62,6 +70,6 @@ export function withMigrationSession<T>(
   };
   const hosts = { journalHosts: journalHostsOf(desired), sourceHosts: namesOf(desired.source.hosts).length };
   return withMigrationWorld(desired, (opened) =>
-    withSession({ opened, ...hosts, caller, correct, trust, watch }, act),
+    withSession({ opened, ...hosts, caller, concealed: secretsIn(desired), correct, trust, watch }, act),
   );
 }

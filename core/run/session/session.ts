@@ -20,6 +20,7 @@ import { lockHosts } from "../../journal/lock";
 import { readOnce } from "../../journal/read-once";
 import { RemoteJournal } from "../../journal/remote-journal";
 import type { World } from "../../transports/contract";
+import { concealedJournal, concealedProgress } from "./concealed";
 import { crashPoint } from "./crash-point";
 import { handlers } from "./handlers";
 import { otherOwner } from "./owner";
@@ -56,6 +57,8 @@ export interface SessionOptions {
   /** How many of them belong to the source, see `journal/quorum.ts`. @default all */
   readonly sourceHosts?: number;
   readonly caller: Caller;
+  /** Texts that neither the journal nor the progress may have. @default none */
+  readonly concealed?: readonly string[];
   /** Changes a run that was read, for example to arguments that the user has corrected since. @default no change */
   readonly correct?: (run: Run) => Run;
   /** @default no run of another session is resumed or undone */
@@ -81,8 +84,13 @@ export async function withSession<T>(
   options: SessionOptions,
   act: (session: Session) => Promise<T>,
 ): Promise<T> {
-  const { opened, journalHosts, sourceHosts, caller } = options;
-  const { correct = (run: Run) => run, trust = NO_TRUST, watch = (journal: JournalStore) => journal } = options;
+  const { opened, journalHosts, sourceHosts, concealed = [] } = options;
+  const caller = concealedProgress(options.caller, concealed);
+  const {
+    correct = (run: Run) => run,
+    trust = NO_TRUST,
+    watch = (journal: JournalStore) => journal,
+  } = options;
   const hosts = journalHosts.map((name) => opened.host(name));
   return alone(async () => {
     const owner = ownerName();
@@ -90,7 +98,8 @@ export async function withSession<T>(
     try {
       const world = inTurn(opened, owner, caller);
       const remote = new RemoteJournal(world.migration, hosts, sourceHosts);
-      const store = watch(readOnce(guarded(remote, lock, trust)));
+      // This session goes on with its entries as they were made.
+      const store = watch(readOnce(concealedJournal(guarded(remote, lock, trust), concealed)));
       return await act(openSession({ world, caller, store, owner, correct, trust, lost: lock.lost }));
     } finally {
       await lock.release();

@@ -3,16 +3,20 @@ import { hostname, userInfo } from "node:os";
 import { CommandFailed, gather, Refusal, UnknownHost } from "../../engine/errors";
 import type { Progress } from "../../engine/execute";
 import { TURN_FILE } from "../../journal/folder";
+import { secretsIn } from "../../report/conceal";
 import type { HostAccess, Hosts, RunResult, UserCommand, World } from "../../transports/contract";
 import { runLocally } from "../../transports/local";
 import { openHost } from "../../transports/ssh";
 import { gatherHosts } from "../migration/desired";
+import { concealError } from "./concealed";
 
 export interface WorldOptions {
   /** Name of the migration or ensemble, and of its folder on every host. */
   readonly migration: string;
   readonly hosts: readonly Hosts[];
   readonly secrets?: Readonly<Record<string, string | undefined>>;
+  /** Texts that no error may have. @default the secrets of the hosts' logins */
+  readonly concealed?: readonly string[];
 }
 
 /** @throws Refusal with all complaints about the arguments of the connections */
@@ -42,6 +46,9 @@ export async function withWorld<T>(options: WorldOptions, act: (world: World) =>
     const result = await act(world);
     leaves = true;
     return result;
+  } catch (error) {
+    concealError(error, options.concealed ?? secretsIn(options.hosts));
+    throw error;
   } finally {
     ending.abort();
     await Promise.allSettled([...byName.values()].map((host) => host.close({ leaves })));

@@ -2,8 +2,10 @@
 import type { Step } from "../../engine/step";
 import { defineStep, onceDone } from "../../step-kind";
 import { copyTree } from "./copy";
-import { TreeStopped } from "./errors";
+import { StoppedByAcl, TreeStopped } from "./errors";
 import { sayProgress } from "./progress";
+import { refuseMasked } from "./refuse";
+import { surveyTree } from "./survey";
 import { treeOf, type TreeArgs } from "./tree-args";
 
 export function copyBulkStep(host: string, args: TreeArgs): Step {
@@ -29,7 +31,10 @@ export const copyBulk = defineStep<TreeArgs>({
       });
       return { ...counts, seconds };
     } catch (error) {
-      if (!(error instanceof TreeStopped)) throw error;
+      if (!(error instanceof TreeStopped) || error instanceof StoppedByAcl) throw error;
+      // What was not reached may hold an ACL that would stop the second copy, after the fence.
+      const [masked] = (await surveyTree(origin, roots, { excluded })).masked;
+      if (masked !== undefined) throw refuseMasked(origin, masked);
       // A client that still writes got in the way. The copy after the stop does the rest, or says why it cannot.
       say(`the bulk copy stopped early: ${error.message}`);
       return { stopped: error.message };

@@ -15,13 +15,21 @@ export class TreeStopped extends UserError {
   }
 }
 
+/** The work stopped at an ACL. It will stop there again, also when nobody writes any more. */
+export class StoppedByAcl extends TreeStopped {}
+
+/** What to do about an ACL that is hidden from us, or that keeps us out. */
+export const GIVE_DIGEST =
+  "Add the user:password of its owner or of `super` to strategy.digests, and run pulumi up.";
+
 /** Adds what was expected and what to do to a server's bare error code. Other errors are returned unchanged. */
 export function explain(endpoint: TreeEndpoint, error: unknown): unknown {
   if (!(error instanceof KeeperError)) return error;
   const advice = ADVICE[error.code];
   if (!advice || error instanceof RequestTooLarge) return error;
   const where = `${endpoint.name}, ${error.host}: ${error.path || "/"}`;
-  return new TreeStopped({ where, found: `${error.codeName} to ${error.operation}`, ...advice }, error);
+  const Stopped = error.code === Code.noAuth || error.code === Code.invalidAcl ? StoppedByAcl : TreeStopped;
+  return new Stopped({ where, found: `${error.codeName} to ${error.operation}`, ...advice }, error);
 }
 
 type Advice = Pick<Complaint, "expected" | "next">;
@@ -29,7 +37,7 @@ type Advice = Pick<Complaint, "expected" | "next">;
 const ADVICE: Readonly<Record<number, Advice>> = {
   [Code.noAuth]: {
     expected: "the right to read, create, delete and administer every znode of the tree",
-    next: "Give the digest of its owner or of `super` for this side, and run it again.",
+    next: GIVE_DIGEST,
   },
   [Code.nodeExists]: {
     expected: "nobody else to write into the copied tree",

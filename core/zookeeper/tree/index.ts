@@ -7,6 +7,7 @@ export { keepDump } from "./keep-dump";
 export { loadTree } from "./load";
 export { sayProgress } from "./progress";
 export { copyAndProve } from "./prove-copy";
+export { refuseMasked } from "./refuse";
 export { removeTree } from "./remove";
 export { surveyTree } from "./survey";
-export { treeArgs, type TreeArgs } from "./tree-args";
+export { DIGESTS, digestsIn, treeArgs, type TreeArgs } from "./tree-args";

@@ -4,7 +4,7 @@
 import { OPEN_ACL } from "../../transports/zkwire";
 import { isMasked } from "./acl";
 import { at, splitPath } from "./endpoint";
-import { TreeStopped } from "./errors";
+import { GIVE_DIGEST, StoppedByAcl } from "./errors";
 import type { TreeReader } from "./read";
 import type { TreeWriter } from "./write";
 
@@ -42,11 +42,11 @@ function ancestors(path: string): string[] {
   return above;
 }
 
-function maskedAbove(name: string, path: string): TreeStopped {
-  return new TreeStopped({
+function maskedAbove(name: string, path: string): StoppedByAcl {
+  return new StoppedByAcl({
     where: `${name}: ${path}`,
     found: "an ACL with a digest that the server hides from us",
     expected: "to read it, because the parents of the copied root are created with the ACLs they have",
-    next: "Give the digest of its owner or of `super` for this side, or create the parents on the target.",
+    next: `${GIVE_DIGEST} Or create the parents on the target.`,
   });
 }

@@ -1,13 +1,13 @@
 /** Errors for znodes at which a copy stops. Going on would lose something, or write what nobody can fix. */
 import { at, type TreeEndpoint } from "./endpoint";
-import { TreeStopped } from "./errors";
+import { GIVE_DIGEST, StoppedByAcl, TreeStopped } from "./errors";
 
 export function refuseMasked(endpoint: TreeEndpoint, path: string): TreeStopped {
-  return new TreeStopped({
+  return new StoppedByAcl({
     where: `${endpoint.name}: ${at(endpoint, path)}`,
     found: "an ACL with a digest that the server hides from us",
     expected: "to read it: the hidden one, written elsewhere, would lock its owner out",
-    next: "Give the digest of its owner or of `super` for this side, and run it again.",
+    next: GIVE_DIGEST,
   });
 }
 

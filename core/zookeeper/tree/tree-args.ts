@@ -32,11 +32,20 @@ export function treeArgs({
   return { origin: ends(origin), destination: ends(destination), roots, excluded };
 }
 
+/** The name of the secret that has one `user:password` in each line. */
+export const DIGESTS = "strategy.digests";
+
+/** The identities that every session of a copy has, on both sides. */
+export function digestsIn(world: Pick<World, "secret">): () => string[] {
+  return () => world.secret(DIGESTS)?.split("\n") ?? [];
+}
+
 export function treeOf(world: World, { origin, destination, roots, excluded }: TreeArgs): Tree {
   const end = ({ servers, port }: Servers) =>
     endpointOn({
       name: servers.join(","),
       servers: servers.map((name) => ({ host: world.host(name), port })),
+      digest: digestsIn(world),
     });
   const left = new Set(excluded);
   return { origin: end(origin), destination: end(destination), roots, excluded: (path) => left.has(path) };

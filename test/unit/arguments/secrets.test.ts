@@ -11,6 +11,7 @@ const args = {
   source: { ...existing, hosts },
   target: pulumi.output(ensembleInput({ hosts })),
   consumers: { ck: { kind: "clickhouse", hosts: Promise.resolve(hosts), query } },
+  strategy: { kind: "tree", digests: ["app:planted"] },
   grafana: { url: "https://grafana.example.com", token: pulumi.output("planted") },
 };
 
@@ -38,6 +39,7 @@ test("secrets are hidden at every depth, and nothing else is", async () => {
     source: { ...existing, hosts: hiddenHosts },
     target: ensembleInput({ hosts: hiddenHosts }),
     consumers: { ck: { kind: "clickhouse", hosts: hiddenHosts, query: { ...query, password: "[secret]" } } },
+    strategy: { kind: "tree", digests: "[secret]" },
     grafana: { url: "https://grafana.example.com", token: "[secret]" },
   });
 });

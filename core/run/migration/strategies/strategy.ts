@@ -37,6 +37,8 @@ export interface Strategy {
   readonly movesAll: boolean;
   /** Whether clients that are not consumers go over by themselves, if they know both ensembles. @default false */
   readonly keepsSessions?: boolean;
+  /** Its secrets, by the names that steps use for them. @default none */
+  readonly secrets?: Readonly<Record<string, string | undefined>>;
   /** Only for a strategy that leaves the move to one of the others. */
   readonly choose?: Choose;
   /** What to ask for instead, if it does not fit the other arguments. Pure. */

@@ -1,10 +1,12 @@
 /** Copies a part of the tree over the network (`core/zookeeper/tree/`), while both ensembles keep serving others. */
 import { z } from "zod";
+import { secretText } from "../../../arguments/fields";
 import type { Complaint } from "../../../engine/errors";
+import { Refusal } from "../../../engine/errors";
 import type { Plan } from "../../../engine/step";
 import { endpointsOf } from "../../../zookeeper/side";
 import { complainQuorumServes } from "../../../zookeeper/snapshot/observe";
-import { endpointOn, surveyTree } from "../../../zookeeper/tree";
+import { DIGESTS, digestsIn, endpointOn, refuseMasked, surveyTree } from "../../../zookeeper/tree";
 import { planTreeMove } from "../../../zookeeper/tree/plan";
 import { sayBytes, sayCount, upperBound } from "../plan/bounds";
 import { silentIn, withFlags } from "../sides";
@@ -15,13 +17,23 @@ const treeRoot = z.string().regex(/^(\/[^/\0\n]+)+$/, "a path such as /pegasus/o
 const schema = z.strictObject({
   kind: z.literal("tree").describe("a part of the tree is copied"),
   roots: z.array(treeRoot).min(1).describe("the znodes that are copied with all below them"),
+  digests: z
+    .array(secretText.regex(/^[^:\n]+:[^\n]+$/, "user:password"))
+    .meta({ secret: true })
+    .optional()
+    .describe(
+      "the user:password of each digest login that the ACLs of these znodes need, for both ensembles",
+    ),
 });
 
 export const tree = {
   name: "tree",
   schema,
   description: "{ kind: tree, roots: [/path] } (a part of it)",
-  create: ({ roots }) => movePart(roots),
+  create: ({ roots, digests = [] }) => ({
+    ...movePart(roots),
+    secrets: { [DIGESTS]: digests.join("\n") || undefined },
+  }),
 } satisfies StrategyKind<z.output<typeof schema>>;
 
 function movePart(roots: readonly string[]): Strategy {
@@ -39,15 +51,19 @@ function movePart(roots: readonly string[]): Strategy {
         plan: (move) => planPart(move, roots, silentIn(source, target)),
       };
     },
-    async review({ world }, { source }) {
+    async review({ world }, { source, consumers }) {
       const servers = endpointsOf(world, source);
-      const survey = await surveyTree(endpointOn({ name: "source", servers }), roots);
+      const endpoint = endpointOn({ name: "source", servers, digest: digestsIn(world) });
+      const left = new Set(consumers.flatMap(({ excluded }) => excluded));
+      const survey = await surveyTree(endpoint, roots, { excluded: (path) => left.has(path) });
+      if (survey.masked.length > 0)
+        throw new Refusal(survey.masked.map((path) => refuseMasked(endpoint, path).complaint));
       const copy = Math.ceil(8 + upperBound(survey.znodes) / 20_000);
       const size = `under ${sayCount(survey.znodes)} znodes, under ${sayBytes(survey.bytes)}`;
       return {
         size: `${roots.join(", ")}: ${size}`,
         data: `below ${roots.join(", ")}: ${size}; ephemerals stay behind`,
-        cannotMove: survey.masked.map((path) => `${path}: its ACL is hidden from us`),
+        cannotMove: [],
         pause: `about ${copy} s without meta servers: stop 1 s, copy the rest and compare it, start 5 s`,
       };
     },
