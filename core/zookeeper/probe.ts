@@ -1,9 +1,9 @@
 /**
- * Tries out servers as a client. The test write creates and deletes a znode on the first server, and checks that the
- * others have applied that after a sync.
+ * Tries out servers as a client. The test write goes to the first server, and all others must then have applied it.
  *
- * The znode is below /zookeeper, so that we change no znode of the users, not even the cversion of the root. It is
- * ephemeral, so it disappears with its session even if we are killed in between.
+ * It sets the data of a znode that does not exist. The leader turns that into an error transaction, which is proposed,
+ * logged and committed like any other (`PrepRequestProcessor.pRequest`). So it needs no right on any znode, and changes
+ * none.
  *
  * Only one session is open at a time. Servers before 3.4.6 that begin to serve in the same millisecond give out the
  * same session ids (ZOOKEEPER-1622). Closing one of these sessions would end the others too.
@@ -11,25 +11,20 @@
 import { UserError } from "../engine/errors";
 import { orNotYet, waitFor } from "../engine/wait";
 import type { Endpoint } from "../transports/contract";
-import { ConnectionLost, connectZooKeeper, type ZooKeeperClient } from "../transports/zkwire";
+import { Code, ConnectionLost, connectZooKeeper, KeeperError } from "../transports/zkwire";
+import { askPatiently, sayAnswer } from "./ask";
 
-const PARENT = "/zookeeper";
-const PROBE = `${PARENT}/pulumi-zookeeper-probe`;
+const PROBE = "/zookeeper/pulumi-zookeeper-probe";
 
 /** An ensemble that has just started may elect its leader once more. Then it closes every connection. */
 const SETTLES_WITHIN_MS = 30_000;
 
-/**
- * A leader answers a sync of its own clients at once (`matchSyncs` of ZooKeeper's CommitProcessor). It may apply a write
- * a moment later than a follower.
- */
+/** Each server applies a transaction at a time of its own. */
 const SEEN_WITHIN_MS = 10_000;
 
 /** @throws UserError naming the server on which the write was not seen, or which does not stay connected */
 export async function probeWrite(servers: readonly Endpoint[]): Promise<void> {
-  let tries = 0;
-  // Each try has its own path: after a lost connection, the old znode stays until its session times out.
-  await onceSettled(() => probeOnce(servers, `${PROBE}-${++tries}`));
+  await onceSettled(() => probeOnce(servers));
 }
 
 /**
@@ -60,42 +55,41 @@ async function onceSettled<Result>(probe: () => Promise<Result>): Promise<Result
   return result as Result;
 }
 
-async function probeOnce([first, ...others]: readonly Endpoint[], path: string): Promise<void> {
+async function probeOnce([first, ...others]: readonly Endpoint[]): Promise<void> {
   if (!first) return;
-  const zxid = await write(first, path);
+  const zxid = await write(first);
   for (const server of others) await expectApplied(server, zxid);
 }
 
-/** @returns the zxid of the write */
-async function write(server: Endpoint, path: string): Promise<bigint> {
+/** @returns the zxid of the write, or a later one */
+async function write(server: Endpoint): Promise<bigint> {
   const writer = await connectZooKeeper(server);
   try {
-    await writer.create(path, Buffer.from(new Date().toISOString()), { mode: "ephemeral" });
-    await writer.delete(path);
-    return await lastChange(writer);
+    // No znode has this version, so the write also fails if somebody has created this one.
+    await writer.setData(PROBE, null, -2).catch((error: unknown) => {
+      if (!(error instanceof KeeperError && REFUSED.includes(error.code))) throw error;
+    });
+    return await lastZxid(server);
   } finally {
     await writer.close();
   }
 }
 
+const REFUSED: readonly number[] = [Code.noNode, Code.badVersion, Code.noAuth];
+
+/** The session shows that this server takes clients, too. */
 async function expectApplied(server: Endpoint, zxid: bigint): Promise<void> {
-  const reader = await connectZooKeeper(server);
-  try {
-    const look = async () => {
-      await reader.sync(PARENT);
-      return { done: (await lastChange(reader)) >= zxid, found: PARENT };
-    };
-    const { done } = await waitFor(look, { timeoutMs: SEEN_WITHIN_MS });
-    if (done) return;
-    throw new UserError(
-      `${server.host.name}: a write acknowledged by the ensemble was not there ${SEEN_WITHIN_MS / 1000} s later`,
-    );
-  } finally {
-    await reader.close();
-  }
+  await (await connectZooKeeper(server)).close();
+  const look = async () => ({ done: (await lastZxid(server)) >= zxid, found: "behind" });
+  const { done } = await waitFor(look, { timeoutMs: SEEN_WITHIN_MS });
+  if (done) return;
+  throw new UserError(
+    `${server.host.name}: a write acknowledged by the ensemble was not there ${SEEN_WITHIN_MS / 1000} s later`,
+  );
 }
 
-/** The zxid at which a child of the parent was last created or deleted. Every server has the parent. */
-async function lastChange(client: ZooKeeperClient): Promise<bigint> {
-  return (await client.exists(PARENT))?.pzxid ?? -1n;
+async function lastZxid(server: Endpoint): Promise<bigint> {
+  const answer = await askPatiently(server);
+  if (answer.kind === "serving") return answer.zxid;
+  throw new ConnectionLost(server.host.name, sayAnswer(answer), "Check its log.");
 }

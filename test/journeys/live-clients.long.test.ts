@@ -11,9 +11,10 @@ import { ensureEnsemble } from "../../core/run/ensemble";
 import type { MigrationDesired } from "../../core/run/migration/desired";
 import { moveData, rollBack } from "../../core/run/migration/migration";
 import { directlyTo } from "../../core/transports/direct";
-import { probeSessionId, probeWrite } from "../../core/zookeeper/probe";
+import { probeSessionId } from "../../core/zookeeper/probe";
 import { connectString, ZK_CLIENT_PORT, type HostSpec } from "../../lab/layout";
 import { Scene } from "./direct/scene";
+import { write } from "./direct/tree";
 import { withCoarseClocks } from "./faults/host-clock";
 import { SessionWriter } from "../../lab/load/session-writer";
 
@@ -54,7 +55,7 @@ test.each([
 ])("the old servers have their own session ids after a move by snapshot that %s", async (_, isUsed) => {
   const desired = scene.desired((args) => (args["strategy"] = "snapshot"));
   expect((await scene.forward(desired)).failed).toBe("");
-  if (isUsed) await probeWrite([clientPortOf(scene.newEnsemble[0]!)]);
+  if (isUsed) await write(scene.lab.inventory.new, "/used", 1);
   const { said, failed } = await withCoarseClocks(scene, () => scene.back(desired));
   expect([failed, said.includes("prove: znodes")]).toEqual(["", isUsed]);
   await expectOwnSessionIds();

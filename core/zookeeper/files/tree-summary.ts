@@ -27,8 +27,6 @@ export interface TreeSummary {
   readonly digest: string;
   /** Decimal, signed. Leaves out nodes below /zookeeper/, as {@link digest} does. */
   readonly aclDigest: string;
-  /** The part of {@link digest} that comes from the znode /zookeeper itself. */
-  readonly zookeeperCrc: number;
   /** Highest czxid, mzxid or pzxid in the tree. In a fuzzy snapshot, it may be above the zxid in the file's name. */
   readonly maxZxid: bigint;
   readonly largest: { readonly path: string; readonly bytes: number };
@@ -45,7 +43,6 @@ export interface TreeSummary {
 }
 
 const SAMPLES = 5;
-const ZOOKEEPER = Buffer.from("/zookeeper");
 /** Every server knows these schemes without any setting. */
 const BUILT_IN_SCHEMES: ReadonlySet<string> = new Set(["world", "auth", "digest", "ip"]);
 
@@ -56,7 +53,6 @@ export class Summariser implements SnapshotVisitor {
   private sessions = 0;
   private readonly digest = new Sum64();
   private readonly aclDigest = new Sum64();
-  private zookeeperCrc = 0;
   private maxHigh = 0;
   private maxLow = 0;
   private largest = { path: "/", bytes: 0 };
@@ -97,9 +93,7 @@ export class Summariser implements SnapshotVisitor {
     const path = node.pathBytes;
     if (isZooKeepersOwn(path)) return;
     copyDigestStat(node, this.stat);
-    const crc = crc32(this.stat, contentCrc(path, node.data));
-    this.digest.add(crc);
-    if (path.length === ZOOKEEPER.length && path.equals(ZOOKEEPER)) this.zookeeperCrc = crc;
+    this.digest.add(crc32(this.stat, contentCrc(path, node.data)));
     if (acl !== undefined) this.aclDigest.add(crc32(path, acl));
   }
 
@@ -109,7 +103,6 @@ export class Summariser implements SnapshotVisitor {
       dataBytes: this.dataBytes,
       digest: this.digest.toString(),
       aclDigest: this.aclDigest.toString(),
-      zookeeperCrc: this.zookeeperCrc,
       maxZxid: (BigInt(this.maxHigh) << 32n) | BigInt(this.maxLow),
       largest: this.largest,
       sessions: this.sessions,

@@ -39,8 +39,6 @@ export interface HandedOver extends TreeSums {
   readonly name: string;
   readonly sha256: string;
   readonly zxid: string;
-  /** The part of the digest that comes from /zookeeper. Absent in journals of earlier releases. */
-  readonly zookeeperCrc?: number;
   readonly dataBytes: number;
   readonly sessions: number;
   readonly ephemerals: number;
@@ -80,13 +78,13 @@ export const handOver = defineStep<Args, HandedOver>({
       ...(args.follows ? complainOwnClock(path, written) : []),
     ];
     if (complaints.length > 0) throw new Refusal(complaints);
-    const { znodes, dataBytes, digest, aclDigest, zookeeperCrc, sessions } = written;
+    const { znodes, dataBytes, digest, aclDigest, sessions } = written;
     const ephemerals = written.ephemerals.count;
     const fate = args.follows ? "live on" : "end";
     say(`${znodes} znodes, ${dataBytes} bytes; ${ephemerals} ephemerals ${fate} with their sessions`);
     if (madePersistent > 0)
       say(`${madePersistent} container and TTL znodes were made persistent, as accepted`);
-    const sums = { znodes, dataBytes, digest, aclDigest, zookeeperCrc, sessions, ephemerals };
+    const sums = { znodes, dataBytes, digest, aclDigest, sessions, ephemerals };
     return { name, sha256, zxid: zxid.toString(), ...sums, membershipBefore };
   },
 });

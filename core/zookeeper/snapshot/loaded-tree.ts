@@ -90,22 +90,15 @@ async function compareWritten(host: HostAccess, path: string, expected: TreeSums
   return compareSums(`${host.name}:${path}`, summary, expected);
 }
 
-/**
- * Compares the tree in the leader's memory, for servers that write nothing about what they loaded.
- *
- * The stat of /zookeeper may differ. Our test write changes it, and a proof that was interrupted after that runs again.
- */
+/** Compares the tree in the leader's memory, for servers that write nothing about what they loaded. */
 export async function compareServed(
   world: World,
   ensemble: Leading,
-  expected: TreeSums & { readonly zookeeperCrc?: number },
+  expected: TreeSums,
 ): Promise<{ readonly leader: string; readonly isRead: boolean; readonly complaints: readonly Complaint[] }> {
   const { leader, tree } = await readLeader(world, ensemble);
   if (!tree) return { leader: leader.name, isRead: false, complaints: [] };
-  const change = BigInt(tree.zookeeperCrc - (expected.zookeeperCrc ?? tree.zookeeperCrc));
-  const beforeTestWrite = BigInt.asIntN(64, BigInt(tree.digest) - change).toString();
-  const found = beforeTestWrite === expected.digest ? { ...tree, digest: beforeTestWrite } : tree;
-  const complaints = compareSums(`${leader.name}, in memory`, found, expected);
+  const complaints = compareSums(`${leader.name}, in memory`, tree, expected);
   return { leader: leader.name, isRead: true, complaints };
 }
 

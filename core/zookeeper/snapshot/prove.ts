@@ -73,7 +73,7 @@ export const prove = defineStep<Args, TreeProof>({
 /** @returns the names of the servers whose whole tree was compared */
 async function compareTrees(work: Work<Args>, expected: ExpectedTree): Promise<readonly string[]> {
   const { world, args, result, say } = work;
-  const { name: handedOver, zookeeperCrc } = result(handOver);
+  const { name: handedOver } = result(handOver);
   const files = { ...args, handedOver };
   const compared = await Promise.all(
     endpointsOf(world, args).map(async (server) => {
@@ -86,7 +86,7 @@ async function compareTrees(work: Work<Args>, expected: ExpectedTree): Promise<r
   if (complaints.length > 0) throw new Refusal(complaints);
   const told = compared.flatMap(({ name, tree }) => (tree ? [name] : []));
   if (told.length > 0) return told;
-  const served = await compareServed(world, args, { ...expected, zookeeperCrc });
+  const served = await compareServed(world, args, expected);
   if (served.complaints.length > 0) throw new Refusal(served.complaints);
   if (served.isRead) return [served.leader];
   say(`${served.leader} cannot be joined: its zxid and its count of znodes are all that was compared`);

@@ -15,7 +15,7 @@ function found(config: Record<string, string> = {}, mode: "leader" | "standalone
 
 const some = (...paths: string[]): Sample => ({ count: paths.length, paths });
 const plain: TreeSummary = {
-  ...{ znodes: 4, dataBytes: 0, digest: "0", aclDigest: "0", zookeeperCrc: 0, maxZxid: 1n, sessions: 0 },
+  ...{ znodes: 4, dataBytes: 0, digest: "0", aclDigest: "0", maxZxid: 1n, sessions: 0 },
   ...{ largest: { path: "/", bytes: 0 }, ephemerals: some("/held"), missingAcls: some() },
   ...{ containers: some(), ttls: some(), ttls353: some(), aclSchemes: new Map() },
 };
