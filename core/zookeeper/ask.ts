@@ -1,11 +1,18 @@
 /** Asks a server for its state (`srvr`) and its metrics (`mntr`). */
 import { setTimeout as pause } from "node:timers/promises";
 import { HostUnreachable, ifReachable } from "../engine/errors";
-import type { Endpoint, World } from "../transports/contract";
+import type { Dialler, Endpoint, HostAccess, World } from "../transports/contract";
 import { DialFailed } from "../transports/contract";
-import type { Answer, Mntr, Mode } from "../transports/fourlw";
+import type { Answer, AskOptions, Mntr, Mode, Word } from "../transports/fourlw";
 import { ask, parseMntr, parseSrvr } from "../transports/fourlw";
+import { isListening } from "../transports/sockets";
 import { endpointsOf, type Ensemble } from "./side";
+
+/**
+ * A loopback address that no client is configured with. It is the only way to a following server's client port: our
+ * connections come from sshd, so neither their user nor their source address tells them from a local client's.
+ */
+export const RESERVED_ADDRESS = "127.80.90.75";
 
 /** The answer to `srvr`. A server that is not `serving` cannot take writes. */
 export type SrvrAnswer =
@@ -84,19 +91,21 @@ export async function askMntr(server: Endpoint): Promise<Mntr | undefined> {
   return answer.kind === "answered" ? parseMntr(answer.text) : undefined;
 }
 
+/** The text of its answer to `conf`. Undefined if the server does not answer that. */
+export async function askConf(server: Endpoint): Promise<string | undefined> {
+  const answer = await askWithin(BUSY_MS, server, "conf");
+  return answer.kind === "answered" ? answer.text : undefined;
+}
+
 type Late = { readonly kind: "late" };
 
 /** Asks again every {@link ANEW_AFTER_MS}, and returns the first answer. */
-async function askWithin(
-  patienceMs: number,
-  server: Endpoint,
-  word: "srvr" | "mntr",
-): Promise<Answer | Late> {
+async function askWithin(patienceMs: number, server: Endpoint, word: Word): Promise<Answer | Late> {
   const over = new AbortController();
   const asked: Promise<Answer | Late>[] = [];
   try {
     for (let timeoutMs = patienceMs; timeoutMs > 0; timeoutMs -= ANEW_AFTER_MS) {
-      asked.push(orLate(ask(server, word, { timeoutMs, signal: over.signal })));
+      asked.push(orLate(askPastFirewall(server, word, { timeoutMs, signal: over.signal })));
       const more =
         timeoutMs > ANEW_AFTER_MS ? [pause(ANEW_AFTER_MS, undefined, { signal: over.signal })] : [];
       const answer = await Promise.race([...asked, ...more]);
@@ -106,6 +115,28 @@ async function askWithin(
   } finally {
     over.abort();
   }
+}
+
+/** A connection over loopback that takes longer may have been dropped by the host's own firewall. */
+const LOOPBACK_MS = 200;
+
+/** While a server follows, its host refuses its usual address to us, too. */
+async function askPastFirewall(server: Endpoint, word: Word, options: AskOptions): Promise<Answer> {
+  const refused = await ask(server, word, options);
+  if (refused.kind !== "refused" || server.address !== undefined) return refused;
+  const second = ask({ ...server, address: RESERVED_ADDRESS }, word, options).catch((error: unknown) => {
+    // sshd may not forward to that address.
+    if (error instanceof DialFailed) return refused;
+    throw error;
+  });
+  const prompt = await Promise.race([second, pause(LOOPBACK_MS, undefined, { ref: false })]);
+  if (prompt) return prompt;
+  const { host, port } = server;
+  return runsScripts(host) && !(await isListening({ host, port })) ? refused : second;
+}
+
+function runsScripts(host: Dialler): host is HostAccess {
+  return "script" in host;
 }
 
 async function orLate(asked: Promise<Answer>): Promise<Answer | Late> {

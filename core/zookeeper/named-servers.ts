@@ -49,6 +49,17 @@ export async function resolveNames(
   return known;
 }
 
+/**
+ * The host's own IPv4 addresses, from the kernel's routing table. It has an address on one line, and its kind on the
+ * next.
+ */
+export async function readOwnAddresses(host: HostAccess): Promise<ReadonlySet<string>> {
+  const routes = (await host.readFile("/proc/net/fib_trie"))?.toString() ?? "";
+  return new Set(
+    [...routes.matchAll(/-- (\S+)\n\s+\/32 host LOCAL/g)].flatMap(([, address]) => address ?? []),
+  );
+}
+
 /** Whether it means the host that uses it, whichever that is: a loopback address or the wildcard. */
 export function isLoopback(address: string): boolean {
   return /^(127\.|(localhost|::1?|0\.0\.0\.0|(0:){7}[01])$)/.test(address);

@@ -10,7 +10,9 @@ import type { HostAccess, World } from "../transports/contract";
 import { clientsOf, connectionsOf, listenersOn } from "../transports/sockets";
 import type { SrvrAnswer } from "./ask";
 import { askPatiently, isLead } from "./ask";
-import { readRunningConfig } from "./running-config";
+import { readMyid } from "./keep-down";
+import { membersIn, normalId } from "./members";
+import { compareFiles, mayBeZooKeeper, readRunningConfig } from "./running-config";
 import type { Server, Side } from "./side";
 import { juteMaxBufferOf } from "./side";
 import { supervisorOf, type Supervisor } from "./supervisor";
@@ -38,6 +40,12 @@ export interface SeenServer {
   /** The configuration file that the process was started with, and its entries. */
   readonly configPath?: string;
   readonly config: ReadonlyMap<string, string>;
+  /** Why `config` is not what the process runs on. See `check-visible.ts`, also for `hidden`. */
+  readonly unknownConfig?: string;
+  /** Why the process that listens does not show us the server's clients or files. */
+  readonly hidden?: string;
+  /** Its id in the ensemble, also while it is stopped. */
+  readonly myid?: string;
   readonly juteMaxBuffer: number;
   readonly extendedTypes: boolean;
   readonly answer: SrvrAnswer;
@@ -59,7 +67,10 @@ export interface EnsembleFacts {
 type Observed = Pick<Side, "servers" | "clientPort" | "dataDir" | "dataLogDir">;
 
 export async function observeEnsemble(world: World, side: Observed): Promise<EnsembleFacts> {
-  const servers = await Promise.all(side.servers.map((server) => observeServer(world, side, server)));
+  const found = await Promise.all(side.servers.map((server) => observeServer(world, side, server)));
+  const servers = found.map((one) =>
+    isObserver(one, found) ? { ...one, server: { ...one.server, observer: true as const } } : one,
+  );
   const leaders = servers.filter(({ seen }) => seen?.answer.kind === "serving" && isLead(seen.answer.mode));
   const leader = leaders.length === 1 ? leaders[0] : undefined;
   const answer = leader?.seen?.answer;
@@ -68,6 +79,14 @@ export async function observeEnsemble(world: World, side: Observed): Promise<Ens
     leader: leader?.server,
     version: answer?.kind === "serving" ? answer.version : undefined,
   };
+}
+
+/** A server that does not serve is an observer if every configuration that names it says so. */
+function isObserver({ seen }: ServerFacts, all: readonly ServerFacts[]): boolean {
+  if (seen?.answer.kind === "serving") return seen.answer.mode === "observer";
+  const members = all.flatMap((one) => membersIn(one.seen?.config ?? new Map()));
+  const lines = members.filter(({ id }) => id === seen?.myid);
+  return lines.length > 0 && lines.every((line) => line.isObserver);
 }
 
 /** The number of znodes that the leader reports. 0 if there is no leader. */
@@ -98,13 +117,20 @@ true`;
 
 async function lookAt(host: HostAccess, side: Observed): Promise<SeenServer> {
   const server = { host, port: side.clientPort };
-  // We assume that the process that listens on the client port is the server.
-  const [[listener], clients] = await Promise.all([listenersOn(server), clientsOf(server)]);
+  const [listeners, clients] = await Promise.all([listenersOn(server), clientsOf(server)]);
+  const listener = listeners.find(mayBeZooKeeper) ?? listeners[0];
+  // A process that has ended since has no arguments.
+  const proxy = listeners.find((one) => one.args.length > 0 && !mayBeZooKeeper(one));
   const args = listener?.args ?? [];
   const [{ stdout }, config, supervisor] = await Promise.all([
     host.script(LOOK, [side.dataDir, side.dataLogDir]),
-    readRunningConfig(host, listener),
+    readRunningConfig(host, listener === proxy ? undefined : listener),
     listener && supervisorOf(host, listener.pid),
+  ]);
+  const [myid, files, answer] = await Promise.all([
+    readMyid(host, config.entries.get("dataDir") ?? side.dataDir),
+    listener && compareFiles(host, listener, config),
+    askPatiently(server),
   ]);
   const values = (key: string) =>
     stdout
@@ -117,11 +143,16 @@ async function lookAt(host: HostAccess, side: Observed): Promise<SeenServer> {
     supervisor,
     configPath: config.path,
     config: config.entries,
+    unknownConfig: config.unreadable ?? files?.unknownConfig,
+    hidden: proxy
+      ? `port ${server.port} held by pid ${proxy.pid} (${proxy.args[0]}), which is not ZooKeeper`
+      : files?.hidden,
+    myid: myid && normalId(myid),
     juteMaxBuffer: juteMaxBufferOf(args),
     extendedTypes:
       config.entries.get("extendedTypesEnabled") === "true" ||
       args.includes("-Dzookeeper.extendedTypesEnabled=true"),
-    answer: await askPatiently(server),
+    answer,
     clients,
     snapshots: stored("data", "snapshot."),
     logs: stored("logs", "log."),

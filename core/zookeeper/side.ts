@@ -14,6 +14,8 @@ export interface Server {
   readonly name: string;
   /** What clients dial. */
   readonly address: string;
+  /** Set if it was found to have no vote. */
+  readonly observer?: true;
 }
 
 export interface Side {
@@ -87,10 +89,10 @@ export function sideOfManaged(desired: EnsembleDesired): ManagedSide {
 /** @param found what the running servers report; if they are down, defaults are used */
 export function sideOfExisting(
   desired: ExistingDesired,
-  found: Partial<Pick<Side, "version" | "juteMaxBuffer" | "extendedTypes">> = {},
+  found: Partial<Pick<Side, "servers" | "version" | "juteMaxBuffer" | "extendedTypes">> = {},
 ): Side {
   return {
-    servers: serversOf(desired),
+    servers: found.servers ?? serversOf(desired),
     clientPort: desired.clientPort,
     dataDir: desired.dataDir,
     dataLogDir: desired.dataLogDir ?? desired.dataDir,
@@ -119,9 +121,14 @@ export function sayServers({ servers }: { readonly servers: readonly Server[] })
   return servers.map(({ name }) => name).join(", ");
 }
 
-/** How many of an ensemble's servers make a quorum; all of them vote. */
-export function quorumOf({ servers }: { readonly servers: readonly unknown[] }): number {
-  return Math.floor(servers.length / 2) + 1;
+/** The same ensemble without its observers. */
+export function votersOf<Some extends Pick<Side, "servers">>(ensemble: Some): Some {
+  return { ...ensemble, servers: ensemble.servers.filter(({ observer }) => !observer) };
+}
+
+/** How many of an ensemble's voters make a quorum. */
+export function quorumOf(ensemble: Pick<Side, "servers">): number {
+  return Math.floor(votersOf(ensemble).servers.length / 2) + 1;
 }
 
 /** Finds the bytes in `-Djute.maxbuffer=…`; decimal or 0x, as Integer.getInteger reads it. The last one wins. */

@@ -2,6 +2,7 @@
  * The default strategy: the target follows the source live if it can, in both directions, under load. After the move,
  * `npx pulumi-zookeeper standby` lets the old ensemble follow the new one, so the way back begins at the fence.
  */
+import { RESERVED_ADDRESS } from "../../core/zookeeper/ask";
 import { spawn, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
@@ -97,6 +98,6 @@ async function lacks(host: LabHost): Promise<string | undefined> {
 }
 
 const CLOSED = `nft list table inet pulumi_zookeeper_${ZK_CLIENT_PORT}`;
-const ASK = `exec 3<>/dev/tcp/127.0.0.1/${ZK_CLIENT_PORT} && echo srvr >&3 && cat <&3`;
+const ASK = `exec 3<>/dev/tcp/${RESERVED_ADDRESS}/${ZK_CLIENT_PORT} && echo srvr >&3 && cat <&3`;
 
 const READY = /ready: the source follows/;

@@ -6,6 +6,7 @@ import type { ActiveSide } from "../../engine/operation";
 import type { EnsembleFacts } from "../../zookeeper/observe";
 import type { Side } from "../../zookeeper/side";
 import { sideOfExisting, sideOfManaged } from "../../zookeeper/side";
+import { setAside } from "../../zookeeper/snapshot/set-aside";
 import { stage } from "../../zookeeper/snapshot/stage";
 import type { EitherEnsemble, MigrationDesired } from "./desired";
 import { isManaged } from "./desired";
@@ -32,6 +33,7 @@ export function withFlags(ensemble: EitherEnsemble, facts: EnsembleFacts): Side 
   const seen = facts.servers.flatMap((one) => (one.seen?.pid === undefined ? [] : [one.seen]));
   if (seen.length === 0) return sideOfExisting(ensemble);
   return sideOfExisting(ensemble, {
+    servers: facts.servers.map(({ server }) => server),
     version: facts.version,
     juteMaxBuffer: Math.min(...seen.map((one) => one.juteMaxBuffer)),
     extendedTypes: seen.every((one) => one.extendedTypes),
@@ -49,12 +51,19 @@ const limitsSchema = z.object({
 });
 
 /**
- * A stopped server shows neither its version nor its flags. Then we use those from when the move forward was planned.
+ * A stopped server shows neither its version, its flags nor whether it votes. Then we use those from when the move
+ * forward was planned.
  */
 export function withLimitsThen(source: Side, facts: EnsembleFacts, forward: Run | undefined): Side {
   const runs = facts.servers.some(({ seen }) => seen?.pid !== undefined);
   const limits = limitsSchema.safeParse(forward && stage.argsIn(forward.plan)?.originLimits).data;
   // A server that runs without a quorum does not say its version.
   const version = source.version ?? limits?.version;
-  return runs ? { ...source, version } : { ...source, ...limits, version };
+  const then = (forward && setAside.argsIn(forward.plan)?.left.servers) ?? [];
+  const servers = source.servers.map((server) =>
+    then.some(({ name, observer }) => observer && name === server.name)
+      ? { ...server, observer: true as const }
+      : server,
+  );
+  return runs ? { ...source, servers, version } : { ...source, ...limits, servers, version };
 }

@@ -4,9 +4,9 @@
  * Servers that follow live refuse clients. Until the switch, a write there would be lost, and would stop the relay.
  *
  * A server cannot open its client port later without a restart, in any version. So it listens from the beginning, and
- * the host's firewall refuses connections from other hosts. Connections from the host itself, such as ours, are
- * accepted, and the ports between the servers stay open. Clients are refused at once, so one that knows both ensembles
- * tries its next address.
+ * the host's firewall refuses all connections to it, also those from the host itself. Only ours get in, at
+ * {@link RESERVED_ADDRESS}. The ports between the servers stay open. Clients are refused at once, so one that knows both
+ * ensembles tries its next address.
  *
  * Clients of the stopped servers get no answer until the other servers let them in. Otherwise every address would
  * refuse them, and they would pause before the next try (`zookeeper_interest` of the C library).
@@ -16,6 +16,7 @@
 import { ifReachable, Refusal, type Complaint } from "../../engine/errors";
 import type { Finding } from "../../engine/step";
 import type { Endpoint, HostAccess } from "../../transports/contract";
+import { RESERVED_ADDRESS } from "../ask";
 import { FIREWALL } from "./firewall";
 
 export interface PortRule {
@@ -105,44 +106,55 @@ rule() {
   tool=$1 do=$2 chain=$3; shift 3
   "$tool" -w "$do" "$chain" -p tcp "$@" -m comment --comment pulumi-zookeeper
 }
-refuse() { rule "$1" "$2" INPUT ! -i lo --dport "$port" -j REJECT --reject-with tcp-reset; }
+refuse() {
+  if [ "$1" = iptables ]; then rule "$1" "$2" INPUT ! -d ${RESERVED_ADDRESS} --dport "$port" -j REJECT --reject-with tcp-reset
+  else rule "$1" "$2" INPUT --dport "$port" -j REJECT --reject-with tcp-reset
+  fi
+}
+# As version 0.2 made it. It is only removed.
+refuse_remote() { rule "$1" "$2" INPUT ! -i lo --dport "$port" -j REJECT --reject-with tcp-reset; }
 ignore() { rule "$1" "$2" INPUT ! -i lo --dport "$port" -j DROP; }
 mute() { rule "$1" "$2" OUTPUT ! -o lo --sport "$port" -j DROP; }
 closed_by_nft() { has nft && nft list table inet "$table" >/dev/null 2>&1; }
-closed_by_iptables() { has iptables && { refuse iptables -C || mute iptables -C; } 2>/dev/null; }`;
-
-/** Prints why no rule could be made: the kernel may not support it, or a container may lack the permission. */
-const TRY = `
-${TOOLS}
-list_by_nft() { nft list tables; }
-list_by_iptables() { iptables -w -S INPUT; }
-say_failure list`;
-
-/** Prints why the port could not be closed. If our nftables table already exists, it is replaced in one transaction. */
-const CLOSE = `
-${TOOLS}
+closed_by_iptables() { has iptables && { refuse iptables -C || refuse_remote iptables -C || mute iptables -C; } 2>/dev/null; }
+has_ipv6() { grep -qs . /proc/net/if_inet6; }
+# If our table already exists, it is replaced in one transaction. The arguments are options of nft.
 close_by_nft() {
-  input="reject with tcp reset" output=
-  [ -z "$silent" ] || input=drop output="oifname != lo tcp sport $port drop"
-  nft "
+  input="ip daddr ${RESERVED_ADDRESS} accept; tcp dport $port reject with tcp reset" output=
+  [ -z "$silent" ] || input="iifname != lo tcp dport $port drop" output="oifname != lo tcp sport $port drop"
+  nft "$@" "
     table inet $table
     delete table inet $table
     table inet $table {
       chain input {
         type filter hook input priority -10;
-        iifname != lo tcp dport $port $input
+        $input
       }
       chain output {
         type filter hook output priority -10;
         $output
       }
     }"
+}`;
+
+/**
+ * Prints why no rule could be made: the kernel may not support it, or a container may lack the permission. nftables
+ * checks both rules without making them, from 0.8 on.
+ */
+const TRY = `
+${TOOLS}
+try_by_nft() {
+  nft list tables >/dev/null || return 1
+  nft --help | grep -q -e --check || return 0
+  for silent in "" silent; do close_by_nft --check || return 1; done
 }
-close_by_iptables() {
-  add_rules iptables || return 1
-  # A host without IPv6 has no such rules.
-  ! has ip6tables || add_rules ip6tables || true
-}
+try_by_iptables() { iptables -w -S INPUT >/dev/null && { ! has_ipv6 || ip6tables -w -S INPUT; }; }
+say_failure try`;
+
+/** Prints why the port could not be closed. */
+const CLOSE = `
+${TOOLS}
+close_by_iptables() { add_rules iptables && { ! has_ipv6 || add_rules ip6tables; }; }
 add_rules() {
   for one in $([ -z "$silent" ] && echo refuse || echo ignore mute); do
     "$one" "$1" -C 2>/dev/null || "$one" "$1" -I || return 1
@@ -154,7 +166,7 @@ const OPEN = `
 ${TOOLS}
 ! closed_by_nft || nft delete table inet "$table"
 for tool in iptables ip6tables; do
-  for one in refuse ignore mute; do
+  for one in refuse refuse_remote ignore mute; do
     while has $tool && $one $tool -C 2>/dev/null; do $one $tool -D; done
   done
 done`;

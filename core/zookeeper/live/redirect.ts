@@ -14,7 +14,7 @@ import { UserError } from "../../engine/errors";
 import { defineStep, onceDone } from "../../step-kind";
 import type { HostAccess } from "../../transports/contract";
 import { connectionsOf } from "../../transports/sockets";
-import { resolveServers } from "../named-servers";
+import { readOwnAddresses, resolveServers } from "../named-servers";
 import { addressesOf, sayServers, type Side } from "../side";
 import { FIREWALL } from "./firewall";
 
@@ -113,7 +113,7 @@ type Pair = readonly [from: string, port: string, to: string, toPort: string];
  */
 async function pairsOf(host: HostAccess, { left, joined }: Args): Promise<Pair[]> {
   const known = await resolveServers(host, [...left, ...joined]);
-  const own = ownAddresses((await host.readFile("/proc/net/fib_trie"))?.toString() ?? "");
+  const own = await readOwnAddresses(host);
   const of = (server: string) =>
     (known.get(server) ?? []).flatMap((one) => {
       const [address = "", port = ""] = one.split(":");
@@ -125,15 +125,6 @@ async function pairsOf(host: HostAccess, { left, joined }: Args): Promise<Pair[]
     const away = of(server).filter(([address]) => !own.has(address));
     return place ? away.map((one): Pair => [...one, ...place]) : [];
   });
-}
-
-/**
- * The host's own addresses, from the kernel's routing table. It has an address on one line, and its kind on the next.
- */
-function ownAddresses(routes: string): ReadonlySet<string> {
-  return new Set(
-    [...routes.matchAll(/-- (\S+)\n\s+\/32 host LOCAL/g)].flatMap(([, address]) => address ?? []),
-  );
 }
 
 /**

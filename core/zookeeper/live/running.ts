@@ -74,9 +74,10 @@ async function joinable(world: World, ensemble: Joinable): Promise<LiveEnsemble>
       servers.map(async ({ server, seen }) => {
         const host = world.host(server.name);
         // If the ensemble is down, only its log is read.
-        if (!config) return { host, clientPort, quorum: { address: server.address, port: 0 }, dataLogDir };
+        if (!config && seen?.unknownConfig === undefined)
+          return { host, clientPort, quorum: { address: server.address, port: 0 }, dataLogDir };
         const id = await readMyid(host, dataDir);
-        const own = seen?.config.size === 0 ? { ...seen, config } : seen;
+        const own = config && seen?.config.size === 0 ? { ...seen, config } : seen;
         const quorum = doorOf({ server, seen: own }, id);
         if (!quorum) throw closed(server.name);
         return { host, clientPort, quorum, dataLogDir };

@@ -37,7 +37,8 @@ async function haveJoined(world: World, ensemble: Ensemble): Promise<Finding<nev
   const answers = await Promise.all(servers.map(askPatiently));
   const modes = answers.map((answer) => (answer.kind === "serving" ? answer.mode : answer.kind));
   const found = servers.map(({ host }, index) => `${host.name} ${modes[index]}`).join(", ");
-  const lead = servers.length === 1 ? "standalone" : "leader";
+  // With standaloneEnabled=false, a single server leads.
+  const lead = servers.length === 1 && modes[0] !== "leader" ? "standalone" : "leader";
   const leader = servers[modes.indexOf(lead)];
   const count = (mode: Mode) => modes.filter((one) => one === mode).length;
   const complete = count(lead) === 1 && count("follower") + count("observer") === servers.length - 1;

@@ -4,7 +4,7 @@ import type { Finding } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import type { World } from "../../transports/contract";
 import { askEach, isLed, runs, sayEach, type Answered } from "../ask";
-import { quorumOf, type Ensemble } from "../side";
+import { quorumOf, votersOf, type Ensemble } from "../side";
 
 /** Two servers of 3.4.14 were seen to take 42 s when the third was dead. That is more than one initLimit. */
 const LEADER_TIMEOUT_MS = 120_000;
@@ -31,7 +31,7 @@ export async function waitForLeader(world: World, ensemble: Ensemble): Promise<v
 
 /** Whether so many servers are known to be down that the others are no quorum. */
 export async function isQuorumDown(world: World, ensemble: Ensemble): Promise<boolean> {
-  const answers = await askEach(world, ensemble);
+  const answers = await askEach(world, votersOf(ensemble));
   const maybeUp = answers.filter((one) => mayRun(one) || one.answer === undefined);
   return maybeUp.length < quorumOf(ensemble);
 }
@@ -45,7 +45,7 @@ async function findQuorum(
   ensemble: Ensemble,
   isStarted: (one: Answered) => boolean,
 ): Promise<Finding & { readonly serves: boolean }> {
-  const answers = await askEach(world, ensemble);
+  const answers = await askEach(world, votersOf(ensemble));
   const quorum = quorumOf(ensemble);
   const serves = answers.filter(isLed).length >= quorum;
   const done = serves || answers.filter(isStarted).length < quorum;

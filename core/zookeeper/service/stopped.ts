@@ -52,7 +52,7 @@ export async function observeStopped(
 ): Promise<Finding<never>> {
   const look = async () => {
     const listeners = listenersOn(server);
-    const asked = askEverywhere(world, server, Promise.allSettled([listeners, pause(patienceMs)]));
+    const asked = askEverywhere(world, server, Promise.allSettled([listeners, after(patienceMs)]));
     asked.catch(() => undefined);
     const pids = (await listeners).map(({ pid }) => pid).join(", ");
     if (pids !== "") return { done: true, stopped: false, found: `pid ${pids} listens on ${server.port}` };
@@ -76,7 +76,7 @@ export async function observeStopped(
 export async function askEverywhere(
   world: World,
   { host, port }: Endpoint<HostAccess>,
-  timeUp: Promise<unknown> = pause(PATIENCE_MS.step),
+  timeUp: Promise<unknown> = after(PATIENCE_MS.step),
 ): Promise<Reply[]> {
   const addresses = [...new Set([host.address, host.sshAddress ?? host.address])];
   const own = [...new Set([...addresses, "127.0.0.1", "::1"])].map((address) =>
@@ -94,6 +94,11 @@ export async function askEverywhere(
       }),
   );
   return (await Promise.all([...own, ...others])).flatMap((reply) => reply ?? []);
+}
+
+/** Does not keep the process alive. */
+function after(ms: number): Promise<void> {
+  return pause(ms, undefined, { ref: false });
 }
 
 /** The hosts of an ensemble follow each other in the list, so at least one of these is of the same, if it has two. */

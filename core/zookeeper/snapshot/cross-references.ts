@@ -4,6 +4,7 @@
  */
 import type { Complaint } from "../../engine/errors";
 import type { World } from "../../transports/contract";
+import { membersIn } from "../members";
 import { resolveNames } from "../named-servers";
 import type { EnsembleFacts, ServerFacts } from "../observe";
 import type { Side } from "../side";
@@ -18,9 +19,9 @@ export async function findCrossReferences(
 }
 
 async function referencesOf(world: World, { server, seen }: ServerFacts, other: Side): Promise<Complaint[]> {
-  const members = [...(seen?.config ?? [])].filter(([key]) => /^server\.\d+$/.test(key));
+  const members = membersIn(seen?.config ?? new Map());
   if (members.length === 0) return [];
-  const named = members.flatMap(([, value]) => hostsIn(value));
+  const named = members.flatMap(({ hosts }) => hosts);
   const known = await resolveNames(world.host(server.name), [
     ...named,
     ...other.servers.map(({ address }) => address),
@@ -28,17 +29,11 @@ async function referencesOf(world: World, { server, seen }: ServerFacts, other: 
   const others = new Set(other.servers.flatMap(({ address }) => known.get(address) ?? []));
   const isOther = (host: string) => known.get(host)?.some((address) => others.has(address));
   return members
-    .filter(([, value]) => hostsIn(value).some(isOther))
-    .map(([key, value]) => ({
+    .filter(({ hosts }) => hosts.some(isOther))
+    .map(({ line }) => ({
       where: `${server.name}:${seen?.configPath ?? "zoo.cfg"}`,
-      found: `${key}=${value}, a server of the other ensemble`,
+      found: `${line}, a server of the other ensemble`,
       expected: "two ensembles that do not know each other",
       next: "Take the line out and restart that server: servers that can elect each other become one ensemble.",
     }));
-}
-
-/** `zk1:2888:3888:observer;2181` → zk1. From 3.6 on, a server may have several addresses, joined by `|`. */
-function hostsIn(member: string): string[] {
-  const [voting = ""] = member.split(";");
-  return voting.split("|").map((one) => /^\[(.*)\]/.exec(one)?.[1] ?? one.split(":")[0] ?? "");
 }

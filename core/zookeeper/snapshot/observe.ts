@@ -5,6 +5,7 @@
  * broken ensemble), we take the most advanced usable set of files. Every acknowledged write was synced by a quorum. So
  * if the disks of a quorum can be read, this set has all of them.
  */
+import { posix } from "node:path";
 import { showZxid } from "../files/file-name";
 import type { Complaint } from "../../engine/errors";
 import type { World } from "../../transports/contract";
@@ -57,8 +58,10 @@ export function complainQuorumServes(facts: EnsembleFacts): Complaint[] {
  * it.
  */
 function leaderWithQuorum(facts: EnsembleFacts): ServerFacts | undefined {
-  const serving = facts.servers.filter(({ seen }) => seen?.answer.kind === "serving").length;
-  if (serving < quorumOf(facts)) return undefined;
+  const serving = facts.servers.filter(
+    ({ server, seen }) => !server.observer && seen?.answer.kind === "serving",
+  );
+  if (serving.length < quorumOf({ servers: facts.servers.map(({ server }) => server) })) return undefined;
   return facts.servers.find(({ server }) => server.name === facts.leader?.name);
 }
 
@@ -165,7 +168,7 @@ export function complainFolders(facts: EnsembleFacts, side: Side): Complaint[] {
 }
 
 function trimSlash(path: string): string {
-  return path.replace(/(?<=.)\/+$/, "");
+  return posix.normalize(path).replace(/(?<=.)\/+$/, "");
 }
 
 function complainUnreachable({ servers }: EnsembleFacts): Complaint[] {

@@ -9,13 +9,14 @@
  * client would need two requests for each znode, and the right to read it.
  */
 import { UserError } from "../../engine/errors";
-import type { Endpoint, World } from "../../transports/contract";
+import { DialFailed, type Endpoint, type World } from "../../transports/contract";
 import { drain } from "../files/drain";
 import { walkTree, type SnapshotVisitor } from "../files/snapshot";
 import { Summariser, type TreeSummary } from "../files/tree-summary";
 import { enter } from "../live/observer";
 import { PacketType } from "../live/quorum-packet";
 import { readMyid } from "../keep-down";
+import { membersIn, normalId } from "../members";
 import { observeEnsemble, type ServerFacts } from "../observe";
 import type { Ensemble, Server } from "../side";
 
@@ -41,7 +42,13 @@ export async function readLeader(world: World, ensemble: Leading): Promise<Serve
   const door = doorOf(facts, await readMyid(host, dataDir));
   if (!door) return { leader, tree: undefined };
   const summary = new Summariser();
-  await readServedTree({ host, ...door }, summary);
+  try {
+    await readServedTree({ host, ...door }, summary);
+  } catch (error) {
+    // Writes may be paused, and nothing has tried this port before. sshd or a firewall may not allow it.
+    if (error instanceof DialFailed) return { leader, tree: undefined };
+    throw error;
+  }
   return { leader, tree: summary.result() };
 }
 
@@ -49,18 +56,22 @@ type Door = Required<Pick<Endpoint, "address" | "port">>;
 
 /**
  * Finds the address at which followers connect to a leader: `server.N=address:port:port`, in its own configuration.
- * @returns undefined if it lets nobody in: a standalone server has no such port, and some servers require SASL
+ * @returns undefined if it lets nobody in: a standalone server has no such port, and some servers require SASL or TLS
  */
 export function doorOf({ server, seen }: ServerFacts, id: string | undefined): Door | undefined {
   const isAlone = seen?.answer.kind === "serving" && seen.answer.mode === "standalone";
-  if (isAlone || seen?.config.get("quorum.auth.serverRequireSasl") === "true") return undefined;
-  const line = seen?.config.get(`server.${id}`);
-  const [, address = "", port] = /^(.+):(\d+):\d+(?:[:;]|$)/.exec(line ?? "") ?? [];
-  if (port === undefined) {
-    const found = line === undefined ? `no line server.${id}` : `server.${id}=${line}`;
+  const needsLogin = ["quorum.auth.serverRequireSasl", "sslQuorum"].some(
+    (key) => seen?.config.get(key) === "true",
+  );
+  if (isAlone || needsLogin) return undefined;
+  const own = membersIn(seen?.config ?? new Map()).find(
+    (member) => id !== undefined && member.id === normalId(id),
+  );
+  if (!own?.hosts[0] || !own.quorumPort) {
+    const found = seen?.unknownConfig ?? own?.line ?? `no line server.${id}`;
     throw new UserError(`${server.name}:${seen?.configPath}: found ${found}, expected address:port:port`);
   }
-  return { address: address.replace(/^\[|\]$/g, ""), port: Number(port) };
+  return { address: own.hosts[0], port: own.quorumPort };
 }
 
 /** @returns the last transaction in the tree */

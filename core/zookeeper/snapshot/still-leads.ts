@@ -13,11 +13,11 @@ import { defineStep } from "../../step-kind";
 import type { Answered } from "../ask";
 import { askEach, askPatiently, isLead, isLed, runs, sayEach } from "../ask";
 import { stopId } from "../service/stop";
-import type { Ensemble } from "../side";
+import { votersOf, type Ensemble } from "../side";
 import type { MoveDesired, MoveFacts } from "./move";
 
 interface Args extends Ensemble {
-  /** Number of servers in the ensemble, including those that cannot be reached. */
+  /** Number of voters in the ensemble, including those that cannot be reached. */
   readonly of: number;
 }
 
@@ -25,7 +25,7 @@ export function stillLeadsStep({ origin }: MoveDesired, { from, reachableOrigin 
   return stillLeads.step({
     id: `${from.name} still leads`,
     host: from.name,
-    args: { clientPort: origin.clientPort, servers: reachableOrigin, of: origin.servers.length },
+    args: { clientPort: origin.clientPort, servers: reachableOrigin, of: votersOf(origin).servers.length },
     says: "make sure that it still leads",
     holdsUntil: stopId(from),
   });
@@ -57,7 +57,7 @@ export const stillLeads = defineStep<Args>({
 
 /** `done` once the leader is known, so not during an election. `held` if this server leads, or no server can. */
 async function leadOf({ step, world, args }: Work<Args>): Promise<Finding & { readonly held: boolean }> {
-  const answers = await askEach(world, args, askPatiently);
+  const answers = await askEach(world, votersOf(args), askPatiently);
   const isMost = (some: readonly Answered[]) => some.length > args.of / 2;
   const leads = ({ answer }: Answered) => answer?.kind === "serving" && isLead(answer.mode);
   const serving = answers.filter(isLed);

@@ -16,7 +16,7 @@ import { runWith } from "../engine/scene";
 import { shellHost } from "../shell";
 import { contextOf, World } from "../world";
 import { answering, type State } from "../zookeeper/answering";
-import { ensembleInput, existing, hosts } from "../zookeeper/samples";
+import { ensemble, ensembleInput, existing, hosts } from "../zookeeper/samples";
 
 export const OLD = ["zk-old1", "zk-old2", "zk-old3"];
 export const NEW = ["zk-new1", "zk-new2", "zk-new3"];
@@ -65,7 +65,10 @@ export function migration(change: object = {}): MigrationDesired {
   });
 }
 
-/** The first server leads. A client is at 10.0.0.99. */
+/**
+ * The first server leads. A client is at 10.0.0.99.
+ * @param options.cfg lines at the end of the configuration, which has the folder and the three members of that ensemble
+ */
 export function runs(
   names: string[],
   how: "serving" | "stopped",
@@ -74,12 +77,18 @@ export function runs(
   names.forEach((name, at) => {
     const host = fake.world.host(name);
     const state: State = how === "stopped" ? "stopped" : at === 0 ? "leader" : "follower";
+    const [{ dataDir }, tens] = OLD.includes(name) ? [existing, 1] : [ensemble(), 2];
+    const members = [1, 2, 3].map((id) => `server.${id}=10.0.0.${tens}${id}:2888:3888`);
     host.dial = async () => answering(state);
-    host.files.set(file, Buffer.from(cfg));
-    host.answer = (text) => {
+    host.files.set(file, Buffer.from([`dataDir=${dataDir}`, ...members, cfg].join("\n")));
+    host.files.set(`${dataDir}/myid`, Buffer.from(name.slice(-1)));
+    host.answer = (text, [port]) => {
       if (how === "stopped") return "";
-      if (text.includes('echo "port=$port pid=$pid"')) return `port=2181 pid=7\narg=java\narg=${file}\n`;
-      return client && text.includes('sockets 01 "$1"') ? "0B00000A:0885 6300000A:C000 1\n" : "";
+      if (text.includes('echo "port=$port pid=$pid"'))
+        return `port=2181 pid=7\narg=java\narg=QuorumPeerMain\narg=${file}\n`;
+      return client && port === "2181" && text.includes('sockets 01 "$1"')
+        ? "0B00000A:0885 6300000A:C000 1\n"
+        : "";
     };
   });
 }

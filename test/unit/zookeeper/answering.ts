@@ -8,8 +8,11 @@ import { SRVR_3_4_14 } from "../transports/fourlw-recorded";
 /** A server's mode, or why there is none. Without a quorum it runs, but does not serve. Dead hosts may be late. */
 export type State = Mode | "no quorum" | "late" | "stopped" | "unreachable";
 
-/** @param synced the synced followers in its mntr. Absent if it does not allow mntr */
-export function answering(state: State, synced?: number): Duplex {
+/**
+ * @param synced the synced followers in its mntr. Absent if it does not allow mntr
+ * @param words other answers, by word
+ */
+export function answering(state: State, synced?: number, words: Record<string, string> = {}): Duplex {
   if (state === "stopped") throw new DialFailed("zk", "refused", { reason: "nobody listens", next: "" });
   if (state === "late") throw new HostUnreachable("zk", "no answer within 2 s", "");
   if (state === "unreachable") throw new DialFailed("zk", "failed", { reason: "no route", next: "" });
@@ -18,7 +21,7 @@ export function answering(state: State, synced?: number): Duplex {
   return new Duplex({
     read: () => undefined,
     write(word, _encoding, written) {
-      this.push(String(word).startsWith("mntr") ? mntr : srvr);
+      this.push(words[String(word)] ?? (String(word).startsWith("mntr") ? mntr : srvr));
       this.push(null);
       written();
     },

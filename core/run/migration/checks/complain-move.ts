@@ -2,8 +2,8 @@
 import { gt, lt } from "semver";
 import type { Complaint } from "../../../engine/errors";
 import type { EnsembleFacts } from "../../../zookeeper/observe";
-import type { Side } from "../../../zookeeper/side";
-import { quorumOf } from "../../../zookeeper/side";
+import type { Server, Side } from "../../../zookeeper/side";
+import { quorumOf, votersOf } from "../../../zookeeper/side";
 import type { MigrationDesired } from "../desired";
 
 /** @param left the side that is about to be stopped */
@@ -64,12 +64,14 @@ export function complainSessions(
   ];
 }
 
-export function complainQuorum(side: Side, reachableServers: number): Complaint[] {
-  if (reachableServers >= quorumOf(side)) return [];
+export function complainQuorum(side: Side, reachable: readonly Server[]): Complaint[] {
+  const voters = votersOf(side).servers;
+  const reached = voters.filter(({ name }) => reachable.some((one) => one.name === name));
+  if (reached.length >= quorumOf(side)) return [];
   return [
     {
-      where: side.servers.map((server) => server.name).join(", "),
-      found: `${reachableServers} of ${side.servers.length} hosts reachable`,
+      where: voters.map((server) => server.name).join(", "),
+      found: `${reached.length} of ${voters.length} hosts reachable`,
       expected: `at least ${quorumOf(side)}, a quorum`,
       next: "Bring hosts back: an ensemble without a quorum cannot take the data.",
     },

@@ -11,6 +11,7 @@ import { findCrossReferences } from "../../../zookeeper/snapshot/cross-reference
 import { foreignClients } from "../../../zookeeper/snapshot/observe";
 import { complainSupervisors } from "../../../zookeeper/supervisor";
 import { observeClients, observeConsumers } from "../../consumers/consumers";
+import { checkBeforeMove } from "../checks/check-ensembles";
 import { complainCommands } from "../checks/complain-commands";
 import { complainForeign, complainNewer } from "../checks/complain-move";
 import { observeWays } from "../checks/ways";
@@ -33,19 +34,23 @@ export async function observeForward(context: Context): Promise<ForwardFacts> {
   const consumers = await observeWorking(context, fenced);
   // This comes after the consumers. While we wait for them, other clients find the source again too.
   const source = sideOf(desired.source);
-  const ensemble = await observeEnsemble(world, source);
   const target = sideOfManaged(desired.target);
+  const [ensemble, onTarget] = await Promise.all([
+    observeEnsemble(world, source),
+    observeEnsemble(world, target),
+  ]);
   const [clients, ways, crossReferences] = await Promise.all([
     observeClients(world, desired, source),
     observeWays(world, desired),
     findCrossReferences(world, ensemble, target),
   ]);
+  const claims = await checkBeforeMove(context, { source: ensemble, target: onTarget }, clients);
   return {
     ways,
     source: withFlags(desired.source, ensemble),
     target,
     ensemble,
-    crossReferences,
+    ensembleProblems: [...crossReferences, ...claims],
     consumers,
     fenced,
     clients,
@@ -88,7 +93,7 @@ export function complainForward(desired: MigrationDesired, facts: ForwardFacts):
   const { carries } = strategy;
   return [
     ...strategy.complain(desired, facts),
-    ...facts.crossReferences,
+    ...facts.ensembleProblems,
     ...complainNewer(desired, ensemble),
     ...facts.ways.complaints,
     ...(leavesRunning(desired) ? [] : complainSupervisors(ensemble, source)),

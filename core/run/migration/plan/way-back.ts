@@ -6,6 +6,7 @@ import { observeEnsemble } from "../../../zookeeper/observe";
 import { sideOfManaged } from "../../../zookeeper/side";
 import { foreignClients } from "../../../zookeeper/snapshot/observe";
 import { observeClients, observeConsumers } from "../../consumers/consumers";
+import { checkBeforeRollback } from "../checks/check-ensembles";
 import { complainCommands } from "../checks/complain-commands";
 import { complainForeign } from "../checks/complain-move";
 import type { Context } from "../context";
@@ -30,6 +31,7 @@ export async function planBack(asked: Context): Promise<Plan> {
   const back = await observeBack(context, { source, target });
   const complaints = [
     ...back.complaints,
+    ...(await checkBeforeRollback(context, { source, target })),
     ...consumers.flatMap((one) => one.complain({ healthMatters: false, carries })),
     ...(await complainCommands(world, desired)),
   ];

@@ -9,6 +9,7 @@ import { z } from "zod";
 import type { Complaint } from "../../../engine/errors";
 import { Refusal } from "../../../engine/errors";
 import type { Plan } from "../../../engine/step";
+import { checkReservedAddress } from "../../../zookeeper/live/check-reserved-address";
 import { complainFirewalls } from "../../../zookeeper/live/port-rule";
 import { complainDoors, complainQuotas, complainTree } from "../../../zookeeper/live/complain-live";
 import { followOrigin } from "../../../zookeeper/live/follow-step";
@@ -84,5 +85,6 @@ async function lookAtHosts(
   return [
     ...(tree ? complainTree(sayServers(source), tree, desired.target) : []),
     ...(await complainFirewalls(hosts)),
+    ...(await checkReservedAddress(world, facts.source, desired.target)),
   ];
 }

@@ -46,7 +46,7 @@ export async function observeSnapshotBack(
   return {
     complaints: [
       ...sayWhatIsLost(choice, desired, forward),
-      ...complainQuorum(source, hosts.reachableDestination.length),
+      ...complainQuorum(source, hosts.reachableDestination),
       ...(await complainMovedOn(context, source, ensembles.source)),
       ...complainForeign(desired, foreign, "target"),
     ],

@@ -93,8 +93,8 @@ export interface ForwardFacts {
   readonly source: Side;
   readonly target: Side;
   readonly ensemble: EnsembleFacts;
-  /** Complaints about servers of the target that the source's configuration names. */
-  readonly crossReferences: readonly Complaint[];
+  /** Where the two ensembles are not what the arguments claim: their members, their processes, an unused target. */
+  readonly ensembleProblems: readonly Complaint[];
   readonly consumers: readonly ObservedConsumer[];
   /** Addresses of the consumers, with the names of their hosts, and addresses of their writers. */
   readonly clients: ReadonlyMap<string, string | undefined>;

@@ -1,0 +1,195 @@
+/**
+ * Compares the declared hosts with the ensemble's own members, voters and observers. A member that is not declared is
+ * never stopped, and its clients are not seen. If such members are a quorum, they go on taking writes after the move.
+ *
+ * No single source is enough. The servers' files may disagree, or were edited since the start. `conf` and `mntr` are not
+ * allowed everywhere. The leader's connections show only the members that run.
+ */
+import { readProperties } from "../editors/properties/parse-properties";
+import { ifReachable, type Complaint } from "../engine/errors";
+import type { World } from "../transports/contract";
+import { connectionsOf } from "../transports/sockets";
+import { askConf, askMntr } from "./ask";
+import { membersIn, type Member } from "./members";
+import { isLoopback, readOwnAddresses, resolveNames } from "./named-servers";
+import type { EnsembleFacts, ServerFacts } from "./observe";
+
+interface Declaration {
+  readonly side: "source" | "target";
+  readonly clientPort: number;
+  /** Whether hosts that are no members are accepted: the ensemble may be about to get them. @default false */
+  readonly onlyUndeclared?: boolean;
+}
+
+/** A declared host. */
+interface Declared extends ServerFacts {
+  /** The declared one, what that resolves to, and those of its interfaces. */
+  readonly addresses: ReadonlySet<string>;
+}
+
+/** The members as one server has them. */
+interface View {
+  readonly owner: Declared;
+  /** `zk1:/etc/zoo.cfg` */
+  readonly where: string;
+  /** With `hosts` resolved on the owner's host. */
+  readonly members: readonly Member[];
+}
+
+/** Servers that do not run have no say, and an ensemble of which none runs passes. */
+export async function checkMembers(
+  world: World,
+  facts: EnsembleFacts,
+  declaration: Declaration,
+): Promise<Complaint[]> {
+  if (!facts.servers.some(isMember)) return [];
+  const hosts = await Promise.all(facts.servers.map((one) => observeDeclared(world, one)));
+  const leader = hosts.find((one) => isMember(one) && one.server.name === facts.leader?.name);
+  const read = hosts.filter(isMember).map((one) => ifReachable(readViews(world, one, declaration)));
+  const views = (await Promise.all(read)).flatMap((some) => some ?? []);
+  const undeclared = checkUndeclared(views, hosts, declaration);
+  if (undeclared.length > 0) return undeclared;
+  return [
+    ...((leader && (await ifReachable(checkLeader(world, { leader, hosts }, declaration)))) ?? []),
+    ...(declaration.onlyUndeclared ? [] : checkUnlisted(views, hosts, declaration)),
+  ];
+}
+
+/** A standalone server ignores a single `server.N` line. */
+function isMember({ seen }: ServerFacts): boolean {
+  const isAlone = seen?.answer.kind === "serving" && seen.answer.mode === "standalone";
+  return seen !== undefined && seen.config.size > 0 && !isAlone;
+}
+
+async function observeDeclared(world: World, facts: ServerFacts): Promise<Declared> {
+  const { name, address } = facts.server;
+  const host = world.host(name);
+  const found =
+    facts.seen && (await ifReachable(Promise.all([resolveNames(host, [address]), readOwnAddresses(host)])));
+  const all = [...(found?.[0].get(address) ?? []), ...(found?.[1] ?? [])];
+  return { ...facts, addresses: new Set([address, ...all.filter((one) => !isLoopback(one))]) };
+}
+
+/** What its files say, and what it has in memory: from 3.5 on, `conf` lists the members. */
+async function readViews(world: World, owner: Declared, { clientPort: port }: Declaration): Promise<View[]> {
+  const { server, seen } = owner;
+  const host = world.host(server.name);
+  const conf = seen?.answer.kind === "serving" ? await askConf({ host, port }) : undefined;
+  const inMemory = membersIn(readProperties((conf?.match(/^server\.\d+=[^\\\n]*/gm) ?? []).join("\n")));
+  const views = [
+    { where: `${server.name}:${seen?.configPath}`, members: membersIn(seen?.config ?? new Map()) },
+    ...(inMemory.length > 0 ? [{ where: `${server.name}, in its answer to conf`, members: inMemory }] : []),
+  ];
+  const known = await resolveNames(
+    host,
+    views.flatMap(({ members }) => members.flatMap(({ hosts }) => hosts)),
+  );
+  const resolve = (member: Member) => ({
+    ...member,
+    hosts: member.hosts.flatMap((one) => known.get(one) ?? []),
+  });
+  return views.map(({ where, members }) => ({ owner, where, members: members.map(resolve) }));
+}
+
+/** Whether that line, of one of the views, means this host. */
+function means(member: Member, host: Declared, views: readonly View[]): boolean {
+  const owner = views.find(({ members }) => members.includes(member))?.owner;
+  const isAt = (addresses: Iterable<string>) => [...addresses].some((one) => member.hosts.includes(one));
+  const myid = host.seen?.myid;
+  if (myid === undefined) return isAt(host.addresses);
+  if (myid !== member.id) return false;
+  if (host === owner || isAt(host.addresses)) return true;
+  // Behind NAT, a host does not know the address at which the others reach it. But it serves, and they all agree.
+  const others = views.filter((view) => view.owner !== host).flatMap(({ members }) => members);
+  return host.seen?.answer.kind === "serving" && others.every(({ id, hosts }) => id !== myid || isAt(hosts));
+}
+
+function checkUndeclared(
+  views: readonly View[],
+  hosts: readonly Declared[],
+  { side }: Declaration,
+): Complaint[] {
+  const complaints = views.flatMap((view) => {
+    const isMeant = (member: Member, host: Declared) => means(member, host, views);
+    const unknown = view.members.filter((member) => !hosts.some((host) => isMeant(member, host)));
+    // A host that cannot be reached may be a member under another address.
+    const unasked = hosts.filter(
+      (host) => !host.seen && !view.members.some((member) => isMeant(member, host)),
+    );
+    return (unknown.length > unasked.length ? unknown : []).map(({ id, line }) => ({
+      id,
+      where: view.where,
+      found: `${line}, a member that is not in ${side}.hosts`,
+    }));
+  });
+  return complaints
+    .filter(({ id }, at) => complaints.findIndex((first) => first.id === id) === at)
+    .map(({ where, found }) => ({ where, found, ...allDeclared(side) }));
+}
+
+function allDeclared(side: Declaration["side"]): Pick<Complaint, "expected" | "next"> {
+  return {
+    expected: `every member in ${side}.hosts, observers too: any other would not be stopped, and its clients not be seen`,
+    next:
+      `Before the move, add it to ${side}.hosts. If it is not needed, or the data has moved already: stop it, take it out ` +
+      "of every server's configuration, and restart them one by one.",
+  };
+}
+
+/** A voter must be in every server's configuration. An observer works even if only its own names it. */
+function checkUnlisted(
+  views: readonly View[],
+  hosts: readonly Declared[],
+  { side }: Declaration,
+): Complaint[] {
+  const without = (host: Declared) =>
+    views.find(
+      (view) =>
+        !view.members.some((member) => means(member, host, views)) &&
+        (view.owner === host || !host.server.observer),
+    );
+  return hosts.flatMap((host) => {
+    const view = host.seen && without(host);
+    if (!view) return [];
+    const myid = host.seen?.myid === undefined ? "no myid" : `myid ${host.seen.myid}`;
+    return {
+      where: view.where,
+      found: `no line for ${host.server.name} (${host.server.address}, ${myid})`,
+      expected: `the same members in ${side}.hosts and in every server's configuration`,
+      next: `If it is no member, take it out of ${side}.hosts. If it is one, correct that configuration or its myid.`,
+    };
+  });
+}
+
+/** Finds members that no file names any more, or never has: a leader takes any observer. */
+async function checkLeader(
+  world: World,
+  { leader, hosts }: { readonly leader: Declared; readonly hosts: readonly Declared[] },
+  { side, clientPort: port }: Declaration,
+): Promise<Complaint[]> {
+  const { server, seen, addresses } = leader;
+  const host = world.host(server.name);
+  const own = membersIn(seen?.config ?? new Map()).find(({ id }) => id === seen?.myid);
+  const [connections, mntr] = await Promise.all([
+    own ? connectionsOf(host, { own: own.quorumPort }) : [],
+    askMntr({ host, port }),
+  ]);
+  const complain = (found: string) => [{ where: server.name, found, ...allDeclared(side) }];
+  // Our own relay joins from the leader's host.
+  const peers = [...new Set(connections.map(({ peer }) => peer.address))].filter(
+    (one) => !isLoopback(one) && !addresses.has(one),
+  );
+  const strangers = peers.filter((peer) => !hosts.some((one) => one.addresses.has(peer)));
+  // These may be connected under an address that we do not know.
+  const unaccounted = hosts.filter(
+    (one) =>
+      one !== leader && one.seen?.answer.kind !== "refused" && !peers.some((peer) => one.addresses.has(peer)),
+  );
+  if (strangers.length > unaccounted.length)
+    return complain(`a leader that is followed from ${strangers.join(", ")}, which is not in ${side}.hosts`);
+  // `followers` also counts our relay, and dead connections. So it is only used if the connections are not seen.
+  const count = Math.max(mntr?.quorumSize ?? 0, connections.length === 0 ? (mntr?.followers ?? 0) + 1 : 0);
+  return count > hosts.length
+    ? complain(`${count} members in its answer to mntr, and ${hosts.length} in ${side}.hosts`)
+    : [];
+}

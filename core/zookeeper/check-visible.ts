@@ -1,0 +1,53 @@
+/**
+ * Refuses servers that we cannot see into. A move stops a server by watching its process, lists its clients from the
+ * host's sockets, and copies its files from the host's folders. For a server in a container or behind a proxy, each of
+ * these finds nothing, and that would pass for "stopped" and "no clients".
+ */
+import { ifReachable, type Complaint } from "../engine/errors";
+import type { World } from "../transports/contract";
+import { listenersOn } from "../transports/sockets";
+import type { EnsembleFacts, ServerFacts } from "./observe";
+import { observeStopped, PATIENCE_MS } from "./service/stopped";
+
+/** Hosts that cannot be reached are reported elsewhere. */
+export async function checkVisible(world: World, facts: EnsembleFacts, port: number): Promise<Complaint[]> {
+  const reasons = await Promise.all(facts.servers.map((one) => ifReachable(whyHidden(world, one, port))));
+  return facts.servers.flatMap(({ server }, at) => {
+    const found = reasons[at];
+    if (found === undefined) return [];
+    return {
+      where: server.name,
+      found,
+      expected: "a server whose process, clients and files can be seen on this host",
+      next:
+        "A server in a container or behind a proxy cannot be moved yet. Run it on the host itself, on the same data. " +
+        "If it runs on another machine, correct this host's connection and address.",
+    };
+  });
+}
+
+async function whyHidden(
+  world: World,
+  { server, seen }: ServerFacts,
+  port: number,
+): Promise<string | undefined> {
+  if (!seen || seen.pid !== undefined) return seen?.hidden;
+  const endpoint = { host: world.host(server.name), port };
+  const { done, found } = await observeStopped(world, endpoint, PATIENCE_MS.preview);
+  // A process that listens now was started a moment ago.
+  return done || (await listenersOn(endpoint)).length > 0 ? undefined : found;
+}
+
+/** Without its configuration, neither a server's folders nor its ensemble's members can be checked. */
+export function checkConfigsKnown({ servers }: EnsembleFacts): Complaint[] {
+  return servers.flatMap(({ server, seen }) => {
+    if (seen?.unknownConfig === undefined || seen.hidden !== undefined) return [];
+    return {
+      where: server.name,
+      found: seen.unknownConfig,
+      expected:
+        "the configuration that the server runs on: its folders and members are checked, and it may be started again",
+      next: "Put that configuration back. Or restart the server, with its file as the argument after the main class.",
+    };
+  });
+}

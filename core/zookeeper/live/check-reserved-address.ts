@@ -1,0 +1,35 @@
+/**
+ * A following server is only reached at {@link RESERVED_ADDRESS}, so it must listen on all addresses of its host. The
+ * source is checked too: it follows in a rollback.
+ */
+import { ifReachable, type Complaint } from "../../engine/errors";
+import type { World } from "../../transports/contract";
+import { askPatiently, RESERVED_ADDRESS } from "../ask";
+import type { EnsembleDesired } from "../desired";
+import { endpointsOf, type Ensemble } from "../side";
+
+export async function checkReservedAddress(
+  world: World,
+  source: Ensemble,
+  { zooCfg }: Pick<EnsembleDesired, "zooCfg">,
+): Promise<Complaint[]> {
+  const unreached = await Promise.all(
+    endpointsOf(world, source).map(async (server) => {
+      const [usual, reserved] = await Promise.all([
+        ifReachable(askPatiently(server)),
+        ifReachable(askPatiently({ ...server, address: RESERVED_ADDRESS })),
+      ]);
+      if (usual?.kind !== "serving" || reserved?.kind === "serving") return [];
+      return { where: server.host.name, found: `a server that does not answer at ${RESERVED_ADDRESS}` };
+    }),
+  );
+  const bound = zooCfg["clientPortAddress"] ?? "0.0.0.0";
+  const ofTarget = ["0.0.0.0", "::"].includes(bound)
+    ? []
+    : [{ where: "target.zooCfg.clientPortAddress", found: bound }];
+  return [...unreached.flat(), ...ofTarget].map((one) => ({
+    ...one,
+    expected: `for strategy live, a server that its own host reaches at ${RESERVED_ADDRESS}: while it follows, all other addresses are closed`,
+    next: "Use strategy snapshot. Or let it listen on all addresses (no clientPortAddress), and allow that one in the host's firewall and in sshd's PermitOpen.",
+  }));
+}

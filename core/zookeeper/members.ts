@@ -1,0 +1,33 @@
+/** The members that a server's configuration names: `server.ID=address:port:port[:role][;[address:]clientPort]`. */
+
+export interface Member {
+  readonly id: string;
+  /** The whole line: `server.1=zk1:2888:3888`. */
+  readonly line: string;
+  /** Names or addresses. From 3.6 on there may be several, joined by `|`. */
+  readonly hosts: readonly string[];
+  /** The port at which the others connect while it leads. */
+  readonly quorumPort: number;
+  readonly isObserver: boolean;
+}
+
+export function membersIn(config: ReadonlyMap<string, string>): Member[] {
+  return [...config].flatMap(([key, value]) => {
+    const id = /^server\.(\d+)$/.exec(key)?.[1];
+    if (id === undefined) return [];
+    const [peer = ""] = value.split(";");
+    const places = peer.split("|").map((one) => /^(?:\[(.*)\]|([^:]*)):?(\d*)/.exec(one.trim()) ?? []);
+    return {
+      id: normalId(id),
+      line: `${key}=${value}`,
+      hosts: places.map(([, bracketed, plain]) => bracketed ?? plain ?? ""),
+      quorumPort: Number(places[0]?.[3]),
+      isObserver: /:observer\s*(\||$)/i.test(peer),
+    };
+  });
+}
+
+/** ZooKeeper reads ids as numbers, so `01` is `1`. */
+export function normalId(id: string): string {
+  return id.replace(/^0+(?=\d)/, "");
+}

@@ -1,0 +1,144 @@
+/**
+ * Refuses to replace the data of a target that somebody uses. Its znodes are read from its files: that needs no right
+ * on them, and works whether the servers run or not.
+ */
+import { setTimeout as pause } from "node:timers/promises";
+import { ifReachable, type Complaint } from "../../engine/errors";
+import type { Endpoint, HostAccess, World } from "../../transports/contract";
+import { connectionsOf } from "../../transports/sockets";
+import { drain } from "../files/drain";
+import { parseFileName } from "../files/file-name";
+import { unread, walkLog } from "../files/log";
+import { judgeSnapshot, type SnapshotVisitor } from "../files/snapshot";
+import { changesOf, txnOf } from "../files/txn";
+import { OpCode } from "../files/txn-types";
+import { unpacked } from "../files/unpack";
+import type { EnsembleFacts } from "../observe";
+import { quorumOf, sayServers, type Side } from "../side";
+import { listFiles, logsFrom, type Folders } from "./judge-files";
+
+const EXPECTED = "a target that nobody uses: this strategy replaces all its data";
+const USE_TREE = "To add to what is there, use strategy { kind: tree, roots: [/path] }.";
+
+/** @param mayConnect addresses that this migration itself has sent there */
+export async function checkNoClients(
+  world: World,
+  { servers, clientPort: port }: EnsembleFacts & Pick<Side, "clientPort">,
+  mayConnect: Pick<ReadonlySet<string>, "has">,
+): Promise<Complaint[]> {
+  const used = servers.filter(({ seen }) => (seen?.clients.length ?? 0) > 0);
+  const lists = await Promise.all(
+    used.map(({ server }) => ifReachable(lastingClients({ host: world.host(server.name), port }))),
+  );
+  return used.flatMap(({ server }, at) => {
+    const clients = [...new Set(lists[at])].filter((address) => !mayConnect.has(address));
+    if (clients.length === 0) return [];
+    return {
+      where: server.name,
+      found: `clients of the target at ${formatList(clients)}`,
+      expected: EXPECTED,
+      next: `${USE_TREE} Or stop these clients. If they only wait for the move, stop the target's servers and set strategy: live.`,
+    };
+  });
+}
+
+/** A four-letter word, of ours or of a monitor, is answered long before. */
+const LASTS_MS = 500;
+
+/** The addresses of the connections that stay. Clients on the server's own host count, too. */
+async function lastingClients({ host, port }: Endpoint<HostAccess>): Promise<string[]> {
+  const before = await connectionsOf(host, { own: port });
+  await pause(LASTS_MS);
+  const after = await connectionsOf(host, { own: port });
+  return after
+    .filter(({ peer }) =>
+      before.some((one) => one.peer.address === peer.address && one.peer.port === peer.port),
+    )
+    .map(({ peer }) => peer.address);
+}
+
+/** An empty server counts the root twice, /zookeeper, and its children quota and config. */
+const OWN_ZNODES = 5;
+
+export async function checkNoZnodes(
+  world: World,
+  target: Side,
+  { servers }: EnsembleFacts,
+): Promise<Complaint[]> {
+  const read = await Promise.all(
+    servers.map(async ({ server, seen }) => {
+      if (!seen) return undefined;
+      const hasFiles = seen.snapshots.length + seen.logs.length > 0;
+      const paths = hasFiles ? await ifReachable(readTopZnodes(world.host(server.name), target)) : [];
+      const more = seen.answer.kind === "serving" ? seen.answer.nodeCount - OWN_ZNODES : 0;
+      return paths && { server, paths, more };
+    }),
+  );
+  const known = read.flatMap((one) => one ?? []);
+  const holders = known.filter(({ paths, more }) => paths.length > 0 || more > 0);
+  // Every acknowledged write is on a quorum.
+  if (holders.length === 0)
+    return servers.length - known.length < quorumOf(target) ? [] : [unknownData(target, known.length)];
+  const paths = [...new Set(holders.flatMap((one) => one.paths))].sort();
+  const folders = [...new Set([target.dataDir, target.dataLogDir])].map((one) => `${one}/version-2`);
+  return [
+    {
+      where: sayServers({ servers: holders.map(({ server }) => server) }),
+      found: `znodes that this migration did not put there: ${formatList(paths) || `${holders[0]?.more} by its own count`}`,
+      expected: EXPECTED,
+      next: `${USE_TREE} If nobody needs them, stop the target's servers and rename ${folders.join(" and ")} on each.`,
+    },
+  ];
+}
+
+function unknownData(target: Side, reached: number): Complaint {
+  return {
+    where: sayServers(target),
+    found: `${reached} of ${target.servers.length} hosts reachable, too few to tell whether the target has data`,
+    expected: EXPECTED,
+    next: "Bring the hosts back, and run the same command again.",
+  };
+}
+
+/** The children of the root, except /zookeeper. Of a broken file, the part before the break counts. */
+async function readTopZnodes(host: HostAccess, folders: Folders): Promise<string[]> {
+  /** Each with the session that owns it, or 0. */
+  const owners = new Map<string, bigint>();
+  const isTop = (path: string) => path.lastIndexOf("/") === 0 && path !== "/zookeeper";
+  const visitor: SnapshotVisitor = {
+    onNode(node) {
+      if (isTop(node.path)) owners.set(node.path, node.stat.ephemeralOwner);
+    },
+  };
+  const { snapshots, logs } = await listFiles(host, folders);
+  let from = 0n;
+  for (const { name } of snapshots.toReversed()) {
+    const bytes = await host.readStream(`${folders.dataDir}/version-2/${name}`);
+    const { complete } = await judgeSnapshot(name, unpacked(name, bytes as AsyncIterable<Buffer>), visitor);
+    if (!complete) continue;
+    from = parseFileName(name)?.zxid ?? 0n;
+    break;
+  }
+  for (const name of logsFrom(logs, from)) {
+    const bytes = await host.readStream(`${folders.dataLogDir}/version-2/${name}`, { withoutPadding: true });
+    const replay = (payload: Buffer) => {
+      const txn = txnOf(payload);
+      if (txn.zxid <= from) return;
+      if (txn.type === OpCode.closeSession)
+        for (const [path, owner] of owners) if (owner === txn.clientId) owners.delete(path);
+      for (const change of changesOf(name, txn).filter(({ path }) => isTop(path))) {
+        if (change.kind === "create") owners.set(change.path, change.ephemeralOwner);
+        if (change.kind === "delete") owners.delete(change.path);
+      }
+    };
+    await drain(walkLog(unread(name), bytes as AsyncIterable<Buffer>, replay));
+  }
+  return [...owners.keys()];
+}
+
+const LISTED = 10;
+
+function formatList(items: readonly string[]): string {
+  const more = items.length > LISTED ? ` and ${items.length - LISTED} more` : "";
+  return `${items.slice(0, LISTED).join(", ")}${more}`;
+}

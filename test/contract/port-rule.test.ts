@@ -1,0 +1,77 @@
+/**
+ * The rule that keeps clients out of a following server: with nftables, and with iptables alone. The host is a network
+ * namespace on this machine, with the tools that the set-up unpacked for the lab. The server is a fake that only accepts.
+ */
+import { spawn, spawnSync, type ChildProcess } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { RESERVED_ADDRESS } from "../../core/zookeeper/ask";
+import { close, complainFirewalls, isPortClosed, letIn } from "../../core/zookeeper/live/port-rule";
+import { findAssets } from "../../lab/assets";
+import { FakeHost } from "../unit/world";
+
+const FIREWALL = join(findAssets().labPackages, "firewall/usr");
+const LIBRARIES = join(FIREWALL, "lib/x86_64-linux-gnu");
+const port = 2181;
+const OWN = "192.0.2.1";
+const ADDRESSES = [OWN, "127.0.0.1", "127.0.1.1", "::1", RESERVED_ADDRESS];
+const SERVER = `require("node:net").createServer((one) => one.destroy()).listen(${port}, () => console.log("ready"))`;
+
+describe.each<[string, Record<string, string>]>([
+  ["nft", { nft: "nft" }],
+  ["iptables", { iptables: "iptables-nft", ip6tables: "ip6tables-nft" }],
+])("by %s", (_, tools) => {
+  const host = new FakeHost("zk1");
+  let server: ChildProcess;
+  let folder: string;
+
+  const inside = (...argv: string[]) =>
+    spawnSync("nsenter", ["-t", String(server.pid), "-n", ...argv], {
+      encoding: "utf8",
+      env: {
+        PATH: `${folder}:/usr/bin:/bin`,
+        LD_LIBRARY_PATH: LIBRARIES,
+        XTABLES_LIBDIR: join(LIBRARIES, "xtables"),
+      },
+    });
+  const reached = () =>
+    ADDRESSES.filter((address) => inside("bash", "-c", `exec 3<>/dev/tcp/${address}/${port}`).status === 0);
+
+  beforeAll(async () => {
+    folder = mkdtempSync(join(tmpdir(), "firewall-"));
+    for (const [name, unpacked] of Object.entries(tools))
+      symlinkSync(join(FIREWALL, "sbin", unpacked), join(folder, name));
+    const boot = `ip link set lo up && ip address add ${OWN} dev lo && exec "$@"`;
+    server = spawn("unshare", ["-n", "sh", "-c", boot, "sh", process.execPath, "-e", SERVER]);
+    await once(server.stdout!, "data");
+    host.answer = (text, args) => {
+      const { status, stdout, stderr } = inside("sh", "-c", text, "sh", ...args);
+      if (status !== 0) throw new Error(`exit code ${status}: ${stderr}`);
+      return stdout;
+    };
+  });
+  afterAll(() => {
+    server.kill();
+    rmSync(folder, { recursive: true });
+  });
+
+  test("the preview tries it, and closes nothing", async () => {
+    expect(await complainFirewalls([host])).toEqual([]);
+    expect(await isPortClosed({ host, port: 0 })).toBe(false);
+  });
+
+  test("root on the server's own host gets in at the reserved address only, until the port is opened", async () => {
+    await close(host, { port });
+    expect([await isPortClosed({ host, port }), reached()]).toEqual([true, [RESERVED_ADDRESS]]);
+    await letIn(host, { port });
+    expect([await isPortClosed({ host, port }), reached()]).toEqual([false, ADDRESSES]);
+  });
+
+  test("while clients are held, we still reach the server from its own host", async () => {
+    await close(host, { port, silent: true });
+    expect([await isPortClosed({ host, port }), reached()]).toEqual([true, ADDRESSES]);
+    await letIn(host, { port, silent: true });
+  });
+});
