@@ -8,6 +8,8 @@ import { PHASE_NAMES } from "./step";
 
 /** Becomes part of file names on the hosts. */
 const name = z.string().regex(/^[A-Za-z0-9][\w.-]*$/);
+/** Shown in a terminal, where a control character could hide what follows. */
+const line = z.string().regex(/^\P{Cc}*$/u);
 const side = z.enum(["source", "target"]);
 const object = z.record(z.string(), z.json());
 const flag = z.literal(true).optional();
@@ -47,7 +49,7 @@ const place = z.object({ run: name, seq: z.int().min(0), at: z.iso.datetime() })
 const entry = z.discriminatedUnion("event", [
   place.extend({
     event: z.literal("begin"),
-    owner: z.string().regex(/^\P{Cc}*$/u),
+    owner: line,
     plan,
     number: z.int().min(0).optional(),
   }),
@@ -56,16 +58,16 @@ const entry = z.discriminatedUnion("event", [
   place.extend({ event: z.literal("failed"), step: z.string(), reason: z.string() }),
   place.extend({ event: z.literal("rewound"), because: z.string() }),
   place.extend({ event: z.literal("end"), outcome: z.enum(["done", "taken back"]) }),
-  place.extend({ event: z.literal("owned"), what: z.string(), by: z.array(z.string()) }),
+  place.extend({ event: z.literal("owned"), what: z.string(), by: z.array(line) }),
 ]) satisfies z.ZodType<Entry>;
 
 /**
  * Fields that the schema does not know are kept.
  * @returns undefined for a line that counts as not written: a power failure has cut it off, or it is not ours
  */
-export function readEntry(line: string): Entry | undefined {
+export function readEntry(text: string): Entry | undefined {
   try {
-    const read: unknown = JSON.parse(line);
+    const read: unknown = JSON.parse(text);
     return entry.safeParse(read).success ? (read as Entry) : undefined;
   } catch {
     // No JSON, or nested too deeply to be checked.
