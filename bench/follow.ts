@@ -20,6 +20,7 @@ import { ensureEnsemble } from "../core/run/ensemble";
 import { moveData } from "../core/run/migration/migration";
 import type { MigrationDesired } from "../core/run/migration/desired";
 import { migrationSchema } from "../core/run/migration/schema";
+import { RESERVED_ADDRESS } from "../core/zookeeper/ask";
 import { labArguments } from "../lab/arguments";
 import { bootLab, type Lab } from "../lab/lab";
 import { SessionWriter, type Written } from "../lab/load/session-writer";
@@ -150,7 +151,7 @@ const SLOW = {
 
 /** Asks on each host itself, because the new ensemble refuses clients from outside. */
 async function leaderOf(lab: Lab, servers: readonly HostSpec[]): Promise<HostSpec | undefined> {
-  const ask = `exec 3<>/dev/tcp/127.0.0.1/${ZK_CLIENT_PORT}; echo srvr >&3; cat <&3`;
+  const ask = `exec 3<>/dev/tcp/${RESERVED_ADDRESS}/${ZK_CLIENT_PORT}; echo srvr >&3; cat <&3`;
   const answers = await Promise.all(
     servers.map(({ name }) => must(lab.host(name).enter(["bash", "-c", ask]))),
   );

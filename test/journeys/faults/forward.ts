@@ -2,6 +2,7 @@
  * Faults of networks, disks, clocks and the old leader on the way forward. The move succeeds, or fails with a message
  * that says what to do. Then the same command succeeds, with every znode.
  */
+import { RESERVED_ADDRESS } from "../../../core/zookeeper/ask";
 import { ZK_CLIENT_PORT } from "../../../lab/layout";
 import { namespaceOf } from "../../../lab/network";
 import { untilQuorum } from "../../../lab/old-zookeeper";
@@ -15,7 +16,7 @@ import { LAST_WRITES, type Faults } from "./scene";
 
 const HOUR_MS = 3_600_000;
 const NEW_SERVER = "/opt/zookeeper/apache-zookeeper-3.7.1-bin/bin/zkServer.sh";
-const SRVR = `exec 3<>/dev/tcp/127.0.0.1/${ZK_CLIENT_PORT} && echo srvr >&3 && cat <&3`;
+const SRVR = `exec 3<>/dev/tcp/${RESERVED_ADDRESS}/${ZK_CLIENT_PORT} && echo srvr >&3 && cat <&3`;
 
 /** `2026-12-09`, which is the Swedish format. */
 const dayOf = (date: Date) => date.toLocaleDateString("sv");
