@@ -39,6 +39,9 @@ export class StepFailed extends UserError {
   }
 }
 
+/** Thrown by the undo of a guard ({@link Step.guardsUndo}), once it has left everything as it was before. */
+export class CannotUndo extends UserError {}
+
 export interface Execution<World> {
   readonly plan: Plan;
   readonly journal: Journal;
@@ -49,6 +52,8 @@ export interface Execution<World> {
   readonly progress: Progress;
   /** Stops before the first step of this phase. The run stays unfinished. @default carries out the whole plan */
   readonly before?: Phase;
+  /** Whether an undo goes on although its guard has failed. @default false */
+  readonly acceptDataLoss?: boolean;
 }
 
 /** One pass through the stages of a plan. */
@@ -97,13 +102,17 @@ export async function execute<World>(execution: Execution<World>): Promise<Map<s
  * After a failure it goes on, so that one dead host does not keep the others fenced. At the end it throws all failures,
  * except those that can stay as they are (see {@link Handler.canStayAsItIs}). Every step gets the results that were
  * written when the steps were done, even if the run has started over since, or was already half taken back.
+ *
+ * @throws CannotUndo, or another error of a guard, before any other step is taken back
  */
 export async function takeBack<World>(
   run: Run,
   execution: Omit<Execution<World>, "plan" | "earlier">,
 ): Promise<void> {
+  await passGuards(run, execution);
   const failures: Failure[] = [];
-  const hasWayBack = (step: Step) => step.undo !== undefined && handlerOf(execution, step).undo !== undefined;
+  const hasWayBack = (step: Step) =>
+    step.undo !== undefined && !step.guardsUndo && handlerOf(execution, step).undo !== undefined;
   for (const steps of begunTogether(run).reverse()) {
     const todo = steps.filter(hasWayBack);
     if (todo.length === 0) continue;
@@ -124,6 +133,26 @@ export async function takeBack<World>(
   const serious = await withoutThoseThatCanStay(run, execution, failures);
   if (serious.length > 0) throw new TakeBackFailed(serious);
   await execution.journal.write([{ event: "end", outcome: "taken back" }]);
+}
+
+/** See {@link Step.guardsUndo}. */
+async function passGuards<World>(run: Run, execution: Omit<Execution<World>, "plan">): Promise<void> {
+  const { journal, progress } = execution;
+  for (const step of run.begunSteps.filter(({ guardsUndo, undo }) => guardsUndo && undo !== undefined)) {
+    const began = performance.now();
+    await journal.write([{ event: "undoing", step: step.id }]);
+    try {
+      await handlerOf(execution, step).undo?.(contextOf(execution, step, run.found));
+      show(progress, `${step.host}  ${step.undo}  ${seconds(began)}`);
+    } catch (error) {
+      if (!execution.acceptDataLoss || !(error instanceof UserError)) {
+        if (error instanceof CannotUndo) await journal.write([{ event: "kept", because: error.message }]);
+        throw error;
+      }
+      progress.say(`${step.host}  going on, since acceptDataLoss is set, in spite of this: ${error.message}`);
+    }
+    await journal.write([{ event: "undone", step: step.id }]);
+  }
 }
 
 interface Failure {
@@ -186,7 +215,7 @@ export class TakeBackFailed extends UserError {
 
 /** Whether the run can no longer be taken back step by step: the way back then needs its own plan. */
 export function isPastReturn(run: Run): boolean {
-  return run.begunSteps.some((step) => step.pointOfNoReturn === true);
+  return run.kept === true || run.begunSteps.some((step) => step.pointOfNoReturn === true);
 }
 
 /** Every step that may be looked at or applied if the run is resumed. */
@@ -228,6 +257,7 @@ async function whereToResume<World>(
     const because = `${step.host}: "${step.says}" is no longer in effect: ${finding.found}`;
     const unreachable = checked.filter((one) => one.finding.outOfReach);
     if (unreachable.length > 0) throw new CannotStartOver(because, unreachable);
+    await passGuards(earlier, execution);
     execution.progress.say(`${because}; starting over`);
     await execution.journal.write([{ event: "rewound", because }]);
     return { from: 0, startedOver: true };

@@ -36,6 +36,8 @@ export type Entry = {
   | { readonly event: "rewound"; readonly because: string }
   | { readonly event: "undoing"; readonly step: string }
   | { readonly event: "undone"; readonly step: string }
+  /** The undo that had just begun would have lost data. The run is as it was before, and cannot be undone any more. */
+  | { readonly event: "kept"; readonly because: string }
   | { readonly event: "end"; readonly outcome: Outcome }
   /** Belongs to no run: says which resource manages `what` from now on. `by` holds all names of that resource. */
   | { readonly event: "owned"; readonly what: string; readonly by: readonly string[] }
@@ -78,6 +80,8 @@ export interface Run {
   readonly rewound: boolean;
   /** Somebody has begun to take it back, and that is not finished. */
   readonly takingBack: boolean;
+  /** An undo was given up, because it would have lost data. @default false */
+  readonly kept?: boolean;
 }
 
 /** The same run with each of its steps replaced. */
@@ -139,7 +143,9 @@ function readRun(entries: readonly Entry[]): Run | undefined {
   let outcome: Outcome | undefined;
   let rewound = false;
   let takingBack = false;
-  for (const entry of entries) {
+  let kept = false;
+  for (const entry of withoutUndosGivenUp(entries)) {
+    if (entry.event === "kept" || entry.event === "undoing") kept = entry.event === "kept";
     if (entry.event === "end") {
       outcome = entry.outcome;
       takingBack = false;
@@ -181,7 +187,18 @@ function readRun(entries: readonly Entry[]): Run | undefined {
     found,
     rewound,
     takingBack,
+    kept,
   };
+}
+
+/** Only a guard begins an undo that is given up, so no other entry stands between its `undoing` and `kept`. */
+function withoutUndosGivenUp(entries: readonly Entry[]): Entry[] {
+  const valid: Entry[] = [];
+  for (const entry of entries) {
+    while (entry.event === "kept" && valid.at(-1)?.event === "undoing") valid.pop();
+    valid.push(entry);
+  }
+  return valid;
 }
 
 /** Writes the entries of one run, one append after the other. So on disk they are in the order of their numbers. */

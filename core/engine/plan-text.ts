@@ -30,7 +30,13 @@ export function describeTakingBack({ plan, begunSteps }: Pick<Run, "plan" | "beg
     return { phase, steps: undone.map((step) => ({ ...step, says: step.undo ?? "", undo: undefined })) };
   });
   const { title, operation } = plan;
-  return describeSteps({ title, operation, stages: stages.reverse() });
+  stages.reverse();
+  const only = (guards: boolean) =>
+    stages.map((stage) => ({
+      ...stage,
+      steps: stage.steps.filter(({ guardsUndo = false }) => guardsUndo === guards),
+    }));
+  return describeSteps({ title, operation, stages: [...only(true), ...only(false)] });
 }
 
 const NO_RETURN = "-- from here on, going back means copying the data back --";

@@ -34,6 +34,7 @@ const step = z.object({
   holdsUntil: z.string().optional(),
   startsAgain: flag,
   pointOfNoReturn: flag,
+  guardsUndo: flag,
 });
 
 const plan = z.object({
@@ -56,7 +57,7 @@ const entry = z.discriminatedUnion("event", [
   place.extend({ event: z.enum(["intent", "undoing", "undone"]), step: z.string() }),
   place.extend({ event: z.literal("done"), step: z.string(), result: object.optional(), found: z.string() }),
   place.extend({ event: z.literal("failed"), step: z.string(), reason: z.string() }),
-  place.extend({ event: z.literal("rewound"), because: z.string() }),
+  place.extend({ event: z.enum(["rewound", "kept"]), because: z.string() }),
   place.extend({ event: z.literal("end"), outcome: z.enum(["done", "taken back"]) }),
   place.extend({ event: z.literal("owned"), what: z.string(), by: z.array(line) }),
 ]) satisfies z.ZodType<Entry>;

@@ -62,6 +62,11 @@ export interface Step {
   readonly startsAgain?: true;
   /** Once this step has begun, the run can no longer be taken back step by step. The way back is a new plan. */
   readonly pointOfNoReturn?: true;
+  /**
+   * Its undo comes before all others, and before the run starts over. If that undo fails, nothing else is touched,
+   * unless the user has accepted a loss of data.
+   */
+  readonly guardsUndo?: true;
 }
 
 export interface Stage {

@@ -11,10 +11,12 @@ import { migrationSchema } from "../run/migration/schema";
 import { moveData, rollBack } from "../run/migration/migration";
 import { sketchBack } from "../run/migration/plan/sketch";
 import { activeSideOf, isAsWanted, previewMigration } from "../run/migration/preview";
+import { strategyOf } from "../run/migration/strategies/kinds";
 import type { Caller } from "../run/session/progress";
 import { callerOf } from "../run/session/progress";
 import { logged } from "../run/reports/progress-log";
 import { reported } from "../run/reports/report";
+import { readReviewed, writeReviewed } from "../run/reports/reviewed-strategy";
 import { previewFacts, settledFacts } from "../run/reports/summary";
 import { conceal, secretsIn } from "../report/conceal";
 import { sayFacts } from "../report/plan-text";
@@ -46,7 +48,8 @@ export const migration: Lifecycle = {
     }
     try {
       const caller = callerOf(urnOf(news), urnOf(olds));
-      const shown = await previewMigration(desired, caller);
+      const shown = await previewMigration(isReview(news) ? desired : await asReviewed(desired), caller);
+      if ("plan" in shown && shown.chosen) await writeReviewed(desired, shown.chosen);
       if ("isSettled" in shown) {
         const { takesOver } = shown;
         const isAsBefore = takesOver === undefined && olds["plan"] !== undefined;
@@ -118,10 +121,11 @@ async function move(desired: MigrationDesired, inputs: Properties, by: Caller): 
   try {
     const { value: moved, report } = await reported(
       { desired, progress: caller },
-      () => moveData(desired, desired.active, caller),
+      async () => moveData(await asReviewed(desired), desired.active, caller),
       // Fenced consumers are waiting for their repointing. That writes the report.
       ({ timeline }) => timeline.length > 0 && desired.consumers.length > 0,
     );
+    await writeReviewed(desired, undefined);
     return outputs({
       ...inputs,
       activeSide: moved.active,
@@ -134,6 +138,12 @@ async function move(desired: MigrationDesired, inputs: Properties, by: Caller): 
   } catch (error) {
     throw plainError(sayEnding(error));
   }
+}
+
+/** The arguments, with what `auto` has chosen in the preview. */
+async function asReviewed(desired: MigrationDesired): Promise<MigrationDesired> {
+  const chooses = desired.active === "target" && strategyOf(desired).choose !== undefined;
+  return chooses ? { ...desired, reviewed: await readReviewed(desired) } : desired;
 }
 
 /** Whether it was already finalized with the same arguments. Nothing can change now, and the old hosts may be gone. */

@@ -22,12 +22,13 @@ import { complainPreflight } from "../zookeeper/ensemble/complain-preflight";
 import { preflight } from "../zookeeper/ensemble/preflight";
 import { complainReleaseFile } from "../zookeeper/ensemble/release-file";
 import { planRemoval } from "../zookeeper/ensemble/plan-removal";
+import { isKeptDown, letStartByHand } from "../zookeeper/keep-down";
 import { observeEnsemble } from "../zookeeper/observe";
-import { sideOfManaged } from "../zookeeper/side";
+import { quorumOf, sideOfManaged } from "../zookeeper/side";
 import { foreignClients } from "../zookeeper/snapshot/observe";
 import { ensembleId } from "./migration/desired";
 import type { FoundMigration } from "./session/journals";
-import { isOver, migrationsOn, namedStill } from "./session/journals";
+import { isMoving, isOver, migrationsOn, namedStill } from "./session/journals";
 import { otherOwner, sayTakenOver } from "./session/owner";
 import type { Caller } from "./session/progress";
 import { readJournal, withSession } from "./session/session";
@@ -232,8 +233,24 @@ async function whyLeftDown(world: World, desired: EnsembleDesired): Promise<stri
   const migrations = await migrationsOn(world, namesOf(desired.hosts));
   const namedBy = migrations.flatMap((one) => namedStill(desired, one));
   if (namedBy.length > 0) return `${namedBy.join(", ")} may still use them until repointed to the source`;
+  if (migrations.some((one) => isMoving(desired, one)))
+    return "a move that is not finished starts and stops them";
+  if (await isDisabled(world, desired)) {
+    const byHand = letStartByHand({ ...desired, alone: namesOf(desired.hosts).length === 1 });
+    return `a move has left them, and their data is out of date. The next move here starts them. To use them for something else, run on each host: ${byHand}`;
+  }
   const hasData = migrations.some(({ history }) => history.finalized || !history.isSettledOn("source"));
   return desired.startsWithData && !hasData ? "the migration starts them with their data" : undefined;
+}
+
+/** Whether so many servers are disabled that the others are no quorum. A single one has only missed a move. */
+async function isDisabled(world: World, desired: EnsembleDesired): Promise<boolean> {
+  const side = sideOfManaged(desired);
+  const server = { ...side, alone: side.servers.length === 1 };
+  const each = await Promise.all(
+    side.servers.map(({ name }) => ifReachable(isKeptDown(world.host(name), server))),
+  );
+  return each.filter((disabled) => !disabled).length < quorumOf(side);
 }
 
 function complainClient(address: string, connections: number): Complaint {

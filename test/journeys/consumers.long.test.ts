@@ -235,11 +235,12 @@ describe("after a move", () => {
     const { failed } = await repointAll(back);
     const stop = serviceCommand(another, "stop");
     expect(failed).toContain("zk-new1, zk-new2, zk-new3: found the ensemble serving");
-    expect(failed).toContain(`Stop it again, on each of them: ${stop}; then run the same command again`);
+    expect(failed).toContain(`; ${stop}; then run the same command again`);
     expect(await writers()).toEqual(["pause"]);
 
     await scene.lab.host(dead!.name).kill();
-    await Promise.all(others.map(({ name }) => scene.on(name, stop)));
+    const advice = /on each of its hosts: (.*); then run/.exec(failed)?.[1] ?? "false";
+    await Promise.all(others.map(({ name }) => scene.on(name, advice)));
     expect((await repointAll(back)).failed).toBe("");
     expect(await config("ck1")).toBe(original);
     await untilWritable(scene.lab.clickhouse);
@@ -247,7 +248,7 @@ describe("after a move", () => {
 
     await scene.lab.host(dead!.name).start();
     await scene.install(another);
-    expect(await Promise.all(scene.newEnsemble.map(modeOf))).toContain("leader");
+    expect(await Promise.all(scene.newEnsemble.map(modeOf))).not.toContain("leader");
   });
 });
 

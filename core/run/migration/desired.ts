@@ -93,7 +93,11 @@ export const commonSchema = z.strictObject({
 /** A strategy's name, or its name with arguments that only the strategy knows. */
 export type StrategyArgument = string | { readonly kind: string; readonly [own: string]: unknown };
 
-export type MigrationDesired = z.output<typeof commonSchema> & { readonly strategy: StrategyArgument };
+export type MigrationDesired = z.output<typeof commonSchema> & {
+  readonly strategy: StrategyArgument;
+  /** No argument: the name of the strategy that `auto` has chosen in the preview. It does not choose again. */
+  readonly reviewed?: string;
+};
 
 export type EitherEnsemble = EnsembleDesired | ExistingDesired;
 

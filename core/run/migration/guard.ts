@@ -11,7 +11,7 @@
  * Nothing is taken back once clients may write on the side that is joined.
  */
 import { Refusal, UserError } from "../../engine/errors";
-import { isPastReturn, StepFailed, TakeBackFailed } from "../../engine/execute";
+import { CannotUndo, isPastReturn, StepFailed, TakeBackFailed } from "../../engine/execute";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
 import type { Session } from "../session/session";
@@ -38,11 +38,12 @@ export async function guard(
     const { pendingMove, standby } = readHistory(await session.runs());
     const failed = pendingMove ?? standby;
     if (!failed) throw error;
-    if (isPastReturn(failed)) throw new PastReturn(error, to);
+    if (isPastReturn(failed)) throw new PastReturn(error, to, failed.kept);
     if (to === "source" && hasFenced(failed) && !isRefusal(error)) throw new StoppedFenced(error);
     session.progress.say(`${error.message}; taking back what was done`);
     const leftOvers = await takeBackHarmless(session, failed, destinationHosts).catch((second: Error) => {
-      throw new NotTakenBack(error, second);
+      if (!(second instanceof CannotUndo)) throw new NotTakenBack(error, second);
+      throw new PastReturn(new UserError(`${error.message}\n${second.message}`, { cause: error }), to, true);
     });
     const { awaitsRepointing } = readHistory(await session.runs());
     const Failed = to === "source" ? WayBackRefused : TakenBack;
@@ -80,16 +81,19 @@ export async function takeBackHarmless(
   }
 }
 
-function isRefusal(error: UserError): boolean {
+/** Whether it is about how things are, so that trying again changes nothing. */
+export function isRefusal(error: UserError): boolean {
   return error instanceof Refusal || (error instanceof StepFailed && error.cause instanceof Refusal);
 }
 
 /** The move failed after clients had been let in on the side that is joined. */
 export class PastReturn extends UserError {
-  constructor(cause: Error, to: ActiveSide) {
+  /** @param mayGiveUp whether `acceptDataLoss` lets the user undo it all the same */
+  constructor(cause: Error, to: ActiveSide, mayGiveUp = false) {
+    const giveUp = ` If the ${to} cannot be repaired, set acceptDataLoss: true and run pulumi up: that gives up what clients have written there.`;
     super(
       `${cause.message}\nThe ${to} has all the data, and clients may write there already. So nothing is undone: fix the cause and ` +
-        "run the same command again.",
+        `run the same command again.${mayGiveUp ? giveUp : ""}`,
       { cause },
     );
   }
@@ -106,9 +110,7 @@ interface Undone {
 
 /** The move failed, and everything is as it was before. */
 export class TakenBack extends UserError {
-  readonly hadFenced: boolean;
-
-  constructor({ cause, leftOvers, fenced, hadFenced }: Undone) {
+  constructor({ cause, leftOvers, fenced }: Undone) {
     const consumers =
       fenced.length === 0
         ? "and its consumers were released. Fix the cause and run pulumi up again."
@@ -118,7 +120,6 @@ export class TakenBack extends UserError {
       `${cause.message}\nNo consumer was repointed: the source serves again, untouched, ${consumers}${sayLeftOvers(leftOvers)}`,
       { cause },
     );
-    this.hadFenced = hadFenced;
   }
 }
 

@@ -5,7 +5,8 @@
  * delete differ only in the side that they want, and in who releases the consumers at the end.
  */
 import { namesOf } from "../../arguments/hosts";
-import { show, TakeBackFailed } from "../../engine/execute";
+import { Refusal } from "../../engine/errors";
+import { CannotUndo, show, TakeBackFailed } from "../../engine/execute";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide, Move } from "../../engine/operation";
 import type { Plan } from "../../engine/step";
@@ -23,6 +24,7 @@ import { withMigrationSession } from "../session/open";
 import { sayTakenOver } from "../session/owner";
 import type { Caller } from "../session/progress";
 import type { Session } from "../session/session";
+import { stopsOrigin } from "./checks/left-behind";
 import type { Context } from "./context";
 import { fingerprintOf } from "./decide/corrected";
 import type { History, RunOf } from "./decide/history";
@@ -33,7 +35,7 @@ import { checkResume } from "./decide/trust";
 import { isUnused } from "./decide/unused";
 import { wishOf } from "./decide/wish";
 import type { MigrationDesired, RepointDesired } from "./desired";
-import { planFinalize } from "./finalize/finalize";
+import { checkFinalize, planFinalize } from "./finalize/finalize";
 import type { Guarded } from "./guard";
 import { guard, NotRolledBack, RolledBack, takeBackHarmless } from "./guard";
 import { observeForward, planForward } from "./plan/forward";
@@ -87,8 +89,11 @@ export async function repointOrRollBack(desired: RepointDesired, caller: Caller)
       const chosen = migration.onFailure === "rollBack" && migration.active === "target";
       if (!(error instanceof StaysFenced) || !chosen) throw error;
       session.progress.say(`${error.message}\nonFailure: rollBack: going back to the source`);
-      // Other clients may use the target by now. They must not keep the consumers fenced.
-      await returnToSource(session, { ...migration, acceptForeignClients: true }).catch((second: Error) => {
+      // Other clients may use the target by now. They must not keep the consumers fenced. But nobody has agreed to
+      // anything for the clients of a source that is shared.
+      const isShared = !stopsOrigin(readHistory(await session.runs()).lastMoveTo("target"));
+      const accepted = { acceptForeignClients: true, acceptDataLoss: migration.acceptDataLoss && !isShared };
+      await returnToSource(session, { ...migration, ...accepted }).catch((second: Error) => {
         throw new NotRolledBack(error, second);
       });
       throw new RolledBack(error);
@@ -109,7 +114,14 @@ async function returnToSource(session: Session, desired: MigrationDesired): Prom
 async function activate(session: Session, desired: MigrationDesired): Promise<Moved> {
   const acts = next(readHistory(await session.runs()), wishOf(desired));
   let last: Run | undefined;
-  for (const act of acts) last = await carryOut(session, desired, act);
+  try {
+    for (const act of acts) last = await carryOut(session, desired, act);
+  } catch (error) {
+    if (!(error instanceof CannotUndo)) throw error;
+    // The journal now says that the move is past its point of no return. So it is finished, and rolled back by a copy.
+    session.progress.say(error.message);
+    return activate(session, desired);
+  }
   const timeline = last && last.plan.operation.kind === "move" ? timelineOf(last) : [];
   if (timeline.length > 0) show(session.progress, sayTimeline(timeline));
   // Somebody may be waiting for the next step. So we read the whole journal only if nothing was moved.
@@ -131,8 +143,15 @@ async function carryOut(session: Session, desired: MigrationDesired, act: Act): 
     case "move":
       return move(session, desired, act.to);
     case "finalize":
-      return session.run(planFinalize(desired));
+      return finalize(session, desired);
   }
+}
+
+async function finalize(session: Session, desired: MigrationDesired): Promise<Run> {
+  const history = readHistory(await session.runs());
+  const complaints = await checkFinalize({ world: session.world, desired, history });
+  if (complaints.length > 0) throw new Refusal(complaints);
+  return session.run(planFinalize(desired, history));
 }
 
 async function move(session: Session, desired: MigrationDesired, to: ActiveSide): Promise<Run | undefined> {

@@ -18,6 +18,7 @@ import { historyOf, readEntries, readMigration, withMigrationWorld } from "../se
 import { otherOwner, sayTakesOver } from "../session/owner";
 import type { Caller } from "../session/progress";
 import { rehearse } from "./checks/rehearse";
+import { checkSourceStopped } from "./checks/source-stopped";
 import type { Context } from "./context";
 import { isStandby } from "./decide/history";
 import type { Act } from "./decide/next";
@@ -26,14 +27,16 @@ import { checkResume, checkUndo, withKinds } from "./decide/trust";
 import { isUnused } from "./decide/unused";
 import { wishOf } from "./decide/wish";
 import type { MigrationDesired } from "./desired";
-import { reviewFinalize } from "./finalize/finalize";
+import { checkFinalize, reviewFinalize } from "./finalize/finalize";
 import { complainForward, observeForward, planForward } from "./plan/forward";
 import { reviewForward } from "./plan/review";
 import { planBack, refuseNewClients } from "./plan/way-back";
 import { chooseForward } from "./strategies/choose-strategy";
+import { strategyOf } from "./strategies/kinds";
 
 export type Preview =
-  | ({ readonly plan: object } & ShownPlan)
+  /** `chosen`: the name of the strategy that `auto` has chosen for a move forward. */
+  | ({ readonly plan: object; readonly chosen?: string } & ShownPlan)
   | { readonly complaints: readonly Complaint[] }
   /** Everything is as wanted. If `takesOver` is set, only the resource that manages it changes. */
   | { readonly isSettled: true; readonly takesOver?: string };
@@ -44,6 +47,11 @@ export async function previewMigration(desired: MigrationDesired, caller: Caller
     const { history, acts, owner } = await decide(world, desired, caller);
     await refuseAnother(world, desired, history);
     const context = { world, desired, history };
+    const complaints = [
+      ...(desired.active === "target" ? await checkSourceStopped(context) : []),
+      ...(acts.some(({ kind }) => kind === "finalize") ? await checkFinalize(context) : []),
+    ];
+    if (complaints.length > 0) return { complaints };
     const [first, then] = acts.filter(({ kind }) => kind !== "tidy");
     switch (first?.kind) {
       case undefined:
@@ -59,7 +67,7 @@ export async function previewMigration(desired: MigrationDesired, caller: Caller
       case "take back":
         return takeBack(first.run, desired, sayThen(then, desired));
       case "finalize": {
-        const { closes, steps } = reviewFinalize(desired);
+        const { closes, steps } = reviewFinalize(context);
         return shown([["Closes", closes]], steps);
       }
       case "move": {
@@ -85,7 +93,8 @@ async function previewForward(context: Context, progress: Progress): Promise<Pre
   }
   const plan = planForward(desired, facts);
   const review = await reviewForward({ world, desired, instead }, facts, plan);
-  return { plan: review, ...(await writePlanPage({ desired, plan, review, consumers }, progress)) };
+  const chosen = desired.strategy === context.desired.strategy ? undefined : strategyOf(desired).says;
+  return { plan: review, chosen, ...(await writePlanPage({ desired, plan, review, consumers }, progress)) };
 }
 
 async function previewBack(context: Context, progress: Progress): Promise<Preview> {

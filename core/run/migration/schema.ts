@@ -27,7 +27,16 @@ export const migrationSchema = z
   .refine((desired) => !desired.cleanUpSource || strategyOf(desired).movesAll, {
     path: ["cleanUpSource"],
     error: "false unless the strategy is snapshot or live, since others still use the source",
-  });
+  })
+  // Only together with finalized, so that a stack which already has both settings can still be rolled back.
+  .refine(
+    ({ cleanUpSource, finalized, fence }) => !(cleanUpSource && finalized && fence === "consumersOnly"),
+    {
+      path: ["cleanUpSource"],
+      error:
+        "false with fence consumersOnly, since the znodes of the source's other clients would be deleted",
+    },
+  );
 
 export const repointSchema = z.strictObject({
   consumer: consumerSchema.describe("one of the migration's consumers"),

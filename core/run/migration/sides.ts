@@ -59,11 +59,16 @@ export function withLimitsThen(source: Side, facts: EnsembleFacts, forward: Run 
   const limits = limitsSchema.safeParse(forward && stage.argsIn(forward.plan)?.originLimits).data;
   // A server that runs without a quorum does not say its version.
   const version = source.version ?? limits?.version;
+  return withObserversThen(runs ? { ...source, version } : { ...source, ...limits, version }, forward);
+}
+
+/** Marks the servers that were observers when the move forward was planned. */
+export function withObserversThen(source: Side, forward: Run | undefined): Side {
   const then = (forward && setAside.argsIn(forward.plan)?.left.servers) ?? [];
   const servers = source.servers.map((server) =>
     then.some(({ name, observer }) => observer && name === server.name)
       ? { ...server, observer: true as const }
       : server,
   );
-  return runs ? { ...source, servers, version } : { ...source, ...limits, servers, version };
+  return { ...source, servers };
 }

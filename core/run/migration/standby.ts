@@ -12,6 +12,7 @@ import { show } from "../../engine/execute";
 import type { Move } from "../../engine/operation";
 import { moveTo, sayOperation } from "../../engine/operation";
 import type { HostAccess } from "../../transports/contract";
+import { markClosed } from "../../zookeeper/keep-down";
 import { closeAgain } from "../../zookeeper/live/port-rule";
 import { sayProgress } from "../../zookeeper/live/follow-step";
 import type { Relay } from "../../zookeeper/live/relay";
@@ -96,7 +97,8 @@ async function followUntilTaken(session: Session, { source }: MigrationDesired):
 async function keepUp(host: HostAccess, side: Side, { say }: Progress): Promise<void> {
   try {
     await closeAgain({ host, port: side.clientPort });
-    await startServer(host, serviceOf(side));
+    await markClosed({ host, port: side.clientPort });
+    await startServer(host, { ...serviceOf(side), follows: true });
   } catch (error) {
     if (!(error instanceof UserError)) throw error;
     say(error.message);

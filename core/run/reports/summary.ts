@@ -17,6 +17,7 @@ import { warnOfVersion } from "../../zookeeper/vulnerabilities";
 import { letsGoOver, repointStages } from "../migration/plan/consumer-stages";
 import type { MigrationDesired } from "../migration/desired";
 import type { Review } from "../migration/plan/review";
+import { strategyOf } from "../migration/strategies/kinds";
 
 export interface Reviewed {
   readonly desired: MigrationDesired;
@@ -39,6 +40,7 @@ export function summaryOf(reviewed: Reviewed, chapters: readonly Chapter[]): Fac
   const { desired, plan, consumers, review } = reviewed;
   const { active } = desired;
   const repointings = consumers.map((one) => ({ one, stages: repointStages(desired, one, active) }));
+  const warnings = [...(review?.warnings ?? []), ...(strategyOf(desired).choose?.warnOf(plan) ?? [])];
   const facts: Fact[] = [
     ["Move", review?.moves ?? plan.title.replace(/^move /, "")],
     ["Data", review?.size ?? ""],
@@ -53,7 +55,7 @@ export function summaryOf(reviewed: Reviewed, chapters: readonly Chapter[]): Fac
     ],
     ["Restarts", join(repointings.map(({ stages }) => restartsIn(stages)))],
     ["Checks", join([...new Set(repointings.flatMap(({ one, stages }) => checksOf(desired, one, stages)))])],
-    ...(review?.warnings ?? []).map((warning): Fact => ["Warning", warning]),
+    ...warnings.map((warning): Fact => ["Warning", warning]),
     ["Way back", wayBackFrom(active)],
   ];
   return facts.filter(([, value]) => value !== "");

@@ -10,6 +10,7 @@ import { snapshotHandlers } from "../../zookeeper/snapshot/kinds";
 import { treeHandlers } from "../../zookeeper/tree/kinds";
 import { consumerHandlers } from "../consumers/consumer-kinds";
 import { cleanSource } from "../migration/finalize/clean-source";
+import { disableSource } from "../migration/finalize/disable-source";
 import { markFinalized } from "../migration/finalize/mark-finalized";
 
 /** The kinds that a move or a repointing may have. Only these runs are ever resumed or undone from a journal. */
@@ -23,6 +24,6 @@ export const movingHandlers: Handlers<World> = {
 
 export const handlers: Handlers<World> = {
   ...movingHandlers,
-  ...handlersOf([cleanSource, markFinalized]),
+  ...handlersOf([disableSource, cleanSource, markFinalized]),
   ...ensembleHandlers,
 };

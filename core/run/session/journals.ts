@@ -13,9 +13,10 @@ import type { EnsembleDesired } from "../../zookeeper/desired";
 import { addressOf } from "../../zookeeper/desired";
 import { joined } from "../../zookeeper/service/joined";
 import { start } from "../../zookeeper/service/start";
+import { stop } from "../../zookeeper/service/stop";
 import type { MigrationDesired } from "../migration/desired";
 import type { History } from "../migration/decide/history";
-import { readHistory } from "../migration/decide/history";
+import { isTakenBackButForFolders, readHistory } from "../migration/decide/history";
 import { journalHostsOf } from "./open";
 
 export interface FoundMigration {
@@ -38,6 +39,13 @@ export async function migrationsOn(world: World, names: readonly string[]): Prom
 /** Whether the migration is over: its data is back on the source, or it is finalized. */
 export function isOver({ history }: FoundMigration): boolean {
   return history.finalized || history.isSettledOn("source");
+}
+
+/** Whether a move, or a standby, has stopped servers of that ensemble and is not over. */
+export function isMoving(ensemble: EnsembleDesired, { history }: FoundMigration): boolean {
+  const unfinished = history.pendingMove ?? history.standby;
+  if (!unfinished || isTakenBackButForFolders(unfinished)) return false;
+  return unfinished.begunSteps.some(({ kind, host }) => kind === stop.kind && host in ensemble.hosts);
 }
 
 /**

@@ -60,6 +60,7 @@ export function withMigrationSession<T>(
   act: (session: Session) => Promise<T>,
 ): Promise<T> {
   const correct = (run: Run) => corrected(run, desired);
+  const { acceptDataLoss } = desired;
   const consumers = desired.consumers.map(({ name }) => name);
   const watch = (journal: JournalStore) =>
     remembered(journal, { migration: migrationId(desired), consumers });
@@ -70,6 +71,9 @@ export function withMigrationSession<T>(
   };
   const hosts = { journalHosts: journalHostsOf(desired), sourceHosts: namesOf(desired.source.hosts).length };
   return withMigrationWorld(desired, (opened) =>
-    withSession({ opened, ...hosts, caller, concealed: secretsIn(desired), correct, trust, watch }, act),
+    withSession(
+      { opened, ...hosts, caller, concealed: secretsIn(desired), correct, trust, watch, acceptDataLoss },
+      act,
+    ),
   );
 }

@@ -63,6 +63,8 @@ export interface SessionOptions {
   readonly correct?: (run: Run) => Run;
   /** @default no run of another session is resumed or undone */
   readonly trust?: Trust;
+  /** See {@link Execution.acceptDataLoss}. */
+  readonly acceptDataLoss?: boolean;
   /** Wraps the journal, to see what is read and written. @default not wrapped */
   readonly watch?: (journal: JournalStore) => JournalStore;
 }
@@ -84,7 +86,7 @@ export async function withSession<T>(
   options: SessionOptions,
   act: (session: Session) => Promise<T>,
 ): Promise<T> {
-  const { opened, journalHosts, sourceHosts, concealed = [] } = options;
+  const { opened, journalHosts, sourceHosts, acceptDataLoss, concealed = [] } = options;
   const caller = concealedProgress(options.caller, concealed);
   const {
     correct = (run: Run) => run,
@@ -100,7 +102,9 @@ export async function withSession<T>(
       const remote = new RemoteJournal(world.migration, hosts, sourceHosts);
       // This session goes on with its entries as they were made.
       const store = watch(readOnce(concealedJournal(guarded(remote, lock, trust), concealed)));
-      return await act(openSession({ world, caller, store, owner, correct, trust, lost: lock.lost }));
+      return await act(
+        openSession({ world, caller, store, owner, correct, trust, acceptDataLoss, lost: lock.lost }),
+      );
     } finally {
       await lock.release();
     }
@@ -149,6 +153,7 @@ function openSession({
   owner,
   correct,
   trust,
+  acceptDataLoss,
   lost,
 }: {
   readonly world: World;
@@ -157,6 +162,7 @@ function openSession({
   readonly owner: string;
   readonly correct: (run: Run) => Run;
   readonly trust: Trust;
+  readonly acceptDataLoss: boolean | undefined;
   readonly lost: AbortSignal;
 }): Session {
   const progress = caller;
@@ -188,7 +194,16 @@ function openSession({
       if (!isOwn(run)) trust.checkResume(run);
       progress.say(`going on with: ${sayRun(run)}`);
       const journal = Journal.resume(store, run, clock);
-      await execute({ plan: run.plan, journal, earlier: run, handlers, world, progress, ...part });
+      await execute({
+        plan: run.plan,
+        journal,
+        earlier: run,
+        handlers,
+        world,
+        progress,
+        acceptDataLoss,
+        ...part,
+      });
       return reread(run.id);
     },
     async takeBack(read) {
@@ -198,7 +213,7 @@ function openSession({
           `${host}  ${JSON.stringify(id)} is not undone: this host was removed from the arguments`,
         );
       const journal = Journal.resume(store, run, clock);
-      await takeBack(run, { journal, handlers, world, progress });
+      await takeBack(run, { journal, handlers, world, progress, acceptDataLoss });
     },
     async own(what) {
       const entries = await store.read();

@@ -2,6 +2,7 @@
 import { HostUnreachable, UserError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { defineStep } from "../../step-kind";
+import { isMarkedClosed, markClosed, unmarkClosed } from "../keep-down";
 import { observeStopped } from "../service/stopped";
 import type { Server, Side } from "../side";
 import { close, endConnections, findingOf, isPortClosed, letIn, type PortRule } from "./port-rule";
@@ -13,6 +14,7 @@ export function closePortStep({ clientPort: port }: Side, server: Server): Step 
     args: { port },
     says: `refuse clients on port ${port} until the switch (firewall)`,
     undo: "let clients in",
+    holdsUntil: `open ${server.name}`,
   });
 }
 
@@ -28,12 +30,20 @@ export function holdClientsStep({ clientPort: port }: Side, server: Server): Ste
 
 export const closePort = defineStep<PortRule>({
   kind: "zk.closePort",
-  look: async ({ host, args }) => findingOf(await isPortClosed({ host, port: args.port }), true),
-  apply: ({ host, args }) => close(host, args),
+  async look({ host, args }) {
+    const server = { host, port: args.port };
+    const isMarked = args.silent ?? isMarkedClosed(server);
+    return findingOf((await Promise.all([isPortClosed(server), isMarked])).every(Boolean), true);
+  },
+  async apply({ host, args }) {
+    await close(host, args);
+    if (!args.silent) await markClosed({ host, port: args.port });
+  },
   async undo({ world, host, args }) {
     // The server that followed was stopped before. If that failed, clients that know both ensembles would write there.
     if (!args.silent && !(await observeStopped(world, { host, port: args.port })).done)
       throw new UserError(`${host.name}: ZooKeeper still runs there, so no client is let in. Stop it.`);
+    if (!args.silent) await unmarkClosed({ host, port: args.port });
     await letIn(host, args);
     if (args.silent) await endConnections({ host, port: args.port }, "fin-wait-1");
   },

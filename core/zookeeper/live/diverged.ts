@@ -7,7 +7,7 @@ import { WHERE } from "./transaction";
 
 const NEXT =
   "The new ensemble no longer has the same data as the old one, and must not serve clients. Make sure that nobody else writes " +
-  "there, and run the same command again: it begins with a new snapshot.";
+  "there, and run the same command again: it begins with a new snapshot. If a client has written there, it names those writes first.";
 
 /** A request failed, although it had worked on the old ensemble. */
 export function failed(txn: Txn, error: Txn): Refusal {

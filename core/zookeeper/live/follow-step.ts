@@ -3,7 +3,7 @@
  * continues during the next steps, until the switch.
  */
 import { setTimeout as pause } from "node:timers/promises";
-import { UserError } from "../../engine/errors";
+import { Refusal } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { defineStep } from "../../step-kind";
 import { isQuorumDown } from "../service/quorum";
@@ -120,9 +120,13 @@ export function sayProgress(before: Seen, now: Seen): string {
   return `${now.behind} transactions behind, ${rate} a second${left}`;
 }
 
-function tooSlow({ behind }: RelayProgress): UserError {
-  return new UserError(
-    `${behind} transactions behind, and not fewer for ${PATIENCE_MS / 1000} s: clients write faster than it can be relayed. ` +
-      "Run the same command again when less is written, or use strategy snapshot.",
-  );
+function tooSlow({ behind }: RelayProgress): Refusal {
+  return new Refusal([
+    {
+      where: "relay",
+      found: `${behind} transactions behind, and not fewer for ${PATIENCE_MS / 1000} s: clients write faster than it can be relayed`,
+      expected: "an ensemble that catches up",
+      next: "Run the same command again when less is written, or use strategy snapshot.",
+    },
+  ]);
 }

@@ -2,6 +2,7 @@
 import { ifReachable } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { defineStep } from "../../step-kind";
+import { startsOnlyWhileClosed, unmarkClosed } from "../keep-down";
 import type { Server, Side } from "../side";
 import type { MoveDesired } from "../snapshot/move";
 import { findingOf, isPortClosed, letIn, type PortRule } from "./port-rule";
@@ -10,11 +11,11 @@ import { findingOf, isPortClosed, letIn, type PortRule } from "./port-rule";
  * From then on, clients that go over by themselves write there. So the source's own files no longer have everything.
  */
 export function openPortStep({ destination, consumersAt }: MoveDesired, server: Server): Step {
-  const { clientPort: port } = destination;
+  const { clientPort: port, dataLogDir } = destination;
   return openPort.step({
     id: `open ${server.name}`,
     host: server.name,
-    args: { port },
+    args: { port, dataLogDir },
     says: `let clients in on port ${port}`,
     pointOfNoReturn: consumersAt ? true : undefined,
   });
@@ -30,12 +31,24 @@ export function releaseClientsStep({ clientPort: port }: Side, server: Server): 
   });
 }
 
-export const openPort = defineStep<PortRule>({
+interface Args extends PortRule {
+  /** Of a server that has followed. From now on it also starts after a reboot. */
+  readonly dataLogDir?: string;
+}
+
+export const openPort = defineStep<Args>({
   kind: "zk.openPort",
-  async look({ host, args }) {
-    const isClosed = await ifReachable(isPortClosed({ host, port: args.port }));
-    // The other servers serve without this host, and the rule is gone after the host has rebooted.
-    return isClosed === undefined ? { done: true, found: "out of reach" } : findingOf(isClosed, false);
+  async look({ host, args: { port, dataLogDir } }) {
+    const isLinked = dataLogDir !== undefined && startsOnlyWhileClosed(host, dataLogDir);
+    const closed = await ifReachable(Promise.all([isPortClosed({ host, port }), isLinked]));
+    // The other servers serve without this host.
+    return closed ? findingOf(closed.includes(true), false) : { done: true, found: "out of reach" };
   },
-  apply: ({ host, args }) => letIn(host, args),
+  async apply({ host, args }) {
+    const { port, dataLogDir } = args;
+    await Promise.all([
+      letIn(host, args),
+      dataLogDir !== undefined && unmarkClosed({ host, port }, dataLogDir),
+    ]);
+  },
 });

@@ -8,14 +8,14 @@ import { waitFor } from "../../engine/wait";
 import type { HostAccess } from "../../transports/contract";
 import { isListening } from "../../transports/sockets";
 import { askPatiently, sayAnswer } from "../ask";
-import { letStart } from "../keep-down";
+import { letStart, letStartWhileClosed } from "../keep-down";
 import type { Service } from "./service";
 import { AWAIT_PORT } from "./stop-server";
 
 const START_TIMEOUT_MS = 60_000;
 
 export async function startServer(host: HostAccess, service: Service): Promise<void> {
-  await letStart(host, service);
+  await (service.follows ? letStartWhileClosed : letStart)(host, service);
   if ((await isStarted(host, service)).done) return;
   // A daemon must not keep our channel open. Its output goes to its own logs.
   const start = `${FORGET_DEAD}\n${AWAIT_PORT}\nawait_port "$2"\n{\n${service.start}\n} >/dev/null 2>&1 </dev/null`;

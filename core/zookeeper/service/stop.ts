@@ -2,13 +2,14 @@
  * Stops one server. If its ensemble is left for good, the server is also kept from starting again: what it wrote after
  * its files were copied would be lost.
  */
-import { HostUnreachable, ifReachable } from "../../engine/errors";
+import { HostUnreachable, ifReachable, UserError } from "../../engine/errors";
 import type { Finding, Step } from "../../engine/step";
 import type { Work } from "../../step-kind";
 import { defineStep } from "../../step-kind";
 import { askSrvr } from "../ask";
 import { isKeptDown, keepDown, letStartByHand, type StoppedServer } from "../keep-down";
 import type { Server, Side } from "../side";
+import { hasBackup } from "../snapshot/backup";
 import { isQuorumDown, servesWithQuorum, waitForLeader } from "./quorum";
 import { serviceOf, type Service } from "./service";
 import { startServer } from "./start-server";
@@ -73,8 +74,10 @@ export const stop = defineStep<Args, Stopped>({
     await stopServer(host, args, { atOnce: args.atOnce });
     return answer.kind === "serving" ? { zxid: answer.zxid.toString() } : {};
   },
-  async undo({ step, world, host, args }) {
+  async undo({ step, world, host, args, run }) {
     try {
+      if (!step.lasting && (await hasBackup(host, { ...args, run })))
+        throw new UserError(`${host.name}: not started, because its own version-2 is not restored yet.`);
       await startServer(host, args);
     } catch (error) {
       if (!step.lasting || !(error instanceof HostUnreachable)) throw error;

@@ -1,8 +1,13 @@
-/** Finds the types of the transactions that a server has logged after a given position. */
+/** Reads from transaction logs what clients have written after a given zxid. The servers need not run. */
 import type { HostAccess } from "../../transports/contract";
-import { continueLog, unread } from "../files/log";
-import { txnName } from "../files/txn-types";
-import { listFiles, type Folders } from "./judge-files";
+import { drain } from "../files/drain";
+import { parseFileName } from "../files/file-name";
+import { unread, walkLog } from "../files/log";
+import { changesOf, txnOf, type Txn } from "../files/txn";
+import { OpCode } from "../files/txn-types";
+import { counterOf, zxidOrder } from "../files/zxid-order";
+import { headerOf, isRelayed } from "../live/mark";
+import { listFiles, logsFrom, type Folders } from "./judge-files";
 
 /** The position up to which a server's logs were read. */
 export interface LogPosition {
@@ -10,29 +15,53 @@ export interface LogPosition {
   readonly bytes: number;
 }
 
+/** The last transaction that is safe, because the other ensemble has it too. In a form that steps can store. */
+export interface Since {
+  readonly zxid: string;
+  /** Where this server's log has it. Saves reading what comes before. */
+  readonly end?: LogPosition;
+  /** Whether the server has followed live. Then what the relay wrote does not count. @default false */
+  readonly follows?: boolean;
+}
+
 /**
- * Does not count opened and closed sessions.
- * @returns undefined if the position is unknown, or a log is missing or corrupt
+ * Sessions, failed requests such as our own test write, and what a leader deletes by itself do not count.
+ * @returns kinds of writes with their top-level znodes, such as `create /app`. Undefined if none was found, but there
+ *   may be some: `since` is unknown, or a log is missing or corrupt.
  */
 export async function changesAfter(
   host: HostAccess,
   folders: Folders,
-  end: LogPosition | undefined,
+  since: Since | undefined,
 ): Promise<readonly string[] | undefined> {
-  if (!end) return undefined;
-  const { logs } = await listFiles(host, folders);
-  const at = logs.findIndex(({ name }) => name === end.log);
-  if (at === -1) return undefined;
-  const types = new Set<number>();
-  for (const { name } of logs.slice(at)) {
-    const start = name === end.log ? end.bytes : 0;
-    const stream = await host.readStream(`${folders.dataLogDir}/version-2/${name}`, { start });
-    const verdict = await continueLog(unread(name, start), stream as AsyncIterable<Buffer>);
-    if (verdict.end.kind === "corrupt") return undefined;
-    for (const type of verdict.types) types.add(type);
+  if (!since) return undefined;
+  const safe = BigInt(since.zxid);
+  const { snapshots, logs } = await listFiles(host, folders);
+  const changes = new Set<string>();
+  let last = safe;
+  let isComplete = true;
+  for (const name of logsFrom(logs, safe)) {
+    const start = name === since.end?.log ? since.end.bytes : 0;
+    const path = `${folders.dataLogDir}/version-2/${name}`;
+    const stream = await host.readStream(path, { start, withoutPadding: true });
+    const visit = (payload: Buffer) => {
+      const txn = txnOf(payload);
+      if (txn.zxid <= safe) return;
+      if (zxidOrder(last, txn.zxid) === "gap") isComplete = false;
+      if (txn.zxid > last) last = txn.zxid;
+      if (since.follows && isRelayed(headerOf(payload))) return;
+      for (const write of writesOf(name, txn)) changes.add(write);
+    };
+    const { end } = await drain(walkLog(unread(name, start), stream as AsyncIterable<Buffer>, visit));
+    if (end.kind === "corrupt") isComplete = false;
   }
-  return [...types].filter((type) => !SESSION_ONLY.has(type)).map(txnName);
+  // A follower that was sent a snapshot has no log of what is in it. A new epoch begins without a transaction.
+  const newest = parseFileName(snapshots.at(-1)?.name ?? "")?.zxid ?? 0n;
+  if (newest > last && counterOf(newest) > 0n) isComplete = false;
+  return isComplete || changes.size > 0 ? [...changes] : undefined;
 }
 
-/** error, createSession, closeSession: they do not change persistent znodes. */
-const SESSION_ONLY: ReadonlySet<number> = new Set([-1, -10, -11]);
+function writesOf(file: string, txn: Txn): string[] {
+  if (txn.type === OpCode.deleteContainer) return [];
+  return changesOf(file, txn).map(({ kind, path }) => `${kind} /${path.split("/")[1] ?? ""}`);
+}

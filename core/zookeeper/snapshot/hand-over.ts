@@ -12,6 +12,7 @@ import type { Finding, Step } from "../../engine/step";
 import type { Work } from "../../step-kind";
 import { defineStep } from "../../step-kind";
 import type { HostAccess } from "../../transports/contract";
+import { NO_LOG } from "../files/file-name";
 import { refitSnapshot } from "../files/refit-snapshot";
 import type { TreeSums } from "../files/replayed-tree";
 import { epochOf } from "../files/zxid-order";
@@ -118,4 +119,4 @@ async function isHandedOver({ world, args }: Work<Args>): Promise<Finding<never>
  * $1 $2 folders. Counts snapshots and logs, whatever their names. The epoch files do not count, because their names
  * have no dot.
  */
-const COUNT_FILES = 'find "$1/version-2" "$2/version-2" -type f -name "[!.]*.*" | wc -l';
+const COUNT_FILES = `find "$1/version-2" "$2/version-2" -type f -name "[!.]*.*" ! -name ${NO_LOG} | wc -l`;

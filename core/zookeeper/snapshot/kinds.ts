@@ -20,6 +20,7 @@ import { stage } from "./stage";
 import { stayedFenced } from "./stayed-fenced";
 import { stillLeads } from "./still-leads";
 import { tail } from "./tail";
+import { undoGuard } from "./undo-guard";
 
 export const snapshotHandlers = handlersOf([
   setAside,
@@ -35,6 +36,7 @@ export const snapshotHandlers = handlersOf([
   followOrigin,
   switchOver,
   openPort,
+  undoGuard,
   tellClients,
   redirect,
   expectedTree,

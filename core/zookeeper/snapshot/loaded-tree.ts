@@ -21,10 +21,15 @@ import { readLeader, type Leading } from "./served-tree";
 /** A server may create this many znodes for itself when it starts, such as /zookeeper/config in 3.5 and later. */
 const OWN_NODES = 2;
 
+export interface Expected extends ExpectedTree {
+  /** Whether clients have written since the servers loaded it. Then only what they first loaded counts. @default false */
+  readonly hasChanged?: boolean;
+}
+
 /** Compares the number of znodes and the zxid in the server's answer to `srvr`. */
 export async function compareAnswer(
   server: Endpoint,
-  expected: ExpectedTree,
+  expected: Expected,
 ): Promise<{ readonly isServing: boolean; readonly complaints: readonly Complaint[] }> {
   const answer = await askPatiently(server);
   const differs = (found: string, wanted: string) => complain(server.host.name, found, wanted);
@@ -35,7 +40,7 @@ export async function compareAnswer(
   // A new leader begins a new epoch, so the zxid is never lower than the one handed over.
   const zxid = BigInt(expected.zxid);
   const complaints = [
-    ...(more < 0 || more > OWN_NODES
+    ...(!expected.hasChanged && (more < 0 || more > OWN_NODES)
       ? [differs(`${answer.nodeCount} znodes`, `${expected.znodes} as handed over`)]
       : []),
     ...(answer.zxid < zxid ? [differs(`zxid ${showZxid(answer.zxid)}`, `at least ${showZxid(zxid)}`)] : []),
@@ -55,7 +60,7 @@ interface LoadedFrom {
 export async function compareLoaded(
   host: HostAccess,
   { dataDir, logFile, handedOver }: LoadedFrom,
-  expected: ExpectedTree,
+  expected: Expected,
 ): Promise<readonly Complaint[] | undefined> {
   if (logFile !== undefined) return compareLogged(host, logFile, expected);
   const { snapshots } = await listFiles(host, { dataDir, dataLogDir: dataDir });
@@ -64,16 +69,12 @@ export async function compareLoaded(
   return written && compareWritten(host, `${dataDir}/version-2/${written.name}`, expected);
 }
 
-async function compareLogged(
-  host: HostAccess,
-  logFile: string,
-  expected: ExpectedTree,
-): Promise<Complaint[]> {
-  const { stdout } = await host.script('grep -h "Snapshot loaded in" "$1" | tail -n 1', [logFile], {
-    accept: "any",
-  });
-  const found = /highest zxid is 0x([0-9a-f]+), digest is (-?\d+)/.exec(stdout);
+async function compareLogged(host: HostAccess, logFile: string, expected: Expected): Promise<Complaint[]> {
   const zxid = BigInt(expected.zxid).toString(16);
+  // A server that was restarted since has loaded the clients' writes too.
+  const line = `Snapshot loaded in${expected.hasChanged ? `.* zxid is 0x${zxid},` : ""}`;
+  const { stdout } = await host.script('grep -h "$2" "$1" | tail -n 1', [logFile, line], { accept: "any" });
+  const found = /highest zxid is 0x([0-9a-f]+), digest is (-?\d+)/.exec(stdout);
   if (found?.[1] === zxid && found[2] === expected.digest) return [];
   return [
     complain(

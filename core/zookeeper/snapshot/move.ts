@@ -3,6 +3,7 @@ import type { Move } from "../../engine/operation";
 import type { Stage } from "../../engine/step";
 import type { GoOver } from "../live/redirect";
 import type { ManagedSide, Server, Side } from "../side";
+import type { Since } from "./changes-after";
 
 export type Fence = "stopSource" | "consumersOnly";
 
@@ -23,12 +24,16 @@ export interface MoveDesired {
    * follows live, the sessions of these other clients continue there.
    */
   readonly consumersAt?: readonly string[];
+  /** Whether the destination was left running for other clients. An undo then starts it again. @default false */
+  readonly destinationServesOthers?: boolean;
 }
 
 export interface ReachableHosts {
   /** Servers of the origin that can be reached. The others cannot be stopped, and are not needed. */
   readonly reachableOrigin: readonly Server[];
   readonly reachableDestination: readonly Server[];
+  /** Those of them that run. Absent for a plan that is only shown. */
+  readonly runningDestination?: readonly Server[];
 }
 
 export interface MoveFacts extends ReachableHosts {
@@ -38,6 +43,8 @@ export interface MoveFacts extends ReachableHosts {
   readonly fromIs: string;
   /** Whether it was chosen because it leads. */
   readonly fromLeads: boolean;
+  /** The destination's last transaction that the origin has too. Absent if there is none, or a loss is accepted. */
+  readonly destinationUnchangedSince?: Since;
   /** The host that folds the set. It is reachable, and has the newer of the two versions installed. */
   readonly foldOn: { readonly server: Server; readonly side: ManagedSide };
 }

@@ -8,6 +8,7 @@ import type { Step } from "../../engine/step";
 import { defineStep, onceDone } from "../../step-kind";
 import { askPatiently } from "../ask";
 import { changesAfter } from "./changes-after";
+import { formatChanges } from "./ensemble-changes";
 import type { Folders } from "./judge-files";
 import type { MoveDesired, MoveFacts } from "./move";
 import { noWrites } from "./no-writes";
@@ -34,12 +35,13 @@ export const noWritesSince = defineStep<Args>({
     const before = BigInt(result(noWrites).zxid);
     const answer = await askPatiently({ host, port: args.clientPort });
     if (answer.kind === "serving" && answer.zxid === before) return;
-    const changes = await changesAfter(host, args, result(tail).end);
+    const { lastZxid: zxid, end } = result(tail);
+    const changes = await changesAfter(host, args, { zxid, end });
     // A stopped consumer leaves sessions behind, which may expire during the copy.
     if (answer.kind === "serving" && changes?.length === 0) return;
     throw new UserError(
       `zxid ${showZxid(before)} at the fence, ${answer.kind === "serving" ? showZxid(answer.zxid) : answer.kind} ` +
-        `after the copy (${changes?.join(", ") ?? "its logs do not tell why"}): somebody still writes there. ` +
+        `after the copy (${changes ? formatChanges(changes) : "its logs do not tell why"}): somebody still writes there. ` +
         "Find the client by `cons`, and pause it.",
     );
   },

@@ -18,7 +18,7 @@
  *
  * Pure: facts come from `observe.ts`, steps are run by `engine/execute.ts`.
  */
-import type { Plan, Stage } from "../../engine/step";
+import type { Plan, Stage, Step } from "../../engine/step";
 import { closePortStep, holdClientsStep } from "../live/close-port";
 import { followStep, stillFollowsStep } from "../live/follow-step";
 import { keepSessionsStep } from "../live/kept-sessions";
@@ -43,18 +43,21 @@ import { setAsideStep } from "./set-aside";
 import { stageStep } from "./stage";
 import { stillLeadsStep } from "./still-leads";
 import { tail, tailStep } from "./tail";
+import { undoGuardStep } from "./undo-guard";
 
 export function planMove(wanted: MoveDesired, facts: MoveFacts): Plan {
   // Nobody can follow an ensemble that has no leader.
   const desired = { ...wanted, follows: (wanted.follows && facts.fromLeads) || undefined };
   const { origin, destination } = desired;
   const targets = facts.reachableDestination;
+  const stop = (server: Server): Step => {
+    const step = stopStep(destination, server, stopping("stop (its data is replaced)"));
+    return servesOthers(desired, facts, server) ? { ...step, undo: "start" } : step;
+  };
+  const since = (server: Server) => (runs(facts, server) ? facts.destinationUnchangedSince : undefined);
   const stages: Stage[] = [
-    {
-      phase: "prepare",
-      steps: targets.map((server) => stopStep(destination, server, stopping("stop (its data is replaced)"))),
-    },
-    { phase: "prepare", steps: targets.map((server) => setAsideStep(desired, server)) },
+    { phase: "prepare", steps: targets.map(stop) },
+    { phase: "prepare", steps: targets.map((server) => setAsideStep(desired, server, since(server))) },
     { phase: "prepare", steps: [stageStep(desired, facts)] },
     { phase: "fold", steps: [foldStep(desired, facts)] },
     { phase: "fold", steps: [handOverStep(desired, facts)] },
@@ -65,6 +68,20 @@ export function planMove(wanted: MoveDesired, facts: MoveFacts): Plan {
     operation: desired.operation,
     stages: stages.filter((stage) => stage.steps.length > 0),
   };
+}
+
+/** Whether a server of the destination runs for other clients. Then an undo leaves it running. */
+function servesOthers(
+  { destinationServesOthers }: MoveDesired,
+  hosts: ReachableHosts,
+  server: Server,
+): boolean {
+  return destinationServesOthers === true && (runs(hosts, server) ?? true);
+}
+
+/** Undefined for a plan that is only shown. */
+function runs({ runningDestination }: ReachableHosts, server: Server): boolean | undefined {
+  return runningDestination?.some(({ name }) => name === server.name);
 }
 
 /** Fence, copy the rest, start. */
@@ -109,7 +126,14 @@ function liveStages(desired: MoveDesired, facts: MoveFacts): Stage[] {
     ...stopStages(desired, facts),
     { phase: "switch", steps: [switchOverStep(desired, facts)] },
     // These stages come last, because nothing may fail any more once other clients write there.
-    { phase: "switch", steps: facts.reachableDestination.map((server) => openPortStep(desired, server)) },
+    {
+      phase: "switch",
+      steps: [
+        ...facts.reachableDestination.map((server) => openPortStep(desired, server)),
+        // With other clients, this stage is the point of no return.
+        ...(othersGoOver ? [] : [undoGuardStep(desired, facts)]),
+      ],
+    },
     {
       phase: "switch",
       steps: goOver.flatMap(({ hosts }) => hosts.map((host) => redirectStep(host, { origin, destination }))),
@@ -146,17 +170,19 @@ function followStages(desired: MoveDesired, facts: MoveFacts): Stage[] {
 }
 
 function startStages(desired: MoveDesired, facts: MoveFacts): Stage[] {
-  const { destination } = desired;
+  const { destination, follows } = desired;
   const targets = facts.reachableDestination;
   return [
     {
       phase: "start",
       steps: [
-        ...targets.map((server) => startStep(destination, server, "start")),
+        ...targets.map((server) => startStep({ ...destination, follows }, server, "start")),
         expectedTreeStep(desired, facts),
+        // Servers that do not follow are open as soon as they start.
+        ...(follows ? [] : [undoGuardStep(desired, facts)]),
       ],
     },
-    ...joinStages({ ...destination, servers: targets }, desired.follows),
+    ...joinStages({ ...destination, servers: targets }, follows),
     { phase: "start", steps: [proveStep(desired, facts)] },
   ];
 }
@@ -170,21 +196,20 @@ function joinStages(started: Side, follows?: boolean): Stage[] {
 }
 
 /** Lets the destination continue with its own files. Everything written on the origin is lost. */
-export function planOwnFiles(
-  desired: MoveDesired,
-  { reachableOrigin, reachableDestination }: ReachableHosts,
-): Plan {
+export function planOwnFiles(desired: MoveDesired, hosts: ReachableHosts): Plan {
   const { origin, destination } = desired;
+  const { reachableOrigin, reachableDestination } = hosts;
+  const start = (server: Server): Step => {
+    const step = startStep(destination, server, "start on its own files");
+    return servesOthers(desired, hosts, server) ? { ...step, undo: undefined } : step;
+  };
   const stages: Stage[] = [
     ...desired.consumerFence,
     {
       phase: "fence",
       steps: reachableOrigin.map((server) => fenceStep(origin, server, { says: "stop" })),
     },
-    {
-      phase: "start",
-      steps: reachableDestination.map((server) => startStep(destination, server, "start on its own files")),
-    },
+    { phase: "start", steps: reachableDestination.map(start) },
     ...joinStages({ ...destination, servers: reachableDestination }),
   ];
   return {

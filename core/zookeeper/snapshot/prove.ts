@@ -10,14 +10,17 @@ import type { Work } from "../../step-kind";
 import { defineStep, onceDone } from "../../step-kind";
 import { highestZxid } from "../ask";
 import { probeWrite } from "../probe";
-import { endpointsOf, type Ensemble } from "../side";
+import { endpointsOf, type Ensemble, type Server } from "../side";
+import { changesAfter } from "./changes-after";
 import { expectedTree, type ExpectedTree } from "./expected-tree";
 import { handOver } from "./hand-over";
-import { compareAnswer, compareLoaded, compareServed } from "./loaded-tree";
+import { compareAnswer, compareLoaded, compareServed, type Expected } from "./loaded-tree";
 import type { MoveDesired, MoveFacts } from "./move";
 
 interface Args extends Ensemble {
   readonly dataDir: string;
+  /** Absent in journals of earlier releases. */
+  readonly dataLogDir?: string;
   /** The log in which a server writes the digest of what it loaded. Absent if it writes none. */
   readonly logFile?: string;
   /** They follow the origin live, so nobody else may write there, and neither may we. */
@@ -42,6 +45,7 @@ export function proveStep({ destination, follows }: MoveDesired, facts: MoveFact
       clientPort: destination.clientPort,
       servers: facts.reachableDestination,
       dataDir: destination.dataDir,
+      dataLogDir: destination.dataLogDir,
       logFile: destination.managed?.digestLog,
       follows,
     },
@@ -57,7 +61,10 @@ export const prove = defineStep<Args, TreeProof>({
     const { world, args, result } = work;
     const { servers } = args;
     const expected = result(expectedTree);
-    const trees = await compareTrees(work, expected);
+    const trees = await compareTrees(work, expected).catch(async (error: unknown) => {
+      if (!(error instanceof Refusal) || !(await haveClientsWritten(work, expected))) throw error;
+      return compareTrees(work, { ...expected, hasChanged: true });
+    });
     const compared = { servers: servers.map(({ name }) => name), trees, ...expected };
     if (args.follows) return { ...compared, probe: "no test write, since the servers follow the origin" };
     await probeWrite(endpointsOf(world, args));
@@ -70,8 +77,16 @@ export const prove = defineStep<Args, TreeProof>({
   },
 });
 
+/** Servers that do not follow are open as soon as they start. Any client that knows their addresses may write at once. */
+async function haveClientsWritten({ world, args }: Work<Args>, { zxid }: ExpectedTree): Promise<boolean> {
+  const { dataDir, dataLogDir = dataDir, servers, follows } = args;
+  if (follows) return false;
+  const read = ({ name }: Server) => changesAfter(world.host(name), { dataDir, dataLogDir }, { zxid });
+  return (await Promise.all(servers.map(read))).some((changes) => changes?.length);
+}
+
 /** @returns the names of the servers whose whole tree was compared */
-async function compareTrees(work: Work<Args>, expected: ExpectedTree): Promise<readonly string[]> {
+async function compareTrees(work: Work<Args>, expected: Expected): Promise<readonly string[]> {
   const { world, args, result, say } = work;
   const { name: handedOver } = result(handOver);
   const files = { ...args, handedOver };
@@ -86,6 +101,10 @@ async function compareTrees(work: Work<Args>, expected: ExpectedTree): Promise<r
   if (complaints.length > 0) throw new Refusal(complaints);
   const told = compared.flatMap(({ name, tree }) => (tree ? [name] : []));
   if (told.length > 0) return told;
+  if (expected.hasChanged) {
+    say("clients have written already: the checksums of the files and the zxid are all that was compared");
+    return [];
+  }
   const served = await compareServed(world, args, expected);
   if (served.complaints.length > 0) throw new Refusal(served.complaints);
   if (served.isRead) return [served.leader];

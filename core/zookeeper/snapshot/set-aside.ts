@@ -1,6 +1,6 @@
 /**
- * Empties the folders from which a server will start, by renaming them. Nothing is copied or lost. Putting them back
- * removes what a move has copied there, so we refuse that while it may be the only copy.
+ * Empties the folders from which a server will start, by renaming them (`backup.ts`). The server stays disabled until
+ * the move starts it. The undo restores the folders, and refuses while they hold something that is nowhere else.
  */
 import { Refusal, UserError } from "../../engine/errors";
 import type { ActiveSide } from "../../engine/operation";
@@ -8,11 +8,16 @@ import type { Step } from "../../engine/step";
 import type { Work } from "../../step-kind";
 import { defineStep } from "../../step-kind";
 import { exists } from "../exists";
+import { parseFileName } from "../files/file-name";
+import { keepDown, letStart, noLogIn } from "../keep-down";
 import { servesWithQuorum } from "../service/quorum";
 import { observeStopped } from "../service/stopped";
 import type { Ensemble, Server } from "../side";
+import { backUp, hasBackup, observeBackup, restore } from "./backup";
+import { changesAfter, type Since } from "./changes-after";
+import { formatChanges } from "./ensemble-changes";
 import { handOver } from "./hand-over";
-import type { Folders } from "./judge-files";
+import { listFiles, type Folders } from "./judge-files";
 import type { MoveDesired } from "./move";
 import { tail } from "./tail";
 
@@ -22,15 +27,35 @@ interface Args extends Folders {
   readonly to: ActiveSide;
   /** The ensemble that the data is taken from. */
   readonly left: Ensemble;
+  /** Whether it is the only server of its ensemble. Absent in journals of earlier releases, like the rest. */
+  readonly alone?: boolean;
+  /** See {@link MoveDesired.destinationServesOthers}. */
+  readonly servesOthers?: boolean;
+  /** Set if the server ran when the move was planned. It may have taken a write since its logs were read. */
+  readonly unchangedSince?: Since;
+  /** Whether the server then follows live. */
+  readonly follows?: boolean;
 }
 
-export function setAsideStep({ origin, destination, operation }: MoveDesired, server: Server): Step {
+export function setAsideStep(desired: MoveDesired, server: Server, unchangedSince?: Since): Step {
+  const { origin, destination, operation, follows, destinationServesOthers: servesOthers } = desired;
   const { dataDir, dataLogDir, clientPort } = destination;
   const left = { servers: origin.servers, clientPort: origin.clientPort };
+  const alone = destination.servers.length === 1;
   return setAside.step({
     id: `set aside ${server.name}`,
     host: server.name,
-    args: { dataDir, dataLogDir, clientPort, to: operation.to, left },
+    args: {
+      dataDir,
+      dataLogDir,
+      clientPort,
+      to: operation.to,
+      left,
+      alone,
+      servesOthers,
+      unchangedSince,
+      follows,
+    },
     says: "set version-2 aside",
     undo: "put version-2 back",
   });
@@ -39,21 +64,61 @@ export function setAsideStep({ origin, destination, operation }: MoveDesired, se
 export const setAside = defineStep<Args>({
   kind: "zk.setAside",
   async look({ host, args, run }) {
-    const { stdout } = await host.script(FOLDERS_EMPTY, foldersOf(args));
-    const isAside = await exists(host, `${args.dataDir}/version-2.aside-${run}`);
-    const done = stdout.trim() === "empty" && (isAside || args.to === "target");
-    return { done, found: stdout.trim() };
+    const found = await observeBackup(host, { ...args, run });
+    return { done: found === "empty", found };
   },
   async apply(work) {
+    const { host, args, run } = work;
     await refuseRunning(work);
-    await work.host.script(SET_ASIDE, [...foldersOf(work.args), work.run]);
+    const startsOver = await hasBackup(host, { ...args, run });
+    await refuseWrites(work, startsOver ? await seedOf(work) : args.unchangedSince);
+    await backUp(host, { ...args, run });
+    await keepDown(host, { ...args, alone: args.alone ?? false });
   },
   async undo(work) {
-    await refuseRunning(work);
-    await keepOnlyCopy(work);
-    await work.host.script(PUT_BACK, [...foldersOf(work.args), work.run]);
+    const { host, args, run } = work;
+    if (await hasBackup(host, { ...args, run })) {
+      await refuseRunning(work);
+      await keepOnlyCopy(work);
+      await refuseWrites(work, await seedOf(work));
+      await restore(host, { ...args, run });
+    }
+    if (await staysDisabled(work)) await keepDown(host, { ...args, alone: args.alone ?? false });
+    else await letStart(host, args);
   },
 });
+
+/** Only a server that serves others, and a target that has never been open, are enabled again. */
+async function staysDisabled({ host, args, resultIfAny }: Work<Args>): Promise<boolean> {
+  if (args.servesOthers) return false;
+  if (args.to === "source" || resultIfAny(tail)) return true;
+  // The restored folder says what was there.
+  return exists(host, noLogIn(args.dataLogDir));
+}
+
+/**
+ * What a server that follows live began with. Only the firewall keeps clients out, and somebody may have removed its
+ * rule. Undefined from the cutover on: `undo-guard.ts` takes over.
+ */
+async function seedOf({ host, args, resultIfAny }: Work<Args>): Promise<Since | undefined> {
+  if (!args.follows || resultIfAny(tail)) return undefined;
+  const { snapshots } = await listFiles(host, args);
+  const first = parseFileName(snapshots[0]?.name ?? "");
+  return first && { zxid: first.zxid.toString(), follows: true };
+}
+
+async function refuseWrites({ host, args }: Work<Args>, since: Since | undefined): Promise<void> {
+  const changes = since && (await changesAfter(host, args, since));
+  if (!changes?.length) return;
+  throw new Refusal([
+    {
+      where: `${host.name}:${args.dataLogDir}/version-2`,
+      found: `writes of clients that the other ensemble does not have: ${formatChanges(changes)}`,
+      expected: "none, since these files are about to be replaced",
+      next: "They stay as they are. Run pulumi preview: it says how to go on.",
+    },
+  ]);
+}
 
 /** Once the tail is copied, this server has all the data. If the other side cannot serve, this may be the only copy. */
 async function keepOnlyCopy(work: Work<Args>): Promise<void> {
@@ -78,10 +143,6 @@ async function refuseRunning({ world, host, args: { clientPort } }: Work<Args>):
   ]);
 }
 
-function foldersOf({ dataDir, dataLogDir }: Folders): string[] {
-  return [dataDir, dataLogDir];
-}
-
 /** Looks at the files themselves, because a run that started over may have emptied the folders since. */
 async function isComplete({ host, args, resultIfAny }: Work<Args>): Promise<boolean> {
   const [handedOver, brought] = [resultIfAny(handOver), resultIfAny(tail)];
@@ -93,35 +154,3 @@ async function isComplete({ host, args, resultIfAny }: Work<Args>): Promise<bool
   const there = await Promise.all(files.map((path) => exists(host, path)));
   return !there.includes(false);
 }
-
-const FOLDERS_EMPTY = `
-for dir in "$1" "$2"; do
-  # A server that was never started has none yet.
-  [ -d "$dir/version-2" ] || { echo "no $dir/version-2"; exit 0; }
-  [ -z "$(ls -A "$dir/version-2" 2>/dev/null)" ] || { echo "files in $dir/version-2"; exit 0; }
-done
-echo empty`;
-
-/** Moves version-2 within its own file system, so that it is instant and nothing is copied. $1 $2 folders $3 run. */
-const SET_ASIDE = `
-set -e
-for dir in "$1" "$2"; do
-  if [ -d "$dir/version-2" ] && ! [ -e "$dir/version-2.aside-$3" ]; then
-    mv "$dir/version-2" "$dir/version-2.aside-$3"
-  fi
-  rm -rf "$dir/version-2"
-  mkdir -p "$dir/version-2"
-  chown --reference="$dir" "$dir/version-2"
-  chmod 0750 "$dir/version-2"
-  sync "$dir"
-done`;
-
-const PUT_BACK = `
-set -e
-for dir in "$1" "$2"; do
-  if [ -d "$dir/version-2.aside-$3" ]; then
-    rm -rf "$dir/version-2"
-    mv "$dir/version-2.aside-$3" "$dir/version-2"
-    sync "$dir"
-  fi
-done`;

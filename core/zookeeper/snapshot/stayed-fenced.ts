@@ -8,24 +8,28 @@ import type { ActiveSide } from "../../engine/operation";
 import type { Step } from "../../engine/step";
 import { defineStep } from "../../step-kind";
 import { highestZxid } from "../ask";
+import { keepDownByHand } from "../keep-down";
 import { askEverywhere } from "../service/stopped";
 import { endpointsOf, sayServers, type Ensemble, type Side } from "../side";
 import { saySupervisors } from "../supervisor";
 
 interface Args extends Ensemble {
-  /** Set on the way to the source: the command that stops a server that was started since. */
-  readonly stopAgain?: string;
+  /** The side that we move to. Absent in journals of earlier releases, like the rest. */
+  readonly to?: ActiveSide;
+  /** For the advice: how to stop and disable a server that was started since. */
+  readonly stop?: string;
+  readonly dataLogDir?: string;
 }
 
 /**
- * @param to the side that we move to. After a move to the target we can still go back, which keeps what was written
+ * @param to the side that we move to
  * @param until the step after which no consumer points to `left` any more
  */
 export function stayedFencedStep(left: Side, to: ActiveSide, until: string | undefined): Step {
-  const { servers, clientPort, stop } = left;
+  const { servers, clientPort, stop, dataLogDir } = left;
   return stayedFenced.step({
     host: servers[0]?.name ?? "ops",
-    args: { servers, clientPort, ...(to === "source" ? { stopAgain: stop } : {}) },
+    args: { servers, clientPort, to, stop, dataLogDir },
     says: `the ${to === "target" ? "old" : "new"} ensemble does not serve`,
     holdsUntil: until,
   });
@@ -45,16 +49,20 @@ export const stayedFenced = defineStep<Args>({
     return { done: zxid === undefined, found };
   },
   async apply({ world, args }) {
-    const { stopAgain } = args;
     const supervisors = await saySupervisors(world, args);
+    const undo =
+      "If no consumer was repointed yet and nobody has used the target, set active: source and run pulumi up instead: " +
+      "the source then goes on with all of it.";
     throw new UserError(
-      `${sayServers(args)}: found the ensemble serving, expected it stopped since the fence: its ` +
-        `servers were given back their myid, by hand or by what writes their configuration. ${supervisors}` +
-        "Consumers may have written there what the side that is joined does not have. " +
-        (stopAgain === undefined
-          ? "Go back with active: source and pulumi up, which keeps all of it; then move again."
-          : "The way back had taken its data before that: what was written there since stays in the files on those hosts, and " +
-            `is not on the source. Stop it again, on each of them: ${stopAgain}; then run the same command again.`),
+      `${sayServers(args)}: found the ensemble serving, expected it stopped since the fence: somebody has enabled its ` +
+        `servers again. ${supervisors}${stopAgainByHand(args)} What clients have written there since is not on the ` +
+        `${args.to ?? "other side"}. It stays in the files on those hosts.${args.to === "target" ? ` ${undo}` : ""}`,
     );
   },
 });
+
+/** What to do about an ensemble that was left, and serves again. */
+export function stopAgainByHand({ stop, dataLogDir }: Pick<Args, "stop" | "dataLogDir">): string {
+  const how = stop && dataLogDir ? `: ${keepDownByHand(dataLogDir)}; ${stop}` : "";
+  return `Stop it again, on each of its hosts${how}; then run the same command again.`;
+}

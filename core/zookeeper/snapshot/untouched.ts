@@ -8,26 +8,10 @@ import type { Run } from "../../engine/journal";
 import type { World } from "../../transports/contract";
 import { highestZxid } from "../ask";
 import type { Ensemble } from "../side";
-import { changesAfter } from "./changes-after";
-import type { Folders } from "./judge-files";
 import { keepSessions } from "../live/kept-sessions";
 import { redirect } from "../live/redirect";
 import { switchOver } from "../live/switch-over";
 import { prove } from "./prove";
-import { tail } from "./tail";
-
-/**
- * Finds what was written on the server whose files a move has copied, after the copy: the types of the transactions.
- * Opened and closed sessions do not count. Undefined if that cannot be determined.
- */
-export async function changesSince(
-  world: World,
-  run: Run,
-  folders: Folders,
-): Promise<readonly string[] | undefined> {
-  const from = (tail.argsIn(run.plan) ?? switchOver.argsIn(run.plan))?.from;
-  return from === undefined ? undefined : changesAfter(world.host(from), folders, tail.resultIn(run)?.end);
-}
 
 /** @param move the one that brought the data there */
 export async function touchedSince(

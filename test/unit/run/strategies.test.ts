@@ -1,7 +1,8 @@
 /** What each strategy allows, and what `auto` chooses. */
+import { HostUnreachable, Refusal } from "../../../core/engine/errors";
 import { StepFailed } from "../../../core/engine/execute";
 import { likeBefore } from "../../../core/run/migration/strategies/choose-strategy";
-import { TakenBack } from "../../../core/run/migration/guard";
+import { TakenBack, WayBackRefused } from "../../../core/run/migration/guard";
 import { migrationSchema } from "../../../core/run/migration/schema";
 import { sketchMove } from "../../../core/run/migration/plan/sketch";
 import { strategyOf, targetStartsWithData } from "../../../core/run/migration/strategies/kinds";
@@ -33,13 +34,37 @@ test.each([
   expect(likeBefore(asking(asked), runWith({ plan: planBy(there) })).strategy).toBe(back);
 });
 
-test("auto tries again by snapshot only if following has failed before the fence", () => {
-  const retry = ({ asked = "auto", planned = "live", kind = followOrigin.kind, hadFenced = false }) => {
-    const cause = new StepFailed(step("one", { kind }), "failed");
-    const error = new TakenBack({ cause, leftOvers: [], fenced: [], hadFenced });
+describe("auto after a failure", () => {
+  const impossible = new Refusal([{ where: "zk-old2", found: "no firewall", expected: "one", next: "" }]);
+  const lost = new HostUnreachable("zk-new2", "connection lost", "");
+  const retry = ({
+    asked = "auto",
+    planned = "live",
+    kind = followOrigin.kind,
+    hadFenced = false,
+    reason = impossible as Error,
+    Failed = WayBackRefused as typeof TakenBack,
+  }) => {
+    const cause = new StepFailed(step("one", { kind }), "failed", { cause: reason });
+    const error = new Failed({ cause, leftOvers: [], fenced: [], hadFenced });
     return strategyOf(asking(asked)).choose?.afterFailure(planBy(planned), error)?.strategy;
   };
-  expect(retry({})).toBe("snapshot");
-  for (const other of [{ asked: "live" }, { planned: "snapshot" }, { kind: "zk.stop" }, { hadFenced: true }])
-    expect(retry(other)).toBeUndefined();
+
+  test.each([lost, impossible])("never turns a live move forward into one by snapshot: %s", (reason) => {
+    expect(retry({ Failed: TakenBack, kind: "zk.handOver", reason })).toBeUndefined();
+  });
+
+  test("goes on with a rollback by snapshot only if following is impossible, before the fence", () => {
+    expect(retry({})).toBe("snapshot");
+    const others = [{ asked: "live" }, { planned: "snapshot" }, { kind: "zk.stop" }, { hadFenced: true }];
+    for (const other of [...others, { reason: lost }]) expect(retry(other)).toBeUndefined();
+  });
+
+  test("says so in the preview of a live rollback", () => {
+    const { choose } = strategyOf(asking("auto"));
+    expect(choose?.warnOf(sketchMove(asking("live"), "source"))).toEqual([
+      expect.stringContaining("by snapshot"),
+    ]);
+    expect(choose?.warnOf(planBy("live"))).toEqual([]);
+  });
 });

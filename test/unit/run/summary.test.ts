@@ -31,7 +31,7 @@ test("a preview of two consumers fits on a screen, and tells who waits from whic
   expect(text).toMatchInlineSnapshot(`
    "PREVIEW       can be carried out; nothing was changed
    Move          zk-old1, zk-old2, zk-old3 to zk-new1, zk-new2, zk-new3
-   WRITES PAUSE  from step 18 to step 38
+   WRITES PAUSE  from step 18 to step 39
    clickhouse    SELECTs fail while the replicas restart, one after the other
    stats         SELECTs fail while the replicas restart, one after the other
    Edits         ck1, ck2 /etc/clickhouse-server/metrika.xml; ck3 /etc/clickhouse-server/metrika.xml

@@ -2,7 +2,7 @@
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { parseFileName } from "../../../core/zookeeper/files/file-name";
+import { NO_LOG, parseFileName } from "../../../core/zookeeper/files/file-name";
 import { isKeptDown, keepDown, letStart, letStartByHand } from "../../../core/zookeeper/keep-down";
 import { shellHost } from "../shell";
 
@@ -26,7 +26,7 @@ test("a member's myid is renamed, says what to do, and comes back as it was", as
   await keepDown(host, folders);
   await keepDown(host, folders);
   expect(await isKeptDown(host, folders)).toBe(true);
-  expect(names()).toEqual(["myid.stopped-by-pulumi-zookeeper.rename-to-myid-to-start", "version-2"]);
+  expect(names()).toEqual(["myid.stopped-by-pulumi-zookeeper.rename-to-myid-to-start", "version-2", NO_LOG]);
   await letStart(host, folders);
   await letStart(host, folders);
   expect(await isKeptDown(host, folders)).toBe(false);
@@ -68,10 +68,10 @@ test("a disk that takes no change is no error, and is told", async () => {
   expect(await isKeptDown(full, folders)).toBe(false);
 });
 
-test("a myid that somebody has written since is kept, and tells that the server may have run", async () => {
+test("a myid that somebody has written since is kept, and does not enable the server", async () => {
   await keepDown(host, folders);
   writeFileSync(myid, "3\n");
-  expect(await isKeptDown(host, folders)).toBe(false);
+  expect(await isKeptDown(host, folders)).toBe(true);
   await letStart(host, folders);
   expect(names()).toEqual(["myid", "version-2"]);
   expect(readFileSync(myid, "utf8")).toBe("3\n");

@@ -2,30 +2,35 @@
 import type { Complaint } from "../../../engine/errors";
 import { checkMembers } from "../../../zookeeper/check-members";
 import { checkConfigsKnown, checkVisible } from "../../../zookeeper/check-visible";
+import { parseFileName } from "../../../zookeeper/files/file-name";
+import type { EnsembleFacts } from "../../../zookeeper/observe";
 import { sideOfManaged } from "../../../zookeeper/side";
 import { checkNoClients, checkNoZnodes } from "../../../zookeeper/snapshot/check-unused";
-import { setAside } from "../../../zookeeper/snapshot/set-aside";
+import { handOver } from "../../../zookeeper/snapshot/hand-over";
 import type { Context } from "../context";
 import type { History } from "../decide/history";
 import { strategyOf } from "../strategies/kinds";
 import type { Ensembles, ForwardFacts } from "../strategies/strategy";
+import { checkReplaced } from "./left-behind";
 
 /** @param clients the addresses of the consumers and their writers */
 export async function checkBeforeMove(
-  { world, desired, history }: Context,
+  context: Context,
   ensembles: Ensembles,
   clients: ForwardFacts["clients"],
 ): Promise<Complaint[]> {
+  const { world, desired, history } = context;
   const { clientPort } = desired.source;
   const target = sideOfManaged(desired.target);
   const replaces = strategyOf(desired).movesAll;
-  const isOurs = hasFilledTarget(history);
+  const isOurs = holdsOurCopy(history, ensembles.target);
   const complaints = await Promise.all([
     checkVisible(world, ensembles.source, clientPort),
     checkMembers(world, ensembles.source, { side: "source", clientPort }),
     checkStoppable({ world, desired }, ensembles, "target"),
     replaces ? checkNoClients(world, { ...target, ...ensembles.target }, isOurs ? clients : new Set()) : [],
     replaces && !isOurs ? checkNoZnodes(world, target, ensembles.target) : [],
+    replaces && isOurs ? checkReplaced(context, "target") : [],
   ]);
   return [...checkConfigsKnown(ensembles.source), ...complaints.flat()];
 }
@@ -50,7 +55,15 @@ async function checkStoppable(
   return complaints.flat();
 }
 
-/** Whether the target's files may be those of an earlier move. Then only writes since that move are somebody else's. */
-function hasFilledTarget({ runs }: History): boolean {
-  return runs.some(({ plan }) => setAside.argsIn(plan)?.to === "target");
+/**
+ * Whether the target's files may be those of an earlier move. Then only writes since that move are somebody else's. A move
+ * that was undone has restored what was there, and a target that was installed anew has only lower zxids.
+ */
+function holdsOurCopy({ pendingMove, lastMoveTo }: History, { servers }: EnsembleFacts): boolean {
+  if (pendingMove) return true;
+  const copied = handOver.resultIn(lastMoveTo("target"))?.zxid;
+  const snapshots = servers.flatMap(({ seen }) => seen?.snapshots ?? []);
+  return (
+    copied !== undefined && snapshots.some(({ name }) => (parseFileName(name)?.zxid ?? -1n) >= BigInt(copied))
+  );
 }

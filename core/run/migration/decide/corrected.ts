@@ -19,7 +19,7 @@ import { possibleSteps, stepsBeside } from "../plan/possible-steps";
 import { sketchOperation } from "../plan/sketch";
 
 /** Names of step arguments that say how something is done, in the user's own words. */
-const HOW = ["start", "stop", "restart", "stopAgain", "command", "undo", "shell", "user", "timeoutSeconds"];
+const HOW = ["start", "stop", "restart", "command", "undo", "shell", "user", "timeoutSeconds"];
 /** The part of such an argument that was found out on the hosts: which meta servers a shell may ask. */
 const FOUND = "metas";
 

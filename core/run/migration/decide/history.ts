@@ -71,6 +71,7 @@ export function readHistory(runs: readonly Run[]): History {
   const isUndoable =
     active === "target" &&
     moves.at(-1) === moved &&
+    !moved?.kept &&
     !repointedSince.some((run) => isToTarget(run) && (isDone(run) || isPastReturn(run)));
   return {
     active,

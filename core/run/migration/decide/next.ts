@@ -16,6 +16,8 @@ import { isTakenBackButForFolders, readHistory } from "./history";
 export interface Wish {
   readonly active: ActiveSide;
   readonly finalized: boolean;
+  /** @default false */
+  readonly acceptDataLoss?: boolean;
   /** Names of the consumers. */
   readonly consumers: readonly string[];
   /** Whether the user still asks for a run that was begun. If not, it is taken back and planned again. */
@@ -98,7 +100,9 @@ type Settling = Extract<Act, { readonly run: RunOf<Move> }>;
 function settle(run: RunOf<Move>, wish: Wish): Settling {
   const isWanted = run.plan.operation.to === wish.active && !run.takingBack && wish.isStillWanted(run);
   // After its point of no return, a move can only be finished. The way back is then a separate move.
-  if (isWanted || isPastReturn(run)) return { kind: "resume", run };
+  // If only the writes of clients keep it from being undone, the user may give them up.
+  if (isWanted || isPastReturn(wish.acceptDataLoss ? { ...run, kept: false } : run))
+    return { kind: "resume", run };
   return { kind: isTakenBackButForFolders(run) ? "tidy" : "take back", run };
 }
 

@@ -7,6 +7,7 @@ export function wishOf(desired: MigrationDesired): Wish {
   return {
     active: desired.active,
     finalized: desired.finalized,
+    acceptDataLoss: desired.acceptDataLoss,
     consumers: desired.consumers.map(({ name }) => name),
     isStillWanted: ({ plan }) => plan.choices === fingerprintOf(desired, plan.operation),
   };

@@ -1,7 +1,8 @@
-/** Removes the old ensemble's data from one of its hosts, if the user asked for it. Nobody goes back to it any more. */
+/** Removes the old ensemble's data from one of its hosts, if the user asked for it. The server stays disabled. */
 import { UserError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { defineStep } from "../../../step-kind";
+import { NO_LOG } from "../../../zookeeper/files/file-name";
 import { observeStopped, PATIENCE_MS } from "../../../zookeeper/service/stopped";
 import type { Side } from "../../../zookeeper/side";
 
@@ -20,17 +21,33 @@ export function cleanSourceStep({ dataDir, dataLogDir, clientPort }: Side, host:
 export const cleanSource = defineStep<Args>({
   kind: "zk.cleanSource",
   async look({ host, args }) {
-    const { stdout } = await host.script(LEFT, [args.dataDir, args.dataLogDir]);
+    const { stdout } = await host.script(`${DATA}\ndata -print`, [args.dataDir, args.dataLogDir]);
     return { done: stdout.trim() === "", found: stdout.trim() || "no data" };
   },
   async apply({ world, host, args }) {
     const { done, found } = await observeStopped(world, { host, port: args.clientPort }, PATIENCE_MS.preview);
-    if (!done) throw new UserError(`${host.name}: a server still runs (${found}). Stop it first.`);
-    await host.script(CLEAN, [args.dataDir, args.dataLogDir]);
+    if (!done) {
+      throw new UserError(
+        `${host.name}: somebody has started the server again (${found}). Nothing was removed there. Run pulumi up again: it checks for new writes first.`,
+      );
+    }
+    await host.script(`${DATA}\ndata -exec rm -rf {} +`, [args.dataDir, args.dataLogDir]);
   },
 });
 
-const LEFT = 'find "$1" "$2" -maxdepth 1 -name "version-2*" 2>/dev/null; true';
-
-const CLEAN = `
-find "$1" "$2" -maxdepth 1 -name 'version-2*' -exec rm -rf {} +`;
+/**
+ * $1 dataDir $2 dataLogDir, which may be symbolic links. `data ACTION` applies an action of `find` to all that is to be
+ * removed. That is every version-2 and its backups, except the file that disables the server and its folder.
+ */
+const DATA = `
+set -e
+data() {
+  for dir in "$data_dir" "$log_dir"; do
+    [ -d "$dir" ] || continue
+    find -H "$dir" -mindepth 1 -maxdepth 1 -name 'version-2?*' "$@"
+    [ -d "$dir/version-2" ] || continue
+    find -H "$dir/version-2" -mindepth 1 -maxdepth 1 ! -name ${NO_LOG} "$@"
+    [ -e "$dir/version-2/${NO_LOG}" ] || mountpoint -q "$dir/version-2" || find "$dir/version-2" -maxdepth 0 "$@"
+  done
+}
+data_dir=$1 log_dir=$2`;

@@ -10,6 +10,7 @@ import { clientLimitOf, readClientLimit } from "../../../zookeeper/config-files"
 import { countZnodes } from "../../../zookeeper/observe";
 import type { Side } from "../../../zookeeper/side";
 import { addressesOf } from "../../../zookeeper/side";
+import { warnOfManaged } from "../checks/managed";
 import type { Context } from "../context";
 import type { MigrationDesired } from "../desired";
 import type { Chosen } from "../strategies/choose-strategy";
@@ -52,6 +53,8 @@ export async function reviewForward(
       ...(instead === undefined ? [] : [`by snapshot, with a longer pause than live, because of ${instead}`]),
       ...warnOfClientLimit(facts, desired),
       ...(source.servers.length === 1 && target.servers.length > 1 ? [NEEDS_TARGET] : []),
+      ...warnOfSharedSource(desired),
+      ...(await warnOfManaged(context.world, facts, !leavesRunning(desired))),
     ],
     files: Object.assign({}, ...consumers.map(({ files }) => files)) as Record<string, string>,
     steps: describeSteps(plan),
@@ -61,6 +64,20 @@ export async function reviewForward(
 /** See `journal/quorum.ts`. */
 const NEEDS_TARGET =
   "a rollback needs hosts of the target too: the single old host is no majority for the journal";
+
+/** What other arguments cannot do if the whole ensemble is copied, and the source goes on serving others. */
+function warnOfSharedSource(desired: MigrationDesired): string[] {
+  if (!strategyOf(desired).movesAll || !leavesRunning(desired)) return [];
+  const rollBack =
+    "onFailure: rollBack stops the source to copy the data back. It does not while other clients are connected or have " +
+    "written there: the consumers then stay fenced";
+  return [
+    ...(desired.onFailure === "rollBack" ? [rollBack] : []),
+    ...(desired.cleanUpSource
+      ? ["cleanUpSource will be refused, since other clients go on using the source"]
+      : []),
+  ];
+}
 
 /** If the new limit is lower, clients that share an address and had enough connections before would be refused. */
 function warnOfClientLimit({ ensemble }: ForwardFacts, { target }: MigrationDesired): string[] {

@@ -18,7 +18,7 @@ export async function chooseForward(
 ): Promise<Chosen> {
   const { choose } = strategyOf(desired);
   if (!choose) return { desired };
-  const { strategy, instead } = await choose.forward({ world, desired }, facts);
+  const { strategy, instead } = await choose.forward({ world, desired }, facts, desired.reviewed);
   return { desired: { ...desired, strategy }, instead };
 }
 

@@ -8,16 +8,16 @@ import type { Complaint } from "../../../engine/errors";
 import type { Run } from "../../../engine/journal";
 import type { EnsembleFacts } from "../../../zookeeper/observe";
 import type { Side } from "../../../zookeeper/side";
-import { sayServers, sideOfManaged } from "../../../zookeeper/side";
+import { sideOfManaged } from "../../../zookeeper/side";
 import { handOver } from "../../../zookeeper/snapshot/hand-over";
 import type { MoveDesired } from "../../../zookeeper/snapshot/move";
 import type { OriginChoice } from "../../../zookeeper/snapshot/observe";
 import { chooseAnyhow, foreignClients } from "../../../zookeeper/snapshot/observe";
 import { planMove, planOwnFiles } from "../../../zookeeper/snapshot/plan";
 import { tail } from "../../../zookeeper/snapshot/tail";
-import { changesSince } from "../../../zookeeper/snapshot/untouched";
 import { observeClients } from "../../consumers/consumers";
 import { complainForeign, complainQuorum } from "../checks/complain-move";
+import { checkReplaced, lastCopied, stopsOrigin } from "../checks/left-behind";
 import type { Context } from "../context";
 import type { MigrationDesired } from "../desired";
 import { withFlags, withLimitsThen } from "../sides";
@@ -40,6 +40,9 @@ export async function observeSnapshotBack(
   const hosts = {
     reachableOrigin: reachable(ensembles.target),
     reachableDestination: reachable(ensembles.source),
+    runningDestination: ensembles.source.servers.flatMap(({ server, seen }) =>
+      seen?.pid === undefined ? [] : [server],
+    ),
   };
   const clients = await observeClients(world, desired, target);
   const foreign = foreignClients(ensembles.target, clients);
@@ -47,19 +50,21 @@ export async function observeSnapshotBack(
     complaints: [
       ...sayWhatIsLost(choice, desired, forward),
       ...complainQuorum(source, hosts.reachableDestination),
-      ...(await complainMovedOn(context, source, ensembles.source)),
+      ...(await checkSourceClients(context, source, ensembles.source)),
+      ...(await checkReplaced(context, "source")),
       ...complainForeign(desired, foreign, "target"),
     ],
     source,
     plan(move) {
       const { origin } = choice;
-      if (!origin) return planOwnFiles(moveDesiredOf(move, follows), hosts);
+      const wanted = {
+        ...moveDesiredOf({ ...move, clients }, follows),
+        destinationServesOthers: !stopsOrigin(forward),
+      };
+      if (!origin) return planOwnFiles(wanted, hosts);
       const foldOn = { server: origin.from, side: target };
-      return planMove(moveDesiredOf({ ...move, clients }, follows), {
-        ...origin,
-        ...hosts,
-        foldOn,
-      });
+      const destinationUnchangedSince = acceptDataLoss ? undefined : lastCopied(history, "source");
+      return planMove(wanted, { ...origin, ...hosts, foldOn, destinationUnchangedSince });
     },
   };
 }
@@ -76,6 +81,7 @@ export function moveDesiredOf(move: DataMove, follows: boolean): MoveDesired {
     consumersGoOver,
     acceptDataLoss: desired.acceptDataLoss,
     follows,
+    destinationServesOthers: operation.to === "source" && desired.fence === "consumersOnly",
     consumersAt: desired.acceptForeignClients ? [...(clients?.keys() ?? [])] : undefined,
   };
 }
@@ -104,34 +110,23 @@ function sayWhatIsLost(
 }
 
 /**
- * With the fence `consumersOnly`, the source kept serving others. The way back would overwrite what they wrote there
- * since.
+ * The rollback stops the source, so its other clients are cut off. `acceptForeignClients` alone does not accept that: it
+ * is needed for the clients of the target.
  */
-async function complainMovedOn(
-  { world, desired, history }: Context,
+async function checkSourceClients(
+  { world, desired }: Context,
   source: Side,
   facts: EnsembleFacts,
 ): Promise<Complaint[]> {
+  if (desired.acceptForeignClients && desired.acceptDataLoss) return [];
   if (!facts.servers.some(({ seen }) => seen?.answer.kind === "serving")) return [];
   const foreign = foreignClients(facts, await observeClients(world, desired, source));
-  const complaints = complainForeign({ ...desired, fence: "stopSource" }, foreign);
-  if (desired.acceptDataLoss) return complaints;
-  const forward = history.lastMoveTo("target");
-  const changes = forward && (await changesSince(world, forward, source));
-  if (changes?.length === 0) return complaints;
-  return [
-    ...complaints,
-    {
-      where: sayServers(source),
-      found: changes
-        ? `${changes.join(", ")} in the source's logs since the fence: it went on serving others`
-        : "a source that serves, and nothing that tells whether it was written to since the fence",
-      expected: "a source as it was left at the fence: the way back lays the target's data over it",
-      next:
-        "Move those clients' data away first. Or set acceptDataLoss: true, and run pulumi up: what they wrote is then lost to " +
-        "them, and stays in version-2.aside-… on the source's hosts.",
-    },
-  ];
+  return complainForeign({ acceptForeignClients: false, fence: "stopSource" }, foreign).map((complaint) => ({
+    ...complaint,
+    next:
+      "Find out whose it is, and end it for the time of the rollback. To cut it off, and to give up whatever it has " +
+      "written since the move, set both acceptForeignClients: true and acceptDataLoss: true, and run pulumi up.",
+  }));
 }
 
 function reachable(facts: EnsembleFacts) {

@@ -59,14 +59,20 @@ export interface Strategy {
 }
 
 export interface Choose {
-  /** The strategy for a move forward from the source as it was found. */
+  /**
+   * The strategy for a move forward from the source as it was found.
+   * @param reviewed what it has chosen in the preview
+   */
   forward(
     context: Pick<Context, "world" | "desired">,
     facts: ForwardFacts,
+    reviewed?: string,
   ): Promise<{ readonly strategy: StrategyArgument; readonly instead?: string }>;
   /** The strategy that has made this plan. */
   asIn(plan: Plan): StrategyArgument;
-  /** The strategy to try after this plan has failed, if any, and what the user is told. */
+  /** What a preview says if {@link afterFailure} may replace this plan. */
+  warnOf(plan: Plan): string[];
+  /** The strategy to try after this rollback has failed, if any, and what the user is told. A move forward stops. */
   afterFailure(
     plan: Plan,
     error: unknown,

@@ -35,11 +35,11 @@ test("a stopped server does not serve, and neither does one whose host is gone",
   expect(await handler.look(contextOf(step, hosts))).toEqual({ done: true, found: "does not serve" });
 });
 
-test("on the way to the target, the way back keeps what was written; so say journals of earlier versions", async () => {
+test("on the way to the target, it is stopped again; going back keeps all only while the target is unused", async () => {
   const forward = await message(stayedFencedStep(left, "target", undefined));
   expect(forward).toContain("zk-new1, zk-new2, zk-new3: found the ensemble serving");
-  expect(forward).toContain("Go back with active: source and pulumi up, which keeps all of it");
-  expect(forward).not.toContain("Stop it again");
+  expect(forward).toContain("Stop it again");
+  expect(forward).toContain("nobody has used the target, set active: source");
 });
 
 test("a server that a supervisor runs is told with the command that stops it for good", async () => {
@@ -49,15 +49,15 @@ test("a server that a supervisor runs is told with the command that stops it for
     "systemd (zk.service, Restart=always)\nsystemctl stop zk\nsystemctl start zk\n";
   const applied = handler.apply(contextOf(stayedFencedStep(left, "target", undefined), hosts));
   await expect(applied).rejects.toThrow(
-    "zk-new2 is run by systemd (zk.service, Restart=always): stop it by systemctl stop zk. Consumers may",
+    "zk-new2 is run by systemd (zk.service, Restart=always): stop it by systemctl stop zk. Stop it again",
   );
 });
 
 test("on the way to the source it is stopped again, and what was written stays in its files", async () => {
   const back = await message(stayedFencedStep(left, "source", undefined));
-  expect(back).toContain("stays in the files on those hosts, and is not on the source");
+  expect(back).toContain("is not on the source. It stays in the files on those hosts");
   expect(back).toContain(
-    "Stop it again, on each of them: systemctl stop zookeeper; then run the same command",
+    "Stop it again, on each of its hosts: echo disabled-by-pulumi-zookeeper >/opt/zookeeper/log/version-2/log.7fffffffffffffff; systemctl stop zookeeper; then run the same command",
   );
-  expect(back).not.toContain("Go back");
+  expect(back).not.toContain("active: source");
 });

@@ -1,0 +1,86 @@
+/**
+ * Backs up the `version-2` folders of a stopped server, and restores them. Both rename, so they are instant and need no
+ * space. A folder that is replaced is deleted only if it has no transaction log: then no server has taken a write in it.
+ */
+import type { HostAccess } from "../../transports/contract";
+import { NO_LOG } from "../files/file-name";
+import type { Folders } from "./judge-files";
+
+export interface Backup extends Folders {
+  /** The run that makes it. The folders are called `version-2.aside-RUN`. */
+  readonly run: string;
+}
+
+/** Leaves empty folders. If the run has a backup already, that one stays. */
+export async function backUp(host: HostAccess, backup: Backup): Promise<void> {
+  await host.script(BACK_UP, argsOf(backup));
+}
+
+/** Does nothing if there is no backup. */
+export async function restore(host: HostAccess, backup: Backup): Promise<void> {
+  await host.script(RESTORE, argsOf(backup));
+}
+
+/** Whether there is a backup that was not restored. Then `version-2` does not hold the server's own data. */
+export async function hasBackup(host: HostAccess, backup: Backup): Promise<boolean> {
+  const { stdout } = await host.script(HAS_BACKUP, argsOf(backup));
+  return stdout.trim() === "backup";
+}
+
+/** @returns `empty` if the folders are as {@link backUp} leaves them, or else what was found */
+export async function observeBackup(host: HostAccess, backup: Backup): Promise<string> {
+  return (await host.script(OBSERVE, argsOf(backup))).stdout.trim();
+}
+
+function argsOf({ dataDir, dataLogDir, run }: Backup): string[] {
+  return [dataDir, dataLogDir, `version-2.aside-${run}`];
+}
+
+/** In all scripts: $1 dataDir $2 dataLogDir $3 the name of the backup. */
+const HAS_BACKUP = '! { [ -d "$1/$3" ] || [ -d "$2/$3" ]; } || echo backup';
+
+const OBSERVE = `
+for dir in "$1" "$2"; do
+  [ -d "$dir/$3" ] || { echo "no $dir/$3"; exit 0; }
+  [ -d "$dir/version-2" ] || { echo "no $dir/version-2"; exit 0; }
+  [ -z "$(ls -A "$dir/version-2" | grep -vxF ${NO_LOG})" ] || { echo "files in $dir/version-2"; exit 0; }
+done
+echo empty`;
+
+/**
+ * `retire DIR` takes version-2 away. It is kept as `version-2.aside-RUN.N` if there are logs. dataLogDir always comes
+ * last, so a run that is killed in between finds the same logs and the same number.
+ */
+const RETIRE = `
+logs=$2 backup=$3
+retire() {
+  n=1
+  while [ -e "$logs/$backup.$n" ]; do n=$((n + 1)); done
+  if [ -d "$1/version-2" ] && ! [ -e "$1/$backup.$n" ] &&
+    ls "$logs/version-2" 2>/dev/null | grep -vxF ${NO_LOG} | grep -q '^log\\.'; then
+    mv "$1/version-2" "$1/$backup.$n"
+  fi
+  rm -rf "$1/version-2"
+}`;
+
+const BACK_UP = `
+set -e
+${RETIRE}
+create() { mkdir -p "$1/version-2"; chown --reference="$1" "$1/version-2"; chmod 0750 "$1/version-2"; }
+for dir in "$1" "$2"; do
+  # A server that was never started has none yet.
+  [ -d "$dir/version-2" ] || create "$dir"
+  if [ -e "$dir/$backup" ]; then retire "$dir"; else mv "$dir/version-2" "$dir/$backup"; fi
+  create "$dir"
+  sync "$dir"
+done`;
+
+const RESTORE = `
+set -e
+${RETIRE}
+for dir in "$1" "$2"; do
+  [ -d "$dir/$backup" ] || continue
+  retire "$dir"
+  mv "$dir/$backup" "$dir/version-2"
+  sync "$dir"
+done`;

@@ -1,0 +1,86 @@
+/**
+ * Keeps an undo from losing what clients have written on the destination.
+ *
+ * Once the destination is open, any client that knows its addresses can write there, declared or not. An undo, or a run
+ * that starts over, would replace that data. So both begin here: stop the destination, and only then read its logs. If a
+ * client has written, the destination is started again, and the move is past its point of no return.
+ */
+import { ifReachable, UserError } from "../../engine/errors";
+import { CannotUndo } from "../../engine/execute";
+import type { Step } from "../../engine/step";
+import { defineStep, type Work } from "../../step-kind";
+import type { HostAccess } from "../../transports/contract";
+import { waitForLeader } from "../service/quorum";
+import { serviceOf, type Service } from "../service/service";
+import { disableAndStop } from "../service/start";
+import { startServer } from "../service/start-server";
+import { observeStopped } from "../service/stopped";
+import { quorumOf, sayServers, type Server } from "../side";
+import { changesAfter } from "./changes-after";
+import { changesInEnsemble, formatChanges } from "./ensemble-changes";
+import type { MoveDesired, MoveFacts } from "./move";
+import { tail } from "./tail";
+
+interface Args extends Service {
+  /** All servers of the destination. */
+  readonly servers: readonly Server[];
+  /** Those that the move starts. */
+  readonly started: readonly Server[];
+}
+
+/** Belongs into the stage that lets clients in. */
+export function undoGuardStep({ destination }: MoveDesired, { reachableDestination }: MoveFacts): Step {
+  return undoGuard.step({
+    host: reachableDestination[0]?.name ?? "ops",
+    args: { ...serviceOf(destination), servers: destination.servers, started: reachableDestination },
+    says: "from now on, an undo first checks for writes of clients",
+    undo: `stop ${sayServers({ servers: reachableDestination })}; go on only if no client has written there`,
+    guardsUndo: true,
+  });
+}
+
+export const undoGuard = defineStep<Args>({
+  kind: "zk.undoGuard",
+  id: "undo guard",
+  look: async () => ({ done: true, found: "nothing to do" }),
+  apply: async () => undefined,
+  async undo(work) {
+    const { world, args } = work;
+    const changes = await stopAndRead(work);
+    if (changes?.length === 0) return;
+    const where = sayServers({ servers: args.started });
+    if (!changes) {
+      throw new UserError(
+        `${where}: found too few servers that can be stopped and whose logs can be read; expected enough to know that no ` +
+          "client has written there. Nothing was undone. Bring the hosts back, and run the same command again. Or set " +
+          "acceptDataLoss: true and run pulumi up, to undo the move whatever was written there.",
+      );
+    }
+    await Promise.all(args.started.map(({ name }) => ifReachable(startServer(world.host(name), args))));
+    await waitForLeader(world, args);
+    throw new CannotUndo(
+      `${where}: clients have written there (${formatChanges(changes)}), so the move stays`,
+    );
+  },
+});
+
+/** @returns undefined if a write cannot be ruled out */
+async function stopAndRead({ world, args, result }: Work<Args>): Promise<readonly string[] | undefined> {
+  const hosts = args.started.map(({ name }) => world.host(name));
+  const alone = args.servers.length === 1;
+  const stop = async (host: HostAccess) => {
+    try {
+      await disableAndStop(host, { ...args, alone });
+      return (await observeStopped(world, { host, port: args.clientPort })).done;
+    } catch (error) {
+      if (error instanceof UserError) return false;
+      throw error;
+    }
+  };
+  const quorum = quorumOf(args);
+  const mayRun = (await Promise.all(hosts.map(stop))).filter((isStopped) => !isStopped);
+  if (mayRun.length >= quorum) return undefined;
+  return changesInEnsemble({ hosts, quorum }, (host) =>
+    changesAfter(host, args, { zxid: result(tail).zxid }),
+  );
+}

@@ -1,0 +1,84 @@
+/** A step whose undo decides whether anything may be undone. */
+import { UserError } from "../../../core/engine/errors";
+import { CannotUndo, execute, isPastReturn, takeBack } from "../../../core/engine/execute";
+import { describeTakingBack } from "../../../core/engine/plan-text";
+import type { Handlers } from "../../../core/engine/step";
+import { another, begin, handlers, MemoryStore, planOf, Settings, step } from "./scene";
+
+const plan = planOf(
+  [step("a", { lasting: true })],
+  [step("guard", { kind: "guard", guardsUndo: true })],
+  [step("b")],
+);
+let world: Settings;
+let store: MemoryStore;
+let verdict: Error | undefined;
+
+const guarded: Handlers<Settings> = {
+  ...handlers,
+  guard: {
+    ...handlers["set"]!,
+    async undo() {
+      world.note("undo", "guard");
+      if (verdict) throw verdict;
+    },
+  },
+};
+const next = (more = {}) => ({ ...another(world, store), handlers: guarded, ...more });
+const undo = (more = {}) => takeBack(store.runs[0]!, next(more));
+
+async function run(): Promise<void> {
+  await execute({ ...(await begin(plan, world, store)), handlers: guarded });
+}
+
+beforeEach(() => {
+  [world, store, verdict] = [new Settings(), new MemoryStore(), undefined];
+});
+
+test("is undone first, as the preview says", async () => {
+  await run();
+  expect(describeTakingBack(store.runs[0]!).map((line) => line.split(" ").at(-1))).toEqual([
+    "guard",
+    "b",
+    "a",
+  ]);
+  await undo();
+  expect(world.only("undo")).toEqual(["guard", "b", "a"]);
+});
+
+test("that finds something to lose leaves the run as it was, and past its point of no return", async () => {
+  await run();
+  const { results } = store.runs[0]!;
+  verdict = new UserError("cannot tell");
+  await expect(undo()).rejects.toThrow("cannot tell");
+  expect(store.runs[0]).toMatchObject({ takingBack: true, kept: false });
+
+  verdict = new CannotUndo("written");
+  await expect(undo()).rejects.toThrow("written");
+
+  expect(world.only("undo")).toEqual(["guard", "guard"]);
+  expect(store.runs[0]).toMatchObject({ outcome: "done", takingBack: false, rewound: false, results });
+  expect(isPastReturn(store.runs[0]!)).toBe(true);
+});
+
+test("keeps a run from starting over, which then goes on where it was", async () => {
+  world.failing.add("apply b");
+  await expect(run()).rejects.toThrow();
+  world.failing.clear();
+  world.values.delete("a");
+  verdict = new CannotUndo("written");
+
+  await expect(execute(next())).rejects.toThrow("written");
+  await execute(next());
+
+  expect(world.only("apply")).toEqual(["a", "guard", "b", "b"]);
+});
+
+test("gives way if the loss is accepted, and says what it has found", async () => {
+  await run();
+  verdict = new CannotUndo("written");
+  const execution = next({ acceptDataLoss: true });
+  await takeBack(store.runs[0]!, execution);
+  expect(store.runs[0]?.outcome).toBe("taken back");
+  expect(execution.said.join("\n")).toMatch(/acceptDataLoss.*written/);
+});
