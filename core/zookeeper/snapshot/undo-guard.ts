@@ -46,7 +46,9 @@ export const undoGuard = defineStep<Args>({
   apply: async () => undefined,
   async undo(work) {
     const { world, args } = work;
-    const changes = await stopAndRead(work);
+    // Without all the data, the destination was never opened.
+    const zxid = work.resultIfAny(tail)?.zxid;
+    const changes = zxid === undefined ? [] : await stopAndRead(work, zxid);
     if (changes?.length === 0) return;
     const where = sayServers({ servers: args.started });
     if (!changes) {
@@ -65,7 +67,10 @@ export const undoGuard = defineStep<Args>({
 });
 
 /** @returns undefined if a write cannot be ruled out */
-async function stopAndRead({ world, args, result }: Work<Args>): Promise<readonly string[] | undefined> {
+async function stopAndRead(
+  { world, args }: Work<Args>,
+  zxid: string,
+): Promise<readonly string[] | undefined> {
   const hosts = args.started.map(({ name }) => world.host(name));
   const alone = args.servers.length === 1;
   const stop = async (host: HostAccess) => {
@@ -80,7 +85,5 @@ async function stopAndRead({ world, args, result }: Work<Args>): Promise<readonl
   const quorum = quorumOf(args);
   const mayRun = (await Promise.all(hosts.map(stop))).filter((isStopped) => !isStopped);
   if (mayRun.length >= quorum) return undefined;
-  return changesInEnsemble({ hosts, quorum }, (host) =>
-    changesAfter(host, args, { zxid: result(tail).zxid }),
-  );
+  return changesInEnsemble({ hosts, quorum }, (host) => changesAfter(host, args, { zxid }));
 }

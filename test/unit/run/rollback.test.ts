@@ -58,7 +58,7 @@ test("after a rollback or standby is undone, the old servers still cannot start"
   await keepDown(start.host, server);
   await start.handler.apply(start.context);
   expect(await isKeptDown(start.host, server)).toBe(false);
-  const toUndo = steps.filter(({ undo, guardsUndo, kind }) => undo && !guardsUndo && kind !== "zk.closePort");
+  const toUndo = steps.filter(({ undo, kind }) => undo && kind !== "zk.closePort");
   for (const step of toUndo.reverse()) await handlers[step.kind]!.undo?.(contextOf(step, fake.world));
   expect(await isKeptDown(start.host, server)).toBe(true);
 });
