@@ -26,12 +26,12 @@ export function labArguments(inventory: Inventory, options: StackOptions = {}): 
     options?: Record<string, unknown>;
   };
   const args: Arguments = { ...rest, ...more };
-  // A host that is off has no address, so we notice that at once. A busy machine may need long for the SSH handshake.
+  // The fault tests wait this long for each host that is off. It is still enough for a handshake on a busy machine.
   const login = {
     user: ssh.user,
     privateKey: readFileSync(ssh.privateKeyFile, "utf8"),
     dialErrorLimit: 1,
-    perDialTimeout: 20,
+    perDialTimeout: 10,
   };
   for (const part of [args.source, args.target, ...Object.values(args.consumers)] as Partial<Ensemble>[]) {
     const metas = (part as { metas?: Ensemble["hosts"] }).metas;

@@ -2,7 +2,7 @@
 import { ifReachable } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { defineStep } from "../../step-kind";
-import { startsOnlyWhileClosed, unmarkClosed } from "../keep-down";
+import { noLogIn, startsOnlyWhileClosed, unmarkClosed } from "../keep-down";
 import type { Server, Side } from "../side";
 import type { MoveDesired } from "../snapshot/move";
 import { findingOf, isPortClosed, letIn, type PortRule } from "./port-rule";
@@ -38,11 +38,18 @@ interface Args extends PortRule {
 
 export const openPort = defineStep<Args>({
   kind: "zk.openPort",
-  async look({ host, args: { port, dataLogDir } }) {
+  async look({ host, args: { port, dataLogDir }, say }) {
     const isLinked = dataLogDir !== undefined && startsOnlyWhileClosed(host, dataLogDir);
     const closed = await ifReachable(Promise.all([isPortClosed({ host, port }), isLinked]));
-    // The other servers serve without this host.
-    return closed ? findingOf(closed.includes(true), false) : { done: true, found: "out of reach" };
+    if (closed) return findingOf(closed.includes(true), false);
+    // The other servers serve without this host, and no later run comes back to it.
+    if (dataLogDir !== undefined) {
+      say(
+        "out of reach, so its server stays closed to clients. " +
+          `Once the host is back, remove ${noLogIn(dataLogDir)} there, reboot it, and start the server.`,
+      );
+    }
+    return { done: true, found: "out of reach" };
   },
   async apply({ host, args }) {
     const { port, dataLogDir } = args;

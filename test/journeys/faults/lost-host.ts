@@ -4,11 +4,12 @@
  * command succeeds, with every znode.
  */
 import type { ActiveSide } from "../../../core/engine/operation";
+import { serviceCommand } from "../../../core/zookeeper/side";
 import { fourLetterWord, untilQuorum } from "../../../lab/old-zookeeper";
 import { until } from "../../../lab/wait";
 import { cutOffFromOperator, expectSaid, reconnectToOperator } from "../direct/faults";
-import type { SceneStrategy } from "../direct/scene";
-import { LAST_WRITES, useFaultScene } from "./scene";
+import type { SceneStrategy, Told } from "../direct/scene";
+import { LAST_WRITES, useFaultScene, type FaultScene } from "./scene";
 
 /** The host, where the move goes, and the line after which the fault happens. The directions take turns. */
 type Loss = [string, ActiveSide, RegExp];
@@ -40,6 +41,7 @@ export function testLostHosts(strategy: SceneStrategy): void {
     const told = await scene.moveWhile(to, line, () => host.kill());
     await host.start();
     expectSaid(told, name);
+    await openAsTold(scene, told, name);
     // An old server starts when its host boots, unless a move has stopped it. The move itself starts a new one.
     if (host.spec.role === "old-zookeeper" && to === "target") {
       await until(`${name}: its server runs`, () =>
@@ -52,6 +54,8 @@ export function testLostHosts(strategy: SceneStrategy): void {
     // The host that has come back may have been the leader.
     if (to === "target" && told.failed !== "") await untilQuorum(scene.lab.oldEnsemble);
     await scene.thenAgain(to);
+    // The lost server must be back in service, too.
+    if (!strategy) await untilQuorum(to === "target" ? scene.newEnsemble : scene.lab.oldEnsemble);
   });
 
   test.each<Loss>([
@@ -68,6 +72,21 @@ export function testLostHosts(strategy: SceneStrategy): void {
     await reconnectToOperator(scene, name);
     expectSaid(told, name);
     await scene.untilUnlocked();
+    await openAsTold(scene, told, name);
     await scene.thenAgain(to);
+    // The lost server must be back in service, too.
+    if (!strategy) await untilQuorum(to === "target" ? scene.newEnsemble : scene.lab.oldEnsemble);
   });
+}
+
+/** A live move ends without a server that is out of reach at the switch. It says how to open that server later. */
+async function openAsTold(scene: FaultScene, { said }: Told, name: string): Promise<void> {
+  const [, file] = new RegExp(`^${name} .* remove (\\S+) there, reboot it`, "m").exec(said) ?? [];
+  if (file === undefined) return;
+  const host = scene.lab.host(name);
+  await scene.on(name, 'rm "$1"', file);
+  await host.kill();
+  await host.start();
+  // An old server starts when its host boots.
+  if (host.spec.role === "new-zookeeper") await scene.on(name, serviceCommand(scene.target(), "start"));
 }
