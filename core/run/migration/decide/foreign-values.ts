@@ -18,7 +18,7 @@ export interface Value {
 }
 
 /** Names of commands for a shell. */
-export const COMMANDS = ["run", "start", "stop", "restart", "stopAgain"];
+export const COMMANDS = ["run", "start", "stop", "restart"];
 const PATH = /^(path|dir|file|folder|home|staging)s?$|[a-z](Path|Dir|File|Folder)s?$/;
 const OTHER_NAMES = ["runAs", "user", "secret", "element", "host", "port", "clientPort"];
 
