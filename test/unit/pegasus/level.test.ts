@@ -62,7 +62,7 @@ test("where no meta runs none is given its level back; one that is out of reach 
   await expect(pegasus.handlers["pg.blind"]!.undo!(context)).resolves.toBeUndefined();
   world.host("pg-meta2").down = "no answer";
   const hostsList = { name: "hosts_list", section: "zookeeper", type: "FV_STRING", value: "zk1:2181" };
-  world.host("pg-meta1").dial = async () => httpSaying(JSON.stringify(hostsList));
+  world.host("pg-meta2").dial = async () => httpSaying(JSON.stringify(hostsList));
   await expect(pegasus.handlers["pg.blind"]!.undo!(context)).rejects.toThrow(
     "asked: printf '%s\\n' 'get_meta_level'",
   );

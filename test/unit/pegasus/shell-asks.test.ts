@@ -66,7 +66,7 @@ test("one whose host is out of reach is asked where no other runs, if it answers
   world.host("pg-meta2").down = "no route";
   const dialled: (string | undefined)[] = [];
   const option = '{"name":"hosts_list","section":"zookeeper","type":"FV_STRING","value":"zk1:2181"}';
-  world.host("pg-meta1").dial = async (_port, address) => {
+  world.host("pg-meta2").dial = async (_port, address) => {
     dialled.push(address);
     return httpSaying(option);
   };
@@ -78,7 +78,7 @@ test("one whose host is out of reach is asked where no other runs, if it answers
 test("one that is lost with its host is not asked: the shell would try for minutes", async () => {
   const { world, asked, ask } = cluster([], STEADY);
   world.host("pg-meta2").down = "no route";
-  world.host("pg-meta1").dial = (port, address) =>
+  world.host("pg-meta2").dial = (port, address) =>
     Promise.reject(
       new DialFailed("pg-meta1", "unanswered", {
         reason: `${address}:${port}: no answer`,
