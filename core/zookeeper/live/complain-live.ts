@@ -37,6 +37,23 @@ function asksForLogin(setting: (key: string) => string | undefined): string | un
   return key && `${key}=true`;
 }
 
+/** The firewall closes only the plain client port while a server follows. The source follows in a rollback. */
+export function checkSecurePorts(source: EnsembleFacts, { zooCfg }: Target): Complaint[] {
+  const ports = [
+    ...source.servers.map(({ server, seen }) => [server.name, seen?.config.get("secureClientPort")] as const),
+    ["target", zooCfg["secureClientPort"]] as const,
+  ];
+  return ports
+    .filter(([, port]) => port !== undefined)
+    .map(([where, port]) => ({
+      where,
+      found: `secureClientPort=${port}`,
+      expected:
+        "for strategy live, only the plain client port: a client could write through another one too early",
+      next: NEXT,
+    }));
+}
+
 /** The target would refuse writes that the source has accepted. */
 export function complainQuotas(source: EnsembleFacts, target: Target): Complaint[] {
   const enforces = source.servers.every(({ seen }) => seen?.config.get("enforceQuota") === "true");
@@ -99,7 +116,7 @@ function providersOf({ zooCfg, jvm }: Target): string[] {
 }
 
 /** Entries of zoo.cfg become properties of the JVM. They override those that it was started with. */
-function settingOf({ zooCfg, jvm }: Pick<Target, "zooCfg" | "jvm">, key: string): string | undefined {
+export function settingOf({ zooCfg, jvm }: Pick<Target, "zooCfg" | "jvm">, key: string): string | undefined {
   const flag = flagsOf(jvm).findLast((one) => one.startsWith(`-Dzookeeper.${key}=`));
   return zooCfg[key] ?? flag?.split("=")[1];
 }

@@ -11,7 +11,12 @@ import { Refusal } from "../../../engine/errors";
 import type { Plan } from "../../../engine/step";
 import { checkReservedAddress } from "../../../zookeeper/live/check-reserved-address";
 import { complainFirewalls } from "../../../zookeeper/live/port-rule";
-import { complainDoors, complainQuotas, complainTree } from "../../../zookeeper/live/complain-live";
+import {
+  checkSecurePorts,
+  complainDoors,
+  complainQuotas,
+  complainTree,
+} from "../../../zookeeper/live/complain-live";
 import { followOrigin } from "../../../zookeeper/live/follow-step";
 import { sayEndingSessions } from "../../../zookeeper/live/kept-sessions";
 import { sayServers } from "../../../zookeeper/side";
@@ -69,7 +74,11 @@ export async function complainFollowing(
 }
 
 function complainSettings({ target }: MigrationDesired, { ensemble }: ForwardFacts): Complaint[] {
-  return [...complainDoors(ensemble, target), ...complainQuotas(ensemble, target)];
+  return [
+    ...complainDoors(ensemble, target),
+    ...checkSecurePorts(ensemble, target),
+    ...complainQuotas(ensemble, target),
+  ];
 }
 
 const complainHosts = oncePerObservation(lookAtHosts);

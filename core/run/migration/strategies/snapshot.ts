@@ -13,6 +13,7 @@ import { unpacked } from "../../../zookeeper/files/unpack";
 import type { SeenServer } from "../../../zookeeper/observe";
 import { countZnodes } from "../../../zookeeper/observe";
 import { sayServers, sideOfManaged } from "../../../zookeeper/side";
+import { checkLogins } from "../../../zookeeper/snapshot/check-logins";
 import type { Origin } from "../../../zookeeper/snapshot/observe";
 import { chooseServing, complainFolders } from "../../../zookeeper/snapshot/observe";
 import { planMove } from "../../../zookeeper/snapshot/plan";
@@ -40,6 +41,7 @@ export function moveAll({ follows }: { readonly follows: boolean }): Strategy {
       ...chooseServing(ensemble).complaints,
       ...complainFolders(ensemble, source),
       ...complainSessions(desired, ensemble),
+      ...(follows ? [] : checkLogins(ensemble, desired.target)),
     ],
     plan(move, { ensemble, clients }) {
       const { origin } = chooseServing(ensemble);
