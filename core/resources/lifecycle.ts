@@ -5,6 +5,7 @@
  * This code does not import Pulumi. The providers in `providers/` call it with plain JSON.
  */
 import type { z } from "zod";
+import { needsDecision } from "../engine/advice";
 import type { Complaint } from "../engine/errors";
 import { UserError, sayComplaint } from "../engine/errors";
 import { fingerprint } from "../engine/plan-text";
@@ -149,10 +150,11 @@ export function plainError(error: unknown): unknown {
   return error;
 }
 
-/** Adds to the error whether writes are paused. */
+/** Adds to the error whether writes are paused. The indented commands are left out if the error names its own. */
 export function sayEnding(error: unknown): unknown {
   const standing = error instanceof UserError ? sayStanding() : undefined;
-  if (error instanceof UserError && standing !== undefined) error.message += `\n${standing}`;
+  if (!(error instanceof UserError) || standing === undefined) return error;
+  error.message += `\n${needsDecision(error) ? standing.replace(/\n {2}.*/g, "") : standing}`;
   return error;
 }
 

@@ -1,6 +1,6 @@
 /** Pulumi's calls for a `ZkDataMigration`. The work is done in `run/migration/migration.ts`. */
 import { isDeepStrictEqual } from "node:util";
-import { Refusal } from "../engine/errors";
+import { Refusal, UserError } from "../engine/errors";
 import { describeSteps } from "../engine/plan-text";
 import { complainNames } from "../run/consumers/complain-consumers";
 import { sketchConsumers } from "../run/consumers/consumers";
@@ -109,12 +109,24 @@ export const migration: Lifecycle = {
       const caller = logged(by, desired.reports);
       const isLeftAlone = (touched: boolean) => !touched;
       const back = { ...desired, active: "source" as const };
-      await reported({ desired: back, progress: caller }, () => rollBack(desired, caller), isLeftAlone);
+      await reported({ desired: back, progress: caller }, () => rollBack(desired, caller), isLeftAlone).catch(
+        withStoredArguments,
+      );
     } catch (error) {
       throw plainError(sayEnding(error));
     }
   },
 };
+
+/** Pulumi gives `delete` the arguments in its state. So advice to change one would lead to the same error again. */
+function withStoredArguments(error: unknown): never {
+  if (error instanceof UserError) {
+    error.message +=
+      "\npulumi destroy uses the arguments of the last pulumi up. To change one, set it and active: source, " +
+      "run pulumi up, and then pulumi destroy.";
+  }
+  throw error;
+}
 
 async function move(desired: MigrationDesired, inputs: Properties, by: Caller): Promise<Properties> {
   const caller = logged(by, desired.reports);

@@ -3,7 +3,7 @@
  * wrote there. This step uses what {@link ensureServerIsDown} found on every server, because the hosts themselves no
  * longer show it.
  */
-import { UserError } from "../../engine/errors";
+import { NeedsDecision } from "../../engine/advice";
 import type { Step } from "../../engine/step";
 import { defineStep, onceDone } from "../../step-kind";
 import type { ClickHouseDesired } from "../desired";
@@ -35,7 +35,7 @@ export const checkNoneWasStarted = defineStep<Args>({
       return ranOn === undefined ? [] : [`${name} (${ranOn})`];
     });
     if (started.length === 0) return;
-    throw new UserError(
+    throw new NeedsDecision(
       `${started.join(", ")} was started after it was fenced, as by its host's boot: found it running on the ` +
         "ensemble that is left, which goes on serving; expected it down. What it wrote there since is not on the side that is " +
         "joined. It is stopped again. Go back with active: source and pulumi up, which keeps all of it; then move again.",

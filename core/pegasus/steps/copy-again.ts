@@ -3,7 +3,7 @@
  * it, and it is newer than the copy.
  */
 import type { Direction } from "../../consumer";
-import { UserError } from "../../engine/errors";
+import { NeedsDecision } from "../../engine/advice";
 import type { Step } from "../../engine/step";
 import { settleUnexpectedStarts } from "../../journal/unexpected-starts";
 import { defineStep, type Work } from "../../step-kind";
@@ -71,7 +71,7 @@ export const copyAgain = defineStep<Args>({
       await settle(work);
       return { leftBehind: elsewhere };
     }
-    throw new UserError(
+    throw new NeedsDecision(
       `${elsewhere.join(", ")} ran on ${args.left} and ${joined.join(", ")} on ${args.joined} at the same time: ` +
         "found two clusters' metadata, expected one. Compare " +
         "the tables of both. acceptLost: true keeps those of the side that is joined, and gives up those of the other. To keep " +

@@ -2,6 +2,7 @@
  * Tells the waiting meta to rebuild the metadata from what the replica servers hold. The meta says only once what it
  * could not bring back, so everything that it says must reach the user.
  */
+import { NeedsDecision } from "../../engine/advice";
 import { UserError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { defineStep, onceDone, type Work } from "../../step-kind";
@@ -62,9 +63,13 @@ export const recoverMetadata = defineStep<Args>({
     }
     // An earlier run has already asked, and its answer was not accepted. The hints are gone.
     if (verdict.kind === "not-waiting" && args.acceptLost) return { already: true };
-    throw new UserError(`recover: ${sayFailure(verdict)}`);
+    const Failed = verdict.kind === "not-waiting" ? NeedsDecision : UserError;
+    throw new Failed(`recover: ${sayFailure(verdict)}`);
   },
 });
+
+const ACCEPT_OR_LEAVE =
+  "set acceptLost: true and run pulumi up. Or run pulumi up with the other side active.";
 
 function sayFailure(
   verdict: Exclude<RecoveryVerdict, { readonly kind: "complete" | "complete-with-losses" }>,
@@ -78,7 +83,8 @@ function sayFailure(
     case "not-waiting":
       return (
         "ERR_SERVICE_ALREADY_RUNNING: an earlier try recovered the tables, but the losses that it reported were " +
-        "not accepted or not seen. Set acceptLost: true to recover once more from the start, or go back."
+        "not accepted or not seen. " +
+        `To recover once more from the start, ${ACCEPT_OR_LEAVE}`
       );
     case "unknown":
       return `no answer: the meta has ended, or took longer than ${RECOVER_WAIT_SECONDS} s. Check its log, then run the same command again.`;
@@ -127,11 +133,11 @@ async function stillWaits({ args, world }: Work<Args>): Promise<boolean> {
 }
 
 /** The result is ERR_OK, but something may be missing. Only the user can say whether that is acceptable. */
-class RecoveredWithLosses extends UserError {
+class RecoveredWithLosses extends NeedsDecision {
   constructor(hints: readonly RecoveryHint[]) {
     super(
       `recover: ERR_OK, but ${hints.map(sayHint).join("; ")}. The tables are there, but what was not collected is missing. ` +
-        "Go on with acceptLost: true, or go back.",
+        `To go on without it, ${ACCEPT_OR_LEAVE}`,
     );
   }
 }

@@ -3,6 +3,7 @@
  * not done, it refuses.
  */
 import type { ObservedConsumer } from "../../consumer";
+import { Ending, needsDecision } from "../../engine/advice";
 import { UserError } from "../../engine/errors";
 import { show } from "../../engine/execute";
 import type { Run } from "../../engine/journal";
@@ -162,27 +163,30 @@ export class MigrationNotThere extends UserError {
 }
 
 /** Repointing failed after the data was moved. */
-export class StaysFenced extends UserError {
+export class StaysFenced extends Ending {
   constructor(consumer: string, to: ActiveSide, cause: Error) {
-    super(`${cause.message}\n${consumer} stays fenced${OPEN[to]}`, { cause });
+    const isOpen = !needsDecision(cause);
+    const lost = isOpen && to === "target" ? "; nothing is lost" : "";
+    super(`${cause.message}\n${consumer} stays fenced${lost}.`, isOpen ? OPEN[to] : "", cause);
   }
 }
 
 /** Repointing failed after the consumer had gone over by itself. Its writers continue. */
-class NotRestarted extends UserError {
+class NotRestarted extends Ending {
   constructor(consumer: string, to: ActiveSide, cause: Error) {
     super(
-      `${cause.message}\n${consumer} works with the ${to} already, and its writers go on. Fix the cause and run the same command again.`,
-      { cause },
+      `${cause.message}\n${consumer} works with the ${to} already, and its writers go on.`,
+      "Fix the cause and run the same command again.",
+      cause,
     );
   }
 }
 
 /** Which commands the user can run next. `pulumi destroy` cannot undo a way back. */
 const OPEN: Readonly<Record<ActiveSide, string>> = {
-  target: "; nothing is lost. Go on: fix the cause and run pulumi up again. Go back: pulumi destroy.",
+  target: "Go on: fix the cause and run pulumi up again. Go back: pulumi destroy.",
   source:
-    ". Continue going back: fix the cause and run the same command again. To cancel it: set active: target and run pulumi up.",
+    "Continue going back: fix the cause and run the same command again. To cancel it: set active: target and run pulumi up.",
 };
 
 function pauseOf(history: History, repointing: Run): { until: Date; seconds: number } | undefined {

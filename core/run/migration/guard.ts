@@ -10,6 +10,7 @@
  * In both directions, consumers that the last move had left fenced stay fenced, because they may be half repointed.
  * Nothing is taken back once clients may write on the side that is joined.
  */
+import { adviseDataLoss, commandFor, Ending, needsDecision, otherSide } from "../../engine/advice";
 import { Refusal, UserError } from "../../engine/errors";
 import { CannotUndo, isPastReturn, StepFailed, TakeBackFailed } from "../../engine/execute";
 import type { Run } from "../../engine/journal";
@@ -35,14 +36,18 @@ export async function guard(
     return await act();
   } catch (error) {
     if (!(error instanceof UserError) || session.lost.aborted) throw error;
+    // The run was about to start over. Nothing has failed, so the caller goes on with it.
+    if (error instanceof CannotUndo) throw error;
     const { pendingMove, standby } = readHistory(await session.runs());
     const failed = pendingMove ?? standby;
     if (!failed) throw error;
-    if (isPastReturn(failed)) throw new PastReturn(error, to, failed.kept);
+    // If only the writes of clients keep it from being undone, the user may give them up.
+    const mayGiveUp = !isPastReturn({ ...failed, kept: false });
+    if (isPastReturn(failed)) throw new PastReturn(error, to, mayGiveUp);
     if (to === "source" && hasFenced(failed) && !isRefusal(error)) throw new StoppedFenced(error);
     session.progress.say(`${error.message}; taking back what was done`);
     const leftOvers = await takeBackHarmless(session, failed, destinationHosts).catch((second: Error) => {
-      if (!(second instanceof CannotUndo)) throw new NotTakenBack(error, second);
+      if (!(second instanceof CannotUndo)) throw new NotTakenBack(error, second, to);
       throw new PastReturn(new UserError(`${error.message}\n${second.message}`, { cause: error }), to, true);
     });
     const { awaitsRepointing } = readHistory(await session.runs());
@@ -87,14 +92,14 @@ export function isRefusal(error: UserError): boolean {
 }
 
 /** The move failed after clients had been let in on the side that is joined. */
-export class PastReturn extends UserError {
+export class PastReturn extends Ending {
   /** @param mayGiveUp whether `acceptDataLoss` lets the user undo it all the same */
-  constructor(cause: Error, to: ActiveSide, mayGiveUp = false) {
-    const giveUp = ` If the ${to} cannot be repaired, set acceptDataLoss: true and run pulumi up: that gives up what clients have written there.`;
+  constructor(cause: Error, to: ActiveSide, mayGiveUp: boolean) {
+    const giveUp = mayGiveUp ? ` If the ${to} cannot be repaired, ${adviseDataLoss(to)}` : "";
     super(
-      `${cause.message}\nThe ${to} has all the data, and clients may write there already. So nothing is undone: fix the cause and ` +
-        `run the same command again.${mayGiveUp ? giveUp : ""}`,
-      { cause },
+      `${cause.message}\nThe ${to} has all the data, and clients may write there already. So nothing is undone.`,
+      `Fix the cause, start each of its servers that is down, and run the same command again.${giveUp}`,
+      cause,
     );
   }
 }
@@ -109,22 +114,25 @@ interface Undone {
 }
 
 /** The move failed, and everything is as it was before. */
-export class TakenBack extends UserError {
+export class TakenBack extends Ending {
   constructor({ cause, leftOvers, fenced }: Undone) {
-    const consumers =
+    const [consumers, advice] =
       fenced.length === 0
-        ? "and its consumers were released. Fix the cause and run pulumi up again."
-        : `and its consumers are as they were before: ${fenced.join(", ")} fenced by a way back that did not end. ` +
-          "Go on: fix the cause and run pulumi up again. Go back: pulumi config set active source && pulumi up releases them there.";
+        ? ["were released", "Fix the cause and run pulumi up again."]
+        : [
+            `are as they were before: ${fenced.join(", ")} fenced by a way back that did not end`,
+            `Go on: fix the cause and run pulumi up again. Go back: ${commandFor("source")} releases them there.`,
+          ];
     super(
-      `${cause.message}\nNo consumer was repointed: the source serves again, untouched, ${consumers}${sayLeftOvers(leftOvers)}`,
-      { cause },
+      `${cause.message}\nNo consumer was repointed: the source serves again, untouched, and its consumers ${consumers}.`,
+      `${advice}${sayLeftOvers(leftOvers)}`,
+      cause,
     );
   }
 }
 
 /** The way back would lose something, or cannot be planned as things are. The target keeps serving. */
-export class WayBackRefused extends UserError {
+export class WayBackRefused extends Ending {
   readonly hadFenced: boolean;
 
   constructor({ cause, leftOvers, fenced, hadFenced }: Undone) {
@@ -133,32 +141,35 @@ export class WayBackRefused extends UserError {
         ? ""
         : `Still fenced since the move forward: ${fenced.join(", ")}; pulumi up with active: target releases them there. `;
     super(
-      `${cause.message}\nNothing was moved: the target still serves, with all its data, and the writers that this run paused go on. ` +
-        `${stay}Decide as described above, then run the same command again.${sayLeftOvers(leftOvers)}`,
-      { cause },
+      `${cause.message}\nNothing was moved: the target still serves, with all its data, and the writers that this run paused go on.`,
+      `${stay}Decide as described above, then run the same command again.${sayLeftOvers(leftOvers)}`,
+      cause,
     );
     this.hadFenced = hadFenced;
   }
 }
 
 /** A repointing failed, and the user had chosen to go back in this case. */
-export class RolledBack extends UserError {
+export class RolledBack extends Ending {
   constructor(cause: Error) {
     super(
       `${reasonOf(cause)}\nRolled back, as onFailure: rollBack asks for: the source serves again with everything that was written ` +
-        "since, every consumer works with it, and its writers go on. Fix the cause and run pulumi up again.",
-      { cause },
+        "since, every consumer works with it, and its writers go on.",
+      "Fix the cause and run pulumi up again.",
+      cause,
     );
   }
 }
 
 /** A repointing failed, and the way back that the user had chosen for this case failed too. */
-export class NotRolledBack extends UserError {
+export class NotRolledBack extends Ending {
   constructor(cause: Error, second: Error) {
+    // The arguments still say `active: target`, so here the same command does not go on with the way back.
+    const why = second instanceof Ending ? second.facts : second.message;
     super(
-      `${reasonOf(cause)}\nRolling back, as onFailure: rollBack asks for, failed too: ${second.message}\n` +
-        "Consumers may still be fenced. pulumi destroy goes on with the way back.",
-      { cause },
+      `${reasonOf(cause)}\nRolling back, as onFailure: rollBack asks for, failed too: ${why}\nConsumers may still be fenced.`,
+      `Fix the cause. Then go on with the way back: ${commandFor("source")}. Or try the target again: pulumi up.`,
+      cause,
     );
   }
 }
@@ -169,28 +180,33 @@ function reasonOf(error: Error): string {
 }
 
 /** The move failed, and so did taking it back. */
-export class NotTakenBack extends UserError {
-  constructor(cause: Error, second: Error) {
+export class NotTakenBack extends Ending {
+  constructor(cause: Error, second: Error, to: ActiveSide) {
+    const other = otherSide(to);
+    const advice = `Fix that first. Then the same command goes on to the ${to}, and ${commandFor(other)} stays on the ${other}.`;
     super(
-      `${cause.message}\nTaking it back failed too: ${second.message}\nConsumers may still be fenced. ` +
-        "Go on: pulumi up. Go back: pulumi config set active source && pulumi up takes back the rest.",
-      { cause },
+      `${cause.message}\nTaking it back failed too: ${second.message}\nConsumers may still be fenced.`,
+      needsDecision(second) ? "" : advice,
+      second,
     );
   }
 }
 
 /** The way back failed while the only complete copy of the data was being moved. */
-export class StoppedFenced extends UserError {
+export class StoppedFenced extends Ending {
   constructor(cause: Error) {
+    const advice =
+      "The same command again goes on with the way back; pulumi up with active: target makes the target serve again, " +
+      "even if a host is gone for good; then going back is planned without it.";
     super(
-      `${cause.message}\nThe consumers stay fenced, nothing is lost. The same command again goes on with the way back; ` +
-        "pulumi up with active: target makes the target serve again, even if a host is gone for good; then going back is planned without it.",
-      { cause },
+      `${cause.message}\nThe consumers stay fenced, nothing is lost.`,
+      needsDecision(cause) ? "" : advice,
+      cause,
     );
   }
 }
 
 function sayLeftOvers(leftOvers: readonly string[]): string {
   if (leftOvers.length === 0) return "";
-  return `\nLeft for the next run to clean up (these hosts serve nobody): ${leftOvers.join("; ")}`;
+  return `\nLeft for the next run to clean up (the active side does not need these hosts): ${leftOvers.join("; ")}`;
 }

@@ -66,7 +66,7 @@ export async function moveData(desired: MigrationDesired, to: ActiveSide, caller
  * @returns false if another resource has taken over the migration, for example after a rename. Then nothing is touched.
  */
 export async function rollBack(desired: MigrationDesired, caller: Caller): Promise<boolean> {
-  return withMigrationSession(desired, caller, async (session) => {
+  return withMigrationSession({ ...desired, active: "source" }, caller, async (session) => {
     const owner = await session.otherOwner("migration");
     if (owner === undefined) await returnToSource(session, desired);
     else caller.say(sayTakenOver("migration", owner));

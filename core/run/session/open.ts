@@ -63,7 +63,7 @@ export function withMigrationSession<T>(
   const { acceptDataLoss } = desired;
   const consumers = desired.consumers.map(({ name }) => name);
   const watch = (journal: JournalStore) =>
-    remembered(journal, { migration: migrationId(desired), consumers });
+    remembered(journal, { migration: migrationId(desired), consumers, active: desired.active });
   const trust: Trust = {
     isTrusted: (entry) => isTrusted(entry, desired),
     checkResume: (run) => checkResume(run, desired),

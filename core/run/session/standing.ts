@@ -3,6 +3,7 @@
  * stopped. Then there is no time to ask the hosts. So this process remembers what it has read from and written to each
  * journal.
  */
+import { commandFor, otherSide } from "../../engine/advice";
 import type { Entry, JournalStore } from "../../engine/journal";
 import { runsOf } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
@@ -10,8 +11,14 @@ import { sayOperation } from "../../engine/operation";
 import type { History } from "../migration/decide/history";
 import { hasFenced, readHistory } from "../migration/decide/history";
 
-interface KnownJournal {
+/** What the command that runs now asks for. */
+interface Asked {
   readonly consumers: readonly string[];
+  /** The side that the same command would go to again. It need not be the side that a half-done move goes to. */
+  readonly active: ActiveSide;
+}
+
+interface KnownJournal extends Asked {
   entries: readonly Entry[];
 }
 
@@ -21,9 +28,9 @@ const journals = new Map<string, KnownJournal>();
 /** Remembers what is read from and written to the journal of a migration. */
 export function remembered(
   store: JournalStore,
-  { migration, consumers }: { readonly migration: string; readonly consumers: readonly string[] },
+  { migration, ...asked }: Asked & { readonly migration: string },
 ): JournalStore {
-  const known: KnownJournal = { consumers, entries: [] };
+  const known: KnownJournal = { ...asked, entries: [] };
   journals.set(migration, known);
   return {
     async read() {
@@ -40,8 +47,8 @@ export function remembered(
 
 /** For all migrations that this process has worked on; undefined when there are none. */
 export function sayStanding(): string | undefined {
-  const standing = [...journals.values()].map(({ entries, consumers }) =>
-    sayWrites(readHistory(runsOf(entries)), consumers),
+  const standing = [...journals.values()].map(({ entries, ...asked }) =>
+    sayWrites(readHistory(runsOf(entries)), asked),
   );
   const paused = standing.filter((one) => one !== WRITES_GO_ON);
   return standing.length === 0 ? undefined : paused.join("\n") || WRITES_GO_ON;
@@ -49,7 +56,8 @@ export function sayStanding(): string | undefined {
 
 export const WRITES_GO_ON = "Writes are not paused.";
 
-export function sayWrites(history: History, consumers: readonly string[]): string {
+export function sayWrites(history: History, asked: Asked): string {
+  const { consumers } = asked;
   const { pendingMove, active } = history;
   if (pendingMove && hasFenced(pendingMove)) {
     const { operation } = pendingMove.plan;
@@ -57,6 +65,7 @@ export function sayWrites(history: History, consumers: readonly string[]): strin
     return sayPaused(
       `${who} cannot write, because the ${sayOperation(operation)} is half done`,
       operation.to,
+      asked,
     );
   }
   const behind = consumers.filter((name) => history.awaitsRepointing(name) && !history.isReleased(name));
@@ -64,14 +73,12 @@ export function sayWrites(history: History, consumers: readonly string[]): strin
   return sayPaused(
     `the data is on the ${active}, and ${behind.join(", ")} is not repointed to it yet`,
     active,
+    asked,
   );
 }
 
-function sayPaused(why: string, to: ActiveSide): string {
-  const other = to === "target" ? "source" : "target";
-  return (
-    `WRITES ARE PAUSED: ${why}.\n` +
-    `  Go on to the ${to}: run the same command again.\n` +
-    `  Go to the ${other} instead: pulumi config set active ${other} && pulumi up`
-  );
+function sayPaused(why: string, to: ActiveSide, { active }: Asked): string {
+  const other = otherSide(to);
+  const how = (side: ActiveSide) => (side === active ? "run the same command again." : commandFor(side));
+  return `WRITES ARE PAUSED: ${why}.\n  Go on to the ${to}: ${how(to)}\n  Go to the ${other} instead: ${how(other)}`;
 }

@@ -3,7 +3,7 @@
  * started when its hosts booted. Consumers that still point to it would write data there that the copy does not have.
  */
 import { showZxid } from "../files/file-name";
-import { UserError } from "../../engine/errors";
+import { NeedsDecision } from "../../engine/advice";
 import type { ActiveSide } from "../../engine/operation";
 import type { Step } from "../../engine/step";
 import { defineStep } from "../../step-kind";
@@ -53,7 +53,7 @@ export const stayedFenced = defineStep<Args>({
     const undo =
       "If no consumer was repointed yet and nobody has used the target, set active: source and run pulumi up instead: " +
       "the source then goes on with all of it.";
-    throw new UserError(
+    throw new NeedsDecision(
       `${sayServers(args)}: found the ensemble serving, expected it stopped since the fence: somebody has enabled its ` +
         `servers again. ${supervisors}${stopAgainByHand(args)} What clients have written there since is not on the ` +
         `${args.to ?? "other side"}. It stays in the files on those hosts.${args.to === "target" ? ` ${undo}` : ""}`,

@@ -5,8 +5,10 @@
  * that starts over, would replace that data. So both begin here: stop the destination, and only then read its logs. If a
  * client has written, the destination is started again, and the move is past its point of no return.
  */
-import { ifReachable, UserError } from "../../engine/errors";
+import { adviseDataLoss, NeedsDecision } from "../../engine/advice";
+import { UserError } from "../../engine/errors";
 import { CannotUndo } from "../../engine/execute";
+import type { ActiveSide } from "../../engine/operation";
 import type { Step } from "../../engine/step";
 import { defineStep, type Work } from "../../step-kind";
 import type { HostAccess } from "../../transports/contract";
@@ -22,6 +24,7 @@ import type { MoveDesired, MoveFacts } from "./move";
 import { tail } from "./tail";
 
 interface Args extends Service {
+  readonly to: ActiveSide;
   /** All servers of the destination. */
   readonly servers: readonly Server[];
   /** Those that the move starts. */
@@ -29,10 +32,18 @@ interface Args extends Service {
 }
 
 /** Belongs into the stage that lets clients in. */
-export function undoGuardStep({ destination }: MoveDesired, { reachableDestination }: MoveFacts): Step {
+export function undoGuardStep(
+  { destination, operation }: MoveDesired,
+  { reachableDestination }: MoveFacts,
+): Step {
   return undoGuard.step({
     host: reachableDestination[0]?.name ?? "ops",
-    args: { ...serviceOf(destination), servers: destination.servers, started: reachableDestination },
+    args: {
+      ...serviceOf(destination),
+      to: operation.to,
+      servers: destination.servers,
+      started: reachableDestination,
+    },
     says: "from now on, an undo first checks for writes of clients",
     undo: `stop ${sayServers({ servers: reachableDestination })}; go on only if no client has written there`,
     guardsUndo: true,
@@ -45,26 +56,38 @@ export const undoGuard = defineStep<Args>({
   look: async () => ({ done: true, found: "nothing to do" }),
   apply: async () => undefined,
   async undo(work) {
-    const { world, args } = work;
+    const { args } = work;
     // Without all the data, the destination was never opened.
     const zxid = work.resultIfAny(tail)?.zxid;
     const changes = zxid === undefined ? [] : await stopAndRead(work, zxid);
     if (changes?.length === 0) return;
     const where = sayServers({ servers: args.started });
     if (!changes) {
-      throw new UserError(
+      throw new NeedsDecision(
         `${where}: found too few servers that can be stopped and whose logs can be read; expected enough to know that no ` +
-          "client has written there. Nothing was undone. Bring the hosts back, and run the same command again. Or set " +
-          "acceptDataLoss: true and run pulumi up, to undo the move whatever was written there.",
+          "client has written there. Nothing was undone. Bring the hosts back, and run the same command again. If they " +
+          `are gone for good, make sure that they stay off, ${adviseDataLoss(args.to)}`,
       );
     }
-    await Promise.all(args.started.map(({ name }) => ifReachable(startServer(world.host(name), args))));
-    await waitForLeader(world, args);
-    throw new CannotUndo(
-      `${where}: clients have written there (${formatChanges(changes)}), so the move stays`,
-    );
+    const kept = `${where}: clients have written there (${formatChanges(changes)}), so the move stays`;
+    throw new CannotUndo([kept, ...(await startAgain(work))].join("\n"));
   },
 });
+
+/**
+ * A server that does not start may be why the move has failed. The move stays all the same.
+ * @returns the messages of what has failed
+ */
+async function startAgain({ world, args }: Work<Args>): Promise<string[]> {
+  const failures: string[] = [];
+  const note = (error: unknown) => {
+    if (!(error instanceof UserError)) throw error;
+    failures.push(error.message);
+  };
+  await Promise.all(args.started.map(({ name }) => startServer(world.host(name), args).catch(note)));
+  await waitForLeader(world, args).catch(note);
+  return failures;
+}
 
 /** @returns undefined if a write cannot be ruled out */
 async function stopAndRead(

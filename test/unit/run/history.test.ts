@@ -163,6 +163,9 @@ test("taken back but for folders of the side that was to be joined, it is settle
   const start = step("start", { kind: "zk.start" });
   const proof = step("prove", { kind: "zk.prove", undo: undefined });
   expect(rest(setAside, start, proof).isSettledOn("source")).toBe(true);
+  const rule = (args: JsonObject) => step("close", { kind: "zk.closePort", args });
+  expect(rest(rule({ port: 2181 })).isSettledOn("source")).toBe(true);
+  expect(rest(rule({ port: 2181, silent: true })).isSettledOn("source")).toBe(false);
   expect(rest(setAside, step("stop", { kind: "zk.stop" })).isSettledOn("source")).toBe(false);
   expect(readHistory([run(moveTo("target"), undefined, [setAside])]).isSettledOn("source")).toBe(false);
 });

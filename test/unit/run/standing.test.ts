@@ -2,7 +2,7 @@
 import type { Outcome, Run } from "../../../core/engine/journal";
 import type { Operation } from "../../../core/engine/operation";
 import { moveTo } from "../../../core/engine/operation";
-import type { Plan } from "../../../core/engine/step";
+import type { Plan, Step } from "../../../core/engine/step";
 import { readHistory } from "../../../core/run/migration/decide/history";
 import { remembered, sayStanding, sayWrites, WRITES_GO_ON } from "../../../core/run/session/standing";
 import { MemoryStore, planOf, runWith, step } from "../engine/scene";
@@ -14,7 +14,8 @@ function run(operation: Operation, outcome?: Outcome, begun = [stopping]): Run {
   return runWith({ plan, outcome, begunSteps: begun });
 }
 
-const say = (...runs: readonly Run[]) => sayWrites(readHistory(runs), ["ck"]);
+const ASKED = { consumers: ["ck"], active: "target" } as const;
+const say = (...runs: readonly Run[]) => sayWrites(readHistory(runs), ASKED);
 
 test.each<[string, readonly Run[]]>([
   ["nothing has happened", []],
@@ -34,9 +35,23 @@ test("behind the fence of a half done move both ways are said, the one that was 
       "  Go on to the target: run the same command again.\n" +
       "  Go to the source instead: pulumi config set active source && pulumi up",
   );
+  const back = readHistory([run(moveTo("target"), "done"), run(moveTo("source"))]);
+  expect(sayWrites(back, { ...ASKED, active: "source" })).toContain("Go on to the source: run the same");
+});
+
+test("the same command is advised only for the side that it goes to", () => {
   expect(say(run(moveTo("target"), "done"), run(moveTo("source")))).toContain(
-    "Go on to the source: run the same",
+    "  Go on to the source: pulumi config set active source && pulumi up\n" +
+      "  Go to the target instead: run the same command again.",
   );
+});
+
+test("writes go on where a move was taken back except on a host that serves nobody", () => {
+  const check = step("still leads", { undo: undefined });
+  const plan: Plan = { ...planOf(), stages: [{ phase: "fence", steps: [check, stopping] }] };
+  const left = (...begunSteps: readonly Step[]) => say(runWith({ plan, begunSteps, takingBack: true }));
+  expect(left(check)).toBe(WRITES_GO_ON);
+  expect(left(check, stopping)).toContain("WRITES ARE PAUSED");
 });
 
 test("a consumer that has not followed the data waits", () => {
@@ -48,7 +63,7 @@ test("a consumer that has not followed the data waits", () => {
 test("what is written into the journal counts from the moment on in which it is written", async () => {
   expect(sayStanding()).toBeUndefined();
   const store = new MemoryStore();
-  const journal = remembered(store, { migration: "migration-1", consumers: ["ck"] });
+  const journal = remembered(store, { migration: "migration-1", ...ASKED });
   await journal.read();
   expect(sayStanding()).toBe(WRITES_GO_ON);
   store.left = 0;

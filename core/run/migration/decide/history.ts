@@ -7,6 +7,7 @@ import { isPastReturn } from "../../../engine/execute";
 import type { Run } from "../../../engine/journal";
 import type { ActiveSide, Move, Operation, Repointing } from "../../../engine/operation";
 import type { Phase, Plan, Step } from "../../../engine/step";
+import { closePort } from "../../../zookeeper/live/close-port";
 import { start } from "../../../zookeeper/service/start";
 import { setAside } from "../../../zookeeper/snapshot/set-aside";
 
@@ -145,13 +146,16 @@ function lastDone(runs: readonly Run[], step: string): LastDone | undefined {
 }
 
 /** Steps on hosts of the side that was to be joined. Nobody uses that side yet. */
-const JOINING = new Set([setAside.kind, start.kind]);
+function isJoining({ kind, args }: Step): boolean {
+  // A silent rule holds the clients of the side that is left.
+  return kind === setAside.kind || kind === start.kind || (kind === closePort.kind && !args["silent"]);
+}
 
 /**
  * Whether a move was taken back except on hosts that could not be reached. The next move begins with cleaning up there.
  */
 export function isTakenBackButForFolders({ takingBack, begunSteps }: Run): boolean {
-  return takingBack && begunSteps.every(({ undo, kind }) => undo === undefined || JOINING.has(kind));
+  return takingBack && begunSteps.every((step) => step.undo === undefined || isJoining(step));
 }
 
 function hasReleased({ plan, results }: Run): boolean {
@@ -160,8 +164,9 @@ function hasReleased({ plan, results }: Run): boolean {
 }
 
 /** Whether the run has begun to stop writes, and this was not taken back since. */
-export function hasFenced({ plan, begunSteps }: Run): boolean {
-  const fence = stepsIn(plan, "fence");
+export function hasFenced({ plan, begunSteps, takingBack }: Run): boolean {
+  // A step without an undo stays begun when the others are taken back.
+  const fence = stepsIn(plan, "fence").filter(({ undo }) => !takingBack || undo !== undefined);
   return begunSteps.some(({ id }) => fence.some((step) => step.id === id));
 }
 

@@ -1,0 +1,22 @@
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+
+const read = (path: string) => readFileSync(join(__dirname, "../../..", path), "utf8");
+const page = read("docs/advice.md");
+
+test("every test that docs/advice.md names exists", () => {
+  const links = [...page.matchAll(/\[([^\]]+)\]\(\.\.\/(test\/[^)]+)\)/g)];
+  const exists = (words = "", path = "") =>
+    [...read(path).matchAll(/(?:test\(|\)\(|async )\s*"(.+)"/g)].some(([, name]) => name?.includes(words));
+  expect(links).not.toEqual([]);
+  expect(links.filter(([, words, path]) => !exists(words, path)).map(([link]) => link)).toEqual([]);
+});
+
+test.each(["core/run/migration/guard.ts", "core/run/consumers/repoint.ts"])(
+  "every error of %s has a row in docs/advice.md",
+  (path) => {
+    const errors = [...read(path).matchAll(/class (\w+) extends/g)].map(([, name]) => name);
+    expect(errors).not.toEqual([]);
+    expect(errors.filter((name) => !page.includes(`| \`${name}\``))).toEqual([]);
+  },
+);
