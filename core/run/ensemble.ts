@@ -27,6 +27,7 @@ import { observeEnsemble } from "../zookeeper/observe";
 import { quorumOf, sideOfManaged } from "../zookeeper/side";
 import { foreignClients } from "../zookeeper/snapshot/observe";
 import { ensembleId } from "./migration/desired";
+import { checkRemovedData } from "./removed-data";
 import type { FoundMigration } from "./session/journals";
 import { isMoving, isOver, migrationsOn, namedStill } from "./session/journals";
 import { otherOwner, sayTakenOver } from "./session/owner";
@@ -133,7 +134,7 @@ export async function readDrift(desired: EnsembleDesired): Promise<string[]> {
  * Stops and removes the ensemble. Hosts that are gone for good are left out. Its data stays, unless `removeData` is
  * set.
  * @returns false when nothing was removed: its migration is finalized, or another resource owns the ensemble
- * @throws Refusal when clients are connected, or a migration has its data here
+ * @throws Refusal when clients are connected, a migration has its data here, or `removeData` would delete writes
  */
 export async function removeEnsemble(desired: EnsembleDesired, caller: Caller): Promise<boolean> {
   return withEnsembleWorld(desired, async (opened) => {
@@ -150,7 +151,8 @@ export async function removeEnsemble(desired: EnsembleDesired, caller: Caller): 
           caller.say(sayTakenOver("ensemble", owner));
           return false;
         }
-        await refuseUnsettled(world, desired);
+        const migrations = await migrationsOn(world, namesOf(desired.hosts));
+        refuseUnsettled(migrations);
         const whole = sideOfManaged(desired);
         const gone = await findGone(world, whole);
         for (const { name } of gone)
@@ -162,6 +164,9 @@ export async function removeEnsemble(desired: EnsembleDesired, caller: Caller): 
         const foreign = foreignClients(facts, new Set());
         if (foreign.size > 0)
           throw new Refusal([...foreign].map(([address, n]) => complainClient(address, n)));
+        const histories = migrations.map(({ history }) => history);
+        const lost = desired.removeData ? await checkRemovedData(world, side, histories) : [];
+        if (lost.length > 0) throw new Refusal(lost);
         await session.run(planRemoval(desired, side, facts));
         return true;
       },
@@ -174,8 +179,8 @@ export async function removeEnsemble(desired: EnsembleDesired, caller: Caller): 
  * ensemble. It would remove it although the source is still fenced, or although the ensemble has the only complete copy
  * of the data.
  */
-async function refuseUnsettled(world: World, desired: EnsembleDesired): Promise<void> {
-  const unsettled = (await migrationsOn(world, namesOf(desired.hosts))).filter((one) => !isOver(one));
+function refuseUnsettled(migrations: readonly FoundMigration[]): void {
+  const unsettled = migrations.filter((one) => !isOver(one));
   if (unsettled.length > 0) throw new Refusal(unsettled.map(complainUnsettled));
 }
 
