@@ -10,11 +10,14 @@ import { migration as zkDataMigration } from "../../core/resources/migration";
 import type { MigrationDesired } from "../../core/run/migration/desired";
 import { isAsWanted, previewMigration } from "../../core/run/migration/preview";
 import { sayStanding, WRITES_GO_ON } from "../../core/run/session/standing";
+import { serviceCommand } from "../../core/zookeeper/side";
+import { setAside } from "../../core/zookeeper/snapshot/set-aside";
 import { undoGuard } from "../../core/zookeeper/snapshot/undo-guard";
-import { ZK_DATA_LOG_DIR } from "../../lab/layout";
-import { untilQuorum } from "../../lab/old-zookeeper";
-import { betweenSteps, diesAt } from "./direct/faults";
-import { OLD_SERVER, Scene, tell } from "./direct/scene";
+import { connectString, ZK_DATA_LOG_DIR } from "../../lab/layout";
+import { modeOf, untilQuorum } from "../../lab/old-zookeeper";
+import { until } from "../../lab/wait";
+import { betweenSteps, cutOffFromOperator, diesAt, reconnectToOperator } from "./direct/faults";
+import { OLD_SERVER, Scene, tell, type Told } from "./direct/scene";
 import { readTree, withZooKeeper, write } from "./direct/tree";
 
 const NEW_SERVER = "/opt/zookeeper/apache-zookeeper-3.7.1-bin/bin/zkServer.sh";
@@ -36,14 +39,19 @@ afterAll(() => rmSync(reports, { recursive: true }));
 
 const desired = (change: object = {}) => scene.desired((args) => Object.assign(args, change));
 
-/** Runs `pulumi up` as advised. Its preview accepts, it succeeds, and the active side has every write. */
-async function follow(advised: MigrationDesired): Promise<void> {
+/**
+ * Runs `pulumi up` as advised. Its preview accepts, it succeeds, and the active side has every write.
+ * @param servers the connect string to read from; by default all servers of the active side
+ */
+async function follow(advised: MigrationDesired, servers?: string): Promise<Told> {
   expect(await previewMigration(advised, SILENT)).not.toHaveProperty("complaints");
-  expect(await scene.up(advised)).toMatchObject({ failed: "" });
-  const tree = await readTree(scene.lab.inventory[advised.active === "target" ? "new" : "old"]);
+  const told = await scene.up(advised);
+  expect(told).toMatchObject({ failed: "" });
+  const tree = await readTree(servers ?? scene.lab.inventory[advised.active === "target" ? "new" : "old"]);
   expect(acknowledged.filter((path) => !(path in tree))).toEqual([]);
   expect(sayStanding()).toBe(WRITES_GO_ON);
   expect(await isAsWanted(advised, SILENT)).toBe(true);
+  return told;
 }
 
 /** While `act` runs, the start command of that host's server fails. */
@@ -148,3 +156,88 @@ test("a way back has to start over, and a host is missing: once it is back, the 
   await scene.lab.host("zk-new2").start();
   await follow(back);
 });
+
+test("no old server starts in an undo: once somebody has started that ensemble, the same command ends the undo", async () => {
+  const back = desired({ active: "source" });
+  const { oldEnsemble } = scene.lab;
+  expect((await scene.up(desired(), diesAt(/wait for one leader/))).failed).toContain("dies here");
+
+  const { failed } = await withoutStart("zk-old1", OLD_SERVER, () =>
+    withoutStart("zk-old2", OLD_SERVER, () => withoutStart("zk-old3", OLD_SERVER, () => scene.up(back))),
+  );
+
+  expect(failed).toContain("this may be the only copy. Start that ensemble, and run the same command again");
+  await Promise.all(oldEnsemble.map(({ name }) => scene.on(name, `${OLD_SERVER} start`)));
+  await untilQuorum(oldEnsemble);
+  expect((await follow(back)).said).toContain("zk-new1  put version-2 back");
+});
+
+test("somebody starts a new server in an undo: once it is stopped, the same command restores its folders", async () => {
+  const back = desired({ active: "source" });
+  expect((await scene.up(desired(), diesAt(/wait for one leader/))).failed).toContain("dies here");
+  const { undo } = setAside.handler;
+  const meddling = jest.spyOn(setAside.handler, "undo").mockImplementation(async (context) => {
+    if (context.step.host === "zk-new1") {
+      await scene.startAllTheSame("zk-new1", newServer("start"));
+      await untilSays("zk-new1", "not currently serving");
+    }
+    return undo?.(context);
+  });
+
+  const { said } = await scene.up(back).finally(() => meddling.mockRestore());
+
+  expect(said).toMatch(/zk-new1.*a server that runs.*stop it, and run the same command again/s);
+  expect(said).not.toContain("zk-new1  put version-2 back");
+  await scene.on("zk-new1", newServer("stop"));
+  await untilSays("zk-new1", "ECONNREFUSED");
+  expect((await follow(back)).said).toContain("zk-new1  put version-2 back");
+});
+
+test("a new host is out of reach at a live cutover: without the file and after a reboot, its server serves clients", async () => {
+  const host = scene.lab.host("zk-new3");
+  const alone = connectString([host.spec]);
+  const live = desired({ strategy: "live" });
+
+  const { said, failed } = await betweenSteps(
+    (onLine) => scene.up(live, onLine),
+    /bring the last transactions/,
+    () => cutOffFromOperator(scene, "zk-new3"),
+  );
+  await reconnectToOperator(scene, "zk-new3");
+
+  expect(failed).toBe("");
+  const file = /zk-new3 .* remove (\S+) there, reboot it, and start the server/.exec(said)?.[1];
+  expect(file).toBeDefined();
+  await scene.on("zk-new3", 'rm "$1"', file ?? "");
+  await host.kill();
+  await host.start();
+  await scene.on("zk-new3", newServer("start"));
+  await untilQuorum(scene.newEnsemble);
+  acknowledged.push(...(await write(alone, "/rejoined", 5)));
+  await follow(live, alone);
+});
+
+test("a way back cannot start over, and its host stays away: with active: target the other two serve again", async () => {
+  const back = desired({ active: "source" });
+  expect((await scene.up(back, diesAt(/wait for one leader/))).failed).toContain("dies here");
+  await scene.lab.host("zk-new2").kill();
+  await scene.on("zk-old2", `${OLD_SERVER} stop`);
+
+  expect((await scene.up(back)).failed).toMatch(
+    /cannot reach zk-new2.*pulumi up with the other side active/s,
+  );
+
+  await follow(desired(), connectString(scene.newEnsemble.filter(({ name }) => name !== "zk-new2")));
+});
+
+function newServer(verb: "start" | "stop"): string {
+  return `${serviceCommand(scene.target(), verb)} 2>&1`;
+}
+
+/** Waits until the server's answer to `srvr`, or the reason why there is none, has these words. */
+function untilSays(name: string, words: string): Promise<void> {
+  return until(`${name}: ${words}`, async () => {
+    const answer = await modeOf(scene.lab.host(name).spec);
+    return answer.includes(words) ? undefined : answer;
+  });
+}

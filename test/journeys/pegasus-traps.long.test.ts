@@ -18,6 +18,7 @@ import { until } from "../../lab/wait";
 import { dialDirectly } from "./direct/dial";
 import { betweenSteps } from "./direct/faults";
 import { PegasusScene, type ClusterLook, type Method } from "./direct/pegasus";
+import type { Told } from "./direct/scene";
 
 /** Wraps Pegasus's shell. If /root/say-WORD exists, prints it instead of running a command that begins with WORD. */
 const SHELL = `#!/bin/sh
@@ -242,6 +243,60 @@ test("the wait for the leases, cut short by force: the cluster is broken, and no
   originals = await pegasus.configs();
   before = { ...before, replicaServers: (await pegasus.look()).replicaServers };
 });
+
+test("a meta is started while the leases run out: once it is stopped, the same command recovers", async () => {
+  const desired = wrapped("recover");
+  const { failed } = await betweenSteps(up(desired), /make sure that it is stopped/, async () => {
+    await pegasus.service("pg-meta2", "start");
+    await pegasus.look();
+  });
+
+  expect(failed).toMatch(/pg-meta2: .*the leases had to run out. Stop it, and run the same command again/);
+  await pegasus.service("pg-meta2", "stop");
+  await goOn(desired);
+});
+
+test("a recovery finds two replicas of three: with acceptLost it goes on, and every table is whole again", async () => {
+  const { failed } = await recoverWithout(["pg-rep3"]);
+
+  expect(failed).toMatch(/ERR_OK, but partition 1.0 had only 2 of 3 replicas.*set acceptLost: true/s);
+  await goOn(wrapped("recover", (consumer) => (consumer["acceptLost"] = true)));
+});
+
+test("a partition is lost for good: with skipLostPartitions the recovery goes on, and names only that one", async () => {
+  const { failed } = await recoverWithout(pegasus.replicaServers.map(({ name }) => name));
+
+  expect(failed).toContain("skipLostPartitions: true (-l)");
+  const said = await goOn(wrapped("recover", (consumer) => (consumer["skipLostPartitions"] = true)));
+  expect(said.match(/partition \S+ (has no replica|had only).*/g)).toEqual([
+    "partition 1.0 has no replica left, now empty",
+  ]);
+});
+
+/** Moves by recovery. Just before `recover`, these replica servers lose their replica of partition 1.0. */
+async function recoverWithout(names: readonly string[]): Promise<Told> {
+  const lose = `${PEGASUS_SERVICE} stop && rm -r /pegasus/data/replica/reps/1.0.pegasus && ${PEGASUS_SERVICE} start`;
+  return betweenSteps(up(wrapped("recover")), /until it waits for recover/, async () => {
+    await Promise.all(names.map((name) => pegasus.scene.on(name, lose)));
+    await untilRecoverable();
+    const replicaServers = await Promise.all(
+      pegasus.replicaServers.map(({ name }) => pegasus.processOn(name)),
+    );
+    before = { ...before, replicaServers };
+  });
+}
+
+/**
+ * Runs `pulumi up` as advised, expects the same cluster on the target, and goes back.
+ * @returns what it said on the way there
+ */
+async function goOn(advised: MigrationDesired): Promise<string> {
+  const { said, failed } = await pegasus.scene.up(advised);
+  expect(failed).toBe("");
+  await pegasus.expectOn("new", before);
+  await goBack(advised);
+  return said;
+}
 
 /** The flags with which meta servers were started on that list, from all hosts, sorted. `-` is a missing line. */
 async function startsWith(list: string): Promise<string[]> {
