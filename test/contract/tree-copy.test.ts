@@ -239,7 +239,7 @@ describe("ACLs", () => {
 
   test("without rights it stops, says where, and names no secret", async () => {
     const error = await rejection(copy(["/closed"]));
-    expect(error.message).toMatch(/3\.4\.14.*\/closed: found NoAuth.*Give the digest/);
+    expect(error.message).toMatch(/3\.4\.14.*\/closed: found NoAuth.*strategy\.digests/);
     expect(error.message).not.toContain("secret");
   });
 
