@@ -273,6 +273,28 @@ test("a partition is lost for good: with skipLostPartitions the recovery goes on
   ]);
 });
 
+test("the tables were recovered already: with acceptLost they are recovered once more", async () => {
+  expect((await recoverTwice()).failed).toMatch(/ERR_SERVICE_ALREADY_RUNNING.*set acceptLost: true/s);
+
+  const said = await goOn(wrapped("recover", (consumer) => (consumer["acceptLost"] = true)));
+  expect(said).toContain("recover -f");
+});
+
+test("the tables were recovered already: with active: source the cluster is back as it was", async () => {
+  expect((await recoverTwice()).failed).toMatch(/ERR_SERVICE_ALREADY_RUNNING.*the other side active/s);
+
+  await goBack(wrapped("recover"));
+});
+
+/** Moves by recovery, but the first answer to `recover` is lost, and the meta is asked again. */
+async function recoverTwice(): Promise<Told> {
+  const real = handlers["pg.recover"];
+  if (!real) throw new Error("nobody recovers");
+  const apply: typeof real.apply = (context) => real.apply(context).then(() => real.apply(context));
+  const replaced = jest.replaceProperty(handlers, "pg.recover", { ...real, apply });
+  return pegasus.scene.up(wrapped("recover")).finally(() => replaced.restore());
+}
+
 /** Moves by recovery. Just before `recover`, these replica servers lose their replica of partition 1.0. */
 async function recoverWithout(names: readonly string[]): Promise<Told> {
   const lose = `${PEGASUS_SERVICE} stop && rm -r /pegasus/data/replica/reps/1.0.pegasus && ${PEGASUS_SERVICE} start`;
