@@ -30,6 +30,8 @@ test("if a host has no firewall, the preview says that the data will move by sna
 });
 
 test("forward: nothing acknowledged is missing", async () => {
+  // Without it, `up` would keep to the preview before, and move by snapshot.
+  expect(ended(await stage.pulumi.preview())).not.toContain("by snapshot");
   load = await stage.startLoad();
   await load.untilWriting();
   const there = ended(await stage.pulumi.up());
