@@ -1,6 +1,7 @@
 /** A new ensemble that follows an old one live, with real servers and clients that never stop writing. */
 import { spawn, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
+import { mkdirSync, rmSync } from "node:fs";
 import { setTimeout as pause } from "node:timers/promises";
 import { gte } from "semver";
 import { connectZooKeeper } from "../../core/transports/zkwire";
@@ -144,7 +145,7 @@ test("clients go over in their own sessions, there and back", async () => {
   expect(load.acknowledged).toBeGreaterThan(1_000);
 });
 
-test("a leader has forgotten what happened while the relay was away, and its log has not", async () => {
+test("a leader has forgotten what happened while the relay was away, and its log has not; trees that differ are equal again after a new snapshot", async () => {
   const old = await (await lay("3.4.14")).start();
   const load = await writeOn(old);
   const next = await lay("3.7.1");
@@ -167,4 +168,18 @@ test("a leader has forgotten what happened while the relay was away, and its log
   await expect(relay.ended()).rejects.toThrow(found);
   await relay.stop();
   await expect(Relay.start(options)).rejects.toThrow(found);
+
+  // What the same command does then. The old ensemble has gone on meanwhile.
+  const client = await connectZooKeeper({ host: scene.zk1, port: old.servers[0]?.clientPort ?? 0 });
+  await client.create("/meanwhile", null);
+  for (const server of next.servers) {
+    await next.end(server);
+    rmSync(`${server.dataLogDir}/version-2`, { recursive: true });
+    mkdirSync(`${server.dataLogDir}/version-2`);
+  }
+  const again = await startRelay(await begin(old, next));
+  await client.create("/afterwards", null);
+  await client.close();
+  await caughtUp(again, old);
+  expect(differences(await treeOf(old), await treeOf(next))).toEqual([]);
 });

@@ -1,0 +1,70 @@
+/** A real server loses the log in which staging ended. The test stages again, as the same command does. */
+import { cpSync, rmSync } from "node:fs";
+import { connectZooKeeper } from "../../core/transports/zkwire";
+import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/side";
+import { bringTail } from "../../core/zookeeper/snapshot/bring-tail";
+import { copySet, type CopiedSet } from "../../core/zookeeper/snapshot/copy-set";
+import { sshScene } from "./ssh-scene";
+import { loopback, startZooKeeper, type ZooKeeper } from "./zookeeper";
+
+const limits = {
+  juteMaxBuffer: DEFAULT_JUTE_MAX_BUFFER,
+  extendedTypes: false,
+  containers: true,
+  acceptDataLoss: false,
+};
+/** A server begins a new log and a snapshot after at most so many transactions. */
+const SNAP_COUNT = 20;
+
+const scene = sshScene();
+const servers: ZooKeeper[] = [];
+afterAll(() => Promise.all(servers.map((server) => server.stop())));
+
+test("the staged log is purged: refused, and after staging again every write arrives", async () => {
+  const host = scene.zk1;
+  const jvm = [`-Dzookeeper.snapCount=${SNAP_COUNT}`, "-Dzookeeper.preAllocSize=64"];
+  const origin = await startZooKeeper("3.7.1", { jvm });
+  servers.push(origin);
+  const dataDir = `${origin.directory}/data`;
+  const folders = { dataDir, dataLogDir: dataDir };
+  const [staging, brought] = [scene.path("staging"), scene.path("brought")];
+  const stage = () => copySet({ from: host, folders, on: host, folder: staging }, { where: "new", limits });
+  const bring = ({ set, last }: CopiedSet) =>
+    bringTail(
+      { from: host, folders, last, atLeast: undefined },
+      { hosts: [host], dataLogDir: brought, limits },
+      { after: set.lastZxid, sessions: [], unknown: new Set(), now: Date.now() },
+    );
+  await host.run(["mkdir", "-p", `${brought}/version-2`]);
+  const client = await connectZooKeeper({ host: loopback(), port: origin.port });
+  const acknowledged: string[] = [];
+  const write = async (count: number) => {
+    for (let n = 0; n < count; n++)
+      acknowledged.push(await client.create("/n-", null, { mode: "persistentSequential" }));
+  };
+
+  await write(3);
+  const first = await stage();
+  await write(5 * SNAP_COUNT);
+  // As `PurgeTxnLog` does once newer snapshots cover it.
+  rmSync(`${dataDir}/version-2/${first.last?.log}`);
+  await expect(bring(first)).rejects.toThrow(
+    /no transaction where staging ended.*Run the same command again/,
+  );
+
+  const second = await stage();
+  await write(3);
+  await client.close();
+  await bring(second);
+
+  const before = async (folder: string) => {
+    for (const part of [`${staging}/data`, `${staging}/log`, brought])
+      cpSync(part, folder, { recursive: true });
+  };
+  const destination = await startZooKeeper("3.7.1", { before });
+  servers.push(destination);
+  const reader = await connectZooKeeper({ host: loopback(), port: destination.port });
+  const { children } = await reader.getChildren("/");
+  await reader.close();
+  expect(children.map((name) => `/${name}`).toSorted()).toEqual([...acknowledged, "/zookeeper"]);
+});

@@ -1,0 +1,166 @@
+/**
+ * Follows the advice of errors that end a copy of a tree after the fence: the real plan and engine, from a real 3.4.14
+ * to a real 3.7.1. The journal is in memory, the fence is a fake that makes the trouble, and dumps are read but not kept.
+ */
+import { cpSync } from "node:fs";
+import { join } from "node:path";
+import { execute } from "../../core/engine/execute";
+import { Journal } from "../../core/engine/journal";
+import { moveTo } from "../../core/engine/operation";
+import { defineStep, handlersOf, onceDone } from "../../core/step-kind";
+import { connectZooKeeper, OPEN_ACL, type ZooKeeperClient } from "../../core/transports/zkwire";
+import { serviceHandlers } from "../../core/zookeeper/service/kinds";
+import { sideOfManaged, type Side } from "../../core/zookeeper/side";
+import { treeHandlers } from "../../core/zookeeper/tree/kinds";
+import { planTreeMove } from "../../core/zookeeper/tree/plan";
+import { clock, MemoryStore } from "../unit/engine/scene";
+import { World } from "../unit/world";
+import { ensemble } from "../unit/zookeeper/samples";
+import { loopback, startZooKeeper, type ZooKeeper } from "./zookeeper";
+
+jest.mock("../../core/zookeeper/tree/keep-dump", () => ({
+  isKept: async () => false,
+  async keepDump(_world: unknown, _file: unknown, dump: AsyncIterable<Buffer>) {
+    let bytes = 0;
+    for await (const part of dump) bytes += part.length;
+    return { path: "nowhere", bytes };
+  },
+}));
+
+const OWNER = "owner:secret";
+const OWNER_ACL = [{ perms: 31, scheme: "digest", id: "owner:Vj++wdU3sMAbt+g9TyKj1BT+usI=" }];
+const SASL = ["authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider"];
+
+let old: ZooKeeper;
+let next: ZooKeeper;
+/** Sessions of the owner. */
+let source: ZooKeeperClient;
+let target: ZooKeeperClient;
+/** Each test has its own. */
+let root: string;
+let tests = 0;
+
+beforeAll(async () => {
+  [old, next] = await Promise.all([startZooKeeper("3.4.14", { settings: SASL }), startZooKeeper("3.7.1")]);
+  [source, target] = await Promise.all([connect(old), connect(next)]);
+});
+afterAll(async () => {
+  await Promise.all([source.close(), target.close()]);
+  await Promise.all([old.stop(), next.stop()]);
+});
+beforeEach(async () => {
+  root = await source.create(`/app${++tests}`, null);
+  await source.create(`${root}/before`, Buffer.from("written before the move"));
+});
+
+async function connect({ port }: ZooKeeper): Promise<ZooKeeperClient> {
+  const client = await connectZooKeeper({ host: loopback(), port });
+  await client.addAuth("digest", Buffer.from(OWNER));
+  return client;
+}
+
+interface Command {
+  /** What happens after the first copy, just before the writers stop. */
+  readonly meanwhile?: () => Promise<unknown>;
+  /** The argument `strategy.digests`. */
+  readonly digests?: string;
+}
+
+/** Plans and runs a move. A move that fails is undone, so each command begins anew. @returns the error, or "" */
+async function up({ meanwhile, digests }: Command = {}): Promise<string> {
+  const world = Object.assign(new World(["old", "new"]), { secret: () => digests });
+  for (const host of world.hosts.values()) host.dial = (port) => loopback().dial(port);
+  const fence = defineStep<object>({
+    kind: "fake.fence",
+    look: onceDone("fenced", "not fenced yet"),
+    apply: async () => void (await meanwhile?.()),
+  });
+  const steps = [fence.step({ id: "fence", host: "old", args: {}, says: "fence" })];
+  const plan = planTreeMove({
+    operation: moveTo("target"),
+    origin: sideOf("old", old),
+    destination: sideOf("new", next),
+    roots: [root],
+    excluded: [],
+    fence: { check: [], stop: [{ phase: "fence", steps }] },
+  });
+  const journal = await Journal.begin(new MemoryStore(), { run: "run-1", owner: "ana", plan }, clock);
+  const handlers = { ...serviceHandlers, ...treeHandlers, ...handlersOf([fence]) };
+  return execute({ plan, journal, handlers, world, progress: { say: () => undefined } }).then(
+    () => "",
+    (error: Error) => error.message,
+  );
+}
+
+function sideOf(name: string, { port }: ZooKeeper): Side {
+  return { ...sideOfManaged(ensemble()), servers: [{ name, address: "127.0.0.1" }], clientPort: port };
+}
+
+/** The move succeeds. Both sides have these children with the same data and ACLs, and no number is given out twice. */
+async function follow(children: readonly string[], command?: Command): Promise<void> {
+  expect(await up(command)).toBe("");
+  expect((await target.getChildren(root)).children.toSorted()).toEqual(children);
+  for (const path of children.map((name) => `${root}/${name}`)) {
+    expect((await target.getData(path)).data).toEqual((await source.getData(path)).data);
+    expect((await target.getACL(path)).acl).toEqual((await source.getACL(path)).acl);
+  }
+  const [there, here] = await Promise.all(
+    [target, source].map((client) => client.create(`${root}/n-`, null, { mode: "persistentSequential" })),
+  );
+  expect(Number(there?.slice(-10))).toBeGreaterThanOrEqual(Number(here?.slice(-10)));
+}
+
+const writeLate = (acl = OPEN_ACL) => source.create(`${root}/late`, Buffer.from("written late"), { acl });
+
+test.each([
+  ["keeps the copy out", OWNER_ACL, "NoAuth"],
+  ["hides its digest", [...OWNER_ACL, { perms: 1, scheme: "world", id: "anyone" }], "the server hides"],
+])("a new ACL %s: with the owner's digest, the znode arrives with it", async (_what, acl, found) => {
+  const failed = await up({ meanwhile: () => writeLate(acl) });
+
+  expect(failed).toMatch(new RegExp(`/late: found .*${found}.* to strategy.digests, and run pulumi up`));
+  await follow(["before", "late"], { digests: OWNER });
+});
+
+test.each([
+  ["where a znode has to go", "late"],
+  ["below a znode that is to be removed", "gone/lock"],
+])("the target has an ephemeral %s: once its client has ended, the copy is whole", async (_what, name) => {
+  const client = await connect(next);
+  await source.create(`${root}/gone`, null);
+  const failed = await up({
+    async meanwhile() {
+      await Promise.all([writeLate(), source.delete(`${root}/gone`)]);
+      await client.create(`${root}/${name}`, null, { mode: "ephemeral" });
+    },
+  });
+  await client.close();
+
+  expect(failed).toMatch(new RegExp(`/${name}: found an ephemeral znode.*Stop that client`));
+  await follow(["before", "late"]);
+});
+
+test("a znode has the name that counters are raised with: once it is deleted, they are raised", async () => {
+  const taken = `${root}/pulumi-zookeeper-sequence`;
+  const failed = await up({ meanwhile: () => Promise.all([writeLate(), source.create(taken, null)]) });
+
+  expect(failed).toMatch(/pulumi-zookeeper-sequence: found a znode of this name.*Delete it on both sides/);
+  for (const client of [source, target]) if (await client.exists(taken)) await client.delete(taken);
+  await follow(["before", "late"]);
+});
+
+test("the target does not know the scheme of an ACL: once it has that provider, the znode arrives with it", async () => {
+  const failed = await up({
+    meanwhile: () => writeLate([...OPEN_ACL, { perms: 31, scheme: "sasl", id: "app" }]),
+  });
+
+  expect(failed).toMatch(/InvalidACL.*Configure the authentication provider/);
+  await target.close();
+  const without = next;
+  const before = async (dataDir: string) =>
+    cpSync(join(without.directory, "data"), dataDir, { recursive: true });
+  next = await startZooKeeper("3.7.1", { settings: SASL, before });
+  await without.stop();
+  target = await connect(next);
+  await follow(["before", "late"]);
+});
