@@ -74,8 +74,8 @@ export const copyAgain = defineStep<Args>({
     throw new NeedsDecision(
       `${elsewhere.join(", ")} ran on ${args.left} and ${joined.join(", ")} on ${args.joined} at the same time: ` +
         "found two clusters' metadata, expected one. Compare " +
-        "the tables of both. acceptLost: true keeps those of the side that is joined, and gives up those of the other. To keep " +
-        "those of the other side, also set active to that side.",
+        "the tables of both. acceptLost: true keeps those of the side that is joined, and gives up those of the other. Leave " +
+        "active as it is: with acceptLost, a move to the other side copies over its tables.",
     );
   },
 });

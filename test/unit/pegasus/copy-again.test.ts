@@ -40,6 +40,7 @@ test("two metas on two ensembles: nothing is copied, and both are named", async 
   await expect(handler.apply(context)).rejects.toThrow(
     `m1 ran on ${LEFT} and m2 on ${JOINED} at the same time`,
   );
+  await expect(handler.apply(context)).rejects.toThrow("Leave active as it is");
   // If the loss is accepted, we continue with the side that is joined, as it is.
   const { step, world } = context;
   const accepting = { ...context, step: { ...step, args: { ...step.args, acceptLost: true } } };
