@@ -68,8 +68,7 @@ export const recoverMetadata = defineStep<Args>({
   },
 });
 
-const ACCEPT_OR_LEAVE =
-  "set acceptLost: true and run pulumi up. Or run pulumi up with the other side active.";
+const ACCEPT = "set acceptLost: true and run pulumi up.";
 
 function sayFailure(
   verdict: Exclude<RecoveryVerdict, { readonly kind: "complete" | "complete-with-losses" }>,
@@ -84,7 +83,7 @@ function sayFailure(
       return (
         "ERR_SERVICE_ALREADY_RUNNING: an earlier try recovered the tables, but the losses that it reported were " +
         "not accepted or not seen. " +
-        `To recover once more from the start, ${ACCEPT_OR_LEAVE}`
+        `To recover once more from the start, ${ACCEPT} Or run pulumi up with the other side active.`
       );
     case "unknown":
       return `no answer: the meta has ended, or took longer than ${RECOVER_WAIT_SECONDS} s. Check its log, then run the same command again.`;
@@ -137,7 +136,7 @@ class RecoveredWithLosses extends NeedsDecision {
   constructor(hints: readonly RecoveryHint[]) {
     super(
       `recover: ERR_OK, but ${hints.map(sayHint).join("; ")}. The tables are there, but what was not collected is missing. ` +
-        `To go on without it, ${ACCEPT_OR_LEAVE}`,
+        `To go on without it, ${ACCEPT} The other side would not have it either: going there recovers from the same replica servers.`,
     );
   }
 }

@@ -2,11 +2,19 @@
 import { fake, migration, moved, NEW, runs } from "../run/fake-migration";
 import { stepsOf } from "../../../core/engine/step";
 import { recordUnexpectedStart } from "../../../core/journal/unexpected-starts";
+import { pegasus } from "../../../core/pegasus/consumer";
+import { observeConsumers } from "../../../core/run/consumers/consumers";
+import { readHistory } from "../../../core/run/migration/decide/history";
 import { isUnused } from "../../../core/run/migration/decide/unused";
+import { repointStages } from "../../../core/run/migration/plan/consumer-stages";
+import { sketchOperation } from "../../../core/run/migration/plan/sketch";
 import { planBack } from "../../../core/run/migration/plan/way-back";
 import { proveCopy } from "../../../core/zookeeper/tree/prove-copy";
-import { FakeHost } from "../world";
+import { runWith } from "../engine/scene";
+import { saySockets } from "../sockets";
+import { contextOf, FakeHost } from "../world";
 import { hosts } from "../zookeeper/samples";
+import { recordedRun } from "./recorded";
 
 const PEGASUS = {
   kind: "pegasus",
@@ -41,4 +49,27 @@ test("once a meta has run on the target, acceptLost and active: source copy over
   const plan = await planBack(context);
   expect(proveCopy.argsIn(plan)?.origin.servers).toEqual(NEW);
   expect(stepsOf(plan).map(({ kind }) => kind)).not.toContain("pg.notThere");
+});
+
+test("after a recovery with losses, the way back recovers too, and the error says so", async () => {
+  const desired = migration({ consumers: [{ ...PEGASUS, method: "recover" }], strategy: { kind: "none" } });
+  const operation = { kind: "repoint", consumer: "pegasus", to: "target" } as const;
+  const plan = { title: "repoint", operation, ...sketchOperation(desired, operation) };
+  const recover = stepsOf(plan).find(({ kind }) => kind === "pg.recover")!;
+  const history = readHistory([...moved(desired).runs, runWith({ plan, begunSteps: [recover] })]);
+
+  const [observed] = await observeConsumers({ world: fake.world, desired, history }, "source");
+  expect(stepsOf({ stages: repointStages(desired, observed!, "source") })).toContainEqual(
+    expect.objectContaining({ kind: "pg.recover" }),
+  );
+
+  const answer = recordedRun("shell_recover_not_in_recover_mode.txt").stdout.replace(
+    "ERR_SERVICE_ALREADY_RUNNING",
+    "ERR_OK\n=============================\nWARNING: partition(1.0) only collects 2/3 of replicas, may lost data\n=============================",
+  );
+  fake.world.host("m1").answer = (text) => saySockets(text, { listener: 7 }) ?? answer;
+  const step = { ...recover, args: { ...recover.args, record: { nodes: [] } } };
+  await expect(pegasus.handlers["pg.recover"]!.apply(contextOf(step, fake.world))).rejects.toThrow(
+    /only 2 of 3 replicas.*acceptLost: true and run pulumi up. The other side would not have it either/,
+  );
 });
