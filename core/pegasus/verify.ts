@@ -28,6 +28,8 @@ export interface Expected extends JoinedEnsemble {
   readonly mayReturn: boolean;
   /** Whether tables may have changed; absent for a recovery. */
   readonly mayChange?: boolean;
+  /** Whether replica servers may be missing, as after `recover -b`. The others must hold every replica. @default false */
+  readonly mayLackNodes?: boolean;
 }
 
 /** What was compared, for the report. */
@@ -77,7 +79,7 @@ export async function proveCluster(
       level: levelFor(before, cluster.info.level),
     }),
     ...(namesThem.includes(true) ? [] : [`zookeeper_hosts is ${cluster.info.zookeeperHosts}`]),
-    ...findMissingNodes(aliveIn(before.nodes), cluster.nodes),
+    ...(expected.mayLackNodes ? [] : findMissingNodes(aliveIn(before.nodes), cluster.nodes)),
     ...(expected.mayChange === true
       ? []
       : [...findChangedApps(before.apps, apps), ...findChangedEnvs(before.apps, apps)]),
@@ -89,7 +91,7 @@ export async function proveCluster(
     hostsList: cluster.info.zookeeperHosts,
     primary: cluster.info.primaryMetaServer,
     level: cluster.info.level,
-    nodesAlive: cluster.nodes.length,
+    nodesAlive: aliveIn(cluster.nodes).length,
     tables: live.length,
     partitionsFullyHealthy: live.reduce((sum, app) => sum + app.partitions, 0),
   };

@@ -28,7 +28,7 @@ type Stopped = {
 };
 
 export function proveHealthyStep({ desired, facts }: Pegasus, direction: Direction): Step {
-  const { name, method, acceptLost, healthTimeoutSeconds } = desired;
+  const { name, method, acceptLost, skipBadNodes, healthTimeoutSeconds } = desired;
   return proveHealthy.step({
     id: `healthy ${name}`,
     host: facts.shell.on ?? "ops",
@@ -41,6 +41,7 @@ export function proveHealthyStep({ desired, facts }: Pegasus, direction: Directi
       record: facts.record,
       mayReturn: method === "recover" && acceptLost,
       mayChange: method === "copy" ? acceptLost : undefined,
+      mayLackNodes: (method === "recover" && skipBadNodes) || undefined,
     },
     proves: "the cluster is what it was",
     says: `prove: ${PROVEN}`,

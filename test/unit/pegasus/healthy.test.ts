@@ -1,9 +1,14 @@
 /** The health check of a freezed cluster. A cluster is freezed while too few replica servers are ALIVE. */
 import type { JsonObject } from "../../../core/engine/step";
 import { pegasus } from "../../../core/pegasus/consumer";
+import { pegasusSchema } from "../../../core/pegasus/desired";
+import { sketchPegasus } from "../../../core/pegasus/observe";
+import { proveHealthyStep } from "../../../core/pegasus/steps/prove-healthy";
+import { sideOfManaged } from "../../../core/zookeeper/side";
 import { httpSaying } from "../clickhouse/scene";
 import { saySockets } from "../sockets";
 import { contextOf, World } from "../world";
+import { ensemble, hosts } from "../zookeeper/samples";
 import { recordedCluster } from "./recorded";
 
 const SERVERS = "127.0.7.100:22181";
@@ -76,3 +81,39 @@ test("after a recovery: the wait for the leases is told apart from what came aft
   );
   expect(felt).toMatchObject({ leases: expect.any(String), takingOver: expect.any(String) });
 });
+
+test.each([
+  [false, "replica server pg-rep4:34804 is not listed"],
+  [true, "3 nodes ALIVE"],
+])(
+  "a replica server is gone for good, and the others hold every replica: skipBadNodes %s",
+  async (skipBadNodes, found) => {
+    const commands = { configPath: "/config.ini", start: "start", stop: "stop", shell: "shell" };
+    const metas = hosts(["pg-meta1"], "10.0.0.51");
+    const desired = pegasusSchema.parse({
+      kind: "pegasus",
+      metas,
+      ...commands,
+      method: "recover",
+      skipBadNodes,
+    });
+    const side = sideOfManaged(ensemble());
+    const planned = proveHealthyStep(
+      { desired, facts: sketchPegasus(desired) },
+      { from: side, to: side, restore: false },
+    );
+    const context = contextAt("steady", false);
+    const record = {
+      ...(context.step.args["record"] as JsonObject),
+      nodes: [{ address: "pg-rep4:34804", alive: true }],
+    };
+    const args = { ...planned.args, ...context.step.args, record };
+
+    const finding = await pegasus.handlers["pg.healthy"]!.look({
+      ...context,
+      step: { ...context.step, args },
+    });
+
+    expect(finding).toMatchObject({ done: skipBadNodes, found: expect.stringContaining(found) });
+  },
+);
