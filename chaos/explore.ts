@@ -9,6 +9,7 @@ import { appendFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { STATE_FOLDER } from "../core/journal/folder";
 import { keepEvidence } from "../lab/evidence";
+import { ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec } from "../lab/layout";
 import { Load } from "../lab/load/process";
 import { bundleMover, carryOut, type Command, type Ended } from "./command";
 import type { Finding } from "./finding";
@@ -190,7 +191,7 @@ export class Explorer {
     await this.load.end();
   }
 
-  /** Before the first `up`, no host may have traces of an earlier one: no journal and no kept originals. */
+  /** Before the first `up`, no host may have traces of an earlier one: no journal, no kept originals, no data. */
   private async beginFrom(state: State): Promise<void> {
     if (Date.now() - this.freshAt > LAB_LIFE_MS) {
       this.earlier.push(...(await this.checkAll()));
@@ -198,8 +199,12 @@ export class Explorer {
     }
     await this.goTo(state);
     const { lab } = this.subject;
-    if (state === "nothing")
-      await Promise.all(lab.specs.map(({ name }) => lab.host(name).exec(["rm", "-rf", STATE_FOLDER])));
+    if (state !== "nothing") return;
+    const tracesOn = ({ role }: HostSpec) =>
+      role === "new-zookeeper" && this.subject.movesAll
+        ? [STATE_FOLDER, ZK_DATA_DIR, ZK_DATA_LOG_DIR]
+        : [STATE_FOLDER];
+    await Promise.all(lab.specs.map((spec) => lab.host(spec.name).exec(["rm", "-rf", ...tracesOn(spec)])));
   }
 
   private async goTo(state: State): Promise<void> {
