@@ -127,7 +127,8 @@ const UNUSED: Complaint = {
 
 const CANNOT_FOLLOW: Complaint = {
   where: "standby",
-  found: "a migration that was moved by snapshot, or a target without a leader",
-  expected: "strategy live or auto, and a target that serves",
+  found:
+    "a migration that was moved by snapshot, a target without a leader, or a host that cannot be reached",
+  expected: "strategy live or auto, a target that serves, and all hosts",
   next: "Going back works without standby, too: pulumi destroy prepares it first.",
 };

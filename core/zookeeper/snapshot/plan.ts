@@ -46,8 +46,11 @@ import { tail, tailStep } from "./tail";
 import { undoGuardStep } from "./undo-guard";
 
 export function planMove(wanted: MoveDesired, facts: MoveFacts): Plan {
-  // Nobody can follow an ensemble that has no leader.
-  const desired = { ...wanted, follows: (wanted.follows && facts.fromLeads) || undefined };
+  // Nobody can follow an ensemble that has no leader. And the relay needs every host, since any of them may come to lead.
+  const isWhole =
+    facts.reachableOrigin.length === wanted.origin.servers.length &&
+    facts.reachableDestination.length === wanted.destination.servers.length;
+  const desired = { ...wanted, follows: (wanted.follows && facts.fromLeads && isWhole) || undefined };
   const { origin, destination } = desired;
   const targets = facts.reachableDestination;
   const stop = (server: Server): Step => {

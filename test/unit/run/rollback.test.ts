@@ -77,3 +77,11 @@ test("a target that does not answer does not count as unused", async () => {
   const history = moved(desired, new Map([["prove", { zxidAfterProof: "0x5" }]]));
   expect(await isUnused({ world: fake.world, desired, history })).toBe(false);
 });
+
+test.each(["zk-old2", "zk-new2"])("a rollback is planned by snapshot while %s is down", async (name) => {
+  const follows = async () => stepsOf(await plan({})).some(({ kind }) => kind === "zk.follow");
+  runs(OLD, "stopped");
+  expect(await follows()).toBe(true);
+  fake.world.host(name).down = "no route";
+  expect(await follows()).toBe(false);
+});

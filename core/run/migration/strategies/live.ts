@@ -2,8 +2,8 @@
  * Moves the whole ensemble, like `snapshot`, but the target follows the source live (`core/zookeeper/live/`). We start
  * and check the target while the source serves, so no part of the pause grows with the data.
  *
- * The way back is the same in the other direction. If the side that is left has no leader any more, the way back is by
- * snapshot.
+ * The way back is the same in the other direction. If the side that is left has no leader any more, or a host cannot
+ * be reached, the way back is by snapshot.
  */
 import { z } from "zod";
 import type { Complaint } from "../../../engine/errors";
