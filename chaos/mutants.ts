@@ -58,7 +58,9 @@ function checkTypes(copy: string): void {
 
 /** @returns whether the explorer found something wrong; it prints what */
 function explore(copy: string, args: readonly string[]): Promise<boolean> {
-  const only = ["--only", "up", "--points", "0", "--seed", "1", "--lanes", "1", "--bail", ...args];
+  // With this seed, no kill of a live move shows the first mutant.
+  const what = ["--scenario", "snapshot", "--only", "up"];
+  const only = [...what, "--points", "0", "--seed", "1", "--lanes", "1", "--bail", ...args];
   const child = spawn(process.execPath, ["--import", "tsx", join(copy, "chaos/main.ts"), ...only], {
     cwd: copy,
     stdio: ["ignore", "inherit", "inherit"],
