@@ -8,16 +8,20 @@
 import type { Edit } from "../edit";
 import { MalformedNode, NotExpressible } from "../errors";
 import { lineAt } from "../text";
-import { type Element, isElement } from "./tree";
-import type { Piece, TextRange } from "./tokenize";
+import { type Element, type Piece, type TextRange, isElement } from "./tree";
 
 /** @throws MalformedNode when the element holds other elements or a reference that only a DTD could resolve. */
 export function readText(text: string, element: Element): string {
-  const values = pieces(text, element).map((piece) =>
-    piece.kind === "cdata" ? text.slice(piece.start + 9, piece.end - 3) : decode(text, piece, element),
-  );
-  return trimSpace(values.join(""));
+  const parts = pieces(text, element);
+  if (parts.some(({ kind, start, end }) => kind === "text" && OTHER_ENTITY.test(text.slice(start, end))))
+    throw new MalformedNode(
+      lineAt(text, element.start),
+      `an entity in <${element.name}> that is not predefined`,
+    );
+  return trimSpace(parts.map(({ value }) => value).join(""));
 }
+
+const OTHER_ENTITY = /&(?!#|(?:amp|lt|gt|quot|apos);)/;
 
 /** Replaces the value of an element that has one. */
 export function replaceText(text: string, element: Element, value: string): Edit {
@@ -65,27 +69,6 @@ function pieces(text: string, element: Element): Piece[] {
   return element.content.flatMap((item) => {
     if (isElement(item))
       throw new MalformedNode(lineAt(text, item.start), `<${item.name}> inside <${element.name}>`);
-    return item.kind === "text" || item.kind === "cdata" ? [item] : [];
+    return item.kind === "other" ? [] : [item];
   });
-}
-
-const PREDEFINED: Readonly<Record<string, string>> = { amp: "&", lt: "<", gt: ">", quot: '"', apos: "'" };
-
-function decode(text: string, { start, end }: TextRange, element: Element): string {
-  return text.slice(start, end).replace(/&([^;&]*);?/g, (whole, name: string) => {
-    const known = whole.endsWith(";") ? (PREDEFINED[name] ?? numeric(name)) : undefined;
-    if (known === undefined)
-      throw new MalformedNode(
-        lineAt(text, element.start),
-        `an entity in <${element.name}> that is not predefined`,
-      );
-    return known;
-  });
-}
-
-function numeric(name: string): string | undefined {
-  const match = /^#(?:x([0-9a-fA-F]{1,6})|([0-9]{1,7}))$/.exec(name);
-  if (!match) return undefined;
-  const code = match[1] !== undefined ? parseInt(match[1], 16) : Number(match[2]);
-  return code > 0 && code <= 0x10ffff ? String.fromCodePoint(code) : undefined;
 }

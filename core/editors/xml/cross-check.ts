@@ -1,7 +1,7 @@
 /**
- * Checks an edit of nodes with a reader that is not ours: `xml2js`.
+ * Checks an edit of nodes with a second reader: `xml2js`.
  *
- * It reads the text before and after the edit, and shares no code with our tokenizer. If a mistake in our code edited
+ * It reads the text before and after the edit, and shares no code with the reader in tree.ts. If a mistake in our code edited
  * the wrong place, the two readers disagree and nothing is written. `xml2js` never writes here, since it would lose
  * comments.
  */

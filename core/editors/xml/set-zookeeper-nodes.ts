@@ -10,10 +10,10 @@
  */
 import { type Edit, applyEdits } from "../edit";
 import { NotExpressible } from "../errors";
-import { escapeText, replaceText, spaceBefore } from "./character-data";
+import { replaceText, spaceBefore } from "./character-data";
 import { crossCheckNodes } from "./cross-check";
 import { DEFAULT_PORT, type FoundNode, type WantedNode, findEnsemble } from "./find-ensemble";
-import { attribute, isElement } from "./tree";
+import { attributeRange, isElement } from "./tree";
 
 /**
  * The edits that make `wanted` the nodes of `element`; none when they already are.
@@ -88,9 +88,9 @@ function copy(text: string, node: FoundNode, changes: readonly Edit[]): string {
 /** `index="3"` becomes `index="4"`, and `<node3>` becomes `<node4>`. A name without a number stays. */
 function renumber(text: string, { element }: FoundNode, serial: number): Edit[] {
   const edits: Edit[] = [];
-  const index = attribute(element, "index");
-  if (index && NUMBER.test(index.value))
-    edits.push({ offset: index.valueStart, length: index.value.length, content: escapeText(String(serial)) });
+  const index = attributeRange(text, element, "index");
+  if (index && NUMBER.test(text.slice(index.start, index.end)))
+    edits.push({ offset: index.start, length: index.end - index.start, content: String(serial) });
   const digits = NUMBERED.exec(element.name)?.[1];
   if (digits !== undefined) {
     const at = "<node".length;

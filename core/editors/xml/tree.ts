@@ -1,57 +1,78 @@
 /**
- * Builds a tree of elements from the tokens, each with its place in the text.
+ * Reads XML with `@rgrove/parse-xml`, into a tree of elements that know their place in the text.
  *
- * A file with too many levels is refused: code that walks the tree later calls itself for each level.
+ * A search for `<zookeeper>` would not do: most metrika.xml files have an old ensemble in a comment. Messages name the
+ * line but no tag: what looks like a tag may be a part of a password that somebody forgot to escape. The library's own
+ * messages quote the file, so they are never passed on.
+ *
+ * One kind of well-formed file is refused: the library ends a `<!DOCTYPE` at its first `]>`, even in a comment.
  */
+import { XmlCdata, XmlElement, XmlError, type XmlNode, XmlText, parseXml as parse } from "@rgrove/parse-xml";
+import { MalformedXml } from "../errors";
 import { lineAt } from "../text";
-import { type Attribute, type OpenTag, type Piece, malformed, tokenize } from "./tokenize";
 
-export interface Element {
+export interface TextRange {
+  readonly start: number;
+  /** After the last character. */
+  readonly end: number;
+}
+
+export interface Attribute {
+  readonly name: string;
+  /** With its character references resolved. */
+  readonly value: string;
+}
+
+export interface Piece extends TextRange {
+  /** `other` is a comment or a processing instruction. */
+  readonly kind: "text" | "cdata" | "other";
+  /** With its character references resolved; empty for `other`. An entity that is not predefined stays as it is. */
+  readonly value: string;
+}
+
+export interface Element extends TextRange {
   readonly name: string;
   readonly attributes: readonly Attribute[];
   readonly parent: Element | undefined;
   readonly content: readonly (Element | Piece)[];
-  readonly start: number;
   /** After the opening tag. */
   readonly contentStart: number;
   /** Where the closing tag begins; equal to `contentStart` for `<element/>`. */
   readonly contentEnd: number;
-  readonly end: number;
 }
 
+/** Code that walks the tree calls itself for each level. */
 const DEPTH_LIMIT = 100;
+const TOO_DEEP = `more than ${DEPTH_LIMIT} levels`;
+/** The library knows a byte order mark, but not the three characters that it is when read as Latin-1. */
+const LATIN1_MARK = "\u00ef\u00bb\u00bf";
 
-/** @throws MalformedXml when tags do not pair, or there is not exactly one root. */
+/** @throws MalformedXml with the line of the first mistake. */
 export function parseXml(text: string): Element {
-  let root: Growing | undefined;
-  let open: Growing | undefined;
-  for (const token of tokenize(text)) {
-    if (token.kind === "open") {
-      if (root && !open) throw malformed(text, token.start, "a second root element");
-      const element = grow(token, open);
-      if (element.depth > DEPTH_LIMIT) throw malformed(text, token.start, `more than ${DEPTH_LIMIT} levels`);
-      open?.content.push(element);
-      root ??= element;
-      if (!token.selfClosing) open = element;
-    } else if (token.kind === "close") {
-      if (!open || open.name !== token.name)
-        throw malformed(
-          text,
-          token.start,
-          open
-            ? `a closing tag that is not that of line ${lineAt(text, open.start)}`
-            : "a closing tag without an opening one",
-        );
-      open.contentEnd = token.start;
-      open.end = token.end;
-      open = open.parent;
-    } else if (open) open.content.push(token);
-    else if (token.kind === "cdata" || (token.kind === "text" && !isBlank(text, token)))
-      throw malformed(text, token.start, "text outside the root element");
+  const skipped = text.startsWith(LATIN1_MARK) ? LATIN1_MARK.length : 0;
+  // In a text with characters beyond U+FFFF, the library gives Infinity for its end.
+  const rangeOf = ({ start, end }: XmlNode): TextRange => ({
+    start: start + skipped,
+    end: Math.min(end + skipped, text.length),
+  });
+
+  function toElement(node: XmlElement, parent: Element | undefined, depth: number): Element {
+    const { start, end } = rangeOf(node);
+    if (depth > DEPTH_LIMIT) throw new MalformedXml(lineAt(text, start), TOO_DEEP);
+    const [first] = node.children;
+    const contentEnd = text.endsWith("/>", end) ? end : text.lastIndexOf("<", end - 1);
+    const contentStart = first ? rangeOf(first).start : contentEnd;
+    const attributes = Object.entries(node.attributes).map(([name, value]) => ({ name, value }));
+    const content: (Element | Piece)[] = [];
+    const element = { name: node.name, attributes, parent, content, start, contentStart, contentEnd, end };
+    for (const child of node.children)
+      content.push(
+        child instanceof XmlElement ? toElement(child, element, depth + 1) : toPiece(child, rangeOf(child)),
+      );
+    return element;
   }
-  if (open) throw malformed(text, open.start, "an element that is never closed");
-  if (!root) throw malformed(text, 0, "no element at all");
-  return root;
+
+  return toElement(parseRoot(text.slice(skipped)), undefined, 1);
 }
 
 export function isElement(item: Element | Piece): item is Element {
@@ -66,30 +87,70 @@ export function attribute(element: Element, name: string): Attribute | undefined
   return element.attributes.find((candidate) => candidate.name === name);
 }
 
+/** Where an attribute's value stands, between its quotes. The library has no offsets for attributes. */
+export function attributeRange(text: string, element: Element, name: string): TextRange | undefined {
+  const tag = text.slice(element.start, element.contentStart);
+  const next = /[ \t\r\n]+([^ \t\r\n=]+)[ \t\r\n]*=[ \t\r\n]*(?:"([^"]*)"|'([^']*)')/y;
+  next.lastIndex = `<${element.name}`.length;
+  for (let found = next.exec(tag); found; found = next.exec(tag)) {
+    const end = element.start + next.lastIndex - 1;
+    if (found[1] === name) return { start: end - (found[2] ?? found[3] ?? "").length, end };
+  }
+  return undefined;
+}
+
 /** The element and everything below it, in document order. */
 export function* descendants(element: Element): Generator<Element> {
   yield element;
   for (const child of children(element)) yield* descendants(child);
 }
 
-interface Growing extends Element {
-  readonly parent: Growing | undefined;
-  readonly content: (Element | Piece)[];
-  readonly depth: number;
-  contentEnd: number;
-  end: number;
+function toPiece(node: XmlNode, range: TextRange): Piece {
+  if (!(node instanceof XmlText)) return { kind: "other", value: "", ...range };
+  return { kind: node instanceof XmlCdata ? "cdata" : "text", value: node.text, ...range };
 }
 
-function grow(tag: OpenTag, parent: Growing | undefined): Growing {
-  const { name, attributes, start, end } = tag;
-  const depth = (parent?.depth ?? 0) + 1;
-  return { name, attributes, parent, content: [], start, contentStart: end, contentEnd: end, end, depth };
+function parseRoot(text: string): XmlElement {
+  const nul = text.indexOf("\0");
+  if (nul >= 0) throw new MalformedXml(lineAt(text, nul), "a NUL (is the file UTF-16?)");
+  try {
+    // The library copies a text once for each carriage return in it. A line feed in its place keeps the offsets.
+    const { root } = parse(text.replaceAll("\r", "\n"), {
+      includeOffsets: true,
+      preserveCdata: true,
+      preserveComments: true,
+      // A DTD may define them. `readText` refuses them in the values that we need.
+      ignoreUndefinedEntities: true,
+    });
+    if (!root) throw new MalformedXml(1, "no root element");
+    return root;
+  } catch (error) {
+    if (error instanceof XmlError) throw malformed(text, error);
+    // The library calls itself for each level. The error may come from another realm, so `instanceof` would miss it.
+    if ((error as Error).name === "RangeError") throw new MalformedXml(1, TOO_DEEP);
+    throw error;
+  }
 }
 
-/** White space, or the byte order mark that a UTF-8 file may begin with (three characters when read as Latin-1). */
-function isBlank(text: string, piece: Piece): boolean {
-  const content = text.slice(piece.start, piece.end);
-  return /^[ \t\r\n]*$/.test(
-    piece.start === 0 ? content.replace(/^(?:\ufeff|\u00ef\u00bb\u00bf)/, "") : content,
-  );
+/** How the library's message begins, and what we say in its place. */
+const MISTAKES: readonly (readonly [RegExp, string])[] = [
+  [/^Missing end tag/, "an element that is not closed, or a < that does not start a tag"],
+  [/^Unclosed (?:start|end) tag/, "a tag that is not closed"],
+  [/^Duplicate attribute/, "an attribute twice in one tag"],
+  [/^(?:Attribute value|Unclosed attribute|Unescaped `<`)/, 'an attribute that is not name="value"'],
+  [/^Unclosed comment/, "a comment that is never closed"],
+  [/^The string `--`/, "-- inside a comment"],
+  [/^Unclosed CDATA/, "a CDATA section that is never closed"],
+  [/^(?:Unterminated|Invalid character|Character) reference/, "an & that does not start a valid reference"],
+  [/^Invalid character \(/, "a control character"],
+  [/^XML declaration isn't allowed/, "an <?xml that is not at the very beginning"],
+  [/^Root element/, "no root element, or text before it"],
+  [/^Extra content/, "text or a second element after the root element"],
+];
+
+function malformed(text: string, { message, pos }: XmlError): MalformedXml {
+  // `pos` counts code points. The library's own `line` takes it for an offset, and is too low after an emoji.
+  const offset = Array.from(text).slice(0, pos).join("").length;
+  const found = MISTAKES.find(([beginning]) => beginning.test(message))?.[1];
+  return new MalformedXml(lineAt(text, offset), found ?? "markup that XML does not allow");
 }

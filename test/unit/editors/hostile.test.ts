@@ -76,6 +76,7 @@ test.each<[string, string]>([
     `<clickhouse><zookeeper><node><host>${"&".repeat(200_000)}</host></node></zookeeper></clickhouse>`,
   ],
   ["comments", `<a>${"<!---->".repeat(40_000)}`],
+  ["carriage returns", `<a>${"\r\n".repeat(100_000)}</a>`],
   ["doctype", `<!DOCTYPE a [${"<".repeat(200_000)}`],
   ["backslashes", `a=${"\\".repeat(200_001)}`],
   ["continued lines", "a\\\n".repeat(40_000)],

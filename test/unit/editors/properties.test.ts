@@ -42,6 +42,9 @@ test.each<[string, Record<string, string>]>([
   ["=v", { "": "v" }],
   ["a = = b", { a: "= b" }],
   ["a\\\n = b", { a: "b" }],
+  ["a\\\r\n  b=c", { ab: "c" }],
+  ["a=C:\\\\users", { a: "C:\\users" }],
+  ["# \\user\n__proto__=x", { ["__proto__"]: "x" }],
   ["", {}],
 ])("reads %j", (text, expected) => {
   expect(read(text)).toEqual(expected);

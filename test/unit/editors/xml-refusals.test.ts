@@ -68,8 +68,27 @@ test("a refusal names the line, the ensembles that are there, and no secret", ()
       "auxiliary_zookeepers/zookeeper, auxiliary_zookeepers/zookeeper2.",
   );
   expect(() => readZooKeeperNodes(metrika.replace("</identity>", ""), "zookeeper-servers")).toThrow(
-    "line 25: a closing tag that is not that of line 24",
+    "line 25: an element that is not closed",
   );
+});
+
+test.each<[string, string]>([
+  ["<a>\n<b c/></a>", 'an attribute that is not name="value"'],
+  ["<a>\r\n<b c='1' c='2'/></a>", "an attribute twice in one tag"],
+  ["<a>\n<b <c/></a>", "a tag that is not closed"],
+  ["<a>\n<!-- -- --></a>", "-- inside a comment"],
+  ["<a>\n<!-- </a>", "a comment that is never closed"],
+  ["<a>\n<![CDATA[</a>", "a CDATA section that is never closed"],
+  ["<a>\nx & y</a>", "an & that does not start a valid reference"],
+  ["<a>\nx\u0001</a>", "a control character"],
+  ["<a>\n\0</a>", "a NUL (is the file UTF-16?)"],
+  ["\n<?xml version='1.0'?><a/>", "an <?xml that is not at the very beginning"],
+  ["\nx<a/>", "no root element"],
+  ["<a>🙂🙂🙂🙂🙂🙂</a>\n<b/>", "text or a second element after the root element"],
+  ["<a>\n]]></a>", "markup that XML does not allow"],
+  [`\n${"<a>".repeat(101)}${"</a>".repeat(101)}`, "more than 100 levels"],
+])("names the line and the mistake %#", (text, found) => {
+  expect(() => readZooKeeperNodes(text, "zookeeper")).toThrow(`line 2: ${found}`);
 });
 
 test("the other reader sees an edit that went elsewhere", () => {

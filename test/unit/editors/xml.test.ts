@@ -48,6 +48,7 @@ test("three for three: only host and port change, the same hosts elsewhere in th
 test.each([
   ["line feeds", sample],
   ["carriage returns", Buffer.from(metrika.replaceAll("\n", "\r\n"))],
+  ["characters beyond U+FFFF", Buffer.from(metrika.replace("机架", "🙂🙂").trimEnd())],
   ["a byte order mark", Buffer.concat([Buffer.from([0xef, 0xbb, 0xbf]), sample])],
   ["bytes that are not UTF-8", Buffer.concat([sample, Buffer.from("<!-- \xd6\xd0\xce\xc4 -->", "latin1")])],
   ["both", Buffer.concat([Buffer.from([0xef, 0xbb, 0xbf]), sample, Buffer.from("<!-- \xd6 -->", "latin1")])],
@@ -112,6 +113,13 @@ test("numbered node elements and secure are kept for added nodes", () => {
   expect(grown).toContain("\n            <node3><host>x</host><port>2281</port><secure>1</secure></node3>\n");
 });
 
+test("an added node gets the next index, whatever other attributes hold", () => {
+  const node = (index: number, host: string) =>
+    `<node note=' index="7">' myindex="1" index = '${index}'><host>${host}</host></node>`;
+  const wanted = ["a", "b"].map((host) => ({ host, port: 2181 }));
+  expect(set(wrap(node(9, "a")), "zookeeper", wanted)).toBe(wrap(node(9, "a") + node(10, "b")));
+});
+
 test("secure is added where asked, and taken away again to the same bytes", () => {
   const secured = set(
     metrika,
@@ -163,6 +171,11 @@ test("the recorded config.xml says where its nodes are", () => {
 });
 
 test("passes over a document type with brackets in quotes and comments", () => {
-  const text = `<?xml version="1.0"?>\n<!DOCTYPE clickhouse [<!-- ]> --><!ELEMENT a (#PCDATA)>]>\n${wrap("<node><host>a</host></node>")}`;
+  const text = `<?xml version="1.0"?>\n<!DOCTYPE clickhouse [<!-- [x], > --><!ELEMENT a (#PCDATA)>]>\n${wrap("<node><host>a</host></node>")}`;
   expect(set(text, "zookeeper", [{ host: "b", port: 2181 }])).toBe(text.replace("<host>a", "<host>b"));
+});
+
+test("refuses a document type with ]> in a comment, which the library ends too early", () => {
+  const text = `<!DOCTYPE clickhouse [<!-- ]> -->]>${wrap("<node><host>a</host></node>")}`;
+  expect(() => readZooKeeperNodes(text, "zookeeper")).toThrow(MalformedXml);
 });
