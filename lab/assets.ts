@@ -3,12 +3,15 @@ import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { UserError } from "../core/engine/errors";
+import type { ClickHouseVersion } from "./clickhouse-config";
 import { checkout } from "./layout";
-import { must } from "./shell";
+import { capture, must } from "./shell";
 
 export interface Assets {
-  /** Folders `base` and `clickhouse`: Debian's packages, unpacked. */
+  /** Folders such as `base`: Debian's packages, unpacked. */
   readonly labPackages: string;
+  /** The folder of each version. It is there only after {@link makeClickHouse}. */
+  readonly clickhouse: Readonly<Record<ClickHouseVersion, string>>;
   /** What the old ensemble runs: `release` is a folder. */
   readonly source: Release;
   /** What will be installed on the new hosts: `release` is a tarball. */
@@ -57,6 +60,28 @@ export async function makeAssets(versions: Versions, say: (line: string) => void
     await must([process.execPath, script, source.version, target.version]);
   }
   return findAssets(versions);
+}
+
+/**
+ * Makes those of the versions that are not there yet.
+ * @param say gets a line for each, because it takes half a minute
+ * @throws UserError with the words of set-up, if that fails
+ */
+export async function makeClickHouse(
+  assets: Assets,
+  versions: readonly ClickHouseVersion[],
+  say: (line: string) => void,
+): Promise<void> {
+  for (const version of versions) {
+    if (existsSync(assets.clickhouse[version])) continue;
+    say(`ClickHouse ${version} is fetched first`);
+    const { code, stderr } = await capture([
+      process.execPath,
+      join(checkout(), "scripts/setup/clickhouse.mjs"),
+      version,
+    ]);
+    if (code !== 0) throw new UserError(stderr.trim());
+  }
 }
 
 /** SHA-512 of a target's tarball, in hexadecimal. */

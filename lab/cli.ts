@@ -6,6 +6,7 @@ import { spawn } from "node:child_process";
 import { Command, InvalidArgumentError, Option } from "commander";
 import { UserError } from "../core/engine/errors";
 import { query } from "./clickhouse";
+import { CLICKHOUSE_VERSIONS, ENSEMBLE_FILES } from "./clickhouse-config";
 import { clearGround, refuseWithoutRoot } from "./ground";
 import { attachLab, bootLab, type LabOptions } from "./lab";
 import { inventoryFile, SCENARIOS, type HostSpec } from "./layout";
@@ -24,6 +25,19 @@ program
   .option("--znodes <n>", "znodes to load into the old ensemble", wholeNumber, 0)
   .option("--source-version <version>", "ZooKeeper of the old ensemble (default: 3.4.14)")
   .option("--target-version <version>", "ZooKeeper for the new hosts (default: 3.7.1)")
+  .option(
+    "--clickhouse-version <version>",
+    `${CLICKHOUSE_VERSIONS.join(", ")}, or one for each replica: 24.8,25.8 (default: 25.8)`,
+    clickhouseVersions,
+  )
+  .addOption(
+    new Option(
+      "--clickhouse-layout <name>",
+      "which file names the ensemble: metrika.xml, or config.d/zookeeper.xml",
+    )
+      .choices(Object.keys(ENSEMBLE_FILES))
+      .default("metrika"),
+  )
   .option("--replace", "take down a lab that runs already")
   .action(async (options: LabOptions) => {
     const begun = Date.now();
@@ -115,6 +129,12 @@ async function serving(spec: HostSpec): Promise<string> {
   const sql =
     "SELECT concat(version(), ', ', toString(sum(is_readonly)), ' of ', toString(count()), ' tables read-only') FROM system.replicas";
   return `on, ClickHouse ${await query(spec, sql, 3_000).catch((error: Error) => `does not answer (${error.message})`)}`;
+}
+
+function clickhouseVersions(text: string): string[] {
+  const versions = text.split(",");
+  if (versions.every((one) => CLICKHOUSE_VERSIONS.some((known) => known === one))) return versions;
+  throw new InvalidArgumentError(`The lab has ${CLICKHOUSE_VERSIONS.join(", ")}.`);
 }
 
 function wholeNumber(text: string): number {

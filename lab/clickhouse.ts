@@ -1,39 +1,93 @@
 /**
- * ClickHouse 18.16: two replicas of one shard, with the ZooKeeper ensemble in metrika.xml as in the published
- * procedure.
+ * ClickHouse: two replicas of one shard. Their configuration is in clickhouse-config.ts.
  *
- * metrika.xml looks like such files in real use: it has Chinese comments, tabs mixed with spaces, and a second ensemble
- * that nobody may touch. Lab hosts have no systemd, so a script at a fixed path starts and stops the server.
+ * Lab hosts have no systemd, so a script at a fixed path starts and stops the server.
  */
-import { readFileSync } from "node:fs";
+import { UserError } from "../core/engine/errors";
 import { directlyTo } from "../core/transports/direct";
 import { endpointOn, removeTree } from "../core/zookeeper/tree";
+import {
+  configFiles,
+  ENSEMBLE_FILES,
+  METRIKA_XML,
+  type ClickHouseLayout,
+  type ClickHouseVersion,
+} from "./clickhouse-config";
 import { CLICKHOUSE_UID, type Disk } from "./disk";
 import * as layout from "./layout";
 import { until } from "./wait";
 
+export { METRIKA_XML };
 export const CLICKHOUSE_SERVICE = "/usr/local/bin/clickhouse-service";
-export const METRIKA_XML = "/etc/clickhouse-server/metrika.xml";
+const SERVER = "/usr/sbin/clickhouse-server";
+const PROGRAM_FOLDER = "/usr/lib/clickhouse";
 const MOUNTED_METRIKA = "/srv/clickhouse/metrika.xml";
 /** Replicated tables of the lab, all with the columns of {@link TABLE_COLUMNS}. */
 export const TABLES = ["events", "metrics", "audit"] as const;
 const TABLE_COLUMNS = "day Date, writer String, id UInt64, payload String";
 
-export function putClickHouse(
-  disk: Disk,
-  spec: layout.HostSpec,
-  old: readonly layout.HostSpec[],
-  config: string,
-): void {
-  disk.write("/etc/clickhouse-server/config.xml", serverConfig(readFileSync(config, "utf8"), spec));
-  // On one replica, the file is a mount point, as in containers. Nothing can be renamed over it.
-  for (const path of spec.name === "ck2" ? [METRIKA_XML, MOUNTED_METRIKA] : [METRIKA_XML])
-    disk.write(path, metrikaXml(spec, old), 0o644, CLICKHOUSE_UID);
+export interface ClickHouseOptions {
+  /** One version for all replicas, or a list with one for each. @default "25.8" */
+  readonly clickhouseVersion?: ClickHouseVersion | readonly ClickHouseVersion[];
+  /** Which file names the ensemble. @default "metrika" */
+  readonly clickhouseLayout?: ClickHouseLayout;
+}
+
+/** What the replicas of a lab run. */
+export interface ClickHouseServers {
+  readonly layout: ClickHouseLayout;
+  /** By host. `folder` is where set-up keeps that version on this machine. */
+  readonly replicas: Readonly<
+    Record<string, { readonly version: ClickHouseVersion; readonly folder: string }>
+  >;
+}
+
+/** @throws UserError if a list of versions does not have one for each replica, or if they do not work together */
+export function chooseServers(
+  hosts: readonly layout.HostSpec[],
+  { clickhouseVersion = "18.16", clickhouseLayout = "metrika" }: ClickHouseOptions,
+  folders: Readonly<Record<ClickHouseVersion, string>>,
+): ClickHouseServers {
+  const versions = [clickhouseVersion].flat();
+  if (versions.includes("18.16") && new Set(versions).size > 1)
+    throw new UserError("ClickHouse 18.16 cannot share a table with a modern server. Mix 24.8 and 25.8.");
+  const replicas = hosts.map(({ name }, at) => {
+    const version = versions[versions.length === 1 ? 0 : at];
+    if (version !== undefined && versions.length <= hosts.length)
+      return [name, { version, folder: folders[version] }] as const;
+    throw new UserError(
+      `Found ${versions.length} versions of ClickHouse; expected one, or one for each of the ${hosts.length} replicas.`,
+    );
+  });
+  return { layout: clickhouseLayout, replicas: Object.fromEntries(replicas) };
+}
+
+export function putClickHouse(disk: Disk, old: readonly layout.HostSpec[], servers: ClickHouseServers): void {
+  const server = servers.replicas[disk.host];
+  if (!server) throw new Error(`${disk.host} is no replica of this lab`);
+  // 18.16 is a layer of the disk. A modern program has almost a gigabyte, so it is not copied.
+  if (server.version !== "18.16") {
+    disk.share(PROGRAM_FOLDER, server.folder);
+    disk.link(SERVER, `${PROGRAM_FOLDER}/clickhouse`);
+  }
+  const ensembleFile = ENSEMBLE_FILES[servers.layout];
+  const files = configFiles({
+    name: disk.host,
+    version: server.version,
+    layout: servers.layout,
+    ensemble: old,
+  });
+  for (const [path, text] of Object.entries(files)) {
+    disk.write(path, text, 0o644, path === ensembleFile ? CLICKHOUSE_UID : 0);
+    // On one replica, the file is a mount point, as in containers. Nothing can be renamed over it.
+    if (path === METRIKA_XML && disk.host === "ck2") disk.write(MOUNTED_METRIKA, text, 0o644, CLICKHOUSE_UID);
+  }
+  for (const folder of ["config.d", "users.d"]) disk.folder(`/etc/clickhouse-server/${folder}`);
   for (const folder of ["/var/lib/clickhouse", "/var/log/clickhouse-server"]) {
     disk.folder(folder, 0o750, CLICKHOUSE_UID);
   }
   disk.write(CLICKHOUSE_SERVICE, SERVICE, 0o755);
-  disk.atBoot("clickhouse", AT_BOOT);
+  disk.atBoot("clickhouse", atBoot(ensembleFile));
 }
 
 /** Waits until every server answers and none of its replicated tables is read-only. */
@@ -115,66 +169,14 @@ export async function query(host: layout.HostSpec, sql: string, timeoutMs = 30_0
   return text;
 }
 
-/** Debian's config.xml, with what a replica needs on its own network, and with cache sizes for a small machine. */
-function serverConfig(debian: string, spec: layout.HostSpec): string {
-  const ours = [
-    `<include_from>${METRIKA_XML}</include_from>`,
-    "<listen_host>0.0.0.0</listen_host>",
-    `<interserver_http_host>${spec.name}</interserver_http_host>`,
-  ];
-  return debian
-    .replace("<level>warning</level>", "<level>information</level>")
-    .replace(/<uncompressed_cache_size>\d+/, "<uncompressed_cache_size>67108864")
-    .replace(/<mark_cache_size>\d+/, "<mark_cache_size>67108864")
-    .replace("</yandex>", `${ours.map((line) => `    ${line}\n`).join("")}</yandex>`);
-}
-
-function metrikaXml(spec: layout.HostSpec, old: readonly layout.HostSpec[]): string {
-  const node = (host: layout.HostSpec, at: number) => `        <node index="${at + 1}">
-            <host>${host.address}</host>
-            <port>${layout.ZK_CLIENT_PORT}</port>
-        </node>
-`;
-  return `<yandex>
-    <!-- 集群配置 -->
-    <clickhouse_remote_servers>
-        <lab_cluster>
-            <shard>
-                <internal_replication>true</internal_replication>
-                <replica><host>ck1</host><port>${layout.CLICKHOUSE_TCP_PORT}</port></replica>
-                <replica><host>ck2</host><port>${layout.CLICKHOUSE_TCP_PORT}</port></replica>
-            </shard>
-        </lab_cluster>
-    </clickhouse_remote_servers>
-
-    <!-- zookeeper 配置 -->
-    <zookeeper-servers>
-${old.map(node).join("")}\t<!-- 会话超时, in ms -->
-\t<session_timeout_ms>10000</session_timeout_ms>
-    </zookeeper-servers>
-
-    <!-- cold data: another ensemble, not in use since 2021; do not touch -->
-    <cold-zookeeper-servers>
-        <node><host>172.26.90.7</host><port>2181</port></node>
-    </cold-zookeeper-servers>
-
-    <macros>
-        <layer>01</layer>
-        <shard>01</shard>
-        <replica>${spec.name}</replica>
-    </macros>
-</yandex>
-`;
-}
-
 /**
  * Waits for ZooKeeper at boot, because all hosts may have lost power together. If 18.16 finds no ZooKeeper at its
  * start, it ends. With more than one replicated table, it hangs forever in its own clean-up instead (a mutex of a
  * thread pool that is gone).
  */
-const AT_BOOT = `#!/bin/bash
+const atBoot = (ensembleFile: string) => `#!/bin/bash
 [ ! -e ${MOUNTED_METRIKA} ] || mount --bind ${MOUNTED_METRIKA} ${METRIKA_XML}
-servers() { sed -n '/<zookeeper-servers>/,/<.zookeeper-servers>/p' ${METRIKA_XML} | sed -n "s/.*<$1>\\(.*\\)<.$1>.*/\\1/p"; }
+servers() { sed -En '/<zookeeper(-servers)?>/,/<.zookeeper(-servers)?>/p' ${ensembleFile} | sed -n "s/.*<$1>\\(.*\\)<.$1>.*/\\1/p"; }
 until zookeeper-serves $(paste -d : <(servers host) <(servers port)); do sleep 0.1; done
 exec ${CLICKHOUSE_SERVICE} start
 `;
@@ -195,9 +197,12 @@ keep() {
   ulimit -n 262144 2>/dev/null
   trap 'stopping=1; kill "$child" 2>/dev/null' TERM
   stopping=
+  # 25.8 ends if its user may not read the current folder. This loop takes the place of its own watchdog.
+  cd /
+  export CLICKHOUSE_WATCHDOG_ENABLE=0
   while [ -z "$stopping" ]; do
     setpriv --reuid clickhouse --regid clickhouse --clear-groups env HOME=/var/lib/clickhouse \\
-      /usr/sbin/clickhouse-server --config-file=/etc/clickhouse-server/config.xml &
+      ${SERVER} --config-file=/etc/clickhouse-server/config.xml &
     child=$!
     [ -z "$stopping" ] || kill "$child"
     echo "$child" >"$server"

@@ -11,6 +11,7 @@ import {
   mkdirSync,
   readFileSync,
   rmSync,
+  symlinkSync,
   writeFileSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
@@ -77,6 +78,17 @@ export class Disk {
     this.write(path, readFileSync(from, "utf8"), mode);
   }
 
+  link(path: string, target: string): void {
+    this.folder(dirname(path));
+    symlinkSync(target, this.at(path));
+  }
+
+  /** Shows a folder of this machine at `path`, read-only, from the next boot on. */
+  share(path: string, folder: string): void {
+    this.folder(path);
+    appendFileSync(join(hostDir(this.host), "shared"), `${path} ${folder}\n`);
+  }
+
   folder(path: string, mode = 0o755, owner?: number): void {
     mkdirSync(dirname(this.at(path)), { recursive: true, mode: 0o755 });
     mkdirSync(this.at(path), { recursive: true, mode });
@@ -88,6 +100,7 @@ export class Disk {
     const folder = hostDir(this.host);
     for (const part of ["upper", "work"]) rmSync(join(folder, part), { recursive: true, force: true });
     for (const part of ["upper", "work", "root"]) mkdirSync(join(folder, part), { recursive: true });
+    writeFileSync(join(folder, "shared"), "");
 
     this.folder("/etc");
     for (const file of ["passwd", "group", "shadow"]) copyFileSync(`/etc/${file}`, this.at(`/etc/${file}`));

@@ -123,12 +123,13 @@ async function unmount(source: string, folder: string): Promise<void> {
   while (mounted()) await must(["umount", "-l", folder]);
 }
 
-/** Copies the read-only layers of the hosts' disks into memory. */
-export async function layLayers(assets: Assets, clickhouse: boolean): Promise<void> {
+/** Copies the read-only layers of the hosts' disks into memory. That of ClickHouse 18.16 is empty unless it is needed. */
+export async function layLayers(assets: Assets, oldClickHouse: boolean): Promise<void> {
   mkdirSync(layersDir(), { recursive: true });
   await must(["mount", "-t", "tmpfs", "-o", "size=1g,mode=755", LAYERS, layersDir()]);
   const copy = (from: string, to: string) => must(["cp", "-a", from, join(layersDir(), to)]);
-  const packages = ["base", "clock", "firewall", ...(clickhouse ? ["clickhouse"] : [])];
+  const packages = ["base", "clock", "firewall", ...(oldClickHouse ? ["clickhouse"] : [])];
+  if (!oldClickHouse) mkdirSync(join(layersDir(), "clickhouse"));
   const jobs = packages.map((name) => copy(join(assets.labPackages, name), name));
   mkdirSync(join(layersDir(), "old-zookeeper/opt"), { recursive: true });
   mkdirSync(join(layersDir(), "class-data", CLASS_DATA), { recursive: true });

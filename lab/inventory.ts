@@ -8,6 +8,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node
 import { dirname } from "node:path";
 import { UserError } from "../core/engine/errors";
 import { sha512Of, type Assets } from "./assets";
+import type { ClickHouseServers } from "./clickhouse";
 import { clientKeyFile, hostKeyOf, PLAIN_USER } from "./disk";
 import * as layout from "./layout";
 import type { OldZooKeeper } from "./old-zookeeper";
@@ -34,15 +35,18 @@ export interface Inventory {
   readonly source: OldZooKeeper;
   /** What will be installed on the new hosts. */
   readonly distribution: { readonly version: string; readonly path: string; readonly sha512: string };
-  readonly clickhouse: { readonly httpPort: number; readonly tcpPort: number };
+  readonly clickhouse: ClickHouseServers & { readonly httpPort: number; readonly tcpPort: number };
 }
 
 export function takeInventory(
   scenario: layout.Scenario,
-  hosts: readonly layout.HostSpec[],
   assets: Assets,
-  sourceSettings: readonly string[],
+  {
+    sourceSettings,
+    clickhouse,
+  }: { readonly sourceSettings: readonly string[]; readonly clickhouse: ClickHouseServers },
 ): Inventory {
+  const hosts = layout.hostsOf(scenario);
   return {
     createdAt: new Date().toISOString(),
     scenario,
@@ -67,7 +71,7 @@ export function takeInventory(
       path: assets.target.release,
       sha512: sha512Of(assets.target),
     },
-    clickhouse: { httpPort: layout.CLICKHOUSE_HTTP_PORT, tcpPort: layout.CLICKHOUSE_TCP_PORT },
+    clickhouse: { ...clickhouse, httpPort: layout.CLICKHOUSE_HTTP_PORT, tcpPort: layout.CLICKHOUSE_TCP_PORT },
   };
 }
 

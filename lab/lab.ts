@@ -9,8 +9,9 @@ import { join } from "node:path";
 import { lt } from "semver";
 import { UserError } from "../core/engine/errors";
 import { closeSpares } from "../core/transports/ssh/spare";
-import { makeAssets, type Versions } from "./assets";
-import { createTables } from "./clickhouse";
+import { makeAssets, makeClickHouse, type Versions } from "./assets";
+import { chooseServers, createTables, type ClickHouseOptions } from "./clickhouse";
+import { reportingCrashes } from "./crashes";
 import { createKeys, Disk } from "./disk";
 import { clearGround, layLayers, readRecord, refuseWithoutRoot, takeGround, writeRecord } from "./ground";
 import { LabHost } from "./host";
@@ -25,7 +26,7 @@ import { PARTS } from "./parts";
 import { seedZnodes } from "./seed";
 import { must } from "./shell";
 
-export interface LabOptions extends Versions {
+export interface LabOptions extends Versions, ClickHouseOptions {
   /** More lines of the old servers' zoo.cfg. @default none */
   readonly sourceSettings?: readonly string[];
   /** @default "clickhouse" */
@@ -52,23 +53,31 @@ export async function bootLab(options: LabOptions = {}): Promise<Lab> {
   } = options;
   refuseWithoutRoot();
   const assets = await makeAssets(options, say);
+  const specs = hostsOf(scenario);
+  const clickhouse = withRole(specs, "clickhouse");
+  const servers = chooseServers(clickhouse, options, assets.clickhouse);
+  const versions = [...new Set(Object.values(servers.replicas).map(({ version }) => version))];
+  await makeClickHouse(assets, versions, say);
   const record = { scenario, znodes, bootedBy: process.pid, ready: false };
   if (await takeGround(record, replace)) say("cleared away the lab that was there");
-  const specs = hostsOf(scenario);
   if (withRole(specs, "pegasus-meta").length > 0) await bundlePegasus();
   if (withRole(specs, "pegasus-meta").length > 0)
     say(`Pegasus's shells pick metas by the seed ${SHELL_SEED} (PULUMI_ZOOKEEPER_LAB_SEED)`);
-  const clickhouse = withRole(specs, "clickhouse");
-  await Promise.all([layLayers(assets, clickhouse.length > 0), createKeys(specs), createNetwork(specs)]);
+  await Promise.all([layLayers(assets, versions.includes("18.16")), createKeys(specs), createNetwork(specs)]);
 
-  const lab = new Lab(specs, takeInventory(scenario, specs, assets, sourceSettings), znodes);
+  const lab = new Lab(
+    specs,
+    takeInventory(scenario, assets, { sourceSettings, clickhouse: servers }),
+    znodes,
+  );
   await lab.bootAll((host) => lab.resetHost(host.name));
   say(`${specs.length} hosts are up: ${specs.map((spec) => spec.name).join(", ")}`);
   await untilQuorum(lab.oldEnsemble);
   say(`old ensemble: ${assets.source.version} serves at ${lab.inventory.old}`);
   await Promise.all([
     createTables(clickhouse, lab.oldEnsemble).then(
-      () => clickhouse.length > 0 && say("ClickHouse: tables created on both replicas"),
+      () =>
+        clickhouse.length > 0 && say(`ClickHouse ${versions.join(" and ")}: tables created on both replicas`),
     ),
     znodes > 0 &&
       seedZnodes(lab.inventory.old, znodes).then((rate) => say(`seeded ${znodes} znodes, ${rate}/s`)),
@@ -133,8 +142,9 @@ export class Lab {
     const host = this.host(name);
     await host.kill();
     const disk = new Disk(name);
-    await disk.wipe(this.specs);
-    const context = { everyHost: this.specs, znodes: this.znodes, source: this.inventory.source };
+    await reportingCrashes(() => disk.wipe(this.specs));
+    const { source, clickhouse } = this.inventory;
+    const context = { everyHost: this.specs, znodes: this.znodes, source, clickhouse };
     PARTS[host.spec.role].put(disk, host.spec, context);
     await host.start();
   }
@@ -155,17 +165,18 @@ export class Lab {
   /** Restores the disks from {@link save} and boots. Every host is then as it was when it was saved. */
   async restore(name: string): Promise<void> {
     if (!existsSync(savedDir(name))) throw new UserError(`Nothing was saved as ${name}.`);
-    await Promise.all(
-      [...this.hosts.values()].map(async (host) => {
-        await host.kill();
-        for (const part of ["upper", "work"]) {
-          rmSync(join(hostDir(host.name), part), { recursive: true, force: true });
-        }
-        mkdirSync(join(hostDir(host.name), "work"));
-        await copyFolder(join(savedDir(name), host.name), host.ownDisk);
-      }),
-    );
-    await this.startAll();
+    const putBack = async (host: LabHost) => {
+      await host.kill();
+      for (const part of ["upper", "work"]) {
+        rmSync(join(hostDir(host.name), part), { recursive: true, force: true });
+      }
+      mkdirSync(join(hostDir(host.name), "work"));
+      await copyFolder(join(savedDir(name), host.name), host.ownDisk);
+    };
+    await reportingCrashes(async () => {
+      await Promise.all([...this.hosts.values()].map(putBack));
+      await this.startAll();
+    });
   }
 
   /** Brings every host back to its state at the first call with this name. That call saves the disks. */
@@ -173,10 +184,13 @@ export class Lab {
     return existsSync(savedDir(name)) ? this.restore(name) : this.save(name);
   }
 
-  /** Takes everything down; nothing of the lab is left on the machine, and no connection to it in this process. */
+  /**
+   * Takes everything down; nothing of the lab is left on the machine, and no connection to it in this process.
+   * @throws UserError afterwards, if a ClickHouse server has crashed. So do {@link restore} and {@link resetHost}.
+   */
   async down(): Promise<void> {
     await closeSpares();
-    await clearGround();
+    await reportingCrashes(clearGround);
   }
 
   /**

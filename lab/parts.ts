@@ -5,15 +5,14 @@
  * To add a new kind of host, add an entry here and its addresses in layout.ts.
  */
 import { existsSync } from "node:fs";
-import { join } from "node:path";
-import { putClickHouse, untilWritable } from "./clickhouse";
+import { putClickHouse, untilWritable, type ClickHouseServers } from "./clickhouse";
 import { Disk } from "./disk";
-import { layersDir, withRole, type HostSpec, type Role } from "./layout";
+import { withRole, type HostSpec, type Role } from "./layout";
 import { putPegasus, untilHealthy } from "./pegasus-hosts";
 import { putOldZooKeeper, untilQuorum, type OldZooKeeper } from "./old-zookeeper";
 
 export interface Part {
-  /** Folders of {@link layersDir}, uppermost first. */
+  /** Folders of `layersDir()`, uppermost first. */
   readonly layers: readonly string[];
   /** Writes the host's own files; the disk has just been wiped and the host is off. */
   put(disk: Disk, spec: HostSpec, lab: PartContext): void;
@@ -25,6 +24,7 @@ export interface PartContext {
   readonly everyHost: readonly HostSpec[];
   readonly znodes: number;
   readonly source: OldZooKeeper;
+  readonly clickhouse: ClickHouseServers;
 }
 
 const nothing: Part = {
@@ -46,10 +46,7 @@ export const PARTS: Readonly<Record<Role, Part>> = {
   "new-zookeeper": nothing,
   clickhouse: {
     layers: ["clickhouse", "firewall", "base"],
-    put: (disk, spec, lab) => {
-      const debian = join(layersDir(), "clickhouse/etc/clickhouse-server/config.xml");
-      putClickHouse(disk, spec, withRole(lab.everyHost, "old-zookeeper"), debian);
-    },
+    put: (disk, _spec, lab) => putClickHouse(disk, withRole(lab.everyHost, "old-zookeeper"), lab.clickhouse),
     untilReady: (hosts) => untilWritable(hosts.filter((host) => startsAtBoot(host, "clickhouse"))),
   },
   "pegasus-meta": {

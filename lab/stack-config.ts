@@ -5,7 +5,7 @@
 import { rmSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { stringify } from "yaml";
-import { METRIKA_XML } from "./clickhouse";
+import { ENSEMBLE_FILES } from "./clickhouse-config";
 import type { Inventory, InventoryHost } from "./inventory";
 import * as layout from "./layout";
 import { metaList, PEGASUS_CONFIG, PEGASUS_ROOT, PEGASUS_RUN, PEGASUS_SERVICE } from "./pegasus-hosts";
@@ -65,7 +65,7 @@ export function stackConfig(inventory: Inventory, options: StackOptions = {}): R
 
 /** Scenario `pegasus` moves only the metadata, as a tree. `full` moves the whole ensemble. */
 function consumersOf(
-  { scenario, hosts }: Inventory,
+  { scenario, hosts, clickhouse: servers }: Inventory,
   withRole: (role: layout.Role) => Record<string, unknown>,
   options: StackOptions,
 ): Record<string, unknown> {
@@ -74,7 +74,7 @@ function consumersOf(
     hosts: withRole("clickhouse"),
     restart: "/usr/local/bin/clickhouse-service restart",
     stop: "/usr/local/bin/clickhouse-service stop",
-    ...(options.withLoad ? { writers: loadWriters() } : {}),
+    ...(options.withLoad ? { writers: loadWriters(ENSEMBLE_FILES[servers.layout]) } : {}),
   };
   const pegasus = {
     kind: "pegasus",
@@ -103,13 +103,13 @@ function consumersOf(
 }
 
 /**
- * The writers are those of the load, which connects from the bridge. They resume on the ensemble that metrika.xml names
+ * The writers are those of the load, which connects from the bridge. They resume on the ensemble that ClickHouse's file names
  * at that time. So the same command is right after a move, after going back, and after a move that was undone.
  */
-function loadWriters(): Record<string, unknown> {
+function loadWriters(ensembleFile: string): Record<string, unknown> {
   return {
     pause: [{ run: "writers pause", on: "ck1" }],
-    resume: [{ run: `writers follow ${METRIKA_XML}`, on: "ck1" }],
+    resume: [{ run: `writers follow ${ensembleFile}`, on: "ck1" }],
     addresses: [layout.BRIDGE_ADDRESS],
   };
 }

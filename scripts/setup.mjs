@@ -6,6 +6,7 @@
  * time: it reuses what is there, and prints one line for each part. The slow part, the Pulumi CLI, is made in parallel.
  */
 import { pathToFileURL } from "node:url";
+import { clickhouseServer } from "./setup/clickhouse.mjs";
 import { labPackages, machineTools, refuseWithoutDebian } from "./setup/debian.mjs";
 import { nativeClient, nodeModules } from "./setup/node-modules.mjs";
 import { pulumi } from "./setup/pulumi.mjs";
@@ -37,6 +38,7 @@ async function labParts(installed) {
     await step("machine", machineTools);
     await step("lab packages", labPackages);
     await step("zookeeper", zookeeperReleases);
+    await step("clickhouse", clickhouseServer);
   });
   await together([installed, servers]);
   await alone("node_modules", () => step("zookeeper npm", nativeClient));

@@ -5,7 +5,7 @@
 # hide what the host must not share with the machine: processes, run-time files and other hosts' disks.
 #
 # usage: first-process.sh NAME DISK LAYERS STATE
-#   NAME    host name          DISK   folder with upper/, work/ and root/
+#   NAME    host name          DISK   folder with upper/, work/, root/ and the list `shared`
 #   LAYERS  lower layers above the machine's root, colon-terminated, or empty
 #   STATE   the lab's own folder, hidden from the hosts
 set -eu
@@ -28,6 +28,9 @@ if ! [ -e ".$checkout/package.json" ]; then
   mkdir -p ".$checkout"
   mount --bind "$checkout" ".$checkout"
 fi
+while read -r path folder; do
+  mount --bind -o ro "$folder" ".$path"
+done <"$disk/shared"
 
 pivot_root . .
 umount -l .

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Controls the lab's load, like the owners of a consumer's jobs would control their jobs:
-# writers pause|resume|repoint CONNECT|follow METRIKA_XML|status|stop
+# writers pause|resume|repoint CONNECT|follow XML_FILE|status|stop
 # `follow` resumes the writers on the ensemble that the file names now, like jobs that share ClickHouse's configuration.
 # Exits with 1 if the load refuses, or if no load runs.
 give() {
@@ -11,9 +11,9 @@ give() {
   echo "${said:-no answer}"
   [ "$verdict" = ok ]
 }
-# HOST:PORT,… of the element <zookeeper-servers>
+# HOST:PORT,… of the element <zookeeper-servers> or <zookeeper>
 servers() {
-  tr -d ' \t\n\r' <"$1" | sed -E 's,.*<zookeeper-servers>,,; s,</zookeeper-servers>.*,,' |
+  tr -d ' \t\n\r' <"$1" | sed -E 's,.*<zookeeper(-servers)?>,,; s,</zookeeper(-servers)?>.*,,' |
     grep -oE '<host>[^<]*</host><port>[^<]*</port>' | sed -E 's,<host>(.*)</host><port>(.*)</port>,\1:\2,' | paste -sd,
 }
 if [ "$1" = follow ]; then give repoint "$(servers "$2")" && give resume; else give "$@"; fi

@@ -4,7 +4,8 @@
  * All of it is outside the checkout, so that a fresh clone on the same machine is ready in a second. Each part has its
  * version in its name, so that a newer checkout never uses what an older one built.
  */
-import { accessSync, constants, existsSync, readFileSync } from "node:fs";
+import { createHash } from "node:crypto";
+import { accessSync, constants, existsSync, readFileSync, statSync } from "node:fs";
 import { homedir } from "node:os";
 import { basename, delimiter, dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -23,6 +24,9 @@ export const LANGUAGE_HOST_VERSION = "3.68.0";
 /** The lab's default versions. */
 export const SOURCE_ZOOKEEPER = "3.4.14";
 export const TARGET_ZOOKEEPER = "3.7.1";
+export const CLICKHOUSE_VERSION = "25.8";
+/** The variable in which the user may name an official `clickhouse` program. */
+export const OWN_CLICKHOUSE = "PULUMI_ZOOKEEPER_CLICKHOUSE";
 
 /** `$XDG_CACHE_HOME/pulumi-zookeeper`, by default `~/.cache/pulumi-zookeeper`. */
 export function cacheDir() {
@@ -56,6 +60,18 @@ export function zookeeperRelease({ side, version }) {
   const home = `/opt/zookeeper/apache-zookeeper-${version}-bin`;
   return { version, folder, classes, home, release: join(folder, `${basename(home)}.tar.gz`) };
 }
+/** The program that the user has named. It takes the place of the default version, whichever version it is. */
+export const officialClickHouse = (version) =>
+  (version === CLICKHOUSE_VERSION && process.env[OWN_CLICKHOUSE]) || undefined;
+/** For 18.16, a layer of a host's disk. For the others, the folder of the program `clickhouse`. */
+export function clickhouseDir(version) {
+  if (version === "18.16") return join(labPackagesDir(), "clickhouse");
+  const official = officialClickHouse(version);
+  if (official === undefined) return join(cacheDir(), `clickhouse-${version}-1`);
+  const file = statSync(official, { throwIfNoEntry: false });
+  const identity = createHash("sha256").update(`${file?.ino} ${file?.size} ${file?.mtimeMs}`);
+  return join(cacheDir(), `clickhouse-official-${identity.digest("hex").slice(0, 12)}`);
+}
 export const logDir = () => join(cacheDir(), "logs");
 
 /** The CLI, and the program that it needs for TypeScript. */
@@ -78,6 +94,7 @@ export function allPaths(sourceVersion, targetVersion) {
     cache: cacheDir(),
     pulumiBin: pulumiBinDir() ?? null,
     labPackages: labPackagesDir(),
+    clickhouse: Object.fromEntries(["25.8", "24.8", "18.16"].map((one) => [one, clickhouseDir(one)])),
     source: zookeeperRelease({ side: "source", version: sourceVersion || SOURCE_ZOOKEEPER }),
     target: zookeeperRelease({ side: "target", version: targetVersion || TARGET_ZOOKEEPER }),
   };

@@ -1,10 +1,11 @@
 /**
  * Jest's environment for end-to-end tests. When a test or a hook fails, it keeps the hosts' logs and journals at once:
- * the next hook may restore the lab, or take it down.
+ * the next hook may restore the lab, or take it down. A test also fails if ClickHouse has crashed during it.
  */
 import { basename } from "node:path";
 import { inspect } from "node:util";
 import { TestEnvironment } from "jest-environment-node";
+import { newCrashes } from "../../../lab/crashes";
 import { keepEvidence } from "../../../lab/evidence";
 import { clearGround, readRecord } from "../../../lab/ground";
 
@@ -12,7 +13,7 @@ import { clearGround, readRecord } from "../../../lab/ground";
 interface Event {
   readonly name: string;
   readonly error?: { readonly stack?: string };
-  readonly test?: { readonly name: string };
+  readonly test?: { readonly name: string; readonly errors: unknown[] };
   readonly hook?: { readonly type: string };
 }
 
@@ -28,7 +29,14 @@ export default class LabEnvironment extends TestEnvironment {
   }
 
   handleTestEvent({ name, error, test, hook }: Event): void {
-    if (!FAILURES.includes(name) || !isOurLab()) return;
+    if (![...FAILURES, "test_fn_success"].includes(name) || !isOurLab()) return;
+    const crashes = test && newCrashes();
+    if (crashes) test.errors.push(crashes);
+    if (FAILURES.includes(name)) this.keep({ name, error, test, hook });
+    else if (crashes) this.keep({ name, error: crashes, test });
+  }
+
+  private keep({ error, test, hook }: Event): void {
     const what = `${this.file}: ${test?.name ?? hook?.type ?? "uncaught error"}`;
     process.stderr.write(`Failed: ${what}. ${keepEvidence(what, error?.stack ?? inspect(error))}\n`);
   }

@@ -9,7 +9,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Versions } from "../../../lab/assets";
-import { untilWritable } from "../../../lab/clickhouse";
+import { untilWritable, type ClickHouseOptions } from "../../../lab/clickhouse";
 import { bootLab, type Lab, type LabOptions } from "../../../lab/lab";
 import type { HostSpec, Scenario } from "../../../lab/layout";
 import { checkout, withRole } from "../../../lab/layout";
@@ -20,7 +20,7 @@ import { stackConfig, type StackOptions } from "../../../lab/stack-config";
 
 export type StackConfig = Record<string, unknown> & { options: Record<string, unknown> };
 
-export interface StageOptions extends Versions {
+export interface StageOptions extends Versions, ClickHouseOptions {
   /** Znodes to load into the old ensemble. @default 500 */
   readonly znodes?: number;
   /** @default "clickhouse" */

@@ -1,0 +1,130 @@
+/**
+ * The configuration of a ClickHouse server of the lab, for each version and layout.
+ *
+ * metrika.xml looks like such files in real use: it has Chinese comments, tabs mixed with spaces, and a second ensemble
+ * that nobody may touch.
+ */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import * as layout from "./layout";
+
+/** The default first. */
+export const CLICKHOUSE_VERSIONS = ["25.8", "24.8", "18.16"] as const;
+export type ClickHouseVersion = (typeof CLICKHOUSE_VERSIONS)[number];
+
+const FOLDER = "/etc/clickhouse-server";
+export const METRIKA_XML = `${FOLDER}/metrika.xml`;
+/**
+ * The file that names the ensemble, for each layout.
+ * - `metrika`, as in the published procedure: config.xml includes its element `zookeeper-servers`.
+ * - `config.d`, as in today's manual: it is merged into config.xml, and its element is `zookeeper`.
+ */
+export const ENSEMBLE_FILES = { metrika: METRIKA_XML, "config.d": `${FOLDER}/config.d/zookeeper.xml` };
+export type ClickHouseLayout = keyof typeof ENSEMBLE_FILES;
+
+export interface Replica {
+  readonly name: string;
+  readonly version: ClickHouseVersion;
+  readonly layout: ClickHouseLayout;
+  readonly ensemble: readonly layout.HostSpec[];
+}
+
+/** The text of each file, by its path. */
+export function configFiles(replica: Replica): Record<string, string> {
+  const own = [
+    ...(replica.layout === "metrika" ? [`<include_from>${METRIKA_XML}</include_from>`] : []),
+    "<listen_host>0.0.0.0</listen_host>",
+    `<interserver_http_host>${replica.name}</interserver_http_host>`,
+  ];
+  return {
+    ...(replica.version === "18.16" ? debianFiles(own) : modernFiles(own, replica.layout)),
+    ...(replica.layout === "metrika" ? { [METRIKA_XML]: metrikaXml(replica) } : mergedFiles(replica)),
+  };
+}
+
+/** Debian's config.xml, with cache sizes for a small machine. */
+function debianFiles(own: readonly string[]): Record<string, string> {
+  const config = readFileSync(join(layout.layersDir(), "clickhouse", FOLDER, "config.xml"), "utf8")
+    .replace("<level>warning</level>", "<level>information</level>")
+    .replace(/<uncompressed_cache_size>\d+/, "<uncompressed_cache_size>67108864")
+    .replace(/<mark_cache_size>\d+/, "<mark_cache_size>67108864")
+    .replace("</yandex>", `${indented(own)}</yandex>`);
+  return { [`${FOLDER}/config.xml`]: config };
+}
+
+function modernFiles(own: readonly string[], chosen: ClickHouseLayout): Record<string, string> {
+  const included = [
+    '<remote_servers incl="clickhouse_remote_servers"/>',
+    '<zookeeper incl="zookeeper-servers" optional="true"/>',
+    '<macros incl="macros" optional="true"/>',
+  ];
+  const read = (name: string) => readFileSync(join(__dirname, "boot", `clickhouse-${name}`), "utf8");
+  const lines = indented(chosen === "metrika" ? [...own, ...included] : own);
+  return {
+    [`${FOLDER}/config.xml`]: read("config.xml").replace("</clickhouse>", `\n${lines}</clickhouse>`),
+    [`${FOLDER}/users.xml`]: read("users.xml"),
+  };
+}
+
+function metrikaXml({ name, ensemble }: Replica): string {
+  return `<yandex>
+    <!-- 集群配置 -->
+    <clickhouse_remote_servers>
+${CLUSTER}    </clickhouse_remote_servers>
+
+    <!-- zookeeper 配置 -->
+    <zookeeper-servers>
+${nodes(ensemble)}\t<!-- 会话超时, in ms -->
+\t${SESSION_TIMEOUT}
+    </zookeeper-servers>
+
+    <!-- cold data: another ensemble, not in use since 2021; do not touch -->
+    <cold-zookeeper-servers>
+        <node><host>172.26.90.7</host><port>2181</port></node>
+    </cold-zookeeper-servers>
+
+${macros(name)}</yandex>
+`;
+}
+
+function mergedFiles({ name, version, ensemble }: Replica): Record<string, string> {
+  const root = version === "18.16" ? "yandex" : "clickhouse";
+  const file = (content: string) => `<${root}>\n${content}</${root}>\n`;
+  return {
+    [`${FOLDER}/config.d/cluster.xml`]: file(
+      `    <remote_servers>\n${CLUSTER}    </remote_servers>\n${macros(name)}`,
+    ),
+    [ENSEMBLE_FILES["config.d"]]: file(
+      `    <zookeeper>\n${nodes(ensemble)}        ${SESSION_TIMEOUT}\n    </zookeeper>\n`,
+    ),
+  };
+}
+
+const SESSION_TIMEOUT = "<session_timeout_ms>10000</session_timeout_ms>";
+
+const CLUSTER = `        <lab_cluster>
+            <shard>
+                <internal_replication>true</internal_replication>
+                <replica><host>ck1</host><port>${layout.CLICKHOUSE_TCP_PORT}</port></replica>
+                <replica><host>ck2</host><port>${layout.CLICKHOUSE_TCP_PORT}</port></replica>
+            </shard>
+        </lab_cluster>
+`;
+
+function nodes(ensemble: readonly layout.HostSpec[]): string {
+  const node = (host: layout.HostSpec, at: number) => `        <node index="${at + 1}">
+            <host>${host.address}</host>
+            <port>${layout.ZK_CLIENT_PORT}</port>
+        </node>
+`;
+  return ensemble.map(node).join("");
+}
+
+const macros = (replica: string) => `    <macros>
+        <layer>01</layer>
+        <shard>01</shard>
+        <replica>${replica}</replica>
+    </macros>
+`;
+
+const indented = (lines: readonly string[]) => lines.map((line) => `    ${line}\n`).join("");
