@@ -81,7 +81,7 @@ module.exports = {
         pathNot: "^core/(run|transports/ssh)/",
       },
       // Whether a connection can be right is judged without making one, and a host's key is shown before anybody logs in.
-      to: { path: "^core/transports/ssh/", pathNot: "/(login|host-key|shown-key)\\.ts$" },
+      to: { path: "^core/transports/ssh/", pathNot: "/(login|ways-in|host-key|shown-key)\\.ts$" },
     },
     {
       name: "products-see-the-contract",
@@ -117,7 +117,11 @@ module.exports = {
     {
       name: "product-code-imports-what-it-ships-with",
       severity: "error",
-      from: { path: "^(core|cli|components|plugin|providers|stacks|index)" },
+      from: {
+        path: "^(core|cli|components|plugin|providers|stacks|index)",
+        // Runs only in a clone. As a dependency, @pulumi/command would make Pulumi fetch its plugin for every user.
+        pathNot: "^stacks/install-java\\.ts$",
+      },
       to: {
         dependencyTypes: ["npm-dev", "npm-no-pkg", "unknown", "undetermined"],
         // Listed twice on purpose: what the user brings is also what the tests run with.

@@ -122,7 +122,7 @@ describe("the target's hosts", () => {
     // If one file has two names, we have mounted over it twice.
     await scene.on("zk-new3", "for java in $(cat /run/javas); do umount $java; done; java -version");
     expect(said).toBe(
-      "zk-new3: found no java on the PATH; expected a Java 8, 11 or 17 runtime. Install one, for example openjdk-17-jre-headless.",
+      "zk-new3: found no java on the PATH; expected a Java 8, 11 or 17 runtime. Install one, for example openjdk-17-jre-headless. The stack in stacks/prepare-hosts does that: see docs/getting-started.md.",
     );
   });
 

@@ -30,6 +30,29 @@ export function waysIn(connection: Connection): WayIn[] {
   ];
 }
 
+/**
+ * The login for a client that tries only one source of keys, reads no key files, and refuses a passphrase for a key that
+ * has none. A key that the arguments name comes first, then the agent, then the first of the usual key files.
+ */
+export function oneLogin(
+  connection: Connection,
+): Pick<Connection, "password" | "privateKey" | "privateKeyPassword" | "agentSocketPath"> {
+  const { password, privateKeyFile, privateKeyPassword } = connection;
+  const leavesToAgent = privateKeyFile === undefined && agentOf(connection) !== undefined;
+  const privateKey = [
+    connection.privateKey,
+    ...(leavesToAgent ? [] : keyFilesOf(connection).map(readKey)),
+  ].find((text) => text !== undefined && complainKey(text, privateKeyPassword) === undefined);
+  const isLocked = privateKey !== undefined && complainKey(privateKey, undefined) !== undefined;
+  return {
+    password,
+    privateKey,
+    privateKeyPassword: isLocked ? privateKeyPassword : undefined,
+    // The socket of the login's agent is another in each session. The client finds it in its environment.
+    agentSocketPath: connection.agentSocketPath === "SSH_AUTH_SOCK" ? undefined : connection.agentSocketPath,
+  };
+}
+
 /** Socket of the agent to use. */
 export function agentOf(connection: Connection): string | undefined {
   const { agentSocketPath } = connection;

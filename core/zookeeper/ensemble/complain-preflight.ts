@@ -60,7 +60,7 @@ function complainHost(desired: EnsembleDesired, name: string, seen: SeenHost): C
     complain({
       found: "no java on the PATH",
       expected: "a Java 8, 11 or 17 runtime",
-      next: "Install one, for example openjdk-17-jre-headless.",
+      next: "Install one, for example openjdk-17-jre-headless. The stack in stacks/prepare-hosts does that: see docs/getting-started.md.",
     });
   } else if (seen.java.major < 8) {
     complain({ found: `Java ${seen.java.version}`, expected: "Java 8 or newer", next: "Install one." });

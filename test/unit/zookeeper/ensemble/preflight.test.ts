@@ -67,7 +67,7 @@ test.each<[string, Partial<SeenHost>]>([
     { missingTools: ["tar", "flock"] },
   ],
   [
-    "zk1: found no java on the PATH; expected a Java 8, 11 or 17 runtime. Install one, for example openjdk-17-jre-headless.",
+    "zk1: found no java on the PATH; expected a Java 8, 11 or 17 runtime. Install one, for example openjdk-17-jre-headless. The stack in stacks/prepare-hosts does that: see docs/getting-started.md.",
     { java: undefined },
   ],
   ["zk1: found Java 1.7.0_80; expected Java 8 or newer. Install one.", java('java version "1.7.0_80"')],

@@ -1,0 +1,35 @@
+/** Reads the configuration of the stack that Pulumi runs, and ends the program if it has mistakes. */
+import * as pulumi from "@pulumi/pulumi";
+import type { Complaint } from "../core/engine/errors";
+import { sayComplaint, UserError } from "../core/engine/errors";
+import type { Configured } from "./configuration";
+import { readConfiguration } from "./configuration";
+import { complainMisplaced } from "./misplaced-keys";
+
+/**
+ * @param namespace what the keys begin with, before the colon
+ * @throws RunError with all mistakes in the configuration
+ */
+export function checkedConfiguration(namespace: string): Pick<Configured, "name" | "args"> {
+  const { name, args, complaints } = configured(namespace);
+  refuse([...complainMisplaced(pulumi.getRootDirectory(), pulumi.getStack(), namespace), ...complaints]);
+  return { name, args };
+}
+
+/** @throws RunError, which Pulumi prints without a stack trace, unless the list is empty */
+export function refuse(problems: readonly Complaint[]): void {
+  if (problems.length > 0) throw new pulumi.RunError(problems.map(sayComplaint).join("\n"));
+}
+
+function configured(namespace: string): Configured {
+  // All keys, not only the known ones: otherwise a misspelt key would be ignored.
+  const prefix = `${namespace}:`;
+  const texts = Object.entries(pulumi.runtime.allConfig())
+    .filter(([key]) => key.startsWith(prefix))
+    .map(([key, value]) => [key.slice(prefix.length), value]);
+  try {
+    return readConfiguration(Object.fromEntries(texts) as Record<string, string>);
+  } catch (error) {
+    throw error instanceof UserError ? new pulumi.RunError(error.message) : error;
+  }
+}
