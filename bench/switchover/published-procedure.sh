@@ -13,6 +13,7 @@
 # Environment: KEY (private key), FROM and TO and CLICKHOUSE (addresses, space-separated), DATA and LOG (folders),
 # TO_START, TO_STOP, TO_OWNER, PORT, METRIKA, RESTART.
 # Prints `phase NAME SECONDS` for each part.
+# shellcheck disable=SC2086 # the lists of addresses and options are split into words
 set -eu
 eval "$(ssh-agent -s)" >/dev/null
 trap 'ssh-agent -k >/dev/null' EXIT

@@ -103,7 +103,7 @@ is_ending() {
     awk '{ sub(/.*\\) /, ""); if (int($7 / 4) % 2 == 0) runs = 1 } END { exit runs }'
 }
 listeners() {
-  for look in 1 2 3 4 5 6 7 8; do
+  for _ in 1 2 3 4 5 6 7 8; do
     found=$(listening "$1") || return 1
     [ -n "$found" ] || return 0
     inodes=$(echo "$found" | cut -d ' ' -f 3)

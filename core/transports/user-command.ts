@@ -32,7 +32,7 @@ export interface UserCommandOptions {
 }
 
 export function userCommand(text: string, { mark, seconds, args, enter = "" }: UserCommandOptions): string {
-  return `set -- ${[mark, String(seconds), text, ...args].map(quote).join(" ")}
+  return /* sh */ `set -- ${[mark, String(seconds), text, ...args].map(quote).join(" ")}
 ${BEGIN}
 ${enter}
 ${END_SESSION}
@@ -84,6 +84,7 @@ end_session() {
   left=0
   [ -r /proc/self/stat ] || { kill -s "$1" 0; return; }
   read -r me _ < /proc/self/stat
+  # shellcheck disable=SC2013 # each line is one number
   for pid in $(cat /proc/[0-9]*/stat 2>/dev/null | awk -v me="$me" '${OTHERS}'); do
     left=$((left + 1))
     kill -s "$1" "$pid" || sudo -n kill -s "$1" "$pid"

@@ -108,11 +108,9 @@ async function observeServer(world: World, side: Observed, server: Server): Prom
 
 /** Prints `key=value` lines. $1 dataDir $2 dataLogDir. */
 const LOOK = `
-data=$1 logs=$2
-for where in data logs; do
-  eval dir=\\$$where
-  find "$dir/version-2" -maxdepth 1 -type f -printf "$where=%s %f\\n" 2>/dev/null
-done
+list() { find "$2/version-2" -maxdepth 1 -type f -printf "$1=%s %f\\n" 2>/dev/null; }
+list data "$1"
+list logs "$2"
 true`;
 
 async function lookAt(host: HostAccess, side: Observed): Promise<SeenServer> {

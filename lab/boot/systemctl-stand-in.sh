@@ -13,6 +13,7 @@ case "$1" in
   start)
     runs && exit 0
     user=$(get User)
+    # shellcheck disable=SC2046 # a program and its arguments
     setsid setpriv --reuid "$user" --regid "$user" --clear-groups $(get ExecStart) >/dev/null 2>&1 </dev/null &
     echo $! >"$pid"
     ;;

@@ -31,7 +31,7 @@ dir=\${path%/*}/
 tmp=$dir.\${path##*/}$2
 trap '' PIPE
 trap 'exit 1' HUP INT TERM
-trap 'code=$?; [ $code = 0 ] || rm -f -- "$tmp"' EXIT
+trap '[ $? = 0 ] || rm -f -- "$tmp"' EXIT
 cat > "$tmp"
 sent=$(tail -c 64 "$tmp")
 truncate -s -64 "$tmp"

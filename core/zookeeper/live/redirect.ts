@@ -175,6 +175,7 @@ redirect_by_nft() { end_by_nft && nft "$rules"; }
 redirect_by_iptables() {
   end_by_iptables
   ipt nat -N $chain && ipt filter -N $chain || return 1
+  # shellcheck disable=SC2086 # four words for each pair
   set -- $pairs
   while [ $# -gt 0 ]; do
     ipt nat -A $chain -p tcp -d "$1" --dport "$2" --syn -j DNAT --to-destination "$3:$4" &&

@@ -47,6 +47,7 @@ const STOP = `
 ${SOCKETS}
 pids=$(listeners "$1") || exit 1
 [ -n "$pids" ] || exit 0
+# shellcheck disable=SC2086 # one word for each process
 [ -z "$4" ] || kill -KILL $pids
 said=$(mktemp)
 (eval "$2") > "$said" 2>&1 < /dev/null &

@@ -43,6 +43,7 @@ const OBSERVE = `
 for dir in "$1" "$2"; do
   [ -d "$dir/$3" ] || { echo "no $dir/$3"; exit 0; }
   [ -d "$dir/version-2" ] || { echo "no $dir/version-2"; exit 0; }
+  # shellcheck disable=SC2010,SC2143 # any name counts, and none is used
   [ -z "$(ls -A "$dir/version-2" | grep -vxF ${NO_LOG})" ] || { echo "files in $dir/version-2"; exit 0; }
 done
 echo empty`;
@@ -56,6 +57,7 @@ logs=$2 backup=$3
 retire() {
   n=1
   while [ -e "$logs/$backup.$n" ]; do n=$((n + 1)); done
+  # shellcheck disable=SC2010 # no name is used
   if [ -d "$1/version-2" ] && ! [ -e "$1/$backup.$n" ] &&
     ls "$logs/version-2" 2>/dev/null | grep -vxF ${NO_LOG} | grep -q '^log\\.'; then
     mv "$1/version-2" "$1/$backup.$n"

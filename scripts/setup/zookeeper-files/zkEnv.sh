@@ -4,10 +4,11 @@
 # It keeps to what the published zkEnv.sh promises: conf/ beside bin/ unless ZOOCFGDIR or --config says otherwise;
 # zookeeper-env.sh, then java.env, are read from it; and -Xmx in JVMFLAGS comes after, so it wins over, the heap
 # of ZK_SERVER_HEAP.
+# shellcheck source=/dev/null
 
 ZOOKEEPER_PREFIX="${ZOOBINDIR}/.."
 
-if [ "x$1" = "x--config" ]; then
+if [ "$1" = "--config" ]; then
   ZOOCFGDIR="$2"
   shift 2
 fi

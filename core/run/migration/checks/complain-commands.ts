@@ -118,7 +118,8 @@ function unitsOf([program, ...args]: Words): string[] {
  * `program NAME` also fails, without a message, for a built-in of the shell (`cd`, `if`, `test`), because the commands
  * after it depend on what it does.
  */
-const LOOK = `
+const LOOK = /* sh */ `
+number=
 program() {
   case $1 in
     */*) [ -x "$1" ] && [ ! -d "$1" ] && return ;;
