@@ -26,6 +26,30 @@ export interface ZooKeeperMigrationArgs extends Omit<ZkDataMigrationArgs, "targe
   readonly verify?: Readonly<Record<string, DeepInput<NonNullable<Migration["verify"]>[string]>>>;
 }
 
+/**
+ * A whole move: it installs the new ensemble, moves the data, and repoints every consumer. To roll back, set `active` to
+ * `"source"`.
+ *
+ * @example
+ * new ZooKeeperMigration("zookeeper", {
+ *   source: {
+ *     hosts: { "zk-old1": { connection: { host: "192.0.2.11", hostKey: "ssh-ed25519 AAAA…" } } },
+ *     dataDir: "/opt/zookeeper/data",
+ *     start: "systemctl start zookeeper",
+ *     stop: "systemctl stop zookeeper",
+ *   },
+ *   target: {
+ *     hosts: { "zk-new1": { connection: { host: "192.0.2.21", hostKey: "ssh-ed25519 AAAA…" } } },
+ *     distribution: { url: "https://mirror.example.com/apache-zookeeper-3.7.1-bin.tar.gz", sha512: "…" },
+ *   },
+ *   consumers: {
+ *     events: {
+ *       kind: "clickhouse",
+ *       hosts: { ck1: { connection: { host: "192.0.2.31", hostKey: "ssh-ed25519 AAAA…" } } },
+ *     },
+ *   },
+ * });
+ */
 export class ZooKeeperMigration extends pulumi.ComponentResource {
   readonly ensemble: ZooKeeperEnsemble;
   readonly migration: ZkDataMigration;

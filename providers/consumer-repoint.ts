@@ -17,6 +17,16 @@ export interface ConsumerRepointArgs {
   readonly verify?: DeepInput<NonNullable<Repoint["verify"]>>;
 }
 
+/**
+ * Points one consumer of a migration at the active side, verifies it, and resumes its writers.
+ *
+ * @example
+ * new ConsumerRepoint("events", {
+ *   migration, // a ZkDataMigration
+ *   consumer: events, // the same object as in its `consumers`
+ *   verify: [{ run: "clickhouse-client -q 'SELECT count() FROM events'", on: "ck1" }],
+ * });
+ */
 export class ConsumerRepoint extends OwnResource {
   /** What the preview showed. */
   declare readonly plan: pulumi.Output<unknown>;

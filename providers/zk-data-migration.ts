@@ -24,6 +24,26 @@ export interface TimelineSpan {
   readonly seconds: number;
 }
 
+/**
+ * The data of one ensemble, moved to another and back. It pauses its consumers, and each needs a `ConsumerRepoint` to resume.
+ *
+ * @example
+ * const events = {
+ *   kind: "clickhouse",
+ *   name: "events",
+ *   hosts: { ck1: { connection: { host: "192.0.2.31", hostKey: "ssh-ed25519 AAAA…" } } },
+ * } as const;
+ * const migration = new ZkDataMigration("data", {
+ *   source: {
+ *     hosts: { "zk-old1": { connection: { host: "192.0.2.11", hostKey: "ssh-ed25519 AAAA…" } } },
+ *     dataDir: "/opt/zookeeper/data",
+ *     start: "systemctl start zookeeper",
+ *     stop: "systemctl stop zookeeper",
+ *   },
+ *   target: ensemble, // a ZooKeeperEnsemble
+ *   consumers: { events },
+ * });
+ */
 export class ZkDataMigration extends OwnResource {
   /** The side with the current data after the last `up`. */
   declare readonly activeSide: pulumi.Output<"target" | "source">;

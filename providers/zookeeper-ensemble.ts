@@ -16,6 +16,20 @@ export interface EnsembleServer {
   readonly clientPort: number;
 }
 
+/**
+ * An ensemble that is installed, configured and run on your hosts.
+ *
+ * @example
+ * const ensemble = new ZooKeeperEnsemble("new", {
+ *   hosts: {
+ *     "zk-new1": { connection: { host: "192.0.2.21", hostKey: "ssh-ed25519 AAAA…" } },
+ *     "zk-new2": { connection: { host: "192.0.2.22", hostKey: "ssh-ed25519 AAAA…" } },
+ *     "zk-new3": { connection: { host: "192.0.2.23", hostKey: "ssh-ed25519 AAAA…" } },
+ *   },
+ *   distribution: { url: "https://mirror.example.com/apache-zookeeper-3.7.1-bin.tar.gz", sha512: "…" },
+ *   startsWithData: true, // a ZkDataMigration brings the data, and starts the servers
+ * });
+ */
 export class ZooKeeperEnsemble extends OwnResource {
   /** `172.26.53.28:2181,172.26.64.167:2181,172.26.64.168:2181` */
   declare readonly connectString: pulumi.Output<string>;

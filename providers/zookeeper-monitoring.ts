@@ -15,6 +15,17 @@ export interface ZooKeeperMonitoringArgs extends Arguments<Monitoring> {
   readonly migration: ZkDataMigration;
 }
 
+/**
+ * Prometheus rules, a scrape configuration and a Grafana dashboard for both sides of a migration. Create it after the
+ * `ConsumerRepoint`s (`dependsOn`): until then, clients of the source must not raise an alert.
+ *
+ * @example
+ * new ZooKeeperMonitoring("monitoring", {
+ *   migration, // a ZkDataMigration
+ *   // Without a host, the files are only written on this machine.
+ *   host: { prometheus: { connection: { host: "prometheus.example.com", hostKey: "ssh-ed25519 AAAA…" } } },
+ * });
+ */
 export class ZooKeeperMonitoring extends OwnResource {
   /** What the preview showed: the files, and what the alerts cannot see. */
   declare readonly plan: pulumi.Output<unknown>;

@@ -1,0 +1,61 @@
+/** The `@example` of each public resource, and examples/typescript, compile against the package's types. */
+import { join } from "node:path";
+import ts from "typescript";
+import * as api from "../../components";
+import { checkout } from "../../lab/layout";
+
+const entry = join(checkout(), "components/index.ts");
+const options: ts.CompilerOptions = {
+  target: ts.ScriptTarget.ES2022,
+  module: ts.ModuleKind.CommonJS,
+  jsx: ts.JsxEmit.ReactJSX,
+  strict: true,
+  skipLibCheck: true,
+  types: ["node"],
+  paths: { "pulumi-zookeeper": [entry] },
+};
+const whole = join(checkout(), "examples/typescript/index.ts");
+const program = ts.createProgram([whole], options);
+
+test("examples/typescript", () => {
+  expect(errorsIn(program, whole)).toEqual([]);
+});
+
+test("the examples of the resources, as one program", () => {
+  // An example may use the constants of those before it.
+  const resources = [
+    "ZooKeeperMigration",
+    "ZooKeeperEnsemble",
+    "ZkDataMigration",
+    "ConsumerRepoint",
+    "ZooKeeperMonitoring",
+  ];
+  expect(resources.toSorted()).toEqual(Object.keys(api).sort());
+  const examples = resources.map((name) => {
+    const example = exampleOf(name);
+    expect(example).toContain(`new ${name}(`);
+    return example;
+  });
+  const text = [`import { ${resources.join(", ")} } from "pulumi-zookeeper";`, ...examples].join("\n");
+
+  const file = join(checkout(), "examples/of-the-resources.ts");
+  const host = ts.createCompilerHost(options);
+  host.getSourceFile = (name, version) =>
+    name === file ? ts.createSourceFile(name, text, version) : program.getSourceFile(name);
+  expect(errorsIn(ts.createProgram([file], options, host), file)).toEqual([]);
+});
+
+function exampleOf(name: string): string {
+  const checker = program.getTypeChecker();
+  const module = checker.getSymbolAtLocation(program.getSourceFile(entry)!)!;
+  const resource = checker.getAliasedSymbol(checker.tryGetMemberInModuleExports(name, module)!);
+  const tag = resource.getJsDocTags(checker).find((one) => one.name === "example");
+  return ts.displayPartsToString(tag?.text);
+}
+
+function errorsIn(compiled: ts.Program, name: string): string[] {
+  const file = compiled.getSourceFile(name)!;
+  return [...compiled.getSyntacticDiagnostics(file), ...compiled.getSemanticDiagnostics(file)].map(
+    ({ messageText }) => ts.flattenDiagnosticMessageText(messageText, "\n"),
+  );
+}
