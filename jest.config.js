@@ -26,6 +26,10 @@ const common = {
 };
 
 module.exports = {
+  // For `npm run coverage`. V8 counts by itself, so the code under test is not changed.
+  coverageProvider: "v8",
+  collectCoverageFrom: ["{cli,components,core,plugin,providers,stacks}/**/*.{ts,tsx}"],
+  coverageReporters: ["text-summary", "lcov"],
   projects: [
     { name: "unit", limit: MINUTE / 6 },
     { name: "contract", limit: MINUTE },

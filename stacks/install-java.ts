@@ -61,7 +61,7 @@ function oneHop(connection: Connection): types.input.remote.ProxyConnectionArgs 
  * The shell reads this from its standard input. So it is one function, which runs only if it has arrived whole, and whose
  * programs cannot read the rest of it.
  */
-const INSTALL_JAVA = `
+const INSTALL_JAVA = /* sh */ `
 fail() { echo "found $1; expected $2. $3" >&2; exit 1; }
 has() { command -v "$1" >/dev/null; }
 

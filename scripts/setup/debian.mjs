@@ -85,6 +85,19 @@ export function unpackClickHouse(folder) {
   return downloadAndUnpack(folder, ["clickhouse-common", "clickhouse-server", "clickhouse-client"]);
 }
 
+/** The path of shellcheck: the one on PATH, or else Debian's, unpacked. */
+export async function shellcheck() {
+  const installed = paths.onPath("shellcheck");
+  if (installed) return installed;
+  const folder = join(paths.cacheDir(), "shellcheck-1");
+  if (!existsSync(folder)) {
+    if (process.getuid?.() !== 0 || !paths.onPath("apt-get"))
+      throw new SetupStop("There is no shellcheck on PATH. Install it, or run this as root on Debian.");
+    await makeFolder(folder, (temporary) => downloadAndUnpack(temporary, ["shellcheck"]));
+  }
+  return join(folder, "usr/bin/shellcheck");
+}
+
 /** Unpacks Debian's `zookeeper` package into `folder`: only its scripts are wanted. */
 export async function unpackZooKeeperScripts(folder) {
   const archives = join(folder, "archives");

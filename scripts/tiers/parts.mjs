@@ -101,8 +101,12 @@ const ADDED_BY = {
     { name: "contract", command: "npm run test:contract", minutes: 15, runs: "alone" },
     ...TEST_JOURNEYS.map(findJourney).map(journeyPart),
   ],
-  ci: () => CI_JOURNEYS.map(findJourney).map(journeyPart),
+  ci: () => [
+    { name: "shellcheck", command: "npm run shellcheck", minutes: 15, runs: "quick" },
+    ...CI_JOURNEYS.map(findJourney).map(journeyPart),
+  ],
   release: () => [
+    { name: "actionlint", command: "npm run actionlint", minutes: 15, runs: "beside" },
     ...SAMPLES.map((part) => ({ ...part, runs: "lab" })),
     ...journeyParts(allJourneys().filter(({ name }) => ![...TEST_JOURNEYS, ...CI_JOURNEYS].includes(name))),
     { name: "demo", command: "npm run demo", minutes: 20, runs: "lab", usesPulumi: true },
