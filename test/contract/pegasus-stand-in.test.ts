@@ -65,6 +65,19 @@ describe("the shape of every answer", () => {
     expect(shape(output === undefined ? "" : scene.cluster.file(output))).toEqual(shape(real.written));
   });
 
+  test("shell_get_app_envs_j*.txt: the same bytes", async () => {
+    const answer = ({ stdout }: { stdout: string }) => stdout.slice(stdout.indexOf("\nOK\n"));
+    const { cluster } = scene;
+    await cluster.shell(
+      "use t1\nset_app_envs replica.slow_query_threshold 50 replica.deny_client_request reconfig*write",
+    );
+    const some = await cluster.shell("use t1\nget_app_envs -j");
+    await cluster.shell("use t1\ndel_app_envs replica.slow_query_threshold replica.deny_client_request");
+    const none = await cluster.shell("use t1\nget_app_envs -j");
+    expect(answer(some)).toBe(answer(recordedRun("shell_get_app_envs_j.txt")));
+    expect(answer(none)).toBe(answer(recordedRun("shell_get_app_envs_j_none.txt")));
+  });
+
   test("shell_unknown_command.txt: the shell aborts in its help, which is longer there", async () => {
     const real = recordedRun("shell_unknown_command.txt");
     const ours = await scene.cluster.shellMerged("clusterinfo");

@@ -24,6 +24,7 @@ test("method recover: refused for what it would lose; accepted, there by up and 
   expectClusterIn(text);
   expectDiffIn(text);
   expect(text).toMatch(/\+ +recover_from_replica_server = true/);
+  expect(text).toMatch(/Edits .*config\.ini: hosts_list/);
   expect(text).toContain("method recover does not bring back 1 backup policies: every_day");
   for (const step of [
     "edit /pegasus/bin/config.ini: hosts_list and recover_from_replica_server = true",

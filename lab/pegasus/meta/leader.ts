@@ -104,8 +104,11 @@ export class Leader {
   }
 
   /** Also allowed at level `blind`. */
-  setEnvs({ name, envs }: Calls["set-envs"]["request"]): Promise<Reply<"set-envs">> {
-    return this.changeApp(name, (app) => ({ ...app, envs: { ...app.envs, ...envs } }));
+  setEnvs({ name, envs, deleted = [] }: Calls["set-envs"]["request"]): Promise<Reply<"set-envs">> {
+    return this.changeApp(name, (app) => {
+      const all = Object.entries({ ...app.envs, ...envs });
+      return { ...app, envs: Object.fromEntries(all.filter(([key]) => !deleted.includes(key))) };
+    });
   }
 
   /** Also allowed at level `blind`. */

@@ -3,7 +3,7 @@
  *
  * It asks all nodes at once. It writes only if all of them have answered (or may be skipped) and every partition has a
  * replica (or may be lost). Then each partition has a primary and no secondaries. Dropped tables are available again.
- * Duplications and backup policies do not come back.
+ * Tables have the envs with which a replica was created. Duplications and backup policies do not come back.
  */
 import type { Release } from "../server/config";
 import { type AppView, type ErrorCode, type StoredReplica, call } from "../server/protocol";
@@ -48,9 +48,10 @@ export async function rebuild(
 
 /** Builds tables and partitions from replicas. Pure. */
 export function construct(collected: readonly Collected[], skipLost: boolean, hintsBefore = ""): Rebuilt {
-  let hint = hintsBefore;
+  const named = withUniqueNames(collected);
+  let hint = hintsBefore + named.hint;
   let lost = false;
-  const apps = withUniqueNames(collected).map((app) => {
+  const apps = named.apps.map((app) => {
     const partitions = Array.from({ length: app.partition_count }, (_, index) => {
       const pid = `${app.app_id}.${index}`;
       const replicas = collected.filter(({ replica }) => replica.gpid === pid);
@@ -69,25 +70,30 @@ export function construct(collected: readonly Collected[], skipLost: boolean, hi
   return lost && !skipLost ? { err: "ERR_TRY_AGAIN", hint, apps: [] } : { err: "ERR_OK", hint, apps };
 }
 
-/** If two tables have the same name, the one with the highest id keeps it. The others become `{name}-{id}`. */
-function withUniqueNames(collected: readonly Collected[]): readonly AppRecord[] {
-  const byId = new Map(collected.map(({ replica }) => [replica.app.app_id, replica.app]));
+/**
+ * Each table is what the first node says. If two have the same name, the one with the highest id keeps it, even if it
+ * was dropped. The others become `{name}__{id}` (`server_state::construct_apps`).
+ */
+function withUniqueNames(collected: readonly Collected[]): { apps: readonly AppRecord[]; hint: string } {
+  const byId = new Map([...collected].reverse().map(({ replica }) => [replica.app.app_id, replica.app]));
   const newestFirst = [...byId.values()].sort((a, b) => b.app_id - a.app_id);
   const names = new Set<string>();
-  return newestFirst
-    .map((app): AppRecord => {
-      const name = names.has(app.app_name) ? `${app.app_name}-${app.app_id}` : app.app_name;
-      names.add(name);
-      return {
-        ...app,
-        app_name: name,
-        status: "AVAILABLE",
-        duplicating: false,
-        drop_second: 0,
-        expire_second: 0,
-      };
-    })
-    .reverse();
+  let hint = "";
+  const apps = newestFirst.map((app): AppRecord => {
+    const name = names.has(app.app_name) ? `${app.app_name}__${app.app_id}` : app.app_name;
+    names.add(name);
+    if (name !== app.app_name)
+      hint += `WARNING: app(${app.app_id})'s old name(${app.app_name}) is conflict with others, rename it to (${name})\n`;
+    return {
+      ...app,
+      app_name: name,
+      status: "AVAILABLE",
+      duplicating: false,
+      drop_second: 0,
+      expire_second: 0,
+    };
+  });
+  return { apps: apps.reverse(), hint };
 }
 
 /**

@@ -26,6 +26,8 @@ interface Replica {
   status: Status;
   /** The members as this replica knows them. */
   config: PartitionRecord | undefined;
+  /** The envs of the last config sync. Until the first one, those of its record count. */
+  envs?: AppRecord["envs"];
 }
 
 export class Replicas {
@@ -56,21 +58,21 @@ export class Replicas {
   }
 
   /**
-   * Takes over the meta's configuration for replicas that are not active, and the tables' envs for all replicas. A
-   * recovery restores the envs from the replica's own record.
+   * Takes over the meta's configuration for replicas that are not active. All replicas follow their table's envs, but
+   * their record keeps those of their creation. It only gets the table's name (`replica::on_config_sync`).
    */
   async applyConfigs(partitions: readonly PartitionRecord[], apps: readonly AppRecord[]): Promise<void> {
-    const envsOf = new Map(apps.map(({ app_id, envs }) => [String(app_id), envs]));
+    const byId = new Map(apps.map((app) => [app.app_id, app]));
     for (const config of partitions) {
       await this.inTurn(config.pid, async () => {
         const replica = this.replicas.get(config.pid);
         if (replica === undefined)
           return void (await this.update(config, "DOWNGRADE_TO_INACTIVE", this.self));
         const { app } = replica.stored;
-        const envs = envsOf.get(config.pid.split(".")[0] ?? "") ?? app.envs;
-        if (JSON.stringify(envs) !== JSON.stringify(app.envs)) {
-          this.dieOfTtl(envs);
-          replica.stored = { ...replica.stored, app: { ...app, envs } };
+        const { envs, app_name } = byId.get(app.app_id) ?? app;
+        replica.envs = envs;
+        if (app_name !== app.app_name) {
+          replica.stored = { ...replica.stored, app: { ...app, app_name } };
           this.store.save(replica.stored);
         }
         const active = replica.status === "PS_PRIMARY" || replica.status === "PS_SECONDARY";
@@ -102,7 +104,7 @@ export class Replicas {
       if (replica.status === "PS_PRIMARY" || replica.status === "PS_SECONDARY")
         return { err: "ERR_INVALID_STATE" };
       this.setStatus(replica, "PS_POTENTIAL_SECONDARY");
-      replica.stored = { ...replica.stored, app, decree: of.decree, records: of.records };
+      replica.stored = { ...replica.stored, decree: of.decree, records: of.records };
       return { err: "ERR_OK" };
     });
   }
@@ -129,6 +131,8 @@ export class Replicas {
     return this.inTurn(written.gpid, async () => {
       const replica = this.replicas.get(written.gpid);
       if (replica?.status !== "PS_PRIMARY") return { err: "ERR_INVALID_STATE" };
+      const denied = (replica.envs ?? replica.stored.app.envs)["replica.deny_client_request"];
+      if (/\*(write|all)$/.test(denied ?? "")) return { err: "ERR_INVALID_STATE" };
       const secondaries = replica.config?.secondaries ?? [];
       const replies = await Promise.all(secondaries.map(({ name }) => call(name, "prepare", written)));
       const refused = replies.find(({ err }) => err !== "ERR_OK");
@@ -239,7 +243,7 @@ export class Replicas {
     return replica;
   }
 
-  /** Like 2.6.0-SNAPSHOT, where a table with this env ended every replica server. */
+  /** Like 2.6.0-SNAPSHOT, where creating a table with this env ended every replica server. */
   private dieOfTtl(envs: AppRecord["envs"]): void {
     if ("default_ttl" in envs) this.log.fatal("update_app_envs()", "a table with the env default_ttl");
   }

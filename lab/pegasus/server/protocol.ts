@@ -61,7 +61,10 @@ export interface Calls {
     reply: { appId: number };
   };
   "drop-app": { request: { name: string; reserveSeconds: number }; reply: object };
-  "set-envs": { request: { name: string; envs: Readonly<Record<string, string>> }; reply: object };
+  "set-envs": {
+    request: { name: string; envs: Readonly<Record<string, string>>; deleted?: readonly string[] };
+    reply: object;
+  };
   "rename-app": { request: { name: string; newName: string }; reply: object };
   "add-node-data": {
     request: { kind: "duplication" | "backup"; name: string; data: string };
@@ -75,7 +78,7 @@ export interface Calls {
   beacon: { request: { node: Node }; reply: { isMaster: boolean; primary: string; leaderSince: number } };
   "config-sync": {
     request: { node: Node; stored: readonly string[] };
-    /** Has the tables' records, so that the replicas also store what was configured. */
+    /** Has the tables' records, so that the replicas follow what was configured. */
     reply: { partitions: readonly PartitionRecord[]; apps: readonly AppRecord[] };
   };
   "update-config": {

@@ -30,6 +30,12 @@ export function red(text: string): void {
   err(`\u001b[1m\u001b[38;2;255;000;000mERROR: ${text}\n\u001b[0m`);
 }
 
+/** The answer of a command that needs `use` before it. */
+export function noAppInUse(): Outcome {
+  err("No app is using now\nUSAGE: use [app_name]\n");
+  return "done";
+}
+
 export function ask<K extends keyof Calls>(
   context: ShellContext,
   name: K,

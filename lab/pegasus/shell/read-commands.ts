@@ -1,4 +1,7 @@
-/** Commands that only read: `cluster_info`, `nodes`, `ls`, `app`, `get_meta_level`, `ddd_diagnose`, `server_info`. */
+/**
+ * Commands that only read: `cluster_info`, `nodes`, `ls`, `app`, `get_app_envs`, `get_meta_level`, `ddd_diagnose`,
+ * `server_info`.
+ */
 import { app as appTables, apps } from "../answers/apps";
 import { clusterInfo, nodes as nodeTables } from "../answers/cluster";
 import type { Table } from "../answers/tables";
@@ -6,7 +9,7 @@ import { GIT_COMMIT } from "../server/config";
 import { type ClusterView, call } from "../server/protocol";
 import type { PartitionRecord } from "../server/records";
 import { optionSpecs, readOptions } from "./arguments";
-import { type Outcome, type ShellContext, ask, err, out, print, view } from "./context";
+import { type Outcome, type ShellContext, ask, err, noAppInUse, out, print, view } from "./context";
 
 export async function clusterInfoCommand(context: ShellContext, words: readonly string[]): Promise<Outcome> {
   const options = readOptions("cluster_info", words, optionSpecs("r:resolve_ip o:output= j:json"));
@@ -19,6 +22,28 @@ export async function clusterInfoCommand(context: ShellContext, words: readonly 
   if (found === undefined) return "done";
   const table = clusterInfo(found, context.clusterName);
   print([table], { json: options.flags.has("json"), output: options.values.get("output"), single: true });
+  return "done";
+}
+
+export async function getAppEnvsCommand(context: ShellContext, words: readonly string[]): Promise<Outcome> {
+  const options = readOptions("get_app_envs", words, optionSpecs("j:json"));
+  if (!options.ok) return complain(options.complaint);
+  if (context.currentApp === undefined) return noAppInUse();
+  const failed = (code: string) => `get app env failed with err = ${code}`;
+  const found = await view(context, "RPC_CM_LIST_APPS", failed);
+  if (found === undefined) return "done";
+  const app = found.apps.find(
+    ({ app_name, status }) => app_name === context.currentApp && status === "AVAILABLE",
+  );
+  if (app === undefined) {
+    err(`${failed("ERR_OBJECT_NOT_FOUND")}\n`);
+    return "done";
+  }
+  const pairs = Object.entries(app.envs).sort(([a], [b]) => (a < b ? -1 : 1));
+  print(pairs.length > 0 ? [{ name: "app_envs", pairs }] : [], {
+    json: options.flags.has("json"),
+    single: true,
+  });
   return "done";
 }
 

@@ -1,13 +1,13 @@
 /**
- * Commands that change something: `set_meta_level`, `create`, `drop`, `rename`, `use`, `set_app_envs`, `add_dup`,
- * `add_backup_policy`. The output of `drop`, `use` and `set_app_envs` follows Pegasus's source (table_management.cpp),
- * because we have not recorded a real server's answers to them.
+ * Commands that change something: `set_meta_level`, `create`, `drop`, `rename`, `use`, `set_app_envs`, `del_app_envs`,
+ * `add_dup`, `add_backup_policy`. The output of `drop`, `set_app_envs` and `del_app_envs` follows Pegasus's source
+ * (table_management.cpp), because we have not recorded a real server's answers to them.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import type { ErrorCode } from "../server/protocol";
 import { membersOf } from "../server/records";
 import { optionSpecs, readOptions } from "./arguments";
-import { type Outcome, type ShellContext, ask, err, out, red } from "./context";
+import { type Outcome, type ShellContext, ask, err, noAppInUse, out, red } from "./context";
 
 const LEVELS = ["stopped", "blind", "freezed", "steady", "lively"];
 
@@ -70,10 +70,7 @@ export async function useCommand(context: ShellContext, words: readonly string[]
 }
 
 export async function setAppEnvsCommand(context: ShellContext, words: readonly string[]): Promise<Outcome> {
-  if (context.currentApp === undefined) {
-    err("No app is using now\nUSAGE: use [app_name]\n");
-    return "done";
-  }
+  if (context.currentApp === undefined) return noAppInUse();
   if (words.length < 2) return "usage";
   const envs = Object.fromEntries(
     Array.from({ length: words.length / 2 }, (_, at) => [words[2 * at], words[2 * at + 1]] as const),
@@ -81,6 +78,14 @@ export async function setAppEnvsCommand(context: ShellContext, words: readonly s
   const reply = await ask(context, "set-envs", { name: context.currentApp, envs });
   if (reply.err === "ERR_OK") out("set app envs succeed\n");
   else err(`set app envs failed with error ${reply.err} [hint:""]!\n`);
+  return "done";
+}
+
+export async function delAppEnvsCommand(context: ShellContext, words: readonly string[]): Promise<Outcome> {
+  if (context.currentApp === undefined) return noAppInUse();
+  if (words.length === 0) return "usage";
+  const reply = await ask(context, "set-envs", { name: context.currentApp, envs: {}, deleted: words });
+  if (reply.err !== "ERR_OK") err(`del app env failed with err = ${reply.err}\n`);
   return "done";
 }
 

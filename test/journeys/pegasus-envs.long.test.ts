@@ -1,0 +1,92 @@
+/**
+ * A recovery gives each table the envs with which its replicas were created. A move must keep the present ones, in both
+ * directions, and must not stop on its own canary. The tests share one lab, and each begins where the last one ended.
+ */
+import type { ActiveSide } from "../../core/engine/operation";
+import { betweenSteps, diesAt } from "./direct/faults";
+import { PegasusScene, type Method } from "./direct/pegasus";
+
+const ALLOWED = "replica_access_controller.allowed_users";
+
+let pegasus: PegasusScene;
+beforeAll(async () => {
+  pegasus = await PegasusScene.open("pegasus-single");
+  await pegasus.shell("create orders -p 1 -e replica.write_throttling=1000*delay*100,business.info=old");
+});
+afterAll(() => pegasus?.close());
+
+function by(method: Method, active: ActiveSide, choices: Record<string, unknown> = {}) {
+  const change = { canary: true, healthTimeoutSeconds: 20, ...choices };
+  return { ...pegasus.desired(method, (consumer) => Object.assign(consumer, change)), active };
+}
+
+const configure = (command: string) => pegasus.shell(`use orders\n${command}`);
+
+/** The tables that are not dropped. So a canary must not be among them. */
+async function tables(): Promise<string[]> {
+  return (await pegasus.look()).tables.filter((line) => !line.includes(" DROPPED "));
+}
+
+test("recover, there: envs that were added, changed and deleted, the last one just before the metas stop", async () => {
+  await configure(`set_app_envs replica.write_throttling 5000*delay*10 ${ALLOWED} alice`);
+  await configure("del_app_envs business.info");
+  let before: string[] = [];
+
+  const { said, failed } = await betweenSteps(
+    (onLine) => pegasus.scene.up(by("recover", "target"), onLine),
+    /ls -a -d into the journal/,
+    async () => {
+      await configure(`set_app_envs ${ALLOWED} alice,mallory`);
+      before = await tables();
+    },
+  );
+
+  expect(failed).toBe("");
+  expect(before.at(-1)).toContain(
+    `{"replica.write_throttling":"5000*delay*10","${ALLOWED}":"alice,mallory"}`,
+  );
+  expect(await tables()).toEqual(before);
+  expect(said.match(/canary: create a table/g)).toHaveLength(2);
+  const journal = await pegasus.scene.on("zk-old1", "cat /var/lib/pulumi-zookeeper/*/journal.jsonl");
+  expect(journal + said).not.toContain("alice");
+});
+
+test("recover, back: refused for what it would lose; accepted, killed after recover, and continued", async () => {
+  await configure(`set_app_envs ${ALLOWED} bob`);
+  await pegasus.shell("add_dup orders other_cluster");
+  const before = await tables();
+  const refused = await pegasus.scene.up(by("recover", "source"));
+  expect(refused.failed).toMatch(/1 duplications: table 4 #\d+.*acceptLost: true/s);
+  expect(refused.said).not.toContain("stop (");
+
+  const back = by("recover", "source", { acceptLost: true });
+  expect((await pegasus.scene.up(back, diesAt(/stop after the recovery/))).failed).toContain("dies here");
+  expect((await pegasus.scene.up(back)).failed).toBe("");
+
+  expect(await tables()).toEqual(before);
+});
+
+test("recover, killed before the envs are restored, and rolled back: those of the half-recovered side do not count", async () => {
+  await configure(`set_app_envs ${ALLOWED} carol`);
+  const before = await tables();
+  const killed = await pegasus.scene.up(by("recover", "target"), diesAt(/stop after the recovery/));
+  expect(killed.failed).toContain("dies here");
+
+  const { said, failed } = await pegasus.scene.up(by("recover", "source"));
+
+  expect(failed).toBe("");
+  expect(said).toContain("recover -f");
+  expect(await tables()).toEqual(before);
+});
+
+test("copy: an env with another value stops the repointing, until that is said to be wanted", async () => {
+  const { failed } = await betweenSteps(
+    (onLine) => pegasus.scene.up(by("copy", "target", { healthTimeoutSeconds: 5 }), onLine),
+    /ls -a -d into the journal/,
+    () => configure(`set_app_envs ${ALLOWED} mallory`),
+  );
+
+  expect(failed).toMatch(/table orders \(4\): the env \S+allowed_users has another value.*acceptLost: true/s);
+  expect(failed).not.toMatch(/carol|mallory/);
+  expect((await pegasus.scene.up(by("copy", "target", { acceptLost: true }))).failed).toBe("");
+});
