@@ -17,7 +17,7 @@ import {
 import type { PegasusDesired } from "./desired";
 import type { ClusterState, PegasusFacts } from "./observe";
 import type { WithoutMeta } from "./leases";
-import { findUnhealthy, isCanary } from "./read/judge";
+import { findUnhealthy } from "./read/judge";
 
 export function complainPegasus(
   desired: PegasusDesired,
@@ -30,7 +30,7 @@ export function complainPegasus(
     ...(options.healthMatters ? facts.metas.flatMap(({ obstacles = [] }) => obstacles) : []),
     ...complainStrategy(desired, facts, options.carries),
     ...(options.healthMatters ? complainHealth(desired, facts) : []),
-    ...(options.healthMatters && desired.method === "recover" ? complainUncarried(desired, facts) : []),
+    ...complainUncarried(desired, facts),
   ];
 }
 
@@ -158,11 +158,11 @@ function halfRecovered(where: string): Complaint {
 }
 
 function complainHealth(desired: PegasusDesired, facts: PegasusFacts): Complaint[] {
-  if (!facts.cluster) {
+  if (!facts.cluster || facts.envsUnread !== undefined) {
     return [
       {
         where: desired.name,
-        found: facts.silent ?? "no answer",
+        found: facts.silent ?? facts.envsUnread ?? "no answer",
         expected: "a meta server that leads, asked through the shell",
         next: "Fix the cluster, or the argument shell: it is the command as you type it, --cluster included.",
       },
@@ -194,13 +194,29 @@ export function findTroubles(cluster: ClusterState, metas: readonly string[]): s
   ];
 }
 
-function complainUncarried(desired: PegasusDesired, facts: PegasusFacts): Complaint[] {
-  if (desired.acceptLost) return [];
-  const dropped = (facts.cluster?.apps ?? []).filter((app) => app.status === "DROPPED" && !isCanary(app));
-  const found = [
-    ...(facts.uncarried ?? ["ZooKeeper could not be searched for what a recovery does not bring back"]),
-    ...dropped.map((app) => `the dropped table ${app.name} (${app.id}), which the recovery would restore`),
+const UNKNOWN_LOSS =
+  "no metadata to read on the ensemble that is left, so it is unknown what a recovery would lose";
+
+/** What the next recovery would lose, in either direction. One that is under way has its own step for this. */
+function findLosses({ method }: PegasusDesired, facts: PegasusFacts): string[] {
+  const isUnderWay = facts.fencedBy !== undefined && facts.record?.recovers === true;
+  if (method !== "recover" || !facts.leftHasNewest || isUnderWay || facts.returning === undefined) return [];
+  return [...(facts.uncarried ?? [UNKNOWN_LOSS]), ...facts.returning];
+}
+
+/** What the reviewer must know about the metadata, if it is recovered. */
+export function sayRecovered(desired: PegasusDesired, facts: PegasusFacts): string[] {
+  if (desired.method !== "recover") return [];
+  return [
+    "tables keep their envs; a replica server may use older ones until its next config sync (config_sync_interval_ms)",
+    ...(desired.acceptLost ? findLosses(desired, facts) : []).map(
+      (what) => `accepted with acceptLost: ${what}`,
+    ),
   ];
+}
+
+function complainUncarried(desired: PegasusDesired, facts: PegasusFacts): Complaint[] {
+  const found = desired.acceptLost ? [] : findLosses(desired, facts);
   return found.map((what) => ({
     where: desired.name,
     found: what,

@@ -1,7 +1,14 @@
 /** Apache Pegasus as a consumer: its meta servers keep the cluster's metadata in ZooKeeper. */
 import type { ConsumerKind, ObservedConsumer, Past } from "../consumer";
 import { checksumsOf, lastOfKind, onEach } from "../consumer";
-import { complainPegasus, describePegasus, diffsOfPegasus, excludedOf, sayFelt } from "./complain";
+import {
+  complainPegasus,
+  describePegasus,
+  diffsOfPegasus,
+  excludedOf,
+  sayFelt,
+  sayRecovered,
+} from "./complain";
 import { hostsListOf } from "./config";
 import type { PegasusDesired } from "./desired";
 import { pegasusSchema } from "./desired";
@@ -85,7 +92,7 @@ function observed(desired: PegasusDesired, facts: PegasusFacts): ObservedConsume
     files: checksumsOf(desired.configPath, facts.metas),
     found: describePegasus(desired, facts),
     goOver: () => undefined,
-    feels: () => sayFelt(desired, facts.withoutMeta),
+    feels: () => [...sayFelt(desired, facts.withoutMeta), ...sayRecovered(desired, facts)],
     excluded: excludedOf(desired, facts),
     afterwards: () => observed(desired, sketchPegasus(desired, leaseSeconds)),
   };

@@ -9,17 +9,18 @@ import type { Complaint } from "../engine/errors";
 import { UserError } from "../engine/errors";
 import { complainReplace } from "../journal/replaceable";
 import type { World } from "../transports/contract";
-import { connectZooKeeper, KeeperError } from "../transports/zkwire";
 import { addressOf } from "../zookeeper/desired";
 import type { Side } from "../zookeeper/side";
-import { chrootOf, explicitNameOf, metaPortOf, readSettings, SHIPPED_META_PORT } from "./config";
+import { explicitNameOf, lockPathOf, metaPortOf, SHIPPED_META_PORT } from "./config";
 import type { PegasusDesired } from "./desired";
 import { leaseIn, observeLeases, withoutMeta, type WithoutMeta } from "./leases";
+import { findReturning, isDropped, observeMetadata, serversOf } from "./metadata";
 import { sayShellFailure } from "./read/answer";
 import { LOOK_AT_CLUSTER, type Cluster } from "./read/cluster";
 import type { ClusterRecord } from "./record";
 import type { MetaPort } from "./running";
 import { askShell, type ShellPlace } from "./shell";
+import { observeSettings } from "./table-settings";
 
 export interface MetaFacts {
   /** Short host name. */
@@ -47,10 +48,14 @@ export interface PegasusFacts {
   readonly cluster?: ClusterState;
   /** Why there is no {@link cluster}. */
   readonly silent?: string;
+  /** Why the leading meta did not tell the tables' envs. They are asked for only to try it before the fence. */
+  readonly envsUnread?: string;
   /** How long replica servers go on serving without a meta. */
   readonly withoutMeta: WithoutMeta;
   /** What a recovery would not bring back, in words; undefined if we could not look. */
   readonly uncarried?: readonly string[];
+  /** The dropped tables that a recovery would restore, in words; undefined if no host was asked. */
+  readonly returning?: readonly string[];
   /** Whether the side that is left has the newest metadata. If not, the metadata on the other side is still valid. */
   readonly leftHasNewest: boolean;
   /** The last record in the journal. */
@@ -93,18 +98,24 @@ export async function observePegasus(
   const lease = leaseIn(config);
   const leases =
     seen && configured ? await observeLeases(world.host(configured.name), seen.nodes, lease) : [lease];
+  const settings = seen && (await observeSettings(world, shell, seen.apps));
   // Only for a recovery: a copy takes everything along, and clients may be waiting.
   const left =
     desired.method === "recover" && root !== undefined && config
-      ? await lookAtRoot(world, from, { chroot: chrootOf(readSettings(config).hostsList), root })
+      ? await observeMetadata(world, { ...serversOf(from), root, lock: lockPathOf(config, root) })
       : undefined;
   return {
     metas,
     shell,
     cluster: seen,
     silent: typeof cluster === "string" ? cluster : undefined,
+    envsUnread: typeof settings === "string" ? settings : undefined,
     withoutMeta: withoutMeta(leases),
-    uncarried: left?.uncarried,
+    // A cluster has tables. A root without them has lost its metadata, or is not the cluster's.
+    uncarried: left?.holdsTables ? left.lost : undefined,
+    returning: findReturning(
+      seen?.apps.map((app) => ({ ...app, isDropped: isDropped(app) })) ?? left?.tables ?? [],
+    ),
     leftHasNewest: newest === "left" || (newest === "unknown" && (left?.holdsTables ?? true)),
     record,
     fencedBy,
@@ -165,43 +176,6 @@ export async function observeCluster(
     if (error instanceof UserError) return error.message;
     throw error;
   }
-}
-
-/** Finds out whether there are tables below the root, and what else is there that a recovery would not bring back. */
-async function lookAtRoot(
-  world: World,
-  side: Side,
-  { chroot, root }: { readonly chroot: string; readonly root: string },
-): Promise<{ holdsTables: boolean; uncarried: readonly string[] } | undefined> {
-  for (const { name } of side.servers) {
-    try {
-      const client = await connectZooKeeper({ host: world.host(name), port: side.clientPort }, { chroot });
-      try {
-        const children = async (path: string) =>
-          (await client.exists(path)) ? (await client.getChildren(path)).children : [];
-        const ids = (await children(`${root}/apps`)).filter((id) => /^\d+$/.test(id));
-        const duplications = await Promise.all(ids.map((id) => children(`${root}/apps/${id}/duplication`)));
-        const count = (what: string, found: readonly string[]) =>
-          found.length === 0 ? [] : [`${found.length} ${what}: ${found.slice(0, 5).join(", ")}`];
-        const uncarried = [
-          ...count(
-            "duplications",
-            duplications.flatMap((found, at) => found.map((id) => `table ${ids[at]} #${id}`)),
-          ),
-          ...count("backup policies", await children(`${root}/backup`)),
-          ...count("bulk loads", await children(`${root}/bulk_load`)),
-          ...((await client.exists(`${root}/ranger_policy_meta_root`)) ? ["the ranger policies"] : []),
-        ];
-        return { holdsTables: ids.length > 0, uncarried };
-      } finally {
-        await client.close();
-      }
-    } catch (error) {
-      // The next server may answer. If none does, we know nothing.
-      if (!(error instanceof UserError) && !(error instanceof KeeperError)) throw error;
-    }
-  }
-  return undefined;
 }
 
 /**

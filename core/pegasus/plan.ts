@@ -9,9 +9,9 @@
  *
  * Method "recover": stop every meta → wait until every replica server's lease has run out, and meanwhile empty the root
  * and set `hosts_list` and `recover_from_replica_server = true` in one edit (a meta with only one of them would write
- * default tables into an empty root, or end) → start one meta → `recover` → `false` again → start all. Nothing starts
- * before the leases have run out, since a replica server that still serves by the old metadata ignores the new one, or
- * ends.
+ * default tables into an empty root, or end) → start one meta → `recover` → stop it → restore the tables' envs →
+ * `false` again → start all. Nothing starts before the leases have run out, since a replica server that still serves by
+ * the old metadata ignores the new one, or ends.
  *
  * Replica servers are never touched. Pure: facts come from `observe.ts`, steps are run by `engine/execute.ts`.
  */
@@ -25,12 +25,14 @@ import type { MetaFacts, Pegasus, PegasusFacts } from "./observe";
 import { checkNoMetaThereSteps } from "./steps/check-no-meta-there";
 import { clearRootStep } from "./steps/clear-root";
 import { copyAgainStep } from "./steps/copy-again";
-import { editConfigSteps, endRecoveryId, endRecoverySteps } from "./steps/edit-config";
+import { editConfigSteps, endRecoverySteps } from "./steps/edit-config";
 import { ensureMetaIsDownStep } from "./steps/ensure-meta-is-down";
 import { proveHealthyStep } from "./steps/prove-healthy";
 import { recordClusterStep } from "./steps/record-cluster";
 import { recoverMetadataStep } from "./steps/recover-metadata";
 import { restoreLevelStep } from "./steps/restore-level";
+import { restoreTableSettingsStep } from "./steps/restore-settings";
+import { saveTableSettingsStep } from "./steps/save-settings";
 import { setBlindStep } from "./steps/set-blind";
 import {
   startBackupStep,
@@ -39,7 +41,7 @@ import {
   startId,
   startPrimaryStep,
 } from "./steps/start-meta";
-import { stopMetaStep, stopRecoveredMetaStep } from "./steps/stop-meta";
+import { stopMetaStep, stopRecoveredMetaId, stopRecoveredMetaStep } from "./steps/stop-meta";
 import { tryCanarySteps } from "./steps/try-canary";
 import { waitForLeasesStep } from "./steps/wait-for-leases";
 
@@ -87,7 +89,7 @@ export function repointPegasus(
   const znodes = mayBeOutdated(pegasus, direction) ? znodesOf(desired, facts) : undefined;
   const downUntil = (meta: MetaFacts) => {
     if (!recover) return startId(primary.name);
-    return meta === primary ? startForRecoveryId(meta.name) : recoveredId(pegasus);
+    return meta === primary ? startForRecoveryId(meta.name) : stopRecoveredMetaId(primary.name);
   };
   const resumes = commandSteps(`resume writers of ${desired.name}`, [...desired.writers.resume].reverse());
   return [
@@ -114,20 +116,17 @@ export function repointPegasus(
 function rebuildSteps(pegasus: Pegasus, primary: MetaFacts, direction: RepointDirection): Step[][] {
   return [
     [
+      saveTableSettingsStep(pegasus, direction),
       clearRootStep(pegasus, direction),
       ...editConfigSteps(pegasus, { ...direction, recover: true }),
       waitForLeasesStep(pegasus),
     ],
-    [startForRecoveryStep(pegasus, primary, { ...direction, recovered: recoveredId(pegasus) })],
+    [startForRecoveryStep(pegasus, primary, { ...direction, recovered: stopRecoveredMetaId(primary.name) })],
     [recoverMetadataStep(pegasus, primary)],
-    endRecoverySteps(pegasus, direction),
     [stopRecoveredMetaStep(pegasus, primary, direction)],
+    [restoreTableSettingsStep(pegasus, direction)],
+    endRecoverySteps(pegasus, direction),
   ];
-}
-
-/** Id of the first step after `recover`. */
-function recoveredId({ desired, facts }: Pegasus): string {
-  return endRecoveryId(facts.metas[0]?.name ?? "", desired.configPath);
 }
 
 /** If no meta ever led on the side that is left, the other side's metadata is still valid and needs no recovery. */

@@ -1,6 +1,6 @@
 /**
  * Proves that a cluster works on its new ensemble and is what it was before: what every meta has loaded, which one
- * leads, the level, the nodes, the tables, and the health of every partition.
+ * leads, the level, the nodes, the tables with their envs, and the health of every partition.
  *
  * The quick questions come first, since each start of the shell takes a second. The first wrong answer ends the proof.
  */
@@ -11,15 +11,29 @@ import { askConfig } from "./ask-config";
 import { namesEnsemble, type JoinedEnsemble } from "./joined-ensemble";
 import { observeCluster } from "./observe";
 import type { App } from "./read/apps";
-import { findChangedApps, findClusterDifferences, findMissingNodes, findUnhealthy } from "./read/judge";
+import {
+  findChangedApps,
+  findClusterDifferences,
+  findMissingNodes,
+  findUnhealthy,
+  isCanary,
+} from "./read/judge";
 import type { MetaLevel } from "./read/meta-level";
 import { aliveIn } from "./read/nodes";
 import type { ClusterRecord } from "./record";
 import type { MetaPort } from "./running";
 import type { ShellPlace } from "./shell";
+import {
+  findChangedSettings,
+  loadSettings,
+  observeSettings,
+  settingsPath,
+  type TableSettings,
+} from "./table-settings";
 
 /** The state that a cluster must have. */
 export interface Expected extends JoinedEnsemble {
+  readonly consumer: string;
   readonly shell: ShellPlace;
   readonly metas: readonly MetaPort[];
   /** Its state before its metas stopped. */
@@ -39,6 +53,8 @@ export type ClusterProof = {
   readonly level: MetaLevel;
   readonly nodesAlive: number;
   readonly tables: number;
+  /** Whether the values of the envs were compared, and if not, why. */
+  readonly envs: string;
   readonly partitionsFullyHealthy: number;
 };
 
@@ -73,6 +89,12 @@ export async function proveCluster(
   const apps = cluster.apps.filter(
     (app) => !returned.has(app.id) && ((before.older !== true && !workedSince) || known.has(app.id)),
   );
+  const settings = expected.mayChange === true ? undefined : await loadSettings(world, expected);
+  const saved = settings?.isCurrent ? settings.tables : undefined;
+  // A recovery restores the names that the tables had when the metas stopped, which was after the record.
+  const names = new Map(saved?.map(({ id, name }) => [id, name]));
+  const recorded = before.apps.map((app) => ({ ...app, name: names.get(app.id) ?? app.name }));
+  const live = cluster.apps.filter((app) => app.status !== "DROPPED" && !isCanary(app));
   const found = [
     ...findClusterDifferences(cluster.info, {
       zookeeperRoot: before.root,
@@ -80,19 +102,21 @@ export async function proveCluster(
     }),
     ...(namesThem.includes(true) ? [] : [`zookeeper_hosts is ${cluster.info.zookeeperHosts}`]),
     ...(expected.mayLackNodes ? [] : findMissingNodes(aliveIn(before.nodes), cluster.nodes)),
-    ...(expected.mayChange === true
-      ? []
-      : [...findChangedApps(before.apps, apps), ...findChangedEnvs(before.apps, apps)]),
-    ...findUnhealthy(cluster.apps),
+    ...(expected.mayChange === true ? [] : findChangedApps(recorded, apps)),
+    ...findUnhealthy(live),
   ];
   if (found.length > 0) return { done: false, found: found.slice(0, 5).join("; ") };
-  const live = cluster.apps.filter((app) => app.status !== "DROPPED");
+  const changed = saved ? await checkSettings(world, expected, { saved, apps: live }) : [];
+  if (changed.length > 0) return { done: false, found: changed.join("; ") };
+  const skipped =
+    expected.mayChange === true ? "acceptLost is set" : "no meta could be asked for them before";
   const proof = {
     hostsList: cluster.info.zookeeperHosts,
     primary: cluster.info.primaryMetaServer,
     level: cluster.info.level,
     nodesAlive: aliveIn(cluster.nodes).length,
     tables: live.length,
+    envs: saved ? "the same values as were saved" : `not compared: ${skipped}`,
     partitionsFullyHealthy: live.reduce((sum, app) => sum + app.partitions, 0),
   };
   const says = `${proof.primary} leads, level ${proof.level}, ${proof.nodesAlive} nodes ALIVE, ${proof.tables} tables with ${proof.partitionsFullyHealthy} partitions fully healthy`;
@@ -120,13 +144,15 @@ async function metasWrong(world: World, expected: Expected): Promise<string[]> {
   return answers.flat();
 }
 
-/** `ls` says only how many envs a table has. */
-function findChangedEnvs(before: readonly App[], after: readonly App[]): string[] {
-  const was = new Map(before.map((app) => [app.id, app.envs]));
-  return after.flatMap((app) => {
-    const count = was.get(app.id);
-    return count === undefined || count === app.envs
-      ? []
-      : [`table ${app.name} (${app.id}): ${count} envs before, ${app.envs} now`];
-  });
+/** `ls` says only how many envs a table has, so the leading meta is asked for their values. */
+async function checkSettings(
+  world: World,
+  expected: Expected,
+  { saved, apps }: { readonly saved: readonly TableSettings[]; readonly apps: readonly App[] },
+): Promise<string[]> {
+  const now = await observeSettings(world, expected.shell, apps);
+  if (typeof now === "string") return [now];
+  const changed = findChangedSettings(saved, now).slice(0, 5);
+  if (changed.length === 0) return [];
+  return [...changed, `the values of before are in ${settingsPath(world, expected)} on each meta's host`];
 }

@@ -81,7 +81,7 @@ test("recover, killed before the envs are restored, and rolled back: those of th
 
 test("copy: an env with another value stops the repointing, until that is said to be wanted", async () => {
   const { failed } = await betweenSteps(
-    (onLine) => pegasus.scene.up(by("copy", "target", { healthTimeoutSeconds: 5 }), onLine),
+    (onLine) => pegasus.scene.up(by("copy", "target"), onLine),
     /ls -a -d into the journal/,
     () => configure(`set_app_envs ${ALLOWED} mallory`),
   );

@@ -7,7 +7,10 @@ const stage = useStage({ znodes: 300, scenario: "pegasus" });
 
 test("method recover: refused for what it would lose; accepted, there by up and back by destroy", async () => {
   const pegasus = new PegasusCluster(stage.lab);
+  // The replicas of t1 were created with another value, which is what a recovery finds.
+  await pegasus.shell("use t1\nset_app_envs rocksdb.usage_scenario prefer_write");
   const before = await pegasus.look();
+  expect(before.tables.at(-1)).toContain("prefer_write");
   const originals = await pegasus.configs();
   await pegasus.shell("add_dup t1 other_cluster");
   await pegasus.shell("add_backup_policy -p every_day -b local_service -a 3 -i 86400 -s 01:00 -c 3");

@@ -1,6 +1,6 @@
 /**
  * Empties the root in which the metadata is rebuilt, since a meta that finds tables there does not wait for a recovery.
- * What was there is kept as a dump.
+ * What was there is kept as a dump. The root is then marked as {@link RECOVERING}.
  */
 import type { Direction } from "../../consumer";
 import { Refusal, UserError } from "../../engine/errors";
@@ -18,20 +18,18 @@ import {
 } from "../../zookeeper/tree";
 import { rootOf } from "../complain";
 import { chrootOf, lockPathOf, readSettings } from "../config";
+import { RECOVERING, serversOf, withEnsemble, type Servers } from "../metadata";
 import type { Pegasus } from "../observe";
 import { recordIn, type ClusterRecord } from "../record";
 
 /** The lock node of a killed meta lives as long as its session. */
 const SESSIONS_GONE_MS = 120_000;
 
-interface Args {
+interface Args extends Servers {
   readonly consumer: string;
   /** Absent if the user has not named it. Then the record has it. */
   readonly root?: string;
   readonly record?: ClusterRecord;
-  /** Names of the ZooKeeper servers' hosts. */
-  readonly servers: readonly string[];
-  readonly clientPort: number;
   /** Path of config.ini, which names the lock. */
   readonly path: string;
 }
@@ -46,8 +44,7 @@ export function clearRootStep({ desired, facts }: Pegasus, { to }: Direction): S
       consumer: desired.name,
       root: desired.clusterRoot,
       record: facts.record,
-      servers: to.servers.map(({ name }) => name),
-      clientPort: to.clientPort,
+      ...serversOf(to),
       path: desired.configPath,
     },
     says: `set aside what ${root} holds there as a dump beside the journal, and empty it`,
@@ -59,27 +56,50 @@ export const clearRoot = defineStep<Args>({
   async look(work) {
     const { endpoint, roots } = await rootsOf(work);
     const { znodes } = await surveyTree(endpoint, roots);
-    const what = znodes === 0 ? "nothing" : `${znodes} znodes`;
-    return { done: znodes === 0, found: `${what} below ${roots.join(", ")}` };
+    const isMarked = await withEnsemble(work.world, work.args, (client) => client.exists(markOf(work.args)));
+    // The root itself, and the mark.
+    const done = isMarked !== undefined && znodes === 2;
+    return { done, found: `${done ? "nothing" : `${znodes} znodes`} below ${roots.join(", ")}` };
   },
   async apply(work) {
     const { args, host, world, run, say } = work;
     const { endpoint, roots } = await rootsOf(work);
     const finding = await waitFor(
       async () => {
-        const { ephemerals } = await surveyTree(endpoint, roots);
-        return { done: ephemerals === 0, found: `${ephemerals} ephemeral znodes below ${roots.join(", ")}` };
+        const { ephemerals, znodes } = await surveyTree(endpoint, roots);
+        return {
+          znodes,
+          done: ephemerals === 0,
+          found: `${ephemerals} ephemeral znodes below ${roots.join(", ")}`,
+        };
       },
       { timeoutMs: SESSIONS_GONE_MS, everyMs: 500 },
     );
     if (!finding.done) throw usedRoot(endpoint.name, finding.found);
+    if (finding.znodes === 0) return mark(work);
     const name = `${args.consumer}-root-${run}`;
     const { path, bytes, sha256 } = await keepDump(world, { host, name }, dumpTree(endpoint, roots));
     const removed = await removeTree(endpoint, roots);
+    await mark(work);
     say(`${removed} znodes set aside in ${path} and removed`);
     return { dump: path, sha256, bytes, removed };
   },
 });
+
+function markOf(args: Args): string {
+  return `${args.root ?? recordIn(args).root}/${RECOVERING}`;
+}
+
+/** Creates the root and its parents too, open to all like those that a meta creates. */
+function mark({ args, world }: Work<Args>): Promise<void> {
+  return withEnsemble(world, args, async (client) => {
+    let path = "";
+    for (const name of markOf(args).split("/").slice(1)) {
+      path += `/${name}`;
+      if (!(await client.exists(path))) await client.create(path, Buffer.alloc(0));
+    }
+  });
+}
 
 /** The root, and also the lock if it is not below the root. */
 async function rootsOf({

@@ -50,19 +50,16 @@ export function endRecoverySteps({ desired, facts }: Pegasus, direction: Directi
   const { configPath } = desired;
   return facts.metas.map(({ name }) =>
     editConfig.step({
-      id: endRecoveryId(name, configPath),
+      id: `end recovery in ${name}:${configPath}`,
       host: name,
       args: { ...joinedEnsemble(desired, direction), recover: "false" },
       says: direction.restore
         ? `put ${configPath} back`
         : `edit ${configPath}: recover_from_replica_server = false`,
-      brief: direction.restore ? undefined : configPath,
+      // The preview's summary shows only the last edit of a file, so this stands for both.
+      brief: `${configPath}: hosts_list${direction.restore ? " as it was" : ""}, and recover_from_replica_server during the recovery`,
     }),
   );
-}
-
-export function endRecoveryId(meta: string, configPath: string): string {
-  return `end recovery in ${meta}:${configPath}`;
 }
 
 export const editConfig = defineStep<Args, EditResult>({

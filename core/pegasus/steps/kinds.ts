@@ -9,6 +9,8 @@ import { proveHealthy } from "./prove-healthy";
 import { recordCluster } from "./record-cluster";
 import { recoverMetadata } from "./recover-metadata";
 import { restoreLevel } from "./restore-level";
+import { restoreTableSettings } from "./restore-settings";
+import { saveTableSettings } from "./save-settings";
 import { setBlind } from "./set-blind";
 import { startMeta } from "./start-meta";
 import { stopMeta } from "./stop-meta";
@@ -22,11 +24,13 @@ export const pegasusHandlers = handlersOf([
   stopMeta,
   ensureMetaIsDown,
   copyAgain,
+  saveTableSettings,
   clearRoot,
   editConfig,
   waitForLeases,
   startMeta,
   recoverMetadata,
+  restoreTableSettings,
   restoreLevel,
   proveHealthy,
   tryCanary,

@@ -14,10 +14,9 @@ import { downId, ensureMetaIsDown } from "./ensure-meta-is-down";
 import { leasesId, waitForLeases } from "./wait-for-leases";
 
 const PROVEN =
-  "every meta with the new hosts_list, one leads, level, nodes and tables as before, every partition fully healthy";
+  "every meta with the new hosts_list, one leads, level, nodes, tables and envs as before, every partition fully healthy";
 
 interface Args extends Expected {
-  readonly consumer: string;
   readonly timeoutSeconds: number;
 }
 
@@ -95,6 +94,8 @@ function stoppedFor({ args, resultIfAny }: Work<Args>): Stopped | undefined {
 
 /** A copy takes the tables as they are. Only the person who changed them can say whether that was wanted. */
 function sayMayChange({ mayChange }: Args): string {
-  if (mayChange !== false) return "";
+  if (mayChange === undefined)
+    return " If somebody changed a table meanwhile, change it back until the move is done.";
+  if (mayChange) return "";
   return " If somebody dropped, created or changed a table meanwhile, acceptLost: true takes the tables as they are.";
 }

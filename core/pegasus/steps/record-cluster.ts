@@ -21,6 +21,7 @@ import { aliveIn } from "../read/nodes";
 import type { ClusterRecord } from "../record";
 import { allDown } from "../running";
 import { askShell, type AskedMeta, type ShellPlace } from "../shell";
+import { loadSettings, observeSettings, saveSettings } from "../table-settings";
 
 /** A running replica server is ALIVE one beacon (3 s) after a meta has started. This is the time of ten beacons. */
 const REPORTED_MS = 30_000;
@@ -57,7 +58,7 @@ export function recordClusterStep(pegasus: Pegasus, direction: FenceDirection): 
       earlier: facts.record,
       lease: leaseIn(facts.metas.find((meta) => meta.config)?.config),
     },
-    says: "back up cluster_info, nodes -d and ls -a -d into the journal",
+    says: "back up cluster_info, nodes -d and ls -a -d into the journal, and the envs beside it",
   });
 }
 
@@ -75,10 +76,14 @@ export const recordCluster = defineStep<Args, ClusterRecord>({
     const saved = await readSaved(fileHost, file);
     const own = saved?.run === run ? saved.record : undefined;
     await refuseOverwriting(world, args, metas);
+    const withoutAsking = async (last: ClusterRecord) => {
+      if (!own) await recordSettings(world, args, undefined);
+      return asOfNow(last, args);
+    };
     // No meta can be asked any more, so we use what was recorded before they stopped.
     if (await allDown(world, metas)) {
       const last = saved?.record ?? earlier;
-      if (last) return asOfNow(last, args);
+      if (last) return withoutAsking(last);
       throw new UserError(
         "no meta server runs, and nothing was recorded before. Start the metas, and run the same command again.",
       );
@@ -86,10 +91,11 @@ export const recordCluster = defineStep<Args, ClusterRecord>({
     const cluster = await observeReported(world, args);
     if (typeof cluster === "string" || (!strict && cluster.primary === undefined)) {
       const last = own ?? earlier;
-      if (!strict && last) return asOfNow(last, args);
+      if (!strict && last) return withoutAsking(last);
       throw new UserError(typeof cluster === "string" ? cluster : "no meta server leads");
     }
     const made = await makeRecord(world, args, cluster);
+    await recordSettings(world, args, cluster);
     // A run that starts over finds the level that it has set itself. After a half-finished repointing, we find the
     // level that a meta starts with. In both cases the recorded level is the right one.
     const before = own ?? (args.fenced ? earlier : undefined);
@@ -104,6 +110,18 @@ export const recordCluster = defineStep<Args, ClusterRecord>({
     return record;
   },
 });
+
+/** Saves the tables' settings as the leading meta tells them. If none does, those of the last move are outdated. */
+async function recordSettings(world: World, args: Args, cluster: ClusterState | undefined): Promise<void> {
+  // The meta of a half-done recovery tells the envs of the replicas' records.
+  if (args.fenced && args.earlier?.recovers) return;
+  const tables = cluster && (await observeSettings(world, args.shell, cluster.apps));
+  if (typeof tables === "object") return saveSettings(world, args, { isCurrent: true, tables });
+  if (tables !== undefined && args.strict)
+    throw new UserError(`${tables}. The envs must be known before the metas stop.`);
+  const saved = await loadSettings(world, args);
+  if (saved) await saveSettings(world, args, { ...saved, isCurrent: false });
+}
 
 /** Waits until every replica server that was ALIVE is so again. It may not have reported yet to a restarted meta. */
 async function observeReported(

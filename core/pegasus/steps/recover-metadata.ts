@@ -10,7 +10,7 @@ import { isFree } from "../../zookeeper/service/stop-server";
 import type { MetaFacts, Pegasus } from "../observe";
 import { sayShellFailure } from "../read/answer";
 import { CLUSTER_INFO } from "../read/cluster-info";
-import { judgeRecovery, type RecoveryVerdict } from "../read/judge";
+import { CANARY_PREFIX, isCanary, judgeRecovery, type RecoveryVerdict } from "../read/judge";
 import { recoverNodeList } from "../read/nodes";
 import { readRecover, type RecoveryHint } from "../read/recover";
 import { recordIn, type ClusterRecord } from "../record";
@@ -57,9 +57,11 @@ export const recoverMetadata = defineStep<Args>({
     const verdict = await untilAnswered(work);
     if (verdict.kind === "complete") return { nodes };
     if (verdict.kind === "complete-with-losses") {
-      for (const hint of verdict.hints) say(sayHint(hint));
-      if (args.flags === "" && !args.acceptLost) throw new RecoveredWithLosses(verdict.hints);
-      return { nodes, hints: verdict.hints.map(sayHint) };
+      const hints = verdict.hints.filter((hint) => !isAboutCanary(hint, recordIn(args)));
+      if (hints.length === 0) return { nodes };
+      for (const hint of hints) say(sayHint(hint));
+      if (args.flags === "" && !args.acceptLost) throw new RecoveredWithLosses(hints);
+      return { nodes, hints: hints.map(sayHint) };
     }
     // An earlier run has already asked, and its answer was not accepted. The hints are gone.
     if (verdict.kind === "not-waiting" && args.acceptLost) return { already: true };
@@ -67,6 +69,14 @@ export const recoverMetadata = defineStep<Args>({
     throw new Failed(`recover: ${sayFailure(verdict)}`);
   },
 });
+
+/** Some replicas of a dropped canary may be removed already, and two canaries of one run have the same name. */
+function isAboutCanary(hint: RecoveryHint, { apps }: ClusterRecord): boolean {
+  if (hint.kind === "other") return hint.says.includes(`old name(${CANARY_PREFIX}`);
+  return (
+    hint.kind !== "bad-node" && apps.some((app) => isCanary(app) && hint.partition.startsWith(`${app.id}.`))
+  );
+}
 
 const ACCEPT = "set acceptLost: true and run pulumi up.";
 

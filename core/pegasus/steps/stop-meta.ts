@@ -44,11 +44,15 @@ export function stopMetaStep(
 /** This step is needed, because the process that recovered never starts duplication or split. */
 export function stopRecoveredMetaStep(pegasus: Pegasus, meta: MetaFacts, direction: Direction): Step {
   return stopMeta.step({
-    id: `stop recovered meta ${meta.name}`,
+    id: stopRecoveredMetaId(meta.name),
     host: meta.name,
     args: argsOf(pegasus, meta, direction),
     says: `stop after the recovery: ${pegasus.desired.stop}`,
   });
+}
+
+export function stopRecoveredMetaId(meta: string): string {
+  return `stop recovered meta ${meta}`;
 }
 
 function argsOf({ desired, facts }: Pegasus, meta: MetaFacts, { from, to }: Direction): Args {

@@ -68,7 +68,7 @@ test("after a recovery with losses, the way back recovers too, and the error say
     "ERR_OK\n=============================\nWARNING: partition(1.0) only collects 2/3 of replicas, may lost data\n=============================",
   );
   fake.world.host("m1").answer = (text) => saySockets(text, { listener: 7 }) ?? answer;
-  const step = { ...recover, args: { ...recover.args, record: { nodes: [] } } };
+  const step = { ...recover, args: { ...recover.args, record: { nodes: [], apps: [] } } };
   await expect(pegasus.handlers["pg.recover"]!.apply(contextOf(step, fake.world))).rejects.toThrow(
     /only 2 of 3 replicas.*acceptLost: true and run pulumi up. The other side would not have it either/,
   );

@@ -1,7 +1,7 @@
 /** The order of both methods, and when a way back needs no recovery. */
 import type { Entry } from "../../../core/engine/journal";
 import { stepsOf, type Stage } from "../../../core/engine/step";
-import { complainPegasus } from "../../../core/pegasus/complain";
+import { complainPegasus, sayRecovered } from "../../../core/pegasus/complain";
 import { pegasusSchema } from "../../../core/pegasus/desired";
 import { leaseIn, withoutMeta } from "../../../core/pegasus/leases";
 import { sketchPegasus, type PegasusFacts } from "../../../core/pegasus/observe";
@@ -128,11 +128,12 @@ test("recover: the root is emptied and the flag set beside the wait, and it is t
   const stages = repointPegasus(desiredBy("recover"), factsOf("recover"), direction);
   expect(ids(stages)).toEqual([
     "meta m1 is down, meta m2 is down",
-    "empty root of pegasus, edit m1:/config.ini, edit m2:/config.ini, leases of pegasus",
+    "save settings of pegasus, empty root of pegasus, edit m1:/config.ini, edit m2:/config.ini, leases of pegasus",
     "start for recovery m2",
     "recover pegasus",
-    "end recovery in m1:/config.ini, end recovery in m2:/config.ini",
     "stop recovered meta m2",
+    "restore settings of pegasus",
+    "end recovery in m1:/config.ini, end recovery in m2:/config.ini",
     "start meta m2",
     "start meta m1",
     "level of pegasus",
@@ -164,7 +165,7 @@ test("what a host that reboots may undo is looked at again for as long as it mat
     "start meta m2 again",
     "start meta m1 again",
   ]);
-  const recovered = "end recovery in m1:/config.ini";
+  const recovered = "stop recovered meta m2";
   expect(held("recover")).toEqual([
     `meta m1 is down until ${recovered}`,
     "meta m2 is down until start for recovery m2",
@@ -215,4 +216,52 @@ test("while a recovery is half done, the root that is joined is empty, so a copy
   expect(found("recover", "move-1")).toEqual(["copy, while a recovery is half done"]);
   expect(found("copy", "move-1")).toEqual([]);
   expect(found("recover")).toEqual([]);
+});
+
+test.each([false, true])("recover: the summary's edit names hosts_list, restore %s", (restore) => {
+  const observed = pegasus.sketch(desiredBy("recover"), undefined);
+  const edits = observed.edits(observed.repoint({ from: old, to: fresh, restore, leftServes: true }));
+  expect(edits.map(({ brief }) => brief?.includes("/config.ini: hosts_list"))).toEqual([true, true]);
+});
+
+test("a shell that does not tell the envs is refused before the fence", () => {
+  const cluster = { primary: "m1", info: { metaServers: ["m1", "m2"] }, nodes: [], apps: [] } as never;
+  const found = (envsUnread?: string) =>
+    complainPegasus(
+      desiredBy("copy"),
+      { ...factsOf("copy"), cluster, envsUnread },
+      { healthMatters: true, carries: "everything" },
+    ).map((one) => one.found);
+  expect(found()).toEqual([]);
+  expect(found("get_app_envs: ERR_ACL_DENY")).toEqual(["get_app_envs: ERR_ACL_DENY"]);
+});
+
+describe("what a recovery would lose", () => {
+  const lossy = { uncarried: ["1 bulk loads: 3"], returning: ["the dropped table gone"] };
+  const found = (facts: Partial<PegasusFacts>, acceptLost = false) => {
+    const all = { ...sketchPegasus(desiredBy("recover")), metas: [], ...facts };
+    const wayBack = { healthMatters: false, carries: "nothing" } as const;
+    return complainPegasus({ ...desiredBy("recover"), acceptLost }, all, wayBack).map((one) => one.found);
+  };
+
+  test("needs acceptLost on the way back too, and the summary then names it", () => {
+    expect(found(lossy)).toEqual(["1 bulk loads: 3", "the dropped table gone"]);
+    expect(found(lossy, true)).toEqual([]);
+    const said = sayRecovered(
+      { ...desiredBy("recover"), acceptLost: true },
+      { ...factsOf("recover"), ...lossy },
+    );
+    expect(said).toContain("accepted with acceptLost: 1 bulk loads: 3");
+  });
+
+  test("is not nothing if the ensemble cannot be read, also after a failed copy", () => {
+    const unknown = [expect.stringContaining("it is unknown what a recovery would lose")];
+    expect(found({ returning: [] })).toEqual(unknown);
+    expect(found({ returning: [], fencedBy: "move-1", record: factsOf("copy").record })).toEqual(unknown);
+  });
+
+  test("does not block a way back that recovers nothing, or a recovery that is under way", () => {
+    expect(found({ ...lossy, leftHasNewest: false })).toEqual([]);
+    expect(found({ returning: [], fencedBy: "move-1", record: factsOf("recover").record })).toEqual([]);
+  });
 });

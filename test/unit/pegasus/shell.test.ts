@@ -6,6 +6,7 @@ import { sayShellFailure, type ShellFailure } from "../../../core/pegasus/read/a
 import { readApp } from "./read-app";
 import { readApps, type App } from "../../../core/pegasus/read/apps";
 import { readClusterInfo, type ClusterInfo } from "../../../core/pegasus/read/cluster-info";
+import { getAppEnvs } from "../../../core/pegasus/read/envs";
 import { readGetMetaLevel, readSetMetaLevel } from "../../../core/pegasus/read/meta-level";
 import { readNodes } from "../../../core/pegasus/read/nodes";
 import { readRecover } from "../../../core/pegasus/read/recover";
@@ -217,7 +218,20 @@ test("an answer to one command is not taken for the answer to another", () => {
   }
 });
 
+/** From another cluster, so with another preamble. */
+const envs = {
+  "shell_get_app_envs_j.txt": {
+    "replica.deny_client_request": "reconfig*write",
+    "replica.slow_query_threshold": "50",
+  },
+  "shell_get_app_envs_j_none.txt": {},
+};
+
+test.each(Object.entries(envs))("%s is read", (name, value) => {
+  expect(readShell(recordedRun(name), getAppEnvs(["t"]).read)).toHaveProperty("value", [value]);
+});
+
 test("no recording of the shell is left unread", () => {
-  const known = [...Object.keys(answers), ...Object.keys(written), ...Object.keys(failures)];
+  const known = [answers, written, failures, envs].flatMap(Object.keys);
   expect([...recordedNames("shell_")].sort()).toEqual(known.sort());
 });

@@ -1,0 +1,34 @@
+/**
+ * Reads `use TABLE` and `get_app_envs -j`, for several tables in one run of the shell. Envs may name the users of a
+ * table, so no error repeats the text.
+ */
+import { z } from "zod";
+import { UnreadableAnswer } from "./answer";
+
+export const envsSchema = z.record(z.string(), z.string());
+export type Envs = Readonly<z.infer<typeof envsSchema>>;
+
+/** A table without envs prints `{}`. */
+const answerSchema = z.strictObject({ app_envs: envsSchema.default({}) });
+
+/** The answer has the envs of each table, in the same order. */
+export function getAppEnvs(tables: readonly string[]) {
+  return {
+    command: tables.map((name) => `use ${name}\nget_app_envs -j`).join("\n"),
+    read(body: string): Envs[] {
+      const answers = body.split(/^OK$/m).slice(1);
+      const envs = answers.flatMap((text) => parseJson(answerSchema, text) ?? []).map((one) => one.app_envs);
+      if (envs.length === tables.length) return envs;
+      throw new UnreadableAnswer(`the envs of ${tables.length} tables as JSON`, `those of ${envs.length}`);
+    },
+  };
+}
+
+/** Undefined if the text is no JSON, or has another shape. */
+export function parseJson<T>(schema: z.ZodType<T>, text: string): T | undefined {
+  try {
+    return schema.safeParse(JSON.parse(text)).data;
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,238 @@
+/**
+ * What a recovery keeps of the metadata, on a real ZooKeeper. First the fake Pegasus loses what the real one lost
+ * (recorded/recover_loses_envs.txt), and the steps bring it back. The other tests write znodes as Pegasus's sources do.
+ */
+import type { JsonObject } from "../../core/engine/step";
+import { pegasus } from "../../core/pegasus/consumer";
+import { observeMetadata, RECOVERING } from "../../core/pegasus/metadata";
+import { readApps } from "../../core/pegasus/read/apps";
+import { getAppEnvs } from "../../core/pegasus/read/envs";
+import { findUnhealthy } from "../../core/pegasus/read/judge";
+import { saveSettings } from "../../core/pegasus/table-settings";
+import { callLeader } from "../../lab/pegasus/server/protocol";
+import { recordedText } from "../unit/pegasus/recorded";
+import { contextOf, World } from "../unit/world";
+import { PegasusCluster, until, type StandIn } from "./pegasus-cluster";
+import { answerOf, leads } from "./pegasus-scene";
+import { zkwireScene } from "./zkwire-scene";
+import { loopback } from "./zookeeper";
+
+jest.setTimeout(90_000);
+
+const zookeeper = zkwireScene("3.7.1");
+const PLACE = { consumer: "pegasus", metas: [{ name: "meta" }] };
+
+let world: World;
+let said: string[];
+/** The roots that stand for the ensemble that is left, and for the one that is joined. */
+let left: string;
+let joined: string;
+let tests = 0;
+
+beforeEach(() => {
+  world = new World(["meta", "zk", "dead"]);
+  world.host("zk").dial = (port) => loopback().dial(port);
+  world.host("meta").files.set("/config.ini", Buffer.from("[zookeeper]\nhosts_list = zk:2181\n"));
+  said = [];
+  [left, joined] = [`/left${++tests}`, `/joined${tests}/onebox`];
+});
+
+const servers = () => ({ servers: ["dead", "zk"], clientPort: zookeeper.server.port });
+
+/** Applies a step, and expects it to look done afterwards. No meta runs for it. */
+async function run(kind: string, more: JsonObject) {
+  const args = { ...PLACE, ...servers(), path: "/config.ini", shell: { run: "shell", metas: [] }, ...more };
+  const context = {
+    ...contextOf({ id: kind, host: "meta", kind, args, says: kind }, world),
+    say: (line: string) => said.push(line),
+  };
+  await pegasus.handlers[kind]!.apply(context);
+  expect(await pegasus.handlers[kind]!.look({ ...context, applied: true })).toMatchObject({ done: true });
+}
+
+const save = (more: JsonObject = {}) => run("pg.saveSettings", { root: left, ...more });
+const clear = () => run("pg.clearRoot", { root: joined });
+const restore = (more: JsonObject = {}) => run("pg.restoreSettings", { root: joined, ...more });
+
+test("recover_loses_envs.txt: the fake loses the same, and has it all again after the restore", async () => {
+  const cluster = await PegasusCluster.create();
+  const hosts = `127.0.0.1:${zookeeper.server.port}`;
+  const tables = () => answerOf(cluster, "ls -a -d", readApps);
+  const healthy = () => until("healthy tables", async () => findUnhealthy(await tables()).length === 0);
+  const envs = () => {
+    const { command, read } = getAppEnvs(["t2", "t3"]);
+    return answerOf(cluster, command, read);
+  };
+  const isWritten = async () => {
+    const { view } = await callLeader(cluster.metas, "view", { task: "test" });
+    const { pid = "", primary } = view?.apps.find(({ app_name }) => app_name === "t2")?.partitions[0] ?? {};
+    return (
+      (await callLeader([primary?.name ?? ""], "write", { gpid: pid, key: "a", value: "c" })).err === "ERR_OK"
+    );
+  };
+  const lead = async (meta: StandIn) => (await until("a leader", () => leads(cluster, meta)), meta);
+  try {
+    const first = await lead(cluster.meta(0, { hosts, root: left }));
+    const replicas = [0, 1, 2].map((index) => cluster.replica(index));
+    await healthy();
+    const recorded = recordedText("recover_loses_envs.txt").match(/^# create .*/gm) ?? [];
+    const commands = [
+      ...recorded.flatMap((line) => line.slice(2).split("; ")),
+      "create gone -p 1",
+      "drop gone",
+    ];
+    await answerOf(cluster, commands.join("\n"), String);
+    await until("a denied write", async () => !(await isWritten()));
+    const before = await envs();
+    const logged = replicas.map((one) => cluster.logOf(one).length);
+    await cluster.stop(first);
+    await until("the end of the leases", () =>
+      replicas.every((one, at) => cluster.logOf(one).includes("@ PS_INACTIVE", logged[at])),
+    );
+
+    const path = "/meta0.ini";
+    world.host("meta").files.set(path, Buffer.from(cluster.file("meta0.ini")));
+    await expect(save({ path })).rejects.toThrow(
+      "found the dropped table gone (5), which the recovery would restore;",
+    );
+    await save({ path, acceptLost: true });
+    await clear();
+    const recovering = cluster.meta(0, { hosts, root: joined, recover: true });
+    await until("waiting for recovery", () =>
+      cluster.logOf(recovering).includes("administrator should recover"),
+    );
+    expect(await answerOf(cluster, `recover -s ${cluster.replicas.join(",")}`, String)).toContain("ERR_OK");
+    await healthy();
+    expect(await envs()).toEqual([{}, { "replica.write_throttling": "1000*delay*100" }]);
+    expect((await tables()).at(-1)).toMatchObject({ name: "gone", status: "AVAILABLE" });
+    await until("a write that should be denied", isWritten);
+
+    await cluster.stop(recovering);
+    await restore();
+    await lead(cluster.meta(0, { hosts, root: joined }));
+    await healthy();
+    expect(await envs()).toEqual(before);
+    expect(before[1]).toEqual({ "replica.write_throttling": "5000*delay*10" });
+    await until("a denied write", async () => !(await isWritten()));
+  } finally {
+    await cluster.remove();
+  }
+});
+
+/** A table as a real meta wrote it. */
+const REAL = JSON.parse(/b'(\{"status".*)'/.exec(recordedText("zk_dump_full.txt"))?.[1] ?? "") as JsonObject;
+const DROPPED = { status: "app_status::AS_DROPPED" };
+
+async function put(path: string, data = ""): Promise<void> {
+  const parent = path.slice(0, path.lastIndexOf("/"));
+  if (parent !== "" && !(await zookeeper.client.exists(parent))) await put(parent);
+  await zookeeper.client.create(path, Buffer.from(data));
+}
+
+/** Tables with one partition, and the ids 1, 2, … */
+async function putTables(root: string, ...tables: JsonObject[]): Promise<void> {
+  for (const [at, table] of tables.entries()) {
+    const app = { ...REAL, app_id: at + 1, app_name: `t${at + 1}`, partition_count: 1, ...table };
+    await put(`${root}/apps/${at + 1}`, JSON.stringify(app));
+    await put(`${root}/apps/${at + 1}/0`);
+  }
+}
+
+/** What the restore makes of these recovered tables. */
+async function restored(tables: JsonObject[], more: JsonObject = {}): Promise<JsonObject[]> {
+  await clear();
+  await putTables(joined, ...tables);
+  await restore(more);
+  const data = await zookeeper.client.getDatas(tables.map((_, at) => `${joined}/apps/${at + 1}`));
+  return data.map((one) => JSON.parse(String(one)) as JsonObject);
+}
+
+const savedBefore = (isCurrent: boolean) =>
+  saveSettings(world, PLACE, {
+    isCurrent,
+    tables: [{ id: 1, name: "then", isDropped: false, envs: { of: "then" } }],
+  });
+
+test("everything that a recovery does not bring back is named, and nothing of an ordinary cluster", async () => {
+  const lost = async () =>
+    (await observeMetadata(world, { ...servers(), root: left, lock: `${left}/lock` }))?.lost;
+  await putTables(left, {});
+  for (const path of ["backup", "bulk_load", "lock/dsn.meta.server.leader", "apps/1/duplication"])
+    await put(`${left}/${path}`);
+  expect(await lost()).toEqual([]);
+
+  await put(`${left}/apps/2`, JSON.stringify({ ...REAL, partition_count: 2, quota: 5 }));
+  await put(`${left}/apps/3`, "garbage");
+  const paths = [
+    "apps/2/0",
+    "apps/1/duplication/77",
+    "backup/daily",
+    "bulk_load/1",
+    "ranger_policy_meta_root",
+    "news",
+  ];
+  for (const path of paths) await put(`${left}/${path}`);
+  expect(await lost()).toEqual([
+    "1 duplications: table 1 #77",
+    "1 backup policies: daily",
+    "1 bulk loads: 1",
+    "1 unfinished partition splits: table 2",
+    "the ranger policies",
+    `3 znodes or fields that this program does not know: ${left}/news, quota of ${left}/apps/2, ${left}/apps/3`,
+  ]);
+  await expect(save()).rejects.toThrow(/1 duplications.*acceptLost: true/);
+});
+
+test("the ensemble that is left counts more than what was recorded, and other fields stay as recovered", async () => {
+  await savedBefore(true);
+  await putTables(left, { envs: { users: 'ä "b"' }, atomic_idempotent: 1, init_partition_count: 7 });
+  await save();
+  expect(await restored([{ app_name: "before_rename", envs: { deleted: "1" } }])).toEqual([
+    { ...REAL, app_name: "t1", partition_count: 1, envs: { users: 'ä "b"' }, atomic_idempotent: 1 },
+  ]);
+  await restore();
+});
+
+test("a dropped table that comes back has its last envs, and does not take the name of a live one", async () => {
+  await putTables(left, { app_name: "orders" }, { ...DROPPED, app_name: "orders", envs: { users: "alice" } });
+  await save({ acceptLost: true });
+  expect(await restored([{ app_name: "orders__1" }, { app_name: "orders" }])).toMatchObject([
+    { app_name: "orders" },
+    { app_name: "orders__2", envs: { users: "alice" } },
+  ]);
+});
+
+test("dropped canaries and Pegasus's own placeholders need no acceptLost", async () => {
+  const names = ["pulumi_zookeeper_canary_1", "__drop_holder__2"];
+  await putTables(left, ...names.map((app_name) => ({ ...DROPPED, app_name })));
+  await expect(save()).resolves.toBeUndefined();
+});
+
+test("a root that was recovered but not restored is not believed", async () => {
+  await savedBefore(true);
+  await putTables(left, { envs: { of: "its creation" } });
+  await put(`${left}/${RECOVERING}`);
+  await save();
+  expect(await restored([{}])).toMatchObject([{ envs: { of: "then" } }]);
+});
+
+test("the ensemble that is left dies after the metas have stopped: what the leading meta said counts", async () => {
+  await savedBefore(true);
+  await save({ servers: ["dead"] });
+  expect(await restored([{}])).toMatchObject([{ app_name: "then", envs: { of: "then" } }]);
+});
+
+test("it was lost before: with acceptLost, tables get the envs of the last move, and newer tables are named", async () => {
+  await savedBefore(false);
+  await expect(save({ servers: ["dead"] })).rejects.toThrow(/envs that are unknown.*acceptLost: true/);
+  await save({ servers: ["dead"], acceptLost: true });
+
+  await expect(restored([{}, { envs: { of: "its creation" } }])).rejects.toThrow(
+    /no saved envs of table t2 \(2\).*acceptLost/,
+  );
+  await restore({ acceptLost: true });
+
+  const tables = (await observeMetadata(world, { ...servers(), root: joined, lock: joined }))?.tables;
+  expect(tables).toMatchObject([{ name: "t1", envs: { of: "then" } }, { envs: { of: "its creation" } }]);
+  expect(said.join("\n")).toMatch(/those of the last move.*no saved envs of table t2/s);
+});

@@ -1,0 +1,165 @@
+/** The envs of tables: read from what real servers printed, saved beside the journal, and compared by their values. */
+import type { JsonObject } from "../../../core/engine/step";
+import { pegasus } from "../../../core/pegasus/consumer";
+import type { App } from "../../../core/pegasus/read/apps";
+import { getAppEnvs } from "../../../core/pegasus/read/envs";
+import { readShell } from "../../../core/pegasus/read/shell";
+import {
+  findChangedSettings,
+  loadSettings,
+  observeSettings,
+  saveSettings,
+} from "../../../core/pegasus/table-settings";
+import { saySockets } from "../sockets";
+import { contextOf, World } from "../world";
+import { PREAMBLE, recordedCluster, recordedRun } from "./recorded";
+
+const DENIES = { "replica.deny_client_request": "reconfig*write", "replica.slow_query_threshold": "50" };
+const METAS = ["pg-meta1", "pg-meta2"].map((name) => ({ name, port: 34601, names: [`${name}:34601`] }));
+const SHELL = { run: "run.sh shell", on: "pg-meta1", metas: METAS };
+const PLACE = { consumer: "pegasus", metas: METAS };
+const END = "dsn exit with code 0\n";
+
+const SOME = recordedRun("shell_get_app_envs_j.txt");
+const NONE = recordedRun("shell_get_app_envs_j_none.txt");
+const bodyOf = ({ stdout }: { stdout: string }) => stdout.slice(stdout.indexOf("\nOK\n") + 1, -END.length);
+
+/** Running metas. Their shell prints what `answer` returns for the script that runs it. */
+function worldWith(answer: (script: string) => string): World {
+  const world = new World(METAS.map(({ name }) => name));
+  for (const host of world.hosts.values())
+    host.answer = (text) =>
+      saySockets(text, { listener: 7 }) ?? (text.includes(SHELL.run) ? answer(text) : "");
+  return world;
+}
+
+const table = (id: number, envs: Record<string, string>) => ({ id, name: `t${id}`, isDropped: false, envs });
+const app = (id: number, envs: number) => ({ id, name: `t${id}`, status: "AVAILABLE", envs }) as App;
+
+test("one run of the shell answers for several tables, with and without envs", () => {
+  const stdout = PREAMBLE + bodyOf(NONE) + bodyOf(SOME) + END;
+  const answer = readShell({ ...SOME, stdout }, getAppEnvs(["t1", "t2"]).read);
+  expect(answer).toMatchObject({ ok: true });
+  expect(answer.ok && answer.value).toEqual([{}, DENIES]);
+});
+
+test.each([
+  ["an answer is missing", PREAMBLE + bodyOf(SOME) + END, "expected the envs of 2 tables"],
+  ["the shell ends early", PREAMBLE + bodyOf(SOME), "ended early"],
+  [
+    "a table is gone",
+    `${PREAMBLE}${bodyOf(SOME)}OK\nget app env failed with err = ERR_OBJECT_NOT_FOUND\n${END}`,
+    "ERR_OBJECT_NOT_FOUND",
+  ],
+])("%s: no envs are made up, and no value is shown", async (_, printed, reason) => {
+  const found = await observeSettings(
+    worldWith(() => printed),
+    SHELL,
+    [app(1, 2), app(2, 2)],
+  );
+  expect(found).toContain(reason);
+  expect(found).not.toContain("reconfig");
+});
+
+test("450 tables with envs take three runs of the shell, and a table without envs is not asked", async () => {
+  let runs = 0;
+  const world = worldWith((script) => {
+    runs++;
+    const answers = [...script.matchAll(/use (t\d+)/g)].map(
+      ([, name]) => `OK\n{"app_envs": {"of": "${name}"}}\n`,
+    );
+    return PREAMBLE + answers.join("") + END;
+  });
+  const ids = Array.from({ length: 450 }, (_, at) => at + 2);
+  const found = await observeSettings(world, SHELL, [app(1, 0), ...ids.map((id) => app(id, 1))]);
+  expect(found).toEqual([table(1, {}), ...ids.map((id) => table(id, { of: `t${id}` }))]);
+  expect(runs).toBe(3);
+});
+
+test("the same number of envs is not the same envs", () => {
+  const before = [{ ...table(1, { a: "1", b: "2" }), atomicIdempotent: true }];
+  expect(findChangedSettings(before, before)).toEqual([]);
+  expect(findChangedSettings(before, [{ ...table(1, { a: "9", c: "2" }), atomicIdempotent: false }])).toEqual(
+    [
+      "table t1 (1): the env a has another value",
+      "table t1 (1): the env b is gone",
+      "table t1 (1): the env c is new",
+      "table t1 (1): atomic_idempotent was true, is false",
+    ],
+  );
+  expect(
+    findChangedSettings([table(1, { "max_replica_count.update": "updating;2" })], [table(1, {})]),
+  ).toEqual([]);
+});
+
+describe("before the metas stop", () => {
+  const cluster = recordedCluster("shell_cluster_info.txt", "shell_nodes_d.txt").replace(
+    /^(3 +AVAILABLE +t1 .* )0( +false)/m,
+    "$12$2",
+  );
+  const EARLIER = { isCurrent: true, tables: [table(3, { of: "the last move" })] };
+
+  async function record(answer: (script: string) => string, more: JsonObject = {}) {
+    const world = worldWith(answer);
+    await saveSettings(world, PLACE, EARLIER);
+    const args = { ...PLACE, shell: SHELL, from: "10.0.0.1:2181", lease: {}, ...more };
+    const step = { id: "record pegasus", host: "pg-meta1", kind: "pg.record", args, says: "back up" };
+    const result = await pegasus.handlers["pg.record"]!.apply(contextOf(step, world));
+    return { result, saved: await loadSettings(world, { ...PLACE, metas: METAS.slice(1) }) };
+  }
+  const answering = (script: string) => (script.includes("get_app_envs") ? SOME.stdout : cluster);
+  const earlier = { hostsList: "10.0.0.1:2181", nodes: [], recovers: true };
+
+  test("the values go to every meta's host, and not into the journal", async () => {
+    const { result, saved } = await record(answering);
+    expect(saved).toMatchObject({
+      isCurrent: true,
+      tables: [{ envs: {} }, { envs: {} }, { id: 3, envs: DENIES }],
+    });
+    expect(JSON.stringify(result)).not.toContain("reconfig");
+  });
+
+  test("the meta of a half-done recovery is not believed", async () => {
+    expect((await record(answering, { fenced: true, earlier })).saved).toEqual(EARLIER);
+  });
+
+  test("if no meta tells them, a move forward stops, and a rescue knows that the saved ones are old", async () => {
+    const mute = (script: string) => (script.includes("get_app_envs") ? PREAMBLE + END : cluster);
+    await expect(record(mute, { strict: true })).rejects.toThrow(
+      "The envs must be known before the metas stop",
+    );
+    expect((await record(mute)).saved).toEqual({ ...EARLIER, isCurrent: false });
+    expect((await record(() => "", { earlier })).saved).toEqual({ ...EARLIER, isCurrent: false });
+  });
+});
+
+describe("what recover says about a canary", () => {
+  const CANARY = "pulumi_zookeeper_canary_run_1";
+  function recover(hints: string) {
+    const rule = "=".repeat(29);
+    const head = `Wait seconds: 100\nSkip bad nodes: false\nSkip lost partitions: false\nNode list:\n${rule}\na:1\n${rule}\n`;
+    const world = worldWith(
+      () => `${PREAMBLE}${head}Recover result: ERR_OK\n${rule}\n${hints}${rule}\n${END}`,
+    );
+    const record = {
+      nodes: [],
+      apps: [
+        { id: 1, name: CANARY },
+        { id: 11, name: "orders" },
+      ],
+    };
+    const args = { shell: SHELL, port: 34601, flags: "", record };
+    const step = { id: "recover pegasus", host: "pg-meta1", kind: "pg.recover", args, says: "recover" };
+    return pegasus.handlers["pg.recover"]!.apply(contextOf(step, world));
+  }
+  const fewer = (partition: string) =>
+    `WARNING: partition(${partition}) only collects 2/3 of replicas, may lost data\n`;
+
+  test("is no loss, unlike the same about a table of the user", async () => {
+    const renamed = `WARNING: app(1)'s old name(${CANARY}) is conflict with others, rename it to (${CANARY}__1)\n`;
+    expect(await recover(renamed + fewer("1.0"))).toEqual({ nodes: [] });
+    await expect(recover(fewer("1.0") + fewer("11.0"))).rejects.toThrow(
+      "ERR_OK, but partition 11.0 had only 2 of 3",
+    );
+  });
+});
