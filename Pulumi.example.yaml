@@ -8,9 +8,9 @@ config:
   # The old ensemble, which has the data.
   pulumi-zookeeper:source:
     hosts: # choose a short name for each machine, and use the same name everywhere in this file
-      zk-old1: { connection: { host: 172.26.25.109 } }
-      zk-old2: { connection: { host: 172.26.18.214 } }
-      zk-old3: { connection: { host: 172.26.25.125 } }
+      zk-old1: { connection: { host: 192.0.2.11 } }
+      zk-old2: { connection: { host: 192.0.2.12 } }
+      zk-old3: { connection: { host: 192.0.2.13 } }
     dataDir: /opt/zookeeper/data # as in zoo.cfg; has the folder version-2 with snapshots
     dataLogDir: /opt/zookeeper/log # as in zoo.cfg; leave it out if zoo.cfg has none
     start: /opt/zookeeper/bin/zkServer.sh start # how you start and stop a server on its own host
@@ -19,9 +19,9 @@ config:
   # The new ensemble, which is installed for you.
   pulumi-zookeeper:target:
     hosts:
-      zk-new1: { connection: { host: 172.26.53.28 } }
-      zk-new2: { connection: { host: 172.26.64.167 } }
-      zk-new3: { connection: { host: 172.26.64.168 } }
+      zk-new1: { connection: { host: 192.0.2.21 } }
+      zk-new2: { connection: { host: 192.0.2.22 } }
+      zk-new3: { connection: { host: 192.0.2.23 } }
     distribution:
       url: https://archive.apache.org/dist/zookeeper/zookeeper-3.7.1/apache-zookeeper-3.7.1-bin.tar.gz
       sha512: "" # 128 characters, from the .sha512 file beside the release
@@ -31,5 +31,5 @@ config:
     clickhouse:
       kind: clickhouse
       hosts:
-        ck1: { connection: { host: 172.26.30.1 } }
-        ck2: { connection: { host: 172.26.30.2 } }
+        ck1: { connection: { host: 192.0.2.31 } }
+        ck2: { connection: { host: 192.0.2.32 } }

@@ -36,9 +36,9 @@ config:
     hosts:
       zk-old1:
         connection: # may have all settings of `ssh` above
-          host: 172.26.25.109
+          host: 192.0.2.11
           hostKey: ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIIxk3uZ3H3J0eYk5oIhsfq0V2m7q5nE7Y1m4CFCvXcYa # default: as in known_hosts
-        address: 10.0.0.9 # the address that clients and other servers use; default: connection.host
+        address: 192.0.2.111 # the address that clients and other servers use; default: connection.host
         sudo: true
     clientPort: 2181
     dataDir: /opt/zookeeper/data # as in zoo.cfg; has the folder version-2 with snapshots
@@ -49,9 +49,9 @@ config:
   # The new ensemble, which is installed for you.
   pulumi-zookeeper:target:
     hosts:
-      zk-new1: { connection: { host: 172.26.53.28 } }
-      zk-new2: { connection: { host: 172.26.64.167 } }
-      zk-new3: { connection: { host: 172.26.64.168 } }
+      zk-new1: { connection: { host: 192.0.2.21 } }
+      zk-new2: { connection: { host: 192.0.2.22 } }
+      zk-new3: { connection: { host: 192.0.2.23 } }
     version: 3.7.1 # 3.7 gets no more updates; the preview names versions without its known weaknesses
     distribution: # either `path`, a file on this machine that is sent to the hosts, or `url`, from which each host downloads
       path: ~/apache-zookeeper-3.7.1-bin.tar.gz
@@ -81,8 +81,8 @@ config:
     clickhouse:
       kind: clickhouse
       hosts:
-        ck1: { connection: { host: 172.26.30.1 } }
-        ck2: { connection: { host: 172.26.30.2 } }
+        ck1: { connection: { host: 192.0.2.31 } }
+        ck2: { connection: { host: 192.0.2.32 } }
       configPath: /etc/clickhouse-server/metrika.xml # the file that lists the ZooKeeper servers, XML or YAML
       element: zookeeper-servers # where in that file; `zookeeper` in config.d, `auxiliary_zookeepers/name` for a second ensemble
       restart: systemctl restart clickhouse-server # used before version 20.10, which can reload
@@ -105,14 +105,14 @@ config:
           - run: flink run 2948
           - run: systemctl start datax
             on: ck1
-        addresses: [172.26.40.7] # of writers that connect to ZooKeeper themselves
+        addresses: [192.0.2.47] # of writers that connect to ZooKeeper themselves
 
     # A Pegasus cluster. See docs/pegasus.md.
     pegasus:
       kind: pegasus
       metas: # hosts of the meta servers only
-        meta1: { connection: { host: 172.26.31.1 } }
-        meta2: { connection: { host: 172.26.31.2 } }
+        meta1: { connection: { host: 192.0.2.41 } }
+        meta2: { connection: { host: 192.0.2.42 } }
       configPath: /pegasus/bin/config.ini
       start: /usr/local/bin/start-meta # how you start and stop a meta server on its own host
       stop: /usr/local/bin/stop-meta
@@ -177,7 +177,7 @@ config:
       expiredSessions: 20
     files: monitoring # the folder for the files on this machine
     host: # example; files are copied to this host and checked. If Prometheus does not accept them, the old ones are restored
-      prom1: { connection: { host: 172.26.50.5 } }
+      prom1: { connection: { host: 192.0.2.55 } }
     directory: /etc/prometheus/zookeeper
     config: /etc/prometheus/prometheus.yml # must include the rules and the scrape configuration
     promtool: promtool

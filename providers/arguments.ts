@@ -5,7 +5,7 @@
 
 export interface Connection {
   /**
-   * The name or address that SSH dials. Example: `172.26.25.109`.
+   * The name or address that SSH dials. Example: `192.0.2.11`.
    */
   readonly host: string;
   /**
@@ -53,18 +53,18 @@ export interface Connection {
    */
   readonly insecureIgnoreHostKey?: boolean;
   /**
-   * The jump host, as a connection of its own. Example: `{ host: 172.26.25.109 }`.
+   * The jump host, as a connection of its own. Example: `{ host: 192.0.2.11 }`.
    */
   readonly proxy?: Connection;
 }
 
 export interface Host {
   /**
-   * How to reach the host over SSH. Example: `{ host: 172.26.25.109 }`.
+   * How to reach the host over SSH. Example: `{ host: 192.0.2.11 }`.
    */
   readonly connection: Connection;
   /**
-   * What peers and clients dial, if it is not connection.host. Example: `172.26.25.109`.
+   * What peers and clients dial, if it is not connection.host. Example: `192.0.2.11`.
    */
   readonly address?: string;
   /**
@@ -157,7 +157,7 @@ export interface EnsembleLog4j {
 
 export interface Ensemble {
   /**
-   * The hosts, each by a short name of your choice. Example: `{ zk1: { connection: { host: 172.26.25.109 } } }`.
+   * The hosts, each by a short name of your choice. Example: `{ zk1: { connection: { host: 192.0.2.11 } } }`.
    */
   readonly hosts: Readonly<Record<string, Host>>;
   /**
@@ -263,7 +263,7 @@ export interface Ensemble {
 
 export interface ExistingEnsemble {
   /**
-   * The hosts, each by a short name of your choice. Example: `{ zk1: { connection: { host: 172.26.25.109 } } }`.
+   * The hosts, each by a short name of your choice. Example: `{ zk1: { connection: { host: 192.0.2.11 } } }`.
    */
   readonly hosts: Readonly<Record<string, Host>>;
   /**
@@ -363,7 +363,7 @@ export interface ClickHouse {
    */
   readonly name?: string;
   /**
-   * The hosts, each by a short name of your choice. Example: `{ zk1: { connection: { host: 172.26.25.109 } } }`.
+   * The hosts, each by a short name of your choice. Example: `{ zk1: { connection: { host: 192.0.2.11 } } }`.
    */
   readonly hosts: Readonly<Record<string, Host>>;
   /**
@@ -439,7 +439,7 @@ export interface Pegasus {
    */
   readonly name?: string;
   /**
-   * The hosts of the meta servers, each by a short name. Example: `{ zk1: { connection: { host: 172.26.25.109 } } }`.
+   * The hosts of the meta servers, each by a short name. Example: `{ zk1: { connection: { host: 192.0.2.11 } } }`.
    */
   readonly metas: Readonly<Record<string, Host>>;
   /**
@@ -741,7 +741,7 @@ export interface Monitoring {
    */
   readonly directory?: string;
   /**
-   * The Prometheus host, by a short name (if it is left out, the files are only written here). Example: `{ zk1: { connection: { host: 172.26.25.109 } } }`.
+   * The Prometheus host, by a short name (if it is left out, the files are only written here). Example: `{ zk1: { connection: { host: 192.0.2.11 } } }`.
    */
   readonly host?: Readonly<Record<string, Host>>;
   /**
@@ -814,7 +814,7 @@ export interface ZooKeeperMonitoring {
    */
   readonly directory?: string;
   /**
-   * The Prometheus host, by a short name (if it is left out, the files are only written here). Example: `{ zk1: { connection: { host: 172.26.25.109 } } }`.
+   * The Prometheus host, by a short name (if it is left out, the files are only written here). Example: `{ zk1: { connection: { host: 192.0.2.11 } } }`.
    */
   readonly host?: Readonly<Record<string, Host>>;
   /**

@@ -31,7 +31,7 @@ export interface EnsembleServer {
  * });
  */
 export class ZooKeeperEnsemble extends OwnResource {
-  /** `172.26.53.28:2181,172.26.64.167:2181,172.26.64.168:2181` */
+  /** `192.0.2.21:2181,192.0.2.22:2181,192.0.2.23:2181` */
   declare readonly connectString: pulumi.Output<string>;
   declare readonly servers: pulumi.Output<Record<string, EnsembleServer>>;
   /** What the preview showed. */

@@ -12,7 +12,7 @@ const hostAddress = z
     const words = complainAddress(written);
     if (words) context.addIssue(complaintIn([], words));
   })
-  .meta({ examples: ["172.26.25.109"] });
+  .meta({ examples: ["192.0.2.11"] });
 
 export interface ConnectionArgs extends z.infer<typeof connectionBase> {
   readonly proxy?: ConnectionArgs;
@@ -59,7 +59,7 @@ export const connectionSchema: z.ZodType<ConnectionArgs> = connectionBase
     },
   })
   .describe("how to reach the host over SSH")
-  .meta({ examples: ["{ host: 172.26.25.109 }"] });
+  .meta({ examples: ["{ host: 192.0.2.11 }"] });
 
 /** Settings that all connections of a stack share. Each connection may set them too. */
 export const loginSchema = connectionBase.omit({ host: true, hostKey: true }).extend({
@@ -77,13 +77,13 @@ export const hostSchema = z
     sudo: z.boolean().optional().describe("whether commands are run through sudo"),
   })
   .describe("a host with its connection")
-  .meta({ examples: ["{ connection: { host: 172.26.25.109 } }"] });
+  .meta({ examples: ["{ connection: { host: 192.0.2.11 } }"] });
 
 export const hostsSchema = z
   .record(shortName, hostSchema)
   .refine((hosts) => Object.keys(hosts).length > 0, "at least one host")
   .describe("the hosts, each by a short name of your choice")
-  .meta({ examples: ["{ zk1: { connection: { host: 172.26.25.109 } } }"] });
+  .meta({ examples: ["{ zk1: { connection: { host: 192.0.2.11 } } }"] });
 
 /** Short names in natural order: zk2 before zk10. Pulumi does not keep the order of a map. */
 export function namesOf(hosts: Readonly<Record<string, unknown>>): string[] {

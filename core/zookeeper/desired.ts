@@ -184,7 +184,7 @@ export function addressOf(hosts: Hosts, name: string): string {
   return host?.address ?? host?.connection.host ?? name;
 }
 
-/** `172.26.53.28:2181,172.26.64.167:2181,172.26.64.168:2181` */
+/** `192.0.2.21:2181,192.0.2.22:2181,192.0.2.23:2181` */
 export function connectStringOf(desired: { hosts: Hosts; clientPort: number }): string {
   return namesOf(desired.hosts)
     .map((name) => `${addressOf(desired.hosts, name)}:${desired.clientPort}`)

@@ -27,27 +27,27 @@ const MISTAKES: readonly [string, unknown, string][] = [
   [
     "no hosts",
     source({ hosts: undefined }),
-    "source.hosts: found nothing; expected the hosts, each by a short name of your choice, for example { zk1: { connection: { host: 172.26.25.109 } } }. Add source.hosts.",
+    "source.hosts: found nothing; expected the hosts, each by a short name of your choice, for example { zk1: { connection: { host: 192.0.2.11 } } }. Add source.hosts.",
   ],
   [
     "hosts left empty",
     source({ hosts: null }),
-    "source.hosts: found nothing; expected the hosts, each by a short name of your choice, for example { zk1: { connection: { host: 172.26.25.109 } } }. Add source.hosts.",
+    "source.hosts: found nothing; expected the hosts, each by a short name of your choice, for example { zk1: { connection: { host: 192.0.2.11 } } }. Add source.hosts.",
   ],
   [
     "a list of hosts",
     source({ hosts: [{ connection: { host: "10.0.0.11" } }] }),
-    "source.hosts: found a list; expected a map: the hosts, each by a short name of your choice, for example { zk1: { connection: { host: 172.26.25.109 } } }. Write a name in place of each dash.",
+    "source.hosts: found a list; expected a map: the hosts, each by a short name of your choice, for example { zk1: { connection: { host: 192.0.2.11 } } }. Write a name in place of each dash.",
   ],
   [
     "an address for a host",
     host("10.0.0.11"),
-    'source.hosts.zk1: found "10.0.0.11"; expected a map: a host with its connection, for example { connection: { host: 172.26.25.109 } }. Write it as in the example.',
+    'source.hosts.zk1: found "10.0.0.11"; expected a map: a host with its connection, for example { connection: { host: 192.0.2.11 } }. Write it as in the example.',
   ],
   [
     "no connection around the address",
     host({ host: "10.0.0.11" }),
-    "source.hosts.zk1.connection: found nothing; expected how to reach the host over SSH, for example { host: 172.26.25.109 }. Add source.hosts.zk1.connection.\nsource.hosts.zk1.host: found an argument that does not exist; expected one of connection, address, sudo. Did you mean connection.host?",
+    "source.hosts.zk1.connection: found nothing; expected how to reach the host over SSH, for example { host: 192.0.2.11 }. Add source.hosts.zk1.connection.\nsource.hosts.zk1.host: found an argument that does not exist; expected one of connection, address, sudo. Did you mean connection.host?",
   ],
   [
     "a port in the host",
