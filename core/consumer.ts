@@ -78,7 +78,7 @@ export interface ObservedConsumer {
   /** How it switches to an ensemble that has followed live, without a restart. Undefined if it cannot. */
   goOver(): GoOver | undefined;
   /** Tries the edits and the consumer's own work before it is fenced. Leaves nothing behind. */
-  check(): Stage[];
+  check(direction: Direction): Stage[];
   /** Edits the files, starts or restarts the servers, proves that they work, and releases the writers. */
   repoint(direction: RepointDirection): Stage[];
   /** Picks the stages of a repointing that correct changed files while the writers continue. */
@@ -91,8 +91,8 @@ export interface ObservedConsumer {
   readonly files: Readonly<Record<string, string>>;
   /** What was found, for the reviewer. */
   readonly found: readonly string[];
-  /** What its own clients will notice, apart from the pause in writes. @param goesOver see {@link GoOver} */
-  feels(goesOver: boolean): string[];
+  /** What its own clients will notice. @param move `goesOver`: see {@link GoOver} */
+  feels(move: Pick<FenceDirection, "stopServers"> & { readonly goesOver: boolean }): string[];
   /** Znodes that are never copied. */
   readonly excluded: readonly string[];
   /** The consumer as it will be after the move, for the plan of the way back. */
@@ -105,6 +105,8 @@ export interface Way {
   readonly to: ActiveSide;
   readonly joins: Side;
   readonly past: Past;
+  /** What is being planned. Writers wait for the plan of a repointing, so it should ask only what it needs. */
+  readonly operation: "move" | "repoint";
 }
 
 /** What the journal says about one consumer. */
@@ -145,7 +147,7 @@ export interface Direction {
 }
 
 export interface FenceDirection extends Direction {
-  /** Whether the ensemble that the consumer leaves keeps serving. Then the consumer's servers must be stopped. */
+  /** Whether the ensemble that the consumer leaves keeps serving. Then the consumer's servers must be kept from it. */
   readonly stopServers: boolean;
   /**
    * Whether the ensemble that the consumer joins already serves. A server that started at boot may have written there.

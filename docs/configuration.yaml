@@ -83,18 +83,22 @@ config:
       hosts:
         ck1: { connection: { host: 192.0.2.31 } }
         ck2: { connection: { host: 192.0.2.32 } }
-      configPath: /etc/clickhouse-server/metrika.xml # the file that lists the ZooKeeper servers, XML or YAML
-      element: zookeeper-servers # where in that file; `zookeeper` in config.d, `auxiliary_zookeepers/name` for a second ensemble
+      configPath: /etc/clickhouse-server/config.d/zookeeper.xml # example; only checked, since each server is asked for its files
+      element: zookeeper # example; only checked, like configPath
       restart: systemctl restart clickhouse-server # used before version 20.10, which can reload
       stop: systemctl stop clickhouse-server
       fence: readOnly # SELECTs work during the pause; `stopped`: they do not, but the pause is up to 5 s shorter
       query: # how to reach ClickHouse over HTTP, from its own host
-        port: 8123
+        port: 8123 # 8443 with https
+        https: true # example; the default is false
+        caFile: ~/certs/ca.pem # example; on the machine that runs Pulumi. Without it, Node's own certificates are trusted
+        serverName: clickhouse.example.com # example; the name in the certificates, if it is not each host's address
+        insecureSkipVerify: false # `true` accepts any certificate
         user: default # set its password as the secret clickhousePassword
         database: default # where test tables are created
         cluster: my_cluster # example; also tests ON CLUSTER with this cluster of remote_servers, which makes the pause longer
       canary: true # test before and after the move: create, fill and drop a replicated table
-      writers: # examples; commands that stop and start the jobs that write. They may run twice after an interruption
+      writers: # examples; commands that stop and start the jobs that cannot wait. They may run twice after an interruption
         pause:
           - run: flink stop 2948 # without `on`, it runs on the machine that runs Pulumi
           - run: systemctl stop datax

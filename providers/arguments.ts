@@ -313,10 +313,27 @@ export interface MigrationStrategyNone {
 
 export interface ClickHouseQuery {
   /**
-   * The port of ClickHouse's HTTP interface.
-   * @default 8123
+   * The port of ClickHouse's HTTP interface: 8123, or 8443 with https.
    */
   readonly port?: number;
+  /**
+   * Whether that port speaks HTTPS.
+   * @default false
+   */
+  readonly https?: boolean;
+  /**
+   * For https, a PEM file on the machine that runs Pulumi, with the certificates to trust instead of Node's own.
+   */
+  readonly caFile?: string;
+  /**
+   * For https, the name in the servers' certificates, if it is not each host's address.
+   */
+  readonly serverName?: string;
+  /**
+   * For https, whether any certificate is accepted.
+   * @default false
+   */
+  readonly insecureSkipVerify?: boolean;
   /**
    * The user that asks.
    * @default "default"
@@ -367,13 +384,11 @@ export interface ClickHouse {
    */
   readonly hosts: Readonly<Record<string, Host>>;
   /**
-   * The file that names the ZooKeeper servers. Example: `/opt/zookeeper/data`.
-   * @default "/etc/clickhouse-server/metrika.xml"
+   * A file that names the ZooKeeper servers; it is only checked, since each server is asked which files it has loaded. Example: `/etc/clickhouse-server/config.d/zookeeper.xml`.
    */
   readonly configPath?: string;
   /**
-   * The element of that file which holds the servers.
-   * @default "zookeeper-servers"
+   * An element that holds the servers; it is only checked, like configPath. Example: `auxiliary_zookeepers/cold`.
    */
   readonly element?: string;
   /**

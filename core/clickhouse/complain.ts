@@ -1,23 +1,17 @@
 /** The reasons not to move a ClickHouse replica set, and the diffs that a reviewer sees. Pure. */
 import { isDeepStrictEqual } from "node:util";
-import type { Direction } from "../consumer";
+import { checksumsOf, type Direction } from "../consumer";
 import { diffsOf } from "../editors/diffs";
-import { EditError } from "../editors/errors";
 import { decodeText } from "../editors/text";
 import type { Complaint } from "../engine/errors";
 import type { Side } from "../zookeeper/side";
-import {
-  namesAny,
-  nodesOf,
-  readNodes,
-  sayNodes,
-  secretsIn,
-  writeNodes,
-  type ConfigLocation,
-} from "./config-file";
+import { sideNames } from "./block";
+import { checkClaims, checkEditable, checkFiles, checkUsesSource, noPlace } from "./check-configuration";
+import { nodesOf, secretsIn, writeEach } from "./config-file";
+import type { Configuration } from "./configuration";
 import type { ClickHouseDesired } from "./desired";
 import { problemsOf } from "./health";
-import type { ClickHouseFacts, ReplicaServerFacts } from "./observe";
+import { isWell, type ClickHouseFacts, type Preflight, type ReplicaServerFacts } from "./observe";
 
 export function complainClickHouse(
   desired: ClickHouseDesired,
@@ -33,100 +27,99 @@ function complainServer(
   server: ReplicaServerFacts,
   { healthMatters, ...direction }: Direction & { readonly healthMatters: boolean },
 ): Complaint[] {
-  const where = `${server.name}:${desired.configPath}`;
-  if (server.unreachable !== undefined) {
+  const { name, configuration, preflight, silence } = server;
+  if (!configuration) {
     return [
       {
-        where: server.name,
+        where: name,
         found: `no SSH connection: ${server.unreachable}`,
         expected: "every replica reachable over SSH",
         next: "A replica that is left behind would be split off. Fix the host, or take it out of the consumer's hosts.",
       },
     ];
   }
-  if (server.config === undefined) {
-    const expected = "the file that holds the ZooKeeper nodes";
-    return [{ where, found: "no such file", expected, next: "Set configPath." }];
-  }
-  const place = placeOf(desired);
+  const health = healthMatters ? complainHealth(server) : [];
+  if (healthMatters && silence) return health;
+  const configured = { name, configuration };
+  const uses =
+    healthMatters && preflight
+      ? [
+          ...checkUsesSource(configured, preflight),
+          ...checkClaims(configured, desired, preflight),
+          ...checkDatabase(name, desired, preflight),
+        ]
+      : [];
+  const files = [
+    ...checkEditable(configured),
+    ...changedIn(configuration, direction).flatMap((path) => server.obstacles?.get(path) ?? []),
+    // A rollback of a server that does not work is tried all the same.
+    ...(preflight && (healthMatters || isWell(server)) ? checkFiles(configured, preflight) : []),
+  ];
+  const isUnexplained = configuration.edited.length === 0 && uses.length + files.length === 0;
   return [
-    ...complainElement(place, server.config, where),
-    ...(mustChange(server.config, place, direction) ? (server.obstacles ?? []) : []),
-    ...(healthMatters ? [...complainMerged(server, where), ...complainHealth(server)] : []),
+    ...uses,
+    ...files,
+    ...(isUnexplained ? [noPlace(configured, sideNames(direction).left)] : []),
+    ...health,
   ];
 }
 
-/** One unified diff for each host, with secrets masked. It is empty if the file already names the wanted nodes. */
-export function diffsOfClickHouse(
-  desired: ClickHouseDesired,
-  facts: ClickHouseFacts,
-  to: Side,
-): Record<string, string[]> {
-  const edit = (config: Buffer) => decodeText(writeNodes(config, placeOf(desired), nodesOf(to))).text;
-  const path = desired.configPath;
-  return diffsOf(facts.servers, { path, edit, findSecrets: secretsIn(path) });
+/** The paths of the edited files, without those that already name the wanted servers. */
+function changedIn({ edited, files, sidesOf }: Configuration, { to, restore }: Direction): string[] {
+  const mustChange = (path: string, element: string) => {
+    const nodes = files.find((file) => file.path === path)?.elements.get(element) ?? [];
+    return restore ? sidesOf(nodes).left : !isDeepStrictEqual(nodes, nodesOf(to));
+  };
+  return edited.flatMap(({ path, elements }) =>
+    elements.some((one) => mustChange(path, one)) ? [path] : [],
+  );
 }
 
-function placeOf({ configPath: path, element }: ClickHouseDesired): ConfigLocation {
-  return { path, element };
+/** One unified diff for each file, with secrets masked. A file that already names the wanted nodes has none. */
+export function diffsOfClickHouse(facts: ClickHouseFacts, to: Side): Record<string, string[]> {
+  const each = editedOf(facts).map(({ name, path, content: config, elements }) => {
+    const wanted = new Map(elements.map((element) => [element, nodesOf(to)]));
+    const edit = (before: Buffer) => decodeText(writeEach(before, path, wanted)).text;
+    return diffsOf([{ name, config }], { path, edit, findSecrets: secretsIn(path) });
+  });
+  return Object.fromEntries(each.flatMap((diffs) => Object.entries(diffs)));
 }
 
-function complainElement(place: ConfigLocation, config: Buffer, where: string): Complaint[] {
-  try {
-    writeNodes(config, place, [{ host: "probe", port: 2181 }]);
-    return [];
-  } catch (error) {
-    if (error instanceof EditError) return [{ where, ...error.complaint }];
-    throw error;
-  }
+export function checksumsOfClickHouse(facts: ClickHouseFacts): Record<string, string> {
+  const each = editedOf(facts).map(({ name, path, content: config }) =>
+    checksumsOf(path, [{ name, config }]),
+  );
+  return Object.fromEntries(each.flatMap((sums) => Object.entries(sums)));
 }
 
-/** False if the file already names the wanted servers, or if it was never edited and this is the way back. */
-function mustChange(config: Buffer, place: ConfigLocation, { from, to, restore }: Direction): boolean {
-  try {
-    const nodes = readNodes(config, place);
-    return restore ? namesAny(nodes, nodesOf(from)) : !isDeepStrictEqual(nodes, nodesOf(to));
-  } catch (error) {
-    if (error instanceof EditError) return true;
-    throw error;
-  }
+function editedOf({ servers }: ClickHouseFacts) {
+  return servers.flatMap(({ name, configuration }) =>
+    (configuration?.edited ?? []).map((file) => ({ name, ...file })),
+  );
 }
 
-function complainMerged({ merged }: ReplicaServerFacts, where: string): Complaint[] {
-  if (!merged) return [];
-  const { others, missing, files } = merged;
-  if (others.length > 0) {
-    return [
-      {
-        where,
-        found: `only some of the servers that ClickHouse uses; it has loaded ${sayNodes(others)} from another file`,
-        expected: "all nodes of the ensemble in this file: the others would stay on the old servers",
-        next: `Look for them in ${files.join(", ") || "config.d"}, and leave the nodes in one file only.`,
-      },
-    ];
-  }
-  if (missing.length > 0) {
-    return [
-      {
-        where,
-        found: `${sayNodes(missing)}, which ClickHouse has not loaded`,
-        expected: "the file that ClickHouse takes its ZooKeeper nodes from",
-        next: `Correct configPath and element, or restart ClickHouse if the file has changed since it started. It has loaded ${files.join(", ") || "other files"}.`,
-      },
-    ];
-  }
-  return [];
+function checkDatabase(
+  where: string,
+  { canary, query }: ClickHouseDesired,
+  { engine }: Preflight,
+): Complaint[] {
+  if (!canary || engine !== undefined) return [];
+  return [
+    {
+      where,
+      found: `no database ${query.database}`,
+      expected: "the database for the canary on every replica",
+      next: "Name another one in query.database, or set canary: false.",
+    },
+  ];
 }
 
-function complainHealth(server: ReplicaServerFacts): Complaint[] {
-  const where = server.name;
+function complainHealth({ name: where, replicas, silence }: ReplicaServerFacts): Complaint[] {
   const expected = "every replicated table writable before the move begins";
-  if (!server.replicas) {
-    const { found, next } = server.silence ?? { found: "no answer of ClickHouse", next: "Start it." };
-    return [{ where, found, expected, next }];
-  }
-  const next = "Fix the table first: after the move nobody could tell what caused the problem.";
-  return problemsOf(server.replicas).map((found) => ({ where, found, expected, next }));
+  const problems = replicas
+    ? problemsOf(replicas)
+    : [silence ?? { found: "no answer of ClickHouse", next: "Start it." }];
+  return problems.map(({ found, next }) => ({ where, found, expected, next }));
 }
 
 function complainUndeclared({ undeclared = [] }: ClickHouseFacts): Complaint[] {

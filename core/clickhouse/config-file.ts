@@ -5,9 +5,10 @@
 import type { Edit, FindSecrets } from "../editors/edit";
 import { lineSecrets, xmlSecrets } from "../editors/secrets";
 import { decodeText, editBytes } from "../editors/text";
+import { listEnsembles } from "../editors/xml/list-ensembles";
 import { readZooKeeperNodes } from "../editors/xml/read-zookeeper-nodes";
 import { setZooKeeperNodes } from "../editors/xml/set-zookeeper-nodes";
-import { findYamlEnsemble } from "../editors/yaml/find-ensemble";
+import { findYamlEnsemble, listYamlEnsembles } from "../editors/yaml/find-ensemble";
 import { setYamlNodes } from "../editors/yaml/set-zookeeper-nodes";
 import type { Side } from "../zookeeper/side";
 
@@ -21,6 +22,15 @@ export interface ConfigLocation {
   readonly path: string;
   /** `zookeeper-servers`, or a path such as `auxiliary_zookeepers/cold`. */
   readonly element: string;
+}
+
+/**
+ * The nodes of each element that has some, by its path below the root.
+ * @throws EditError when the file does not parse
+ */
+export function listNodes(config: Buffer, path: string): ReadonlyMap<string, readonly Node[]> {
+  const { text } = decodeText(config);
+  return isYaml(path) ? listYamlEnsembles(text) : listEnsembles(text);
 }
 
 /** @throws EditError when the file, or the place in it, cannot be read */
@@ -41,13 +51,20 @@ export function writeNodes(
   return editBytes(config, edit);
 }
 
-export function secretsIn(path: string): FindSecrets {
-  return isYaml(path) ? lineSecrets : xmlSecrets;
+/** The same for several elements of one file. */
+export function writeEach(
+  config: Buffer,
+  path: string,
+  wanted: ReadonlyMap<string, readonly Node[]>,
+): Buffer {
+  return [...wanted].reduce(
+    (edited, [element, nodes]) => writeNodes(edited, { path, element }, nodes),
+    config,
+  );
 }
 
-/** Whether one of the nodes is among the others. */
-export function namesAny(nodes: readonly Node[], others: readonly Node[]): boolean {
-  return nodes.some(({ host, port }) => others.some((other) => other.host === host && other.port === port));
+export function secretsIn(path: string): FindSecrets {
+  return isYaml(path) ? lineSecrets : xmlSecrets;
 }
 
 export function nodesOf(side: Side): Node[] {
@@ -55,7 +72,12 @@ export function nodesOf(side: Side): Node[] {
 }
 
 export function sayNodes(nodes: readonly Node[]): string {
-  return nodes.map(({ host, port }) => `${host}:${port}`).join(", ");
+  return serversOf(nodes).join(", ");
+}
+
+/** Each as `host:port`. */
+export function serversOf(nodes: readonly Node[]): string[] {
+  return nodes.map(({ host, port }) => `${host}:${port}`);
 }
 
 function isYaml(path: string): boolean {

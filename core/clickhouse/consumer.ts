@@ -1,18 +1,27 @@
 /** ClickHouse as a consumer: a replica set that uses ZooKeeper for its replication. */
 import { namesOf } from "../arguments/hosts";
 import type { ConsumerKind, Direction, ObservedConsumer } from "../consumer";
-import { checksumsOf, lastOfKind, onEach } from "../consumer";
+import { lastOfKind, onEach } from "../consumer";
 import type { Complaint } from "../engine/errors";
 import { releasesEarly } from "../engine/step";
-import { addressOf } from "../zookeeper/desired";
-import { complainClickHouse, diffsOfClickHouse } from "./complain";
+import { secretsOf } from "./asked-server";
+import { checksumsOfClickHouse, complainClickHouse, diffsOfClickHouse } from "./complain";
 import type { ClickHouseDesired } from "./desired";
 import { clickhouseSchema } from "./desired";
-import type { ClickHouseFacts } from "./observe";
-import { observeClickHouse, reloadsZooKeeper } from "./observe";
-import { canGoOver, checkClickHouse, fenceClickHouse, goOverClickHouse, repointClickHouse } from "./plan";
+import { formatImpact } from "./impact";
+import type { ClickHouseFacts, ReplicaServerFacts } from "./observe";
+import { observeClickHouse } from "./observe";
+import {
+  canGoOver,
+  checkClickHouse,
+  fenceClickHouse,
+  goOverClickHouse,
+  recheckClickHouse,
+  repointClickHouse,
+} from "./plan";
 import { editConfig } from "./steps/edit-config";
 import { clickhouseHandlers } from "./steps/kinds";
+import { reloadsZooKeeper, retriesInserts } from "./version";
 
 export const clickhouse = {
   kind: "clickhouse",
@@ -25,7 +34,7 @@ export const clickhouse = {
     "writers.pause": writers.pause,
     "writers.resume": writers.resume,
   }),
-  secretsOf: ({ name, query }) => ({ [`${name}/password`]: query.password }),
+  secretsOf,
   stackSecrets: [
     {
       key: "clickhousePassword",
@@ -37,11 +46,16 @@ export const clickhouse = {
     },
   ],
   acceptedBy: () => [],
-  async observe(world, desired, { from, to, joins, past: { worked, fencedBy } }) {
+  async observe(world, desired, { from, to, joins, operation, past: { worked, fencedBy } }) {
     // A server keeps the addresses that it started with, even if its file has changed since.
     const mayJoin = worked.on === to || worked.perhapsOn === to;
     const direction = { from, to: joins, restore: to === "source" };
-    return observed(desired, await observeClickHouse(world, desired), { mayJoin, fencedBy, direction });
+    const facts = await observeClickHouse(world, desired, {
+      ...direction,
+      operation,
+      isFenced: fencedBy !== undefined,
+    });
+    return observed(desired, facts, { mayJoin, fencedBy, direction });
   },
   sketch,
   // If a server writes there, its session shows it.
@@ -61,9 +75,7 @@ interface Standing {
 }
 
 function sketch(desired: ClickHouseDesired): ObservedConsumer {
-  const { hosts } = desired;
-  const servers = namesOf(hosts).map((name) => ({ name, address: addressOf(hosts, name) }));
-  return observed(desired, { servers }, { mayJoin: false });
+  return observed(desired, { servers: namesOf(desired.hosts).map((name) => ({ name })) }, { mayJoin: false });
 }
 
 function observed(
@@ -78,31 +90,61 @@ function observed(
       ...(carries === "everything" ? [] : [onlyBySnapshot(desired)]),
     ],
     mayRecover: facts.servers.every(({ silence }) => silence?.mayPass !== false),
-    fence: ({ from, stopServers }) => ({
-      check: [],
-      stop: fenceClickHouse(desired, facts, { from, stopServers, mayJoin }),
+    fence: (fencing) => ({
+      check: fencedBy === undefined ? recheckClickHouse(desired, facts, fencing) : [],
+      stop: fenceClickHouse(desired, facts, { ...fencing, mayJoin }),
     }),
     // A server that may start with the joined side's addresses is stopped before that side serves.
     goOver: () => (!mayJoin && canGoOver(desired, facts) ? goOverClickHouse(desired, facts) : undefined),
-    check: () => checkClickHouse(desired, facts),
+    check: (forward) => checkClickHouse(desired, facts, forward),
     repoint: (direction) => repointClickHouse(desired, facts, { ...direction, fencedBy }),
     // The servers may have loaded the changed file. We check them, and restart those that have.
     repair: (stages) => stages.filter(({ phase }) => phase !== "release"),
     edits: (stages) => lastOfKind(stages, editConfig.kind),
-    diffs: (to) => diffsOfClickHouse(desired, facts, to),
-    files: checksumsOf(desired.configPath, facts.servers),
+    diffs: (to) => diffsOfClickHouse(facts, to),
+    files: checksumsOfClickHouse(facts),
     found: [],
-    feels: (goesOver) => sayFelt(desired, facts, goesOver),
+    feels: ({ goesOver, stopServers }) =>
+      sayFelt(desired, facts, { goesOver, isKeptOut: stopServers || mayJoin }),
     excluded: [],
-    afterwards: () => sketch(desired),
+    afterwards: () =>
+      observed(
+        desired,
+        { servers: facts.servers.map((server) => ({ ...server, replicas: undefined })) },
+        { mayJoin: false },
+      ),
   };
 }
 
-function sayFelt({ fence }: ClickHouseDesired, { servers }: ClickHouseFacts, goesOver: boolean): string[] {
-  if (fence === "stopped") return ["SELECTs fail while writes are paused"];
-  if (servers.every(({ version }) => reloadsZooKeeper(version))) return [];
+/** @param isKeptOut whether the servers must be kept from an ensemble that serves */
+function sayFelt(
+  { fence, writers }: ClickHouseDesired,
+  { servers }: ClickHouseFacts,
+  { goesOver, isKeptOut }: { readonly goesOver: boolean; readonly isKeptOut: boolean },
+): string[] {
+  if (fence === "stopped") return ["inserts and SELECTs fail while writes are paused"];
+  const stopped = servers.filter(({ blockable }) => isKeptOut && !(blockable && "uid" in blockable));
+  const running = servers.filter((server) => !stopped.includes(server));
+  const restarted = running.filter(({ version }) => !reloadsZooKeeper(version));
+  const failing = running.filter(({ version }) => version !== undefined && !retriesInserts(version));
+  const impacts = running.flatMap(({ name, impact }) => (impact ? [[name, impact] as const] : []));
+  const whyNot = new Set(
+    stopped.flatMap(({ blockable }) => (blockable && "whyNot" in blockable ? [blockable.whyNot] : [])),
+  );
+  const order =
+    goesOver && canGoOver({ fence }, { servers }) ? "one after the other" : "all at the same time";
+  const about = (some: readonly ReplicaServerFacts[], line: string) =>
+    some.length === 0
+      ? []
+      : [some.length === servers.length ? line : `${some.map(({ name }) => name).join(", ")}: ${line}`];
   return [
-    `SELECTs fail while the replicas restart, ${goesOver ? "one after the other" : "all at the same time"}`,
+    ...about(
+      stopped,
+      `stopped while writes are paused, so inserts and SELECTs fail${whyNot.size > 0 ? ` (${[...whyNot].join("; ")})` : ""}`,
+    ),
+    ...about(failing, "inserts fail during the pause, since ClickHouse retries them only from 23.8 on"),
+    ...about(restarted, `SELECTs fail while the replicas restart, ${order}`),
+    ...formatImpact(new Map(impacts), writers.pause.length > 0),
   ];
 }
 

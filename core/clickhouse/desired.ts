@@ -24,14 +24,17 @@ export const clickhouseSchema = z
     name: shortName.default("clickhouse").describe("the name of the consumer in plans and journals"),
     hosts: hostsSchema,
     configPath: absolutePath
-      .default("/etc/clickhouse-server/metrika.xml")
-      .describe("the file that names the ZooKeeper servers"),
-    /** `zookeeper` in config.d, `auxiliary_zookeepers/name` for a second ensemble. */
+      .optional()
+      .describe(
+        "a file that names the ZooKeeper servers; it is only checked, since each server is asked which files it has loaded",
+      )
+      .meta({ examples: ["/etc/clickhouse-server/config.d/zookeeper.xml"] }),
     element: z
       .string()
       .min(1)
-      .default("zookeeper-servers")
-      .describe("the element of that file which holds the servers"),
+      .optional()
+      .describe("an element that holds the servers; it is only checked, like configPath")
+      .meta({ examples: ["auxiliary_zookeepers/cold"] }),
     restart: command
       .default("systemctl restart clickhouse-server")
       .describe("the command that restarts a server on its own host"),
@@ -42,7 +45,8 @@ export const clickhouseSchema = z
      * What the servers do while no ensemble serves them. `readOnly`: they go on answering SELECTs. `stopped`: they are
      * stopped before their ensemble is. A server that has lost its ensemble takes up to 5 s longer to stop, since its
      * DDLWorker sleeps that long between two tries to reconnect. If the server must be restarted anyway, those seconds
-     * add to the write pause. The migration's fence `consumersOnly` always stops the servers.
+     * add to the write pause. With the migration's fence `consumersOnly`, the firewall keeps a server from its ensemble.
+     * Before version 20.10, or where that cannot be done, the server is stopped.
      */
     fence: z
       .enum(["readOnly", "stopped"])
@@ -50,7 +54,24 @@ export const clickhouseSchema = z
       .describe("what the servers do while no ensemble serves them"),
     query: z
       .strictObject({
-        port: port.default(8123).describe("the port of ClickHouse's HTTP interface"),
+        port: port.optional().describe("the port of ClickHouse's HTTP interface: 8123, or 8443 with https"),
+        https: z.boolean().default(false).describe("whether that port speaks HTTPS"),
+        caFile: z
+          .string()
+          .min(1)
+          .optional()
+          .describe(
+            "for https, a PEM file on the machine that runs Pulumi, with the certificates to trust instead of Node's own",
+          ),
+        serverName: z
+          .string()
+          .min(1)
+          .optional()
+          .describe("for https, the name in the servers' certificates, if it is not each host's address"),
+        insecureSkipVerify: z
+          .boolean()
+          .default(false)
+          .describe("for https, whether any certificate is accepted"),
         user: z.string().default("default").describe("the user that asks"),
         password: secretText.optional().describe("that user's password"),
         database: z
@@ -64,6 +85,11 @@ export const clickhouseSchema = z
           .optional()
           .describe("the cluster on which the canary tries distributed DDL (if it is left out, it does not)"),
       })
+      .refine(
+        ({ https, caFile, serverName, insecureSkipVerify }) =>
+          https || (caFile === undefined && serverName === undefined && !insecureSkipVerify),
+        { path: ["https"], error: "true, since caFile, serverName or insecureSkipVerify is set" },
+      )
       .prefault({})
       .describe("how ClickHouse is asked"),
     canary: z

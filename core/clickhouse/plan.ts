@@ -2,24 +2,27 @@
  * Plans how a ClickHouse replica set is repointed to another ZooKeeper ensemble, and what it does before and after the
  * data moves.
  *
- * Order: rewrite every config → restart (or reload) every server → prove → resume the writers. No server is restarted
- * before every config is written, and the ensemble that is left stays fenced all the time. So the replica set is never
- * split. A replica on another ensemble would accept inserts that the other replicas never see.
+ * Order: edit every file → reload or restart every server → prove → resume the writers. The ensemble that is left stays
+ * fenced all the time. So the replica set is never split. A replica on another ensemble would accept inserts that the
+ * other replicas never see.
  *
- * Servers that have gone over by themselves already work with the joined ensemble, so their writers resume as soon as
+ * Since 20.10 a server loads a changed file within 2 s, so the edit is the point of no return. It comes only after the
+ * joined ensemble is open: a server that finds it closed stays with the old addresses.
+ *
+ * Older servers that have gone over by themselves already work with the joined ensemble, so their writers resume as soon as
  * the files are written. The servers are then restarted one by one, while the others take the inserts.
  *
  * Pure: facts come from `observe.ts`, steps are run by `engine/execute.ts`.
  */
 import { commandSteps } from "../command-step";
-import type { FenceDirection, RepointDirection } from "../consumer";
-import { stagesOf, type Stage } from "../engine/step";
-import { rewriteStep } from "../rewrite-step";
+import type { Direction, FenceDirection, RepointDirection } from "../consumer";
+import { stagesOf, type Stage, type Step } from "../engine/step";
 import type { GoOver } from "../zookeeper/live/redirect";
 import { writersGoneStep } from "../zookeeper/snapshot/writers-gone";
+import { sideNames } from "./block";
 import type { ClickHouseDesired } from "./desired";
-import { problemsOf } from "./health";
-import { reloadsZooKeeper, type ClickHouseFacts, type ReplicaServerFacts } from "./observe";
+import { isWell, type ClickHouseFacts, type ReplicaServerFacts } from "./observe";
+import { blockServerStep } from "./steps/block-server";
 import { checkNoneWasStartedStep } from "./steps/check-none-was-started";
 import { editConfigStep } from "./steps/edit-config";
 import { ensureServerIsDownStep } from "./steps/ensure-server-is-down";
@@ -28,43 +31,88 @@ import { proveHealthyStep } from "./steps/prove-healthy";
 import { reconnectStep } from "./steps/reconnect";
 import { stopServerStep } from "./steps/stop-server";
 import { tryCanarySteps } from "./steps/try-canary";
+import { tryEditStep, type Trial } from "./steps/try-edit";
+import { tryReloadStep } from "./steps/try-reload";
+import { reloadsZooKeeper } from "./version";
 
-/** Tries what the repointing will do, while the ensemble still serves. If this fails, nobody has been fenced yet. */
-export function checkClickHouse(desired: ClickHouseDesired, { servers }: ClickHouseFacts): Stage[] {
-  return stagesOf(
-    "prepare",
-    servers.map(({ name }) => rewriteStep(name, desired.configPath)),
-    tryCanarySteps(desired, servers, `canary ${desired.name} before`),
-  );
+/** Tries what the repointing will do, before anything is copied. If this fails, nobody has been fenced yet. */
+export function checkClickHouse(
+  desired: ClickHouseDesired,
+  { servers }: ClickHouseFacts,
+  direction: Direction,
+): Stage[] {
+  return [
+    ...tryFiles(desired, servers, { ...direction, when: "first" }),
+    ...stagesOf("prepare", tryCanarySteps(desired, servers, `canary ${desired.name} before`)),
+  ];
 }
 
 /**
- * Stops what must not run while the data moves. The servers are also stopped if the old ensemble goes on serving
- * others, or if one of them may join the new ensemble as soon as that starts: nobody may write there before it is
- * proved.
+ * Tries the files right before the fence, in both directions: the copy may have taken hours. A server that does not work
+ * is left out, so that it cannot stop a rollback.
+ */
+export function recheckClickHouse(
+  desired: ClickHouseDesired,
+  { servers }: ClickHouseFacts,
+  direction: Direction,
+): Stage[] {
+  return tryFiles(
+    desired,
+    servers.filter((one) => isWell(one) && one.configuration?.loaded),
+    { ...direction, when: "again" },
+  );
+}
+
+function tryFiles(desired: ClickHouseDesired, servers: readonly ReplicaServerFacts[], trial: Trial): Stage[] {
+  const reloading = servers.filter(({ version }) => reloadsZooKeeper(version) && desired.fence !== "stopped");
+  return stagesOf(
+    "prepare",
+    servers.map((server) => tryEditStep(desired, server, trial)),
+    reloading.map((server) => tryReloadStep(desired, server, trial)),
+  );
+}
+
+export interface Fencing extends Pick<FenceDirection, keyof Direction | "stopServers"> {
+  /** Whether one of its servers may have loaded the addresses of the side that it will join. */
+  readonly mayJoin: boolean;
+}
+
+/**
+ * Stops what must not run while the data moves. The servers are also kept from the old ensemble if that goes on serving
+ * others. And from the new one, if they may join it as soon as it starts: nobody may write there before it is proved.
  */
 export function fenceClickHouse(
   desired: ClickHouseDesired,
   { servers }: ClickHouseFacts,
-  {
-    from,
-    stopServers,
-    mayJoin,
-  }: Pick<FenceDirection, "from" | "stopServers"> & { readonly mayJoin: boolean },
+  fencing: Fencing,
 ): Stage[] {
+  const { from, to, stopServers, mayJoin } = fencing;
   const { pause, resume, addresses } = desired.writers;
   const pauses = commandSteps(`pause writers of ${desired.name}`, pause, { undo: [...resume].reverse() });
-  const stops = stopServers || mayJoin || desired.fence === "stopped";
+  const { left, joined } = sideNames(fencing);
+  const closed = [
+    ...(stopServers ? [{ side: left, ensemble: from }] : []),
+    ...(mayJoin ? [{ side: joined, ensemble: to }] : []),
+  ];
+  const fence = (server: ReplicaServerFacts): Step[] => {
+    const { blockable } = server;
+    if (desired.fence === "readOnly" && blockable && "uid" in blockable)
+      return closed.map((one) => blockServerStep(desired, server, { ...one, ...blockable }));
+    return desired.fence === "stopped" || closed.length > 0 ? [stopServerStep(desired, server)] : [];
+  };
   return stagesOf(
     "fence",
     ...pauses.map((step) => [step]),
     addresses.length > 0 ? [writersGoneStep(desired, from)] : [],
-    stops ? servers.map((server) => stopServerStep(desired, server)) : [],
+    servers.flatMap(fence),
   );
 }
 
 /** False if the servers are stopped anyway, or need no restart: newer versions reload their files while they run. */
-export function canGoOver({ fence }: ClickHouseDesired, { servers }: ClickHouseFacts): boolean {
+export function canGoOver(
+  { fence }: Pick<ClickHouseDesired, "fence">,
+  { servers }: ClickHouseFacts,
+): boolean {
   return fence === "readOnly" && !servers.some(({ version }) => reloadsZooKeeper(version));
 }
 
@@ -118,8 +166,4 @@ export function repointClickHouse(
     ),
     ...release,
   ];
-}
-
-function isWell({ replicas }: ReplicaServerFacts): boolean {
-  return replicas !== undefined && problemsOf(replicas).length === 0;
 }

@@ -4,12 +4,13 @@
  */
 import { UserError } from "../engine/errors";
 import type { Endpoint, HostAccess } from "../transports/contract";
-import { getText } from "../transports/http";
+import { getText, type TlsOptions } from "../transports/http";
 
 /** A server's HTTP port, and the user who queries it. */
 export interface ClickHouseServer extends Endpoint<HostAccess> {
   readonly user: string;
   readonly password?: string;
+  readonly tls?: TlsOptions;
 }
 
 /** The server answered with an error, or not at all. */
@@ -21,11 +22,40 @@ export class QueryFailed extends UserError {
   ) {
     super(`${host}: ClickHouse refused "${query}": ${reason}`);
   }
+
+  /** Whether ClickHouse's error has one of these names. */
+  is(...names: readonly (keyof typeof CODES)[]): boolean {
+    const code = Number(/^Code: (\d+)/.exec(this.reason)?.[1]);
+    return names.some((name) => CODES[name] === code);
+  }
+}
+
+/** From ClickHouse's ErrorCodes.cpp. Old versions print only the number. */
+const CODES = {
+  UNKNOWN_IDENTIFIER: 47,
+  UNKNOWN_TABLE: 60,
+  READONLY: 164,
+  UNKNOWN_USER: 192,
+  WRONG_PASSWORD: 193,
+  REQUIRED_PASSWORD: 194,
+  ACCESS_DENIED: 497,
+  AUTHENTICATION_FAILED: 516,
+} as const;
+
+/** For `catch`: undefined if this version does not have the table or the column. */
+export function ifKnown(error: unknown): undefined {
+  if (error instanceof QueryFailed && error.is("UNKNOWN_TABLE", "UNKNOWN_IDENTIFIER")) return undefined;
+  throw error;
+}
+
+/** A string literal of SQL. */
+export function literal(text: string): string {
+  return `'${text.replace(/[\\']/g, "\\$&")}'`;
 }
 
 /** Returns the rows of the answer, with each cell as text. The format is TabSeparated, and its escapes are decoded. */
 export async function query(server: ClickHouseServer, sql: string, timeoutMs = 15_000): Promise<string[][]> {
-  const { host, user, password } = server;
+  const { host, user, password, tls } = server;
   const { status, body } = await getText(server, "/", {
     method: "POST",
     headers: {
@@ -34,6 +64,7 @@ export async function query(server: ClickHouseServer, sql: string, timeoutMs = 1
     },
     body: sql,
     timeoutMs,
+    tls,
   });
   if (status !== 200) throw new QueryFailed(host.name, sql, firstLine(body) || `HTTP ${status}`);
   const lines = body.split("\n");

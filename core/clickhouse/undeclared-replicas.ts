@@ -4,7 +4,7 @@
  */
 import { UserError } from "../engine/errors";
 import type { ReplicaFacts } from "./health";
-import { query, type ClickHouseServer } from "./query";
+import { literal, query, type ClickHouseServer } from "./query";
 
 export interface UndeclaredReplica {
   readonly table: string;
@@ -29,9 +29,16 @@ export async function findUndeclaredReplicas(servers: readonly Answering[]): Pro
   if (!found) return [];
   const { server, replica } = found;
   const declared = all.filter((one) => one.replica.path === replica.path).map((one) => one.replica.name);
+  const unknown = {
+    table: replica.table,
+    replica: `${replica.total - declared.length} more`,
+    host: "unknown",
+  };
   try {
     const names = await query(server, childrenOf(`${replica.path}/replicas`));
     const others = names.flatMap(([name = ""]) => (declared.includes(name) ? [] : [name]));
+    // The query asks the main ensemble, and the table may be on an auxiliary one.
+    if (others.length === 0) return [unknown];
     return await Promise.all(
       others.map(async (name) => ({
         table: replica.table,
@@ -41,21 +48,17 @@ export async function findUndeclaredReplicas(servers: readonly Answering[]): Pro
     );
   } catch (error) {
     if (!(error instanceof UserError)) throw error;
-    return [{ table: replica.table, replica: `${replica.total - declared.length} more`, host: "unknown" }];
+    return [unknown];
   }
 }
 
 /** The replica's znode `host` has lines such as `host: ck3`. */
 async function whereIs(server: ClickHouseServer, path: string): Promise<string> {
-  const sql = `SELECT value FROM system.zookeeper WHERE path = ${quote(path)} AND name = 'host'`;
+  const sql = `SELECT value FROM system.zookeeper WHERE path = ${literal(path)} AND name = 'host'`;
   const [[value = ""] = []] = await query(server, sql);
   return /^host: (.*)$/m.exec(value)?.[1] ?? "unknown";
 }
 
 function childrenOf(path: string): string {
-  return `SELECT name FROM system.zookeeper WHERE path = ${quote(path)}`;
-}
-
-function quote(text: string): string {
-  return `'${text.replace(/[\\']/g, "\\$&")}'`;
+  return `SELECT name FROM system.zookeeper WHERE path = ${literal(path)}`;
 }

@@ -11,9 +11,16 @@ export interface EditResult {
   readonly diff: readonly string[];
 }
 
-/** What the step has edited in that run. Undefined if it has changed no file. */
-export function editOf(run: Run, step: Step): (EditArgs & EditResult) | undefined {
+/** For a step that finds its files on the host. */
+export interface EditResults {
+  /** `where` is `host:path`. */
+  readonly diffs: readonly (EditResult & { readonly where: string })[];
+}
+
+/** The files that the step has changed in that run. */
+export function editsOf(run: Run, step: Step): EditResults["diffs"] {
   const { path }: Partial<EditArgs> = step.args;
-  const { diff = [] }: Partial<EditResult> = run.results.get(step.id) ?? {};
-  return path !== undefined && diff.length > 0 ? { path, diff } : undefined;
+  const { diff = [], diffs }: Partial<EditResult & EditResults> = run.results.get(step.id) ?? {};
+  const all = diffs ?? [{ where: path === undefined ? step.host : `${step.host}:${path}`, diff }];
+  return all.filter((one) => one.diff.length > 0);
 }

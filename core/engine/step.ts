@@ -94,6 +94,8 @@ export interface Finding<Result = JsonObject> {
   readonly done: boolean;
   /** What was found, for messages: `pid 4711 listens on 2181`. */
   readonly found: string;
+  /** The file that it is about, as `host:path`, if the step has found that file on the host. */
+  readonly where?: string;
   /** The host cannot be reached. We assume that it is still as the run left it. */
   readonly outOfReach?: true;
   /** What `apply` would have returned, read from the host. For a step that was already done. */

@@ -4,7 +4,7 @@
  * The texts of steps, hosts and results are taken from the plan. So a new strategy needs no change here. {@link Report}
  * is also written as JSON next to the page.
  */
-import { editOf } from "../engine/file-edit";
+import { editsOf } from "../engine/file-edit";
 import type { Interval } from "../engine/interval";
 import { interval } from "../engine/interval";
 import { personOf, type Entry, type Run } from "../engine/journal";
@@ -185,10 +185,9 @@ function proofsOf(run: Run): Proof[] {
 }
 
 function diffsOf(run: Run): Diff[] {
-  return stepsOf(run.plan).flatMap((step) => {
-    const edit = editOf(run, step);
-    return edit ? [{ where: `${step.host}:${edit.path}`, lines: edit.diff }] : [];
-  });
+  return stepsOf(run.plan).flatMap((step) =>
+    editsOf(run, step).map(({ where, diff }) => ({ where, lines: diff })),
+  );
 }
 
 function lastDone(run: Run, id: string): Extract<Entry, { event: "done" }> | undefined {

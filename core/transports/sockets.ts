@@ -23,12 +23,21 @@ export interface TcpConnection {
   /** The end on the host that was asked. */
   readonly own: End;
   readonly peer: End;
+  /** The user that the socket belongs to. */
+  readonly uid: number;
 }
 
 /** Whether a process listens on the port, on any address. */
 export async function isListening({ host, port }: Endpoint<HostAccess>): Promise<boolean> {
   const { stdout } = await host.script(`${SOCKETS}\nlistening "$1"`, [String(port)]);
   return stdout.trim() !== "";
+}
+
+/** The users that the listening sockets on the port belong to. */
+export async function listeningUids({ host, port }: Endpoint<HostAccess>): Promise<number[]> {
+  const { stdout } = await host.script(`${SOCKETS}\nlistening "$1"`, [String(port)]);
+  const lines = stdout.split("\n").filter(Boolean);
+  return [...new Set(lines.map((line) => Number(line.split(" ")[3])))];
 }
 
 /** Every process that listens on the port, on any address. */
@@ -70,8 +79,8 @@ export async function connectionsOf(
     .split("\n")
     .filter(Boolean)
     .map((line) => {
-      const [own = "", peer = ""] = line.split(" ");
-      return { own: readEnd(own), peer: readEnd(peer) };
+      const [own = "", peer = "", , uid] = line.split(" ");
+      return { own: readEnd(own), peer: readEnd(peer), uid: Number(uid) };
     });
 }
 
@@ -80,7 +89,7 @@ const ESTABLISHED = "01";
 const LISTENING = "0A";
 
 /**
- * For scripts. `sockets STATE OWN_PORT PEER_PORT` prints `OWN_END PEER_END INODE` of each socket, in the kernel's
+ * For scripts. `sockets STATE OWN_PORT PEER_PORT` prints `OWN_END PEER_END INODE UID` of each socket, in the kernel's
  * format, and `listening PORT` those that listen. `listeners PORT` prints the ids of the processes that listen there.
  * They fail if they cannot tell.
  *
@@ -95,7 +104,7 @@ sockets() {
   state=$1 own=$2 peer=$3
   shift 3
   awk -v state="$state" -v own="$own" -v peer="$peer" \\
-    '$4 == state && (own == "" || index($2, own)) && (peer == "" || index($3, peer)) { print $2, $3, $10 }' "$@"
+    '$4 == state && (own == "" || index($2, own)) && (peer == "" || index($3, peer)) { print $2, $3, $10, $8 }' "$@"
 }
 listening() { sockets ${LISTENING} "$1" ""; }
 is_ending() {

@@ -1,19 +1,23 @@
 /**
- * Stops a fenced server again if it was started since, for example by its host's boot. While the ensemble that is left
- * goes on serving, such a server writes there what the copy does not have. {@link checkNoneWasStarted} then stops the
+ * Stops a server whose fence is gone: its host has booted, which starts it and clears the firewall. While the ensemble
+ * that is left goes on serving, such a server writes there what the copy does not have. {@link checkNoneWasStarted} then stops the
  * repointing.
  */
 import type { Direction } from "../../consumer";
-import type { Step } from "../../engine/step";
+import type { ActiveSide } from "../../engine/operation";
+import type { Finding, Step } from "../../engine/step";
 import {
   readUnexpectedStarts,
   recordUnexpectedStart,
   type StoppedConsumerServer,
 } from "../../journal/unexpected-starts";
 import { defineStep, type Work } from "../../step-kind";
+import { loginArgs } from "../asked-server";
+import { isBlocked, sideNames } from "../block";
 import { connected, sidesArgs, type SidesArgs } from "../connected";
 import type { ClickHouseDesired } from "../desired";
 import type { ReplicaServerFacts } from "../observe";
+import { reloadsZooKeeper } from "../version";
 import { reconnectId } from "./reconnect";
 import { isStopped, SERVICE_TIMEOUT_MS } from "./stop-server";
 
@@ -25,6 +29,8 @@ interface Args extends SidesArgs {
   readonly stop: string;
   /** HTTP port. */
   readonly port: number;
+  /** The side that is left, if the firewall may have fenced this server instead of a stop. */
+  readonly blocked?: ActiveSide;
 }
 
 interface Result {
@@ -33,15 +39,18 @@ interface Result {
 }
 
 export function ensureServerIsDownStep(
-  { name: consumer, stop, query: { port } }: ClickHouseDesired,
-  { name }: ReplicaServerFacts,
+  desired: ClickHouseDesired,
+  { name, version }: ReplicaServerFacts,
   direction: Direction & { readonly fencedBy?: string },
 ): Step {
+  const { name: consumer, stop } = desired;
+  const { port } = loginArgs(desired);
+  const blocked = reloadsZooKeeper(version) ? sideNames(direction).left : undefined;
   return ensureServerIsDown.step({
     id: downId(name),
     host: name,
-    args: { consumer, since: direction.fencedBy, stop, port, ...sidesArgs(direction) },
-    says: "make sure that ClickHouse is stopped",
+    args: { consumer, since: direction.fencedBy, stop, port, blocked, ...sidesArgs(direction) },
+    says: `make sure that ClickHouse is ${blocked ? "still fenced" : "stopped"}`,
     holdsUntil: reconnectId(name),
   });
 }
@@ -53,7 +62,7 @@ export function downId(server: string): string {
 export const ensureServerIsDown = defineStep<Args, Result>({
   kind: "ck.down",
   async look(work) {
-    const finding = await isStopped({ host: work.host, port: work.args.port });
+    const finding = await isFenced(work);
     return finding.done ? { ...finding, result: await resultOf(work) } : finding;
   },
   async apply(work) {
@@ -64,6 +73,16 @@ export const ensureServerIsDown = defineStep<Args, Result>({
     return resultOf(work);
   },
 });
+
+async function isFenced({ host, world: { migration }, args }: Work<Args>): Promise<Finding> {
+  const { consumer, blocked: side, port } = args;
+  const stopped = await isStopped({ host, port });
+  if (stopped.done || side === undefined) return stopped;
+  if (await isBlocked({ host, migration, consumer, side })) return { done: true, found: "blocked" };
+  // An earlier try has repointed it, and removed its rules.
+  const { done, found } = await connected(host, args);
+  return { done, found };
+}
 
 async function resultOf(work: Work<Args>): Promise<Result> {
   const starts = await readUnexpectedStarts(work.world, serverOf(work));

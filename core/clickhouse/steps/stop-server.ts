@@ -7,6 +7,7 @@ import type { Finding, Step } from "../../engine/step";
 import { defineStep } from "../../step-kind";
 import type { Endpoint, HostAccess } from "../../transports/contract";
 import { isListening } from "../../transports/sockets";
+import { loginArgs } from "../asked-server";
 import type { ClickHouseDesired } from "../desired";
 import type { ReplicaServerFacts } from "../observe";
 
@@ -22,7 +23,7 @@ export function stopServerStep(desired: ClickHouseDesired, { name }: ReplicaServ
   return stopServer.step({
     id: `stop ${desired.name} ${name}`,
     host: name,
-    args: { stop: desired.stop, restart: desired.restart, port: desired.query.port },
+    args: { stop: desired.stop, restart: desired.restart, port: loginArgs(desired).port },
     says: "stop ClickHouse",
     undo: "start ClickHouse",
     lasting: true,

@@ -1,18 +1,20 @@
-/** Lists every ZooKeeper ensemble in a ClickHouse configuration. A merged configuration may have several. */
+/** Lists every ZooKeeper ensemble in a ClickHouse configuration. One file may have several. */
+import { MalformedNode } from "../errors";
 import { isNode, readNode } from "./find-ensemble";
 import { children, descendants, parseXml, type Element } from "./tree";
 
 /**
- * The servers of each ensemble, by the path of its element below the root.
- * @throws MalformedXml, MalformedNode
+ * The servers of each ensemble, by the path of its element below the root. Nodes that cannot be read are left out:
+ * `findEnsemble` says what is wrong with them.
+ * @throws MalformedXml
  */
 export function listEnsembles(text: string): Map<string, { host: string; port: number }[]> {
   const found = new Map<string, { host: string; port: number }[]>();
   for (const element of descendants(parseXml(text))) {
     const nodes = children(element).filter((child) => isNode(child) && isServer(child));
     if (nodes.length === 0) continue;
-    const servers = nodes.map((node) => readNode(text, node)).map(({ host, port }) => ({ host, port }));
-    found.set(pathOf(element), servers);
+    const path = pathOf(element);
+    found.set(path, [...(found.get(path) ?? []), ...nodes.flatMap((node) => serverOf(text, node))]);
   }
   return found;
 }
@@ -20,6 +22,16 @@ export function listEnsembles(text: string): Map<string, { host: string; port: n
 /** Other elements are called `node` too, for example in query rules. */
 function isServer(element: Element): boolean {
   return children(element).some(({ name }) => name === "host");
+}
+
+function serverOf(text: string, node: Element): { host: string; port: number }[] {
+  try {
+    const { host, port } = readNode(text, node);
+    return [{ host, port }];
+  } catch (error) {
+    if (error instanceof MalformedNode) return [];
+    throw error;
+  }
 }
 
 function pathOf({ name, parent }: Element): string {

@@ -56,6 +56,38 @@ export function findYamlEnsemble(text: string, path: string): readonly FoundYaml
   return nodes;
 }
 
+/**
+ * The servers of each ensemble, by the path of its element. Nodes that cannot be read are left out:
+ * {@link findYamlEnsemble} says what is wrong with them.
+ * @throws MalformedYaml
+ */
+export function listYamlEnsembles(text: string): Map<string, { host: string; port: number }[]> {
+  const found = new Map<string, { host: string; port: number }[]>();
+  const visit = (map: YAMLMap, path: readonly string[]) => {
+    const nodes = map.items.filter(isNodePair).flatMap(({ value }) => (isSeq(value) ? value.items : [value]));
+    const servers = nodes.filter((node) => isMap(node) && node.has("host"));
+    if (servers.length > 0)
+      found.set(
+        path.join("/"),
+        servers.flatMap((node) => serverOf(text, node)),
+      );
+    for (const { key, value } of map.items) if (isMap(value)) visit(value, [...path, nameOf(key)]);
+  };
+  // ClickHouse accepts a file that has only comments.
+  if (/^\s*[^\s#-]/m.test(text)) visit(readYaml(text), []);
+  return found;
+}
+
+function serverOf(text: string, node: unknown): { host: string; port: number }[] {
+  try {
+    const { host, port } = readNode(text, node, 1);
+    return [{ host, port }];
+  } catch (error) {
+    if (error instanceof MalformedNode) return [];
+    throw error;
+  }
+}
+
 /** @throws MalformedYaml */
 export function readYaml(text: string): YAMLMap {
   const lines = new LineCounter();

@@ -4,6 +4,7 @@
  * it.
  */
 import { UserError } from "../../engine/errors";
+import type { EditArgs } from "../../engine/file-edit";
 import type { StepContext } from "../../engine/step";
 import type { World } from "../../transports/contract";
 import type { History } from "../migration/decide/history";
@@ -31,11 +32,12 @@ export async function readDrift(
   const edits = sketched.edits(repointStages(migration, sketched, to));
   const looked = await Promise.all(
     edits.map(async (step): Promise<Partial<Record<keyof Drift, string>>> => {
-      const where = `${step.host}:${consumer.configPath}`;
+      const { path }: Partial<EditArgs> = step.args;
+      const where = path === undefined ? step.host : `${step.host}:${path}`;
       try {
         const finding = await handlers[step.kind]?.look({ ...ALONE, step, world });
         return finding?.done === false
-          ? { changed: `${where} was changed since it was repointed: ${finding.found}` }
+          ? { changed: `${finding.where ?? where} was changed since it was repointed: ${finding.found}` }
           : {};
       } catch (error) {
         if (error instanceof UserError) return { unseen: `${where} could not be checked: ${error.message}` };

@@ -2,7 +2,7 @@
 import { namesOf } from "../../arguments/hosts";
 import type { ObservedConsumer, Past } from "../../consumer";
 import { ifReachable } from "../../engine/errors";
-import type { ActiveSide } from "../../engine/operation";
+import type { ActiveSide, Move, Repointing } from "../../engine/operation";
 import type { World } from "../../transports/contract";
 import { addressOf } from "../../zookeeper/desired";
 import { connectsFrom } from "../../zookeeper/observe";
@@ -16,16 +16,24 @@ import { kindOf } from "./consumer-kinds";
 
 /** Looks at every consumer before it goes to that side, all at the same time. */
 export function observeConsumers(context: Context, to: ActiveSide): Promise<ObservedConsumer[]> {
-  return Promise.all(context.desired.consumers.map((one) => observeConsumer(context, one, to)));
+  return Promise.all(
+    context.desired.consumers.map((one) => observeConsumer(context, one, { kind: "move", to })),
+  );
 }
 
 export function observeConsumer(
   { world, desired, history }: Context,
   consumer: Consumer,
-  to: ActiveSide,
+  { kind: operation, to }: Pick<Move | Repointing, "kind" | "to">,
 ): Promise<ObservedConsumer> {
   const { from, to: joins } = sidesOf(desired, to);
-  return kindOf(consumer).observe(world, consumer, { from, to, joins, past: pastOf(history, consumer) });
+  return kindOf(consumer).observe(world, consumer, {
+    from,
+    to,
+    joins,
+    past: pastOf(history, consumer),
+    operation,
+  });
 }
 
 /** The consumers as they would be found, for a plan that is only shown. @param history if it is known */

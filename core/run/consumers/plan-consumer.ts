@@ -25,10 +25,10 @@ export async function planRepoint(
   { consumer, migration, to }: Wanted,
   history: History,
 ): Promise<{ plan: Plan; observed: ObservedConsumer }> {
-  const observed = await observeConsumer({ world, desired: migration, history }, consumer, to);
+  const operation: Repointing = { kind: "repoint", consumer: consumer.name, to };
+  const observed = await observeConsumer({ world, desired: migration, history }, consumer, operation);
   const complaints = observed.complain({ healthMatters: false, carries: strategyOf(migration).carries });
   if (complaints.length > 0) throw new Refusal(complaints);
-  const operation: Repointing = { kind: "repoint", consumer: consumer.name, to };
   const plan: Plan = {
     title: sayOperation(operation),
     operation,

@@ -184,8 +184,8 @@ async function move(session: Session, desired: MigrationDesired, to: ActiveSide)
   }
 }
 
-function planTo(context: Context, to: ActiveSide): Promise<Plan> {
-  return to === "target" ? planThere(context) : planBack(context);
+async function planTo(context: Context, to: ActiveSide): Promise<Plan> {
+  return to === "target" ? planThere(context) : (await planBack(context)).plan;
 }
 
 async function planThere(context: Context): Promise<Plan> {

@@ -10,7 +10,6 @@ import { sayOperation } from "../../engine/operation";
 import { describeSteps, describeTakingBack } from "../../engine/plan-text";
 import type { Fact } from "../../report/model";
 import type { World } from "../../transports/contract";
-import { sketchConsumers } from "../consumers/consumers";
 import type { ShownPlan } from "../reports/plan-page";
 import { writePlanPage } from "../reports/plan-page";
 import { refuseAnother } from "../session/journals";
@@ -98,9 +97,8 @@ async function previewForward(context: Context, progress: Progress): Promise<Pre
 }
 
 async function previewBack(context: Context, progress: Progress): Promise<Preview> {
-  const { desired, history } = context;
-  const plan = await planBack(context);
-  const consumers = sketchConsumers(desired, history);
+  const { desired } = context;
+  const { plan, consumers } = await planBack(context);
   return {
     plan: { moves: plan.title, steps: describeSteps(plan) },
     ...(await writePlanPage({ desired, plan, consumers }, progress)),

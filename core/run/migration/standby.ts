@@ -68,7 +68,7 @@ async function prepare(session: Session, desired: MigrationDesired, history: His
   if (standby) await takeBackHarmless(session, standby, guarded.destinationHosts);
   const how = await howToMove(history, "source", () => isUnused({ world, desired, history }));
   if (how.kind === "take back") throw new Refusal([UNUSED]);
-  const plan = await planBack({ world, desired, history });
+  const { plan } = await planBack({ world, desired, history });
   if (!isFollowing(plan)) throw new Refusal([CANNOT_FOLLOW]);
   const operation: Move = { ...moveTo("source"), standby: true };
   const choices = fingerprintOf(desired, operation);

@@ -17,7 +17,7 @@ import { warnOfVersion } from "../../zookeeper/vulnerabilities";
 import { letsGoOver, repointStages } from "../migration/plan/consumer-stages";
 import type { MigrationDesired } from "../migration/desired";
 import type { Review } from "../migration/plan/review";
-import { strategyOf } from "../migration/strategies/kinds";
+import { leavesRunning, strategyOf } from "../migration/strategies/kinds";
 
 export interface Reviewed {
   readonly desired: MigrationDesired;
@@ -47,7 +47,9 @@ export function summaryOf(reviewed: Reviewed, chapters: readonly Chapter[]): Fac
     ["Clients", review ? clientsOf(review) : ""],
     [WRITES_PAUSE, sayPause(chapters, review)],
     ...consumers.flatMap((one): Fact[] =>
-      one.feels(letsGoOver(desired)).map((line) => [one.consumer.name, line]),
+      one
+        .feels({ goesOver: letsGoOver(desired), stopServers: leavesRunning(desired) })
+        .map((line) => [one.consumer.name, line]),
     ),
     [
       "Edits",

@@ -5,7 +5,9 @@
  * itself. We may also be unable to reach the leader's address from here.
  */
 import { request, type IncomingHttpHeaders, type IncomingMessage } from "node:http";
+import { isIP } from "node:net";
 import type { Duplex } from "node:stream";
+import { checkServerIdentity, connect } from "node:tls";
 import { HostUnreachable, UserError } from "../../engine/errors";
 import { sayEndpoint, type Endpoint } from "../contract";
 import { Deadline, sayMs } from "../deadline";
@@ -20,6 +22,27 @@ export interface HttpOptions {
   readonly timeoutMs?: number;
   /** The largest body that is accepted, in bytes. @default 16 MiB */
   readonly maxBytes?: number;
+  /** Makes it HTTPS. @default plain HTTP */
+  readonly tls?: TlsOptions;
+}
+
+export interface TlsOptions {
+  /** The certificates to trust, as PEM. @default those that Node trusts */
+  readonly ca?: string;
+  /** The name that the server's certificate must have. @default the address that is dialled */
+  readonly serverName?: string;
+  /** Whether any certificate is accepted. @default false */
+  readonly insecureSkipVerify?: boolean;
+}
+
+/** The server was reached, but its certificate was refused, or it does not speak TLS. */
+export class TlsFailed extends UserError {
+  constructor(
+    endpoint: Endpoint,
+    readonly reason: string,
+  ) {
+    super(`${endpoint.host.name}: https://${sayEndpoint(endpoint)}: ${reason}`);
+  }
 }
 
 export interface HttpAnswer<Body> {
@@ -30,7 +53,7 @@ export interface HttpAnswer<Body> {
 }
 
 /**
- * Rejects as `host.dial` does, and with {@link HostUnreachable} when there is no complete answer in time. Errors do not
+ * Rejects as `host.dial` does, with {@link TlsFailed}, and with {@link HostUnreachable} when there is no complete answer in time. Errors do not
  * contain headers, the body or the query, since these may hold a password.
  */
 export async function getText(
@@ -43,7 +66,8 @@ export async function getText(
   const socket = await dialWithin(endpoint, deadline, late);
   try {
     const { host, port, address = host.address } = endpoint;
-    const exchanging = exchange(socket, { host: address, port, path }, options);
+    const secured = options.tls ? await deadline.race(secure(socket, endpoint, options.tls), late) : socket;
+    const exchanging = exchange(secured, { host: address, port, path }, options);
     return await deadline.race(exchanging, late);
   } catch (error) {
     if (error instanceof UserError) throw error;
@@ -52,6 +76,24 @@ export async function getText(
     socket.on("error", () => {});
     socket.destroy();
   }
+}
+
+function secure(socket: Duplex, endpoint: Endpoint, tls: TlsOptions): Promise<Duplex> {
+  const name = tls.serverName ?? endpoint.address ?? endpoint.host.address;
+  return new Promise((resolve, reject) => {
+    const secured = connect({
+      socket,
+      ca: tls.ca,
+      // SNI has no addresses (RFC 6066).
+      servername: isIP(name) === 0 ? name : undefined,
+      checkServerIdentity: (_dialled, certificate) => checkServerIdentity(name, certificate),
+      rejectUnauthorized: tls.insecureSkipVerify !== true,
+    });
+    secured.once("secureConnect", () => resolve(secured));
+    secured.on("error", (error: Error & { reason?: string }) =>
+      reject(new TlsFailed(endpoint, error.reason ?? error.message)),
+    );
+  });
 }
 
 function exchange(

@@ -1,56 +1,52 @@
-/** The canary drops partitions on the leading replica. Any other one would ask it, as a user without a password. */
-import { Duplex } from "node:stream";
+/** The statements of the canary, on fake servers. */
 import { runCanary } from "../../../core/clickhouse/canary";
 import { FakeHost } from "../world";
+import { play } from "./scene";
 
-const CREATED = /^CREATE TABLE default\.(\S+) .* PARTITION BY toYYYYMM\(day\) ORDER BY id$/;
+const LEFT_OVER = "pulumi_zookeeper_canary_1_0badf00d";
 
-/** A replica that answers as ClickHouse would, and records what it was asked. */
-function replica(name: string, leads: boolean, set: { rows: number }): { host: FakeHost; asked: string[] } {
-  const host = new FakeHost(name);
-  const asked: string[] = [];
-  const answer = (sql: string) => {
-    asked.push(sql);
-    if (sql.startsWith("INSERT")) set.rows = 2;
-    if (sql.includes("DROP PARTITION")) set.rows = 1;
-    if (sql.startsWith("SELECT is_leader")) return leads ? "1\n" : "0\n";
-    return sql.startsWith("SELECT count()") ? `${set.rows}\n` : "";
-  };
-  host.dial = async () => speaking(answer);
-  return { host, asked };
-}
-
-function speaking(answer: (sql: string) => string): Duplex {
-  let asked = "";
-  return new Duplex({
-    read() {},
-    write(chunk: Buffer, _encoding, done) {
-      asked += chunk.toString();
-      // Head and body may arrive separately.
-      const [, length, sql] = /^content-length: (\d+)\r\n[^]*?\r\n\r\n([^]*)$/im.exec(asked) ?? [];
-      if (sql !== undefined && sql.length === Number(length)) {
-        asked = "";
-        const body = answer(sql);
-        this.push(`HTTP/1.1 200 OK\r\ncontent-length: ${body.length}\r\nconnection: close\r\n\r\n${body}`);
-      }
-      done();
-    },
+/** @returns the statements that ck1 and ck2 got, without the SELECTs. Only ck2 leads. */
+async function statements(version: string, ensemble?: string): Promise<string[][]> {
+  let rows = 0;
+  const fakes = ["ck1", "ck2"].map((name) => {
+    const host = new FakeHost(name);
+    let tables = [LEFT_OVER];
+    const answer = (sql: string) => {
+      const [, verb, table = ""] = /^(CREATE|DROP) TABLE .*?default\.(\w+)/.exec(sql) ?? [];
+      tables = verb === "CREATE" ? [...tables, table] : tables.filter((one) => one !== table);
+      if (sql.startsWith("INSERT")) rows = 2;
+      if (sql.includes("DROP PARTITION")) rows = 1;
+      if (sql.startsWith("SELECT is_leader")) return `${name === "ck2" ? 1 : 0}\t/clickhouse/canary\n`;
+      if (sql.includes("system.tables")) return tables.map((one) => `${one}\n`).join("");
+      return sql.startsWith("SELECT count()") ? `${rows}\n` : undefined;
+    };
+    return { host, fake: play(host, { version, answer }) };
   });
+  const servers = fakes.map(({ host }) => ({ host, port: 8123, user: "ops", password: "secret" }));
+  await runCanary(servers, { database: "default", migration: "migration-1", ensemble });
+  return fakes.map(({ fake }) => fake.asked.filter((sql) => !sql.startsWith("SELECT")));
 }
 
-test("the leader drops, whichever host comes first", async () => {
-  const set = { rows: 0 };
-  const [ck1, ck2] = [replica("ck1", false, set), replica("ck2", true, set)];
-  const login = { port: 8123, user: "ops", password: "secret" };
-  await runCanary(
-    [ck1, ck2].map(({ host }) => ({ host, ...login })),
-    { database: "default", run: "1" },
+test("the leader alters, whichever host comes first: any other would ask it, as a user without a password", async () => {
+  const alters = (await statements("18.16.1")).map(
+    (asked) => asked.filter((sql) => sql.startsWith("ALTER")).length,
   );
-  const alters = (asked: readonly string[]) => asked.filter((sql) => sql.startsWith("ALTER"));
-  expect(alters(ck1.asked)).toEqual([]);
-  expect(alters(ck2.asked)).toHaveLength(2);
-  for (const { asked } of [ck1, ck2]) {
-    expect(asked.filter((sql) => CREATED.test(sql))).toHaveLength(1);
-    expect(asked.at(-1)).toMatch(/^DROP TABLE IF EXISTS/);
+  expect(alters).toEqual([0, 2]);
+});
+
+test.each([
+  ["18.16.1", ""],
+  ["25.8.2.1", " SYNC"],
+])("%s drops the table of an earlier try first, and its own one last", async (version, sync) => {
+  for (const [first, create = "", ...rest] of await statements(version)) {
+    const table = /default\.\w+/.exec(create)?.[0];
+    expect(first).toBe(`DROP TABLE IF EXISTS default.${LEFT_OVER}${sync}`);
+    expect(table).not.toContain(LEFT_OVER);
+    expect(rest.at(-1)).toBe(`DROP TABLE IF EXISTS ${table}${sync}`);
   }
+});
+
+test("if only an auxiliary ensemble moves, the table is made there", async () => {
+  const [[, create] = []] = await statements("25.8.2.1", "cold");
+  expect(create).toContain("ReplicatedMergeTree('cold:/clickhouse/pulumi_zookeeper_canary_1_");
 });

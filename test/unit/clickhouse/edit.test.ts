@@ -1,25 +1,31 @@
-/** We keep the original of ClickHouse's configuration. It is restored if a run was killed before or after its edit. */
+/** Which places are edited, and which originals are kept and restored, also if a run was killed around its edit. */
+import { editConfigStep } from "../../../core/clickhouse/steps/edit-config";
 import { clickhouseHandlers } from "../../../core/clickhouse/steps/kinds";
+import { tryEditStep } from "../../../core/clickhouse/steps/try-edit";
+import type { Step } from "../../../core/engine/step";
 import { folderOf } from "../../../core/journal/folder";
 import { contextOf, World } from "../world";
+import { BACK, desired, ensemble, FORWARD, play, xml } from "./scene";
 
 const PATH = "/etc/clickhouse-server/metrika.xml";
-const EDIT = {
-  id: "edit ck1",
-  host: "ck1",
-  kind: "ck.edit",
-  args: {
-    path: PATH,
-    element: "zookeeper-servers",
-    nodes: [{ host: "zk-new1", port: 2181 }],
-    left: [{ host: "zk-old1", port: 2181 }],
-    restore: false,
-  },
-  says: `edit ${PATH}`,
-};
+const EDIT = editConfigStep(desired(), { name: "ck1" }, FORWARD);
+const RESTORE = editConfigStep(desired(), { name: "ck1" }, BACK);
 
-function configOf(server: string): string {
-  return `<yandex>\n<zookeeper-servers>\n<node index="1"><host>${server}</host><port>2181</port></node>\n</zookeeper-servers>\n</yandex>\n`;
+const configOf = (server: string) => xml(ensemble("zookeeper-servers", server));
+const [OLD, NEW] = [configOf("10.0.0.11"), configOf("10.0.0.21")];
+
+function scene(files: Record<string, string>) {
+  const world = new World(["ck1"]);
+  const host = world.host("ck1");
+  const server = play(host, { loaded: "", resolves: ["10.0.0.11 zk-old1"] }, files);
+  return {
+    host,
+    server,
+    kept: `${folderOf(world.migration)}/originals${PATH}`,
+    read: (path: string) => host.files.get(path)?.toString(),
+    run: (step: Step, verb: "apply" | "undo" = "apply") =>
+      clickhouseHandlers[step.kind]?.[verb]?.(contextOf(step, world)),
+  };
 }
 
 /**
@@ -27,21 +33,11 @@ function configOf(server: string): string {
  * @param original the copy that was kept before the first edit, if there is one
  */
 async function after(verb: "apply" | "undo", config: string, original?: string) {
-  const world = new World(["ck1"]);
-  const host = world.host("ck1");
-  const kept = `${folderOf(world.migration)}/originals${PATH}`;
-  host.files.set(PATH, Buffer.from(config));
+  const { host, kept, read, run } = scene({ [PATH]: config });
   if (original !== undefined) host.files.set(kept, Buffer.from(original));
-  host.run = async () => ({ code: 0, stdout: "644 0:0\n", stderr: "" });
-  host.answer = (_text, args) => {
-    if (args.includes(kept)) host.files.set(kept, host.files.get(PATH)!);
-    return "";
-  };
-  await clickhouseHandlers["ck.edit"]?.[verb]?.(contextOf(EDIT, world));
-  return { config: host.files.get(PATH)?.toString(), original: host.files.get(kept)?.toString() };
+  await run(EDIT, verb);
+  return { config: read(PATH), original: read(kept) };
 }
-
-const [OLD, NEW] = [configOf("zk-old1"), configOf("zk-new1")];
 
 test("the first edit keeps the file", async () => {
   expect(await after("apply", OLD)).toEqual({ config: NEW, original: OLD });
@@ -63,7 +59,56 @@ test("a node that was changed after the move is put right, and the original stay
   expect(await after("apply", configOf("10.9.9.9"), OLD)).toEqual({ config: NEW, original: OLD });
 });
 
+test("a file that has always named other servers is never edited", async () => {
+  await expect(after("apply", configOf("10.9.9.9"))).rejects.toThrow("expected every replica to work with");
+});
+
 test("killed after the original was kept, before or after the edit: the original is there", async () => {
   expect(await after("undo", OLD, OLD)).toMatchObject({ config: OLD });
   expect(await after("undo", NEW, OLD)).toMatchObject({ config: OLD });
+});
+
+describe("several ensembles", () => {
+  const FILE = "/srv/ck/config.d/zookeeper.xml";
+  const naming = (main: string, second: string, cold: string) =>
+    xml(
+      ensemble("zookeeper", main),
+      `<auxiliary_zookeepers>${ensemble("second", second)}${ensemble("cold", cold)}</auxiliary_zookeepers>`,
+    );
+  const BEFORE = naming("10.0.0.11", "zk-old1", "10.9.9.9");
+
+  test("those on the source are edited, and come back as they were written", async () => {
+    const { read, run } = scene({ [FILE]: BEFORE });
+    await run(EDIT);
+    expect(read(FILE)).toBe(naming("10.0.0.21", "10.0.0.21", "10.9.9.9"));
+    await run(RESTORE);
+    expect(read(FILE)).toBe(BEFORE);
+  });
+
+  test("one that somebody has pointed to the target since is rolled back too", async () => {
+    const { host, read, run } = scene({ [FILE]: BEFORE });
+    await run(EDIT);
+    host.files.set(FILE, Buffer.from(naming("10.0.0.21", "10.8.8.8", "10.0.0.21")));
+    await run(RESTORE);
+    expect(read(FILE)).toBe(naming("10.0.0.11", "10.8.8.8", "10.0.0.11"));
+  });
+
+  test("a server that is down by now is edited by the record of the preflight", async () => {
+    const { server, read, run } = scene({ [FILE]: BEFORE });
+    server.running = false;
+    await expect(run(EDIT)).rejects.toThrow("Start ClickHouse, or set configPath and element.");
+    server.running = true;
+    await run(tryEditStep(desired(), { name: "ck1" }, { ...FORWARD, when: "first" }));
+    server.running = false;
+    await run(EDIT);
+    expect(read(FILE)).toBe(naming("10.0.0.21", "10.0.0.21", "10.9.9.9"));
+  });
+});
+
+test.each([
+  ["18.16.1", undefined],
+  ["25.8.2.1", true],
+  [undefined, true],
+])("version %s: whether the edit is the point of no return", (version, expected) => {
+  expect(editConfigStep(desired(), { name: "ck1", version }, FORWARD).pointOfNoReturn).toBe(expected);
 });

@@ -28,7 +28,6 @@ function planned({ replica, mayHaveGoneOver = true, version = "18.16.1", fence }
   ];
   const servers = ["ck1", "ck2"].map((name): ReplicaServerFacts => ({
     name,
-    address: name,
     version,
     replicas,
   }));

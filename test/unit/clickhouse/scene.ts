@@ -1,4 +1,4 @@
-/** A ClickHouse server made of a FakeHost: its port answers HTTP while it runs, and its kernel knows its connections. */
+/** A fake ClickHouse server, made of a FakeHost. Its answers have the form that 25.8 and 18.16 give. */
 import { Duplex } from "node:stream";
 import { clickhouseSchema, type ClickHouseDesired } from "../../../core/clickhouse/desired";
 import type { Side } from "../../../core/zookeeper/side";
@@ -32,22 +32,110 @@ export function side(name: string, address: string): Side {
   };
 }
 
+export const FROM = side("zk-old1", "10.0.0.11");
+export const TO = side("zk-new1", "10.0.0.21");
+export const FORWARD = { from: FROM, to: TO, restore: false };
+export const BACK = { from: TO, to: FROM, restore: true };
+
+const CONFIG_XML = "/etc/clickhouse-server/config.xml";
+
+/** `<name>` with one node for each host. */
+export function ensemble(name: string, ...hosts: string[]): string {
+  return `<${name}>${hosts.map((host) => `<node><host>${host}</host><port>2181</port></node>`).join("")}</${name}>`;
+}
+
+export const xml = (...elements: string[]) => `<clickhouse>${elements.join("")}</clickhouse>\n`;
+
+/** A test may change all of it at any time. */
+export interface FakeServer {
+  running: boolean;
+  version: string;
+  /** The content of the merged configuration. Absent if its file is missing. */
+  loaded?: string;
+  /** The host that each ensemble's session is with. */
+  sessions: Record<string, string>;
+  /** Whom its host is connected to. */
+  peers: string[];
+  /** An address and its name each. */
+  resolves: string[];
+  /** Its answer to a statement, instead of the usual one. An Error is a refusal. */
+  answer?: (sql: string) => string | Error | undefined;
+  readonly asked: string[];
+}
+
 /**
- * Makes the host act as a server that {@link RESTART} starts. @param server `resolves`: an address and its name each
+ * Makes the host act as a server that {@link RESTART} starts.
+ * @param files those that it has loaded, by path
  */
 export function play(
   host: FakeHost,
-  server: { running: boolean; peers: string[]; resolves?: string[] },
-): void {
+  given: Partial<FakeServer> = {},
+  files: Record<string, string> = {},
+): FakeServer {
+  const server: FakeServer = {
+    running: true,
+    version: "25.8.2.1",
+    sessions: {},
+    peers: [],
+    resolves: [],
+    asked: [],
+    ...given,
+  };
+  const all = { [CONFIG_XML]: xml(), ...files };
+  for (const [path, text] of Object.entries(all)) host.files.set(path, Buffer.from(text));
+  const header = `<!-- Files used to generate this file:\n${Object.keys(all).join("\n")}      -->\n`;
+  host.readFile = async (path) =>
+    path === "/opt/ck/data/preprocessed_configs/config.xml" && server.loaded !== undefined
+      ? Buffer.from(header + xml(server.loaded))
+      : host.files.get(path);
   host.dial = () =>
     server.running
-      ? Promise.resolve(httpSaying("1\n"))
+      ? Promise.resolve(
+          speaking((sql) => (server.asked.push(sql), server.answer?.(sql) ?? usualAnswer(server, sql))),
+        )
       : Promise.reject(new DialFailed(host.name, "refused", { reason: "nobody listens", next: "Start it." }));
-  host.answer = (text) => {
+  host.run = async () => ({ code: 0, stdout: "644 0:0\n", stderr: "" });
+  host.answer = (text, [path = "", copy = ""]) => {
     if (text === RESTART) server.running = true;
-    const resolved = text.includes("getent") ? (server.resolves ?? []) : [];
+    if (text.includes("cp -p")) host.files.set(copy, host.files.get(path)!);
+    if (text.includes("--version")) return `ClickHouse server version ${server.version} (official build).\n`;
+    const resolved = text.includes("getent") ? server.resolves : [];
     return saySockets(text, { peers: server.peers }) ?? resolved.map((line) => `${line}\n`).join("");
   };
+  return server;
+}
+
+function usualAnswer({ version, sessions }: FakeServer, sql: string): string | Error {
+  const isOld = version.startsWith("18.");
+  if (sql === "SELECT version()") return `${version}\n`;
+  if (/system\.(disks|zookeeper_connection)/.test(sql) && isOld)
+    return new Error("Code: 60, e.displayText() = no table");
+  if (sql.includes("system.disks")) return "/opt/ck/data/\n";
+  if (sql.startsWith("SELECT data_path")) return "/opt/ck/data/data/system/\n";
+  if (sql.startsWith("SELECT engine")) return isOld ? "Ordinary\n" : "Atomic\n";
+  const rows = sql.includes("zookeeper_connection") ? Object.entries(sessions) : [];
+  return rows.map(([name, host]) => `${name}\t${host}\t2181\n`).join("");
+}
+
+function speaking(answer: (sql: string) => string | Error): Duplex {
+  let asked = "";
+  return new Duplex({
+    read() {},
+    write(chunk: Buffer, _encoding, done) {
+      asked += chunk.toString();
+      // Head and body may arrive separately.
+      const [, length, sql] = /^content-length: (\d+)\r\n[^]*?\r\n\r\n([^]*)$/im.exec(asked) ?? [];
+      if (sql !== undefined && Buffer.byteLength(sql) === Number(length)) {
+        asked = "";
+        const said = answer(sql);
+        const [status, body] = said instanceof Error ? [500, said.message] : [200, said];
+        this.push(
+          `HTTP/1.1 ${status} -\r\ncontent-length: ${Buffer.byteLength(body)}\r\nconnection: close\r\n\r\n${body}`,
+        );
+      }
+      done();
+    },
+  });
 }
 
 /** A server that gives the same answer over HTTP, whatever the request. */

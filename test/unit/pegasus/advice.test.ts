@@ -46,7 +46,7 @@ test("once a meta has run on the target, acceptLost and active: source copy over
   await recordUnexpectedStart(fake.world, { host: "m1", consumer: "pegasus", since }, TARGET);
 
   expect(await isUnused(context)).toBe(false);
-  const plan = await planBack(context);
+  const { plan } = await planBack(context);
   expect(proveCopy.argsIn(plan)?.origin.servers).toEqual(NEW);
   expect(stepsOf(plan).map(({ kind }) => kind)).not.toContain("pg.notThere");
 });

@@ -1,5 +1,6 @@
 /** For every step that runs while writers wait, docs/cut-over.md says what has shown before that it can succeed. */
 import { readFileSync } from "node:fs";
+import { blockServer } from "../../../core/clickhouse/steps/block-server";
 import type { Phase } from "../../../core/engine/step";
 import { sketchConsumers } from "../../../core/run/consumers/consumers";
 import { migrationSchema } from "../../../core/run/migration/schema";
@@ -54,8 +55,8 @@ function kindsBehindTheFence(): Set<string> {
     ];
   });
   const behind = stages.filter(({ phase }) => BEHIND.includes(phase));
-  // These are only planned for one version of the source, which a sketch does not know.
-  const others = [sessionIds, sessionIdsOnUndo];
+  // These are only planned for some versions, which a sketch does not know.
+  const others = [sessionIds, sessionIdsOnUndo, blockServer];
   return new Set([...behind.flatMap(({ steps }) => steps), ...others].map(({ kind }) => kind));
 }
 

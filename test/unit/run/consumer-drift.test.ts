@@ -1,5 +1,6 @@
 /** A consumer's file after its repointing: changed by somebody, unchanged, or out of reach. */
 import type { Operation } from "../../../core/engine/operation";
+import { folderOf } from "../../../core/journal/folder";
 import { readDrift } from "../../../core/run/consumers/consumer-drift";
 import { migrationSchema } from "../../../core/run/migration/schema";
 import { readHistory } from "../../../core/run/migration/decide/history";
@@ -28,6 +29,9 @@ const REPOINTED: Operation = { kind: "repoint", consumer: "ck", to: "target" };
 test("a host that cannot be reached is named, and is not taken for one that has nothing to do", async () => {
   const world = new World(["ck1", "ck2"]);
   world.host("ck1").files.set(PATH, Buffer.from(naming("10.9.9.9")));
+  world
+    .host("ck1")
+    .files.set(`${folderOf(world.migration)}/originals${PATH}`, Buffer.from(naming("10.0.0.11")));
   world.host("ck2").down = "no route to it";
   expect(await driftOn(world, REPOINTED)).toEqual({
     changed: [

@@ -13,9 +13,9 @@ import { existing } from "../zookeeper/samples";
 const SHARED = { strategy: "snapshot", fence: "consumersOnly" };
 
 /** @param then the arguments at the time of the move */
-function plan(now: object, then = now): Promise<Plan> {
+async function plan(now: object, then = now): Promise<Plan> {
   runs(NEW, "serving");
-  return planBack({ world: fake.world, desired: migration(now), history: moved(migration(then)) });
+  return (await planBack({ world: fake.world, desired: migration(now), history: moved(migration(then)) })).plan;
 }
 
 const undone = (of: Plan, begunSteps = stepsOf(of)) =>

@@ -29,17 +29,17 @@ test("a preview of two consumers fits on a screen, and tells who waits from whic
     previewFacts(summaryOf({ desired, plan, consumers: sketched }, chapters), "/reports/plan.html"),
   );
   expect(text).toMatchInlineSnapshot(`
-   "PREVIEW       can be carried out; nothing was changed
-   Move          zk-old1, zk-old2, zk-old3 to zk-new1, zk-new2, zk-new3
-   WRITES PAUSE  from step 18 to step 39
-   clickhouse    SELECTs fail while the replicas restart, one after the other
-   stats         SELECTs fail while the replicas restart, one after the other
-   Edits         ck1, ck2 /etc/clickhouse-server/metrika.xml; ck3 /etc/clickhouse-server/metrika.xml
-   Restarts      ck1, ck2 restart (ck restart); ck3 restart (ck restart)
-   Checks        every replicated table writable, all replicas active; canary; /usr/local/bin/check-orders
-   Way back      pulumi config set active source && pulumi up
-   Page          /reports/plan.html
-   Next          pulumi up (with --plan=FILE, if you have saved the plan)"
+    "PREVIEW       can be carried out; nothing was changed
+    Move          zk-old1, zk-old2, zk-old3 to zk-new1, zk-new2, zk-new3
+    WRITES PAUSE  from step 18 to step 39
+    clickhouse    SELECTs fail while the replicas restart, one after the other
+    stats         SELECTs fail while the replicas restart, one after the other
+    Edits         ck1, ck2 the ZooKeeper configuration; ck3 the ZooKeeper configuration
+    Restarts      ck1, ck2 reload the configuration, or before 20.10 restart (ck restart); ck3 reload the configuration, or before 20.10 restart (ck restart)
+    Checks        every replicated table writable, all replicas active; canary; /usr/local/bin/check-orders
+    Way back      pulumi config set active source && pulumi up
+    Page          /reports/plan.html
+    Next          pulumi up (with --plan=FILE, if you have saved the plan)"
   `);
   expect(text.split("\n").length).toBeLessThanOrEqual(20);
 });

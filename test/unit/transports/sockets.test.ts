@@ -68,19 +68,20 @@ test("an IPv4 client of a server that listens on IPv6 goes by its IPv4 address",
   const { localPort } = await dial(port, "127.0.0.1");
   const own = { address: "127.0.0.1", port };
   const peer = { address: "127.0.0.1", port: localPort };
+  const uid = process.getuid?.();
   // Other programs on this machine may connect from a port with the server's number.
   const isOurs = (one: TcpConnection) => [one.own.port, one.peer.port].includes(localPort ?? 0);
-  expect((await connectionsOf(host, { own: port })).filter(isOurs)).toEqual([{ own, peer }]);
-  expect((await connectionsOf(host, { peer: port })).filter(isOurs)).toEqual([{ own: peer, peer: own }]);
-  expect(await connectionsOf(host)).toContainEqual({ own, peer });
+  expect((await connectionsOf(host, { own: port })).filter(isOurs)).toEqual([{ own, peer, uid }]);
+  expect((await connectionsOf(host, { peer: port })).filter(isOurs)).toEqual([{ own: peer, peer: own, uid }]);
+  expect(await connectionsOf(host)).toContainEqual({ own, peer, uid });
 });
 
 test("addresses as the kernel writes them", async () => {
   const played = new FakeHost("zk1");
   const ip6 = "B80D0120000000000000000001000000:0885";
-  played.answer = () => `${endOf("10.0.0.1:2181")} ${ip6} 7\n`;
+  played.answer = () => `${endOf("10.0.0.1:2181")} ${ip6} 7 101\n`;
   expect(await connectionsOf(played)).toEqual([
-    { own: { address: "10.0.0.1", port: 2181 }, peer: { address: "2001:db8::1", port: 2181 } },
+    { own: { address: "10.0.0.1", port: 2181 }, peer: { address: "2001:db8::1", port: 2181 }, uid: 101 },
   ]);
 });
 

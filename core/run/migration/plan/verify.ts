@@ -9,6 +9,7 @@ import type { ObservedConsumer } from "../../../consumer";
 import type { Phase, Stage } from "../../../engine/step";
 import type { UserCommand } from "../../../transports/contract";
 import type { MigrationDesired } from "../desired";
+import { sidesOf } from "../sides";
 
 /** One check after the other, in the user's order. */
 function verifyStages(purpose: string, commands: readonly UserCommand[], phase: Phase): Stage[] {
@@ -17,9 +18,10 @@ function verifyStages(purpose: string, commands: readonly UserCommand[], phase: 
 }
 
 /** Each consumer's built-in check, then the user's own. */
-export function checksBefore({ verify }: MigrationDesired, consumers: readonly ObservedConsumer[]): Stage[] {
+export function checksBefore(desired: MigrationDesired, consumers: readonly ObservedConsumer[]): Stage[] {
+  const { verify } = desired;
   return consumers.flatMap((one) => [
-    ...one.check(),
+    ...one.check({ ...sidesOf(desired, "target"), restore: false }),
     ...verifyStages(
       `verify ${one.consumer.name} before the move`,
       verify[one.consumer.name] ?? [],

@@ -1,4 +1,5 @@
 /** Plans the way back of a migration from whatever is left of the target. */
+import type { ObservedConsumer } from "../../../consumer";
 import { Refusal } from "../../../engine/errors";
 import { moveTo } from "../../../engine/operation";
 import type { Plan } from "../../../engine/step";
@@ -17,7 +18,7 @@ import { strategyOf } from "../strategies/kinds";
 import { withConsumers } from "./consumer-stages";
 
 /** @throws Refusal with every complaint */
-export async function planBack(asked: Context): Promise<Plan> {
+export async function planBack(asked: Context): Promise<{ plan: Plan; consumers: ObservedConsumer[] }> {
   const desired = likeBefore(asked.desired, asked.history.lastMoveTo("target"));
   const context = { ...asked, desired };
   const { world } = context;
@@ -37,7 +38,7 @@ export async function planBack(asked: Context): Promise<Plan> {
   ];
   if (complaints.length > 0) throw new Refusal(complaints);
   const move = { desired, operation: moveTo("source"), origin: from, destination: back.source };
-  return back.plan(withConsumers(move, consumers, stillFenced(context)));
+  return { plan: back.plan(withConsumers(move, consumers, stillFenced(context))), consumers };
 }
 
 /**

@@ -1,0 +1,39 @@
+/** What the preview says that writers will feel. */
+import { formatImpact, type Impact } from "../../../core/clickhouse/impact";
+
+function impact(retries: number, more: Partial<Impact> = {}): Impact {
+  const settings = new Map([
+    ["insert_keeper_max_retries", retries],
+    ["insert_keeper_retry_initial_backoff_ms", 100],
+    ["insert_keeper_retry_max_backoff_ms", 10_000],
+    ["wait_for_async_insert_timeout", 120],
+  ]);
+  return { settings, profiles: [], atRisk: new Map(), ...more };
+}
+
+const said = (...impacts: Impact[]) =>
+  formatImpact(new Map(impacts.map((one, at) => [`ck${at + 1}`, one])), false).join("\n");
+
+test.each([
+  [20, "inserts wait and do not fail, for up to 143 s (async inserts: 120 s)"],
+  [5, "inserts wait and do not fail, for up to 4 s, if"],
+  [0, "inserts fail during the pause, since insert_keeper_max_retries is 0"],
+])("%d retries on one of the servers", (retries, expected) => {
+  expect(said(impact(20), impact(retries))).toContain(expected);
+});
+
+test("a profile with fewer retries is named", () => {
+  const profiles = [
+    { name: "etl", retries: 6 },
+    { name: "patient", retries: 50 },
+  ];
+  expect(said(impact(20, { profiles }))).toContain("inserts with the settings of etl wait for up to 7 s");
+  expect(said(impact(20, { profiles }))).not.toContain("patient");
+});
+
+test("only logs that were read can show that no pause is needed", () => {
+  expect(said(impact(20), impact(20))).toContain("no writers.pause is needed");
+  const unknown = said(impact(20), impact(20, { atRisk: "no grant" }));
+  expect(unknown).toContain("system.query_log cannot be read on ck2 (no grant)");
+  expect(unknown).not.toContain("no writers.pause is needed");
+});

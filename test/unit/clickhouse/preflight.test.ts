@@ -1,0 +1,187 @@
+/** What a preview finds out about a fake server, and what it refuses. */
+import { complainClickHouse } from "../../../core/clickhouse/complain";
+import { observeClickHouse } from "../../../core/clickhouse/observe";
+import { sayComplaint } from "../../../core/engine/errors";
+import { World, type FakeHost } from "../world";
+import { desired, ensemble, FORWARD, play, xml, type FakeServer } from "./scene";
+
+const FILE = "/etc/clickhouse-server/config.d/zookeeper.xml";
+const OTHER = "/etc/clickhouse-server/config.d/other.xml";
+const METRIKA = "/etc/clickhouse-server/metrika.xml";
+const MAIN = ensemble("zookeeper", "10.0.0.11");
+const auxiliary = (host: string) =>
+  `<auxiliary_zookeepers>${ensemble("second", host)}</auxiliary_zookeepers>`;
+const owning = (host: FakeHost, address: string) =>
+  host.files.set("/proc/net/fib_trie", Buffer.from(`|-- ${address}\n   /32 host LOCAL\n`));
+
+interface Case extends Partial<FakeServer> {
+  readonly files?: Record<string, string>;
+  readonly args?: Record<string, unknown>;
+  readonly prepare?: (world: World) => void;
+}
+
+async function preview({ files = { [FILE]: xml(MAIN) }, args, prepare, ...server }: Case) {
+  const world = new World(["ck1", "zk-old1"]);
+  play(world.host("ck1"), { loaded: MAIN, sessions: { default: "10.0.0.11" }, ...server }, files);
+  prepare?.(world);
+  const consumer = desired({ hosts: { ck1: { connection: { host: "10.0.0.31" } } }, ...args });
+  const facts = await observeClickHouse(world, consumer, { ...FORWARD, operation: "move", isFenced: false });
+  const refused = complainClickHouse(consumer, facts, { ...FORWARD, healthMatters: true }).map(sayComplaint);
+  const [found] = facts.servers;
+  const edited = found?.configuration?.edited.map(({ path, elements }) => `${path} ${elements.join(" ")}`);
+  return { ...found, refused, edited };
+}
+
+test.each<[string, Case, string[]]>([
+  ["config.d", {}, [`${FILE} zookeeper`]],
+  [
+    "18.16, with a data folder named data",
+    { version: "18.16.1", peers: ["10.0.0.11:2181"] },
+    [`${FILE} zookeeper`],
+  ],
+  [
+    "an included element",
+    { files: { [METRIKA]: xml(ensemble("zookeeper-servers", "10.0.0.11")) } },
+    [`${METRIKA} zookeeper-servers`],
+  ],
+  [
+    "an auxiliary ensemble on the source, although only the main one is claimed",
+    {
+      loaded: MAIN + auxiliary("10.0.0.11"),
+      files: { [FILE]: xml(MAIN), [OTHER]: xml(auxiliary("10.0.0.11")) },
+      args: { configPath: FILE, element: "zookeeper" },
+    },
+    [`${FILE} zookeeper`, `${OTHER} auxiliary_zookeepers/second`],
+  ],
+  [
+    "only an auxiliary ensemble on the source",
+    {
+      loaded: ensemble("zookeeper", "10.9.9.9") + auxiliary("10.0.0.11"),
+      sessions: { default: "10.9.9.9" },
+      files: { [FILE]: xml(ensemble("zookeeper", "10.9.9.9"), auxiliary("10.0.0.11")) },
+    },
+    [`${FILE} auxiliary_zookeepers/second`],
+  ],
+  [
+    "localhost on a host of the source",
+    {
+      loaded: ensemble("zookeeper", "localhost"),
+      sessions: { default: "localhost" },
+      files: { [FILE]: xml(ensemble("zookeeper", "localhost")) },
+      prepare: (world) => owning(world.host("ck1"), "10.0.0.11"),
+    },
+    [`${FILE} zookeeper`],
+  ],
+  [
+    "a YAML file that has only comments",
+    { files: { [FILE]: xml(MAIN), "/etc/empty.yaml": "# none\n" } },
+    [`${FILE} zookeeper`],
+  ],
+])("accepted: %s", async (_, given, edited) => {
+  expect(await preview(given)).toMatchObject({ refused: [], edited });
+});
+
+const FROM_ENV = '<zookeeper><node><host from_env="ZK"/></node></zookeeper>';
+
+test.each<[string, Case, string]>([
+  [
+    "a configPath that is not loaded",
+    { args: { configPath: METRIKA } },
+    `ck1:${METRIKA}: found that ClickHouse does not load this file; it takes its ZooKeeper nodes from ${FILE} (zookeeper)`,
+  ],
+  [
+    "an element that is not there",
+    { args: { element: "zookeeper-servers" } },
+    "the element zookeeper-servers has no nodes",
+  ],
+  [
+    "no merged configuration",
+    { loaded: undefined },
+    "ck1:/opt/ck/data/preprocessed_configs/config.xml: found no such file",
+  ],
+  [
+    "another ensemble",
+    {
+      loaded: ensemble("zookeeper", "10.9.9.9"),
+      sessions: {},
+      files: { [FILE]: xml(ensemble("zookeeper", "10.9.9.9")) },
+    },
+    "ck1: found that it uses 10.9.9.9:2181, which is not a server of the source",
+  ],
+  [
+    "the source in its files, but a session elsewhere",
+    { sessions: { default: "10.9.9.9" } },
+    "it uses 10.9.9.9:2181, which is not a server of the source",
+  ],
+  [
+    "the same on 18.16",
+    { version: "18.16.1", peers: ["10.9.9.9:2181"] },
+    "connected to no ZooKeeper server of the migration",
+  ],
+  [
+    "nodes from two files",
+    { loaded: ensemble("zookeeper", "10.0.0.11", "10.9.9.9") },
+    "it has loaded 10.9.9.9:2181 from another file",
+  ],
+  [
+    "the same node from two files",
+    {
+      loaded: ensemble("zookeeper", "10.0.0.11", "10.0.0.11"),
+      files: { [FILE]: xml(MAIN), [OTHER]: xml(MAIN) },
+    },
+    "it has loaded 10.0.0.11:2181 from another file",
+  ],
+  [
+    "a host from the environment, beside a stale element",
+    { files: { [FILE]: xml(FROM_ENV, ensemble("zookeeper-servers", "10.0.0.11")) } },
+    "from_env",
+  ],
+  [
+    "a hidden ensemble that no file has",
+    { sessions: { default: "10.0.0.11", second: "10.0.0.11" } },
+    "auxiliary_zookeepers/second names the old servers",
+  ],
+  [
+    "an auxiliary ensemble on another address of the source",
+    {
+      loaded: MAIN + auxiliary("192.0.2.11"),
+      prepare: (world) => owning(world.host("zk-old1"), "192.0.2.11"),
+    },
+    "auxiliary_zookeepers/second names the old servers too, by other addresses: 192.0.2.11:2181",
+  ],
+  [
+    "a loaded file that is broken by now",
+    { files: { [FILE]: xml(MAIN), [OTHER]: "<clickhouse>" } },
+    `ck1:${OTHER}: found`,
+  ],
+  [
+    "a user who sees only some tables",
+    {
+      answer: (sql) => (sql.startsWith("EXISTS") ? new Error("Code: 497. Not enough privileges") : undefined),
+    },
+    "GRANT SHOW ON *.* TO default",
+  ],
+  [
+    "no database for the canary",
+    { answer: (sql) => (sql.startsWith("SELECT engine") ? "" : undefined) },
+    "found no database default",
+  ],
+])("refused: %s", async (_, given, expected) => {
+  expect((await preview(given)).refused).toEqual([expect.stringContaining(expected)]);
+});
+
+test("300 read-only tables are one reason, with what to do", async () => {
+  const rows = Array.from({ length: 300 }, (_, at) => `db\tt${at}\t1\t0\t0\t0\t/t${at}\tck1\n`).join("");
+  const { refused } = await preview({
+    answer: (sql) => (sql.startsWith("SELECT database, table") ? rows : undefined),
+  });
+  expect(refused).toEqual([
+    expect.stringMatching(/db\.t0 is read-only, like 299 more tables.*SYSTEM RESTART REPLICA db\.t0/),
+  ]);
+});
+
+test("the version is that of the running server, or else that of the installed one", async () => {
+  const upgraded = (sql: string) => (sql === "SELECT version()" ? "24.8.4.1\n" : undefined);
+  expect(await preview({ answer: upgraded })).toMatchObject({ version: "24.8.4.1" });
+  expect(await preview({ running: false })).toMatchObject({ version: "25.8.2.1" });
+});
