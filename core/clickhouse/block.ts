@@ -86,6 +86,7 @@ has_ipv6() { has ip6tables && grep -qs . /proc/net/if_inet6; }
 by_nft() { has nft && nft list table inet "$name" >/dev/null 2>&1; }
 by_iptables() { has iptables && iptables -w -C OUTPUT -j "$name" 2>/dev/null; }
 table() {
+  uid=$1; shift
   echo "table inet $name"
   echo "delete table inet $name"
   echo "table inet $name { chain output { type filter hook output priority -10"
@@ -100,8 +101,7 @@ table() {
 /** Prints why no rules could be made. nftables checks them without making them. */
 const TRY = `
 ${TOOLS}
-uid=1
-try_by_nft() { nft --check "$(table 192.0.2.1 2181)"; }
+try_by_nft() { nft --check "$(table 1 192.0.2.1 2181)"; }
 try_by_iptables() { iptables -w -S OUTPUT >/dev/null && iptables -m owner -h >/dev/null; }
 say_failure try`;
 
@@ -111,7 +111,7 @@ ${TOOLS}
 uid=$1; shift
 ends=$*
 # shellcheck disable=SC2086 # two words for each server
-add_by_nft() { nft "$(table $ends)"; }
+add_by_nft() { nft "$(table "$uid" $ends)"; }
 add_by_iptables() {
   tools="$(! has_ipv6 || echo ip6tables) iptables"
   for tool in $tools; do $tool -w -N "$name" 2>/dev/null || true; done
@@ -138,7 +138,7 @@ ${TOOLS}
 set -e
 ! by_nft || nft delete table inet "$name"
 for tool in ip6tables iptables; do
-  has $tool && $tool -w -n -L "$name" >/dev/null 2>&1 || continue
+  $tool -w -n -L "$name" >/dev/null 2>&1 || continue
   while $tool -w -C OUTPUT -j "$name" 2>/dev/null; do $tool -w -D OUTPUT -j "$name"; done
   $tool -w -F "$name"
   $tool -w -X "$name"

@@ -72,6 +72,7 @@ async function readDataFolder(server: ClickHouseServer): Promise<string> {
 
 /** $1 the folder. The file is named after the main configuration, which need not be config.xml. */
 const MAIN_CONFIG = `
+# shellcheck disable=SC2012 # the newest first
 ls -t "$1"/*.xml 2>/dev/null | while read -r file; do
   if grep -qE '<(https?_port|protocols)[ >]' "$file"; then echo "$file"; break; fi
 done`;
