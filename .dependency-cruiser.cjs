@@ -1,26 +1,29 @@
 /**
- * Imports point one way:
- *   plugin, cli, stacks → components → providers → core/resources → core/run → core/<product> → engine, editors, transports/contract
+ * Imports point one way. A folder imports only from the lines of LAYERS below its own.
  *
  * A product that opened its own connections, or a plan that could look at a host, could no longer be tested with a
  * host made of a map, and what a reviewer reads would no longer be what is carried out.
  */
-const PRODUCTS = "^core/(zookeeper|clickhouse|pegasus|monitoring)/";
+const LAYERS = [
+  ["cli/"],
+  ["stacks/"],
+  ["components/"],
+  ["providers/"],
+  ["core/resources/"],
+  ["core/migration/"],
+  ["core/consumers/"],
+  ["core/zookeeper/"],
+  ["core/journal/", "core/monitoring/", "core/report/"],
+  ["core/transports/", "core/arguments/"],
+  ["core/engine/", "core/editors/"],
+];
+
+const PRODUCTS = "^core/(zookeeper|consumers|monitoring)/";
 /**
  * Clients of one protocol each, and what a kernel tells: they work through a host that they are handed. Beside them, how
  * people write paths of their own machine.
  */
-const PROTOCOLS = "^core/transports/(fourlw|zkwire|http|sockets|deadline|quote|local-path)";
-
-/** From the top: no layer may import one that stands before it. */
-const LAYERS = [
-  "^(plugin|cli)/",
-  "^stacks/",
-  "^components/",
-  "^providers/",
-  "^core/resources/",
-  "^core/run/",
-];
+const PROTOCOLS = "^core/transports/(http|sockets|deadline|dial-within|quote|local-path)";
 
 module.exports = {
   forbidden: [
@@ -30,55 +33,47 @@ module.exports = {
       from: {},
       to: { circular: true },
     },
-    ...LAYERS.slice(1).map((layer, index) => ({
-      name: `never-upwards-from-${layer
-        .replace(/[^a-z]+/g, " ")
-        .trim()
-        .replaceAll(" ", "-")}`,
-      severity: "error",
-      from: { path: layer },
-      to: { path: ["^index\\.ts$", ...LAYERS.slice(0, index + 1)] },
-    })),
+    ...LAYERS.flatMap((line, at) =>
+      line.map((folder) => ({
+        name: `only-downwards-from-${folder.replaceAll("/", "-").slice(0, -1)}`,
+        severity: "error",
+        from: { path: `^${folder}` },
+        to: {
+          path: [
+            "^index\\.ts$",
+            ...LAYERS.slice(0, at + 1).flatMap((above) =>
+              above.filter((one) => one !== folder).map((one) => `^${one}`),
+            ),
+          ],
+        },
+      })),
+    ),
     {
-      name: "products-know-no-run",
-      comment: "products, journal, engine, editors and transports stand below everything else",
+      name: "no-loose-file-in-core",
       severity: "error",
-      from: { path: "^core/(?!resources/|run/)" },
-      to: { path: ["^index\\.ts$", ...LAYERS] },
+      from: {},
+      to: { path: "^core/[^/]+$" },
     },
     {
-      name: "engine-and-editors-stand-alone",
+      name: "transports-and-arguments-know-only-errors",
       severity: "error",
-      from: { path: "^core/(engine|editors)/" },
-      to: { path: "^(core|lab|bench|scripts|test)/", pathNot: "^core/$1/" },
+      from: { path: "^core/(transports|arguments)/" },
+      to: { path: "^core/(engine|editors)/", pathNot: "^core/engine/errors\\.ts$" },
     },
     {
-      name: "arguments-know-no-product",
-      severity: "error",
-      from: { path: "^core/arguments/" },
-      to: { path: "^core/", pathNot: "^core/(arguments/|engine/errors\\.ts$)" },
-    },
-    {
-      name: "journal-beside-the-products",
+      name: "journal-sees-the-contract",
       severity: "error",
       from: { path: "^core/journal/" },
-      to: { path: "^core/", pathNot: "^core/(journal/|engine/|transports/contract\\.ts$)" },
+      to: { path: "^core/transports/", pathNot: "^core/transports/contract\\.ts$" },
     },
     {
-      name: "zookeeper-knows-no-consumer",
-      comment: "consumers follow an ensemble; an ensemble must not know who they are",
-      severity: "error",
-      from: { path: "^core/(zookeeper|monitoring|transports|journal)/" },
-      to: { path: "^core/(clickhouse/|pegasus/|consumer\\.ts$)" },
-    },
-    {
-      name: "only-run-makes-transports",
+      name: "only-migration-makes-transports",
       comment:
-        "anyone who opens a host also has to close it, and to hold its lock: core/run/session/world.ts does",
+        "anyone who opens a host also has to close it, and to hold its lock: core/migration/session/world.ts does",
       severity: "error",
       from: {
-        path: "^(core|cli|components|plugin|providers|stacks|index)",
-        pathNot: "^core/(run|transports/ssh)/",
+        path: "^(core|cli|components|providers|stacks|index)",
+        pathNot: "^core/(migration|transports/ssh)/",
       },
       // Whether a connection can be right is judged without making one, and a host's key is shown before anybody logs in.
       to: { path: "^core/transports/ssh/", pathNot: "/(login|ways-in|host-key|shown-key)\\.ts$" },
@@ -90,12 +85,6 @@ module.exports = {
       to: { path: "^core/transports/", pathNot: ["^core/transports/contract\\.ts$", PROTOCOLS] },
     },
     {
-      name: "transports-know-no-product",
-      severity: "error",
-      from: { path: "^core/transports/" },
-      to: { path: "^core/", pathNot: "^core/(transports/|engine/errors\\.ts$)" },
-    },
-    {
       name: "plans-are-pure",
       comment: "same facts, same plan: no transport, no clock, nothing of the machine that plans",
       severity: "error",
@@ -103,6 +92,7 @@ module.exports = {
       to: {
         path: [
           "^core/transports/(?!contract\\.ts$)",
+          "^core/zookeeper/client/",
           "^(node:)?(fs|net|http|https|child_process|os|timers|process|perf_hooks)",
           "/(ask|probe|query|wait)\\.ts$",
         ],
@@ -111,14 +101,14 @@ module.exports = {
     {
       name: "only-the-top-knows-pulumi",
       severity: "error",
-      from: { path: "^(core|lab|bench|scripts)/" },
+      from: { path: "^(core|scripts|test/lab|test/bench)/" },
       to: { path: "node_modules/@pulumi/" },
     },
     {
       name: "product-code-imports-what-it-ships-with",
       severity: "error",
       from: {
-        path: "^(core|cli|components|plugin|providers|stacks|index)",
+        path: "^(core|cli|components|providers|stacks|index)",
         // Runs only in a clone. As a dependency, @pulumi/command would make Pulumi fetch its plugin for every user.
         pathNot: "^stacks/install-java\\.ts$",
       },
@@ -132,14 +122,14 @@ module.exports = {
     {
       name: "product-code-stands-without-its-checkout",
       severity: "error",
-      from: { path: "^(core|cli|components|plugin|providers|stacks|index)" },
-      to: { path: "^(lab|bench|chaos|scripts|test)/" },
+      from: { path: "^(core|cli|components|providers|stacks|index)" },
+      to: { path: "^(scripts|test)/" },
     },
     {
       name: "tests-keep-nothing-alive",
       comment: "what only tests reach is deleted, or stands in test/",
       severity: "error",
-      from: { path: "^(index\\.ts|(cli|components|providers|stacks|lab|bench|chaos)/)" },
+      from: { path: "^(index\\.ts|(cli|components|providers|stacks|test/lab|test/bench|test/chaos)/)" },
       to: { path: "^core/", pathNot: "\\.d\\.ts$", reachable: false },
     },
     {

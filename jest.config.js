@@ -7,7 +7,7 @@
  */
 const MINUTE = 60_000;
 
-const ON_LAB = "<rootDir>/test/journeys/harness/environment.ts";
+const ON_LAB = "<rootDir>/test/e2e/harness/environment.ts";
 
 const common = {
   transform: {
@@ -28,13 +28,19 @@ const common = {
 module.exports = {
   // For `npm run coverage`. V8 counts by itself, so the code under test is not changed.
   coverageProvider: "v8",
-  collectCoverageFrom: ["{cli,components,core,plugin,providers,stacks}/**/*.{ts,tsx}"],
+  collectCoverageFrom: ["{cli,components,core,providers,stacks}/**/*.{ts,tsx}"],
   coverageReporters: ["text-summary", "lcov"],
   projects: [
     { name: "unit", limit: MINUTE / 6 },
     { name: "contract", limit: MINUTE },
-    { name: "journeys", limit: 30 * MINUTE, environment: ON_LAB, ignored: ["\\.long\\.test\\.ts$"] },
-    { name: "long", limit: 30 * MINUTE, environment: ON_LAB, matched: "test/journeys/*.long.test.ts" },
+    {
+      name: "journeys",
+      limit: 30 * MINUTE,
+      environment: ON_LAB,
+      matched: "test/e2e/*.test.ts",
+      ignored: ["\\.long\\.test\\.ts$"],
+    },
+    { name: "long", limit: 30 * MINUTE, environment: ON_LAB, matched: "test/e2e/*.long.test.ts" },
   ].map(({ name, limit, environment = "node", matched = `test/${name}/**/*.test.ts`, ignored = [] }) => ({
     ...common,
     displayName: name,

@@ -10,7 +10,7 @@ import { Command } from "commander";
 import { UserError } from "../core/engine/errors";
 import type { PlanReview } from "../core/report/page/plan-page";
 import { planText } from "../core/report/plan-text";
-import { reportsFolder } from "../core/run/reports/report-files";
+import { reportsFolder } from "../core/migration/reports/report-files";
 
 const program = new Command("pulumi-zookeeper");
 program

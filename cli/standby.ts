@@ -5,9 +5,9 @@
 import { spawnSync } from "node:child_process";
 import { UserError } from "../core/engine/errors";
 import { readDesired } from "../core/resources/lifecycle";
-import { migrationSchema } from "../core/run/migration/schema";
-import { standBy } from "../core/run/migration/standby";
-import { callerOf, timeOfDay } from "../core/run/session/progress";
+import { migrationSchema } from "../core/migration/schema";
+import { standBy } from "../core/migration/standby";
+import { callerOf, timeOfDay } from "../core/migration/session/progress";
 
 interface Resource {
   readonly type: string;

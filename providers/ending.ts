@@ -6,8 +6,8 @@
  * overwrite the line. If the Pulumi CLI was killed, it prints nothing more, and we write to the terminal.
  */
 import { appendFileSync } from "node:fs";
-import { isBusy } from "../core/run/session/session";
-import { sayStanding, WRITES_GO_ON } from "../core/run/session/standing";
+import { isBusy } from "../core/migration/session/session";
+import { sayStanding, WRITES_GO_ON } from "../core/migration/session/standing";
 import type { EngineLog } from "./engine-log";
 
 /** The engine kills this process after five seconds. */

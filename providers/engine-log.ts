@@ -1,6 +1,6 @@
 /** Shows lines of progress in the resource's own row of Pulumi's display. */
 import * as grpc from "@grpc/grpc-js";
-import type { Line } from "../core/run/session/progress";
+import type { Line } from "../core/migration/session/progress";
 
 interface EngineClient {
   log(request: unknown, callback: (error: Error | null) => void): void;

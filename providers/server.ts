@@ -7,7 +7,7 @@ import type { Lifecycle } from "../core/resources/lifecycle";
 import * as migrations from "../core/resources/migration";
 import * as monitorings from "../core/resources/monitoring";
 import * as repointings from "../core/resources/repoint";
-import { setProgressSink } from "../core/run/session/progress";
+import { setProgressSink } from "../core/migration/session/progress";
 import { endWithEngineTold, endWithTerminalTold } from "./ending";
 import { endWithEngine } from "./engine-gone";
 import { engineAddress, engineLog } from "./engine-log";

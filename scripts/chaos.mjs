@@ -1,6 +1,6 @@
 /**
- * `npm run chaos -- …`: makes sure that the lab's parts are there, then hands over to chaos/main.ts, or for
- * `npm run chaos -- mutants` to chaos/mutants.ts.
+ * `npm run chaos -- …`: makes sure that the lab's parts are there, then hands over to test/chaos/main.ts, or for
+ * `npm run chaos -- mutants` to test/chaos/mutants.ts.
  */
 import { spawn } from "node:child_process";
 import { join } from "node:path";
@@ -12,7 +12,7 @@ await asProgram(async () => {
   await setUpLabOnly();
   const [first, ...rest] = process.argv.slice(2);
   const [program, args] = first === "mutants" ? ["mutants.ts", rest] : ["main.ts", process.argv.slice(2)];
-  const argv = ["--import", "tsx", join(CHECKOUT, "chaos", program), ...args];
+  const argv = ["--import", "tsx", join(CHECKOUT, "test/chaos", program), ...args];
   const child = spawn(process.execPath, argv, {
     cwd: CHECKOUT,
     env: { ...process.env, ...disksInMemory() },

@@ -1,6 +1,6 @@
 /**
- * `npm run demo [-- --keep]`: sets up what the demo needs, builds the program, and runs lab/demo.ts. `npm run pictures`
- * runs lab/pictures.ts instead.
+ * `npm run demo [-- --keep]`: sets up what the demo needs, builds the program, and runs test/lab/demo.ts. `npm run pictures`
+ * runs test/lab/pictures.ts instead.
  *
  * In a fresh clone, you need no other command. A second run says what it reuses.
  */
@@ -26,7 +26,7 @@ await asProgram(async () => {
   const env = withPulumi();
   const build = spawnSync(process.execPath, [join(CHECKOUT, "scripts/build.mjs")], { stdio: "inherit", env });
   if (build.status !== 0) throw new SetupStop("the build failed; see above.");
-  const demo = ["--import", "tsx", join(CHECKOUT, "lab", program), ...args];
+  const demo = ["--import", "tsx", join(CHECKOUT, "test/lab", program), ...args];
   const child = spawn(process.execPath, demo, { cwd: CHECKOUT, stdio: "inherit", env });
   process.exitCode = await new Promise((resolve) => child.on("close", (code) => resolve(code ?? 1)));
 });

@@ -1,11 +1,11 @@
-/** The end-to-end test files in test/journeys/, by name, and how many labs this machine can hold. */
+/** The end-to-end test files in test/e2e/, by name, and how many labs this machine can hold. */
 import { readdirSync, readFileSync } from "node:fs";
 import { availableParallelism, totalmem } from "node:os";
 import { basename, join } from "node:path";
 import { CHECKOUT } from "./setup/paths.mjs";
 import { SetupStop } from "./setup/steps.mjs";
 
-const FOLDER = "test/journeys";
+const FOLDER = "test/e2e";
 /** Memory of one lab with its Pulumi CLI, and room to spare. */
 const LAB_BYTES = 4 * 2 ** 30;
 
@@ -42,7 +42,7 @@ export function labNumbers() {
   return Array.from({ length: Math.max(1, count) }, (_, index) => first + index);
 }
 
-/** Puts the labs' disks in memory if there is enough for three labs. See lab/ground.ts. */
+/** Puts the labs' disks in memory if there is enough for three labs. See test/lab/ground.ts. */
 export function disksInMemory() {
   return totalmem() > 3 * LAB_BYTES ? { PULUMI_ZOOKEEPER_LAB_IN_MEMORY: "1" } : {};
 }

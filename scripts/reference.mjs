@@ -1,4 +1,4 @@
-/** `npm run reference`: generates files from the schemas of the arguments. See reference/generate.ts. */
+/** `npm run reference`: generates files from the schemas of the arguments. See scripts/reference/generate.ts. */
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { CHECKOUT } from "./setup/paths.mjs";
@@ -7,7 +7,7 @@ import { asProgram, setUp } from "./setup.mjs";
 await asProgram(async () => {
   await setUp("unit");
   const tsx = join(CHECKOUT, "node_modules/tsx/dist/cli.mjs");
-  const { status } = spawnSync(process.execPath, [tsx, join(CHECKOUT, "reference/main.ts")], {
+  const { status } = spawnSync(process.execPath, [tsx, join(CHECKOUT, "scripts/reference/main.ts")], {
     stdio: "inherit",
   });
   process.exitCode = status ?? 1;

@@ -50,7 +50,7 @@ async function together(parts) {
   if (failed.length > 0) throw failed[0].reason;
 }
 
-/** lab/layout.ts reads it as soon as it is loaded, too early for a message without a stack. */
+/** test/lab/layout.ts reads it as soon as it is loaded, too early for a message without a stack. */
 function refuseWrongLabNumber() {
   const number = process.env.PULUMI_ZOOKEEPER_LAB ?? "0";
   if (/^\d$/.test(number)) return;

@@ -4,7 +4,7 @@ const { readFileSync, readdirSync } = require("node:fs");
 const { join } = require("node:path");
 
 const root = join(__dirname, "..");
-const compiled = ["cli", "components", "core", "plugin", "providers", "stacks"];
+const compiled = ["cli", "components", "core", "providers", "stacks"];
 
 /** @returns {string} hex SHA-256 over names and contents of the compiled sources */
 exports.hashSources = function hashSources() {

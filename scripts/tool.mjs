@@ -9,20 +9,7 @@ import { CHECKOUT } from "./setup/paths.mjs";
 import { asProgram, setUp } from "./setup.mjs";
 import { SetupStop } from "./setup/steps.mjs";
 
-const SOURCES = [
-  "index.ts",
-  "components",
-  "providers",
-  "plugin",
-  "cli",
-  "reference",
-  "stacks",
-  "core",
-  "lab",
-  "bench",
-  "chaos",
-  "test",
-];
+const SOURCES = ["index.ts", "components", "providers", "cli", "scripts/reference", "stacks", "core", "test"];
 
 const TOOLS = {
   types: ["typescript-native/bin/tsc", "--noEmit"],

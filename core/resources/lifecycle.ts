@@ -10,8 +10,8 @@ import type { Complaint } from "../engine/errors";
 import { UserError, sayComplaint } from "../engine/errors";
 import { fingerprint } from "../engine/plan-text";
 import { readArguments, readStored } from "../arguments/read";
-import { callerOf } from "../run/session/progress";
-import { sayStanding } from "../run/session/standing";
+import { callerOf } from "../migration/session/progress";
+import { sayStanding } from "../migration/session/standing";
 
 export type Properties = Readonly<Record<string, unknown>>;
 

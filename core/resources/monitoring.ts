@@ -1,9 +1,9 @@
 /** Pulumi's calls for a `ZooKeeperMonitoring`. The work is done in `run/monitoring.ts`. */
 import { isDeepStrictEqual } from "node:util";
 import { Refusal } from "../engine/errors";
-import { monitoringSchema } from "../run/monitoring-desired";
-import type { Caller } from "../run/session/progress";
-import { callerOf } from "../run/session/progress";
+import { monitoringSchema } from "./monitoring-desired";
+import type { Caller } from "../migration/session/progress";
+import { callerOf } from "../migration/session/progress";
 import type { Lifecycle, Properties } from "./lifecycle";
 import {
   accepted,
@@ -18,7 +18,7 @@ import {
 } from "./lifecycle";
 
 /** Grafana's library is a fifth of all files of a provider, and most programs have no monitoring. */
-const run = () => import("../run/monitoring");
+const run = () => import("./deliver-monitoring");
 
 export const monitoring: Lifecycle = {
   async check(_olds, news) {

@@ -2,16 +2,16 @@
 import { isDeepStrictEqual } from "node:util";
 import { Refusal, UserError } from "../engine/errors";
 import { readArguments } from "../arguments/read";
-import { complainNames, complainUnknown } from "../run/consumers/complain-consumers";
-import type { RepointDesired } from "../run/migration/desired";
-import { migrationId } from "../run/migration/desired";
-import { repointSchema } from "../run/migration/schema";
-import { repointOrRollBack } from "../run/migration/migration";
-import { callerOf } from "../run/session/progress";
-import { logged } from "../run/reports/progress-log";
-import { reported } from "../run/reports/report";
+import { complainNames, complainUnknown } from "../migration/repoint/complain-consumers";
+import type { RepointDesired } from "../migration/desired";
+import { migrationId } from "../migration/desired";
+import { repointSchema } from "../migration/schema";
+import { repointOrRollBack } from "../migration/migration";
+import { callerOf } from "../migration/session/progress";
+import { logged } from "../migration/reports/progress-log";
+import { reported } from "../migration/reports/report";
 import { sayFacts } from "../report/plan-text";
-import { reviewRepoint, standingOf } from "../run/consumers/repoint";
+import { reviewRepoint, standingOf } from "../migration/repoint/repoint";
 import type { Lifecycle, Properties } from "./lifecycle";
 import {
   accepted,

@@ -1,7 +1,7 @@
 /**
  * What can be done on a host: run programs, read and write files, open connections.
  *
- * The code for the products (`core/zookeeper`, `core/clickhouse`, `core/pegasus`) uses hosts only through these types.
+ * The code for the products (`core/zookeeper`, `core/consumers/clickhouse`, `core/consumers/pegasus`) uses hosts only through these types.
  * So tests can replace a host by a map of files. Quoting, time limits, sudo and host keys are handled in one place
  * (`ssh/`).
  */

@@ -3,8 +3,8 @@ import { setTimeout as pause } from "node:timers/promises";
 import { HostUnreachable, ifReachable } from "../engine/errors";
 import type { Dialler, Endpoint, HostAccess, World } from "../transports/contract";
 import { DialFailed } from "../transports/contract";
-import type { Answer, AskOptions, Mntr, Mode, Word } from "../transports/fourlw";
-import { ask, parseMntr, parseSrvr } from "../transports/fourlw";
+import type { Answer, AskOptions, Mntr, Mode, Word } from "./client/fourlw";
+import { ask, parseMntr, parseSrvr } from "./client/fourlw";
 import { isListening } from "../transports/sockets";
 import { endpointsOf, type Ensemble } from "./side";
 

@@ -13,8 +13,8 @@ import { sayList } from "../arguments/describe";
 import { hostsSchema, namesOf } from "../arguments/hosts";
 import { isNewInput } from "../arguments/read";
 import type { Hosts } from "../transports/contract";
-import type { FolderArgument } from "./ensemble/own-folders";
-import { FOLDER_ARGUMENTS, isIn, isSystemFolder } from "./ensemble/own-folders";
+import type { FolderArgument } from "./install/own-folders";
+import { FOLDER_ARGUMENTS, isIn, isSystemFolder } from "./install/own-folders";
 import { argumentOf } from "./zoo-cfg-keys";
 
 /**

@@ -11,7 +11,7 @@
 import { UserError } from "../engine/errors";
 import { orNotYet, waitFor } from "../engine/wait";
 import type { Endpoint } from "../transports/contract";
-import { Code, ConnectionLost, connectZooKeeper, KeeperError } from "../transports/zkwire";
+import { Code, ConnectionLost, connectZooKeeper, KeeperError } from "./client/zkwire";
 import { askPatiently, sayAnswer } from "./ask";
 
 const PROBE = "/zookeeper/pulumi-zookeeper-probe";

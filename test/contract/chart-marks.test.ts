@@ -5,7 +5,7 @@
 import { once } from "node:events";
 import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
-import { markCharts, marksOf } from "../../core/run/reports/chart-marks";
+import { markCharts, marksOf } from "../../core/migration/reports/chart-marks";
 import { forward, repointed } from "../unit/report/sample";
 
 interface Kept {

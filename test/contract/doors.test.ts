@@ -13,8 +13,8 @@ import * as messages from "@pulumi/pulumi/proto/provider_pb";
 import { Status } from "@pulumi/pulumi/proto/status_pb";
 import { Empty } from "google-protobuf/google/protobuf/empty_pb";
 import { Struct } from "google-protobuf/google/protobuf/struct_pb";
-import { checkout } from "../../lab/layout";
-import { must } from "../../lab/shell";
+import { checkout } from "../lab/layout";
+import { must } from "../lab/shell";
 import { ensembleInput } from "../unit/zookeeper/samples";
 
 type Properties = Readonly<Record<string, unknown>>;
@@ -30,7 +30,7 @@ const doors = {
     secret: (value: unknown) => value,
   },
   plugin: {
-    program: "dist/plugin/main.js",
+    program: "dist/cli/plugin/main.js",
     secret: (value: unknown) => ({ [runtime.specialSigKey]: runtime.specialSecretSig, value }),
   },
 } as const;

@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import ts from "typescript";
 import * as api from "../../components";
-import { checkout } from "../../lab/layout";
+import { checkout } from "../lab/layout";
 
 const entry = join(checkout(), "components/index.ts");
 const options: ts.CompilerOptions = {

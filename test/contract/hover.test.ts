@@ -1,9 +1,9 @@
 /** An editor shows the text of every argument, at every depth. The types that wrap the arguments keep all of it. */
 import { join } from "node:path";
 import ts from "typescript";
-import type { Field, Shape } from "../../reference/model";
-import { Model } from "../../reference/model";
-import { sayField } from "../../reference/say";
+import type { Field, Shape } from "../../scripts/reference/model";
+import { Model } from "../../scripts/reference/model";
+import { sayField } from "../../scripts/reference/say";
 
 const model = new Model();
 const entry = join(__dirname, "../../components/index.ts");

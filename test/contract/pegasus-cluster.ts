@@ -18,9 +18,9 @@ import { request } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import type { HttpReply } from "../../core/pegasus/read/http";
-import type { ShellRun } from "../../core/pegasus/read/shell";
-import { BUNDLE, bundlePegasus } from "../../lab/pegasus/bundle";
+import type { HttpReply } from "../../core/consumers/pegasus/read/http";
+import type { ShellRun } from "../../core/consumers/pegasus/read/shell";
+import { BUNDLE, bundlePegasus } from "../lab/pegasus/bundle";
 import { freePort } from "./free-port";
 
 export interface StandIn {

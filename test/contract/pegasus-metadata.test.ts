@@ -3,13 +3,13 @@
  * (recorded/recover_loses_envs.txt), and the steps bring it back. The other tests write znodes as Pegasus's sources do.
  */
 import type { JsonObject } from "../../core/engine/step";
-import { pegasus } from "../../core/pegasus/consumer";
-import { observeMetadata, RECOVERING } from "../../core/pegasus/metadata";
-import { readApps } from "../../core/pegasus/read/apps";
-import { getAppEnvs } from "../../core/pegasus/read/envs";
-import { findUnhealthy } from "../../core/pegasus/read/judge";
-import { saveSettings } from "../../core/pegasus/table-settings";
-import { callLeader } from "../../lab/pegasus/server/protocol";
+import { pegasus } from "../../core/consumers/pegasus/consumer";
+import { observeMetadata, RECOVERING } from "../../core/consumers/pegasus/metadata";
+import { readApps } from "../../core/consumers/pegasus/read/apps";
+import { getAppEnvs } from "../../core/consumers/pegasus/read/envs";
+import { findUnhealthy } from "../../core/consumers/pegasus/read/judge";
+import { saveSettings } from "../../core/consumers/pegasus/table-settings";
+import { callLeader } from "../lab/pegasus/server/protocol";
 import { recordedText } from "../unit/pegasus/recorded";
 import { contextOf, World } from "../unit/world";
 import { PegasusCluster, until, type StandIn } from "./pegasus-cluster";

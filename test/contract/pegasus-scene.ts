@@ -2,12 +2,12 @@
  * The scene of the stand-in's tests: a real ZooKeeper, two metas, three replica servers, and three healthy
  * tables, named as in the recordings (`stat`, `temp`, `t1`).
  */
-import { type App, readApps } from "../../core/pegasus/read/apps";
-import { readHttp } from "../../core/pegasus/read/http";
-import { findUnhealthy } from "../../core/pegasus/read/judge";
-import { type ReplicaServer, readNodes } from "../../core/pegasus/read/nodes";
-import { readShell, type Reader } from "../../core/pegasus/read/shell";
-import { MetaSession } from "../../lab/pegasus/meta/zookeeper";
+import { type App, readApps } from "../../core/consumers/pegasus/read/apps";
+import { readHttp } from "../../core/consumers/pegasus/read/http";
+import { findUnhealthy } from "../../core/consumers/pegasus/read/judge";
+import { type ReplicaServer, readNodes } from "../../core/consumers/pegasus/read/nodes";
+import { readShell, type Reader } from "../../core/consumers/pegasus/read/shell";
+import { MetaSession } from "../lab/pegasus/meta/zookeeper";
 import { PegasusCluster, type StandIn, get, until } from "./pegasus-cluster";
 import { startZooKeeper } from "./zookeeper";
 

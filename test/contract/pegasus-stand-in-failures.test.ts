@@ -6,12 +6,12 @@
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { readApp } from "../unit/pegasus/read-app";
-import { readConfigOption, readHttp } from "../../core/pegasus/read/http";
-import { findUnhealthy, judgeRecovery } from "../../core/pegasus/read/judge";
-import { readGetMetaLevel, readSetMetaLevel } from "../../core/pegasus/read/meta-level";
-import { readRecover } from "../../core/pegasus/read/recover";
-import { readShell } from "../../core/pegasus/read/shell";
-import type { MetaSession } from "../../lab/pegasus/meta/zookeeper";
+import { readConfigOption, readHttp } from "../../core/consumers/pegasus/read/http";
+import { findUnhealthy, judgeRecovery } from "../../core/consumers/pegasus/read/judge";
+import { readGetMetaLevel, readSetMetaLevel } from "../../core/consumers/pegasus/read/meta-level";
+import { readRecover } from "../../core/consumers/pegasus/read/recover";
+import { readShell } from "../../core/consumers/pegasus/read/shell";
+import type { MetaSession } from "../lab/pegasus/meta/zookeeper";
 import { PegasusCluster, type StandIn, get, until } from "./pegasus-cluster";
 import { type Scene, answerOf, appsByHttp, healthy, leads, nodesByHttp, openScene } from "./pegasus-scene";
 

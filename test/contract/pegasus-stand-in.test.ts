@@ -5,8 +5,8 @@
  * The shape is the lines, tables, columns, keys and status. Addresses, times, counts and versions are masked, and the
  * space between columns is reduced. For the failures, see pegasus-stand-in-failures.test.ts.
  */
-import { readClusterInfo } from "../../core/pegasus/read/cluster-info";
-import { readShell } from "../../core/pegasus/read/shell";
+import { readClusterInfo } from "../../core/consumers/pegasus/read/cluster-info";
+import { readShell } from "../../core/consumers/pegasus/read/shell";
 import { recordedReply, recordedRun, recordedText } from "../unit/pegasus/recorded";
 import { PegasusCluster, get, until } from "./pegasus-cluster";
 import { type Scene, openScene } from "./pegasus-scene";

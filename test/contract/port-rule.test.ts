@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { RESERVED_ADDRESS } from "../../core/zookeeper/ask";
 import { close, complainFirewalls, isPortClosed, letIn } from "../../core/zookeeper/live/port-rule";
-import { findAssets } from "../../lab/assets";
+import { findAssets } from "../lab/assets";
 import { FakeHost } from "../unit/world";
 
 const FIREWALL = join(findAssets().labPackages, "firewall/usr");

@@ -5,9 +5,9 @@
  */
 import { join } from "node:path";
 import type { Endpoint, HostAccess } from "../../core/transports/contract";
-import { connectZooKeeper } from "../../core/transports/zkwire";
+import { connectZooKeeper } from "../../core/zookeeper/client/zkwire";
 import { probeWrite } from "../../core/zookeeper/probe";
-import { makeAssets } from "../../lab/assets";
+import { makeAssets } from "../lab/assets";
 import { loopback, startZooKeeper } from "./zookeeper";
 import { Ensemble } from "./zookeeper-ensemble";
 

@@ -1,6 +1,6 @@
 /** A real server loses the log in which staging ended. The test stages again, as the same command does. */
 import { cpSync, rmSync } from "node:fs";
-import { connectZooKeeper } from "../../core/transports/zkwire";
+import { connectZooKeeper } from "../../core/zookeeper/client/zkwire";
 import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/side";
 import { bringTail } from "../../core/zookeeper/snapshot/bring-tail";
 import { copySet, type CopiedSet } from "../../core/zookeeper/snapshot/copy-set";

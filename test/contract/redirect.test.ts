@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { createInterface, type Interface } from "node:readline";
 import { endRedirect, redirect, redirectStep, sentElsewhere } from "../../core/zookeeper/live/redirect";
 import type { Side } from "../../core/zookeeper/side";
-import { findAssets } from "../../lab/assets";
+import { findAssets } from "../lab/assets";
 import { shellHost } from "../unit/shell";
 import { contextOf, World } from "../unit/world";
 

@@ -1,7 +1,7 @@
 /** The problems that a preview finds by trying things out on a host, with a real sshd. */
 import { chmodSync, mkdirSync, writeFileSync } from "node:fs";
-import { migrationSchema } from "../../core/run/migration/schema";
-import { rehearse } from "../../core/run/migration/checks/rehearse";
+import { migrationSchema } from "../../core/migration/schema";
+import { rehearse } from "../../core/migration/preflight/rehearse";
 import type { HostAccess } from "../../core/transports/contract";
 import { ensembleInput, existing } from "../unit/zookeeper/samples";
 import { World } from "../unit/world";

@@ -12,7 +12,7 @@ import { reportOf } from "../../core/report/model";
 import { planPage } from "../../core/report/page/plan-page";
 import { reportPage } from "../../core/report/page/report-page";
 import { context, forward, refusal, repointed, review, takenBack } from "../unit/report/sample";
-import { openBrowser } from "../../lab/browser";
+import { openBrowser } from "../lab/browser";
 
 // A browser starts slowly on a busy machine.
 jest.setTimeout(60_000);

@@ -4,7 +4,7 @@ import { existsSync } from "node:fs";
 import type { RunResult } from "../../core/transports/contract";
 import { runLocally } from "../../core/transports/local";
 import { READS_COMMAND, userCommand } from "../../core/transports/user-command";
-import { commandLineOf, everyPid } from "../../lab/processes";
+import { commandLineOf, everyPid } from "../lab/processes";
 import { sshScene } from "./ssh-scene";
 
 const scene = sshScene();

@@ -6,7 +6,7 @@ import { existsSync, readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { CommandFailed } from "../../core/engine/errors";
 import type { HostAccess, TurnOptions } from "../../core/transports/contract";
 import { StillRunning } from "../../core/transports/ssh/turn";
-import { until } from "../../lab/wait";
+import { until } from "../lab/wait";
 import { rejection } from "./rejection";
 import { sshScene } from "./ssh-scene";
 

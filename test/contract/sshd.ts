@@ -11,7 +11,7 @@ import { chmodSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, w
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Connection } from "../../core/transports/contract";
-import { findAssets } from "../../lab/assets";
+import { findAssets } from "../lab/assets";
 import { freePort } from "./free-port";
 
 export interface Sshd {

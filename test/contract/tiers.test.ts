@@ -3,8 +3,8 @@ import { readdirSync, readFileSync, rmSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import { checkout } from "../../lab/layout";
-import { capture } from "../../lab/shell";
+import { checkout } from "../lab/layout";
+import { capture } from "../lab/shell";
 
 const folders: string[] = [];
 afterAll(() => folders.forEach((folder) => rmSync(folder, { recursive: true, force: true })));
@@ -19,7 +19,7 @@ test("each tier includes the one before, and the release tier has every end-to-e
     test,
     ci,
   ]);
-  const files = readdirSync(join(checkout(), "test/journeys")).flatMap(
+  const files = readdirSync(join(checkout(), "test/e2e")).flatMap(
     (file) => /^[^.]+(?=.*\.test\.ts$)/.exec(file) ?? [],
   );
   expect(release.flatMap((command) => /(?<=test:journeys -- ).*/.exec(command) ?? []).sort()).toEqual(

@@ -5,8 +5,8 @@ import { join } from "node:path";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { Refusal } from "../../core/engine/errors";
 import { compareTrees, dumpTree, endpointOn, loadTree, removeTree } from "../../core/zookeeper/tree";
-import { connectZooKeeper, type MultiOp, type ZooKeeperClient } from "../../core/transports/zkwire";
-import { capture } from "../../lab/shell";
+import { connectZooKeeper, type MultiOp, type ZooKeeperClient } from "../../core/zookeeper/client/zkwire";
+import { capture } from "../lab/shell";
 import { loopback, startZooKeeper, type ZooKeeper } from "./zookeeper";
 
 jest.setTimeout(60_000);

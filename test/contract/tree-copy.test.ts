@@ -10,7 +10,12 @@ import {
 import type { CopyOptions } from "../../core/zookeeper/tree/options";
 import { Refusal } from "../../core/engine/errors";
 import { DialFailed } from "../../core/transports/contract";
-import { OPEN_ACL, connectZooKeeper, type MultiOp, type ZooKeeperClient } from "../../core/transports/zkwire";
+import {
+  OPEN_ACL,
+  connectZooKeeper,
+  type MultiOp,
+  type ZooKeeperClient,
+} from "../../core/zookeeper/client/zkwire";
 import { loopback, startZooKeeper, type ZooKeeper } from "./zookeeper";
 
 const OWNER = "owner:secret";

@@ -1,6 +1,12 @@
 /** Every request of the ZooKeeper wire client, against real 3.4.14 and 3.7.1 servers. */
-import { Code, KeeperError, OPEN_ACL, connectZooKeeper, type MultiOp } from "../../core/transports/zkwire";
-import { MultiFailed } from "../../core/transports/zkwire/errors";
+import {
+  Code,
+  KeeperError,
+  OPEN_ACL,
+  connectZooKeeper,
+  type MultiOp,
+} from "../../core/zookeeper/client/zkwire";
+import { MultiFailed } from "../../core/zookeeper/client/zkwire/errors";
 import { rejection } from "./rejection";
 import { zkwireScene } from "./zkwire-scene";
 import { loopback, startZooKeeper } from "./zookeeper";

@@ -1,5 +1,9 @@
 /** A real ZooKeeper server for one group of tests, and its clients. They are closed after the group's last test. */
-import { connectZooKeeper, type ConnectOptions, type ZooKeeperClient } from "../../core/transports/zkwire";
+import {
+  connectZooKeeper,
+  type ConnectOptions,
+  type ZooKeeperClient,
+} from "../../core/zookeeper/client/zkwire";
 import { loopback, startZooKeeper, type Version, type ZooKeeper } from "./zookeeper";
 
 export interface ZkwireScene {

@@ -10,8 +10,8 @@ import {
   RequestTooLarge,
   connectZooKeeper,
   type ZooKeeperClient,
-} from "../../core/transports/zkwire";
-import { RequestTimedOut, SessionExpired } from "../../core/transports/zkwire/errors";
+} from "../../core/zookeeper/client/zkwire";
+import { RequestTimedOut, SessionExpired } from "../../core/zookeeper/client/zkwire/errors";
 import { rejection } from "./rejection";
 import { startSshd } from "./sshd";
 import { zkwireScene } from "./zkwire-scene";

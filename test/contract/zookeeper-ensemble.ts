@@ -15,7 +15,7 @@ import { handOver } from "../../core/zookeeper/snapshot/hand-over";
 import { foldOffline } from "../../core/zookeeper/snapshot/offline-start";
 import { leaderOf, type LiveEnsemble, type LiveServer } from "../../core/zookeeper/live/ensemble";
 import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/side";
-import { until } from "../../lab/wait";
+import { until } from "../lab/wait";
 import { freePort } from "./free-port";
 import { releaseOf } from "./zookeeper";
 

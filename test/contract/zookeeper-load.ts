@@ -4,8 +4,13 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import type { Dialler } from "../../core/transports/contract";
-import { connectZooKeeper, KeeperError, OPEN_ACL, type ZooKeeperClient } from "../../core/transports/zkwire";
-import { SessionExpired } from "../../core/transports/zkwire/errors";
+import {
+  connectZooKeeper,
+  KeeperError,
+  OPEN_ACL,
+  type ZooKeeperClient,
+} from "../../core/zookeeper/client/zkwire";
+import { SessionExpired } from "../../core/zookeeper/client/zkwire/errors";
 
 const SESSION = { sessionTimeoutMs: 20_000, requestTimeoutMs: 5_000 };
 

@@ -19,8 +19,8 @@ import { basename, join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Dialler } from "../../core/transports/contract";
 import { directlyTo } from "../../core/transports/direct";
-import { findAssets } from "../../lab/assets";
-import { until } from "../../lab/wait";
+import { findAssets } from "../lab/assets";
+import { until } from "../lab/wait";
 import { freePort } from "./free-port";
 
 export type Version = "3.4.14" | "3.7.1";

@@ -1,5 +1,5 @@
 /** The user's own commands, and those that undo them. Each one runs by itself. */
-import { commandSteps, userCommand } from "../../core/command-step";
+import { commandSteps, userCommand } from "../../core/consumers/steps/command";
 import { CommandFailed, HostUnreachable, UnknownHost } from "../../core/engine/errors";
 import type { UserCommand } from "../../core/transports/contract";
 import { contextOf, World } from "./world";

@@ -1,8 +1,8 @@
 /** The types of the arguments as the user writes them, before the schemas convert them. */
 import type { z } from "zod";
-import type { consumerSchema } from "../../core/run/consumers/consumer-kinds";
-import type { migrationSchema, repointSchema } from "../../core/run/migration/schema";
-import type { monitoringSchema } from "../../core/run/monitoring-desired";
+import type { consumerSchema } from "../../core/consumers/drivers";
+import type { migrationSchema, repointSchema } from "../../core/migration/schema";
+import type { monitoringSchema } from "../../core/resources/monitoring-desired";
 import type { ensembleSchema, existingEnsembleSchema } from "../../core/zookeeper/desired";
 
 export type EnsembleInput = z.input<typeof ensembleSchema>;

@@ -7,7 +7,7 @@
  * strong as the server's own check: they find accidents, not forgeries.
  */
 import { crc32 } from "node:zlib";
-import { JuteReader } from "../../transports/zkwire/jute";
+import { JuteReader } from "../client/zkwire/jute";
 import { contentCrc, copyDigestStat, DIGEST_STAT_BYTES, isZooKeepersOwn, OPEN_ACL } from "./digest-parts";
 import type { SnapshotVisitor } from "./snapshot";
 import { Sum64 } from "./sum64";

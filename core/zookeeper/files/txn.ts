@@ -12,7 +12,7 @@
  * (`zookeeper.jute`, `SerializeUtils`.) 3.6 and later append a digest, which we do not need. If one part of a multi
  * failed, the multi holds only errors and changes nothing (`DataTree.processTxn`).
  */
-import { JuteReader } from "../../transports/zkwire/jute";
+import { JuteReader } from "../client/zkwire/jute";
 import { BrokenFile } from "./broken-file";
 import { TXN_HEADER_BYTES } from "./log-end";
 import { OpCode, txnName } from "./txn-types";

@@ -1,7 +1,7 @@
 /** Closes a server's client port in its host's firewall. Clients are refused, or they wait. */
 import { HostUnreachable, UserError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { defineStep } from "../../step-kind";
+import { defineStep } from "../define-step";
 import { isMarkedClosed, markClosed, unmarkClosed } from "../keep-down";
 import { observeStopped } from "../service/stopped";
 import type { Server, Side } from "../side";

@@ -5,7 +5,7 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { Refusal } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { defineStep } from "../../step-kind";
+import { defineStep } from "../define-step";
 import { isQuorumDown } from "../service/quorum";
 import type { Side } from "../side";
 import { targetsOf, type MoveDesired, type MoveFacts } from "../snapshot/move";

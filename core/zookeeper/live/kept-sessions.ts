@@ -10,9 +10,9 @@
  */
 import { ifReachable } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { defineStep, onceDone, type Work } from "../../step-kind";
+import { defineStep, onceDone, type Work } from "../define-step";
 import type { World } from "../../transports/contract";
-import { ask, parseCons } from "../../transports/fourlw";
+import { ask, parseCons } from "../client/fourlw";
 import { endpointsOf, type Ensemble } from "../side";
 import type { MoveDesired, MoveFacts } from "../snapshot/move";
 

@@ -12,7 +12,7 @@
 import type { Duplex } from "node:stream";
 import { Refusal } from "../../engine/errors";
 import type { Endpoint } from "../../transports/contract";
-import { JuteWriter } from "../../transports/zkwire/jute";
+import { JuteWriter } from "../client/zkwire/jute";
 import { showZxid } from "../files/file-name";
 import { JuteStream } from "../files/jute-stream";
 import { counterOf, zxidOrder } from "../files/zxid-order";

@@ -1,7 +1,7 @@
 /** Opens a client port that `close-port.ts` has closed. */
 import { ifReachable } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { defineStep } from "../../step-kind";
+import { defineStep } from "../define-step";
 import { noLogIn, startsOnlyWhileClosed, unmarkClosed } from "../keep-down";
 import type { Server, Side } from "../side";
 import type { MoveDesired } from "../snapshot/move";

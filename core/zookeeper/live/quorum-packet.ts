@@ -3,7 +3,7 @@
  *
  *     packet = int type · long zxid · buffer data · int n, n × {ustring scheme, ustring id}      (n −1: null)
  */
-import { JuteWriter } from "../../transports/zkwire/jute";
+import { JuteWriter } from "../client/zkwire/jute";
 import type { JuteStream } from "../files/jute-stream";
 
 export const PacketType = {

@@ -11,7 +11,7 @@
 import { isIPv4 } from "node:net";
 import type { Step } from "../../engine/step";
 import { UserError } from "../../engine/errors";
-import { defineStep, onceDone } from "../../step-kind";
+import { defineStep, onceDone } from "../define-step";
 import type { HostAccess } from "../../transports/contract";
 import { connectionsOf } from "../../transports/sockets";
 import { readOwnAddresses, resolveServers } from "../named-servers";

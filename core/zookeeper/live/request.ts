@@ -9,7 +9,7 @@
  * Sequential znodes already have their final names, so they are created by these names. A transaction has the version
  * after the change, and the request asks for the one before it. So it fails at once if the tree is not the same. Pure.
  */
-import { JuteReader, JuteWriter } from "../../transports/zkwire/jute";
+import { JuteReader, JuteWriter } from "../client/zkwire/jute";
 import { partsOf, readBody, skipAcls, type Txn } from "../files/txn";
 import { OpCode, txnName } from "../files/txn-types";
 import { unframed } from "./quorum-packet";

@@ -11,7 +11,7 @@
  * 2. We take over every session. Then requests that arrive later from the lost connection fail.
  * 3. We send a milestone. It is a barrier too, and says how far we are (`mark.ts`).
  */
-import { JuteWriter } from "../../transports/zkwire/jute";
+import { JuteWriter } from "../client/zkwire/jute";
 import type { Txn } from "../files/txn";
 import { endOfSession, txnOf } from "../files/txn";
 import { OpCode } from "../files/txn-types";

@@ -7,7 +7,7 @@
  */
 import { Refusal } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { defineStep, onceDone } from "../../step-kind";
+import { defineStep, onceDone } from "../define-step";
 import { highestZxid } from "../ask";
 import { reachesServer } from "../files/choose-set";
 import { stopId } from "../service/stop";

@@ -4,7 +4,7 @@
  */
 import { ifReachable } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { defineStep, onceDone } from "../../step-kind";
+import { defineStep, onceDone } from "../define-step";
 import type { Server, Side } from "../side";
 import { endConnections } from "./port-rule";
 

@@ -5,7 +5,7 @@
  * parent's count of children, from which sequence numbers are made. Their zxids and times differ. So does the digest
  * that 3.6 and later append.
  */
-import type { JuteReader } from "../../transports/zkwire/jute";
+import type { JuteReader } from "../client/zkwire/jute";
 import { inOlderTerms } from "../files/older-txn";
 import { partsOf, readBody, skipAcls, txnOf, type Txn } from "../files/txn";
 import { OpCode, UNKNOWN_TO_34 } from "../files/txn-types";

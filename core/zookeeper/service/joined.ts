@@ -2,9 +2,9 @@
 import { UserError } from "../../engine/errors";
 import type { Finding, Step } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
-import { defineStep } from "../../step-kind";
+import { defineStep } from "../define-step";
 import type { World } from "../../transports/contract";
-import type { Mode } from "../../transports/fourlw";
+import type { Mode } from "../client/fourlw";
 import { askMntr, askPatiently } from "../ask";
 import { endpointsOf, type Ensemble, type Server } from "../side";
 

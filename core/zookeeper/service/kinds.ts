@@ -1,5 +1,5 @@
 /** The steps that start and stop servers. */
-import { handlersOf } from "../../step-kind";
+import { handlersOf } from "../define-step";
 import { joined } from "./joined";
 import { sessionIds, sessionIdsOnUndo } from "./session-ids";
 import { start } from "./start";

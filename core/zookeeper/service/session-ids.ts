@@ -12,7 +12,7 @@ import { lt } from "semver";
 import { UserError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
-import { defineStep, onceDone, type Work } from "../../step-kind";
+import { defineStep, onceDone, type Work } from "../define-step";
 import { askEach, askPatiently, isLead, isLed, runs, sayAnswer, sayEach, type Answered } from "../ask";
 import { probeSessionId } from "../probe";
 import type { Server, Side } from "../side";

@@ -1,6 +1,6 @@
 /** Starts one server. It counts as started when it answers. `joined.ts` checks for a quorum, once all are started. */
 import type { Step } from "../../engine/step";
-import { defineStep } from "../../step-kind";
+import { defineStep } from "../define-step";
 import type { HostAccess } from "../../transports/contract";
 import { keepDown } from "../keep-down";
 import type { Server, Side } from "../side";

@@ -4,8 +4,8 @@
  */
 import { HostUnreachable, ifReachable, UserError } from "../../engine/errors";
 import type { Finding, Step } from "../../engine/step";
-import type { Work } from "../../step-kind";
-import { defineStep } from "../../step-kind";
+import type { Work } from "../define-step";
+import { defineStep } from "../define-step";
 import { askSrvr } from "../ask";
 import { isKeptDown, keepDown, letStartByHand, type StoppedServer } from "../keep-down";
 import type { Server, Side } from "../side";

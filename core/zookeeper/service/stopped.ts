@@ -10,7 +10,7 @@ import type { Finding } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import type { Endpoint, HostAccess, World } from "../../transports/contract";
 import { sayEndpoint } from "../../transports/contract";
-import { ask, parseSrvr } from "../../transports/fourlw";
+import { ask, parseSrvr } from "../client/fourlw";
 import { listenersOn } from "../../transports/sockets";
 import { sentElsewhere } from "../live/redirect";
 import { isLoopback } from "../named-servers";

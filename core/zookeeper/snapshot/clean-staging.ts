@@ -1,7 +1,7 @@
 /** Removes the staged files once every server is proven. */
 import { ifReachable } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { defineStep } from "../../step-kind";
+import { defineStep } from "../define-step";
 import { exists } from "../exists";
 import { stagingOf, type MoveFacts } from "./move";
 

@@ -3,7 +3,7 @@
  * load those files, so the proof does not make the pause longer.
  */
 import type { Step } from "../../engine/step";
-import { defineStep, onceDone } from "../../step-kind";
+import { defineStep, onceDone } from "../define-step";
 import { computeTree } from "../files/expected-tree";
 import type { TreeSums } from "../files/replayed-tree";
 import { handOver } from "./hand-over";

@@ -3,7 +3,7 @@
  * trees, so we do it while the origin serves.
  */
 import type { Step } from "../../engine/step";
-import { defineStep } from "../../step-kind";
+import { defineStep } from "../define-step";
 import { TTL_SETTINGS } from "./copy-set";
 import { stagingOf, type MoveDesired, type MoveFacts } from "./move";
 import { foldedSnapshot, foldOffline } from "./offline-start";

@@ -9,8 +9,8 @@
 import { Readable } from "node:stream";
 import { Refusal } from "../../engine/errors";
 import type { Finding, Step } from "../../engine/step";
-import type { Work } from "../../step-kind";
-import { defineStep } from "../../step-kind";
+import type { Work } from "../define-step";
+import { defineStep } from "../define-step";
 import type { HostAccess } from "../../transports/contract";
 import { NO_LOG } from "../files/file-name";
 import { refitSnapshot } from "../files/refit-snapshot";

@@ -1,5 +1,5 @@
 /** The steps that a move by snapshot is made of. Their order is in `plan.ts`. */
-import { handlersOf } from "../../step-kind";
+import { handlersOf } from "../define-step";
 import { closePort } from "../live/close-port";
 import { followOrigin } from "../live/follow-step";
 import { keepSessions } from "../live/kept-sessions";

@@ -5,7 +5,7 @@
 import { showZxid } from "../files/file-name";
 import { UserError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { defineStep, onceDone } from "../../step-kind";
+import { defineStep, onceDone } from "../define-step";
 import { askPatiently } from "../ask";
 import { changesAfter } from "./changes-after";
 import { formatChanges } from "./ensemble-changes";

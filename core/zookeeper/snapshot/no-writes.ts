@@ -6,7 +6,7 @@ import { showZxid } from "../files/file-name";
 import { UserError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
-import { defineStep, onceDone } from "../../step-kind";
+import { defineStep, onceDone } from "../define-step";
 import { askPatiently, sayAnswer } from "../ask";
 import type { MoveDesired, MoveFacts } from "./move";
 

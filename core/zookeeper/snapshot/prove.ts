@@ -6,8 +6,8 @@
 import { showZxid } from "../files/file-name";
 import { Refusal } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import type { Work } from "../../step-kind";
-import { defineStep, onceDone } from "../../step-kind";
+import type { Work } from "../define-step";
+import { defineStep, onceDone } from "../define-step";
 import { highestZxid } from "../ask";
 import { probeWrite } from "../probe";
 import { endpointsOf, type Ensemble, type Server } from "../side";

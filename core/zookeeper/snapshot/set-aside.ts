@@ -5,8 +5,8 @@
 import { Refusal, UserError } from "../../engine/errors";
 import type { ActiveSide } from "../../engine/operation";
 import type { Step } from "../../engine/step";
-import type { Work } from "../../step-kind";
-import { defineStep } from "../../step-kind";
+import type { Work } from "../define-step";
+import { defineStep } from "../define-step";
 import { exists } from "../exists";
 import { parseFileName } from "../files/file-name";
 import { keepDown, letStart, noLogIn } from "../keep-down";

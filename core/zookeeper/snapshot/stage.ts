@@ -4,7 +4,7 @@
  */
 import { HostUnreachable } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { defineStep, onceDone } from "../../step-kind";
+import { defineStep, onceDone } from "../define-step";
 import type { Side } from "../side";
 import type { CopiedSet } from "./copy-set";
 import { copySet, removeStaged } from "./copy-set";

@@ -6,7 +6,7 @@ import { showZxid } from "../files/file-name";
 import { NeedsDecision } from "../../engine/advice";
 import type { ActiveSide } from "../../engine/operation";
 import type { Step } from "../../engine/step";
-import { defineStep } from "../../step-kind";
+import { defineStep } from "../define-step";
 import { highestZxid } from "../ask";
 import { keepDownByHand } from "../keep-down";
 import { askEverywhere } from "../service/stopped";

@@ -8,8 +8,8 @@
 import { Refusal } from "../../engine/errors";
 import type { Finding, Step } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
-import type { Work } from "../../step-kind";
-import { defineStep } from "../../step-kind";
+import type { Work } from "../define-step";
+import { defineStep } from "../define-step";
 import type { Answered } from "../ask";
 import { askEach, askPatiently, isLead, isLed, runs, sayEach } from "../ask";
 import { stopId } from "../service/stop";

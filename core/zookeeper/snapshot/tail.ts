@@ -4,8 +4,8 @@
  * tree.
  */
 import type { Step } from "../../engine/step";
-import type { Work } from "../../step-kind";
-import { defineStep, onceDone } from "../../step-kind";
+import type { Work } from "../define-step";
+import { defineStep, onceDone } from "../define-step";
 import { sessionsIn } from "../files/snapshot";
 import { stop, stopId } from "../service/stop";
 import { bringTail } from "./bring-tail";

@@ -10,7 +10,7 @@ import { UserError } from "../../engine/errors";
 import { CannotUndo } from "../../engine/execute";
 import type { ActiveSide } from "../../engine/operation";
 import type { Step } from "../../engine/step";
-import { defineStep, type Work } from "../../step-kind";
+import { defineStep, type Work } from "../define-step";
 import type { HostAccess } from "../../transports/contract";
 import { waitForLeader } from "../service/quorum";
 import { serviceOf, type Service } from "../service/service";

@@ -5,8 +5,8 @@
 import { ifReachable } from "../../engine/errors";
 import type { Finding, Step } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
-import type { Work } from "../../step-kind";
-import { defineStep } from "../../step-kind";
+import type { Work } from "../define-step";
+import { defineStep } from "../define-step";
 import { clientsOf } from "../../transports/sockets";
 import type { Ensemble } from "../side";
 

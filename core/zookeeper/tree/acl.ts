@@ -1,7 +1,7 @@
 /**
  * Finds what in an ACL prevents a copy: digests that the server masked, and missing rights that the copy itself needs.
  */
-import type { Acl } from "../../transports/zkwire";
+import type { Acl } from "../client/zkwire";
 import type { Identity } from "./endpoint";
 
 const CREATE = 4;

@@ -1,6 +1,6 @@
 /** Copies everything once while the clients still work, so that little is left to copy once they are stopped. */
 import type { Step } from "../../engine/step";
-import { defineStep, onceDone } from "../../step-kind";
+import { defineStep, onceDone } from "../define-step";
 import { copyTree } from "./copy";
 import { StoppedByAcl, TreeStopped } from "./errors";
 import { sayProgress } from "./progress";

@@ -7,7 +7,7 @@
 import { createHash } from "node:crypto";
 import { HostUnreachable, UserError } from "../../engine/errors";
 import type { Endpoint } from "../../transports/contract";
-import { connectZooKeeper, type ConnectOptions, type ZooKeeperClient } from "../../transports/zkwire";
+import { connectZooKeeper, type ConnectOptions, type ZooKeeperClient } from "../client/zkwire";
 
 export interface TreeEndpoint {
   /** Names the ensemble in errors: `zk-old`. */

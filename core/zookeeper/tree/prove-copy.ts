@@ -4,7 +4,7 @@
  */
 import { UserError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { defineStep, onceDone } from "../../step-kind";
+import { defineStep, onceDone } from "../define-step";
 import type { World } from "../../transports/contract";
 import { compareTrees, type TreeComparison } from "./compare";
 import { copyTree } from "./copy";

@@ -12,7 +12,7 @@ import {
   type BriefStat,
   type Stat,
   type ZooKeeperClient,
-} from "../../transports/zkwire";
+} from "../client/zkwire";
 import { at, type TreeEndpoint } from "./endpoint";
 import { explain } from "./errors";
 import { Sessions } from "./sessions";

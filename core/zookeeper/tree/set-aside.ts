@@ -1,6 +1,6 @@
 /** Keeps what the destination has below the roots as a dump beside the journal, because the copy overwrites it. */
 import type { Step } from "../../engine/step";
-import { defineStep } from "../../step-kind";
+import { defineStep } from "../define-step";
 import { dumpTree } from "./dump";
 import { isKept, keepDump } from "./keep-dump";
 import { surveyTree } from "./survey";

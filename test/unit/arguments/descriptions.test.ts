@@ -1,8 +1,8 @@
 /** Every argument has one plain phrase that says what it is. Messages contain this phrase. */
 import { z } from "zod";
 import { aboutOf, meantFor } from "../../../core/arguments/place";
-import { repointSchema } from "../../../core/run/migration/schema";
-import { monitoringSchema } from "../../../core/run/monitoring-desired";
+import { repointSchema } from "../../../core/migration/schema";
+import { monitoringSchema } from "../../../core/resources/monitoring-desired";
 
 /** All fields below a schema, by their path. Skips those of a jump host, which has the type of the connection. */
 function fieldsOf(schema: unknown, path = ""): [string, unknown][] {

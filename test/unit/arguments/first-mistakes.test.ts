@@ -4,7 +4,7 @@
  */
 import { readArguments } from "../../../core/arguments/read";
 import { sayComplaint } from "../../../core/engine/errors";
-import { migrationSchema } from "../../../core/run/migration/schema";
+import { migrationSchema } from "../../../core/migration/schema";
 import { ensembleInput, existing, hosts, SHA512 } from "../zookeeper/samples";
 
 const clickhouse = { kind: "clickhouse", hosts: hosts(["ck1"], "10.0.0.31") };

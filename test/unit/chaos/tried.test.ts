@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { Tried } from "../../../chaos/tried";
+import { Tried } from "../../chaos/tried";
 
 let folder: string;
 beforeEach(() => {

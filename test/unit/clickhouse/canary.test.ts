@@ -1,5 +1,5 @@
 /** The statements of the canary, on fake servers. */
-import { runCanary } from "../../../core/clickhouse/canary";
+import { runCanary } from "../../../core/consumers/clickhouse/canary";
 import { FakeHost } from "../world";
 import { play } from "./scene";
 

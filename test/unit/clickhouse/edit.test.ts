@@ -1,7 +1,7 @@
 /** Which places are edited, and which originals are kept and restored, also if a run was killed around its edit. */
-import { editConfigStep } from "../../../core/clickhouse/steps/edit-config";
-import { clickhouseHandlers } from "../../../core/clickhouse/steps/kinds";
-import { tryEditStep } from "../../../core/clickhouse/steps/try-edit";
+import { editConfigStep } from "../../../core/consumers/clickhouse/steps/edit-config";
+import { clickhouseHandlers } from "../../../core/consumers/clickhouse/steps/kinds";
+import { tryEditStep } from "../../../core/consumers/clickhouse/steps/try-edit";
 import type { Step } from "../../../core/engine/step";
 import { folderOf } from "../../../core/journal/folder";
 import { contextOf, World } from "../world";

@@ -1,7 +1,7 @@
 /** Servers that switched by themselves keep writing, and restart one by one. All others wait, and restart together. */
-import type { ReplicaFacts } from "../../../core/clickhouse/health";
-import type { ReplicaServerFacts } from "../../../core/clickhouse/observe";
-import { repointClickHouse } from "../../../core/clickhouse/plan";
+import type { ReplicaFacts } from "../../../core/consumers/clickhouse/health";
+import type { ReplicaServerFacts } from "../../../core/consumers/clickhouse/observe";
+import { repointClickHouse } from "../../../core/consumers/clickhouse/plan";
 import { desired, side } from "./scene";
 
 const WRITERS = { writers: { pause: ["pause"], resume: ["resume"] } };

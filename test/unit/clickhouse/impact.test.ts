@@ -1,5 +1,5 @@
 /** What the preview says that writers will feel. */
-import { formatImpact, type Impact } from "../../../core/clickhouse/impact";
+import { formatImpact, type Impact } from "../../../core/consumers/clickhouse/impact";
 
 function impact(retries: number, more: Partial<Impact> = {}): Impact {
   const settings = new Map([

@@ -1,6 +1,6 @@
 /** What a preview finds out about a fake server, and what it refuses. */
-import { complainClickHouse } from "../../../core/clickhouse/complain";
-import { observeClickHouse } from "../../../core/clickhouse/observe";
+import { complainClickHouse } from "../../../core/consumers/clickhouse/complain";
+import { observeClickHouse } from "../../../core/consumers/clickhouse/observe";
 import { sayComplaint } from "../../../core/engine/errors";
 import { World, type FakeHost } from "../world";
 import { desired, ensemble, FORWARD, play, xml, type FakeServer } from "./scene";

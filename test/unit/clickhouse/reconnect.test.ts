@@ -1,7 +1,7 @@
 /** Whether a server reloads or is restarted, what counts as the proof that it did, and how it is fenced. */
-import type { ReplicaServerFacts } from "../../../core/clickhouse/observe";
-import { fenceClickHouse, type Fencing } from "../../../core/clickhouse/plan";
-import { reconnect, reconnectStep } from "../../../core/clickhouse/steps/reconnect";
+import type { ReplicaServerFacts } from "../../../core/consumers/clickhouse/observe";
+import { fenceClickHouse, type Fencing } from "../../../core/consumers/clickhouse/plan";
+import { reconnect, reconnectStep } from "../../../core/consumers/clickhouse/steps/reconnect";
 import { stepsOf } from "../../../core/engine/step";
 import { contextOf, World } from "../world";
 import { desired, ensemble, FORWARD, play, RESTART, side, type FakeServer } from "./scene";

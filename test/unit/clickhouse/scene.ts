@@ -1,6 +1,6 @@
 /** A fake ClickHouse server, made of a FakeHost. Its answers have the form that 25.8 and 18.16 give. */
 import { Duplex } from "node:stream";
-import { clickhouseSchema, type ClickHouseDesired } from "../../../core/clickhouse/desired";
+import { clickhouseSchema, type ClickHouseDesired } from "../../../core/consumers/clickhouse/desired";
 import type { Side } from "../../../core/zookeeper/side";
 import { DialFailed } from "../../../core/transports/contract";
 import { saySockets } from "../sockets";

@@ -1,5 +1,5 @@
 /** If a server ran that had to stay down, the repointing stops. Otherwise it continues, even if the run starts over. */
-import { clickhouseHandlers } from "../../../core/clickhouse/steps/kinds";
+import { clickhouseHandlers } from "../../../core/consumers/clickhouse/steps/kinds";
 import { contextOf, World } from "../world";
 
 /** @param ranOn what we saw of each server that had to be stopped again */

@@ -4,9 +4,9 @@
  */
 import * as pulumi from "@pulumi/pulumi";
 import { ZooKeeperMigration, type ZooKeeperMigrationArgs } from "../../../components/zookeeper-migration";
-import { complainUnknown } from "../../../core/run/consumers/complain-consumers";
+import { complainUnknown } from "../../../core/migration/repoint/complain-consumers";
 import { readArguments } from "../../../core/arguments/read";
-import { repointSchema } from "../../../core/run/migration/schema";
+import { repointSchema } from "../../../core/migration/schema";
 import { argumentsOf } from "../../../core/resources/lifecycle";
 import { ensembleInput, existing } from "../zookeeper/samples";
 

@@ -12,7 +12,7 @@ test("every test that docs/advice.md names exists", () => {
   expect(links.filter(([, words, path]) => !exists(words, path)).map(([link]) => link)).toEqual([]);
 });
 
-test.each(["core/run/migration/guard.ts", "core/run/consumers/repoint.ts"])(
+test.each(["core/migration/guard.ts", "core/migration/repoint/repoint.ts"])(
   "every error of %s has a row in docs/advice.md",
   (path) => {
     const errors = [...read(path).matchAll(/class (\w+) extends/g)].map(([, name]) => name);

@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { ConsumerRepoint, Ensemble, Migration, ZooKeeperMonitoring } from "../../../providers/arguments";
-import { generate } from "../../../reference/generate";
+import { generate } from "../../../scripts/reference/generate";
 import type { EnsembleInput, MigrationInput, MonitoringInput, RepointInput } from "../inputs";
 
 test.each(Object.entries(generate()))("%s is as `npm run reference` writes it", (file, text) => {

@@ -1,14 +1,14 @@
 /** What servers and shells print, mangled. */
-import { parseCons, parseMntr, parseSrvr } from "../../../core/transports/fourlw";
-import { judge } from "../../../core/transports/fourlw/ask";
-import { readApps } from "../../../core/pegasus/read/apps";
-import { LOOK_AT_CLUSTER } from "../../../core/pegasus/read/cluster";
-import { readClusterInfo } from "../../../core/pegasus/read/cluster-info";
-import { readConfigOption, readHttp } from "../../../core/pegasus/read/http";
-import { readGetMetaLevel, readSetMetaLevel } from "../../../core/pegasus/read/meta-level";
-import { readNodes } from "../../../core/pegasus/read/nodes";
-import { readRecover } from "../../../core/pegasus/read/recover";
-import { readShell } from "../../../core/pegasus/read/shell";
+import { parseCons, parseMntr, parseSrvr } from "../../../core/zookeeper/client/fourlw";
+import { judge } from "../../../core/zookeeper/client/fourlw/ask";
+import { readApps } from "../../../core/consumers/pegasus/read/apps";
+import { LOOK_AT_CLUSTER } from "../../../core/consumers/pegasus/read/cluster";
+import { readClusterInfo } from "../../../core/consumers/pegasus/read/cluster-info";
+import { readConfigOption, readHttp } from "../../../core/consumers/pegasus/read/http";
+import { readGetMetaLevel, readSetMetaLevel } from "../../../core/consumers/pegasus/read/meta-level";
+import { readNodes } from "../../../core/consumers/pegasus/read/nodes";
+import { readRecover } from "../../../core/consumers/pegasus/read/recover";
+import { readShell } from "../../../core/consumers/pegasus/read/shell";
 import { recordedCluster, recordedNames, recordedReply, recordedText } from "../pegasus/recorded";
 import * as fourlw from "../transports/fourlw-recorded";
 import { mangled, survives } from "./fuzz";

@@ -1,7 +1,7 @@
 /** A stack's configuration that is wrong in every way. We get complaints that name the argument, and no exception. */
 import fc from "fast-check";
 import { readArguments } from "../../../core/arguments/read";
-import { migrationSchema, repointSchema } from "../../../core/run/migration/schema";
+import { migrationSchema, repointSchema } from "../../../core/migration/schema";
 import { ensembleSchema } from "../../../core/zookeeper/desired";
 import { ensembleInput, existing, hosts } from "../zookeeper/samples";
 import { SCRAPS, survives } from "./fuzz";

@@ -2,7 +2,7 @@
 import type { Entry } from "../../../core/engine/journal";
 import { lockHosts } from "../../../core/journal/lock";
 import { RemoteJournal } from "../../../core/journal/remote-journal";
-import { withSession } from "../../../core/run/session/session";
+import { withSession } from "../../../core/migration/session/session";
 import { planOf } from "../engine/scene";
 import { FakeHost, World } from "../world";
 

@@ -1,5 +1,5 @@
 /** A server may be started while it has to stay stopped. The next run knows where it ran, however the last ended. */
-import { clickhouseHandlers } from "../../../core/clickhouse/steps/kinds";
+import { clickhouseHandlers } from "../../../core/consumers/clickhouse/steps/kinds";
 import type { Step } from "../../../core/engine/step";
 import {
   readUnexpectedStarts,

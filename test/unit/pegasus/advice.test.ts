@@ -1,14 +1,14 @@
 /** Why two errors of Pegasus do not advise the other side. The planner is real, and the hosts are fakes. */
-import { fake, migration, moved, NEW, runs } from "../run/fake-migration";
+import { fake, migration, moved, NEW, runs } from "../migration/fake-migration";
 import { stepsOf } from "../../../core/engine/step";
 import { recordUnexpectedStart } from "../../../core/journal/unexpected-starts";
-import { pegasus } from "../../../core/pegasus/consumer";
-import { observeConsumers } from "../../../core/run/consumers/consumers";
-import { readHistory } from "../../../core/run/migration/decide/history";
-import { isUnused } from "../../../core/run/migration/decide/unused";
-import { repointStages } from "../../../core/run/migration/plan/consumer-stages";
-import { sketchOperation } from "../../../core/run/migration/plan/sketch";
-import { planBack } from "../../../core/run/migration/plan/way-back";
+import { pegasus } from "../../../core/consumers/pegasus/consumer";
+import { observeConsumers } from "../../../core/migration/repoint/consumers";
+import { readHistory } from "../../../core/migration/decide/history";
+import { isUnused } from "../../../core/migration/decide/unused";
+import { repointStages } from "../../../core/migration/plan/consumer-stages";
+import { sketchOperation } from "../../../core/migration/plan/sketch";
+import { planBack } from "../../../core/migration/plan/way-back";
 import { proveCopy } from "../../../core/zookeeper/tree/prove-copy";
 import { runWith } from "../engine/scene";
 import { saySockets } from "../sockets";

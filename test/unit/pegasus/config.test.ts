@@ -2,7 +2,7 @@
 import fc from "fast-check";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { readSettings, writeSettings } from "../../../core/pegasus/config";
+import { readSettings, writeSettings } from "../../../core/consumers/pegasus/config";
 
 const NEW = "10.0.0.1:2181,10.0.0.2:2181,10.0.0.3:2181/chroot";
 

@@ -1,7 +1,7 @@
 /** Whether the copy is brought up to date depends on which meta servers were started since. */
-import { pegasus } from "../../../core/pegasus/consumer";
+import { pegasus } from "../../../core/consumers/pegasus/consumer";
 import { recordUnexpectedStart } from "../../../core/journal/unexpected-starts";
-import { findMetasOn } from "../../../core/pegasus/joined-ensemble";
+import { findMetasOn } from "../../../core/consumers/pegasus/joined-ensemble";
 import { DialFailed } from "../../../core/transports/contract";
 import { contextOf, World } from "../world";
 

@@ -1,5 +1,5 @@
 /** When we keep an original, and what we put back if a run was killed before, between or after its edits. */
-import { pegasus } from "../../../core/pegasus/consumer";
+import { pegasus } from "../../../core/consumers/pegasus/consumer";
 import { folderOf } from "../../../core/journal/folder";
 import { contextOf, World } from "../world";
 

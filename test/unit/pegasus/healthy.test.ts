@@ -1,9 +1,9 @@
 /** The health check of a freezed cluster. A cluster is freezed while too few replica servers are ALIVE. */
 import type { JsonObject } from "../../../core/engine/step";
-import { pegasus } from "../../../core/pegasus/consumer";
-import { pegasusSchema } from "../../../core/pegasus/desired";
-import { sketchPegasus } from "../../../core/pegasus/observe";
-import { proveHealthyStep } from "../../../core/pegasus/steps/prove-healthy";
+import { pegasus } from "../../../core/consumers/pegasus/consumer";
+import { pegasusSchema } from "../../../core/consumers/pegasus/desired";
+import { sketchPegasus } from "../../../core/consumers/pegasus/observe";
+import { proveHealthyStep } from "../../../core/consumers/pegasus/steps/prove-healthy";
 import { sideOfManaged } from "../../../core/zookeeper/side";
 import { httpSaying } from "../clickhouse/scene";
 import { saySockets } from "../sockets";

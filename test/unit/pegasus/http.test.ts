@@ -1,11 +1,11 @@
 /** Every recorded HTTP reply: values of answers, redirects, and errors under status 200. */
 import { readApp } from "./read-app";
-import { readApps } from "../../../core/pegasus/read/apps";
-import { readClusterInfo } from "../../../core/pegasus/read/cluster-info";
-import { readConfigOption, readHttp } from "../../../core/pegasus/read/http";
-import { readNodes } from "../../../core/pegasus/read/nodes";
-import { parseObject } from "../../../core/pegasus/read/sections";
-import type { Reader } from "../../../core/pegasus/read/shell";
+import { readApps } from "../../../core/consumers/pegasus/read/apps";
+import { readClusterInfo } from "../../../core/consumers/pegasus/read/cluster-info";
+import { readConfigOption, readHttp } from "../../../core/consumers/pegasus/read/http";
+import { readNodes } from "../../../core/consumers/pegasus/read/nodes";
+import { parseObject } from "../../../core/consumers/pegasus/read/sections";
+import type { Reader } from "../../../core/consumers/pegasus/read/shell";
 import { readHttpVersion } from "./read-versions";
 import { recordedNames, recordedReply } from "./recorded";
 

@@ -1,6 +1,6 @@
 /** Judges what was read from a cluster. Each test changes one fact of a good cluster. */
-import type { App } from "../../../core/pegasus/read/apps";
-import { readClusterInfo } from "../../../core/pegasus/read/cluster-info";
+import type { App } from "../../../core/consumers/pegasus/read/apps";
+import { readClusterInfo } from "../../../core/consumers/pegasus/read/cluster-info";
 import {
   findChangedApps,
   findClusterDifferences,
@@ -8,9 +8,9 @@ import {
   findUnhealthy,
   judgeRecovery,
   sameZooKeeperHosts,
-} from "../../../core/pegasus/read/judge";
-import { recoverNodeList } from "../../../core/pegasus/read/nodes";
-import type { RecoveryHint, RecoveryOutcome } from "../../../core/pegasus/read/recover";
+} from "../../../core/consumers/pegasus/read/judge";
+import { recoverNodeList } from "../../../core/consumers/pegasus/read/nodes";
+import type { RecoveryHint, RecoveryOutcome } from "../../../core/consumers/pegasus/read/recover";
 import { recordedReply } from "./recorded";
 
 const health = { partitions: 4, fullyHealthy: 4, unhealthy: 0, writeUnhealthy: 0, readUnhealthy: 0 };

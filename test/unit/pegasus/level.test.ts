@@ -1,5 +1,5 @@
 /** The level that a cluster gets back once its metas lead again. */
-import { pegasus } from "../../../core/pegasus/consumer";
+import { pegasus } from "../../../core/consumers/pegasus/consumer";
 import { httpSaying } from "../clickhouse/scene";
 import { saySockets } from "../sockets";
 import { contextOf, World } from "../world";

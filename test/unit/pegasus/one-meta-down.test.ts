@@ -1,11 +1,11 @@
 /** What a real cluster printed after it had dropped a table, got another leader, or lost one of its two metas. */
-import { sayShellFailure } from "../../../core/pegasus/read/answer";
-import { readApps } from "../../../core/pegasus/read/apps";
-import { readClusterInfo } from "../../../core/pegasus/read/cluster-info";
-import { findUnhealthy } from "../../../core/pegasus/read/judge";
-import { readSetMetaLevel } from "../../../core/pegasus/read/meta-level";
-import { readRecover } from "../../../core/pegasus/read/recover";
-import { readShell } from "../../../core/pegasus/read/shell";
+import { sayShellFailure } from "../../../core/consumers/pegasus/read/answer";
+import { readApps } from "../../../core/consumers/pegasus/read/apps";
+import { readClusterInfo } from "../../../core/consumers/pegasus/read/cluster-info";
+import { findUnhealthy } from "../../../core/consumers/pegasus/read/judge";
+import { readSetMetaLevel } from "../../../core/consumers/pegasus/read/meta-level";
+import { readRecover } from "../../../core/consumers/pegasus/read/recover";
+import { readShell } from "../../../core/consumers/pegasus/read/shell";
 import { excerptRun, PREAMBLE, recordedText } from "./recorded";
 
 /** A recording whose first line says what it is. */

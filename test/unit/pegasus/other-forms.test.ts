@@ -1,8 +1,8 @@
 /** Forms that are in no recording: 2.5, partitions without a primary, and hints, as the Pegasus sources print them. */
 import { readApp } from "./read-app";
-import { readApps } from "../../../core/pegasus/read/apps";
-import { readClusterInfo } from "../../../core/pegasus/read/cluster-info";
-import { readRecover } from "../../../core/pegasus/read/recover";
+import { readApps } from "../../../core/consumers/pegasus/read/apps";
+import { readClusterInfo } from "../../../core/consumers/pegasus/read/cluster-info";
+import { readRecover } from "../../../core/consumers/pegasus/read/recover";
 
 test("2.5: addresses are ip:port, no atomic_idempotent, balance operations on one line", () => {
   expect(

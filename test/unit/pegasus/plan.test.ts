@@ -1,12 +1,12 @@
 /** The order of both methods, and when a way back needs no recovery. */
 import type { Entry } from "../../../core/engine/journal";
 import { stepsOf, type Stage } from "../../../core/engine/step";
-import { complainPegasus, sayRecovered } from "../../../core/pegasus/complain";
-import { pegasusSchema } from "../../../core/pegasus/desired";
-import { leaseIn, withoutMeta } from "../../../core/pegasus/leases";
-import { sketchPegasus, type PegasusFacts } from "../../../core/pegasus/observe";
-import { fencePegasus, repointPegasus } from "../../../core/pegasus/plan";
-import { pegasus } from "../../../core/pegasus/consumer";
+import { complainPegasus, sayRecovered } from "../../../core/consumers/pegasus/complain";
+import { pegasusSchema } from "../../../core/consumers/pegasus/desired";
+import { leaseIn, withoutMeta } from "../../../core/consumers/pegasus/leases";
+import { sketchPegasus, type PegasusFacts } from "../../../core/consumers/pegasus/observe";
+import { fencePegasus, repointPegasus } from "../../../core/consumers/pegasus/plan";
+import { pegasus } from "../../../core/consumers/pegasus/consumer";
 import type { Side } from "../../../core/zookeeper/side";
 import { runWith } from "../engine/scene";
 

@@ -3,10 +3,10 @@
  * product does not need this, but the tests compare the stand-in's answers with it. Ballots only ever grow, so they
  * tell newer metadata from older.
  */
-import { UnreadableAnswer } from "../../../core/pegasus/read/answer";
-import { address, count, text } from "../../../core/pegasus/read/fields";
-import type { Row } from "../../../core/pegasus/read/sections";
-import { pairsOf, readSections, rowsOf } from "../../../core/pegasus/read/sections";
+import { UnreadableAnswer } from "../../../core/consumers/pegasus/read/answer";
+import { address, count, text } from "../../../core/consumers/pegasus/read/fields";
+import type { Row } from "../../../core/consumers/pegasus/read/sections";
+import { pairsOf, readSections, rowsOf } from "../../../core/consumers/pegasus/read/sections";
 
 export interface AppDetail {
   readonly id: number;

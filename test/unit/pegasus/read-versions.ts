@@ -2,8 +2,8 @@
  * Reads which Pegasus runs: the shell's `version`, `server_info`, and HTTP `/version`.
  * Formats differ between 2.5 and 2.6, so a preview names what it found.
  */
-import { UnreadableAnswer } from "../../../core/pegasus/read/answer";
-import { isObject, parseObject } from "../../../core/pegasus/read/sections";
+import { UnreadableAnswer } from "../../../core/consumers/pegasus/read/answer";
+import { isObject, parseObject } from "../../../core/consumers/pegasus/read/sections";
 
 export interface Version {
   /** For example "2.6.0-SNAPSHOT". */

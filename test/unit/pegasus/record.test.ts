@@ -1,6 +1,6 @@
 /** What we record about a cluster before its metas stop. We refuse if a copy would overwrite a meta's writes. */
 import { folderOf } from "../../../core/journal/folder";
-import { pegasus } from "../../../core/pegasus/consumer";
+import { pegasus } from "../../../core/consumers/pegasus/consumer";
 import { Refusal } from "../../../core/engine/errors";
 import type { JsonObject } from "../../../core/engine/step";
 import { recordUnexpectedStart, settleUnexpectedStarts } from "../../../core/journal/unexpected-starts";

@@ -4,8 +4,8 @@
  */
 import { readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
-import type { HttpReply } from "../../../core/pegasus/read/http";
-import type { ShellRun } from "../../../core/pegasus/read/shell";
+import type { HttpReply } from "../../../core/consumers/pegasus/read/http";
+import type { ShellRun } from "../../../core/consumers/pegasus/read/shell";
 
 const FOLDER = join(__dirname, "recorded");
 

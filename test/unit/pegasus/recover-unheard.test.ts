@@ -1,5 +1,5 @@
 /** Only the meta server that waits for `recover` gets it. If it is gone, the shell would need minutes to give up. */
-import { pegasus } from "../../../core/pegasus/consumer";
+import { pegasus } from "../../../core/consumers/pegasus/consumer";
 import { saySockets } from "../sockets";
 import { contextOf, World } from "../world";
 

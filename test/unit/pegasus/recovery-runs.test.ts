@@ -1,12 +1,12 @@
 /**
  * Answers inside the longer recordings: a cluster that waits for recovery, is being recovered, or broke.
  */
-import { readApps } from "../../../core/pegasus/read/apps";
-import { readClusterInfo } from "../../../core/pegasus/read/cluster-info";
-import { readGetMetaLevel, readSetMetaLevel } from "../../../core/pegasus/read/meta-level";
-import { readNodes } from "../../../core/pegasus/read/nodes";
-import { readRecover } from "../../../core/pegasus/read/recover";
-import { readShell, type Reader } from "../../../core/pegasus/read/shell";
+import { readApps } from "../../../core/consumers/pegasus/read/apps";
+import { readClusterInfo } from "../../../core/consumers/pegasus/read/cluster-info";
+import { readGetMetaLevel, readSetMetaLevel } from "../../../core/consumers/pegasus/read/meta-level";
+import { readNodes } from "../../../core/consumers/pegasus/read/nodes";
+import { readRecover } from "../../../core/consumers/pegasus/read/recover";
+import { readShell, type Reader } from "../../../core/consumers/pegasus/read/shell";
 import { readApp } from "./read-app";
 import { excerptRun } from "./recorded";
 

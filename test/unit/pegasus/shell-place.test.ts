@@ -3,10 +3,10 @@
  * login. If the user names a host, we use only that one.
  */
 import { HostUnreachable } from "../../../core/engine/errors";
-import { pegasusSchema } from "../../../core/pegasus/desired";
-import { sketchPegasus } from "../../../core/pegasus/observe";
-import { CLUSTER_INFO } from "../../../core/pegasus/read/cluster-info";
-import { askShell, askShellOnce, type ShellPlace } from "../../../core/pegasus/shell";
+import { pegasusSchema } from "../../../core/consumers/pegasus/desired";
+import { sketchPegasus } from "../../../core/consumers/pegasus/observe";
+import { CLUSTER_INFO } from "../../../core/consumers/pegasus/read/cluster-info";
+import { askShell, askShellOnce, type ShellPlace } from "../../../core/consumers/pegasus/shell";
 import { saySockets } from "../sockets";
 import { World } from "../world";
 import { recordedRun } from "./recorded";

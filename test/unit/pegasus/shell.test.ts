@@ -2,15 +2,15 @@
  * Every recorded run of the shell: answers are read with their values, errors are told apart.
  * A recording that no case names fails the last test, so that none is left unread.
  */
-import { sayShellFailure, type ShellFailure } from "../../../core/pegasus/read/answer";
+import { sayShellFailure, type ShellFailure } from "../../../core/consumers/pegasus/read/answer";
 import { readApp } from "./read-app";
-import { readApps, type App } from "../../../core/pegasus/read/apps";
-import { readClusterInfo, type ClusterInfo } from "../../../core/pegasus/read/cluster-info";
-import { getAppEnvs } from "../../../core/pegasus/read/envs";
-import { readGetMetaLevel, readSetMetaLevel } from "../../../core/pegasus/read/meta-level";
-import { readNodes } from "../../../core/pegasus/read/nodes";
-import { readRecover } from "../../../core/pegasus/read/recover";
-import { readShell, type Reader } from "../../../core/pegasus/read/shell";
+import { readApps, type App } from "../../../core/consumers/pegasus/read/apps";
+import { readClusterInfo, type ClusterInfo } from "../../../core/consumers/pegasus/read/cluster-info";
+import { getAppEnvs } from "../../../core/consumers/pegasus/read/envs";
+import { readGetMetaLevel, readSetMetaLevel } from "../../../core/consumers/pegasus/read/meta-level";
+import { readNodes } from "../../../core/consumers/pegasus/read/nodes";
+import { readRecover } from "../../../core/consumers/pegasus/read/recover";
+import { readShell, type Reader } from "../../../core/consumers/pegasus/read/shell";
 import { readServerInfo, readShellVersion } from "./read-versions";
 import { recordedNames, recordedRun } from "./recorded";
 

@@ -1,7 +1,7 @@
 /** When a fenced meta server may stay as it is because its host never comes back. */
 import { HostUnreachable } from "../../../core/engine/errors";
 import type { JsonObject } from "../../../core/engine/step";
-import { pegasus } from "../../../core/pegasus/consumer";
+import { pegasus } from "../../../core/consumers/pegasus/consumer";
 import { saySockets } from "../sockets";
 import { contextOf, World } from "../world";
 import { PREAMBLE, recordedRun } from "./recorded";

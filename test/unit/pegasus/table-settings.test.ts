@@ -1,15 +1,15 @@
 /** The envs of tables: read from what real servers printed, saved beside the journal, and compared by their values. */
 import type { JsonObject } from "../../../core/engine/step";
-import { pegasus } from "../../../core/pegasus/consumer";
-import type { App } from "../../../core/pegasus/read/apps";
-import { getAppEnvs } from "../../../core/pegasus/read/envs";
-import { readShell } from "../../../core/pegasus/read/shell";
+import { pegasus } from "../../../core/consumers/pegasus/consumer";
+import type { App } from "../../../core/consumers/pegasus/read/apps";
+import { getAppEnvs } from "../../../core/consumers/pegasus/read/envs";
+import { readShell } from "../../../core/consumers/pegasus/read/shell";
 import {
   findChangedSettings,
   loadSettings,
   observeSettings,
   saveSettings,
-} from "../../../core/pegasus/table-settings";
+} from "../../../core/consumers/pegasus/table-settings";
 import { saySockets } from "../sockets";
 import { contextOf, World } from "../world";
 import { PREAMBLE, recordedCluster, recordedRun } from "./recorded";

@@ -1,7 +1,7 @@
 /** When we take a config.ini without a saved original for what the user had on the source. */
 import { folderOf } from "../../../core/journal/folder";
-import { namesEnsemble } from "../../../core/pegasus/joined-ensemble";
-import { readUsersConfig } from "../../../core/pegasus/users-config";
+import { namesEnsemble } from "../../../core/consumers/pegasus/joined-ensemble";
+import { readUsersConfig } from "../../../core/consumers/pegasus/users-config";
 import { World } from "../world";
 
 const PATH = "/pegasus/bin/config.ini";

@@ -1,4 +1,4 @@
-import { providerOf, type Lifecycles } from "../../../plugin/provider";
+import { providerOf, type Lifecycles } from "../../../cli/plugin/provider";
 
 test("pulumi import is refused, and says what to do instead", async () => {
   const provider = providerOf({ ensemble: {} } as Lifecycles, { version: "1.0.0", schema: "{}" });

@@ -10,8 +10,8 @@ import { join } from "node:path";
 import { readDesired, refuseNewerState, type Properties } from "../../../core/resources/lifecycle";
 import { migration } from "../../../core/resources/migration";
 import { repoint } from "../../../core/resources/repoint";
-import { ensembleId, migrationId } from "../../../core/run/migration/desired";
-import { migrationSchema, repointSchema } from "../../../core/run/migration/schema";
+import { ensembleId, migrationId } from "../../../core/migration/desired";
+import { migrationSchema, repointSchema } from "../../../core/migration/schema";
 import { ensembleSchema } from "../../../core/zookeeper/desired";
 
 interface Recorded {

@@ -5,7 +5,7 @@ import { z } from "zod";
 import { loginSchema } from "../../../core/arguments/hosts";
 import { aboutOf, meantFor } from "../../../core/arguments/place";
 import { sayComplaint } from "../../../core/engine/errors";
-import { componentSchema } from "../../../core/run/monitoring-desired";
+import { componentSchema } from "../../../core/resources/monitoring-desired";
 import { readConfiguration } from "../../../stacks/configuration";
 
 const KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIIxk3uZ3H3J0eYk5oIhsfq0V2m7q5nE7Y1m4CFCvXcYa";

@@ -1,6 +1,6 @@
 import { Duplex } from "node:stream";
-import { Framer } from "../../../core/transports/zkwire/framer";
-import { JuteWriter } from "../../../core/transports/zkwire/jute";
+import { Framer } from "../../../core/zookeeper/client/zkwire/framer";
+import { JuteWriter } from "../../../core/zookeeper/client/zkwire/jute";
 
 /** Imitates a server's end of a connection. It grants a session, and then sends only what the test tells it to. */
 export class FakeServer extends Duplex {

@@ -1,8 +1,8 @@
 /** Four-letter words: which kind of answer a text is, and what it says. The texts are recorded from real servers. */
 import { Duplex } from "node:stream";
 import { HostUnreachable } from "../../../core/engine/errors";
-import { parseCons, parseMntr, parseSrvr } from "../../../core/transports/fourlw";
-import { ask, judge } from "../../../core/transports/fourlw/ask";
+import { parseCons, parseMntr, parseSrvr } from "../../../core/zookeeper/client/fourlw";
+import { ask, judge } from "../../../core/zookeeper/client/fourlw/ask";
 import * as recorded from "./fourlw-recorded";
 
 describe("judge", () => {

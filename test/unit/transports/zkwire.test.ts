@@ -1,9 +1,9 @@
 /** The wire client's codec, and how it reacts to a server that is damaged, slow or gone. The server is one stream. */
 import fc from "fast-check";
-import { ConnectionLost, ZooKeeperClient } from "../../../core/transports/zkwire";
-import { RequestTimedOut } from "../../../core/transports/zkwire/errors";
-import { Framer } from "../../../core/transports/zkwire/framer";
-import { JuteReader, JuteWriter } from "../../../core/transports/zkwire/jute";
+import { ConnectionLost, ZooKeeperClient } from "../../../core/zookeeper/client/zkwire";
+import { RequestTimedOut } from "../../../core/zookeeper/client/zkwire/errors";
+import { Framer } from "../../../core/zookeeper/client/zkwire/framer";
+import { JuteReader, JuteWriter } from "../../../core/zookeeper/client/zkwire/jute";
 import {
   AclReader,
   readAcl,
@@ -12,8 +12,8 @@ import {
   readStat,
   writeAcl,
   writeOperation,
-} from "../../../core/transports/zkwire/records";
-import { ZooKeeperSession } from "../../../core/transports/zkwire/session";
+} from "../../../core/zookeeper/client/zkwire/records";
+import { ZooKeeperSession } from "../../../core/zookeeper/client/zkwire/session";
 import { FakeServer } from "./fake-server";
 
 describe("jute", () => {

@@ -2,7 +2,7 @@
 import { Duplex } from "node:stream";
 import { HostUnreachable } from "../../../core/engine/errors";
 import { DialFailed } from "../../../core/transports/contract";
-import type { Mode } from "../../../core/transports/fourlw";
+import type { Mode } from "../../../core/zookeeper/client/fourlw";
 import { SRVR_3_4_14 } from "../transports/fourlw-recorded";
 
 /** A server's mode, or why there is none. Without a quorum it runs, but does not serve. Dead hosts may be late. */

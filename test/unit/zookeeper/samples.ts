@@ -1,7 +1,7 @@
 /** Ensembles and hosts as a user would write them, for tests that change one thing at a time. */
 import type { EnsembleDesired } from "../../../core/zookeeper/desired";
 import type { EnsembleInput } from "../inputs";
-import type { Mode } from "../../../core/transports/fourlw";
+import type { Mode } from "../../../core/zookeeper/client/fourlw";
 import { ensembleSchema } from "../../../core/zookeeper/desired";
 import type { SeenServer, ServerFacts } from "../../../core/zookeeper/observe";
 import type { Side } from "../../../core/zookeeper/side";

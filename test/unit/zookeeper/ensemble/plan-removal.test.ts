@@ -1,5 +1,5 @@
 /** What is removed together with an ensemble, and what stays. */
-import { planRemoval } from "../../../../core/zookeeper/ensemble/plan-removal";
+import { planRemoval } from "../../../../core/zookeeper/install/plan-removal";
 import { stepsOf } from "../../../../core/engine/step";
 import { sideOfManaged } from "../../../../core/zookeeper/side";
 import type { EnsembleInput } from "../../inputs";

@@ -2,8 +2,8 @@
 import { describeSteps } from "../../../../core/engine/plan-text";
 import { configFiles } from "../../../../core/zookeeper/config-files";
 import type { EnsembleInput } from "../../inputs";
-import type { ServerState } from "../../../../core/zookeeper/ensemble/observe";
-import { driftOf, planEnsemble } from "../../../../core/zookeeper/ensemble/plan";
+import type { ServerState } from "../../../../core/zookeeper/install/observe";
+import { driftOf, planEnsemble } from "../../../../core/zookeeper/install/plan";
 import { ensemble } from "../samples";
 
 const empty = (name: string): ServerState => ({

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { sayComplaint } from "../../../../core/engine/errors";
-import { complainReleaseFile } from "../../../../core/zookeeper/ensemble/release-file";
+import { complainReleaseFile } from "../../../../core/zookeeper/install/release-file";
 import { SHA512 } from "../samples";
 
 const folder = mkdtempSync(join(tmpdir(), "release-"));

@@ -5,7 +5,7 @@ import { tmpdir, userInfo } from "node:os";
 import { join } from "node:path";
 import type { JsonObject } from "../../../../core/engine/step";
 import { UNIT_PATH } from "../../../../core/zookeeper/config-files";
-import { ensembleHandlers } from "../../../../core/zookeeper/ensemble/kinds";
+import { ensembleHandlers } from "../../../../core/zookeeper/install/kinds";
 import { contextOf, World } from "../../world";
 
 const scene = mkdtempSync(join(tmpdir(), "pulumi-zookeeper-steps-"));

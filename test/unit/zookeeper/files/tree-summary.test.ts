@@ -1,5 +1,5 @@
 /** What a summary says about ACLs. snapshot.test.ts compares everything else with real snapshots. */
-import { JuteWriter } from "../../../../core/transports/zkwire/jute";
+import { JuteWriter } from "../../../../core/zookeeper/client/zkwire/jute";
 import { Summariser } from "../../../../core/zookeeper/files/tree-summary";
 import { ZnodeView } from "../../../../core/zookeeper/files/znode";
 import { unframed } from "../../../../core/zookeeper/live/quorum-packet";

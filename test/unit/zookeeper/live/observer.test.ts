@@ -1,6 +1,6 @@
 /** How an observer handles what leaders of each version send. The leader is fake: prepared packets over a socket. */
 import { duplexPair, type Duplex } from "node:stream";
-import { JuteWriter } from "../../../../core/transports/zkwire/jute";
+import { JuteWriter } from "../../../../core/zookeeper/client/zkwire/jute";
 import { JuteStream } from "../../../../core/zookeeper/files/jute-stream";
 import type { LiveServer } from "../../../../core/zookeeper/live/ensemble";
 import { Ahead, Gap, Observer } from "../../../../core/zookeeper/live/observer";

@@ -1,4 +1,4 @@
-import { JuteWriter } from "../../../../core/transports/zkwire/jute";
+import { JuteWriter } from "../../../../core/zookeeper/client/zkwire/jute";
 import { changesOf, type Txn } from "../../../../core/zookeeper/files/txn";
 import { OpCode, txnName } from "../../../../core/zookeeper/files/txn-types";
 import { unread, walkLog } from "../../../../core/zookeeper/files/log";

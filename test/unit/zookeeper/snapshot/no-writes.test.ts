@@ -1,6 +1,6 @@
 /** The wait until nobody writes to an origin that keeps serving. Only a server that serves can show that. */
 import { noWrites } from "../../../../core/zookeeper/snapshot/no-writes";
-import { parseSrvr } from "../../../../core/transports/fourlw";
+import { parseSrvr } from "../../../../core/zookeeper/client/fourlw";
 import { SRVR_3_4_14 } from "../../transports/fourlw-recorded";
 import { contextOf, World } from "../../world";
 import { answering, type State } from "../answering";

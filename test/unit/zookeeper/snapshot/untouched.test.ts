@@ -1,7 +1,7 @@
 /** Whether a move may be taken back by letting the source continue with its own files. */
 import type { Run } from "../../../../core/engine/journal";
 import type { World } from "../../../../core/transports/contract";
-import { parseSrvr } from "../../../../core/transports/fourlw";
+import { parseSrvr } from "../../../../core/zookeeper/client/fourlw";
 import { switchOver } from "../../../../core/zookeeper/live/switch-over";
 import { touchedSince } from "../../../../core/zookeeper/snapshot/untouched";
 import { SRVR_3_4_14 } from "../../transports/fourlw-recorded";

@@ -1,6 +1,6 @@
 /** How znodes are read from servers that do not know every request. */
-import { Code } from "../../../../core/transports/zkwire";
-import { OpCode } from "../../../../core/transports/zkwire/records";
+import { Code } from "../../../../core/zookeeper/client/zkwire";
+import { OpCode } from "../../../../core/zookeeper/client/zkwire/records";
 import { endpointOn } from "../../../../core/zookeeper/tree/endpoint";
 import { TreeReader } from "../../../../core/zookeeper/tree/read";
 import { FakeServer } from "../../transports/fake-server";

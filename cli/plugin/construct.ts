@@ -1,0 +1,48 @@
+/** Creates the component for a program in another language. */
+import * as pulumi from "@pulumi/pulumi";
+import type { ConstructResult } from "@pulumi/pulumi/provider";
+import type { ZooKeeperMigrationArgs } from "../../components/zookeeper-migration";
+import { ZooKeeperMigration } from "../../components/zookeeper-migration";
+import { isMap } from "../../core/arguments/place";
+import { COMPONENT_TYPE } from "../../core/migration/session/component-type";
+
+/** The component reads these arguments itself. For example, it creates a resource for each consumer. */
+const LOOKED_INTO = ["target", "consumers", "monitoring", "verify"];
+
+export async function construct(
+  ...[name, type, inputs, options]: [string, string, pulumi.Inputs, pulumi.ComponentResourceOptions]
+): Promise<ConstructResult> {
+  if (type !== COMPONENT_TYPE) throw new Error(`there is no component ${type}`);
+  const args = Object.entries(inputs).map(async ([key, value]) => [
+    key,
+    LOOKED_INTO.includes(key) ? await lookInto(key, value) : (value as unknown),
+  ]);
+  const made = new ZooKeeperMigration(
+    name,
+    Object.fromEntries(await Promise.all(args)) as ZooKeeperMigrationArgs,
+    options,
+  );
+  const { ensemble, migration, report, urn } = made;
+  const { activeSide, rollbackPlan, planPage } = migration;
+  return {
+    urn,
+    state: { connectString: ensemble.connectString, activeSide, rollbackPlan, planPage, report },
+  };
+}
+
+/**
+ * Pulumi passes a map as one output if something in it is secret or comes from another resource. This function turns it
+ * into a map of outputs.
+ */
+async function lookInto(key: string, value: unknown): Promise<unknown> {
+  if (!pulumi.Output.isInstance<unknown>(value)) return value;
+  // Unlike `apply`, this also returns if the value is not known yet.
+  const all = await (value as unknown as { promise(): Promise<unknown> }).promise();
+  if (!isMap(all))
+    throw new pulumi.RunError(
+      `${key}: not known before other resources are created; expected a map. Write it out.`,
+    );
+  return Object.fromEntries(
+    Object.keys(all).map((one) => [one, value.apply((known) => (known as typeof all)[one])]),
+  );
+}

@@ -1,0 +1,208 @@
+/**
+ * Checks that ClickHouse and ZooKeeper work together. It creates a replicated table on every replica, inserts on one,
+ * reads on all, drops a partition and a column, and drops the table. If a cluster is named, it also tries distributed
+ * DDL, whose queue is in ZooKeeper.
+ *
+ * It can run again at once after a kill. Each try has a table of its own, and first drops those of earlier tries.
+ */
+import { randomBytes } from "node:crypto";
+import { UserError } from "../../engine/errors";
+import type { JsonObject } from "../../engine/step";
+import { waitFor } from "../../engine/wait";
+import { MAIN } from "./loaded";
+import { literal, query, type ClickHouseServer } from "./query";
+
+const TIMEOUT_MS = 60_000;
+
+export interface CanaryOptions {
+  readonly database: string;
+  /** Cluster for distributed DDL. If it is missing, distributed DDL is not tried. */
+  readonly cluster?: string;
+  /** ClickHouse's name for the ensemble to use. @default the main one */
+  readonly ensemble?: string;
+  /** Is part of the table's name, so that no table of another migration is dropped. */
+  readonly migration: string;
+}
+
+/** The engine of a database that runs each statement on all its replicas by itself. */
+const REPLICATED = "Replicated";
+
+interface Replica {
+  readonly server: ClickHouseServer;
+  /** Of the database. */
+  readonly engine: string;
+}
+
+interface Table {
+  readonly database: string;
+  readonly name: string;
+}
+
+export async function runCanary(
+  servers: readonly ClickHouseServer[],
+  options: CanaryOptions,
+): Promise<JsonObject> {
+  const { database, migration } = options;
+  const prefix = `pulumi_zookeeper_canary_${migration.replace(/^migration-|\W/g, "")}_`;
+  const replicas = await Promise.all(
+    servers.map(async (server) => ({ server, engine: (await readEngine(server, database)) ?? "" })),
+  );
+  const dropAll = () => onEach(replicas, (replica) => dropTables(replica, { database, name: prefix }));
+  await dropAll();
+  const table = { database, name: `${prefix}${randomBytes(4).toString("hex")}` };
+  const found = await exercise(replicas, table, options).catch(async (error: unknown) => {
+    // The first error has the cause. What is left is dropped by the next try.
+    await dropAll().catch(() => undefined);
+    throw error;
+  });
+  await dropAll();
+  return found;
+}
+
+/** Undefined if there is no such database. */
+export async function readEngine(server: ClickHouseServer, database: string): Promise<string | undefined> {
+  return (
+    await query(server, `SELECT engine FROM system.databases WHERE name = ${literal(database)}`)
+  )[0]?.[0];
+}
+
+async function exercise(
+  replicas: readonly Replica[],
+  table: Table,
+  { cluster, ensemble = MAIN }: CanaryOptions,
+): Promise<JsonObject> {
+  const name = `${table.database}.${table.name}`;
+  await onEach(replicas, ({ server, engine }) => {
+    const path = `${ensemble === MAIN ? "" : `${ensemble}:`}/clickhouse/${table.name}`;
+    // A Replicated database refuses a path of ours.
+    const where = engine === REPLICATED ? "" : `(${literal(path)}, ${literal(server.host.name)})`;
+    const sql = `(day Date, id UInt64, spare UInt8) ENGINE = ReplicatedMergeTree${where} PARTITION BY toYYYYMM(day) ORDER BY id`;
+    return query(server, `CREATE TABLE IF NOT EXISTS ${name} ${sql}`, TIMEOUT_MS);
+  });
+  const servers = replicas.map(({ server }) => server);
+  const shards = await findShards(servers, table);
+  for (const { leader, members } of shards) {
+    await query(leader, `INSERT INTO ${name} VALUES ('2020-01-01', 1, 0), ('2020-02-01', 2, 0)`, TIMEOUT_MS);
+    await expectCount(members, name, 2);
+    await query(leader, `ALTER TABLE ${name} DROP PARTITION 202001`, TIMEOUT_MS);
+    await expectCount(members, name, 1);
+  }
+  const leaders = shards.map(({ leader }) => leader);
+  for (const leader of leaders.slice(0, 1))
+    await query(leader, `ALTER TABLE ${name} DROP COLUMN spare`, TIMEOUT_MS);
+  if (cluster !== undefined) await tryDistributed(replicas, `${name}_ddl`, cluster);
+  return {
+    table: `${name}, created on ${namesOf(servers)} and dropped again`,
+    inserted: `2 rows on ${namesOf(leaders)}, both read on ${namesOf(servers)}`,
+    partition: `dropped on ${namesOf(leaders)}, 1 row left on ${namesOf(servers)}`,
+    column: `dropped on ${namesOf(leaders.slice(0, 1))}`,
+    ...(cluster === undefined ? {} : { distributed: `a statement run on cluster ${cluster}` }),
+  };
+}
+
+/** At the same time. But replicas of a Replicated database take turns, since the first does the work of the others. */
+async function onEach(
+  replicas: readonly Replica[],
+  act: (replica: Replica) => Promise<unknown>,
+): Promise<void> {
+  for (const replica of replicas.filter(({ engine }) => engine === REPLICATED)) await act(replica);
+  const settled = await Promise.allSettled(replicas.filter(({ engine }) => engine !== REPLICATED).map(act));
+  for (const one of settled) if (one.status === "rejected") throw one.reason;
+}
+
+/** Drops the tables whose names begin so. */
+async function dropTables({ server, engine }: Replica, { database, name }: Table): Promise<void> {
+  const sql = `SELECT name FROM system.tables WHERE database = ${literal(database)} AND match(name, '^${name}[0-9a-z_]+$')`;
+  for (const [table] of await query(server, sql))
+    await query(server, `DROP TABLE IF EXISTS ${database}.${table}${syncFor(engine)}`, TIMEOUT_MS);
+}
+
+/**
+ * Without SYNC, a table's znodes stay for 8 minutes (`database_atomic_delay_before_drop_table_sec`). Versions that have
+ * only the engine Ordinary do not know that word.
+ */
+function syncFor(engine: string): string {
+  return engine === "Ordinary" ? "" : " SYNC";
+}
+
+interface Shard {
+  readonly leader: ClickHouseServer;
+  readonly members: readonly ClickHouseServer[];
+}
+
+/**
+ * Groups the servers by the table's path in ZooKeeper: a Replicated database has one for each shard. Before 20.6, only
+ * one replica leads. Any other forwards DROP PARTITION to it, as the user `default` without a password.
+ */
+async function findShards(servers: readonly ClickHouseServer[], { database, name }: Table): Promise<Shard[]> {
+  const sql = `SELECT is_leader, zookeeper_path FROM system.replicas WHERE database = '${database}' AND table = '${name}'`;
+  const { done, shards } = await waitFor(
+    async () => {
+      const rows = await Promise.all(servers.map(async (server) => (await query(server, sql))[0] ?? []));
+      const paths = [...new Set(rows.map(([, path]) => path))];
+      const led = paths.flatMap((path) => {
+        const leader = servers[rows.findIndex(([leads, own]) => leads === "1" && own === path)];
+        return leader ? [{ leader, members: servers.filter((_, at) => rows[at]?.[1] === path) }] : [];
+      });
+      return { done: led.length === paths.length, found: "", shards: led };
+    },
+    { timeoutMs: TIMEOUT_MS, everyMs: 50 },
+  );
+  if (done) return shards;
+  throw new UserError(
+    `${namesOf(servers)}: none of them leads the canary table after ${TIMEOUT_MS / 1000} s: look for errors of ZooKeeper ` +
+      "in ClickHouse's log.",
+  );
+}
+
+/** Every host of the cluster must run the statement. If one does not, the server's error names it. */
+async function tryDistributed(replicas: readonly Replica[], table: string, cluster: string): Promise<void> {
+  const [first] = replicas;
+  if (!first) return;
+  const onCluster = (verb: string, rest: string) =>
+    query(first.server, `${verb} ${table} ON CLUSTER '${cluster}'${rest}`, TIMEOUT_MS);
+  const drop = () => onCluster("DROP TABLE IF EXISTS", syncFor(first.engine));
+  await drop();
+  // It allows no CREATE TABLE … ON CLUSTER. But the DROP has gone through the queue.
+  if (first.engine === REPLICATED) return;
+  try {
+    await onCluster("CREATE TABLE", " (id UInt8) ENGINE = Memory");
+    for (const { server } of replicas) {
+      if ((await query(server, `EXISTS TABLE ${table}`))[0]?.[0] === "1") continue;
+      throw new UserError(
+        `${server.host.name}: no ${table} after CREATE TABLE … ON CLUSTER '${cluster}' on ${first.server.host.name}: distributed DDL does ` +
+          "not reach it. Compare the cluster's hosts in remote_servers with the consumer's.",
+      );
+    }
+  } finally {
+    await drop();
+  }
+}
+
+async function expectCount(
+  servers: readonly ClickHouseServer[],
+  table: string,
+  expected: number,
+): Promise<void> {
+  await Promise.all(
+    servers.map(async (server) => {
+      const finding = await waitFor(
+        async () => {
+          const found = (await query(server, `SELECT count() FROM ${table}`))[0]?.[0];
+          return { done: found === String(expected), found: String(found) };
+        },
+        { timeoutMs: TIMEOUT_MS, everyMs: 50 },
+      );
+      if (!finding.done) {
+        throw new UserError(
+          `${server.host.name}: the canary table holds ${finding.found} rows after ${TIMEOUT_MS / 1000} s, ` +
+            `expected ${expected}: replication does not work.`,
+        );
+      }
+    }),
+  );
+}
+
+function namesOf(servers: readonly ClickHouseServer[]): string {
+  return servers.map(({ host }) => host.name).join(", ");
+}

@@ -1,0 +1,196 @@
+/**
+ * Compares what a ClickHouse server uses with the files that would be edited. Every ensemble that names the source must
+ * come whole from one place in one file. Otherwise the edit would leave some nodes behind, or have no effect. Pure.
+ */
+import { EditError } from "../../editors/errors";
+import { Refusal, type Complaint } from "../../engine/errors";
+import { sayNodes, serversOf, writeNodes, type ConfigLocation, type Node } from "./config-file";
+import type { ConfigFile, Configuration } from "./configuration";
+import type { ClickHouseDesired } from "./desired";
+import { elementOf, ensembleOf } from "./loaded";
+import type { Preflight } from "./observe";
+
+/** One server. */
+export interface Configured {
+  readonly name: string;
+  readonly configuration: Configuration;
+}
+
+/** What keeps the nodes from being written. This counts in both directions, however the server is. */
+export function checkEditable({ name, configuration }: Configured): Complaint[] {
+  return configuration.edited.flatMap(({ path, content, elements }) => {
+    if (!content) return [missing(`${name}:${path}`)];
+    return elements.flatMap((element) => checkWritable(name, content, { path, element }));
+  });
+}
+
+/** For a server whose files name neither ensemble. */
+export function noPlace({ name, configuration: { loaded, files } }: Configured, side: string): Complaint {
+  if (!loaded) {
+    return {
+      where: name,
+      found: `a server that does not tell its configuration, and no server of the ${side} in ${files.map(({ path }) => path).join(", ")}`,
+      expected: "the file that holds the ZooKeeper nodes",
+      next: "Start ClickHouse, or set configPath and element.",
+    };
+  }
+  const used = sayNodes([...loaded.ensembles.values()].flat());
+  return {
+    where: name,
+    found:
+      used === ""
+        ? "that it uses no ZooKeeper"
+        : `that it uses ${used}, which is not a server of the ${side}`,
+    expected: `every replica to work with the ${side}`,
+    next: `Take it out of the consumer's hosts, or correct the ${side}'s hosts. ${ADDRESS_ADVICE}`,
+  };
+}
+
+const ADDRESS_ADVICE = "If it is the same server, set its address to the one that ClickHouse uses.";
+
+/** A reload takes all files or none, and a server does not start with a broken one. */
+export function checkFiles({ name, configuration }: Configured, { unloaded }: Preflight): Complaint[] {
+  if (!configuration.loaded) return [];
+  const isEdited = ({ path }: ConfigFile) => configuration.edited.some((one) => one.path === path);
+  return [...configuration.files.filter((file) => !isEdited(file)), ...unloaded].flatMap(
+    ({ path, content, error }) => {
+      const where = `${name}:${path}`;
+      if (!content) return [missing(where)];
+      const expected =
+        "every file of the configuration to load: with a broken one, ClickHouse takes no new ZooKeeper nodes";
+      return error ? [{ where, found: error.found, expected, next: "Repair or remove the file." }] : [];
+    },
+  );
+}
+
+/** Before a move to the target: the server works with the source, and the edit will move all that does. */
+export function checkUsesSource(server: Configured, preflight: Preflight): Complaint[] {
+  const { name, configuration } = server;
+  const { loaded, unread, sidesOf } = configuration;
+  if (!loaded) return unread instanceof Refusal ? [...unread.complaints] : [];
+  const { sessions, unconnected, aliased } = preflight;
+  // `hide_in_preprocessed` takes an ensemble out of the loaded configuration. Its session still shows it.
+  const hidden = sessions.filter(({ ensemble, isOnLeft }) => isOnLeft && !loaded.ensembles.has(ensemble));
+  const moving = new Map([
+    ...[...loaded.ensembles].filter(([, nodes]) => sidesOf(nodes).left),
+    ...hidden.map(({ ensemble, node }) => [ensemble, [node]] as const),
+  ]);
+  if (moving.size === 0) return [noPlace(server, "source")];
+  const strayed = sessions.filter(({ ensemble, isOnLeft }) => moving.has(ensemble) && !isOnLeft);
+  const elsewhere = [
+    ...strayed.map(({ node }) => `that it uses ${sayNodes([node])}, which is not a server of the source`),
+    ...(unconnected === undefined ? [] : [unconnected]),
+  ];
+  return [
+    ...[...moving].flatMap(([ensemble, nodes]) => checkCovered(server, ensemble, nodes)),
+    ...elsewhere.map((found) => ({
+      where: name,
+      found,
+      expected: "every replica to work with the source",
+      next: "If its files have changed since it started, restart it. Otherwise look for the cause in its log.",
+    })),
+    ...aliased.map((ensemble) => ({
+      where: name,
+      found: `that ${elementOf(ensemble)} names the old servers too, by other addresses: ${sayNodes(loaded.ensembles.get(ensemble) ?? [])}`,
+      expected: "the addresses that the source's hosts have in the arguments",
+      next: "Write these addresses into that element.",
+    })),
+  ];
+}
+
+function checkCovered(
+  { name, configuration }: Configured,
+  ensemble: string,
+  used: readonly Node[],
+): Complaint[] {
+  const { files, edited } = configuration;
+  const element = elementOf(ensemble);
+  // An element of another name may be included with `incl`.
+  const places = files.flatMap(({ path, content, elements }) =>
+    [...elements].flatMap(([one, nodes]) =>
+      content && (one === element || ensembleOf(one) === undefined)
+        ? [{ path, content, element: one, nodes }]
+        : [],
+    ),
+  );
+  const isEdited = (place: ConfigLocation) =>
+    edited.some(({ path, elements }) => path === place.path && elements.includes(place.element));
+  const own = places.filter((place) => place.element === element && !isEdited(place));
+  const unwritable = own.flatMap((place) => checkWritable(name, place.content, place));
+  if (unwritable.length > 0) return unwritable;
+  const candidates = places
+    .filter(isEdited)
+    .map(({ path, nodes }) => ({ path, others: surplusOf(used, nodes) }));
+  const [best] = candidates.toSorted((a, b) => a.others.length - b.others.length);
+  if (best?.others.length === 0) return [];
+  const paths = files.map(({ path }) => path).join(", ");
+  return [
+    {
+      where: best ? `${name}:${best.path}` : name,
+      found: best
+        ? `only some of the servers that ClickHouse uses; it has loaded ${sayNodes(best.others)} from another file`
+        : `that ${element} names the old servers (${sayNodes(used)}), but no file that has these nodes`,
+      expected: `all nodes of ${element} written out in one file: any other would stay on the old servers`,
+      next: `Look for them in ${paths}, and leave the nodes in one file only, without from_env or from_zk.`,
+    },
+  ];
+}
+
+/** If two files hold the same nodes, these may be loaded twice. Editing one file does not change those of the other. */
+function surplusOf(loaded: readonly Node[], nodes: readonly Node[]): Node[] {
+  const expected = serversOf(nodes);
+  return loaded.filter((node) => {
+    const at = expected.indexOf(sayNodes([node]));
+    if (at >= 0) expected.splice(at, 1);
+    return at < 0;
+  });
+}
+
+/** `configPath` and `element` must name a place that ClickHouse has loaded, and that is edited. */
+export function checkClaims(
+  { name, configuration: { loaded, edited, files } }: Configured,
+  { configPath, element }: ClickHouseDesired,
+  { claimed }: Preflight,
+): Complaint[] {
+  if (!loaded || edited.length === 0) return [];
+  const actual = edited.map(({ path, elements }) => `${path} (${elements.join(", ")})`).join(" and ");
+  const refuse = (path: string, what: string): Complaint[] => [
+    {
+      where: `${name}:${path}`,
+      found: `that ${what}; it takes its ZooKeeper nodes from ${actual}`,
+      expected: "configPath and element to name the place that is edited",
+      next: "Leave both out: they are found from the loaded configuration.",
+    },
+  ];
+  if (configPath !== undefined && claimed === undefined)
+    return refuse(configPath, "ClickHouse does not load this file");
+  const meant = edited.filter(({ path }) => claimed === undefined || path === claimed);
+  const path = configPath ?? edited[0]?.path ?? "";
+  if (meant.length === 0) return refuse(path, "ClickHouse loads no server of the source from this file");
+  const isMeant = (one: string) => element === undefined || `/${one}`.endsWith(`/${element}`);
+  if (meant.some(({ elements }) => elements.some(isMeant))) return [];
+  const isThere = files.some(({ elements }) => [...elements.keys()].some(isMeant));
+  return refuse(
+    path,
+    `the element ${element} ${isThere ? "names no server of the source there" : "has no nodes"}`,
+  );
+}
+
+function checkWritable(host: string, content: Buffer, place: ConfigLocation): Complaint[] {
+  try {
+    writeNodes(content, place, [{ host: "probe", port: 2181 }]);
+    return [];
+  } catch (error) {
+    if (error instanceof EditError) return [{ where: `${host}:${place.path}`, ...error.complaint }];
+    throw error;
+  }
+}
+
+function missing(where: string): Complaint {
+  return {
+    where,
+    found: "no such file",
+    expected: "a file of ClickHouse's configuration",
+    next: "Put it back. If ClickHouse runs in a container, its configuration needs the same paths on the host.",
+  };
+}

@@ -1,0 +1,85 @@
+/**
+ * Reads and changes the ZooKeeper nodes in a ClickHouse configuration file. ClickHouse loads both XML and YAML files,
+ * and tells them apart by their names. We do the same.
+ */
+import type { Edit, FindSecrets } from "../../editors/edit";
+import { lineSecrets, xmlSecrets } from "../../editors/secrets";
+import { decodeText, editBytes } from "../../editors/text";
+import { listEnsembles } from "../../editors/xml/list-ensembles";
+import { readZooKeeperNodes } from "../../editors/xml/read-zookeeper-nodes";
+import { setZooKeeperNodes } from "../../editors/xml/set-zookeeper-nodes";
+import { findYamlEnsemble, listYamlEnsembles } from "../../editors/yaml/find-ensemble";
+import { setYamlNodes } from "../../editors/yaml/set-zookeeper-nodes";
+import type { Side } from "../../zookeeper/side";
+
+export interface Node {
+  readonly host: string;
+  readonly port: number;
+}
+
+/** Where the nodes are written. */
+export interface ConfigLocation {
+  readonly path: string;
+  /** `zookeeper-servers`, or a path such as `auxiliary_zookeepers/cold`. */
+  readonly element: string;
+}
+
+/**
+ * The nodes of each element that has some, by its path below the root.
+ * @throws EditError when the file does not parse
+ */
+export function listNodes(config: Buffer, path: string): ReadonlyMap<string, readonly Node[]> {
+  const { text } = decodeText(config);
+  return isYaml(path) ? listYamlEnsembles(text) : listEnsembles(text);
+}
+
+/** @throws EditError when the file, or the place in it, cannot be read */
+export function readNodes(config: Buffer, { path, element }: ConfigLocation): Node[] {
+  const { text } = decodeText(config);
+  const nodes = isYaml(path) ? findYamlEnsemble(text, element) : readZooKeeperNodes(text, element).nodes;
+  return nodes.map(({ host, port }) => ({ host, port }));
+}
+
+/** @throws EditError when the nodes cannot be written there */
+export function writeNodes(
+  config: Buffer,
+  { path, element }: ConfigLocation,
+  nodes: readonly Node[],
+): Buffer {
+  const edit = (text: string): readonly Edit[] =>
+    isYaml(path) ? setYamlNodes(text, element, nodes) : setZooKeeperNodes(text, element, nodes);
+  return editBytes(config, edit);
+}
+
+/** The same for several elements of one file. */
+export function writeEach(
+  config: Buffer,
+  path: string,
+  wanted: ReadonlyMap<string, readonly Node[]>,
+): Buffer {
+  return [...wanted].reduce(
+    (edited, [element, nodes]) => writeNodes(edited, { path, element }, nodes),
+    config,
+  );
+}
+
+export function secretsIn(path: string): FindSecrets {
+  return isYaml(path) ? lineSecrets : xmlSecrets;
+}
+
+export function nodesOf(side: Side): Node[] {
+  return side.servers.map(({ address }) => ({ host: address, port: side.clientPort }));
+}
+
+export function sayNodes(nodes: readonly Node[]): string {
+  return serversOf(nodes).join(", ");
+}
+
+/** Each as `host:port`. */
+export function serversOf(nodes: readonly Node[]): string[] {
+  return nodes.map(({ host, port }) => `${host}:${port}`);
+}
+
+function isYaml(path: string): boolean {
+  return /\.ya?ml$/i.test(path);
+}

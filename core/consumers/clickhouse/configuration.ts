@@ -1,0 +1,155 @@
+/**
+ * Finds the places in a server's files that name an ensemble of the migration. All of them are edited.
+ *
+ * The server tells which files it has loaded. It may be down when it is repointed, so the preflight also leaves a record
+ * of the places on the same host. No path comes from the journal.
+ */
+import { z } from "zod";
+import { EditError } from "../../editors/errors";
+import { UserError } from "../../engine/errors";
+import { folderOf, makeFolder } from "../../journal/folder";
+import { readCutOff } from "../../journal/in-place";
+import { readOriginal } from "../../journal/originals";
+import type { HostAccess } from "../../transports/contract";
+import { listNodes, type ConfigLocation, type Node } from "./config-file";
+import type { Direction } from "../driver";
+import { sidesArgs, sidesOn, type SidesArgs, type SidesOf } from "./connected";
+import type { ClickHouseDesired } from "./desired";
+import { readLoaded, type Loaded } from "./loaded";
+import type { ClickHouseServer } from "./query";
+
+export interface ConfigFile {
+  readonly path: string;
+  /** Absent if there is no such file. */
+  readonly content?: Buffer;
+  /** The nodes of each element that has some, by its path below the root. */
+  readonly elements: ReadonlyMap<string, readonly Node[]>;
+  /** Why it does not parse. */
+  readonly error?: EditError;
+}
+
+/** A file that is edited. */
+export interface EditedConfig {
+  readonly path: string;
+  /** Absent if the file is gone. */
+  readonly content?: Buffer;
+  readonly elements: readonly string[];
+}
+
+export interface Configuration {
+  /** Absent if it cannot be read. */
+  readonly loaded?: Loaded;
+  /** Why not. */
+  readonly unread?: UserError;
+  /** The files that the server has loaded, or else the recorded ones. */
+  readonly files: readonly ConfigFile[];
+  readonly edited: readonly EditedConfig[];
+  /** Which ensembles some nodes of these files name, with names resolved on that host. */
+  readonly sidesOf: SidesOf;
+}
+
+/** `path` and `element` are the user's claims. They count only while the server is down and there is no record. */
+export interface SearchArgs extends SidesArgs, Partial<ConfigLocation> {
+  readonly consumer: string;
+}
+
+export function searchArgs(
+  { name, configPath, element }: ClickHouseDesired,
+  direction: Pick<Direction, "from" | "to">,
+): SearchArgs {
+  return { consumer: name, path: configPath, element, ...sidesArgs(direction) };
+}
+
+export interface Search extends SearchArgs {
+  readonly migration: string;
+}
+
+/** The place of the published procedure. Version 0.2 edited it by default, and left no record. */
+const METRIKA: ConfigLocation = { path: "/etc/clickhouse-server/metrika.xml", element: "zookeeper-servers" };
+
+export async function readConfiguration(server: ClickHouseServer, search: Search): Promise<Configuration> {
+  const { host } = server;
+  const { migration, path = METRIKA.path, element = METRIKA.element } = search;
+  const [asked, recorded] = await Promise.all([askLoaded(server), readRecord(host, search)]);
+  const known = recorded ?? [{ path, element }];
+  const files = await readFiles(host, migration, asked.loaded?.files ?? known.map((one) => one.path));
+  const lists = files.flatMap(({ elements }) => [...elements.values()]);
+  const sidesOf = await sidesOn(host, search, [...lists, ...(asked.loaded?.ensembles.values() ?? [])].flat());
+  const named = files.flatMap((file) =>
+    [...file.elements].flatMap(([name, nodes]) => {
+      const { joined, left } = sidesOf(nodes);
+      return joined || left ? [{ path: file.path, element: name }] : [];
+    }),
+  );
+  // A place that we know stays ours if its file is damaged, or if somebody has put other servers into every place.
+  const changed = known.filter(
+    (one) => named.length === 0 || files.some((file) => file.path === one.path && isLost(file)),
+  );
+  const areOurs = changed.length > 0 && (recorded ?? (await readOriginal({ host, migration, path })));
+  return { ...asked, files, sidesOf, edited: byFile([...named, ...(areOurs ? changed : [])], files) };
+}
+
+function isLost({ content, error }: ConfigFile): boolean {
+  return content === undefined || error !== undefined;
+}
+
+function byFile(places: readonly ConfigLocation[], files: readonly ConfigFile[]): EditedConfig[] {
+  return files.flatMap(({ path, content }) => {
+    const elements = [...new Set(places.filter((one) => one.path === path).map((one) => one.element))];
+    return elements.length > 0 ? [{ path, content, elements }] : [];
+  });
+}
+
+async function askLoaded(server: ClickHouseServer): Promise<Pick<Configuration, "loaded" | "unread">> {
+  try {
+    return { loaded: await readLoaded(server) };
+  } catch (error) {
+    if (error instanceof UserError) return { unread: error };
+    throw error;
+  }
+}
+
+export function readFiles(
+  host: HostAccess,
+  migration: string,
+  paths: readonly string[],
+): Promise<ConfigFile[]> {
+  const read = async (path: string): Promise<ConfigFile> => {
+    const [cutOff, file] = await Promise.all([readCutOff({ host, migration, path }), host.readFile(path)]);
+    const content = cutOff ?? file;
+    try {
+      return { path, content, elements: content ? listNodes(content, path) : new Map() };
+    } catch (error) {
+      if (error instanceof EditError) return { path, content, elements: new Map(), error };
+      throw error;
+    }
+  };
+  return Promise.all([...new Set(paths)].map(read));
+}
+
+const recordSchema = z.array(z.object({ path: z.string().startsWith("/"), element: z.string() })).min(1);
+
+export async function writeRecord(
+  host: HostAccess,
+  search: Search,
+  edited: readonly EditedConfig[],
+): Promise<void> {
+  const places = edited.flatMap(({ path, elements }) => elements.map((element) => ({ path, element })));
+  await makeFolder(host, search.migration);
+  await host.writeFile(recordOf(search), `${JSON.stringify(places)}\n`, { mode: "0600" });
+}
+
+/** A damaged record counts as none. The next preflight writes it again. */
+async function readRecord(host: HostAccess, search: Search): Promise<ConfigLocation[] | undefined> {
+  const file = await host.readFile(recordOf(search));
+  try {
+    return file && recordSchema.safeParse(JSON.parse(file.toString("utf8"))).data;
+  } catch (error) {
+    if (error instanceof SyntaxError) return undefined;
+    throw error;
+  }
+}
+
+function recordOf({ migration, consumer }: Search): string {
+  return `${folderOf(migration)}/${consumer}-config-files.json`;
+}

@@ -1,0 +1,129 @@
+/** The state of a server's replicated tables: what is wrong with them, and which replicas they have. */
+import type { Complaint, UserError } from "../../engine/errors";
+import { HostUnreachable } from "../../engine/errors";
+import { DialFailed } from "../../transports/contract";
+import { TlsFailed } from "../../transports/http";
+import { ifKnown, literal, query, QueryFailed, type ClickHouseServer } from "./query";
+
+export interface ReplicaFacts {
+  /** As `database.table`. */
+  readonly table: string;
+  readonly isReadonly: boolean;
+  readonly isExpired: boolean;
+  readonly active: number;
+  readonly total: number;
+  /** Path of the table in ZooKeeper. It is the same on all replicas. */
+  readonly path: string;
+  /** Name of this replica in ZooKeeper. */
+  readonly name: string;
+}
+
+/**
+ * The replicated tables that the server has.
+ * @param staying names of its ensembles that do not move. Their tables are left out, if this version tells which they are.
+ */
+export async function readReplicas(
+  server: ClickHouseServer,
+  staying: readonly string[] = [],
+): Promise<ReplicaFacts[]> {
+  const all =
+    "SELECT database, table, is_readonly, is_session_expired, active_replicas, total_replicas, zookeeper_path, " +
+    "replica_name FROM system.replicas";
+  const moving = `${all} WHERE zookeeper_name NOT IN (${staying.map(literal).join(", ")})`;
+  const some = staying.length > 0 ? await query(server, moving).catch(ifKnown) : undefined;
+  const rows = some ?? (await query(server, all));
+  return rows.map(([database, table, readonly, expired, active, total, path = "", name = ""]) => ({
+    table: `${database}.${table}`,
+    isReadonly: readonly !== "0",
+    isExpired: expired !== "0",
+    active: Number(active),
+    total: Number(total),
+    path,
+    name,
+  }));
+}
+
+/**
+ * `system.replicas` leaves out the tables that the user may not see, without an error. Only a user who may see all
+ * tables may ask for one in a database that does not exist.
+ * @throws QueryFailed for any other user
+ */
+export async function checkSeesAllTables(server: ClickHouseServer): Promise<void> {
+  try {
+    await query(server, "EXISTS TABLE pulumi_zookeeper_any.any");
+  } catch (error) {
+    if (!(error instanceof QueryFailed) || error.is("ACCESS_DENIED")) throw error;
+  }
+}
+
+/** What is wrong with the replicated tables, and what to do about it. Tables with the same problem count once. */
+export function problemsOf(replicas: readonly ReplicaFacts[]): Pick<Complaint, "found" | "next">[] {
+  const byProblem = new Map<string, { tables: string[]; next: string }>();
+  for (const replica of replicas) {
+    const [problem, next] = problemOf(replica) ?? [];
+    if (problem === undefined || next === undefined) continue;
+    const same = byProblem.get(problem) ?? { tables: [], next };
+    same.tables.push(replica.table);
+    byProblem.set(problem, same);
+  }
+  return [...byProblem].map(([problem, { tables, next }]) => {
+    const others = tables.length - 1;
+    const more = others === 0 ? "" : `, like ${others} more table${others === 1 ? "" : "s"}`;
+    return { found: `${tables[0]} ${problem}${more}`, next };
+  });
+}
+
+function problemOf({
+  table,
+  isReadonly,
+  isExpired,
+  active,
+  total,
+}: ReplicaFacts): [string, string] | undefined {
+  const repair =
+    `Look for the cause in the server's log. Then run SYSTEM RESTART REPLICA ${table}, or SYSTEM RESTORE REPLICA if its ` +
+    "znodes are lost. To move without the table, DETACH it until after the move.";
+  if (isReadonly) return ["is read-only", repair];
+  if (isExpired) return ["has lost its ZooKeeper session", repair];
+  // A server that has just been started shows no replicas until it has asked ZooKeeper for them.
+  if (active === total && total > 0) return undefined;
+  return [
+    `has ${active} of ${total} replicas active`,
+    "Start or repair the other replica. If it is gone for good, run SYSTEM DROP REPLICA with its name, and take its host " +
+      "out of the consumer's hosts.",
+  ];
+}
+
+/** Why a server could not be asked, and what to do about it. */
+export interface Silence extends Pick<Complaint, "found" | "next"> {
+  /** Whether it may soon answer by itself, for example because it has just been started. */
+  readonly mayPass: boolean;
+}
+
+export function explainSilence(
+  error: UserError,
+  { port, user }: Pick<ClickHouseServer, "port" | "user">,
+): Silence {
+  if (error instanceof QueryFailed) {
+    const next = error.is("UNKNOWN_USER", "WRONG_PASSWORD", "REQUIRED_PASSWORD", "AUTHENTICATION_FAILED")
+      ? "Correct query.user, and set its password: `pulumi config set --secret clickhousePassword`, or query.password."
+      : `Run GRANT SELECT ON system.* TO ${user}; GRANT SHOW ON *.* TO ${user}; or name another query.user.`;
+    return { found: `ClickHouse refused the user ${user}: ${error.reason}`, next, mayPass: false };
+  }
+  if (error instanceof TlsFailed) {
+    const next =
+      "Correct query.caFile and query.serverName. If this port speaks plain HTTP, take out query.https.";
+    return { found: `no HTTPS connection to port ${port}: ${error.reason}`, next, mayPass: false };
+  }
+  if (error instanceof DialFailed && error.kind === "refused") {
+    const next =
+      "Start ClickHouse, or correct query.port, its port for HTTP. If it is gone for good, run SYSTEM DROP REPLICA with " +
+      "its name on another replica, and take its host out of the consumer's hosts.";
+    return { found: `nothing that listens on port ${port}`, next, mayPass: true };
+  }
+  if (error instanceof HostUnreachable) {
+    const https = error instanceof DialFailed ? "" : " If this port speaks HTTPS, set query.https.";
+    return { found: error.reason, next: `${error.next}${https}`, mayPass: false };
+  }
+  return { found: error.message, next: "Correct query.port and query.user.", mayPass: false };
+}

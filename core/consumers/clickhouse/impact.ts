@@ -1,0 +1,147 @@
+/**
+ * Says what ClickHouse's clients will notice, from the servers' own settings and query logs.
+ *
+ * An insert that cannot reach ZooKeeper waits and is retried by the server. Statements that depend on one session cannot
+ * be made safe from outside, since the session always ends. Only those need `writers.pause`.
+ */
+import { UserError } from "../../engine/errors";
+import { query, QueryFailed, type ClickHouseServer } from "./query";
+
+export interface Impact {
+  /** The settings of `query.user`, by name. They are those of the default profile, unless that user has others. */
+  readonly settings: ReadonlyMap<string, number>;
+  /** Profiles, users and roles with another number of retries. Or why that cannot be read. */
+  readonly profiles: readonly { readonly name: string; readonly retries: number }[] | string;
+  /** The users that have sent each kind of statement at risk, since yesterday. Or why that cannot be read. */
+  readonly atRisk: ReadonlyMap<string, readonly string[]> | string;
+}
+
+const RETRIES = "insert_keeper_max_retries";
+const FIRST_BACKOFF = "insert_keeper_retry_initial_backoff_ms";
+const MAX_BACKOFF = "insert_keeper_retry_max_backoff_ms";
+const ASYNC_TIMEOUT = "wait_for_async_insert_timeout";
+
+/** The statements that fail when the session ends, and how `system.query_log` shows them. */
+const AT_RISK: Readonly<Record<string, string>> = {
+  "quorum inserts": "query_kind = 'Insert' AND Settings['insert_quorum'] NOT IN ('', '0', '1')",
+  "inserts without retries": `query_kind = 'Insert' AND Settings['${RETRIES}'] = '0'`,
+  // Each host runs such a statement with this comment, also in a Replicated database.
+  "ON CLUSTER": "startsWith(query, '/* ddl_entry=')",
+  "ALTER of replicated tables":
+    "query_kind = 'Alter' AND hasAny(tables, (SELECT groupArray(concat(database, '.', table)) FROM system.replicas))",
+  "changes of users":
+    "match(query, '(?i)^[[:space:]]*(GRANT|REVOKE|(CREATE|ALTER|DROP)[[:space:]]+(USER|ROLE|QUOTA|ROW|POLICY|SETTINGS|PROFILE))[[:space:]]') " +
+    "AND (SELECT count() FROM system.user_directories WHERE type = 'replicated') > 0",
+};
+
+/** Only for a version that retries inserts. */
+export async function observeImpact(server: ClickHouseServer): Promise<Impact> {
+  const names = [RETRIES, FIRST_BACKOFF, MAX_BACKOFF, ASYNC_TIMEOUT].map((name) => `'${name}'`).join(", ");
+  const [settings, profiles, atRisk] = await Promise.all([
+    query(server, `SELECT name, value FROM system.settings WHERE name IN (${names})`),
+    orWhyNot(readProfiles(server)),
+    orWhyNot(readAtRisk(server)),
+  ]);
+  return { settings: new Map(settings.map(([name = "", value]) => [name, Number(value)])), profiles, atRisk };
+}
+
+async function readProfiles(server: ClickHouseServer): Promise<Impact["profiles"]> {
+  const rows = await query(
+    server,
+    "SELECT coalesce(profile_name, user_name, role_name), value FROM system.settings_profile_elements " +
+      `WHERE setting_name = '${RETRIES}' AND value IS NOT NULL`,
+  );
+  return rows.map(([name = "", value]) => ({ name, retries: Number(value) }));
+}
+
+async function readAtRisk(server: ClickHouseServer): Promise<Impact["atRisk"]> {
+  const kinds = Object.entries(AT_RISK).map(([kind, condition]) => `${condition}, '${kind}'`);
+  const rows = await query(
+    server,
+    `SELECT DISTINCT multiIf(${kinds.join(", ")}, '') AS kind, initial_user FROM system.query_log ` +
+      "WHERE event_date >= yesterday() AND query_kind != 'Select' AND kind != '' " +
+      "AND position(query, 'pulumi_zookeeper_canary') = 0 ORDER BY initial_user",
+  );
+  const usersOf = (kind: string) => rows.flatMap(([one, user]) => (one === kind && user ? [user] : []));
+  return new Map(rows.map(([kind = ""]) => [kind, usersOf(kind)]));
+}
+
+async function orWhyNot<T>(asked: Promise<T>): Promise<T | string> {
+  try {
+    return await asked;
+  } catch (error) {
+    if (!(error instanceof UserError)) throw error;
+    if (!(error instanceof QueryFailed)) return "no answer in time";
+    return error.is("UNKNOWN_TABLE")
+      ? "there is none"
+      : error.is("ACCESS_DENIED")
+        ? "no grant"
+        : error.reason;
+  }
+}
+
+/**
+ * @param impacts by host
+ * @param pauses whether the user has commands that pause the writers
+ */
+export function formatImpact(impacts: ReadonlyMap<string, Impact>, pauses: boolean): string[] {
+  const all = [...impacts.values()];
+  if (all.length === 0) return [];
+  const kinds = Object.keys(AT_RISK).join(", ");
+  return [
+    formatWait(all),
+    ...formatProfiles(impacts),
+    `these can fail: ${kinds}; ${formatSeen(impacts, pauses)}`,
+  ];
+}
+
+function formatWait(all: readonly Impact[]): string {
+  const seconds = Math.min(...all.map((one) => waitOf(one, one.settings.get(RETRIES) ?? 0)));
+  if (seconds === 0) return `inserts fail during the pause, since ${RETRIES} is 0`;
+  const timeout = Math.min(...all.map(({ settings }) => settings.get(ASYNC_TIMEOUT) ?? Infinity));
+  const async = timeout < seconds ? ` (async inserts: ${timeout} s)` : "";
+  return `inserts wait and do not fail, for up to ${seconds} s${async}, if their clients wait as long`;
+}
+
+/** Seconds that an insert waits in all. The backoff doubles up to its limit (ZooKeeperRetriesControl). */
+function waitOf({ settings }: Impact, retries: number): number {
+  const limit = settings.get(MAX_BACKOFF) ?? 0;
+  let [backoff, total, left] = [settings.get(FIRST_BACKOFF) ?? 0, 0, retries];
+  for (; left > 0 && backoff > 0 && backoff < limit; left--, backoff *= 2) total += backoff;
+  return Math.ceil((total + left * Math.min(backoff, limit)) / 1000);
+}
+
+function formatProfiles(impacts: ReadonlyMap<string, Impact>): string[] {
+  const lines = [...impacts].flatMap(([host, impact]) => {
+    const { profiles, settings } = impact;
+    if (typeof profiles === "string") return [`other profiles on ${host} are unknown (${profiles})`];
+    return profiles
+      .filter(({ retries }) => retries < (settings.get(RETRIES) ?? 0))
+      .map(({ name, retries }) => {
+        const fate = retries === 0 ? "fail" : `wait for up to ${waitOf(impact, retries)} s`;
+        return `inserts with the settings of ${name} ${fate}, since ${RETRIES} is ${retries} there`;
+      });
+  });
+  return [...new Set(lines)];
+}
+
+function formatSeen(impacts: ReadonlyMap<string, Impact>, pauses: boolean): string {
+  const logs = [...impacts.values()].flatMap(({ atRisk }) => (typeof atRisk === "string" ? [] : [atRisk]));
+  const seen = Object.keys(AT_RISK).flatMap((kind) => {
+    if (!logs.some((log) => log.has(kind))) return [];
+    const users = [...new Set(logs.flatMap((log) => log.get(kind) ?? []))];
+    return [
+      users.length > 0 ? `${kind} (${users.slice(0, 3).join(", ")}${users.length > 3 ? ", …" : ""})` : kind,
+    ];
+  });
+  const unknown = [...impacts].flatMap(([host, { atRisk }]) =>
+    typeof atRisk === "string" ? [`system.query_log cannot be read on ${host} (${atRisk})`] : [],
+  );
+  if (seen.length + unknown.length === 0)
+    return `system.query_log shows none since yesterday${pauses ? "" : ", so no writers.pause is needed"}`;
+  const found = [
+    ...(seen.length > 0 ? [`system.query_log shows since yesterday: ${seen.join(", ")}`] : []),
+    ...unknown,
+  ];
+  return `${found.join("; ")}. ${pauses ? "writers.pause must stop them" : "Stop them with writers.pause, unless their clients retry"}`;
+}

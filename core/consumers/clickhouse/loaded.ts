@@ -1,0 +1,101 @@
+/**
+ * Asks a ClickHouse server what it uses.
+ *
+ * ClickHouse merges config.xml, everything in config.d and the file of `include_from`. It keeps the result in the folder
+ * preprocessed_configs of its data folder (ConfigProcessor). That shows what it has read. Its sessions show what it uses.
+ */
+import { EditError } from "../../editors/errors";
+import { decodeText } from "../../editors/text";
+import { listEnsembles } from "../../editors/xml/list-ensembles";
+import { Refusal } from "../../engine/errors";
+import type { Node } from "./config-file";
+import { ifKnown, query, type ClickHouseServer } from "./query";
+
+export interface Loaded {
+  /** Nodes of each ensemble, by ClickHouse's name for it: {@link MAIN}, or the name of an auxiliary one. */
+  readonly ensembles: ReadonlyMap<string, readonly Node[]>;
+  /** The files that were merged. The main one is the first. */
+  readonly files: readonly string[];
+}
+
+/** ClickHouse's name for the ensemble in `<zookeeper>`. */
+export const MAIN = "default";
+
+const AUXILIARY = "auxiliary_zookeepers/";
+
+/** The element in which ClickHouse looks for the ensemble of that name. */
+export function elementOf(ensemble: string): string {
+  return ensemble === MAIN ? "zookeeper" : `${AUXILIARY}${ensemble}`;
+}
+
+/** The reverse. Undefined for any other element: ClickHouse uses that only where `incl` names it. */
+export function ensembleOf(element: string): string | undefined {
+  if (element === elementOf(MAIN)) return MAIN;
+  return element.startsWith(AUXILIARY) ? element.slice(AUXILIARY.length) : undefined;
+}
+
+/** @throws UserError if the server does not answer; Refusal if the merged configuration cannot be read */
+export async function readLoaded(server: ClickHouseServer): Promise<Loaded> {
+  const { host } = server;
+  const folder = `${await readDataFolder(server)}preprocessed_configs`;
+  const { stdout } = await host.script(MAIN_CONFIG, [folder]);
+  const path = stdout.trim() || `${folder}/config.xml`;
+  const unreadable = (found: string) => new Refusal([{ where: `${host.name}:${path}`, found, ...NEEDED }]);
+  const file = await host.readFile(path);
+  if (!file) throw unreadable("no such file, or no right to see it");
+  const { text } = decodeText(file);
+  const files = filesOf(text);
+  if (files.length === 0) throw unreadable("no list of the merged files");
+  try {
+    const used = [...listEnsembles(text)].flatMap(([element, nodes]) => {
+      const name = ensembleOf(element);
+      return name === undefined ? [] : [[name, nodes] as const];
+    });
+    return { ensembles: new Map(used), files };
+  } catch (error) {
+    throw error instanceof EditError ? unreadable(error.found) : error;
+  }
+}
+
+const NEEDED = {
+  expected: "the configuration that ClickHouse has loaded: nothing else shows which files name ZooKeeper",
+  next: "Set sudo: true for this host. If ClickHouse runs in a container, its data and configuration need the same paths on the host.",
+};
+
+/** With a slash at its end. `system.disks` came in 19.15. */
+async function readDataFolder(server: ClickHouseServer): Promise<string> {
+  const disks = await query(server, "SELECT path FROM system.disks WHERE name = 'default'").catch(ifKnown);
+  const rows = disks ?? (await query(server, "SELECT data_path FROM system.databases WHERE name = 'system'"));
+  const path = rows[0]?.[0] ?? "";
+  return disks ? path : path.replace(/data\/system\/$/, "");
+}
+
+/** $1 the folder. The file is named after the main configuration, which need not be config.xml. */
+const MAIN_CONFIG = `
+# shellcheck disable=SC2012 # the newest first
+ls -t "$1"/*.xml 2>/dev/null | while read -r file; do
+  if grep -qE '<(https?_port|protocols)[ >]' "$file"; then echo "$file"; break; fi
+done`;
+
+/** The first comment of the loaded configuration lists the merged files, one per line. */
+function filesOf(text: string): string[] {
+  const comment = /<!--.*?-->/s.exec(text)?.[0] ?? "";
+  return [...comment.matchAll(/^\s*(\/\S.*?)\s*(?:-->)?$/gm)].flatMap(([, path]) => path ?? []);
+}
+
+export interface Session {
+  /** See {@link Loaded.ensembles}. */
+  readonly ensemble: string;
+  /** Where it is connected. The session with an auxiliary ensemble still names its last server once it has expired. */
+  readonly node: Node;
+}
+
+/**
+ * One for each ensemble that the server has used. The query itself connects to the main ensemble.
+ * @returns undefined for versions without `system.zookeeper_connection`
+ * @throws QueryFailed if the main ensemble does not answer
+ */
+export async function readSessions(server: ClickHouseServer): Promise<Session[] | undefined> {
+  const rows = await query(server, "SELECT name, host, port FROM system.zookeeper_connection").catch(ifKnown);
+  return rows?.map(([ensemble = "", host = "", port]) => ({ ensemble, node: { host, port: Number(port) } }));
+}

@@ -1,0 +1,246 @@
+/** Looks at a ClickHouse replica set: its configuration, its version, and the state of its replicas. */
+import { dirname, extname } from "node:path";
+import { namesOf } from "../../arguments/hosts";
+import type { Direction, Way } from "../driver";
+import type { Complaint } from "../../engine/errors";
+import { ifReachable, Refusal, UserError } from "../../engine/errors";
+import { complainReplace } from "../../journal/replaceable";
+import type { HostAccess, World } from "../../transports/contract";
+import { isLoopback, readOwnAddresses } from "../../zookeeper/named-servers";
+import { loginArgs, serverOn } from "./asked-server";
+import { observeBlockable, type Blockable } from "./block";
+import { readEngine } from "./canary";
+import type { Node } from "./config-file";
+import {
+  readConfiguration,
+  readFiles,
+  searchArgs,
+  type ConfigFile,
+  type Configuration,
+} from "./configuration";
+import { connected, sidesArgs, sidesOn } from "./connected";
+import type { ClickHouseDesired } from "./desired";
+import { checkSeesAllTables, explainSilence, problemsOf, readReplicas } from "./health";
+import type { ReplicaFacts, Silence } from "./health";
+import { observeImpact, type Impact } from "./impact";
+import { MAIN, readSessions, type Session } from "./loaded";
+import { query, QueryFailed, type ClickHouseServer } from "./query";
+import { findUndeclaredReplicas, type UndeclaredReplica } from "./undeclared-replicas";
+import { readVersion, reloadsZooKeeper, retriesInserts } from "./version";
+
+/** A plan that is only shown has only the name. */
+export interface ReplicaServerFacts {
+  readonly name: string;
+  readonly unreachable?: string;
+  readonly configuration?: Configuration;
+  /** What keeps each edited file from being replaced, by its path. */
+  readonly obstacles?: ReadonlyMap<string, readonly Complaint[]>;
+  /** Version of the running server. If it does not answer, that of the installed binary. */
+  readonly version?: string;
+  /** ClickHouse's names for its ensembles that name a side of the migration, and for the others. */
+  readonly moving?: readonly string[];
+  readonly staying?: readonly string[];
+  /** Its replicated tables that move; undefined when the server does not answer, or was not asked. */
+  readonly replicas?: readonly ReplicaFacts[];
+  /** Why it does not answer. */
+  readonly silence?: Silence;
+  /** Before a move, for a version that reloads. */
+  readonly blockable?: Blockable;
+  /** Before a move of a server that answers, and is not fenced. */
+  readonly preflight?: Preflight;
+  /** The same, for a version that retries inserts. */
+  readonly impact?: Impact;
+}
+
+export interface Preflight {
+  /** Files that the next reload or start would merge, but that are not loaded. */
+  readonly unloaded: readonly ConfigFile[];
+  /** The loaded file that `configPath` is, perhaps by a link. Absent if it is none of them. */
+  readonly claimed?: string;
+  /** Each with whether it is on the side that is left. Empty for versions that do not tell. */
+  readonly sessions: readonly (Session & { readonly isOnLeft: boolean })[];
+  /** Why the server is not shown to work with the side that is left. */
+  readonly unconnected?: string;
+  /** Ensembles that seem to stay, but name a server of the side that is left by another of its addresses. */
+  readonly aliased: readonly string[];
+  /** Of `query.database`. Absent if there is no such database. */
+  readonly engine?: string;
+}
+
+export interface ClickHouseFacts {
+  readonly servers: readonly ReplicaServerFacts[];
+  /** Replicas on hosts that are not declared. */
+  readonly undeclared?: readonly UndeclaredReplica[];
+}
+
+export interface Occasion extends Direction, Pick<Way, "operation"> {
+  readonly isFenced: boolean;
+}
+
+interface Looking extends Occasion {
+  readonly world: World;
+  readonly desired: ClickHouseDesired;
+}
+
+/** @throws Refusal if `query.caFile` cannot be read */
+export async function observeClickHouse(
+  world: World,
+  desired: ClickHouseDesired,
+  occasion: Occasion,
+): Promise<ClickHouseFacts> {
+  const asked = namesOf(desired.hosts).map((name) => serverOn(world, name, loginArgs(desired)));
+  const servers = await Promise.all(
+    asked.map((server) => observeServer(server, { ...occasion, world, desired })),
+  );
+  const answering = asked.flatMap((server, at) => {
+    const replicas = servers[at]?.replicas;
+    return replicas ? [{ server, replicas }] : [];
+  });
+  // If a server of the set does not answer, nobody can tell which replicas are missing.
+  const canTell = occasion.operation === "move" && answering.length === servers.length;
+  return { servers, undeclared: canTell ? await findUndeclaredReplicas(answering) : [] };
+}
+
+export function isWell({ replicas }: ReplicaServerFacts): boolean {
+  return replicas !== undefined && problemsOf(replicas).length === 0;
+}
+
+async function observeServer(server: ClickHouseServer, looking: Looking): Promise<ReplicaServerFacts> {
+  const { host } = server;
+  const { name } = host;
+  const { world, desired, operation } = looking;
+  try {
+    const [configuration, version] = await Promise.all([
+      readConfiguration(server, { ...searchArgs(desired, looking), migration: world.migration }),
+      readVersion(server),
+    ]);
+    const known = { name, configuration, version, ...sortEnsembles(configuration) };
+    const reloads = reloadsZooKeeper(version);
+    const [obstacles, blockable, answers] = await Promise.all([
+      Promise.all(
+        configuration.edited.map(async ({ path }) => [path, await complainReplace(host, path)] as const),
+      ),
+      reloads && operation === "move" ? observeBlockable(server) : undefined,
+      // Writers wait for this plan, and it needs the tables only of servers that are restarted one by one.
+      reloads && operation === "repoint" ? {} : askServer(server, known, looking),
+    ]);
+    return { ...known, obstacles: new Map(obstacles), blockable, ...answers };
+  } catch (error) {
+    if (error instanceof UserError) return { name, unreachable: error.message };
+    throw error;
+  }
+}
+
+function sortEnsembles({ loaded, sidesOf }: Configuration): Pick<ReplicaServerFacts, "moving" | "staying"> {
+  const names = [...(loaded?.ensembles.keys() ?? [])];
+  const moving = names.filter((name) =>
+    Object.values(sidesOf(loaded?.ensembles.get(name) ?? [])).includes(true),
+  );
+  return { moving, staying: names.filter((name) => !moving.includes(name)) };
+}
+
+type Known = ReplicaServerFacts & { readonly configuration: Configuration };
+
+async function askServer(
+  server: ClickHouseServer,
+  known: Known,
+  looking: Looking,
+): Promise<Partial<ReplicaServerFacts>> {
+  const { unread } = known.configuration;
+  try {
+    const replicas = await readReplicas(server, known.staying);
+    if (looking.operation === "repoint" || looking.isFenced) return { replicas };
+    if (unread && !(unread instanceof Refusal)) throw unread;
+    await checkSeesAllTables(server);
+    const [preflight, impact] = await Promise.all([
+      observePreflight(server, known, looking),
+      retriesInserts(known.version) ? observeImpact(server) : undefined,
+    ]);
+    return { replicas, preflight, impact };
+  } catch (error) {
+    if (error instanceof UserError) return { silence: explainSilence(error, server) };
+    throw error;
+  }
+}
+
+async function observePreflight(
+  server: ClickHouseServer,
+  known: Known,
+  looking: Looking,
+): Promise<Preflight> {
+  const { host } = server;
+  const { world, desired } = looking;
+  const files = known.configuration.loaded?.files ?? [];
+  const [merged, claimed, connection, aliased, engine] = await Promise.all([
+    listMerged(host, files[0]),
+    findSame(host, desired.configPath, files),
+    // A rollback must not wait for a target that is gone.
+    looking.restore ? { sessions: [] } : observeConnection(server, known, looking),
+    looking.restore ? [] : findAliased(host, known, looking),
+    readEngine(server, desired.query.database),
+  ]);
+  const others = merged.filter((path) => !files.includes(path));
+  return {
+    unloaded: await readFiles(host, world.migration, others),
+    claimed,
+    ...connection,
+    aliased,
+    engine,
+  };
+}
+
+/** What ClickHouse merges into its main configuration (ConfigProcessor::getConfigMergeFiles). */
+async function listMerged(host: HostAccess, main: string | undefined): Promise<string[]> {
+  if (main === undefined) return [];
+  const folders = [`${main.slice(0, main.length - extname(main).length)}.d`, `${dirname(main)}/conf.d`];
+  const script = 'for folder; do for file in "$folder"/*; do [ ! -f "$file" ] || echo "$file"; done; done';
+  const { stdout } = await host.script(script, folders);
+  return stdout.split("\n").filter((path) => /\.(xml|conf|ya?ml)$/.test(path));
+}
+
+async function findSame(host: HostAccess, path: string | undefined, files: readonly string[]) {
+  if (path === undefined || files.includes(path)) return path;
+  const script = 'one=$1; shift; for file; do [ ! "$one" -ef "$file" ] || echo "$file"; done';
+  const { stdout } = await host.script(script, [path, ...files]);
+  return files.find((file) => stdout.split("\n").includes(file));
+}
+
+async function observeConnection(
+  server: ClickHouseServer,
+  { moving = [] }: Known,
+  direction: Direction,
+): Promise<Pick<Preflight, "sessions" | "unconnected">> {
+  const sides = sidesArgs(direction);
+  try {
+    const sessions = await readSessions(server);
+    if (sessions) {
+      const sidesOf = await sidesOn(
+        server.host,
+        sides,
+        sessions.map(({ node }) => node),
+      );
+      return { sessions: sessions.map((one) => ({ ...one, isOnLeft: sidesOf([one.node]).left })) };
+    }
+    if (!moving.includes(MAIN)) return { sessions: [] };
+    // A server without replicated tables connects only when it is asked to.
+    await query(server, "SELECT count() FROM system.zookeeper WHERE path = '/'");
+    const { left, found } = await connected(server.host, sides);
+    return { sessions: [], unconnected: left ? undefined : `that it is ${found} of the migration` };
+  } catch (error) {
+    if (!(error instanceof QueryFailed) || error.is("ACCESS_DENIED")) throw error;
+    return { sessions: [], unconnected: `no session with its main ensemble: ${error.reason}` };
+  }
+}
+
+async function findAliased(host: HostAccess, known: Known, { world, from }: Looking): Promise<string[]> {
+  const nodesOf = (name: string): readonly Node[] => known.configuration.loaded?.ensembles.get(name) ?? [];
+  const { staying = [] } = known;
+  if (staying.length === 0) return [];
+  const own = await Promise.all(
+    from.servers.map(({ name }) => ifReachable(readOwnAddresses(world.host(name)))),
+  );
+  const addresses = own.flatMap((some) => [...(some ?? [])]).filter((address) => !isLoopback(address));
+  const aliases = addresses.map((address) => `${address}:${from.clientPort}`);
+  const sidesOf = await sidesOn(host, { from: aliases, to: [] }, staying.flatMap(nodesOf));
+  return staying.filter((name) => sidesOf(nodesOf(name)).left);
+}

@@ -1,0 +1,83 @@
+/**
+ * Queries one ClickHouse server over HTTP, through the host's own network. The user and the password are sent as
+ * headers, never in a URL or on a command line.
+ */
+import { UserError } from "../../engine/errors";
+import type { Endpoint, HostAccess } from "../../transports/contract";
+import { getText, type TlsOptions } from "../../transports/http";
+
+/** A server's HTTP port, and the user who queries it. */
+export interface ClickHouseServer extends Endpoint<HostAccess> {
+  readonly user: string;
+  readonly password?: string;
+  readonly tls?: TlsOptions;
+}
+
+/** The server answered with an error, or not at all. */
+export class QueryFailed extends UserError {
+  constructor(
+    readonly host: string,
+    readonly query: string,
+    readonly reason: string,
+  ) {
+    super(`${host}: ClickHouse refused "${query}": ${reason}`);
+  }
+
+  /** Whether ClickHouse's error has one of these names. */
+  is(...names: readonly (keyof typeof CODES)[]): boolean {
+    const code = Number(/^Code: (\d+)/.exec(this.reason)?.[1]);
+    return names.some((name) => CODES[name] === code);
+  }
+}
+
+/** From ClickHouse's ErrorCodes.cpp. Old versions print only the number. */
+const CODES = {
+  UNKNOWN_IDENTIFIER: 47,
+  UNKNOWN_TABLE: 60,
+  READONLY: 164,
+  UNKNOWN_USER: 192,
+  WRONG_PASSWORD: 193,
+  REQUIRED_PASSWORD: 194,
+  ACCESS_DENIED: 497,
+  AUTHENTICATION_FAILED: 516,
+} as const;
+
+/** For `catch`: undefined if this version does not have the table or the column. */
+export function ifKnown(error: unknown): undefined {
+  if (error instanceof QueryFailed && error.is("UNKNOWN_TABLE", "UNKNOWN_IDENTIFIER")) return undefined;
+  throw error;
+}
+
+/** A string literal of SQL. */
+export function literal(text: string): string {
+  return `'${text.replace(/[\\']/g, "\\$&")}'`;
+}
+
+/** Returns the rows of the answer, with each cell as text. The format is TabSeparated, and its escapes are decoded. */
+export async function query(server: ClickHouseServer, sql: string, timeoutMs = 15_000): Promise<string[][]> {
+  const { host, user, password, tls } = server;
+  const { status, body } = await getText(server, "/", {
+    method: "POST",
+    headers: {
+      "X-ClickHouse-User": user,
+      ...(password === undefined ? {} : { "X-ClickHouse-Key": password }),
+    },
+    body: sql,
+    timeoutMs,
+    tls,
+  });
+  if (status !== 200) throw new QueryFailed(host.name, sql, firstLine(body) || `HTTP ${status}`);
+  const lines = body.split("\n");
+  if (lines[lines.length - 1] === "") lines.pop();
+  return lines.map((line) => line.split("\t").map(unescapeCell));
+}
+
+function firstLine(text: string): string {
+  return (text.trim().split("\n")[0] ?? "").slice(0, 300);
+}
+
+function unescapeCell(cell: string): string {
+  return cell.replace(/\\([tn\\'0])/g, (_, code: string) => ESCAPES[code] ?? code);
+}
+
+const ESCAPES: Readonly<Record<string, string>> = { t: "\t", n: "\n", "0": "\0" };

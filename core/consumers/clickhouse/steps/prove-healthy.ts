@@ -1,0 +1,45 @@
+/** Waits until each replicated table of a server is writable. ClickHouse opens them one by one once connected. */
+import type { Finding, Step } from "../../../engine/step";
+import { orNotYet, waitFor } from "../../../engine/wait";
+import { defineStep } from "../../../zookeeper/define-step";
+import { loginArgs, serverOf, type LoginArgs } from "../asked-server";
+import type { ClickHouseDesired } from "../desired";
+import { readReplicas, problemsOf } from "../health";
+import type { ReplicaServerFacts } from "../observe";
+import type { ClickHouseServer } from "../query";
+
+interface Args extends LoginArgs {
+  /** Names of the server's ensembles that do not move. */
+  readonly staying?: readonly string[];
+}
+
+export function proveHealthyStep(
+  desired: ClickHouseDesired,
+  { name, staying }: ReplicaServerFacts,
+  id = `healthy ${name}`,
+): Step {
+  return proveHealthy.step({
+    id,
+    host: name,
+    args: { ...loginArgs(desired), staying },
+    says: "every replicated table writable, all replicas active",
+    proves: "replicated tables work",
+  });
+}
+
+const HEALTH_TIMEOUT_MS = 120_000;
+
+export const proveHealthy = defineStep<Args>({
+  kind: "ck.healthy",
+  look: (work) => isHealthy(serverOf(work), work.args.staying),
+  async apply(work) {
+    await waitFor(() => isHealthy(serverOf(work), work.args.staying), { timeoutMs: HEALTH_TIMEOUT_MS });
+  },
+});
+
+export function isHealthy(server: ClickHouseServer, staying?: readonly string[]): Promise<Finding<never>> {
+  return orNotYet(async () => {
+    const problems = problemsOf(await readReplicas(server, staying)).map(({ found }) => found);
+    return { done: problems.length === 0, found: problems.join("; ") || "every replicated table works" };
+  });
+}

@@ -1,0 +1,64 @@
+/**
+ * Finds replicas that the user has not declared. A replica that stays on the old ensemble splits its replica set. The
+ * declared servers know how many replicas there are, and ZooKeeper knows where they run.
+ */
+import { UserError } from "../../engine/errors";
+import type { ReplicaFacts } from "./health";
+import { literal, query, type ClickHouseServer } from "./query";
+
+export interface UndeclaredReplica {
+  readonly table: string;
+  readonly replica: string;
+  /** Its host, as the replica itself reports it. */
+  readonly host: string;
+}
+
+interface Answering {
+  readonly server: ClickHouseServer;
+  readonly replicas: readonly ReplicaFacts[];
+}
+
+/** Finds the undeclared replicas of the first table that has any. The other tables mostly have the same ones. */
+export async function findUndeclaredReplicas(servers: readonly Answering[]): Promise<UndeclaredReplica[]> {
+  const all = servers.flatMap(({ server, replicas }) => replicas.map((replica) => ({ server, replica })));
+  const found = all.find(({ replica: { path, active, total } }) => {
+    const declared = new Set(all.filter((one) => one.replica.path === path).map((one) => one.replica.name));
+    // There is a separate complaint about inactive replicas.
+    return active === total && total > declared.size;
+  });
+  if (!found) return [];
+  const { server, replica } = found;
+  const declared = all.filter((one) => one.replica.path === replica.path).map((one) => one.replica.name);
+  const unknown = {
+    table: replica.table,
+    replica: `${replica.total - declared.length} more`,
+    host: "unknown",
+  };
+  try {
+    const names = await query(server, childrenOf(`${replica.path}/replicas`));
+    const others = names.flatMap(([name = ""]) => (declared.includes(name) ? [] : [name]));
+    // The query asks the main ensemble, and the table may be on an auxiliary one.
+    if (others.length === 0) return [unknown];
+    return await Promise.all(
+      others.map(async (name) => ({
+        table: replica.table,
+        replica: name,
+        host: await whereIs(server, `${replica.path}/replicas/${name}`),
+      })),
+    );
+  } catch (error) {
+    if (!(error instanceof UserError)) throw error;
+    return [unknown];
+  }
+}
+
+/** The replica's znode `host` has lines such as `host: ck3`. */
+async function whereIs(server: ClickHouseServer, path: string): Promise<string> {
+  const sql = `SELECT value FROM system.zookeeper WHERE path = ${literal(path)} AND name = 'host'`;
+  const [[value = ""] = []] = await query(server, sql);
+  return /^host: (.*)$/m.exec(value)?.[1] ?? "unknown";
+}
+
+function childrenOf(path: string): string {
+  return `SELECT name FROM system.zookeeper WHERE path = ${literal(path)}`;
+}

@@ -1,0 +1,30 @@
+/** What depends on the version of ClickHouse. */
+import { UserError } from "../../engine/errors";
+import { query, type ClickHouseServer } from "./query";
+
+/** After an upgrade of its package, a server keeps running the old version until it is restarted. So we ask it first. */
+export async function readVersion(server: ClickHouseServer): Promise<string | undefined> {
+  try {
+    return (await query(server, "SELECT version()"))[0]?.[0];
+  } catch (error) {
+    if (!(error instanceof UserError)) throw error;
+    const installed = "clickhouse-server --version 2>/dev/null | head -n 1";
+    const { stdout } = await server.host.script(installed, [], { accept: "any" });
+    return /\d+\.\d+(\.\d+)*/.exec(stdout)?.[0];
+  }
+}
+
+/** Since 20.10, ClickHouse reloads the ZooKeeper section while it runs. Older servers read it only when they start. */
+export function reloadsZooKeeper(version: string | undefined): boolean {
+  return isAtLeast(version, 20, 10);
+}
+
+/** Inserts are retried by default since 23.2 (ClickHouse PR 46308), and without a gap since 23.8 (PR 52688). */
+export function retriesInserts(version: string | undefined): boolean {
+  return isAtLeast(version, 23, 8);
+}
+
+function isAtLeast(version: string | undefined, year: number, month: number): boolean {
+  const [major = 0, minor = 0] = (version ?? "").split(".").map(Number);
+  return major > year || (major === year && minor >= month);
+}

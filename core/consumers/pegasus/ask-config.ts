@@ -1,0 +1,19 @@
+/** Asks one server process which options it runs with. `/config` is safe while the server starts. */
+import { UserError } from "../../engine/errors";
+import { DialFailed, type Endpoint } from "../../transports/contract";
+import { getText } from "../../transports/http";
+import { readConfigOption, readHttp } from "./read/http";
+
+/** One option as the server process has loaded it; undefined when no server answers. */
+export async function askConfig(server: Endpoint, option: string): Promise<string | undefined> {
+  try {
+    const reply = await getText(server, `/config?name=${option}`, { timeoutMs: 3000 });
+    const headers = { location: reply.headers.location };
+    const answer = readHttp({ status: reply.status, headers, body: reply.body }, readConfigOption);
+    return answer.kind === "ok" ? answer.value.value : undefined;
+  } catch (error) {
+    // The server is stopped, or has just ended. The caller wants to find that out, so it is not an error.
+    if (error instanceof DialFailed || error instanceof UserError) return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,75 @@
+/** Reads the settings that we need from a meta's config.ini, by the rules of Pegasus's own parser, and writes them. */
+import { EditError } from "../../editors/errors";
+import { setIniValues } from "../../editors/ini/set-ini-values";
+import { getIniValue, type IniChange } from "../../editors/ini/parse-ini";
+import { decodeText, editBytes } from "../../editors/text";
+import type { Complaint } from "../../engine/errors";
+import type { Side } from "../../zookeeper/side";
+
+/** The two values that a migration changes. */
+export interface ZooKeeperSettings {
+  /** `a:2181,b:2181`, followed by the chroot if there is one. */
+  readonly hostsList: string;
+  /** Undefined if the file has no such line. */
+  readonly recover?: string;
+}
+
+export const SHIPPED_META_PORT = 34601;
+
+export function readSettings(config: Buffer): ZooKeeperSettings {
+  const { text } = decodeText(config);
+  return {
+    hostsList: getIniValue(text, "zookeeper", "hosts_list") ?? "",
+    recover: getIniValue(text, "meta_server", "recover_from_replica_server"),
+  };
+}
+
+/** Returns the file with these values. If it already has them, not a byte changes. @throws EditError */
+export function writeSettings(config: Buffer, settings: ZooKeeperSettings): Buffer {
+  const changes: IniChange[] = [{ section: "zookeeper", key: "hosts_list", value: settings.hostsList }];
+  if (settings.recover !== undefined) {
+    changes.push({ section: "meta_server", key: "recover_from_replica_server", value: settings.recover });
+  }
+  return editBytes(config, (text) => setIniValues(text, changes).edits);
+}
+
+/** `10.0.0.1:2181,10.0.0.2:2181` */
+export function hostsListOf(side: Side): string {
+  return side.servers.map(({ address }) => `${address}:${side.clientPort}`).join(",");
+}
+
+/** The new servers under the chroot that the old list had. */
+export function hostsListFor(servers: string, current: string): string {
+  const slash = current.indexOf("/");
+  return slash < 0 ? servers : `${servers}${current.slice(slash).trim()}`;
+}
+
+/** `/pegasus` of `a:1,b:1/pegasus`; empty if there is none. */
+export function chrootOf(hostsList: string): string {
+  const slash = hostsList.indexOf("/");
+  return slash < 0 ? "" : hostsList.slice(slash).trim().replace(/\/+$/, "");
+}
+
+export function metaPortOf(config: Buffer): number {
+  const ports = getIniValue(decodeText(config).text, "apps.meta", "ports") ?? "";
+  return Number(/^\d+/.exec(ports)?.[0] ?? SHIPPED_META_PORT);
+}
+
+export function lockPathOf(config: Buffer, root: string): string {
+  return getIniValue(decodeText(config).text, "meta_server", "distributed_lock_service_parameters") || root;
+}
+
+export function explicitNameOf(config: Buffer): string | undefined {
+  return getIniValue(decodeText(config).text, "network", "explicit_host_address");
+}
+
+/** What keeps the file from being edited, or from being loaded by the server. */
+export function complainConfig(config: Buffer, where: string): Complaint[] {
+  try {
+    writeSettings(config, { hostsList: "probe:2181", recover: "true" });
+    return [];
+  } catch (error) {
+    if (error instanceof EditError) return [{ where, ...error.complaint }];
+    throw error;
+  }
+}

@@ -1,0 +1,59 @@
+/**
+ * Says how an edit changes config.ini, and when the present file must be kept as the original. We change only two
+ * values. Going back restores the original byte for byte. If somebody has edited the file since, only the two values
+ * are restored.
+ */
+import { isDeepStrictEqual } from "node:util";
+import { EditError } from "../../editors/errors";
+import { Refusal } from "../../engine/errors";
+import { isToBeKept, readOriginal } from "../../journal/originals";
+import type { HostAccess } from "../../transports/contract";
+import { hostsListFor, readSettings, writeSettings, type ZooKeeperSettings } from "./config";
+import type { JoinedEnsemble } from "./joined-ensemble";
+import { readUsersConfig, sidesInList } from "./users-config";
+
+export interface ConfigEdit extends JoinedEnsemble {
+  readonly host: HostAccess;
+  readonly migration: string;
+  /** Value of `recover_from_replica_server`; absent if it does not change. */
+  readonly recover?: string;
+}
+
+export async function editedConfig(edit: ConfigEdit, current: Buffer): Promise<Buffer> {
+  const { recover } = edit;
+  const hostsList = hostsListFor(edit.servers, readSettings(current).hostsList);
+  const users = edit.restore ? await readUsersConfig(edit.host, edit.migration, edit) : undefined;
+  if (!users) return write(edit, current, { hostsList, recover });
+  const theirs = readSettings(users);
+  if (recover === "true") return write(edit, current, { hostsList: theirs.hostsList, recover });
+  const onlyOursChanged = isDeepStrictEqual(write(edit, users, readSettings(current)), current);
+  return onlyOursChanged
+    ? users
+    : write(edit, current, { hostsList: theirs.hostsList, recover: theirs.recover ?? recover });
+}
+
+/** Whether the present file must be kept as the original. */
+export async function isOriginal(edit: ConfigEdit, current: Buffer): Promise<boolean> {
+  // On the way back, a file may be edited for the first time, to turn the recovery on.
+  if (edit.restore) return (await readUsersConfig(edit.host, edit.migration, edit))?.equals(current) === true;
+  if (!(await isToBeKept(edit, await sidesInList(edit.host, readSettings(current).hostsList, edit))))
+    return false;
+  return !(await isHalfRestored(edit, current));
+}
+
+/** If a way back was interrupted during a recovery, the file is the original with the recovery's switch still on. */
+async function isHalfRestored(edit: ConfigEdit, current: Buffer): Promise<boolean> {
+  const original = await readOriginal(edit);
+  if (!original) return false;
+  const { hostsList } = readSettings(original);
+  return write(edit, original, { hostsList, recover: readSettings(current).recover }).equals(current);
+}
+
+function write({ host, path }: ConfigEdit, config: Buffer, settings: ZooKeeperSettings): Buffer {
+  try {
+    return writeSettings(config, settings);
+  } catch (error) {
+    if (!(error instanceof EditError)) throw error;
+    throw new Refusal([{ where: `${host.name}:${path}`, ...error.complaint }]);
+  }
+}

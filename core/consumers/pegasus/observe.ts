@@ -1,0 +1,199 @@
+/**
+ * Looks at a Pegasus cluster: the configuration of each meta, and the tables and nodes as the leading meta lists them.
+ *
+ * Over HTTP, metas are only asked for `/config`, which is safe while they start. Everything else is asked through the
+ * shell.
+ */
+import { namesOf } from "../../arguments/hosts";
+import type { Complaint } from "../../engine/errors";
+import { UserError } from "../../engine/errors";
+import { complainReplace } from "../../journal/replaceable";
+import type { World } from "../../transports/contract";
+import { addressOf } from "../../zookeeper/desired";
+import type { Side } from "../../zookeeper/side";
+import { explicitNameOf, lockPathOf, metaPortOf, SHIPPED_META_PORT } from "./config";
+import type { PegasusDesired } from "./desired";
+import { leaseIn, observeLeases, withoutMeta, type WithoutMeta } from "./leases";
+import { findReturning, isDropped, observeMetadata, serversOf } from "./metadata";
+import { sayShellFailure } from "./read/answer";
+import { LOOK_AT_CLUSTER, type Cluster } from "./read/cluster";
+import type { ClusterRecord } from "./record";
+import type { MetaPort } from "./running";
+import { askShell, type ShellPlace } from "./shell";
+import { observeSettings } from "./table-settings";
+
+export interface MetaFacts {
+  /** Short host name. */
+  readonly name: string;
+  readonly address: string;
+  readonly unreachable?: string;
+  /** Bytes of config.ini; absent when there is none. */
+  readonly config?: Buffer;
+  /** What keeps that file from being replaced. */
+  readonly obstacles?: readonly Complaint[];
+  readonly port: number;
+  /** The names that the cluster's own answers may use for it. */
+  readonly names: readonly string[];
+}
+
+export interface ClusterState extends Cluster {
+  /** Short host name of the leading meta; undefined when it is none of ours. */
+  readonly primary?: string;
+}
+
+export interface PegasusFacts {
+  readonly metas: readonly MetaFacts[];
+  readonly shell: ShellPlace;
+  /** Absent when no meta leads, or the shell does not work. */
+  readonly cluster?: ClusterState;
+  /** Why there is no {@link cluster}. */
+  readonly silent?: string;
+  /** Why the leading meta did not tell the tables' envs. They are asked for only to try it before the fence. */
+  readonly envsUnread?: string;
+  /** How long replica servers go on serving without a meta. */
+  readonly withoutMeta: WithoutMeta;
+  /** What a recovery would not bring back, in words; undefined if we could not look. */
+  readonly uncarried?: readonly string[];
+  /** The dropped tables that a recovery would restore, in words; undefined if no host was asked. */
+  readonly returning?: readonly string[];
+  /** Whether the side that is left has the newest metadata. If not, the metadata on the other side is still valid. */
+  readonly leftHasNewest: boolean;
+  /** The last record in the journal. */
+  readonly record?: ClusterRecord;
+  /** Id of the move that left the cluster fenced; absent if it works. */
+  readonly fencedBy?: string;
+}
+
+/** What the user wants for a cluster, and what we found. Its steps are planned from both. */
+export interface Pegasus {
+  readonly desired: PegasusDesired;
+  readonly facts: PegasusFacts;
+}
+
+/** What the journal says about a cluster. */
+export interface FromJournal {
+  /** The side that is left. */
+  readonly from: Side;
+  /**
+   * Which side has the newest metadata. That is the side where a meta led last. `unknown` means that a repointing
+   * stopped halfway. Then the root on the side that is left tells.
+   */
+  readonly newest: "left" | "joined" | "unknown";
+  readonly fencedBy?: string;
+  readonly record?: ClusterRecord;
+}
+
+export async function observePegasus(
+  world: World,
+  desired: PegasusDesired,
+  { from, newest, fencedBy, record }: FromJournal,
+): Promise<PegasusFacts> {
+  const metas = await observeMetas(world, desired);
+  const shell = shellPlace(desired, metas);
+  const cluster = await observeCluster(world, shell, metas);
+  const seen = typeof cluster === "string" ? undefined : cluster;
+  const root = desired.clusterRoot ?? seen?.info.zookeeperRoot ?? record?.root;
+  const configured = metas.find((meta) => meta.config);
+  const config = configured?.config;
+  const lease = leaseIn(config);
+  const leases =
+    seen && configured ? await observeLeases(world.host(configured.name), seen.nodes, lease) : [lease];
+  const settings = seen && (await observeSettings(world, shell, seen.apps));
+  // Only for a recovery: a copy takes everything along, and clients may be waiting.
+  const left =
+    desired.method === "recover" && root !== undefined && config
+      ? await observeMetadata(world, { ...serversOf(from), root, lock: lockPathOf(config, root) })
+      : undefined;
+  return {
+    metas,
+    shell,
+    cluster: seen,
+    silent: typeof cluster === "string" ? cluster : undefined,
+    envsUnread: typeof settings === "string" ? settings : undefined,
+    withoutMeta: withoutMeta(leases),
+    // A cluster has tables. A root without them has lost its metadata, or is not the cluster's.
+    uncarried: left?.holdsTables ? left.lost : undefined,
+    returning: findReturning(
+      seen?.apps.map((app) => ({ ...app, isDropped: isDropped(app) })) ?? left?.tables ?? [],
+    ),
+    leftHasNewest: newest === "left" || (newest === "unknown" && (left?.holdsTables ?? true)),
+    record,
+    fencedBy,
+  };
+}
+
+/** A shell that is given as a string runs on a meta's host. We list them all, since one may die during the plan. */
+function shellPlace(desired: PegasusDesired, metas: readonly MetaFacts[]): ShellPlace {
+  const asked = metas.map(({ name, port, names }) => ({ name, port, names }));
+  if (typeof desired.shell !== "string") return { ...desired.shell, metas: asked };
+  const on = metas.find((meta) => meta.unreachable === undefined)?.name ?? metas[0]?.name;
+  const others = metas.flatMap(({ name }) => (name === on ? [] : [name]));
+  return { run: desired.shell, on, others, metas: asked };
+}
+
+export function observeMetas(world: World, desired: PegasusDesired): Promise<MetaFacts[]> {
+  return Promise.all(namesOf(desired.metas).map((name) => observeMeta(world, desired, name)));
+}
+
+async function observeMeta(world: World, desired: PegasusDesired, name: string): Promise<MetaFacts> {
+  const address = addressOf(desired.metas, name);
+  try {
+    const host = world.host(name);
+    const [config, obstacles, hostNames] = await Promise.all([
+      host.readFile(desired.configPath),
+      complainReplace(host, desired.configPath),
+      host.script("hostname; hostname -f 2>/dev/null; true"),
+    ]);
+    const port = config ? metaPortOf(config) : SHIPPED_META_PORT;
+    const said = hostNames.stdout.split("\n").map((line) => line.trim());
+    const names = [name, address, config && explicitNameOf(config), ...said].filter((one) => one);
+    return { name, address, config, obstacles, port, names: names.map((one) => `${one}:${port}`) };
+  } catch (error) {
+    if (!(error instanceof UserError)) throw error;
+    const port = SHIPPED_META_PORT;
+    const names = [name, address].map((one) => `${one}:${port}`);
+    return { name, address, unreachable: error.message, port, names };
+  }
+}
+
+export function portsOf({ metas }: PegasusFacts): MetaPort[] {
+  return metas.map(({ name, port }) => ({ name, port }));
+}
+
+/** The cluster as the leading meta reports it, or the reason why there is no answer. */
+export async function observeCluster(
+  world: World,
+  shell: ShellPlace,
+  metas: readonly Pick<MetaFacts, "name" | "names">[],
+): Promise<ClusterState | string> {
+  try {
+    const answer = await askShell(world, shell, LOOK_AT_CLUSTER);
+    if (!answer.ok) return sayShellFailure(answer.failure);
+    const leads = answer.value.info.primaryMetaServer;
+    const primary = metas.find((meta) => leads !== undefined && meta.names.includes(leads))?.name;
+    return { ...answer.value, primary };
+  } catch (error) {
+    if (error instanceof UserError) return error.message;
+    throw error;
+  }
+}
+
+/**
+ * Facts for a plan that is only shown. No host is asked.
+ * @param leaseSeconds as known from before; if it is missing, the value that Pegasus comes with is used
+ */
+export function sketchPegasus(desired: PegasusDesired, leaseSeconds?: number): PegasusFacts {
+  const metas = namesOf(desired.metas).map((name) => ({
+    name,
+    address: addressOf(desired.metas, name),
+    port: SHIPPED_META_PORT,
+    names: [],
+  }));
+  const shipped = withoutMeta();
+  return {
+    metas,
+    shell: shellPlace(desired, metas),
+    withoutMeta: { ...shipped, stoppedAfter: leaseSeconds ?? shipped.stoppedAfter },
+    leftHasNewest: true,
+  };
+}

@@ -1,0 +1,149 @@
+/**
+ * Plans what a Pegasus cluster does before and after its metadata moves. There are two published methods.
+ *
+ * Method "copy": (bulk copy) → blind → stop the backup metas → stop the primary → (the difference, proof) → edit →
+ * start the primary, then the backups → restore the level. Replica servers go on serving until their lease runs out. So
+ * the metas are stopped as briefly as possible, and everything that takes time comes before. The level is set while
+ * every meta runs, since the shell may pick any of them. Blind does not stop every write, so nothing counts as copied
+ * before the primary has stopped. If a host's boot has started a meta since, we copy again what it wrote.
+ *
+ * Method "recover": stop every meta → wait until every replica server's lease has run out, and meanwhile empty the root
+ * and set `hosts_list` and `recover_from_replica_server = true` in one edit (a meta with only one of them would write
+ * default tables into an empty root, or end) → start one meta → `recover` → stop it → restore the tables' envs →
+ * `false` again → start all. Nothing starts before the leases have run out, since a replica server that still serves by
+ * the old metadata ignores the new one, or ends.
+ *
+ * Replica servers are never touched. Pure: facts come from `observe.ts`, steps are run by `engine/execute.ts`.
+ */
+import { commandSteps } from "../steps/command";
+import type { FenceStages, FenceDirection, RepointDirection } from "../driver";
+import { stagesOf, type Stage, type Step } from "../../engine/step";
+import { rewriteStep } from "../steps/rewrite";
+import { znodesOf } from "./complain";
+import type { PegasusDesired } from "./desired";
+import type { MetaFacts, Pegasus, PegasusFacts } from "./observe";
+import { checkNoMetaThereSteps } from "./steps/check-no-meta-there";
+import { clearRootStep } from "./steps/clear-root";
+import { copyAgainStep } from "./steps/copy-again";
+import { editConfigSteps, endRecoverySteps } from "./steps/edit-config";
+import { ensureMetaIsDownStep } from "./steps/ensure-meta-is-down";
+import { proveHealthyStep } from "./steps/prove-healthy";
+import { recordClusterStep } from "./steps/record-cluster";
+import { recoverMetadataStep } from "./steps/recover-metadata";
+import { restoreLevelStep } from "./steps/restore-level";
+import { restoreTableSettingsStep } from "./steps/restore-settings";
+import { saveTableSettingsStep } from "./steps/save-settings";
+import { setBlindStep } from "./steps/set-blind";
+import {
+  startBackupStep,
+  startForRecoveryId,
+  startForRecoveryStep,
+  startId,
+  startPrimaryStep,
+} from "./steps/start-meta";
+import { stopMetaStep, stopRecoveredMetaId, stopRecoveredMetaStep } from "./steps/stop-meta";
+import { tryCanarySteps } from "./steps/try-canary";
+import { waitForLeasesStep } from "./steps/wait-for-leases";
+
+/** Tries to edit each file, and runs the canary on the present ensemble. If this fails, the move has not begun. */
+export function checkPegasus(desired: PegasusDesired, facts: PegasusFacts): Stage[] {
+  return stagesOf(
+    "prepare",
+    facts.metas.map(({ name }) => rewriteStep(name, desired.configPath)),
+    tryCanarySteps({ desired, facts }, `canary ${desired.name} before`),
+  );
+}
+
+export function fencePegasus(
+  desired: PegasusDesired,
+  facts: PegasusFacts,
+  direction: FenceDirection,
+): FenceStages {
+  const pegasus = { desired, facts };
+  const { pause, resume } = desired.writers;
+  const pauses = commandSteps(`pause writers of ${desired.name}`, pause, { undo: [...resume].reverse() });
+  const [primary, ...backups] = orderOf(facts);
+  return {
+    check: stagesOf("prepare", checkNoMetaThereSteps(pegasus, direction)),
+    stop: stagesOf(
+      "fence",
+      ...pauses.map((step) => [step]),
+      [recordClusterStep(pegasus, direction)],
+      desired.method === "copy" ? [setBlindStep(pegasus, direction)] : [],
+      backups.map((meta) => stopMetaStep(pegasus, meta, { ...direction, role: "backup" })),
+      primary ? [stopMetaStep(pegasus, primary, { ...direction, role: "primary" })] : [],
+    ),
+  };
+}
+
+/** Repoints a fenced cluster to `to`, proves that it is healthy there and resumes its writers. */
+export function repointPegasus(
+  desired: PegasusDesired,
+  facts: PegasusFacts,
+  direction: RepointDirection,
+): Stage[] {
+  const pegasus = { desired, facts };
+  const [primary, ...backups] = orderOf(facts);
+  if (!primary) return [];
+  const recover = needsRecovery(pegasus);
+  const znodes = mayBeOutdated(pegasus, direction) ? znodesOf(desired, facts) : undefined;
+  const downUntil = (meta: MetaFacts) => {
+    if (!recover) return startId(primary.name);
+    return meta === primary ? startForRecoveryId(meta.name) : stopRecoveredMetaId(primary.name);
+  };
+  const resumes = commandSteps(`resume writers of ${desired.name}`, [...desired.writers.resume].reverse());
+  return [
+    ...stagesOf(
+      "repoint",
+      facts.metas.map((meta) =>
+        ensureMetaIsDownStep(pegasus, meta, { ...direction, until: downUntil(meta) }),
+      ),
+      znodes ? [copyAgainStep(pegasus, { ...direction, ...znodes })] : [],
+      ...(recover
+        ? rebuildSteps(pegasus, primary, direction)
+        : [editConfigSteps(pegasus, { ...direction, recover })]),
+      [startPrimaryStep(pegasus, primary, direction)],
+      backups.map((meta) => startBackupStep(pegasus, meta, direction)),
+      [restoreLevelStep(pegasus)],
+      [proveHealthyStep(pegasus, direction)],
+      tryCanarySteps(pegasus, `canary ${desired.name}`),
+    ),
+    ...stagesOf("release", ...resumes.map((step) => [step])),
+  ];
+}
+
+/** Steps in the same list run at the same time. */
+function rebuildSteps(pegasus: Pegasus, primary: MetaFacts, direction: RepointDirection): Step[][] {
+  return [
+    [
+      saveTableSettingsStep(pegasus, direction),
+      clearRootStep(pegasus, direction),
+      ...editConfigSteps(pegasus, { ...direction, recover: true }),
+      waitForLeasesStep(pegasus),
+    ],
+    [startForRecoveryStep(pegasus, primary, { ...direction, recovered: stopRecoveredMetaId(primary.name) })],
+    [recoverMetadataStep(pegasus, primary)],
+    [stopRecoveredMetaStep(pegasus, primary, direction)],
+    [restoreTableSettingsStep(pegasus, direction)],
+    endRecoverySteps(pegasus, direction),
+  ];
+}
+
+/** If no meta ever led on the side that is left, the other side's metadata is still valid and needs no recovery. */
+function needsRecovery({ desired, facts }: Pegasus): boolean {
+  return desired.method === "recover" && facts.leftHasNewest;
+}
+
+/**
+ * Whether the copy may be outdated because a meta was started after it. This may even be a meta that never led on the
+ * side that is left, since its file may be half edited. A recovery only uses what the replica servers hold.
+ */
+function mayBeOutdated({ desired }: Pegasus, { leftServes }: RepointDirection): boolean {
+  return desired.method === "copy" && leftServes;
+}
+
+/** The metas, beginning with the one that leads or led. */
+function orderOf(facts: PegasusFacts): MetaFacts[] {
+  const primary = facts.cluster?.primary ?? facts.record?.primary;
+  return [...facts.metas].sort((a, b) => Number(b.name === primary) - Number(a.name === primary));
+}

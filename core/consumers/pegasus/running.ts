@@ -1,0 +1,62 @@
+/** Finds out which meta servers run. We ask their hosts, since asking a stopped meta ends only with a time-out. */
+import { HostUnreachable, ifDeclared, UnknownHost } from "../../engine/errors";
+import type { HostAccess, World } from "../../transports/contract";
+import { isFree } from "../../zookeeper/service/stop-server";
+import { askConfig } from "./ask-config";
+
+export interface MetaPort {
+  /** Name of its host. */
+  readonly name: string;
+  readonly port: number;
+}
+
+/** Whether no meta runs. A meta that was removed from the arguments counts as down. */
+export async function allDown(world: World, metas: readonly MetaPort[]): Promise<boolean> {
+  const findings = await Promise.all(
+    metas.map(({ name, port }) => ifDeclared(async () => isFree({ host: world.host(name), port }))),
+  );
+  return findings.every((finding) => finding?.done ?? true);
+}
+
+/**
+ * The metas that the shell may ask: those that run. If we find none, we take the metas on hosts that we cannot reach,
+ * if they answer to another meta's host. Without this the shell would try for minutes to reach a stopped meta.
+ */
+export async function thatMayAnswer<M extends MetaPort & { readonly names: readonly string[] }>(
+  world: World,
+  metas: readonly M[],
+): Promise<readonly M[]> {
+  const states = await Promise.all(metas.map((meta) => stateOf(world, meta)));
+  const running = metas.filter((_, at) => states[at] === "runs");
+  if (running.length > 0) return running;
+  const unseen = metas.filter((_, at) => states[at] === "out of reach");
+  const witness = metas.find((_, at) => states[at] === "stopped");
+  if (!witness) return unseen;
+  const answers = await Promise.all(unseen.map((meta) => answersTo(world.host(witness.name), meta)));
+  return unseen.filter((_, at) => answers[at]);
+}
+
+/** @param names `host:port`; the host may know the meta by any of them */
+async function answersTo(
+  host: HostAccess,
+  { port, names }: { readonly port: number; readonly names: readonly string[] },
+): Promise<boolean> {
+  const addresses = names.map((name) => name.slice(0, name.lastIndexOf(":")));
+  const answers = await Promise.all(
+    addresses.map((address) => askConfig({ host, port, address }, "hosts_list")),
+  );
+  return answers.some((answer) => answer !== undefined);
+}
+
+async function stateOf(
+  world: World,
+  { name, port }: MetaPort,
+): Promise<"runs" | "stopped" | "out of reach" | "not declared"> {
+  try {
+    return (await isFree({ host: world.host(name), port })).done ? "stopped" : "runs";
+  } catch (error) {
+    if (error instanceof UnknownHost) return "not declared";
+    if (error instanceof HostUnreachable) return "out of reach";
+    throw error;
+  }
+}

@@ -1,0 +1,37 @@
+/** Every kind of step that a Pegasus plan may have, in the order of a move. */
+import { handlersOf } from "../../../zookeeper/define-step";
+import { checkNoMetaThere } from "./check-no-meta-there";
+import { clearRoot } from "./clear-root";
+import { copyAgain } from "./copy-again";
+import { editConfig } from "./edit-config";
+import { ensureMetaIsDown } from "./ensure-meta-is-down";
+import { proveHealthy } from "./prove-healthy";
+import { recordCluster } from "./record-cluster";
+import { recoverMetadata } from "./recover-metadata";
+import { restoreLevel } from "./restore-level";
+import { restoreTableSettings } from "./restore-settings";
+import { saveTableSettings } from "./save-settings";
+import { setBlind } from "./set-blind";
+import { startMeta } from "./start-meta";
+import { stopMeta } from "./stop-meta";
+import { tryCanary } from "./try-canary";
+import { waitForLeases } from "./wait-for-leases";
+
+export const pegasusHandlers = handlersOf([
+  checkNoMetaThere,
+  recordCluster,
+  setBlind,
+  stopMeta,
+  ensureMetaIsDown,
+  copyAgain,
+  saveTableSettings,
+  clearRoot,
+  editConfig,
+  waitForLeases,
+  startMeta,
+  recoverMetadata,
+  restoreTableSettings,
+  restoreLevel,
+  proveHealthy,
+  tryCanary,
+]);

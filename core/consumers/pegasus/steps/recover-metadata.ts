@@ -1,0 +1,165 @@
+/**
+ * Tells the waiting meta to rebuild the metadata from what the replica servers hold. The meta says only once what it
+ * could not bring back, so everything that it says must reach the user.
+ */
+import { NeedsDecision } from "../../../engine/advice";
+import { UserError } from "../../../engine/errors";
+import type { Step } from "../../../engine/step";
+import { defineStep, onceDone, type Work } from "../../../zookeeper/define-step";
+import { isFree } from "../../../zookeeper/service/stop-server";
+import type { MetaFacts, Pegasus } from "../observe";
+import { sayShellFailure } from "../read/answer";
+import { CLUSTER_INFO } from "../read/cluster-info";
+import { CANARY_PREFIX, isCanary, judgeRecovery, type RecoveryVerdict } from "../read/judge";
+import { recoverNodeList } from "../read/nodes";
+import { readRecover, type RecoveryHint } from "../read/recover";
+import { recordIn, type ClusterRecord } from "../record";
+import { askShell, askShellOnce, type ShellPlace } from "../shell";
+
+/** The shell's own default for `recover -w`. We give it 30 s more to start and to end. */
+const RECOVER_WAIT_SECONDS = 100;
+const TRIES = 3;
+
+interface Args {
+  readonly shell: ShellPlace;
+  /** Port of the meta that waits. */
+  readonly port: number;
+  /** Flags of the command, with a blank before each: ` -b -l`. */
+  readonly flags: string;
+  readonly acceptLost: boolean;
+  readonly record?: ClusterRecord;
+}
+
+/** Runs on the host of the meta that waits for it. That meta's log shows the outcome. */
+export function recoverMetadataStep({ desired, facts }: Pegasus, meta: MetaFacts): Step {
+  const flags = [desired.skipBadNodes ? " -b" : "", desired.skipLostPartitions ? " -l" : ""].join("");
+  return recoverMetadata.step({
+    id: `recover ${desired.name}`,
+    host: meta.name,
+    args: {
+      shell: facts.shell,
+      port: meta.port,
+      flags,
+      acceptLost: desired.acceptLost,
+      record: facts.record,
+    },
+    says: `recover -f <the nodes that were ALIVE>${flags}`,
+    pointOfNoReturn: true,
+  });
+}
+
+export const recoverMetadata = defineStep<Args>({
+  kind: "pg.recover",
+  look: onceDone("recovered", "not asked by this process"),
+  async apply(work) {
+    const { args, say } = work;
+    const nodes = recordIn(args).nodes.map((node) => node.address);
+    const verdict = await untilAnswered(work);
+    if (verdict.kind === "complete") return { nodes };
+    if (verdict.kind === "complete-with-losses") {
+      const hints = verdict.hints.filter((hint) => !isAboutCanary(hint, recordIn(args)));
+      if (hints.length === 0) return { nodes };
+      for (const hint of hints) say(sayHint(hint));
+      if (args.flags === "" && !args.acceptLost) throw new RecoveredWithLosses(hints);
+      return { nodes, hints: hints.map(sayHint) };
+    }
+    // An earlier run has already asked, and its answer was not accepted. The hints are gone.
+    if (verdict.kind === "not-waiting" && args.acceptLost) return { already: true };
+    const Failed = verdict.kind === "not-waiting" ? NeedsDecision : UserError;
+    throw new Failed(`recover: ${sayFailure(verdict)}`);
+  },
+});
+
+/** Some replicas of a dropped canary may be removed already, and two canaries of one run have the same name. */
+function isAboutCanary(hint: RecoveryHint, { apps }: ClusterRecord): boolean {
+  if (hint.kind === "other") return hint.says.includes(`old name(${CANARY_PREFIX}`);
+  return (
+    hint.kind !== "bad-node" && apps.some((app) => isCanary(app) && hint.partition.startsWith(`${app.id}.`))
+  );
+}
+
+const ACCEPT = "set acceptLost: true and run pulumi up.";
+
+function sayFailure(
+  verdict: Exclude<RecoveryVerdict, { readonly kind: "complete" | "complete-with-losses" }>,
+): string {
+  switch (verdict.kind) {
+    case "may-be-tried-again":
+      return (
+        `ERR_TRY_AGAIN, nothing was written: ${verdict.hints.map(sayHint).join("; ")}. Fix it and run the same command again; ` +
+        "or allow it with skipBadNodes: true (-b) or skipLostPartitions: true (-l), which gives up what those hold."
+      );
+    case "not-waiting":
+      return (
+        "ERR_SERVICE_ALREADY_RUNNING: an earlier try recovered the tables, but the losses that it reported were " +
+        "not accepted or not seen. " +
+        `To recover once more from the start, ${ACCEPT} Or run pulumi up with the other side active.`
+      );
+    case "unknown":
+      return `no answer: the meta has ended, or took longer than ${RECOVER_WAIT_SECONDS} s. Check its log, then run the same command again.`;
+    case "failed":
+      return `${verdict.code}: ${verdict.hints.map(sayHint).join("; ")}. Check the meta's log; the next run empties a half-written root.`;
+  }
+}
+
+/**
+ * Asks again if no answer came and the meta still waits. The shell had then picked a stopped meta. A meta that is
+ * already recovering answers ERR_SERVICE_ALREADY_RUNNING. The shell takes minutes to give up on a meta that is gone, so
+ * we look at the meta's host first.
+ */
+async function untilAnswered(work: Work<Args>): Promise<RecoveryVerdict> {
+  for (let tried = 1; ; tried++) {
+    await runsOrFail(work);
+    const verdict = await recover(work);
+    if (verdict.kind !== "unknown" || tried === TRIES) return verdict;
+    await runsOrFail(work);
+    if (!(await stillWaits(work))) return verdict;
+    work.say("recover: no answer came, and the meta still waits for it: asking again");
+  }
+}
+
+async function recover({ args, world }: Work<Args>): Promise<RecoveryVerdict> {
+  const answer = await askShellOnce(world, args.shell, {
+    command: `recover -f FILE -w ${RECOVER_WAIT_SECONDS}${args.flags}`,
+    file: recoverNodeList(recordIn(args).nodes),
+    read: readRecover,
+    timeoutSeconds: RECOVER_WAIT_SECONDS + 30,
+  });
+  if (answer.ok) return judgeRecovery(answer.value);
+  throw new UserError(`recover: ${sayShellFailure(answer.failure)}`);
+}
+
+async function runsOrFail({ args, host }: Work<Args>): Promise<void> {
+  if (!(await isFree({ host, port: args.port })).done) return;
+  throw new UserError(
+    `${host.name}: the meta server that waited for recover has ended. Check its log, then run the same command again.`,
+  );
+}
+
+async function stillWaits({ args, world }: Work<Args>): Promise<boolean> {
+  const answer = await askShell(world, args.shell, CLUSTER_INFO);
+  return !answer.ok && answer.failure.kind === "server-error" && answer.failure.code === "ERR_UNDER_RECOVERY";
+}
+
+/** The result is ERR_OK, but something may be missing. Only the user can say whether that is acceptable. */
+class RecoveredWithLosses extends NeedsDecision {
+  constructor(hints: readonly RecoveryHint[]) {
+    super(
+      `recover: ERR_OK, but ${hints.map(sayHint).join("; ")}. The tables are there, but what was not collected is missing. ` +
+        `To go on without it, ${ACCEPT} The other side would not have it either: going there recovers from the same replica servers.`,
+    );
+  }
+}
+
+function sayHint(hint: RecoveryHint): string {
+  switch (hint.kind) {
+    case "bad-node":
+      return `node ${hint.node} answered ${hint.code}${hint.skipped ? ", skipped" : ""}`;
+    case "lost-partition":
+      return `partition ${hint.partition} has no replica left${hint.skipped ? ", now empty" : ""}`;
+    case "fewer-replicas":
+      return `partition ${hint.partition} had only ${hint.has} of ${hint.wants} replicas, writes may be lost`;
+    case "other":
+      return hint.says;
+  }
+}

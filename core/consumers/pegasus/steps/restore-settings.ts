@@ -1,0 +1,129 @@
+/**
+ * Writes the saved settings into the rebuilt tables. No meta runs, and none can lead, since every file still has
+ * `recover_from_replica_server = true`. The next one loads them, and sends them to the replica servers.
+ */
+import type { Direction } from "../../driver";
+import { NeedsDecision } from "../../../engine/advice";
+import { UserError } from "../../../engine/errors";
+import type { Step } from "../../../engine/step";
+import { defineStep } from "../../../zookeeper/define-step";
+import {
+  isDropped,
+  readTables,
+  RECOVERING,
+  serversOf,
+  withEnsemble,
+  type Servers,
+  type TableZnode,
+} from "../metadata";
+import type { Pegasus } from "../observe";
+import { CLUSTER_INFO } from "../read/cluster-info";
+import { isCanary } from "../read/judge";
+import { recordIn, type ClusterRecord } from "../record";
+import { askShell, type ShellPlace } from "../shell";
+import { loadSettings, settingsPath, type SettingsPlace, type TableSettings } from "../table-settings";
+
+interface Args extends Servers, SettingsPlace {
+  readonly shell: ShellPlace;
+  /** Absent if the user has not named it. Then the record has it. */
+  readonly root?: string;
+  readonly record?: ClusterRecord;
+  readonly acceptLost: boolean;
+}
+
+export function restoreTableSettingsStep({ desired, facts }: Pegasus, { to }: Direction): Step {
+  return restoreTableSettings.step({
+    id: `restore settings of ${desired.name}`,
+    host: facts.metas[0]?.name ?? "ops",
+    args: {
+      ...serversOf(to),
+      consumer: desired.name,
+      metas: facts.metas.map(({ name }) => ({ name })),
+      shell: facts.shell,
+      root: desired.clusterRoot,
+      record: facts.record,
+      acceptLost: desired.acceptLost,
+    },
+    says: "restore each table's envs and name in the rebuilt metadata",
+  });
+}
+
+export const restoreTableSettings = defineStep<Args>({
+  kind: "pg.restoreSettings",
+  async look({ args, world }) {
+    const isMarked = await withEnsemble(world, args, (client) =>
+      client.exists(`${rootIn(args)}/${RECOVERING}`),
+    );
+    return { done: !isMarked, found: isMarked ? "the settings of the replicas' records" : "restored" };
+  },
+  async apply({ args, world, say }) {
+    // It would not see what we write, and would write over it.
+    if ((await askShell(world, args.shell, CLUSTER_INFO)).ok)
+      throw new UserError(
+        "found a meta server that leads; expected none. Stop it, and run the same command again.",
+      );
+    const saved = await loadSettings(world, args);
+    if (!saved) {
+      throw new UserError(
+        `found no ${settingsPath(world, args)} on any meta's host; expected the saved envs. ` +
+          "Put it back and run the same command again, or run pulumi up with the other side active.",
+      );
+    }
+    const root = rootIn(args);
+    return withEnsemble(world, args, async (client) => {
+      const { changed, unknown } = restoredTables(await readTables(client, root), saved.tables);
+      if (unknown.length > 0) {
+        const found = `no saved envs of ${unknown.join(", ")}`;
+        if (!args.acceptLost) throw new NeedsDecision(`found ${found}; ${EXPECTED}`);
+        say(`${found}: they keep those with which their replicas were created`);
+      }
+      await Promise.all(
+        changed.map(({ path, app, version }) =>
+          client.setData(path, Buffer.from(JSON.stringify(app)), version),
+        ),
+      );
+      if (await client.exists(`${root}/${RECOVERING}`)) await client.delete(`${root}/${RECOVERING}`);
+      return { restored: changed.length, unknown };
+    });
+  },
+});
+
+const EXPECTED =
+  "expected those of every table. To go on with the envs with which their replicas were created, set acceptLost: true and run pulumi up.";
+
+function rootIn(args: Args): string {
+  return args.root ?? recordIn(args).root;
+}
+
+/**
+ * Of two tables with one name, a recovery prefers the newer one, even if it was dropped. Here the live one gets its name
+ * back, and the other one becomes `NAME__ID`, as Pegasus would call it. Pure.
+ * @returns the znodes that must change, and the tables whose settings were not saved
+ */
+function restoredTables(rebuilt: readonly TableZnode[], saved: readonly TableSettings[]) {
+  const byId = new Map(saved.map((table) => [table.id, table]));
+  const taken = new Set(saved.filter((table) => !table.isDropped).map(({ name }) => name));
+  const changed: TableZnode[] = [];
+  const unknown: string[] = [];
+  for (const znode of rebuilt) {
+    const { id, app } = znode;
+    if (!app)
+      throw new UserError(
+        `${znode.path}: found data that is not a table; expected what recover has written. Run pulumi up with the other side active.`,
+      );
+    if (isDropped(app)) continue;
+    const wanted = byId.get(id);
+    if (!wanted && !isCanary({ name: app.app_name })) unknown.push(`table ${app.app_name} (${id})`);
+    const liveName = wanted?.isDropped === false ? wanted.name : undefined;
+    const restored = {
+      ...app,
+      app_name: liveName ?? (taken.has(app.app_name) ? `${app.app_name}__${id}` : app.app_name),
+      envs: wanted?.envs ?? app.envs,
+      ...(wanted?.atomicIdempotent === undefined
+        ? {}
+        : { atomic_idempotent: Number(wanted.atomicIdempotent) }),
+    };
+    if (JSON.stringify(restored) !== JSON.stringify(app)) changed.push({ ...znode, app: restored });
+  }
+  return { changed, unknown };
+}

@@ -1,0 +1,195 @@
+/**
+ * Starts a meta server on the ensemble that is joined. Its `/config` must name that ensemble. This answer comes from its
+ * memory, not from its file.
+ *
+ * A meta answers `/config` before it has a ZooKeeper session, and ends if it gets none. It answers the shell only once
+ * it has one (`meta_service::start`). So it is up when the shell, asked through this meta alone, says which meta leads.
+ *
+ * If the meta ends while we wait for it (ZooKeeper is out of reach, or there are tables although a recovery expects
+ * none), we report this at once, not after the time-out.
+ */
+import type { Direction } from "../../driver";
+import { UserError } from "../../../engine/errors";
+import type { Finding, Step } from "../../../engine/step";
+import { waitFor } from "../../../engine/wait";
+import { defineStep, type Work } from "../../../zookeeper/define-step";
+import type { Endpoint, World } from "../../../transports/contract";
+import { askSrvr, sayAnswer } from "../../../zookeeper/ask";
+import { isFree } from "../../../zookeeper/service/stop-server";
+import { askConfig } from "../ask-config";
+import { joinedEnsemble, namesEnsemble, type JoinedEnsemble } from "../joined-ensemble";
+import { LEAD_TIMEOUT_MS, serviceOf, startService, stopService, type MetaService } from "../meta-service";
+import type { MetaFacts, Pegasus } from "../observe";
+import { sayShellFailure } from "../read/answer";
+import { CLUSTER_INFO } from "../read/cluster-info";
+import { askShell, type ShellPlace } from "../shell";
+
+interface Args extends MetaService, JoinedEnsemble {
+  readonly shell: ShellPlace;
+  /** Hosts of the ZooKeeper servers that it works with. */
+  readonly ensemble: { readonly hosts: readonly string[]; readonly clientPort: number };
+  /** What to wait for: that this meta knows which one leads, or that it waits for `recover`. */
+  readonly until: "leads" | "waits";
+  /** The names that the leading meta may have. A backup may lead instead if its host boots meanwhile. */
+  readonly names: readonly string[];
+}
+
+/** The first meta to start. From then on tables may change on the ensemble that is joined. */
+export function startPrimaryStep(pegasus: Pegasus, meta: MetaFacts, direction: Direction): Step {
+  return startMeta.step({
+    id: startId(meta.name),
+    host: meta.name,
+    args: argsOf(pegasus, meta, { ...direction, until: "leads" }),
+    says: `${pegasus.desired.start}, until it leads`,
+    brief: pegasus.desired.start,
+    restarts: true,
+    startsAgain: true,
+    pointOfNoReturn: true,
+  });
+}
+
+export function startBackupStep(pegasus: Pegasus, meta: MetaFacts, direction: Direction): Step {
+  return startMeta.step({
+    id: startId(meta.name),
+    host: meta.name,
+    args: argsOf(pegasus, meta, { ...direction, until: "leads" }),
+    says: `${pegasus.desired.start}, until it knows the leader`,
+    brief: pegasus.desired.start,
+    restarts: true,
+    startsAgain: true,
+  });
+}
+
+/**
+ * Starts the meta that rebuilds the metadata. If it ends while it recovers, the root may be half filled. The run then
+ * begins again with an empty root.
+ * @param options `recovered`: id of the step that begins once `recover` is done
+ */
+export function startForRecoveryStep(
+  pegasus: Pegasus,
+  meta: MetaFacts,
+  options: Direction & { readonly recovered: string },
+): Step {
+  return startMeta.step({
+    id: startForRecoveryId(meta.name),
+    host: meta.name,
+    args: argsOf(pegasus, meta, { ...options, until: "waits" }),
+    says: `${pegasus.desired.start}, until it waits for recover`,
+    // It has served nobody yet, and must end before its file is put back.
+    undo: `stop: ${pegasus.desired.stop}`,
+    holdsUntil: options.recovered,
+  });
+}
+
+export function startId(meta: string): string {
+  return `start meta ${meta}`;
+}
+
+export function startForRecoveryId(meta: string): string {
+  return `start for recovery ${meta}`;
+}
+
+function argsOf(
+  { desired, facts }: Pegasus,
+  meta: MetaFacts,
+  { until, ...direction }: Direction & Pick<Args, "until">,
+): Args {
+  const { servers, clientPort } = direction.to;
+  return {
+    shell: facts.shell,
+    ...serviceOf(desired, meta),
+    ...joinedEnsemble(desired, direction),
+    ensemble: { hosts: servers.map(({ name }) => name), clientPort },
+    until,
+    names: facts.metas.flatMap(({ names }) => names),
+  };
+}
+
+export const startMeta = defineStep<Args>({
+  kind: "pg.start",
+  look: isUp,
+  async apply(work) {
+    const { args, host, world, say } = work;
+    const loaded = await loadedBy({ host, port: args.port });
+    // Started before its file was edited: by its host's boot, or by hand.
+    if (loaded && (await findDifference(loaded, work))) await stopService(host, args);
+    if ((await isFree({ host, port: args.port })).done) await startService(host, args);
+    let last = "";
+    const finding = await waitFor(
+      async () => {
+        const state = await isUp(work);
+        if (!state.done && (await isFree({ host, port: args.port })).done)
+          throw new MetaEnded(host.name, state.found, await sayEnsemble(world, args.ensemble));
+        if (state.found !== last && !state.done) say((last = state.found));
+        return state;
+      },
+      { timeoutMs: LEAD_TIMEOUT_MS, everyMs: 500 },
+    );
+    if (finding.done) return;
+    throw new UserError(
+      `${host.name}: ${finding.found} ${LEAD_TIMEOUT_MS / 1000} s after its start. Check its log.`,
+    );
+  },
+  async undo({ args, host }) {
+    await stopService(host, args);
+  },
+});
+
+async function isUp(work: Work<Args>): Promise<Finding> {
+  const { args, host, world } = work;
+  const loaded = await loadedBy({ host, port: args.port });
+  if (!loaded) return { done: false, found: "no answer" };
+  const difference = await findDifference(loaded, work);
+  if (difference !== undefined) return { done: false, found: difference };
+  const answer = await askShell(world, args.shell, { ...CLUSTER_INFO, through: host.name });
+  if (answer.ok) {
+    const primary = answer.value.primaryMetaServer;
+    const leads = primary !== undefined && args.names.includes(primary);
+    return { done: args.until !== "waits" && leads, found: `${primary ?? "nobody"} leads` };
+  }
+  const waits = answer.failure.kind === "server-error" && answer.failure.code === "ERR_UNDER_RECOVERY";
+  return { done: args.until === "waits" && waits, found: sayShellFailure(answer.failure) };
+}
+
+/** What the process of a meta has in its memory. */
+interface Loaded {
+  readonly hostsList: string;
+  readonly recover: boolean;
+}
+
+async function loadedBy(meta: Endpoint): Promise<Loaded | undefined> {
+  const hostsList = await askConfig(meta, "hosts_list");
+  if (hostsList === undefined) return undefined;
+  return { hostsList, recover: (await askConfig(meta, "recover_from_replica_server")) === "true" };
+}
+
+/** What is wrong, in words; undefined if it has loaded what it should. */
+async function findDifference({ hostsList, recover }: Loaded, work: Work<Args>): Promise<string | undefined> {
+  if (!(await namesEnsemble(hostsList, work.args, work))) return `runs with hosts_list ${hostsList}`;
+  if (recover !== (work.args.until === "waits")) return `runs with recover_from_replica_server = ${recover}`;
+  return undefined;
+}
+
+/** The process ended by itself. */
+class MetaEnded extends UserError {
+  constructor(host: string, found: string, ensemble: string) {
+    super(
+      `${host}: the meta server ended by itself after it was started (last seen: ${found}). The last lines of its log say why: ` +
+        `ERR_TIMEOUT means an ensemble that it cannot reach${ensemble}; \`find apps from remote storage\` means a root that ` +
+        "somebody filled after it was emptied. The way back and another run empty it again.",
+    );
+  }
+}
+
+/** ` (now: zk-new1 follower 3.7.1, zk-new2 unreachable, …)`. */
+async function sayEnsemble(world: World, { hosts, clientPort }: Args["ensemble"]): Promise<string> {
+  const answers = hosts.map(async (name) => {
+    try {
+      return `${name} ${sayAnswer(await askSrvr({ host: world.host(name), port: clientPort }))}`;
+    } catch (error) {
+      if (error instanceof UserError) return `${name} unreachable`;
+      throw error;
+    }
+  });
+  return ` (now: ${(await Promise.all(answers)).join(", ")})`;
+}

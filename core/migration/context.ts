@@ -1,0 +1,15 @@
+/** What every decision about a migration is based on. */
+import type { World } from "../transports/contract";
+import type { History } from "./decide/history";
+import type { MigrationDesired } from "./desired";
+
+export interface Context {
+  readonly world: World;
+  readonly desired: MigrationDesired;
+  readonly history: History;
+}
+
+/** Names of the consumers that did not follow the last move, in either direction. */
+export function stillFenced({ desired, history }: Pick<Context, "desired" | "history">): ReadonlySet<string> {
+  return new Set(desired.consumers.map(({ name }) => name).filter(history.awaitsRepointing));
+}

@@ -1,0 +1,175 @@
+/**
+ * Reads from the journal what has happened to a migration so far: which side is active, and what was left half done.
+ * `next.ts` decides what follows from it. Pure.
+ */
+import type { LastDone, Worked } from "../../consumers/driver";
+import { isPastReturn } from "../../engine/execute";
+import type { Run } from "../../engine/journal";
+import type { ActiveSide, Move, Operation, Repointing } from "../../engine/operation";
+import type { Phase, Plan, Step } from "../../engine/step";
+import { closePort } from "../../zookeeper/live/close-port";
+import { start } from "../../zookeeper/service/start";
+import { setAside } from "../../zookeeper/snapshot/set-aside";
+
+export interface History {
+  /** The side whose data counts. This is the source until a move forward has finished. */
+  readonly active: ActiveSide;
+  /** A move that has neither ended nor been taken back. */
+  readonly pendingMove?: RunOf<Move>;
+  /** A way back that was prepared by `../standby.ts`. It waits until somebody wants to go back. */
+  readonly standby?: RunOf<Move>;
+  /** The move that made the target active, if it can still be taken back as if it had never happened. */
+  readonly undoable?: Run;
+  /**
+   * Whether this side is active and no move is half done. A move that was taken back except for some folders does not
+   * count.
+   */
+  readonly isSettledOn: (side: ActiveSide) => boolean;
+  /** Repointings to the target that stopped before the consumer's servers were started there, latest first. */
+  readonly halfRepointed: readonly Run[];
+  readonly workedOf: (consumer: string) => Worked;
+  /** Whether a finished way back left the consumer fenced. A repointing then releases it. */
+  readonly awaitsRelease: (consumer: string) => boolean;
+  /**
+   * All consumers that a finished way back left fenced, if they were ever repointed. They may still name the target.
+   */
+  readonly unreleased: readonly string[];
+  /** Id of the last finished move, if the consumer was not repointed after it. */
+  readonly fencedBy: (consumer: string) => string | undefined;
+  /** Whether the consumer is still fenced: it was not repointed after the last finished move, in either direction. */
+  readonly awaitsRepointing: (consumer: string) => boolean;
+  readonly finalized: boolean;
+  /** The consumer's last repointing. One that was taken back does not count, since it changed nothing. */
+  readonly lastRepointing: (consumer: string) => RunOf<Repointing> | undefined;
+  /** Whether the consumer already writes on the active side, although its repointing there is not finished. */
+  readonly isReleased: (consumer: string) => boolean;
+  /** The last finished move to that side. */
+  readonly lastMoveTo: (side: ActiveSide) => RunOf<Move> | undefined;
+  /** The result of the step with that id when it was last done, in any run. */
+  readonly lastDone: (step: string) => LastDone | undefined;
+  readonly runs: readonly Run[];
+}
+
+export type RunOf<O extends Operation> = Run & { readonly plan: { readonly operation: O } };
+
+export function readHistory(runs: readonly Run[]): History {
+  const moves = runs.filter(isMove);
+  const repointings = runs.filter(isRepointing);
+  const lastMove = moves.at(-1);
+  const unfinished = lastMove?.outcome === undefined ? lastMove : undefined;
+  const standby = unfinished && isStandby(unfinished) ? unfinished : undefined;
+  const pendingMove = standby ? undefined : unfinished;
+  const moved = moves.findLast(isDone);
+  const active = moved?.plan.operation.to ?? "source";
+  const isSince = (run: Run) => moved === undefined || runs.indexOf(run) > runs.indexOf(moved);
+  const repointedSince = repointings.filter(isSince);
+
+  const fencedBy = (consumer: string) =>
+    repointedSince.some((run) => isDone(run) && consumerOf(run) === consumer) ? undefined : moved?.id;
+  const awaitsRepointing = (consumer: string) => fencedBy(consumer) !== undefined;
+  const awaitsRelease = (consumer: string) => active === "source" && awaitsRepointing(consumer);
+  // A way back only begins if somebody has worked with the target. So even one that was taken back counts here.
+  const isUndoable =
+    active === "target" &&
+    moves.at(-1) === moved &&
+    !moved?.kept &&
+    !repointedSince.some((run) => isToTarget(run) && (isDone(run) || isPastReturn(run)));
+  return {
+    active,
+    pendingMove,
+    standby,
+    undoable: isUndoable ? moved : undefined,
+    isSettledOn: (side) =>
+      active === side && (pendingMove === undefined || isTakenBackButForFolders(pendingMove)),
+    halfRepointed: repointedSince
+      .filter((run) => isToTarget(run) && run.outcome === undefined && !isPastReturn(run))
+      .reverse(),
+    workedOf: (consumer) => workedOf(repointings.filter((run) => consumerOf(run) === consumer)),
+    awaitsRelease,
+    unreleased: [...new Set(repointings.map(consumerOf))].filter(awaitsRelease),
+    fencedBy,
+    awaitsRepointing,
+    finalized: runs.some((run) => run.plan.operation.kind === "finalize" && isDone(run)),
+    lastRepointing: (consumer) =>
+      repointings.findLast((run) => consumerOf(run) === consumer && run.outcome !== "taken back"),
+    isReleased: (consumer) => {
+      const last = repointedSince.findLast((run) => consumerOf(run) === consumer);
+      return last?.outcome === undefined && last?.plan.operation.to === active && hasReleased(last);
+    },
+    lastMoveTo: (side) => moves.findLast((run) => isDone(run) && run.plan.operation.to === side),
+    lastDone: (step) => lastDone(runs, step),
+    runs,
+  };
+}
+
+/** Whether an unfinished move was only prepared, and nobody has asked for it yet. */
+export function isStandby(run: RunOf<Move>): boolean {
+  return run.plan.operation.standby === true && !run.takingBack && !hasFenced(run);
+}
+
+function isMove(run: Run): run is RunOf<Move> {
+  return run.plan.operation.kind === "move";
+}
+
+function isRepointing(run: Run): run is RunOf<Repointing> {
+  return run.plan.operation.kind === "repoint";
+}
+
+function isDone({ outcome }: Run): boolean {
+  return outcome === "done";
+}
+
+function isToTarget({ plan }: RunOf<Repointing>): boolean {
+  return plan.operation.to === "target";
+}
+
+function consumerOf({ plan }: RunOf<Repointing>): string {
+  return plan.operation.consumer;
+}
+
+/** A server that was restarted on a side, or may have been, has worked there. */
+function workedOf(repointings: readonly RunOf<Repointing>[]): Worked {
+  return repointings.reduce<Worked>(
+    (worked, run) => {
+      const { to } = run.plan.operation;
+      if (isDone(run)) return { on: to };
+      return isPastReturn(run) ? { on: worked.on, perhapsOn: to } : worked;
+    },
+    { on: "source" },
+  );
+}
+
+function lastDone(runs: readonly Run[], step: string): LastDone | undefined {
+  const run = runs.findLast(({ found }) => found.has(step));
+  const result = run?.found.get(step);
+  return run && result && { result, stands: run.results.has(step) };
+}
+
+/** Steps on hosts of the side that was to be joined. Nobody uses that side yet. */
+function isJoining({ kind, args }: Step): boolean {
+  // A silent rule holds the clients of the side that is left.
+  return kind === setAside.kind || kind === start.kind || (kind === closePort.kind && !args["silent"]);
+}
+
+/**
+ * Whether a move was taken back except on hosts that could not be reached. The next move begins with cleaning up there.
+ */
+export function isTakenBackButForFolders({ takingBack, begunSteps }: Run): boolean {
+  return takingBack && begunSteps.every((step) => step.undo === undefined || isJoining(step));
+}
+
+function hasReleased({ plan, results }: Run): boolean {
+  const release = stepsIn(plan, "release");
+  return release.length > 0 && release.every(({ id }) => results.has(id));
+}
+
+/** Whether the run has begun to stop writes, and this was not taken back since. */
+export function hasFenced({ plan, begunSteps, takingBack }: Run): boolean {
+  // A step without an undo stays begun when the others are taken back.
+  const fence = stepsIn(plan, "fence").filter(({ undo }) => !takingBack || undo !== undefined);
+  return begunSteps.some(({ id }) => fence.some((step) => step.id === id));
+}
+
+function stepsIn({ stages }: Plan, wanted: Phase): Step[] {
+  return stages.filter(({ phase }) => phase === wanted).flatMap(({ steps }) => steps);
+}

@@ -1,0 +1,116 @@
+/**
+ * Decides what may be done with a run that was read from a journal. Pure.
+ *
+ * Root on any one host can write a journal, and a vote does not help: the old hosts alone are a quorum. So a step runs,
+ * or is undone, only if its commands, users, ports and paths are those of the current arguments (`foreign-values.ts`).
+ * Only the steps that would run are checked. So an argument that has changed does not keep a finished run from being read.
+ */
+import { userCommand } from "../../consumers/steps/command";
+import type { Complaint } from "../../engine/errors";
+import { Refusal } from "../../engine/errors";
+import { stepsAhead } from "../../engine/execute";
+import type { Entry, Run } from "../../engine/journal";
+import { sayRun, withSteps } from "../../engine/journal";
+import type { Operation } from "../../engine/operation";
+import { moveTo } from "../../engine/operation";
+import type { Step } from "../../engine/step";
+import { stepsOf } from "../../engine/step";
+import { folderOf } from "../../journal/folder";
+import { kindOf } from "../../consumers/drivers";
+import { movingHandlers } from "../session/handlers";
+import type { MigrationDesired } from "../desired";
+import { hostMapsOf, migrationId } from "../desired";
+import { possibleSteps, stepsBeside } from "../plan/possible-steps";
+import type { Value } from "./foreign-values";
+import { foreignArguments, foreignResults } from "./foreign-values";
+
+/** @throws Refusal if a step that is still to run has anything that the arguments do not account for */
+export function checkResume(run: Run, desired: MigrationDesired): void {
+  check(run, desired, stepsAhead(run));
+}
+
+/**
+ * @returns the run without the undo of steps whose host was removed from the arguments together with their commands
+ * @throws Refusal if a step that is to be undone has anything else that the arguments do not account for
+ */
+export function checkUndo(run: Run, desired: MigrationDesired): { run: Run; skipped: readonly Step[] } {
+  const declared = new Set(["ops", ...hostMapsOf(desired).flatMap((hosts) => Object.keys(hosts))]);
+  const undone = run.begunSteps.filter(({ undo }) => undo !== undefined);
+  const skipped = undone.filter(
+    (step) => !declared.has(step.host) && foreignIn(step, run.plan.operation, desired).length > 0,
+  );
+  check(
+    run,
+    desired,
+    undone.filter((step) => !skipped.includes(step)),
+  );
+  return {
+    run: withSteps(run, (step) => (skipped.includes(step) ? { ...step, undo: undefined } : step)),
+    skipped,
+  };
+}
+
+/** Whether the arguments account for everything in the entry, as it is written. */
+export function isTrusted(entry: Entry, desired: MigrationDesired): boolean {
+  if (entry.event === "done") return foreignResults(entry.result ?? {}, bothWays(desired)).length === 0;
+  if (entry.event !== "begin") return true;
+  return stepsOf(entry.plan).every((step) => foreignIn(step, entry.plan.operation, desired).length === 0);
+}
+
+/**
+ * For the preview. The journal's own words for a step may be forged, too. So where the arguments do not lead to the same
+ * words, the kind of the step is added.
+ */
+export function withKinds(run: Run, desired: MigrationDesired): Run {
+  const possible = possibleSteps(desired, run.plan.operation);
+  return withSteps(run, (step) => {
+    const shown = (text: string, field: "says" | "undo") =>
+      possible.some((one) => one.kind === step.kind && one[field] === text)
+        ? text
+        : `${text.replace(/\p{C}/gu, " ")} [${field === "undo" ? "undo of " : ""}${step.kind}]`;
+    const undo = step.undo === undefined ? undefined : shown(step.undo, "undo");
+    return { ...step, says: shown(step.says, "says"), undo };
+  });
+}
+
+function check(run: Run, desired: MigrationDesired, steps: readonly Step[]): void {
+  const found = steps.flatMap((step) => foreignIn(step, run.plan.operation, desired));
+  const results = steps.length === 0 ? [] : [...run.found.values()];
+  const files = results.flatMap((result) => foreignResults(result, bothWays(desired)));
+  const all = [...new Set([...found, ...files].map(sayValue))];
+  if (all.length > 0) throw new Refusal([foreignRun(run, desired, all)]);
+}
+
+function foreignIn(step: Step, operation: Operation, desired: MigrationDesired): Value[] {
+  if (!Object.hasOwn(movingHandlers, step.kind)) return [{ name: "a step of the kind", value: step.kind }];
+  const all = possibleSteps(desired, operation);
+  // Its id says which of the user's commands it is, and so where that one runs.
+  if (step.kind === userCommand.kind && !all.some(({ id, kind }) => id === step.id && kind === step.kind))
+    return [{ name: "the commands", value: step.args }];
+  const kinds = desired.consumers.map(kindOf).filter(({ handlers }) => Object.hasOwn(handlers, step.kind));
+  const beside = step.kind === userCommand.kind ? all : stepsBeside(desired, all, step.host);
+  return foreignArguments(step, { all, beside, facts: kinds.flatMap(({ facts = [] }) => facts) });
+}
+
+function bothWays(desired: MigrationDesired): Step[] {
+  return [...possibleSteps(desired, moveTo("target")), ...possibleSteps(desired, moveTo("source"))];
+}
+
+function sayValue({ name, value }: Value): string {
+  return `${name} ${JSON.stringify(value)}`.replace(/\p{C}/gu, " ");
+}
+
+const SHOWN = 10;
+
+function foreignRun(run: Run, desired: MigrationDesired, values: readonly string[]): Complaint {
+  const more = values.length > SHOWN ? `, and ${values.length - SHOWN} more` : "";
+  return {
+    where: `${folderOf(migrationId(desired))}/journal.jsonl`,
+    found: `${values.slice(0, SHOWN).join(", ")}${more}, in the run ${run.id} (${sayRun(run)})`,
+    expected: "only commands and paths that the current arguments have",
+    next:
+      "None of it was run. If these were your arguments, put them back and run pulumi up; change them again once this run is " +
+      "finished or undone. If they never were, do not add them: somebody with root on a ZooKeeper host has written them. " +
+      "Compare this file on all hosts, and remove the forged lines (SECURITY.md).",
+  };
+}

@@ -1,0 +1,20 @@
+/** The one thing that `next.ts` needs to know from the hosts. */
+import { setAside } from "../../zookeeper/snapshot/set-aside";
+import { touchedSince } from "../../zookeeper/snapshot/untouched";
+import { worksOn } from "../repoint/consumers";
+import type { Context } from "../context";
+import { sideOf } from "../sides";
+
+/**
+ * Whether nobody has used the target yet. A target that got all the data must show this by its zxid. If it got only a
+ * part, it serves others too. Then only the declared consumers count, and none of them was repointed.
+ */
+export async function isUnused(context: Context): Promise<boolean> {
+  const { world, desired, history } = context;
+  const target = sideOf(desired.target);
+  const work = await Promise.all(desired.consumers.map((consumer) => worksOn(context, consumer, target)));
+  if (work.includes(true)) return false;
+  const seen = await touchedSince(history.undoable, world, target);
+  const gotAll = history.undoable && setAside.argsIn(history.undoable.plan) !== undefined;
+  return gotAll ? seen === "untouched" : desired.consumers.length > 0;
+}

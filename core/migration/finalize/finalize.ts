@@ -1,0 +1,75 @@
+/**
+ * Closes the way back: proves that the target is active and whole, makes sure that the old servers stay down, removes
+ * their data if the user asked for it, and marks the hosts of the target.
+ */
+import { namesOf } from "../../arguments/hosts";
+import type { Complaint } from "../../engine/errors";
+import { describeSteps } from "../../engine/plan-text";
+import type { Plan, Stage } from "../../engine/step";
+import { joinedStep } from "../../zookeeper/service/joined";
+import { sideOfManaged } from "../../zookeeper/side";
+import { formatWrites, stopsOrigin, writesSinceLeft } from "../preflight/left-behind";
+import type { Context } from "../context";
+import type { History } from "../decide/history";
+import { migrationId, type MigrationDesired } from "../desired";
+import { sideOf } from "../sides";
+import { leavesRunning } from "../strategies/kinds";
+import { cleanSourceStep } from "./clean-source";
+import { disableSourceStep } from "./disable-source";
+import { markFinalizedStep } from "./mark-finalized";
+
+/** What a preview shows of finalizing. */
+export function reviewFinalize({ desired, history }: Context): { closes: string; steps: string[] } {
+  return {
+    closes: "the way back, for good: destroy then removes the resources and touches no host",
+    steps: describeSteps(planFinalize(desired, history), "-- from here on there is no way back --"),
+  };
+}
+
+/** The reasons against `cleanUpSource`. No argument overrides them, since no copy would be left. */
+export async function checkFinalize(context: Context): Promise<Complaint[]> {
+  const { desired, history } = context;
+  if (!desired.cleanUpSource) return [];
+  const changes = await writesSinceLeft(context, "source");
+  const isShared = !stopsOrigin(history.lastMoveTo("target"));
+  if (!isShared && changes?.length === 0) return [];
+  const found = [
+    ...(isShared ? ["a source that the move has left running for other clients"] : []),
+    ...(changes?.length === 0 ? [] : [formatWrites(changes, "source")]),
+  ];
+  return [
+    {
+      where: "cleanUpSource",
+      found: `true, and ${found.join(", and ")}`,
+      expected: "a source that has nothing but what the target got",
+      next: "Remove cleanUpSource and run pulumi up. Delete the old data by hand, once you know that nobody needs it.",
+    },
+  ];
+}
+
+/** @param history absent for a plan that is only shown */
+export function planFinalize(desired: MigrationDesired, history?: History): Plan {
+  const isStopped = !leavesRunning(desired) && (!history || stopsOrigin(history.lastMoveTo("target")));
+  const target = sideOfManaged(desired.target);
+  const source = sideOf(desired.source);
+  const first = target.servers[0];
+  const stages: Stage[] = [
+    { phase: "clean up", steps: first ? [joinedStep(target, first, 60_000)] : [] },
+    { phase: "clean up", steps: first && isStopped ? [disableSourceStep(source, first)] : [] },
+    {
+      phase: "clean up",
+      steps: desired.cleanUpSource
+        ? namesOf(desired.source.hosts).map((host) => cleanSourceStep(source, host))
+        : [],
+    },
+    {
+      phase: "clean up",
+      steps: namesOf(desired.target.hosts).map((host) => markFinalizedStep(migrationId(desired), host)),
+    },
+  ];
+  return {
+    title: "finalize",
+    operation: { kind: "finalize" },
+    stages: stages.filter(({ steps }) => steps.length > 0),
+  };
+}

@@ -1,0 +1,212 @@
+/**
+ * What a failed move leaves behind, and what the user is told about it.
+ *
+ * A failed move forward is taken back completely. No consumer has been repointed, so the untouched source can go on.
+ *
+ * A failed way back is taken back if nobody was fenced yet, or if it was refused (then only the user can decide). The
+ * target keeps serving as before. After any other failure, the way back stops and the consumers stay fenced, since the
+ * next command continues it.
+ *
+ * In both directions, consumers that the last move had left fenced stay fenced, because they may be half repointed.
+ * Nothing is taken back once clients may write on the side that is joined.
+ */
+import { adviseDataLoss, commandFor, Ending, needsDecision, otherSide } from "../engine/advice";
+import { Refusal, UserError } from "../engine/errors";
+import { CannotUndo, isPastReturn, StepFailed, TakeBackFailed } from "../engine/execute";
+import type { Run } from "../engine/journal";
+import type { ActiveSide } from "../engine/operation";
+import type { Session } from "./session/session";
+import { hasFenced, readHistory } from "./decide/history";
+
+export interface Guarded {
+  readonly to: ActiveSide;
+  /** Hosts that serve nobody while `to` is not active. If taking back fails there, it does no harm. */
+  readonly destinationHosts: ReadonlySet<string>;
+  /** Names of the consumers. */
+  readonly consumers: readonly string[];
+}
+
+/** Carries out a move. */
+export async function guard(
+  session: Session,
+  { to, destinationHosts, consumers }: Guarded,
+  act: () => Promise<Run>,
+): Promise<Run> {
+  try {
+    return await act();
+  } catch (error) {
+    if (!(error instanceof UserError) || session.lost.aborted) throw error;
+    // The run was about to start over. Nothing has failed, so the caller goes on with it.
+    if (error instanceof CannotUndo) throw error;
+    const { pendingMove, standby } = readHistory(await session.runs());
+    const failed = pendingMove ?? standby;
+    if (!failed) throw error;
+    // If only the writes of clients keep it from being undone, the user may give them up.
+    const mayGiveUp = !isPastReturn({ ...failed, kept: false });
+    if (isPastReturn(failed)) throw new PastReturn(error, to, mayGiveUp);
+    if (to === "source" && hasFenced(failed) && !isRefusal(error)) throw new StoppedFenced(error);
+    session.progress.say(`${error.message}; taking back what was done`);
+    const leftOvers = await takeBackHarmless(session, failed, destinationHosts).catch((second: Error) => {
+      if (!(second instanceof CannotUndo)) throw new NotTakenBack(error, second, to);
+      throw new PastReturn(new UserError(`${error.message}\n${second.message}`, { cause: error }), to, true);
+    });
+    const { awaitsRepointing } = readHistory(await session.runs());
+    const Failed = to === "source" ? WayBackRefused : TakenBack;
+    throw new Failed({
+      cause: error,
+      leftOvers,
+      fenced: consumers.filter(awaitsRepointing),
+      hadFenced: hasFenced(failed),
+    });
+  }
+}
+
+/**
+ * Takes a run back. Failures on hosts that serve nobody are reported and left to the next run.
+ * @throws TakeBackFailed if it fails on any other host
+ */
+export async function takeBackHarmless(
+  session: Session,
+  run: Run,
+  destinationHosts: ReadonlySet<string>,
+): Promise<readonly string[]> {
+  try {
+    await session.takeBack(run);
+    return [];
+  } catch (error) {
+    if (
+      !(error instanceof TakeBackFailed) ||
+      !error.failures.every(({ step }) => destinationHosts.has(step.host))
+    ) {
+      throw error;
+    }
+    const leftOvers = error.failures.map(({ error: failure }) => failure.message);
+    session.progress.say(`left for the next run to clean up: ${leftOvers.join("; ")}`);
+    return [...new Set(leftOvers)];
+  }
+}
+
+/** Whether it is about how things are, so that trying again changes nothing. */
+export function isRefusal(error: UserError): boolean {
+  return error instanceof Refusal || (error instanceof StepFailed && error.cause instanceof Refusal);
+}
+
+/** The move failed after clients had been let in on the side that is joined. */
+export class PastReturn extends Ending {
+  /** @param mayGiveUp whether `acceptDataLoss` lets the user undo it all the same */
+  constructor(cause: Error, to: ActiveSide, mayGiveUp: boolean) {
+    const giveUp = mayGiveUp ? ` If the ${to} cannot be repaired, ${adviseDataLoss(to)}` : "";
+    super(
+      `${cause.message}\nThe ${to} has all the data, and clients may write there already. So nothing is undone.`,
+      `Fix the cause, start each of its servers that is down, and run the same command again.${giveUp}`,
+      cause,
+    );
+  }
+}
+
+interface Undone {
+  readonly cause: Error;
+  readonly leftOvers: readonly string[];
+  /** Consumers that were fenced before the move began. */
+  readonly fenced: readonly string[];
+  /** Whether the move had fenced anybody itself. */
+  readonly hadFenced: boolean;
+}
+
+/** The move failed, and everything is as it was before. */
+export class TakenBack extends Ending {
+  constructor({ cause, leftOvers, fenced }: Undone) {
+    const [consumers, advice] =
+      fenced.length === 0
+        ? ["were released", "Fix the cause and run pulumi up again."]
+        : [
+            `are as they were before: ${fenced.join(", ")} fenced by a way back that did not end`,
+            `Go on: fix the cause and run pulumi up again. Go back: ${commandFor("source")} releases them there.`,
+          ];
+    super(
+      `${cause.message}\nNo consumer was repointed: the source serves again, untouched, and its consumers ${consumers}.`,
+      `${advice}${sayLeftOvers(leftOvers)}`,
+      cause,
+    );
+  }
+}
+
+/** The way back would lose something, or cannot be planned as things are. The target keeps serving. */
+export class WayBackRefused extends Ending {
+  readonly hadFenced: boolean;
+
+  constructor({ cause, leftOvers, fenced, hadFenced }: Undone) {
+    const stay =
+      fenced.length === 0
+        ? ""
+        : `Still fenced since the move forward: ${fenced.join(", ")}; pulumi up with active: target releases them there. `;
+    super(
+      `${cause.message}\nNothing was moved: the target still serves, with all its data, and the writers that this run paused go on.`,
+      `${stay}Decide as described above, then run the same command again.${sayLeftOvers(leftOvers)}`,
+      cause,
+    );
+    this.hadFenced = hadFenced;
+  }
+}
+
+/** A repointing failed, and the user had chosen to go back in this case. */
+export class RolledBack extends Ending {
+  constructor(cause: Error) {
+    super(
+      `${reasonOf(cause)}\nRolled back, as onFailure: rollBack asks for: the source serves again with everything that was written ` +
+        "since, every consumer works with it, and its writers go on.",
+      "Fix the cause and run pulumi up again.",
+      cause,
+    );
+  }
+}
+
+/** A repointing failed, and the way back that the user had chosen for this case failed too. */
+export class NotRolledBack extends Ending {
+  constructor(cause: Error, second: Error) {
+    // The arguments still say `active: target`, so here the same command does not go on with the way back.
+    const why = second instanceof Ending ? second.facts : second.message;
+    super(
+      `${reasonOf(cause)}\nRolling back, as onFailure: rollBack asks for, failed too: ${why}\nConsumers may still be fenced.`,
+      `Fix the cause. Then go on with the way back: ${commandFor("source")}. Or try the target again: pulumi up.`,
+      cause,
+    );
+  }
+}
+
+/** What failed, without the advice for users who do not go back. */
+function reasonOf(error: Error): string {
+  return error.cause instanceof Error ? error.cause.message : error.message;
+}
+
+/** The move failed, and so did taking it back. */
+export class NotTakenBack extends Ending {
+  constructor(cause: Error, second: Error, to: ActiveSide) {
+    const other = otherSide(to);
+    const advice = `Fix that first. Then the same command goes on to the ${to}, and ${commandFor(other)} stays on the ${other}.`;
+    super(
+      `${cause.message}\nTaking it back failed too: ${second.message}\nConsumers may still be fenced.`,
+      needsDecision(second) ? "" : advice,
+      second,
+    );
+  }
+}
+
+/** The way back failed while the only complete copy of the data was being moved. */
+export class StoppedFenced extends Ending {
+  constructor(cause: Error) {
+    const advice =
+      "The same command again goes on with the way back; pulumi up with active: target makes the target serve again, " +
+      "even if a host is gone for good; then going back is planned without it.";
+    super(
+      `${cause.message}\nThe consumers stay fenced, nothing is lost.`,
+      needsDecision(cause) ? "" : advice,
+      cause,
+    );
+  }
+}
+
+function sayLeftOvers(leftOvers: readonly string[]): string {
+  if (leftOvers.length === 0) return "";
+  return `\nLeft for the next run to clean up (the active side does not need these hosts): ${leftOvers.join("; ")}`;
+}

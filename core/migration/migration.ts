@@ -1,0 +1,230 @@
+/**
+ * `ZkDataMigration`: brings the data to the side that the user wants, and reports the result.
+ *
+ * Every operation does the same: it reads the journal, asks `decide/next.ts` what to do, and does that. Create, update and
+ * delete differ only in the side that they want, and in who releases the consumers at the end.
+ */
+import { namesOf } from "../arguments/hosts";
+import { Refusal } from "../engine/errors";
+import { CannotUndo, show, TakeBackFailed } from "../engine/execute";
+import type { Run } from "../engine/journal";
+import type { ActiveSide, Move } from "../engine/operation";
+import type { Plan } from "../engine/step";
+import type { Span } from "../engine/timeline";
+import { sayTimeline, timelineOf } from "../engine/timeline";
+import type { World } from "../transports/contract";
+import type { EnsembleDesired } from "../zookeeper/desired";
+import { observeEnsemble } from "../zookeeper/observe";
+import { sideOfManaged } from "../zookeeper/side";
+import { complainQuorumServes } from "../zookeeper/snapshot/observe";
+import type { Repointed } from "./repoint/repoint";
+import { repointConsumer, StaysFenced, wantedOf } from "./repoint/repoint";
+import { refuseAnother } from "./session/journals";
+import { withMigrationSession } from "./session/open";
+import { sayTakenOver } from "./session/owner";
+import type { Caller } from "./session/progress";
+import type { Session } from "./session/session";
+import { stopsOrigin } from "./preflight/left-behind";
+import type { Context } from "./context";
+import { fingerprintOf } from "./decide/corrected";
+import type { History, RunOf } from "./decide/history";
+import { isStandby, readHistory } from "./decide/history";
+import type { Act } from "./decide/next";
+import { howToMove, next } from "./decide/next";
+import { checkResume } from "./decide/trust";
+import { isUnused } from "./decide/unused";
+import { wishOf } from "./decide/wish";
+import type { MigrationDesired, RepointDesired } from "./desired";
+import { checkFinalize, planFinalize } from "./finalize/finalize";
+import type { Guarded } from "./guard";
+import { guard, NotRolledBack, RolledBack, takeBackHarmless } from "./guard";
+import { observeForward, planForward } from "./plan/forward";
+import { foundOf } from "./plan/review";
+import { planBack, refuseNewClients } from "./plan/way-back";
+import { chooseForward } from "./strategies/choose-strategy";
+import { strategyOf } from "./strategies/kinds";
+
+export interface Moved {
+  readonly active: ActiveSide;
+  /** The timeline of the move that made this side active. Empty if nothing had to be moved. */
+  readonly timeline: readonly Span[];
+  /** Contains at least this move. It is used to describe the way back. */
+  readonly history: History;
+}
+
+/** Brings the data to `to`. The consumers stay fenced until their own resources repoint and release them. */
+export async function moveData(desired: MigrationDesired, to: ActiveSide, caller: Caller): Promise<Moved> {
+  return withMigrationSession(desired, caller, async (session) => {
+    await refuseAnother(session.world, desired, readHistory(await session.runs()));
+    await session.own("migration");
+    return activate(session, { ...desired, active: to });
+  });
+}
+
+/**
+ * The way back of `pulumi destroy`: brings the data to the source, and releases every consumer there.
+ * @returns false if another resource has taken over the migration, for example after a rename. Then nothing is touched.
+ */
+export async function rollBack(desired: MigrationDesired, caller: Caller): Promise<boolean> {
+  return withMigrationSession({ ...desired, active: "source" }, caller, async (session) => {
+    const owner = await session.otherOwner("migration");
+    if (owner === undefined) await returnToSource(session, desired);
+    else caller.say(sayTakenOver("migration", owner));
+    return owner === undefined;
+  });
+}
+
+/**
+ * Repoints one consumer to the active side. If that fails and the user chose `onFailure: "rollBack"`, data and
+ * consumers go back to the source at once, including what was written on the target.
+ * @throws RolledBack once they are there, or the repointing's own error if the user chose to stop
+ */
+export async function repointOrRollBack(desired: RepointDesired, caller: Caller): Promise<Repointed> {
+  const wanted = wantedOf(desired);
+  const { migration } = wanted;
+  return withMigrationSession(migration, caller, async (session) => {
+    try {
+      return await repointConsumer(session, wanted);
+    } catch (error) {
+      const chosen = migration.onFailure === "rollBack" && migration.active === "target";
+      if (!(error instanceof StaysFenced) || !chosen) throw error;
+      session.progress.say(`${error.message}\nonFailure: rollBack: going back to the source`);
+      // Other clients may use the target by now. They must not keep the consumers fenced. But nobody has agreed to
+      // anything for the clients of a source that is shared.
+      const isShared = !stopsOrigin(readHistory(await session.runs()).lastMoveTo("target"));
+      const accepted = { acceptForeignClients: true, acceptDataLoss: migration.acceptDataLoss && !isShared };
+      await returnToSource(session, { ...migration, ...accepted }).catch((second: Error) => {
+        throw new NotRolledBack(error, second);
+      });
+      throw new RolledBack(error);
+    }
+  });
+}
+
+async function returnToSource(session: Session, desired: MigrationDesired): Promise<void> {
+  await activate(session, { ...desired, active: "source", finalized: false });
+  const history = readHistory(await session.runs());
+  for (const consumer of desired.consumers) {
+    if (!history.awaitsRelease(consumer.name)) continue;
+    await repointConsumer(session, { consumer, migration: desired, to: "source" });
+  }
+}
+
+/** Carries out everything that {@link next} decides for `desired`. */
+async function activate(session: Session, desired: MigrationDesired): Promise<Moved> {
+  const acts = next(readHistory(await session.runs()), wishOf(desired));
+  let last: Run | undefined;
+  try {
+    for (const act of acts) last = await carryOut(session, desired, act);
+  } catch (error) {
+    if (!(error instanceof CannotUndo)) throw error;
+    // The journal now says that the move is past its point of no return. So it is finished, and rolled back by a copy.
+    session.progress.say(error.message);
+    return activate(session, desired);
+  }
+  const timeline = last && last.plan.operation.kind === "move" ? timelineOf(last) : [];
+  if (timeline.length > 0) show(session.progress, sayTimeline(timeline));
+  // Somebody may be waiting for the next step. So we read the whole journal only if nothing was moved.
+  return { active: desired.active, timeline, history: readHistory(last ? [last] : await session.runs()) };
+}
+
+/** @returns the run that was carried out, or undefined if one was taken back */
+async function carryOut(session: Session, desired: MigrationDesired, act: Act): Promise<Run | undefined> {
+  switch (act.kind) {
+    case "resume":
+      // Before the guard, which would take the refusal for a step that has failed.
+      checkResume(act.run, desired);
+      if (isStandby(act.run)) await refuseNewClients({ world: session.world, desired });
+      return guard(session, guardedBy(desired, act.run.plan.operation.to), () => session.resume(act.run));
+    case "take back":
+    case "tidy":
+      await takeBackPending(session, desired, act.run);
+      return undefined;
+    case "move":
+      return move(session, desired, act.to);
+    case "finalize":
+      return finalize(session, desired);
+  }
+}
+
+async function finalize(session: Session, desired: MigrationDesired): Promise<Run> {
+  const history = readHistory(await session.runs());
+  const complaints = await checkFinalize({ world: session.world, desired, history });
+  if (complaints.length > 0) throw new Refusal(complaints);
+  return session.run(planFinalize(desired, history));
+}
+
+async function move(session: Session, desired: MigrationDesired, to: ActiveSide): Promise<Run | undefined> {
+  const { world, progress } = session;
+  const history = readHistory(await session.runs());
+  const how = await howToMove(history, to, () => isUnused({ world, desired, history }));
+  if (how.kind === "take back") {
+    progress.say("nobody has used the target yet: the source continues with its own, unchanged files");
+    for (const run of history.halfRepointed) await session.takeBack(run);
+    await takeBackHarmless(session, how.run, hostsOfSide(desired, "target"));
+    return undefined;
+  }
+  const plan = await planTo({ world, desired, history }, to);
+  const begin = (planned: Plan) => {
+    const choices = fingerprintOf(desired, planned.operation);
+    return guard(session, guardedBy(desired, to), () => session.run({ ...planned, choices }));
+  };
+  try {
+    return await begin(plan);
+  } catch (error) {
+    const retry = strategyOf(desired).choose?.afterFailure(plan, error);
+    if (!retry) throw error;
+    progress.say(retry.says);
+    const context = {
+      world,
+      desired: { ...desired, strategy: retry.strategy },
+      history: readHistory(await session.runs()),
+    };
+    return begin(await planTo(context, to));
+  }
+}
+
+async function planTo(context: Context, to: ActiveSide): Promise<Plan> {
+  return to === "target" ? planThere(context) : (await planBack(context)).plan;
+}
+
+async function planThere(context: Context): Promise<Plan> {
+  const facts = await observeForward(context);
+  const { desired } = await chooseForward(context, facts);
+  return { ...planForward(desired, facts), found: foundOf(desired, facts) };
+}
+
+export function guardedBy(desired: MigrationDesired, to: ActiveSide): Guarded {
+  return {
+    to,
+    destinationHosts: hostsOfSide(desired, to),
+    consumers: desired.consumers.map(({ name }) => name),
+  };
+}
+
+function hostsOfSide(desired: MigrationDesired, side: ActiveSide): ReadonlySet<string> {
+  return new Set(namesOf(desired[side].hosts));
+}
+
+/**
+ * Takes back a move in the other direction, or one that the user no longer wants as planned. The next one is planned
+ * again.
+ */
+async function takeBackPending(session: Session, desired: MigrationDesired, run: RunOf<Move>): Promise<void> {
+  const { to } = run.plan.operation;
+  try {
+    await takeBackHarmless(session, run, hostsOfSide(desired, to));
+  } catch (error) {
+    // A way back that is planned again does not need a target that serves. It uses the files that are left there.
+    const isAnother = to === "source" && desired.active === "source";
+    if (!isAnother || !(error instanceof TakeBackFailed) || (await serves(session.world, desired.target)))
+      throw error;
+    session.progress.say(
+      `${error.message}; the target cannot serve any more, the way back is planned from what is left`,
+    );
+  }
+}
+
+async function serves(world: World, ensemble: EnsembleDesired): Promise<boolean> {
+  return complainQuorumServes(await observeEnsemble(world, sideOfManaged(ensemble))).length === 0;
+}

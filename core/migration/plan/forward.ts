@@ -1,0 +1,117 @@
+/** Plans the move to the target: observes both sides and the consumers, collects every complaint, and plans. */
+import type { ObservedConsumer } from "../../consumers/driver";
+import type { Complaint } from "../../engine/errors";
+import { Refusal } from "../../engine/errors";
+import { moveTo } from "../../engine/operation";
+import type { Plan } from "../../engine/step";
+import { waitFor } from "../../engine/wait";
+import { observeEnsemble } from "../../zookeeper/observe";
+import { sideOfManaged } from "../../zookeeper/side";
+import { findCrossReferences } from "../../zookeeper/snapshot/cross-references";
+import { foreignClients } from "../../zookeeper/snapshot/observe";
+import { complainSupervisors } from "../../zookeeper/supervisor";
+import { observeClients, observeConsumers } from "../repoint/consumers";
+import { checkBeforeMove } from "../preflight/check-ensembles";
+import { complainCommands } from "../preflight/complain-commands";
+import { complainForeign, complainNewer } from "../preflight/complain-move";
+import { observeWays } from "../preflight/ways";
+import type { Context } from "../context";
+import { stillFenced } from "../context";
+import type { MigrationDesired } from "../desired";
+import { sideOf, withFlags } from "../sides";
+import { leavesRunning, strategyOf } from "../strategies/kinds";
+import type { ForwardFacts } from "../strategies/strategy";
+import { withConsumers } from "./consumer-stages";
+import { checksBefore } from "./verify";
+
+/** A server that has lost its session needs seconds to find an ensemble that serves again. */
+const WELL_AGAIN_MS = 60_000;
+
+/** Looks at the world before a move forward. The target need not exist yet. */
+export async function observeForward(context: Context): Promise<ForwardFacts> {
+  const { world, desired } = context;
+  const fenced = stillFenced(context);
+  const consumers = await observeWorking(context, fenced);
+  // This comes after the consumers. While we wait for them, other clients find the source again too.
+  const source = sideOf(desired.source);
+  const target = sideOfManaged(desired.target);
+  const [ensemble, onTarget] = await Promise.all([
+    observeEnsemble(world, source),
+    observeEnsemble(world, target),
+  ]);
+  const [clients, ways, crossReferences] = await Promise.all([
+    observeClients(world, desired, source),
+    observeWays(world, desired),
+    findCrossReferences(world, ensemble, target),
+  ]);
+  const claims = await checkBeforeMove(context, { source: ensemble, target: onTarget }, clients);
+  return {
+    ways,
+    source: withFlags(desired.source, ensemble),
+    target,
+    ensemble,
+    ensembleProblems: [...crossReferences, ...claims],
+    consumers,
+    fenced,
+    clients,
+    foreign: foreignClients(ensemble, clients),
+    commands: await complainCommands(world, desired),
+  };
+}
+
+/**
+ * Observes every consumer. If a move was just taken back, the ensemble was started again. Then we wait until the
+ * consumers work with it.
+ */
+async function observeWorking(context: Context, fenced: ReadonlySet<string>): Promise<ObservedConsumer[]> {
+  const { desired, history } = context;
+  const { carries } = strategyOf(desired);
+  const isWell = (one: ObservedConsumer) =>
+    fenced.has(one.consumer.name) ||
+    one.complain({ healthMatters: true, carries }).length ===
+      one.complain({ healthMatters: false, carries }).length;
+  let consumers: ObservedConsumer[] = [];
+  await waitFor(
+    async () => {
+      consumers = await observeConsumers(context, "target");
+      const unwell = consumers.filter((one) => !isWell(one));
+      const isHopeless = unwell.some(({ mayRecover }) => !mayRecover);
+      return {
+        done: unwell.length === 0 || isHopeless,
+        found: unwell.map(({ consumer }) => consumer.name).join(", "),
+      };
+    },
+    { timeoutMs: history.runs.at(-1)?.outcome === "taken back" ? WELL_AGAIN_MS : 0, everyMs: 1_000 },
+  );
+  return consumers;
+}
+
+/** All reasons against moving forward. */
+export function complainForward(desired: MigrationDesired, facts: ForwardFacts): Complaint[] {
+  const { ensemble, source, foreign, consumers } = facts;
+  const strategy = strategyOf(desired);
+  const { carries } = strategy;
+  return [
+    ...strategy.complain(desired, facts),
+    ...facts.ensembleProblems,
+    ...complainNewer(desired, ensemble),
+    ...facts.ways.complaints,
+    ...(leavesRunning(desired) ? [] : complainSupervisors(ensemble, source)),
+    ...(leavesRunning(desired) ? [] : complainForeign(desired, foreign)),
+    ...consumers.flatMap((one) =>
+      one.complain({ healthMatters: !facts.fenced.has(one.consumer.name), carries }),
+    ),
+    ...facts.commands,
+  ];
+}
+
+/** @throws Refusal with every complaint */
+export function planForward(desired: MigrationDesired, facts: ForwardFacts): Plan {
+  const { source, target, consumers, fenced } = facts;
+  const complaints = complainForward(desired, facts);
+  if (complaints.length > 0) throw new Refusal(complaints);
+  const sides = { operation: moveTo("target"), origin: source, destination: target };
+  const plan = strategyOf(desired).plan(withConsumers({ desired, ...sides }, consumers, fenced), facts);
+  const working = consumers.filter((one) => !fenced.has(one.consumer.name));
+  return { ...plan, stages: [...checksBefore(desired, working), ...plan.stages] };
+}

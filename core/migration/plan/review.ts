@@ -1,0 +1,132 @@
+/**
+ * The plan of a move as the reviewer reads it: what was found, what will be done, and what it will cost.
+ *
+ * It must read the same as long as nothing important has changed, because a reviewed plan is compared with the one that
+ * is carried out (see `bounds.ts`). So zxids, sessions and times are left out.
+ */
+import { describeSteps } from "../../engine/plan-text";
+import type { Plan } from "../../engine/step";
+import { clientLimitOf, readClientLimit } from "../../zookeeper/config-files";
+import { countZnodes } from "../../zookeeper/observe";
+import type { Side } from "../../zookeeper/side";
+import { addressesOf } from "../../zookeeper/side";
+import { warnOfManaged } from "../preflight/managed";
+import type { Context } from "../context";
+import type { MigrationDesired } from "../desired";
+import type { Chosen } from "../strategies/choose-strategy";
+import { leavesRunning, strategyOf } from "../strategies/kinds";
+import type { DataReview, ForwardFacts } from "../strategies/strategy";
+
+export interface Review extends DataReview {
+  readonly moves: string;
+  /** Connect strings. */
+  readonly from: string;
+  readonly to: string;
+  readonly clients: readonly string[];
+  /** Settings that may be intended, but may cause problems. */
+  readonly warnings: readonly string[];
+  /** Checksums of the consumers' files when this was written. The diffs are in the repointing's own plan. */
+  readonly files: Readonly<Record<string, string>>;
+  readonly steps: readonly string[];
+}
+
+/** @throws Refusal if the target could not load the data */
+export async function reviewForward(
+  context: Pick<Context, "world"> & Chosen,
+  facts: ForwardFacts,
+  plan: Plan,
+): Promise<Review> {
+  const { desired, instead } = context;
+  const strategy = strategyOf(desired);
+  const data = await strategy.review(context, facts);
+  const { source, target, ensemble, consumers } = facts;
+  const goesOn = strategy.movesAll ? "" : "; the source goes on";
+  return {
+    moves:
+      `${ensemble.version ?? "?"} ${sayWithLeader(source, ensemble.leader?.name)} → ` +
+      `${desired.target.version} ${sayWithLeader(target)}${goesOn}`,
+    from: addressesOf(source).join(","),
+    to: addressesOf(target).join(","),
+    ...data,
+    clients: sayClients(facts, desired),
+    warnings: [
+      ...(instead === undefined ? [] : [`by snapshot, with a longer pause than live, because of ${instead}`]),
+      ...warnOfClientLimit(facts, desired),
+      ...(source.servers.length === 1 && target.servers.length > 1 ? [NEEDS_TARGET] : []),
+      ...warnOfSharedSource(desired),
+      ...(await warnOfManaged(context.world, facts, !leavesRunning(desired))),
+    ],
+    files: Object.assign({}, ...consumers.map(({ files }) => files)) as Record<string, string>,
+    steps: describeSteps(plan),
+  };
+}
+
+/** See `journal/quorum.ts`. */
+const NEEDS_TARGET =
+  "a rollback needs hosts of the target too: the single old host is no majority for the journal";
+
+/** What other arguments cannot do if the whole ensemble is copied, and the source goes on serving others. */
+function warnOfSharedSource(desired: MigrationDesired): string[] {
+  if (!strategyOf(desired).movesAll || !leavesRunning(desired)) return [];
+  const rollBack =
+    "onFailure: rollBack stops the source to copy the data back. It does not while other clients are connected or have " +
+    "written there: the consumers then stay fenced";
+  return [
+    ...(desired.onFailure === "rollBack" ? [rollBack] : []),
+    ...(desired.cleanUpSource
+      ? ["cleanUpSource will be refused, since other clients go on using the source"]
+      : []),
+  ];
+}
+
+/** If the new limit is lower, clients that share an address and had enough connections before would be refused. */
+function warnOfClientLimit({ ensemble }: ForwardFacts, { target }: MigrationDesired): string[] {
+  const before = Math.max(
+    ...ensemble.servers.flatMap(({ seen }) =>
+      seen?.configPath === undefined ? [] : [readClientLimit(seen.config.get("maxClientCnxns"))],
+    ),
+  );
+  const after = clientLimitOf(target);
+  if (before <= after) return [];
+  const had = before === Infinity ? "0" : String(before);
+  return [
+    `maxClientCnxns is ${had} on the old servers, and ${after} on the new ones. To keep it, add to target: zooCfg: { maxClientCnxns: "${had}" }`,
+  ];
+}
+
+/** What a move forward was planned from, for its report. */
+export function foundOf(desired: MigrationDesired, facts: ForwardFacts): Record<string, string> {
+  const { ensemble } = facts;
+  const clients = sayClients(facts, desired);
+  return {
+    source: `ZooKeeper ${ensemble.version ?? "?"}, leader ${ensemble.leader?.name ?? "none"}`,
+    znodes: `${countZnodes(ensemble)}, as the leader counted them`,
+    clients: clients.length > 0 ? clients.join("\n") : "none connected",
+    ...Object.fromEntries(
+      facts.consumers.flatMap(({ consumer, found }) =>
+        found.length > 0 ? [[consumer.name, found.join("\n")]] : [],
+      ),
+    ),
+  };
+}
+
+/** `zk-old1 zk-old2 (leader) zk-old3` */
+function sayWithLeader({ servers }: Side, leader?: string): string {
+  return servers.map(({ name }) => (name === leader ? `${name} (leader)` : name)).join(" ");
+}
+
+function sayClients(facts: ForwardFacts, desired: MigrationDesired): string[] {
+  const connected = new Set(facts.ensemble.servers.flatMap(({ seen }) => seen?.clients ?? []));
+  // Writers come and go between the review and the run, so they are left out.
+  const known = [...facts.clients].flatMap(([address, host]) =>
+    host !== undefined && connected.has(address) ? [`${host} (${address}): consumer`] : [],
+  );
+  const { keepsSessions = false } = strategyOf(desired);
+  const fate = leavesRunning(desired)
+    ? "stays on the source"
+    : desired.acceptForeignClients
+      ? `NOT a consumer: will be cut off, as accepted${keepsSessions ? ", unless it knows both ensembles" : ""}`
+      : "NOT a consumer: refused with fence stopSource";
+  const foreign = [...facts.foreign.keys()].sort().map((address) => `${address}: ${fate}`);
+  return [...known, ...foreign, ...facts.ways.untried];
+}

@@ -1,0 +1,69 @@
+/** Compares what the arguments claim about both ensembles with what their servers show. */
+import type { Complaint } from "../../engine/errors";
+import { checkMembers } from "../../zookeeper/check-members";
+import { checkConfigsKnown, checkVisible } from "../../zookeeper/check-visible";
+import { parseFileName } from "../../zookeeper/files/file-name";
+import type { EnsembleFacts } from "../../zookeeper/observe";
+import { sideOfManaged } from "../../zookeeper/side";
+import { checkNoClients, checkNoZnodes } from "../../zookeeper/snapshot/check-unused";
+import { handOver } from "../../zookeeper/snapshot/hand-over";
+import type { Context } from "../context";
+import type { History } from "../decide/history";
+import { strategyOf } from "../strategies/kinds";
+import type { Ensembles, ForwardFacts } from "../strategies/strategy";
+import { checkReplaced } from "./left-behind";
+
+/** @param clients the addresses of the consumers and their writers */
+export async function checkBeforeMove(
+  context: Context,
+  ensembles: Ensembles,
+  clients: ForwardFacts["clients"],
+): Promise<Complaint[]> {
+  const { world, desired, history } = context;
+  const { clientPort } = desired.source;
+  const target = sideOfManaged(desired.target);
+  const replaces = strategyOf(desired).movesAll;
+  const isOurs = holdsOurCopy(history, ensembles.target);
+  const complaints = await Promise.all([
+    checkVisible(world, ensembles.source, clientPort),
+    checkMembers(world, ensembles.source, { side: "source", clientPort }),
+    checkStoppable({ world, desired }, ensembles, "target"),
+    replaces ? checkNoClients(world, { ...target, ...ensembles.target }, isOurs ? clients : new Set()) : [],
+    replaces && !isOurs ? checkNoZnodes(world, target, ensembles.target) : [],
+    replaces && isOurs ? checkReplaced(context, "target") : [],
+  ]);
+  return [...checkConfigsKnown(ensembles.source), ...complaints.flat()];
+}
+
+/** A rollback must work on broken ensembles. So it is only refused for a server that it would leave running. */
+export async function checkBeforeRollback(context: Context, ensembles: Ensembles): Promise<Complaint[]> {
+  if (!strategyOf(context.desired).movesAll) return [];
+  const sides = ["source", "target"] as const;
+  return (await Promise.all(sides.map((side) => checkStoppable(context, ensembles, side)))).flat();
+}
+
+async function checkStoppable(
+  { world, desired }: Pick<Context, "world" | "desired">,
+  ensembles: Ensembles,
+  side: keyof Ensembles,
+): Promise<Complaint[]> {
+  const { clientPort } = desired[side];
+  const complaints = await Promise.all([
+    checkVisible(world, ensembles[side], clientPort),
+    checkMembers(world, ensembles[side], { side, clientPort, onlyUndeclared: true }),
+  ]);
+  return complaints.flat();
+}
+
+/**
+ * Whether the target's files may be those of an earlier move. Then only writes since that move are somebody else's. A move
+ * that was undone has restored what was there, and a target that was installed anew has only lower zxids.
+ */
+function holdsOurCopy({ pendingMove, lastMoveTo }: History, { servers }: EnsembleFacts): boolean {
+  if (pendingMove) return true;
+  const copied = handOver.resultIn(lastMoveTo("target"))?.zxid;
+  const snapshots = servers.flatMap(({ seen }) => seen?.snapshots ?? []);
+  return (
+    copied !== undefined && snapshots.some(({ name }) => (parseFileName(name)?.zxid ?? -1n) >= BigInt(copied))
+  );
+}

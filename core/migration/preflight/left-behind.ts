@@ -1,0 +1,95 @@
+/**
+ * Keeps the data of the ensemble that the last move has left from being replaced or deleted while it has writes that the
+ * other side lacks. How it was left is read from the journal, not from the arguments, which may have been changed since.
+ */
+import type { Complaint } from "../../engine/errors";
+import type { Run } from "../../engine/journal";
+import type { ActiveSide } from "../../engine/operation";
+import { stepsOf } from "../../engine/step";
+import type { HostAccess } from "../../transports/contract";
+import { epochOf } from "../../zookeeper/files/zxid-order";
+import { followOrigin } from "../../zookeeper/live/follow-step";
+import { stop } from "../../zookeeper/service/stop";
+import { quorumOf, sayServers } from "../../zookeeper/side";
+import { hasBackup } from "../../zookeeper/snapshot/backup";
+import type { Since } from "../../zookeeper/snapshot/changes-after";
+import { changesAfter } from "../../zookeeper/snapshot/changes-after";
+import { changesInEnsemble, formatChanges } from "../../zookeeper/snapshot/ensemble-changes";
+import { stage } from "../../zookeeper/snapshot/stage";
+import { tail } from "../../zookeeper/snapshot/tail";
+import type { Context } from "../context";
+import type { History } from "../decide/history";
+import { sideOf, withObserversThen } from "../sides";
+
+/** Whether that move stops the ensemble that it leaves. */
+export function stopsOrigin(move: Run | undefined): boolean {
+  return move !== undefined && stepsOf(move.plan).some(({ kind, lasting }) => kind === stop.kind && lasting);
+}
+
+/** The last transaction of that side which the other one got. Undefined if no move has copied all its data. */
+export function lastCopied(history: History, side: ActiveSide): Since | undefined {
+  const move = history.lastMoveTo(side === "source" ? "target" : "source");
+  const zxid = tail.resultIn(move)?.lastZxid;
+  if (!move || zxid === undefined) return undefined;
+  // The user has given up the rest of that epoch, which may be on disks that could not be read.
+  const isRestLost = side === "target" && tail.argsIn(move.plan)?.acceptDataLoss === true;
+  return { zxid: isRestLost ? String(((epochOf(BigInt(zxid)) + 1n) << 32n) - 1n) : zxid };
+}
+
+/**
+ * Reads the logs of every server of the side that is not active, running or not.
+ * @returns what clients have written there since it was left; undefined if that cannot be told
+ */
+export async function writesSinceLeft(
+  { world, desired, history }: Context,
+  side: ActiveSide,
+): Promise<readonly string[] | undefined> {
+  const ensemble =
+    side === "source"
+      ? withObserversThen(sideOf(desired.source), history.lastMoveTo("target"))
+      : sideOf(desired.target);
+  const unfinished = history.pendingMove ?? history.standby;
+  const own = lastCopied(history, side);
+  const read = async (host: HostAccess) => {
+    if (unfinished && (await hasBackup(host, { ...ensemble, run: unfinished.id }))) {
+      // This is a copy of ours. The server's own files were checked before they were backed up.
+      const seed = seedOf(unfinished);
+      return (seed && (await changesAfter(host, ensemble, seed))) ?? [];
+    }
+    // A target that no rollback has copied was never left, or its loss was accepted.
+    return side === "target" && !own ? [] : changesAfter(host, ensemble, own);
+  };
+  const hosts = ensemble.servers.map(({ name }) => world.host(name));
+  return changesInEnsemble({ hosts, quorum: quorumOf(ensemble) }, read);
+}
+
+/** What the destination of a move began to follow from. Undefined from the cutover on, like a move by snapshot. */
+function seedOf({ plan, found }: Run): Since | undefined {
+  const zxid = stage.resultIn({ results: found })?.lastZxid;
+  const follows = followOrigin.argsIn(plan) !== undefined && !tail.resultIn({ results: found });
+  return follows && zxid !== undefined ? { zxid, follows } : undefined;
+}
+
+/** The reason against replacing the data of that side by a move. */
+export async function checkReplaced(context: Context, side: ActiveSide): Promise<Complaint[]> {
+  if (context.desired.acceptDataLoss) return [];
+  const changes = await writesSinceLeft(context, side);
+  if (changes?.length === 0) return [];
+  return [
+    {
+      where: sayServers(sideOf(context.desired[side])),
+      found: formatWrites(changes, side),
+      expected: `a ${side} as it was left: the move replaces its data`,
+      next:
+        `${changes ? "Copy what is needed of it to the other ensemble" : "Bring its hosts back if they are down"}. ` +
+        "To go on without it, set acceptDataLoss: true and run pulumi up. It then stays only in version-2.aside-… on these hosts.",
+    },
+  ];
+}
+
+/** @param changes as {@link writesSinceLeft} returns them */
+export function formatWrites(changes: readonly string[] | undefined, side: ActiveSide): string {
+  return changes
+    ? `${formatChanges(changes)} in the ${side}'s logs since the fence: clients have written there`
+    : `too few readable logs to tell whether clients have written on the ${side} since the fence`;
+}

@@ -1,0 +1,103 @@
+/**
+ * Warns of files and servers that configuration management seems to own. After the move, its agent would put the old
+ * addresses back into a consumer's file, and try to start the old servers.
+ */
+import { ifReachable } from "../../engine/errors";
+import type { World } from "../../transports/contract";
+import type { ForwardFacts } from "../strategies/strategy";
+
+/** @param stopsSource whether the move stops the old servers */
+export async function warnOfManaged(
+  world: World,
+  { ensemble, consumers }: Pick<ForwardFacts, "ensemble" | "consumers">,
+  stopsSource: boolean,
+): Promise<string[]> {
+  const edited = consumers.flatMap(({ files }) =>
+    Object.keys(files).map((file) => {
+      const [host = "", path = ""] = file.split(/:(.*)/s);
+      return { host, path };
+    }),
+  );
+  const stopped = ensemble.servers.map(({ server, seen }) => ({
+    host: server.name,
+    path: seen?.configPath ?? "",
+  }));
+  const [files, servers] = await Promise.all([
+    managed(world, edited),
+    managed(world, stopsSource ? stopped : []),
+  ]);
+  return [
+    ...files.map(
+      (found) =>
+        `${found}. It would undo our edit. Suspend it there before the move, and give it the new addresses before you resume it ${SEE}`,
+    ),
+    ...servers.map(
+      (found) =>
+        `${found}. It would try to start the old servers again, which stay disabled. Take ZooKeeper out of it before the move ${SEE}`,
+    ),
+  ];
+}
+
+const SEE = "(docs/runbook.md, Configuration management)";
+
+/** @returns `ck1, ck2: /etc/metrika.xml looks managed (a comment names Puppet)`, once for the same finding */
+async function managed(world: World, files: readonly { host: string; path: string }[]): Promise<string[]> {
+  const found = await Promise.all(
+    files.map(async ({ host, path }) => {
+      const signs = signsIn((await ifReachable(world.host(host).script(SIGNS, [path])))?.stdout ?? "");
+      return {
+        host,
+        what: signs.length > 0 ? `${path || "ZooKeeper"} looks managed (${signs.join(", ")})` : "",
+      };
+    }),
+  );
+  const distinct = [...new Set(found.map(({ what }) => what))].filter(Boolean);
+  const hostsWith = (what: string) => found.flatMap((one) => (one.what === what ? [one.host] : []));
+  return distinct.map((what) => `${hostsWith(what).join(", ")}: ${what}`);
+}
+
+/** By the names that their headers, processes and cron jobs have. */
+const TOOLS: Readonly<Record<string, RegExp>> = {
+  Puppet: /\bpuppet/i,
+  Chef: /\b(chef|cinc)\b/i,
+  Ansible: /\bansible/i,
+  Salt: /\bsalt(stack|-minion|-call)?\b/i,
+  CFEngine: /\b(cfengine|cf-execd|cf-agent)/i,
+  "Cloudera Manager": /\b(cloudera.(scm|manager)|cmf-agent)/i,
+  Ambari: /\bambari/i,
+};
+
+const HEADER =
+  /managed|generated|maintained|controlled|do not (edit|modify|change)|will be (lost|overwritten|reverted)/i;
+
+/** Only our own words are returned, since a file or a command line may hold secrets. */
+function signsIn(output: string): string[] {
+  const linesOf = (key: string) => output.split("\n").filter((line) => line.startsWith(`${key}=`));
+  const toolsIn = (lines: readonly string[]) =>
+    Object.keys(TOOLS).filter((tool) => lines.some((line) => TOOLS[tool]?.test(line)));
+  const comments = linesOf("comment").filter((line) => HEADER.test(line));
+  const named = toolsIn(comments);
+  const isMarked = comments.some((line) =>
+    /do not|will be|(managed|generated) (by|with|via)|auto.?generated/i.test(line),
+  );
+  return [
+    ...(named.length > 0
+      ? [`a comment names ${named.join(" and ")}`]
+      : isMarked
+        ? ["a comment says so"]
+        : []),
+    ...toolsIn(linesOf("agent")).map((tool) => `${tool} runs on the host`),
+  ];
+}
+
+/** $1 a file, or nothing. Prints the first lines of the file that are no settings, and the agents in processes and cron. */
+const SIGNS = `
+[ ! -f "$1" ] || head -n 25 "$1" | grep -avE '^[[:space:]]*(<[A-Za-z/]|[A-Za-z0-9_.]+[[:space:]]*=)' | sed 's/^/comment=/'
+{
+  for line in /proc/[0-9]*/cmdline; do [ "$line" = "/proc/$$/cmdline" ] || echo "$line"; done | xargs cat | tr '\\0' ' '
+  cat /etc/crontab /etc/cron.d/* /var/spool/cron/root /var/spool/cron/crontabs/root | grep -v '^[[:space:]]*#'
+  ls /etc/systemd/system/timers.target.wants
+} 2>/dev/null |
+  grep -aoE '(puppe[t] agent|puppe[t][a-z-]*\\.timer|(che[f]|cin[c])-client|ansibl[e]-pull|sal[t]-(minion|call)|c[f]-(execd|agent)|clouder[a]-scm-agent|cm[f]-agent|ambar[i][-_]agent)' |
+  sort -u | sed 's/^/agent=/'
+true`;

@@ -1,0 +1,45 @@
+/** Checks in every preview after a move that nobody has enabled the old ensemble again. */
+import { ifReachable, type Complaint } from "../../engine/errors";
+import { isPastReturn } from "../../engine/execute";
+import { askEach, askPatiently, isLed } from "../../zookeeper/ask";
+import { isPortClosed } from "../../zookeeper/live/port-rule";
+import { stopAgainByHand } from "../../zookeeper/snapshot/stayed-fenced";
+import { saySupervisors } from "../../zookeeper/supervisor";
+import type { Context } from "../context";
+import { sideOf } from "../sides";
+import { leavesRunning } from "../strategies/kinds";
+import { formatWrites, stopsOrigin, writesSinceLeft } from "./left-behind";
+
+/** Refuses a source that lets clients in again, although the target has taken over. */
+export async function checkSourceStopped(context: Context): Promise<Complaint[]> {
+  const { world, desired, history } = context;
+  const { pendingMove, standby } = history;
+  const move = pendingMove ?? (history.active === "target" ? history.lastMoveTo("target") : undefined);
+  const hasTakenOver = move?.plan.operation.to === "target" && (!pendingMove || isPastReturn(pendingMove));
+  if (!hasTakenOver || !stopsOrigin(move) || history.finalized || leavesRunning(desired)) return [];
+  const source = sideOf(desired.source);
+  const isOpen = async ({ name }: { readonly name: string }) =>
+    !standby ||
+    (await ifReachable(isPortClosed({ host: world.host(name), port: source.clientPort }))) === false;
+  const serving = (await askEach(world, source, askPatiently)).filter(isLed);
+  const open = (await Promise.all(serving.map(async (one) => ((await isOpen(one)) ? one.name : [])))).flat();
+  if (open.length === 0) return [];
+  const changes = pendingMove ? undefined : await writesSinceLeft(context, "source");
+  const written = changes?.length === 0 ? "No client has written there yet." : WRITES_STAY;
+  const stopIt = `${await saySupervisors(world, source)}${stopAgainByHand(source)}`;
+  return [
+    {
+      where: open.join(", "),
+      found: `the old ensemble serving again${changes?.length ? `, and ${formatWrites(changes, "source")}` : ""}`,
+      expected: standby
+        ? "a firewall rule that keeps clients out while it follows"
+        : "it stopped since the fence",
+      next: `${stopIt} ${written}${history.undoable ? ` ${UNDO_KEEPS_ALL}` : ""}`,
+    },
+  ];
+}
+
+const WRITES_STAY =
+  "What clients have written there is not on the target. It stays in the files on those hosts.";
+const UNDO_KEEPS_ALL =
+  "Or, as long as nobody has used the target, set active: source and run pulumi up: the source then goes on with all of it.";

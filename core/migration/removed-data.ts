@@ -1,0 +1,44 @@
+/** Keeps `removeData` from deleting what clients have written on an ensemble since a move left it. */
+import type { Complaint } from "../engine/errors";
+import type { World } from "../transports/contract";
+import { quorumOf, sayServers, type Side } from "../zookeeper/side";
+import { changesAfter } from "../zookeeper/snapshot/changes-after";
+import { changesInEnsemble } from "../zookeeper/snapshot/ensemble-changes";
+import { stage } from "../zookeeper/snapshot/stage";
+import { formatWrites, lastCopied } from "./preflight/left-behind";
+import type { History } from "./decide/history";
+
+/**
+ * An ensemble that no move has left is not checked: its data is what `removeData` is about.
+ * @param ensemble without the hosts that are gone, since nothing is deleted there
+ * @param histories of all migrations on its hosts
+ */
+export async function checkRemovedData(
+  world: World,
+  ensemble: Side,
+  histories: readonly History[],
+): Promise<Complaint[]> {
+  const lastMoves = histories.flatMap((history) => {
+    const move = history.lastMoveTo(history.active);
+    return move ? [{ history, move }] : [];
+  });
+  const [latest] = lastMoves.sort((a, b) => b.move.begun.localeCompare(a.move.begun));
+  if (!latest) return [];
+  const from = stage.argsIn(latest.move.plan)?.from;
+  if (!ensemble.servers.some(({ name }) => name === from)) return [];
+  const side = latest.history.active === "source" ? "target" : "source";
+  const since = lastCopied(latest.history, side);
+  const hosts = ensemble.servers.map(({ name }) => world.host(name));
+  const changes = await changesInEnsemble({ hosts, quorum: quorumOf(ensemble) }, (host) =>
+    changesAfter(host, ensemble, since),
+  );
+  if (changes?.length === 0) return [];
+  return [
+    {
+      where: sayServers(ensemble),
+      found: formatWrites(changes, side),
+      expected: "only data that the other ensemble got, since removeData leaves no copy",
+      next: "Nothing was removed. Set removeData: false, and after a rollback active: source. Run pulumi up, and then pulumi destroy: the data stays.",
+    },
+  ];
+}

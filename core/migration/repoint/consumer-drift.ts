@@ -1,0 +1,63 @@
+/**
+ * Checks whether the files of a repointed consumer still name the side that it was repointed to. It asks the steps of
+ * the repointing, which look at the files as they do before they act. So a file counts as changed if `up` would change
+ * it.
+ */
+import { UserError } from "../../engine/errors";
+import type { EditArgs } from "../../engine/file-edit";
+import type { StepContext } from "../../engine/step";
+import type { World } from "../../transports/contract";
+import type { History } from "../decide/history";
+import { repointStages } from "../plan/consumer-stages";
+import { handlers } from "../session/handlers";
+import { kindOf } from "../../consumers/drivers";
+import type { Wanted } from "./plan-consumer";
+
+export interface Drift {
+  /** Files that somebody has changed since, one line each. */
+  readonly changed: readonly string[];
+  /** Hosts whose file could not be checked, and why, one line each. */
+  readonly unseen: readonly string[];
+}
+
+/** @param wanted `to` is the side that the consumer should work with */
+export async function readDrift(
+  world: World,
+  { consumer, migration, to }: Wanted,
+  history: History,
+): Promise<Drift> {
+  // A consumer that was never repointed is as its owners want it.
+  if (!history.lastRepointing(consumer.name)) return { changed: [], unseen: [] };
+  const sketched = kindOf(consumer).sketch(consumer);
+  const edits = sketched.edits(repointStages(migration, sketched, to));
+  const looked = await Promise.all(
+    edits.map(async (step): Promise<Partial<Record<keyof Drift, string>>> => {
+      const { path }: Partial<EditArgs> = step.args;
+      const where = path === undefined ? step.host : `${step.host}:${path}`;
+      try {
+        const finding = await handlers[step.kind]?.look({ ...ALONE, step, world });
+        return finding?.done === false
+          ? { changed: `${finding.where ?? where} was changed since it was repointed: ${finding.found}` }
+          : {};
+      } catch (error) {
+        if (error instanceof UserError) return { unseen: `${where} could not be checked: ${error.message}` };
+        throw error;
+      }
+    }),
+  );
+  return {
+    changed: looked.flatMap(({ changed }) => changed ?? []),
+    unseen: looked.flatMap(({ unseen }) => unseen ?? []),
+  };
+}
+
+/** The context of a step that is looked at outside of a run. */
+const ALONE: Omit<StepContext<World>, "step" | "world"> = {
+  run: "",
+  applied: false,
+  result: (id) => {
+    throw new Error(`no run, and so no result of ${id}`);
+  },
+  has: () => false,
+  say: () => undefined,
+};

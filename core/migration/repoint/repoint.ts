@@ -1,0 +1,199 @@
+/**
+ * `ConsumerRepoint`: makes one consumer work with the migration's active side. It never moves data. If the migration is
+ * not done, it refuses.
+ */
+import type { ObservedConsumer } from "../../consumers/driver";
+import { Ending, needsDecision } from "../../engine/advice";
+import { UserError } from "../../engine/errors";
+import { show } from "../../engine/execute";
+import type { Run } from "../../engine/journal";
+import type { ActiveSide } from "../../engine/operation";
+import { sayOperation } from "../../engine/operation";
+import { describeSteps } from "../../engine/plan-text";
+import type { Plan } from "../../engine/step";
+import type { Span } from "../../engine/timeline";
+import { sayTimeline, timelineOf, writesResumedAt } from "../../engine/timeline";
+import type { Fact } from "../../report/model";
+import type { World } from "../../transports/contract";
+import { fingerprintOf } from "../decide/corrected";
+import type { MigrationDesired, RepointDesired } from "../desired";
+import type { History } from "../decide/history";
+import { readHistory } from "../decide/history";
+import type { RepointAct } from "../decide/next";
+import { nextOfConsumer } from "../decide/next";
+import { sidesOf } from "../sides";
+import { readMigration, withMigrationWorld } from "../session/open";
+import { timeOfDay } from "../session/progress";
+import type { Session } from "../session/session";
+import type { Drift } from "./consumer-drift";
+import { readDrift } from "./consumer-drift";
+import { kindOf } from "../../consumers/drivers";
+import type { Wanted } from "./plan-consumer";
+import { planRepoint } from "./plan-consumer";
+
+export interface Repointed {
+  readonly timeline: readonly Span[];
+  /** Seconds from the fence of the move until the last writer resumed, by the operator's clock. */
+  readonly writePauseSeconds?: number;
+}
+
+export interface RepointReview {
+  readonly steps: readonly string[];
+  /** By host and path. */
+  readonly diffs: Readonly<Record<string, readonly string[]>>;
+  /** For the terminal. If the move comes first, this is empty, because the review of the move shows it too. */
+  readonly summary: readonly Fact[];
+}
+
+/** What a preview shows. */
+export async function reviewRepoint(desired: RepointDesired): Promise<RepointReview> {
+  const wanted = wantedOf(desired);
+  return withMigrationWorld(wanted.migration, async (world) => {
+    const { history, act, drift } = await standing(world, wanted);
+    const { plan, observed } = await planRepoint(world, wanted, history);
+    const found = [...drift.changed, ...drift.unseen].map((line) => ["Found", line] as const);
+    const isChanged = drift.changed.length > 0;
+    const todo = act.kind !== "nothing" ? plan : isChanged ? repairOf(plan, observed) : undefined;
+    const steps = todo ? describeSteps(todo) : [];
+    const isAlone = history.isSettledOn(wanted.to) && todo !== undefined;
+    return {
+      steps,
+      diffs: observed.diffs(sidesOf(wanted.migration, wanted.to).to),
+      summary: isAlone ? [["PREVIEW", todo.title], ...found, ["Steps", steps.join("\n")]] : found,
+    };
+  });
+}
+
+export interface RepointStatus {
+  /** Whether `up` has anything to do. The hosts decide this, not Pulumi's state. */
+  readonly awaits: boolean;
+  readonly drift: Drift;
+}
+
+/** Whether the consumer works with the migration's active side, according to the journal and its files. */
+export async function standingOf(desired: RepointDesired): Promise<RepointStatus> {
+  const wanted = wantedOf(desired);
+  return withMigrationWorld(wanted.migration, async (world) => {
+    const { history, act, drift } = await standing(world, wanted);
+    const isSettled = history.isSettledOn(wanted.to) && act.kind === "nothing";
+    return { awaits: !isSettled || drift.changed.length > 0, drift };
+  });
+}
+
+async function standing(world: World, wanted: Wanted) {
+  const history = await readMigration(world, wanted.migration);
+  const act = nextOf(wanted, history);
+  const isSettled = history.isSettledOn(wanted.to) && act.kind === "nothing";
+  return { history, act, drift: isSettled ? await readDrift(world, wanted, history) : NO_DRIFT };
+}
+
+const NO_DRIFT: Drift = { changed: [], unseen: [] };
+
+export function wantedOf(desired: RepointDesired): Wanted {
+  const migration = withOwnChecks(desired);
+  return { consumer: desired.consumer, migration, to: migration.active };
+}
+
+/** The consumer's own checks replace those of the migration. */
+function withOwnChecks({ consumer, migration, verify }: RepointDesired): MigrationDesired {
+  if (!verify) return migration;
+  return { ...migration, verify: { ...migration.verify, [consumer.name]: verify } };
+}
+
+/** Repoints, checks and releases one consumer in a session that is already open. */
+export async function repointConsumer(session: Session, wanted: Wanted): Promise<Repointed> {
+  const { consumer, to } = wanted;
+  const { world, progress } = session;
+  const history = readHistory(await session.runs());
+  if (!history.isSettledOn(to)) throw new MigrationNotThere(to, history);
+  const act = nextOf(wanted, history);
+  if (act.kind === "nothing") return repair(session, wanted, history);
+  try {
+    const run =
+      act.kind === "resume"
+        ? await session.resume(act.run)
+        : await session.run((await planRepoint(world, wanted, history)).plan);
+    const timeline = timelineOf(run);
+    const pause = pauseOf(history, run);
+    show(progress, sayTimeline(timeline));
+    if (pause) {
+      const { until, seconds } = pause;
+      progress.say(`${timeOfDay(until)}  WRITES RESUMED: ${consumer.name}, after ${seconds.toFixed(1)} s`);
+    }
+    return { timeline, writePauseSeconds: pause?.seconds };
+  } catch (error) {
+    if (!(error instanceof UserError) || !history.awaitsRepointing(consumer.name)) throw error;
+    const runs = await session.runs().catch(() => history.runs);
+    throw readHistory(runs).isReleased(consumer.name)
+      ? new NotRestarted(consumer.name, to, error)
+      : new StaysFenced(consumer.name, to, error);
+  }
+}
+
+/** Corrects files of the consumer that somebody has changed since. Its writers continue meanwhile. */
+async function repair(session: Session, wanted: Wanted, history: History): Promise<Repointed> {
+  const { world, progress } = session;
+  const { changed, unseen } = await readDrift(world, wanted, history);
+  for (const line of [...changed, ...unseen]) progress.say(line);
+  if (changed.length === 0) return { timeline: [] };
+  const { plan, observed } = await planRepoint(world, wanted, history);
+  return { timeline: timelineOf(await session.run(repairOf(plan, observed))) };
+}
+
+/** The part of a repointing's plan that corrects changed files. */
+function repairOf(plan: Plan, observed: ObservedConsumer): Plan {
+  const title = `put the files of ${observed.consumer.name} right`;
+  return { ...plan, title, stages: observed.repair(plan.stages) };
+}
+
+function nextOf({ consumer, migration, to }: Wanted, history: History): RepointAct {
+  const isStillWanted = (run: Run) =>
+    run.plan.choices === fingerprintOf(migration, run.plan.operation) && !kindOf(consumer).beginsAgain(run);
+  return nextOfConsumer(history, { consumer: consumer.name, to }, isStillWanted);
+}
+
+/** The consumer was to be repointed, but its data is not there yet. */
+export class MigrationNotThere extends UserError {
+  constructor(to: string, history: History) {
+    super(
+      `the migration's active side is ${history.active}${history.pendingMove ? `, with a ${sayOperation(history.pendingMove.plan.operation)} left half done` : ""}; ` +
+        `expected ${to}. Run pulumi up to finish the move first. No consumer was touched.`,
+    );
+  }
+}
+
+/** Repointing failed after the data was moved. */
+export class StaysFenced extends Ending {
+  constructor(consumer: string, to: ActiveSide, cause: Error) {
+    const isOpen = !needsDecision(cause);
+    const lost = isOpen && to === "target" ? "; nothing is lost" : "";
+    super(`${cause.message}\n${consumer} stays fenced${lost}.`, isOpen ? OPEN[to] : "", cause);
+  }
+}
+
+/** Repointing failed after the consumer had gone over by itself. Its writers continue. */
+class NotRestarted extends Ending {
+  constructor(consumer: string, to: ActiveSide, cause: Error) {
+    super(
+      `${cause.message}\n${consumer} works with the ${to} already, and its writers go on.`,
+      "Fix the cause and run the same command again.",
+      cause,
+    );
+  }
+}
+
+/** Which commands the user can run next. `pulumi destroy` cannot undo a way back. */
+const OPEN: Readonly<Record<ActiveSide, string>> = {
+  target: "Go on: fix the cause and run pulumi up again. Go back: pulumi destroy.",
+  source:
+    "Continue going back: fix the cause and run the same command again. To cancel it: set active: target and run pulumi up.",
+};
+
+function pauseOf(history: History, repointing: Run): { until: Date; seconds: number } | undefined {
+  const move = history.runs.findLast(({ plan }) => plan.operation.kind === "move");
+  const fence = move && timelineOf(move).find((span) => span.phase === "fence");
+  const end = writesResumedAt(repointing);
+  if (!fence || end === undefined) return undefined;
+  const until = new Date(end);
+  return { until, seconds: (until.getTime() - Date.parse(fence.from)) / 1000 };
+}

@@ -1,0 +1,108 @@
+/**
+ * Writes the plan of a migration as a page: the installation, the move, and what each consumer does after it, with
+ * every diff. Changes no host.
+ */
+import type { ObservedConsumer } from "../../consumers/driver";
+import type { Complaint } from "../../engine/errors";
+import type { Progress } from "../../engine/execute";
+import { rowsOfPlan } from "../../engine/plan-text";
+import type { Plan } from "../../engine/step";
+import { conceal, secretsIn } from "../../report/conceal";
+import type { Diff, Fact } from "../../report/model";
+import type { PlanReview } from "../../report/page/plan-page";
+import { planPage } from "../../report/page/plan-page";
+import { sketchConsumers } from "../repoint/consumers";
+import { reviewEnsemble } from "../install";
+import { repointStages } from "../plan/consumer-stages";
+import type { MigrationDesired } from "../desired";
+import { migrationId } from "../desired";
+import type { Review } from "../plan/review";
+import { sidesOf } from "../sides";
+import { acceptedBy, factsOf, onCallOf, wayBackOf } from "./report-facts";
+import { writePage } from "./report-files";
+import { pauseIn, summaryOf, warningsOf } from "./summary";
+
+export interface PlanToShow {
+  readonly desired: MigrationDesired;
+  /** Absent when the plan is refused. */
+  readonly plan?: Plan;
+  /** Only for a move forward. */
+  readonly review?: Review;
+  readonly complaints?: readonly Complaint[];
+  readonly consumers: readonly ObservedConsumer[];
+}
+
+export interface ShownPlan {
+  readonly summary: readonly Fact[];
+  /**
+   * Absolute path of the page. Undefined if it could not be written. Then the user is told, and the preview continues.
+   */
+  readonly page?: string;
+}
+
+export async function writePlanPage(shown: PlanToShow, progress: Progress): Promise<ShownPlan> {
+  const { desired } = shown;
+  const review = conceal(await reviewOf(shown), secretsIn(desired));
+  const { summary } = review;
+  try {
+    const page = { html: planPage(review), data: review };
+    return { summary, page: await writePage(desired, `plan-${migrationId(desired)}`, page) };
+  } catch (error) {
+    progress.say(`the plan could not be written as a page: ${(error as Error).message}`);
+    return { summary };
+  }
+}
+
+async function reviewOf({ desired, plan, review, complaints, consumers }: PlanToShow): Promise<PlanReview> {
+  const install = desired.active === "target" ? await reviewEnsemble(desired.target) : undefined;
+  const { to } = sidesOf(desired, desired.active);
+  const chapters = [
+    { title: "Install the new ensemble", stages: install?.plan?.stages ?? [] },
+    { title: "Move the data", stages: plan?.stages ?? [] },
+    ...consumers.map((one) => ({
+      title: `Repoint ${one.consumer.name}`,
+      stages: plan ? repointStages(desired, one, desired.active) : [],
+    })),
+  ]
+    .filter(({ stages }) => stages.length > 0)
+    .map(({ title, stages }) => ({ title, rows: rowsOfPlan({ stages }) }));
+  return {
+    migration: migrationId(desired),
+    title: plan?.title ?? `move to the ${desired.active}`,
+    summary: plan ? summaryOf({ desired, plan, review, consumers }, chapters) : [],
+    facts: [...factsOf(desired, desired.active), ...foundIn(review), ...consumers.flatMap(foundAt)],
+    refused: [...(complaints ?? []), ...(install?.complaints ?? [])],
+    accepted: acceptedBy(desired),
+    chapters,
+    pause: pauseIn(chapters),
+    warnings: install ? warningsOf(desired.target) : [],
+    diffs: [...consumers.flatMap((one) => diffsIn(one.diffs(to))), ...diffsIn(install?.diffs ?? {})],
+    ...wayBackOf(
+      desired,
+      desired,
+      consumers.length > 0 ? consumers.map((one) => one.afterwards()) : sketchConsumers(desired),
+    ),
+    onCall: onCallOf(desired),
+    written: new Date().toISOString(),
+  };
+}
+
+/** What the summary has no room for. */
+function foundIn(review: Review | undefined): Fact[] {
+  if (!review) return [];
+  const facts: Fact[] = [
+    ["data", review.data],
+    ["clients", review.clients.join("\n")],
+    ["write pause", review.pause],
+    ["stays behind", review.cannotMove.join("\n")],
+  ];
+  return facts.filter(([, value]) => value !== "");
+}
+
+function foundAt({ consumer, found }: ObservedConsumer): Fact[] {
+  return found.length > 0 ? [[`${consumer.name}, as found`, found.join("\n")]] : [];
+}
+
+function diffsIn(diffs: Readonly<Record<string, readonly string[]>>): Diff[] {
+  return Object.entries(diffs).map(([where, lines]) => ({ where, lines }));
+}

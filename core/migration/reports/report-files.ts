@@ -1,0 +1,39 @@
+/** Stores reports and plan pages on the operator's machine: each as a page, and as JSON beside it. */
+import { existsSync } from "node:fs";
+import { mkdir, rename, writeFile } from "node:fs/promises";
+import { dirname, join, resolve } from "node:path";
+import type { MigrationDesired } from "../desired";
+
+/**
+ * Writes both files. Neither is ever half written.
+ * @param name without extension
+ * @returns absolute path of the page
+ */
+export async function writePage(
+  { reports }: Pick<MigrationDesired, "reports">,
+  name: string,
+  page: { readonly html: string; readonly data: unknown },
+): Promise<string> {
+  const folder = reportsFolder(reports);
+  await mkdir(folder, { recursive: true });
+  const path = join(folder, `${name}.html`);
+  await replace(join(folder, `${name}.json`), `${JSON.stringify(page.data, undefined, 2)}\n`);
+  await replace(path, page.html);
+  return path;
+}
+
+/**
+ * The folder is beside the program's Pulumi.yaml. The provider works in the folder of the compiled program, which every
+ * build empties.
+ */
+export function reportsFolder(reports: string, from = process.cwd()): string {
+  if (existsSync(join(from, "Pulumi.yaml"))) return resolve(from, reports);
+  return from === dirname(from) ? resolve(reports) : reportsFolder(reports, dirname(from));
+}
+
+async function replace(path: string, content: string): Promise<void> {
+  const part = `${path}.${process.pid}.part`;
+  // Plans and reports contain addresses, paths and commands, so only the user who runs Pulumi may read them.
+  await writeFile(part, content, { mode: 0o600 });
+  await rename(part, path);
+}

@@ -1,0 +1,137 @@
+/**
+ * Writes a report after an operation, also after a failed one. The report is made from the journal.
+ *
+ * If it cannot be written, the user is told, and the operation still counts as done. The next report is made from the
+ * same journal.
+ */
+import { readFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { UserError } from "../../engine/errors";
+import type { Progress } from "../../engine/execute";
+import type { Run } from "../../engine/journal";
+import { conceal, secretsIn } from "../../report/conceal";
+import { switchoversOf, moveOf } from "../../report/switchovers";
+import type { Report } from "../../report/model";
+import { reportOf } from "../../report/model";
+import { reportPage } from "../../report/page/report-page";
+import { sketchConsumers } from "../repoint/consumers";
+import { likeBefore } from "../strategies/choose-strategy";
+import type { MigrationDesired } from "../desired";
+import { migrationId } from "../desired";
+import { readHistory } from "../decide/history";
+import { readMigration, withMigrationWorld } from "../session/open";
+import { markCharts } from "./chart-marks";
+import { acceptedBy, factsOf, onCallOf, wayBackOf } from "./report-facts";
+import { writePage } from "./report-files";
+import { outcomeFacts } from "./summary";
+import { sayFacts } from "../../report/plan-text";
+
+export interface Reporting {
+  readonly desired: MigrationDesired;
+  readonly progress: Progress;
+}
+
+/**
+ * Does `act` and writes its report.
+ * @param waits whether a consumer is still paused after `act`. Then the report has to wait, unless `act` has failed.
+ */
+export async function reported<T>(
+  reporting: Reporting,
+  act: () => Promise<T>,
+  waits: (value: T) => boolean = () => false,
+): Promise<{ readonly value: T; readonly report?: string }> {
+  const began = new Date().toISOString();
+  let value: T;
+  try {
+    value = await act();
+  } catch (error) {
+    if (error instanceof UserError) await fileReport(reporting, { error: error.message, since: began });
+    throw error;
+  }
+  return { value, report: waits(value) ? undefined : await fileReport(reporting) };
+}
+
+/** @returns the path of the page; undefined when nothing was done, or the page could not be written */
+async function fileReport(
+  { desired, progress }: Reporting,
+  failure?: { readonly error: string; readonly since: string },
+): Promise<string | undefined> {
+  try {
+    const { runs } = await withMigrationWorld(desired, (world) => readMigration(world, desired));
+    const last = runs[runs.length - 1];
+    // The operation was refused before it did anything, so there is nothing to report.
+    if (!last || (failure && lastEntry(last) < failure.since)) return undefined;
+    const report = makeReport(desired, runs, failure?.error);
+    const switchover = latestSwitchover(runs);
+    const name = `${stampOf(report)}-${nameOf(switchover[0])}`;
+    const page = await writePage(desired, name, { html: reportPage(report), data: report });
+    progress.say(
+      sayFacts(failure ? [["Report", page]] : outcomeFacts(desired, switchover, { report, page })),
+    );
+    await markCharts(desired, switchover, progress);
+    return page;
+  } catch (error) {
+    progress.say(
+      `the report could not be written: ${error instanceof Error ? error.message : String(error)}`,
+    );
+    return undefined;
+  }
+}
+
+/** The report about the latest switchover. */
+function makeReport(desired: MigrationDesired, runs: readonly Run[], error: string | undefined): Report {
+  const switchover = latestSwitchover(runs);
+  const history = readHistory(runs);
+  const { operation } = moveOf(switchover).plan;
+  const to = operation.kind === "move" ? operation.to : "target";
+  const report = reportOf(switchover, runs.slice(0, runs.length - switchover.length), {
+    migration: migrationId(desired),
+    facts: [...factsOf(likeBefore(desired, moveOf(switchover)), to), ["versions", sayVersions()]],
+    accepted: acceptedBy(desired),
+    onCall: onCallOf(desired),
+    error,
+    ...wayBackOf(desired, history, sketchConsumers(desired, history)),
+    written: new Date().toISOString(),
+  });
+  return conceal(report, secretsIn(desired));
+}
+
+function latestSwitchover(runs: readonly Run[]): Run[] {
+  return switchoversOf(runs).at(-1) ?? [];
+}
+
+/** `forward`, `back`, `repoint`, `finalize`: part of the page's name. */
+function nameOf(run: Run | undefined): string {
+  const operation = run?.plan.operation;
+  if (operation?.kind === "move") return operation.to === "target" ? "forward" : "back";
+  return operation?.kind ?? "report";
+}
+
+/**
+ * When the first run began: `20261128T011022Z`. So a later report about the same switchover replaces the earlier one.
+ */
+function stampOf({ runs, written }: Report): string {
+  return (runs[0]?.begun ?? written).replace(/[-:]|\.\d+/g, "");
+}
+
+function lastEntry({ entries, begun }: Run): string {
+  return entries[entries.length - 1]?.at ?? begun;
+}
+
+function sayVersions(): string {
+  return `pulumi-zookeeper ${ownVersion()}, Node.js ${process.versions.node}`;
+}
+
+/** From the package.json of this package. It is in a folder above this file, also after compiling. */
+function ownVersion(folder = __dirname): string {
+  try {
+    const { name, version } = JSON.parse(readFileSync(join(folder, "package.json"), "utf8")) as {
+      name: string;
+      version: string;
+    };
+    if (name === "pulumi-zookeeper") return version;
+  } catch {
+    // Not in this folder, so look in the one above.
+  }
+  return folder === dirname(folder) ? "of unknown version" : ownVersion(dirname(folder));
+}

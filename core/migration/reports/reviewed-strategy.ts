@@ -1,0 +1,42 @@
+/**
+ * Remembers which strategy `auto` has chosen, from the preview until the move is made. Pulumi checks a resource again
+ * after the user has confirmed the preview, and hands nothing over from the first check. So the choice is kept in a file
+ * beside the plan's page.
+ */
+import { mkdir, readFile, rm, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { UserError } from "../../engine/errors";
+import { migrationId, type MigrationDesired } from "../desired";
+import { reportsFolder } from "./report-files";
+
+/** @returns undefined if no preview has chosen since the last move */
+export async function readReviewed(desired: MigrationDesired): Promise<string | undefined> {
+  const text = await readFile(pathOf(desired), "utf8").catch((error: NodeJS.ErrnoException) => {
+    if (error.code === "ENOENT") return undefined;
+    throw unusable(desired, error);
+  });
+  return text?.trim() || undefined;
+}
+
+/** @param strategy undefined to forget the last choice */
+export async function writeReviewed(desired: MigrationDesired, strategy: string | undefined): Promise<void> {
+  // Nothing depends on forgetting: the next preview chooses again.
+  if (strategy === undefined) return rm(pathOf(desired), { force: true }).catch(() => undefined);
+  try {
+    await mkdir(reportsFolder(desired.reports), { recursive: true });
+    await writeFile(pathOf(desired), `${strategy}\n`, { mode: 0o600 });
+  } catch (error) {
+    throw unusable(desired, error as Error);
+  }
+}
+
+function pathOf(desired: MigrationDesired): string {
+  return join(reportsFolder(desired.reports), `plan-${migrationId(desired)}.strategy`);
+}
+
+function unusable(desired: MigrationDesired, { message }: Error): UserError {
+  return new UserError(
+    `${pathOf(desired)}: found ${message}; expected a file that keeps the choice of strategy auto from the preview until ` +
+      "pulumi up. Set reports to a folder that you can write, or set strategy to live or snapshot.",
+  );
+}

@@ -1,0 +1,203 @@
+/**
+ * What a reviewer reads first, in the terminal and on the plan's page, in the order in which a reviewer asks: what
+ * moves, who is affected, how long writes pause, what is changed, and how to go back. Pure.
+ */
+import { userCommand } from "../../consumers/steps/command";
+import type { ObservedConsumer } from "../../consumers/driver";
+import type { Run } from "../../engine/journal";
+import type { PlanRow } from "../../engine/plan-text";
+import { rowsOfPlan } from "../../engine/plan-text";
+import type { ActiveSide } from "../../engine/operation";
+import type { Plan, Stage, Step } from "../../engine/step";
+import { stepsOf } from "../../engine/step";
+import { WRITES_PAUSE, type Fact, type Report } from "../../report/model";
+import type { PlanReview } from "../../report/page/plan-page";
+import type { EnsembleDesired } from "../../zookeeper/desired";
+import { warnOfVersion } from "../../zookeeper/vulnerabilities";
+import { letsGoOver, repointStages } from "../plan/consumer-stages";
+import type { MigrationDesired } from "../desired";
+import type { Review } from "../plan/review";
+import { leavesRunning, strategyOf } from "../strategies/kinds";
+
+export interface Reviewed {
+  readonly desired: MigrationDesired;
+  readonly plan: Plan;
+  readonly consumers: readonly ObservedConsumer[];
+  /** For a move forward: what was found on the hosts. */
+  readonly review?: Review;
+}
+
+/**
+ * A group of steps. All chapters together have every step from the installation to the last consumer's release, in the
+ * order of their numbers.
+ */
+export interface Chapter {
+  readonly title: string;
+  readonly rows: readonly PlanRow[];
+}
+
+export function summaryOf(reviewed: Reviewed, chapters: readonly Chapter[]): Fact[] {
+  const { desired, plan, consumers, review } = reviewed;
+  const { active } = desired;
+  const repointings = consumers.map((one) => ({ one, stages: repointStages(desired, one, active) }));
+  const warnings = [...(review?.warnings ?? []), ...(strategyOf(desired).choose?.warnOf(plan) ?? [])];
+  const facts: Fact[] = [
+    ["Move", review?.moves ?? plan.title.replace(/^move /, "")],
+    ["Data", review?.size ?? ""],
+    ["Clients", review ? clientsOf(review) : ""],
+    [WRITES_PAUSE, sayPause(chapters, review)],
+    ...consumers.flatMap((one): Fact[] =>
+      one
+        .feels({ goesOver: letsGoOver(desired), stopServers: leavesRunning(desired) })
+        .map((line) => [one.consumer.name, line]),
+    ),
+    [
+      "Edits",
+      join(repointings.map(({ one, stages }) => sayRows([{ phase: "repoint", steps: one.edits(stages) }]))),
+    ],
+    ["Restarts", join(repointings.map(({ stages }) => restartsIn(stages)))],
+    ["Checks", join([...new Set(repointings.flatMap(({ one, stages }) => checksOf(desired, one, stages)))])],
+    ...warnings.map((warning): Fact => ["Warning", warning]),
+    ["Way back", wayBackFrom(active)],
+  ];
+  return facts.filter(([, value]) => value !== "");
+}
+
+/**
+ * Numbers of the first step that stops a writer, and of the last step that a writer waits for. That is the step that
+ * lets it go on, or else the last step of all.
+ */
+export function pauseIn(chapters: readonly Chapter[]): PlanReview["pause"] {
+  const rows = chapters.flatMap((chapter) => chapter.rows);
+  const from = rows.findIndex(({ phase }) => phase === "fence");
+  const last = chapters.flatMap(({ rows: own }) => {
+    const release = own.findLast(({ phase }) => phase === "release");
+    return release ?? own.findLast(({ phase }) => phase !== "clean up") ?? [];
+  });
+  const to = Math.max(...last.map((row) => rows.indexOf(row)));
+  return from === -1 ? undefined : { from: from + 1, to: to + 1 };
+}
+
+/** `about 14 s, from step 9 to step 22` */
+function sayPause(chapters: readonly Chapter[], review: Review | undefined): string {
+  const pause = pauseIn(chapters);
+  const steps = pause ? [`from step ${pause.from} to step ${pause.to}`] : [];
+  return [...(review ? [firstPart(review.pause, ": ")] : []), ...steps].join(", ");
+}
+
+function clientsOf({ clients }: Review): string {
+  const known = clients.flatMap((line) => /^(\S+) \(.*: consumer$/.exec(line)?.[1] ?? []);
+  const others = clients.filter((line) => !line.endsWith(": consumer"));
+  const shown = others.slice(0, 2).concat(others.length > 2 ? [`${others.length - 2} more on the page`] : []);
+  const consumers = known.length > 0 ? [`${known.join(", ")}: consumers`] : [];
+  return [...consumers, ...(shown.length > 0 ? shown : ["no others"])].join("; ");
+}
+
+/** `ck1, ck2 restart (/usr/local/sbin/ck restart)`: what makes the servers use the other ensemble. */
+function restartsIn(stages: readonly Stage[]): string {
+  return sayRows(
+    stages.map(({ phase, steps }) => ({ phase, steps: steps.filter(({ restarts }) => restarts) })),
+  );
+}
+
+function checksOf({ verify }: MigrationDesired, one: ObservedConsumer, stages: readonly Stage[]): string[] {
+  const own = (verify[one.consumer.name] ?? []).map(({ run }) => run);
+  const builtIn = stepsOf({ stages }).flatMap(({ kind, proves, says, brief = says }) =>
+    proves !== undefined && kind !== userCommand.kind ? [brief] : [],
+  );
+  return [...builtIn, ...own];
+}
+
+function sayRows(stages: readonly Stage[]): string {
+  const steps = stepsOf({ stages }).map((step): Step => ({ ...step, says: step.brief ?? step.says }));
+  return join(
+    rowsOfPlan({ stages: [{ phase: "repoint", steps }] }).map(({ hosts, says }) => `${hosts} ${says}`),
+  );
+}
+
+function firstPart(text: string, end: string): string {
+  return text.split(end)[0] ?? text;
+}
+
+function join(parts: readonly string[]): string {
+  return parts.filter((part) => part !== "").join("; ");
+}
+
+/** The review as the terminal shows it. @param page absolute path */
+export function previewFacts(summary: readonly Fact[], page: string | undefined): Fact[] {
+  return [
+    ["PREVIEW", "can be carried out; nothing was changed"],
+    ...summary,
+    ...(page === undefined ? [] : [["Page", page] as const]),
+    ["Next", "pulumi up (with --plan=FILE, if you have saved the plan)"],
+  ];
+}
+
+/** The same if there is nothing to do. @param takesOver from which resource the migration is taken over */
+export function settledFacts({ active, finalized }: MigrationDesired, takesOver?: string): Fact[] {
+  return [
+    ["PREVIEW", `nothing to do: the ${active} is active`],
+    ...(takesOver === undefined ? [] : [["Takes over", takesOver] as const]),
+    ...(finalized ? [] : [["Way back", wayBackFrom(active)] as const]),
+  ];
+}
+
+/**
+ * The last lines of `up`. If a consumer is still fenced, its own resource follows, and only the report is named here.
+ * @param switchover the runs that the report is about
+ */
+export function outcomeFacts(
+  desired: MigrationDesired,
+  switchover: readonly Run[],
+  { report, page }: { readonly report: Report; readonly page: string },
+): Fact[] {
+  const { active, finalized, consumers } = desired;
+  const repointed = switchover.filter(({ plan }) => plan.operation.kind === "repoint").length;
+  if (repointed < consumers.length) return [["Report", page]];
+  const pause = report.writePause ? `; writes were paused for ${report.writePause.seconds.toFixed(1)} s` : "";
+  return [
+    ["DONE", `the ${active} is active${pause}`],
+    ...(finalized ? [] : [["Way back", wayBackFrom(active)] as const]),
+    ["Report", page],
+    ...(active === "target" && !finalized ? [["Next", NEXT] as const] : []),
+  ];
+}
+
+const NEXT = "once you need no way back: pulumi config set finalized true && pulumi up";
+
+function wayBackFrom(active: ActiveSide): string {
+  const other = active === "target" ? "source" : "target";
+  return `pulumi config set active ${other} && pulumi up`;
+}
+
+/** The review of an installation, or of a change to a running ensemble. */
+export function installFacts(
+  desired: EnsembleDesired,
+  { title, stages }: Plan,
+  diffs: Readonly<Record<string, readonly string[]>>,
+): Fact[] {
+  return [
+    [stages.length === 0 ? "Keep" : "Install", title.replace(/ \([^)]*\)$/, "")],
+    ...changesIn(diffs).map(([where, lines]) => ["Edit", `${where}\n${lines.join("\n")}`] as const),
+    ...warningsOf(desired).map((warning) => ["Warning", warning] as const),
+  ];
+}
+
+/** Changes to files that already exist. The same change on several hosts counts once. */
+function changesIn(diffs: Readonly<Record<string, readonly string[]>>): [string, readonly string[]][] {
+  const changes = new Map<string, { hosts: string[]; path: string; lines: readonly string[] }>();
+  for (const [where, all] of Object.entries(diffs)) {
+    const [host = "", path = ""] = where.split(/:(.*)/s);
+    const lines = all.filter((line) => /^[-+](?![-+]{2} )/.test(line));
+    if (!lines.some((line) => line.startsWith("-"))) continue;
+    const same = changes.get(`${path}\n${lines.join("\n")}`);
+    if (same) same.hosts.push(host);
+    else changes.set(`${path}\n${lines.join("\n")}`, { hosts: [host], path, lines });
+  }
+  return [...changes.values()].map(({ hosts, path, lines }) => [`${hosts.join(", ")} ${path}`, lines]);
+}
+
+export function warningsOf({ version }: EnsembleDesired): string[] {
+  const warning = warnOfVersion(version);
+  return warning === undefined ? [] : [warning];
+}

@@ -1,0 +1,48 @@
+/** Reads and checks the arguments of `ZkDataMigration` and `ConsumerRepoint`: those of `desired.ts`, and the strategy. */
+import { z } from "zod";
+import { complaintIn } from "../arguments/complain";
+import { sayList } from "../arguments/describe";
+import { userCommandSchema } from "../arguments/hosts";
+import { consumerSchema } from "../consumers/drivers";
+import { commonSchema } from "./desired";
+import { strategyOf, strategySchema } from "./strategies/kinds";
+
+// Messages and the reference list the arguments in this order.
+const { source, target, active, ...rest } = commonSchema.shape;
+
+export const migrationSchema = z
+  .strictObject({ source, target, active, strategy: strategySchema, ...rest })
+  .superRefine(({ verify, consumers }, context) => {
+    const names = consumers.map(({ name }) => name);
+    for (const name of Object.keys(verify).filter((one) => !names.includes(one))) {
+      const expected = `the name of a consumer: ${sayList(names) || "there is none"}`;
+      const next = "Correct the name.";
+      context.addIssue(complaintIn(["verify", name], { found: "no consumer of that name", expected, next }));
+    }
+  })
+  .superRefine((desired, context) => {
+    const message = strategyOf(desired).expectedInstead?.(desired);
+    if (message !== undefined) context.addIssue({ code: "custom", path: ["strategy"], message });
+  })
+  .refine((desired) => !desired.cleanUpSource || strategyOf(desired).movesAll, {
+    path: ["cleanUpSource"],
+    error: "false unless the strategy is snapshot or live, since others still use the source",
+  })
+  // Only together with finalized, so that a stack which already has both settings can still be rolled back.
+  .refine(
+    ({ cleanUpSource, finalized, fence }) => !(cleanUpSource && finalized && fence === "consumersOnly"),
+    {
+      path: ["cleanUpSource"],
+      error:
+        "false with fence consumersOnly, since the znodes of the source's other clients would be deleted",
+    },
+  );
+
+export const repointSchema = z.strictObject({
+  consumer: consumerSchema.describe("one of the migration's consumers"),
+  migration: migrationSchema.describe("the migration that it belongs to"),
+  verify: z
+    .array(userCommandSchema)
+    .optional()
+    .describe("your own checks (those that the migration has for this consumer if it is left out)"),
+});

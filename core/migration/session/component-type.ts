@@ -1,0 +1,7 @@
+/** The type of the component `ZooKeeperMigration`. It is a part of its resources' URNs, and so of the owners in a journal. */
+
+/** As in `cli/plugin/schema.json`. */
+export const COMPONENT_TYPE = "zookeeper:index:ZooKeeperMigration";
+
+/** In the states and journals that version 0.2 has written. */
+export const EARLIER_COMPONENT_TYPE = `pulumi-${COMPONENT_TYPE}`;

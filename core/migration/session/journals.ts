@@ -1,0 +1,117 @@
+/**
+ * Finds the journals of all migrations on a host. If Pulumi's state was lost or the list of hosts has changed, Pulumi
+ * does not know what was begun there before. Then only the journals on the hosts say where the data is.
+ */
+import { namesOf } from "../../arguments/hosts";
+import type { Complaint } from "../../engine/errors";
+import { gather, ifReachable, Refusal } from "../../engine/errors";
+import { runsOf } from "../../engine/journal";
+import { folderOf, STATE_FOLDER } from "../../journal/folder";
+import { parseJournals } from "../../journal/remote-journal";
+import type { World } from "../../transports/contract";
+import type { EnsembleDesired } from "../../zookeeper/desired";
+import { addressOf } from "../../zookeeper/desired";
+import { joined } from "../../zookeeper/service/joined";
+import { start } from "../../zookeeper/service/start";
+import { stop } from "../../zookeeper/service/stop";
+import type { MigrationDesired } from "../desired";
+import type { History } from "../decide/history";
+import { isTakenBackButForFolders, readHistory } from "../decide/history";
+import { journalHostsOf } from "./open";
+
+export interface FoundMigration {
+  readonly folder: string;
+  /** Names of the hosts that have its journal. */
+  readonly hosts: readonly string[];
+  readonly history: History;
+}
+
+/** Hosts that do not answer are left out, since a way back must work without them. */
+export async function migrationsOn(world: World, names: readonly string[]): Promise<FoundMigration[]> {
+  const parts = (await gather(names.map((name) => journalsOn(world, name)))).flat();
+  return [...new Set(parts.map(({ folder }) => folder))].map((folder) => {
+    const copies = parts.filter((part) => part.folder === folder);
+    const history = readHistory(runsOf(parseJournals(copies.map(({ text }) => text))));
+    return { folder, hosts: copies.map(({ name }) => name), history };
+  });
+}
+
+/** Whether the migration is over: its data is back on the source, or it is finalized. */
+export function isOver({ history }: FoundMigration): boolean {
+  return history.finalized || history.isSettledOn("source");
+}
+
+/** Whether a move, or a standby, has stopped servers of that ensemble and is not over. */
+export function isMoving(ensemble: EnsembleDesired, { history }: FoundMigration): boolean {
+  const unfinished = history.pendingMove ?? history.standby;
+  if (!unfinished || isTakenBackButForFolders(unfinished)) return false;
+  return unfinished.begunSteps.some(({ kind, host }) => kind === stop.kind && host in ensemble.hosts);
+}
+
+/**
+ * Consumers that may still use the ensemble after the data has gone back to the source. If the ensemble were started
+ * before they are repointed, they would write to it, and the source would never get that data.
+ */
+export function namedStill(ensemble: EnsembleDesired, { history }: FoundMigration): readonly string[] {
+  const back = history.lastMoveTo("source");
+  // Only a way back by snapshot starts the source and leaves the target stopped. With the other strategies both keep
+  // running.
+  if (!back || !start.argsIn(back.plan)) return [];
+  const source = joined.argsIn(back.plan)?.servers;
+  const ours = namesOf(ensemble.hosts).map((name) => addressOf(ensemble.hosts, name));
+  return source && !source.some(({ address }) => ours.includes(address)) ? history.unreleased : [];
+}
+
+/**
+ * The name of a migration is made from its addresses. So with another list of hosts it is a new migration, with an
+ * empty journal. It would overwrite the data that consumers have written on the target with old data from the source.
+ * Or it would find nothing to do when it should go back.
+ * @throws Refusal when the target belongs to another migration that is not over
+ */
+export async function refuseAnother(
+  world: World,
+  desired: MigrationDesired,
+  history: History,
+): Promise<void> {
+  // It has a move of its own, so nothing may stop it from going back.
+  if (!history.isSettledOn("source")) return;
+  const others = (await migrationsOn(world, journalHostsOf(desired))).filter(
+    (one) =>
+      one.folder !== folderOf(world.migration) &&
+      one.hosts.some((name) => name in desired.target.hosts) &&
+      !isOver(one),
+  );
+  if (others.length > 0) throw new Refusal(others.map(complainAnother));
+}
+
+function complainAnother({ folder, hosts, history: { pendingMove, runs } }: FoundMigration): Complaint {
+  const move = runs.findLast(
+    ({ plan, outcome }) => plan.operation.kind === "move" && outcome !== "taken back",
+  );
+  return {
+    where: `${folder} on ${hosts.join(", ")}`,
+    found:
+      `another migration of these hosts, ${pendingMove ? "half done" : "whose data is on its target"}: ` +
+      `${move?.plan.title}, begun ${move?.begun}`,
+    expected: "the source and target of that migration, or one that is back on its source or finalized",
+    next:
+      "Nothing was changed. Set the hosts and ports of source and target back to what they were, and run the same command " +
+      "again. Or, if you no longer need the way back, first finalize that migration: set finalized: true with its hosts.",
+  };
+}
+
+async function journalsOn(world: World, name: string) {
+  const said = await ifReachable(world.host(name).script(JOURNALS, [STATE_FOLDER]));
+  const parts = said?.stdout.split("\u0001").slice(1) ?? [];
+  return parts.map((part) => {
+    const folder = part.slice(0, part.indexOf("\n"));
+    return { name, folder, text: part.slice(folder.length) };
+  });
+}
+
+const JOURNALS = `
+for journal in "$1"/migration-*/journal.jsonl; do
+  [ -e "$journal" ] || continue
+  printf '\\001%s\\n' "$(dirname "$journal")"
+  cat "$journal"
+done`;

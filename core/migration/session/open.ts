@@ -1,0 +1,79 @@
+/** Opens what an operation on a migration needs: its hosts, its lock and its journal. */
+import { namesOf } from "../../arguments/hosts";
+import type { Entry, JournalStore, Run } from "../../engine/journal";
+import { runsOf } from "../../engine/journal";
+import { secretsIn } from "../../report/conceal";
+import type { World } from "../../transports/contract";
+import { kindOf } from "../../consumers/drivers";
+import { corrected } from "../decide/corrected";
+import type { MigrationDesired } from "../desired";
+import { hostMapsOf, migrationId } from "../desired";
+import type { History } from "../decide/history";
+import { readHistory } from "../decide/history";
+import { checkResume, checkUndo, isTrusted } from "../decide/trust";
+import { strategyOf } from "../strategies/kinds";
+import type { Caller } from "./progress";
+import type { Session, Trust } from "./session";
+import { readJournal, withSession } from "./session";
+import { remembered } from "./standing";
+import { withWorld } from "./world";
+
+export function withMigrationWorld<T>(
+  desired: MigrationDesired,
+  act: (world: World) => Promise<T>,
+): Promise<T> {
+  const secrets = Object.fromEntries(
+    [
+      strategyOf(desired).secrets ?? {},
+      ...desired.consumers.map((one) => kindOf(one).secretsOf(one)),
+    ].flatMap((own) => Object.entries(own)),
+  );
+  return withWorld(
+    { migration: migrationId(desired), hosts: hostMapsOf(desired), secrets, concealed: secretsIn(desired) },
+    act,
+  );
+}
+
+/** The servers of both sides have the journal and the lock. Those of the source come first, see `journal/quorum.ts`. */
+export function journalHostsOf(desired: MigrationDesired): string[] {
+  return [...new Set([...namesOf(desired.source.hosts), ...namesOf(desired.target.hosts)])];
+}
+
+/** Reads the migration's journal without the lock. */
+export function readEntries(world: World, desired: MigrationDesired): Promise<readonly Entry[]> {
+  return readJournal(world, journalHostsOf(desired), namesOf(desired.source.hosts).length);
+}
+
+/** What has happened to the migration so far. Takes no lock: this is for previews, which change nothing. */
+export async function readMigration(world: World, desired: MigrationDesired): Promise<History> {
+  return historyOf(await readEntries(world, desired), desired);
+}
+
+export function historyOf(entries: readonly Entry[], desired: MigrationDesired): History {
+  return readHistory(runsOf(entries).map((run) => corrected(run, desired)));
+}
+
+/** Opens a session with the lock, see {@link withSession}. */
+export function withMigrationSession<T>(
+  desired: MigrationDesired,
+  caller: Caller,
+  act: (session: Session) => Promise<T>,
+): Promise<T> {
+  const correct = (run: Run) => corrected(run, desired);
+  const { acceptDataLoss } = desired;
+  const consumers = desired.consumers.map(({ name }) => name);
+  const watch = (journal: JournalStore) =>
+    remembered(journal, { migration: migrationId(desired), consumers, active: desired.active });
+  const trust: Trust = {
+    isTrusted: (entry) => isTrusted(entry, desired),
+    checkResume: (run) => checkResume(run, desired),
+    checkUndo: (run) => checkUndo(run, desired),
+  };
+  const hosts = { journalHosts: journalHostsOf(desired), sourceHosts: namesOf(desired.source.hosts).length };
+  return withMigrationWorld(desired, (opened) =>
+    withSession(
+      { opened, ...hosts, caller, concealed: secretsIn(desired), correct, trust, watch, acceptDataLoss },
+      act,
+    ),
+  );
+}

@@ -1,0 +1,94 @@
+/** Opens the hosts of an operation, and closes them in any case. */
+import { hostname, userInfo } from "node:os";
+import { CommandFailed, gather, Refusal, UnknownHost } from "../../engine/errors";
+import type { Progress } from "../../engine/execute";
+import { TURN_FILE } from "../../journal/folder";
+import { secretsIn } from "../../report/conceal";
+import type { HostAccess, Hosts, RunResult, UserCommand, World } from "../../transports/contract";
+import { runLocally } from "../../transports/local";
+import { openHost } from "../../transports/ssh";
+import { gatherHosts } from "../desired";
+import { concealError } from "./concealed";
+
+export interface WorldOptions {
+  /** Name of the migration or ensemble, and of its folder on every host. */
+  readonly migration: string;
+  readonly hosts: readonly Hosts[];
+  readonly secrets?: Readonly<Record<string, string | undefined>>;
+  /** Texts that no error may have. @default the secrets of the hosts' logins */
+  readonly concealed?: readonly string[];
+}
+
+/** @throws Refusal with all complaints about the arguments of the connections */
+export async function withWorld<T>(options: WorldOptions, act: (world: World) => Promise<T>): Promise<T> {
+  const { hosts, complaints } = gatherHosts(options.hosts);
+  if (complaints.length > 0) throw new Refusal(complaints);
+  const opened = await gather(Object.entries(hosts).map(([name, host]) => openHost(name, host)));
+  const byName = new Map(opened.map((host) => [host.name, host]));
+
+  const ending = new AbortController();
+  const world: World = {
+    migration: options.migration,
+    ending: ending.signal,
+    hostNames: [...byName.keys()],
+    host(name) {
+      const host = byName.get(name);
+      if (host) return host;
+      throw new UnknownHost(name, [...byName.keys()]);
+    },
+    command: (command) => runCommand(world, command),
+    secret: (name) => options.secrets?.[name],
+  };
+  // After a failure, connections are closed, so that commands which are still running do not disturb the next
+  // operation.
+  let leaves = false;
+  try {
+    const result = await act(world);
+    leaves = true;
+    return result;
+  } catch (error) {
+    concealError(error, options.concealed ?? secretsIn(options.hosts));
+    throw error;
+  } finally {
+    ending.abort();
+    await Promise.allSettled([...byName.values()].map((host) => host.close({ leaves })));
+  }
+}
+
+/** The same hosts, for the commands of one session. See {@link HostAccess.inTurn}. */
+export function inTurn(world: World, owner: string, progress: Progress): World {
+  const hosts = new Map<string, HostAccess>();
+  const mine: World = {
+    ...world,
+    host(name) {
+      const turn = { file: TURN_FILE, owner, say: (line: string) => progress.say(line) };
+      const host = hosts.get(name) ?? world.host(name).inTurn(turn);
+      hosts.set(name, host);
+      return host;
+    },
+    command: (command) => runCommand(mine, command),
+  };
+  return mine;
+}
+
+/** Names this process, in the lock and in the journal. */
+export function ownerName(): string {
+  return `${userInfo().username}@${hostname()}, pid ${process.pid}, since ${new Date().toISOString()}`;
+}
+
+async function runCommand(world: Pick<World, "host">, command: UserCommand): Promise<RunResult> {
+  const { run, on, timeoutSeconds = 60 } = command;
+  if (on === undefined) return judge("ops", command, await runLocally(run, timeoutSeconds));
+  const there = await world.host(on).command(run, [], { timeoutMs: timeoutSeconds * 1000, accept: "any" });
+  return judge(on, command, there);
+}
+
+function judge(place: string, command: UserCommand, result: RunResult): RunResult {
+  const { code, stdout, stderr } = result;
+  if (code !== 0) throw new CommandFailed(place, command.run, { code, output: `${stdout}${stderr}` });
+  if (command.expect !== undefined && !new RegExp(command.expect).test(stdout)) {
+    const output = `printed ${JSON.stringify(stdout.slice(0, 300))}, expected /${command.expect}/`;
+    throw new CommandFailed(place, command.run, { code, output });
+  }
+  return result;
+}

@@ -1,0 +1,40 @@
+/** Moves no data: the consumer rebuilds its own. The ensemble that it leaves need not serve any more. */
+import { z } from "zod";
+import { complainQuorumServes } from "../../zookeeper/snapshot/observe";
+import { silentIn, withFlags } from "../sides";
+import type { Strategy, StrategyKind } from "./strategy";
+import { planPart } from "./tree";
+
+const schema = z.strictObject({ kind: z.literal("none").describe("nothing is copied") });
+
+export const none = {
+  name: "none",
+  schema,
+  description: "{ kind: none } (the consumer rebuilds its own)",
+  create: () => moveNothing,
+} satisfies StrategyKind<z.output<typeof schema>>;
+
+const moveNothing: Strategy = {
+  says: "none",
+  carries: "nothing",
+  movesAll: false,
+  complain: () => [],
+  plan: (move, { ensemble }) => planPart(move, [], silentIn(ensemble)),
+  sketch: (move) => planPart(move, []),
+  async observeBack({ desired }, { source, target }) {
+    return {
+      complaints: complainQuorumServes(source),
+      source: withFlags(desired.source, source),
+      plan: (move) => planPart(move, [], silentIn(source, target)),
+    };
+  },
+  async review() {
+    return {
+      size: "nothing",
+      data: "nothing: the consumer rebuilds its own",
+      cannotMove: [],
+      pause:
+        "from the stop of the meta servers until every partition is healthy: the wait for the leases, and then about as long again",
+    };
+  },
+};

@@ -1,0 +1,163 @@
+/**
+ * Moves the whole ensemble by snapshot and log (`core/zookeeper/snapshot/`). The source is stopped, or keeps serving
+ * others without the consumers.
+ */
+import { z } from "zod";
+import { Refusal } from "../../engine/errors";
+import type { Plan } from "../../engine/step";
+import { BrokenFile } from "../../zookeeper/files/broken-file";
+import { parseFileName } from "../../zookeeper/files/file-name";
+import { describeSnapshot } from "../../zookeeper/files/refit-snapshot";
+import type { TreeSummary } from "../../zookeeper/files/tree-summary";
+import { unpacked } from "../../zookeeper/files/unpack";
+import type { SeenServer } from "../../zookeeper/observe";
+import { countZnodes } from "../../zookeeper/observe";
+import { sayServers, sideOfManaged } from "../../zookeeper/side";
+import { checkLogins } from "../../zookeeper/snapshot/check-logins";
+import type { Origin } from "../../zookeeper/snapshot/observe";
+import { chooseServing, complainFolders } from "../../zookeeper/snapshot/observe";
+import { planMove } from "../../zookeeper/snapshot/plan";
+import { complainUnfit, kindsDeletedBy, limitsOfSide } from "../../zookeeper/snapshot/unfit";
+import { complainSessions } from "../preflight/complain-move";
+import type { Context } from "../context";
+import { sayBytes, sayCount, upperBound } from "../plan/bounds";
+import { moveDesiredOf, observeSnapshotBack } from "./snapshot-back";
+import type { DataMove, DataReview, ForwardFacts, Strategy, StrategyKind } from "./strategy";
+
+export const snapshot = {
+  name: "snapshot",
+  schema: z.literal("snapshot"),
+  description: "snapshot (everything)",
+  create: () => moveAll({ follows: false }),
+} satisfies StrategyKind<"snapshot">;
+
+/** With `follows`, the side that is joined follows the other one live. */
+export function moveAll({ follows }: { readonly follows: boolean }): Strategy {
+  return {
+    says: "snapshot",
+    carries: "everything",
+    movesAll: true,
+    complain: (desired, { ensemble, source }) => [
+      ...chooseServing(ensemble).complaints,
+      ...complainFolders(ensemble, source),
+      ...complainSessions(desired, ensemble),
+      ...(follows ? [] : checkLogins(ensemble, desired.target)),
+    ],
+    plan(move, { ensemble, clients }) {
+      const { origin } = chooseServing(ensemble);
+      if (!origin) throw new Error("a source without a leader should have been refused");
+      return planHealthy({ ...move, clients }, origin, follows);
+    },
+    sketch(move) {
+      const from = move.origin.servers[0];
+      if (!from) throw new Error("an ensemble without servers");
+      return planHealthy(move, { from, fromIs: "or whichever leads then", fromLeads: true }, follows);
+    },
+    observeBack: (context, ensembles) => observeSnapshotBack(context, ensembles, follows),
+    async review(context, facts) {
+      const review = reviewTree(context, facts, await describeNewest(context.world, facts));
+      return { ...review, cannotMove: ["sessions and ephemerals", ...review.cannotMove] };
+    },
+  };
+}
+
+/** Plans a move between two ensembles whose hosts can all be reached. */
+function planHealthy(move: DataMove, from: Origin, follows: boolean): Plan {
+  const { origin, destination, desired } = move;
+  // The new ensemble has the newer version, so the folding is done with it in both directions.
+  const side = sideOfManaged(desired.target);
+  const server = side.servers[0];
+  if (!server) throw new Error("an ensemble without servers");
+  return planMove(moveDesiredOf(move, follows), {
+    ...from,
+    foldOn: { server, side },
+    reachableOrigin: origin.servers,
+    reachableDestination: destination.servers,
+  });
+}
+
+/**
+ * @param tree undefined if there is no whole snapshot yet
+ * @throws Refusal if the target could not load it
+ */
+export function reviewTree(
+  { desired }: Pick<Context, "desired">,
+  facts: ForwardFacts,
+  tree: TreeSummary | undefined,
+): DataReview {
+  const limits = limitsOfSide(facts.target, desired.acceptDataLoss);
+  const unfit = tree ? complainUnfit(sayServers(facts.target), limits, tree) : [];
+  if (unfit.length > 0) throw new Refusal(unfit);
+  // The leader's current count. Its newest snapshot may be days old.
+  const znodes = Math.max(countZnodes(facts.ensemble), tree?.znodes ?? 0);
+  const bytes = tree ? `, under ${sayBytes(tree.dataBytes)} in the newest snapshot` : "";
+  return {
+    size: `under ${sayCount(znodes)} znodes${bytes}`,
+    data: sayData(znodes, tree),
+    cannotMove: tree && kindsDeletedBy(limits).has("ttl") ? sayTtls(tree) : [],
+    pause: sayPause(znodes),
+  };
+}
+
+function sayData(znodes: number, tree: TreeSummary | undefined): string {
+  const inSnapshot = tree
+    ? `in the newest snapshot under ${sayBytes(tree.dataBytes)}, largest under ${sayBytes(tree.largest.bytes)} ${tree.largest.path}`
+    : "no whole snapshot yet, all of it in logs";
+  return `under ${sayCount(znodes)} znodes; ${inSnapshot}`;
+}
+
+/** If TTL znodes were not refused, the user has accepted that they become persistent. */
+function sayTtls({ ttls }: TreeSummary): string[] {
+  if (ttls.count === 0) return [];
+  return [`the expiry of TTL znodes, for example ${ttls.paths[0]}: they become persistent, as accepted`];
+}
+
+/**
+ * Estimates the pause in seconds, as measured on a two-core machine with 10 000, 100 000 and 300 000 znodes and rounded
+ * up. It is a constant for stopping, electing and reconnecting, plus the time in which the servers load the tree. What
+ * was written since staging is copied at the speed of the network. Its size is not known beforehand.
+ */
+function sayPause(znodes: number): string {
+  const start = Math.ceil(4 + upperBound(znodes) / 150_000);
+  const total = 2 + 1 + start + 6;
+  return `about ${total} s: stop 2 s, bring the log's tail 1 s, start ${start} s, repoint 6 s (from the bound on znodes)`;
+}
+
+/** Describes the newest snapshot on the leader's disk. It may be days old. */
+export const describeNewest = oncePerObservation(readNewest);
+
+/** A preview asks twice: to choose the strategy, and to review it. The hosts are asked once for each observation. */
+export function oncePerObservation<Where, Found>(
+  look: (where: Where, facts: ForwardFacts) => Promise<Found>,
+): typeof look {
+  const known = new WeakMap<ForwardFacts["ensemble"], Promise<Found>>();
+  return (where, facts) => {
+    const found = known.get(facts.ensemble) ?? look(where, facts);
+    known.set(facts.ensemble, found);
+    return found;
+  };
+}
+
+async function readNewest(
+  world: Context["world"],
+  { ensemble, source }: ForwardFacts,
+): Promise<TreeSummary | undefined> {
+  const leader = ensemble.servers.find(({ server }) => server.name === ensemble.leader?.name);
+  const newest = leader?.seen && newestSnapshot(leader.seen);
+  if (!leader || !newest) return undefined;
+  const stream = await world.host(leader.server.name).readStream(`${source.dataDir}/version-2/${newest}`);
+  try {
+    const plain = unpacked(newest, stream as AsyncIterable<Buffer>);
+    return (await describeSnapshot(newest, plain)).summary;
+  } catch (error) {
+    // The snapshot is still being written, or is truncated. The staging will look for an older one.
+    if (error instanceof BrokenFile) return undefined;
+    throw error;
+  }
+}
+
+function newestSnapshot(seen: SeenServer): string | undefined {
+  return seen.snapshots
+    .flatMap(({ name }) => parseFileName(name) ?? [])
+    .sort((a, b) => (a.zxid < b.zxid ? 1 : -1))[0]?.name;
+}

@@ -1,0 +1,153 @@
+/**
+ * The operations of `ZooKeeperMonitoring`: writes the monitoring files for both sides of a migration to a local folder,
+ * and delivers them to the Prometheus host if there is one.
+ *
+ * The files say which side is active, so they are delivered after the move.
+ */
+import { mkdir, writeFile } from "node:fs/promises";
+import { dirname, join, resolve } from "node:path";
+import { namesOf } from "../arguments/hosts";
+import { UserError } from "../engine/errors";
+import type { Progress } from "../engine/execute";
+import type { ActiveSide } from "../engine/operation";
+import { deliverMonitoring } from "../monitoring/deliver";
+import type { MetricsSource, MonitoredSide, MonitoringDesired, Role } from "../monitoring/desired";
+import { unwatched } from "../monitoring/desired";
+import type { MonitoringFile } from "../monitoring/files";
+import { monitoringFiles } from "../monitoring/files";
+import { addressOf } from "../zookeeper/desired";
+import type { EitherEnsemble } from "../migration/desired";
+import { isManaged, migrationId } from "../migration/desired";
+import type { MonitoringArguments } from "./monitoring-desired";
+import { readEntries, withMigrationSession, withMigrationWorld } from "../migration/session/open";
+import { otherOwner, sayTakenOver } from "../migration/session/owner";
+import { leavesRunning } from "../migration/strategies/kinds";
+import type { Caller } from "../migration/session/progress";
+import { withWorld } from "../migration/session/world";
+
+export function monitoringId({ migration }: MonitoringArguments): string {
+  return `${migrationId(migration)}-monitoring`;
+}
+
+/** The files, and what the alerts cannot see. @throws Refusal if a rule would not work with these arguments */
+export function reviewMonitoring(args: MonitoringArguments): {
+  readonly files: readonly MonitoringFile[];
+  readonly unwatched: readonly string[];
+} {
+  const desired = desiredOf(args, args.migration.active);
+  return { files: monitoringFiles(desired), unwatched: unwatched(desired) };
+}
+
+/** Writes the files for the active side, and makes the calling resource their owner, see {@link removeMonitoring}. */
+export async function ensureMonitoring(
+  args: MonitoringArguments,
+  caller: Caller,
+): Promise<{ readonly changed: readonly string[] }> {
+  const { migration } = args;
+  const delivery = await putMonitoring(args, migration.active, caller);
+  if (!migration.finalized) {
+    const noted = withMigrationSession(migration, caller, (session) => session.own("monitoring"));
+    // Monitoring must also work while the hosts of the migration cannot be reached.
+    await noted.catch(unlessUserError);
+  }
+  return delivery;
+}
+
+/**
+ * The files are not deleted, because Prometheus' main configuration names them. They are written for the source
+ * instead.
+ */
+export async function removeMonitoring(args: MonitoringArguments, caller: Caller): Promise<void> {
+  const { migration } = args;
+  if (migration.finalized) return caller.say("the migration is finalized: its monitoring stays as it is");
+  const entries = withMigrationWorld(migration, (world) => readEntries(world, migration));
+  const owner = otherOwner((await entries.catch(unlessUserError)) ?? [], "monitoring", caller);
+  if (owner === undefined) await putMonitoring(args, "source", caller);
+  else caller.say(sayTakenOver("monitoring", owner));
+}
+
+function unlessUserError(error: unknown): undefined {
+  if (!(error instanceof UserError)) throw error;
+}
+
+/**
+ * Writes and delivers the files for the time in which `active` serves.
+ * @throws Refusal when promtool refuses them. The previous files are then restored.
+ */
+async function putMonitoring(
+  args: MonitoringArguments,
+  active: ActiveSide,
+  progress: Progress,
+): Promise<{ readonly changed: readonly string[] }> {
+  const files = monitoringFiles(desiredOf(args, active));
+  await writeHere(args, files);
+  const { host: hosts, directory, config, promtool, reload } = args;
+  const [name] = hosts ? namesOf(hosts) : [];
+  if (!hosts || name === undefined) return { changed: [] };
+  return withWorld({ migration: monitoringId(args), hosts: [hosts] }, async (world) => {
+    const delivery = await deliverMonitoring(world.host(name), files, {
+      directory,
+      config,
+      promtool,
+      reload,
+    });
+    progress.say(
+      delivery.changed.length === 0
+        ? `${name}  monitoring files unchanged, checked and reloaded`
+        : `${name}  ${delivery.changed.join(", ")}: delivered, checked and reloaded`,
+    );
+    return delivery;
+  });
+}
+
+async function writeHere(
+  { files: folder }: MonitoringArguments,
+  files: readonly MonitoringFile[],
+): Promise<void> {
+  for (const { path, content } of files) {
+    const target = join(resolve(folder), path);
+    await mkdir(dirname(target), { recursive: true });
+    await writeFile(target, content);
+  }
+}
+
+function desiredOf(args: MonitoringArguments, active: ActiveSide): MonitoringDesired {
+  const { migration, source, target, host: _host, config: _config, promtool: _promtool, ...rest } = args;
+  const { reload: _reload, files: _files, ...chosen } = rest;
+  const roles = rolesOf(args, active);
+  return {
+    ...chosen,
+    onCall: migration.onCall,
+    ...(migration.finalized ? {} : { old: monitoredSide(migration.source, source, roles.source) }),
+    new: monitoredSide(migration.target, target, roles.target),
+    bothServe: leavesRunning(migration) && active === "target",
+  };
+}
+
+/** After the move, the source still serves if other clients use it. */
+function rolesOf({ migration }: MonitoringArguments, active: ActiveSide): Record<ActiveSide, Role> {
+  if (active === "source") return { source: "serving", target: "idle" };
+  return { source: leavesRunning(migration) ? "serving" : "stopped", target: "serving" };
+}
+
+function monitoredSide(
+  ensemble: EitherEnsemble,
+  chosen: { ensemble: string; metrics?: MetricsSource; nodeExporter: number | false },
+  role: Role,
+): MonitoredSide {
+  const { hosts, clientPort } = ensemble;
+  const servers = Object.fromEntries(namesOf(hosts).map((name) => [name, addressOf(hosts, name)]));
+  return {
+    ensemble: chosen.ensemble,
+    servers,
+    role,
+    metrics: chosen.metrics ?? metricsOf(ensemble),
+    clientPort,
+    nodeExporter: chosen.nodeExporter,
+  };
+}
+
+function metricsOf(ensemble: EitherEnsemble): MetricsSource {
+  if (!isManaged(ensemble) || ensemble.metrics === false) return { kind: "none" };
+  return { kind: "prometheus", ...ensemble.metrics };
+}

@@ -1,0 +1,273 @@
+/**
+ * ZooKeeper's operations as methods, over one {@link ZooKeeperSession}.
+ *
+ * You do not have to wait for earlier calls. All are sent at once, and the server handles them in that order. If there
+ * is a chroot, all paths are relative to it. Methods reject with a {@link KeeperError} when the server refuses, and
+ * with the errors of the session when it does not answer.
+ */
+import type { Endpoint } from "../../../transports/contract";
+import { Code, KeeperError, MultiFailed } from "./errors";
+import type { JuteReader, JuteWriter } from "./jute";
+import {
+  AclReader,
+  OpCode,
+  createCode,
+  endOperations,
+  readAcl,
+  readBriefStat,
+  readReads,
+  readResults,
+  readStat,
+  writeAcl,
+  writeCreate,
+  writeOperation,
+  writeReads,
+  type Acl,
+  type BriefStat,
+  type CreateOptions,
+  type DataResult,
+  type MultiOp,
+  type OperationResult,
+  type Stat,
+} from "./records";
+import { type ClientSessionOptions, ZooKeeperSession } from "./session";
+
+export interface ConnectOptions extends ClientSessionOptions {
+  /** A path that is put in front of all others, for example `/clickhouse`. @default none */
+  readonly chroot?: string;
+}
+
+/** Opens a session with a server. Also rejects as `host.dial` does. */
+export async function connectZooKeeper(
+  { host, port, address }: Endpoint,
+  options: ConnectOptions = {},
+): Promise<ZooKeeperClient> {
+  const socket = await host.dial(port, address);
+  return new ZooKeeperClient(await ZooKeeperSession.open(socket, host.name, options), options.chroot);
+}
+
+interface Call {
+  readonly type: number;
+  readonly operation: string;
+  readonly path: string;
+  /** Length of the znode's data in the request. */
+  readonly dataBytes?: number;
+}
+
+export class ZooKeeperClient {
+  private readonly chroot: string;
+  private readonly acls = new AclReader();
+
+  constructor(
+    readonly session: ZooKeeperSession,
+    chroot = "",
+  ) {
+    this.chroot = chroot.replace(/\/+$/, "");
+  }
+
+  /** Returns the path of the new znode, with its sequence number if the mode adds one. */
+  async create(path: string, data: Buffer | null, options: CreateOptions = {}): Promise<string> {
+    const call = { type: createCode(options.mode, OpCode.create), operation: "create", path };
+    const node = { ...options, path: this.resolve(path), data };
+    const body = await this.call({ ...call, dataBytes: data?.length }, (to) => writeCreate(to, node));
+    return this.strip(body.string());
+  }
+
+  /** Like {@link create}, but also returns the znode's stat. Needs 3.5: a 3.4 server answers `Unimplemented`. */
+  async create2(
+    path: string,
+    data: Buffer | null,
+    options: CreateOptions = {},
+  ): Promise<{ readonly path: string; readonly stat: Stat }> {
+    const call = { type: createCode(options.mode, OpCode.create2), operation: "create2", path };
+    const node = { ...options, path: this.resolve(path), data };
+    const body = await this.call({ ...call, dataBytes: data?.length }, (to) => writeCreate(to, node));
+    return { path: this.strip(body.string()), stat: readStat(body) };
+  }
+
+  /** @param version −1 for any. */
+  async delete(path: string, version = -1): Promise<void> {
+    const call = { type: OpCode.delete, operation: "delete", path };
+    await this.call(call, (to) => to.string(this.resolve(path)).int(version));
+  }
+
+  /** The znode's stat; undefined when there is no such znode. */
+  async exists(path: string): Promise<Stat | undefined> {
+    const request = { type: OpCode.exists, said: `exists ${path}` };
+    const { code, body } = await this.session.request(request, this.read(path));
+    if (code === Code.noNode) return undefined;
+    this.check(code, "exists", path);
+    return readStat(body);
+  }
+
+  /** `data` is null when the znode was created without data. That is not the same as empty data. */
+  async getData(path: string): Promise<{ readonly data: Buffer | null; readonly stat: Stat }> {
+    const body = await this.call({ type: OpCode.getData, operation: "getData", path }, this.read(path));
+    return { data: body.buffer(), stat: readStat(body) };
+  }
+
+  /** @param version −1 for any. */
+  async setData(path: string, data: Buffer | null, version = -1): Promise<Stat> {
+    const encode = (to: JuteWriter) => to.string(this.resolve(path)).buffer(data).int(version);
+    const call = { type: OpCode.setData, operation: "setData", path, dataBytes: data?.length };
+    return readStat(await this.call(call, encode));
+  }
+
+  /** The names of the children, not their paths. They are not sorted. */
+  async getChildren(path: string): Promise<{ readonly children: string[]; readonly stat: Stat }> {
+    const call = { type: OpCode.getChildren2, operation: "getChildren", path };
+    const body = await this.call(call, this.read(path));
+    return { children: body.vector(() => body.string()), stat: readStat(body) };
+  }
+
+  /** Without ADMIN permission, 3.7 returns digests as `user:x`. Do not write such an ACL to another znode. */
+  async getACL(path: string): Promise<{ readonly acl: Acl[]; readonly stat: Stat }> {
+    const call = { type: OpCode.getACL, operation: "getACL", path };
+    const body = await this.call(call, (to) => to.string(this.resolve(path)));
+    return { acl: readAcl(body), stat: readStat(body) };
+  }
+
+  /** {@link getACL} for many znodes at once; undefined for a path without a znode. */
+  getACLs(
+    paths: readonly string[],
+  ): Promise<({ readonly acl: readonly Acl[]; readonly stat: BriefStat } | undefined)[]> {
+    return this.callAll("getACL", paths, {
+      type: OpCode.getACL,
+      encode: (to, path) => to.string(path),
+      read: (body) => ({ acl: this.acls.read(body), stat: readBriefStat(body) }),
+    });
+  }
+
+  /**
+   * The data of many znodes at once; undefined for a path without a znode. From 3.6 on, {@link multiRead} is faster.
+   */
+  getDatas(paths: readonly string[]): Promise<(Buffer | null | undefined)[]> {
+    return this.callAll("getData", paths, {
+      type: OpCode.getData,
+      encode: (to, path) => to.string(path).boolean(false),
+      read: (body) => body.buffer(),
+    });
+  }
+
+  /** @param version of the ACL (`aversion`), −1 for any. */
+  async setACL(path: string, acl: readonly Acl[], version = -1): Promise<Stat> {
+    const body = await this.call({ type: OpCode.setACL, operation: "setACL", path }, (to) => {
+      writeAcl(to.string(this.resolve(path)), acl);
+      to.int(version);
+    });
+    return readStat(body);
+  }
+
+  /** Resolves when this server has the same data as the leader. */
+  async sync(path = "/"): Promise<void> {
+    const call = { type: OpCode.sync, operation: "sync", path };
+    await this.call(call, (to) => to.string(this.resolve(path)));
+  }
+
+  /**
+   * Does all operations or none. Rejects with {@link MultiFailed} for the first one that has failed. It is a single
+   * request, so it must be smaller than `maxRequestBytes`. About 512 KiB is best.
+   */
+  async multi(operations: readonly MultiOp[]): Promise<OperationResult[]> {
+    const said = `multi of ${operations.length}`;
+    const size = operations.reduce((sum, each) => sum + 96 + each.path.length + dataLength(each), 0);
+    const encode = (to: JuteWriter) => {
+      for (const each of operations) writeOperation(to, each, (path) => this.resolve(path));
+      endOperations(to);
+    };
+    const request = { type: OpCode.multi, said, expectedBytes: size };
+    const { code, body } = await this.session.request(request, encode);
+    if (body.atEnd) this.check(code, said, "");
+    const results = readResults(body, operations);
+    if (isCodes(results)) throw this.multiFailed(operations, results);
+    return results.map((each) => (each.kind === "create" ? { ...each, path: this.strip(each.path) } : each));
+  }
+
+  /**
+   * The data of many znodes in one request. Each has its own result or error. Needs 3.6: an older server answers
+   * `Unimplemented` and closes the connection. The answer is a single packet, so it must fit into memory.
+   */
+  async multiRead(paths: readonly string[]): Promise<DataResult[]> {
+    const said = `multiRead of ${paths.length}`;
+    const size = paths.reduce((sum, path) => sum + 16 + this.chroot.length + path.length, 0);
+    const resolved = paths.map((path) => this.resolve(path));
+    const encode = (to: JuteWriter) => writeReads(to, resolved);
+    const request = { type: OpCode.multiRead, said, expectedBytes: size };
+    const { code, body } = await this.session.request(request, encode);
+    this.check(code, said, "");
+    return readReads(body);
+  }
+
+  /** Adds an identity to this session, for example `digest` and `user:password`. */
+  async addAuth(scheme: string, auth: Buffer): Promise<void> {
+    const encode = (to: JuteWriter) => to.int(0).string(scheme).buffer(auth);
+    const { code } = await this.session.request({ type: OpCode.auth, said: `auth ${scheme}` }, encode);
+    this.check(code, "auth", scheme);
+  }
+
+  /** Ends the session. Its ephemeral znodes are removed at once. */
+  close(): Promise<void> {
+    return this.session.close();
+  }
+
+  private async call(
+    { type, operation, path, dataBytes = 0 }: Call,
+    encode: (to: JuteWriter) => void,
+  ): Promise<JuteReader> {
+    const expectedBytes = path.length + this.chroot.length + dataBytes + 96;
+    const request = { type, said: `${operation} ${path}`, expectedBytes };
+    const { code, body } = await this.session.request(request, encode);
+    this.check(code, operation, path);
+    return body;
+  }
+
+  private async callAll<T>(
+    operation: string,
+    paths: readonly string[],
+    one: { readonly type: number; encode(to: JuteWriter, path: string): void; read(body: JuteReader): T },
+  ): Promise<(T | undefined)[]> {
+    const encode = (to: JuteWriter, index: number) => one.encode(to, this.resolve(paths[index] ?? ""));
+    const count = paths.length;
+    const requests = { type: one.type, said: `${operation} of ${count}`, count };
+    const replies = await this.session.requestAll(requests, encode);
+    return replies.map(({ code, body }, index) => {
+      if (code === Code.noNode) return undefined;
+      this.check(code, operation, paths[index] ?? "");
+      return one.read(body);
+    });
+  }
+
+  private check(code: number, operation: string, path: string): void {
+    if (code !== Code.ok) throw new KeeperError(this.session.host, { operation, path }, code);
+  }
+
+  private multiFailed(operations: readonly MultiOp[], codes: readonly number[]): MultiFailed {
+    // Operations before the failed one have the code ok. Operations after it have RuntimeInconsistency.
+    const index = codes.findIndex((code) => code !== Code.ok && code !== Code.runtimeInconsistency);
+    const failed = operations[index];
+    const operation = `multi of ${operations.length}, at ${index}: ${failed?.kind ?? "?"}`;
+    const code = codes[index] ?? Code.runtimeInconsistency;
+    return new MultiFailed(this.session.host, { operation, path: failed?.path ?? "", index }, code);
+  }
+
+  private read(path: string): (to: JuteWriter) => void {
+    return (to) => to.string(this.resolve(path)).boolean(false);
+  }
+
+  private resolve(path: string): string {
+    if (!path.startsWith("/")) throw new TypeError(`not a ZooKeeper path: ${path}`);
+    return this.chroot === "" ? path : path === "/" ? this.chroot : this.chroot + path;
+  }
+
+  private strip(path: string): string {
+    return path.slice(this.chroot.length) || "/";
+  }
+}
+
+function dataLength(operation: MultiOp): number {
+  return "data" in operation ? (operation.data?.length ?? 0) : 0;
+}
+
+function isCodes(results: OperationResult[] | number[]): results is number[] {
+  return typeof results[0] === "number";
+}

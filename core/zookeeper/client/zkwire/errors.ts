@@ -1,0 +1,118 @@
+/**
+ * Errors of the ZooKeeper client. The codes are those of `org.apache.zookeeper.KeeperException.Code`.
+ */
+import { HostUnreachable, UserError } from "../../../engine/errors";
+
+export interface FailedOperation {
+  readonly operation: string;
+  readonly path: string;
+}
+
+/** The server refused an operation. */
+export class KeeperError extends UserError {
+  readonly operation: string;
+  readonly path: string;
+
+  constructor(
+    readonly host: string,
+    { operation, path }: FailedOperation,
+    readonly code: number,
+  ) {
+    super(`${host}: ${operation} ${path}: ${codeName(code)} (${code})`);
+    this.operation = operation;
+    this.path = path;
+  }
+
+  /** For example `NoNode`. */
+  get codeName(): string {
+    return codeName(this.code);
+  }
+}
+
+/** One operation of a multi failed, so none was done. `path` and `code` are those of that operation. */
+export class MultiFailed extends KeeperError {
+  /** Number of the operation that failed, from 0. */
+  readonly index: number;
+
+  constructor(host: string, failed: FailedOperation & { readonly index: number }, code: number) {
+    super(host, failed, code);
+    this.index = failed.index;
+  }
+}
+
+/** The connection was lost before the answer came. It is not known whether a write was done. */
+export class ConnectionLost extends HostUnreachable {}
+
+/** No answer in time, but the connection is still open. A write may still be done. */
+export class RequestTimedOut extends HostUnreachable {}
+
+/** The server no longer knows the session, and its ephemeral znodes are gone. */
+export class SessionExpired extends HostUnreachable {}
+
+/**
+ * The request is larger than the server's `jute.maxbuffer`, so the server would close the connection. It was not sent.
+ */
+export class RequestTooLarge extends UserError {
+  constructor(
+    readonly host: string,
+    readonly bytes: number,
+    readonly limit: number,
+  ) {
+    super(
+      `${host}: a request of ${bytes} bytes exceeds the limit of ${limit}. ` +
+        "Send fewer operations at once, or raise -Djute.maxbuffer on every server and here.",
+    );
+  }
+}
+
+export const Code = {
+  ok: 0,
+  runtimeInconsistency: -2,
+  unimplemented: -6,
+  badArguments: -8,
+  noNode: -101,
+  noAuth: -102,
+  badVersion: -103,
+  noChildrenForEphemerals: -108,
+  nodeExists: -110,
+  notEmpty: -111,
+  sessionExpired: -112,
+  invalidAcl: -114,
+  authFailed: -115,
+  sessionMoved: -118,
+  notReadOnly: -119,
+} as const;
+
+const NAMES: Readonly<Record<number, string>> = {
+  [-1]: "SystemError",
+  [-2]: "RuntimeInconsistency",
+  [-3]: "DataInconsistency",
+  [-4]: "ConnectionLoss",
+  [-5]: "MarshallingError",
+  [-6]: "Unimplemented",
+  [-7]: "OperationTimeout",
+  [-8]: "BadArguments",
+  [-101]: "NoNode",
+  [-102]: "NoAuth",
+  [-103]: "BadVersion",
+  [-108]: "NoChildrenForEphemerals",
+  [-110]: "NodeExists",
+  [-111]: "NotEmpty",
+  [-112]: "SessionExpired",
+  [-113]: "InvalidCallback",
+  [-114]: "InvalidACL",
+  [-115]: "AuthFailed",
+  [-118]: "SessionMoved",
+  [-119]: "NotReadOnly",
+  [-120]: "EphemeralOnLocalSession",
+  [-121]: "NoWatcher",
+  [-122]: "RequestTimeout",
+  [-123]: "ReconfigDisabled",
+  [-124]: "SessionClosedRequireSaslAuth",
+  [-125]: "QuotaExceeded",
+  [-127]: "ThrottledOp",
+};
+
+function codeName(code: number): string {
+  return NAMES[code] ?? "UnknownCode";
+}

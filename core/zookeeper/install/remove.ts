@@ -1,0 +1,73 @@
+/** Removes what was installed on a host, after its server is stopped. Removes its data too, if that is asked for. */
+import type { Step } from "../../engine/step";
+import { defineStep } from "../define-step";
+import type { HostAccess } from "../../transports/contract";
+import { UNIT_PATH } from "../config-files";
+import type { Server } from "../side";
+
+interface Args {
+  /** Removed with everything in them. */
+  readonly paths: readonly string[];
+  /** Only what has these names is removed from each, and then the folder if it is empty. @default none */
+  readonly folders?: readonly { readonly path: string; readonly names: readonly string[] }[];
+}
+
+export function removeStep({ name }: Server, args: Required<Args>): Step {
+  const folders = [...new Set(args.folders.map(({ path }) => path))];
+  const data = folders.length > 0 ? `, and ZooKeeper's files in ${folders.join(", ")}` : "";
+  return remove.step({
+    id: `remove ${name}`,
+    host: name,
+    args,
+    says: `remove ${args.paths.join(", ")}${data}`,
+  });
+}
+
+export const remove = defineStep<Args>({
+  kind: "zk.remove",
+  async look({ host, args }) {
+    const { stdout } = await host.script(LEFT, await pathsOf(host, args));
+    const left = stdout.trim().replaceAll("\n", ", ");
+    return { done: left === "", found: left === "" ? "nothing is left" : `${left} left` };
+  },
+  async apply({ host, args }) {
+    const { paths, folders = [] } = args;
+    const unit = paths.includes(UNIT_PATH);
+    // An ensemble that was only partly created or removed may have no unit.
+    if (unit) await host.script('[ ! -e "$1" ] || systemctl disable zookeeper', [UNIT_PATH]);
+    await host.script(REMOVE, await pathsOf(host, args), { timeoutMs: 120_000 });
+    // One may lie in another, so the longest comes first.
+    const emptied = folders.map(({ path }) => path).sort((a, b) => b.length - a.length);
+    if (emptied.length > 0) await host.script('rmdir -- "$@" 2>/dev/null; true', emptied);
+    if (unit) await host.script("systemctl daemon-reload");
+  },
+});
+
+async function pathsOf(host: HostAccess, { paths, folders = [] }: Args): Promise<string[]> {
+  const pairs = folders.flatMap(({ path, names }) => names.flatMap((name) => [path, name]));
+  const found = pairs.length > 0 ? (await host.script(MATCHING, pairs)).stdout.split("\0") : [];
+  return [...new Set([...paths, ...found.filter((path) => path !== "")])];
+}
+
+/** Pairs of a folder and a pattern. The folder may be a link. */
+const MATCHING = `
+while [ $# -gt 0 ]; do
+  [ ! -d "$1" ] || find -H "$1" -mindepth 1 -maxdepth 1 -name "$2" -print0 || exit 1
+  shift 2
+done`;
+
+/** A mount point stays when its data is removed. So a folder counts as gone once no file is in it. */
+const HOLDS_FILES = `holds_files() { [ -n "$(find "$1" ! -type d -print -quit 2>/dev/null)" ]; }`;
+
+const LEFT = `
+${HOLDS_FILES}
+for path in "$@"; do
+  ! holds_files "$path" || echo "$path"
+done`;
+
+/** rm empties a mount point, and then fails with "Device or resource busy". That is no error here. */
+const REMOVE = `
+${HOLDS_FILES}
+for path in "$@"; do
+  rm -rf -- "$path" || ! holds_files "$path" || exit 1
+done`;

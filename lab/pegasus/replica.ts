@@ -1,8 +1,0 @@
-/**
- * Stand-in for Pegasus's replica server: `tsx lab/pegasus/replica.ts CONFIG.ini -app_list replica`. README.md says what
- * it does like the real one, and what it does not do.
- */
-import { ReplicaServer } from "./replica/replica-server";
-import { startProcess } from "./server/process";
-
-void startProcess("replica", process.argv.slice(2)).then((started) => new ReplicaServer(started).run());

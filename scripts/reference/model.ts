@@ -1,0 +1,162 @@
+/**
+ * The arguments of every resource as plain data, read from their schemas. All generated files are made from this data,
+ * so the editor, the reference page and the messages say the same.
+ */
+import { z } from "zod";
+import { connectionSchema, hostsSchema, userCommandSchema } from "../../core/arguments/hosts";
+import { aboutOf } from "../../core/arguments/place";
+import { migrationSchema, repointSchema } from "../../core/migration/schema";
+import { choicesSchema, componentSchema, monitoringSchema } from "../../core/resources/monitoring-desired";
+import { ensembleSchema, existingEnsembleSchema } from "../../core/zookeeper/desired";
+
+export type Shape =
+  | { readonly kind: "text"; readonly words?: readonly string[] }
+  | { readonly kind: "number"; readonly isWhole: boolean }
+  | { readonly kind: "truth"; readonly only?: false }
+  | { readonly kind: "list"; readonly of: Shape }
+  | { readonly kind: "map"; readonly of: Shape }
+  /** A map by name. In TypeScript it may also be a list. */
+  | { readonly kind: "named"; readonly of: Shape }
+  | { readonly kind: "choice"; readonly of: readonly Shape[] }
+  | { readonly kind: "object"; readonly name: string };
+
+export interface Field {
+  readonly key: string;
+  readonly shape: Shape;
+  /** A phrase without a full stop: `the port that clients dial`. */
+  readonly text: string;
+  readonly example?: string;
+  readonly isSecret: boolean;
+  readonly isRequired: boolean;
+  /** The default. Undefined if there is none, or if the fields inside have their own. */
+  readonly standard?: string | number | boolean;
+}
+
+export interface ObjectType {
+  readonly name: string;
+  readonly text: string;
+  readonly fields: readonly Field[];
+}
+
+/**
+ * Names of types. Any other type is named after the title of its schema, or after the place where it is first used:
+ * `EnsembleDistribution`.
+ */
+const NAMES: readonly (readonly [unknown, string])[] = [
+  [connectionSchema, "Connection"],
+  [hostsSchema, "Host"],
+  [userCommandSchema, "Command"],
+  [ensembleSchema, "Ensemble"],
+  [existingEnsembleSchema, "ExistingEnsemble"],
+  [migrationSchema, "Migration"],
+  [choicesSchema, "Monitoring"],
+  // These come last, because the types above give names to their parts.
+  [repointSchema, "ConsumerRepoint"],
+  [monitoringSchema, "ZooKeeperMonitoring"],
+  [componentSchema, "ZooKeeperMigration"],
+];
+
+/** All types in the arguments of the resources, by name. A type comes after the types that it contains. */
+export class Model {
+  readonly types = new Map<string, ObjectType>();
+  /** Names by the fields of a schema, because a wrapper copies the schema but not its fields. */
+  private readonly names = new Map<unknown, string>();
+
+  constructor() {
+    for (const [schema, name] of NAMES) this.names.set(objectIn(schema).def.shape, name);
+    for (const [schema, name] of NAMES) this.add(objectIn(schema), name);
+  }
+
+  type(name: string): ObjectType {
+    const found = this.types.get(name);
+    if (!found) throw new Error(`no type ${name}`);
+    return found;
+  }
+
+  /** @param name of the type, if the schema is an object that has no name yet */
+  shapeOf(schema: unknown, name: string): Shape {
+    if (schema instanceof z.ZodDefault || schema instanceof z.ZodOptional || schema instanceof z.ZodPrefault)
+      return this.shapeOf(schema.unwrap(), name);
+    if (schema instanceof z.ZodPipe) {
+      if (!(schema.in instanceof z.ZodTransform)) return this.shapeOf(schema.in, name);
+      const list = this.shapeOf(schema.out, name);
+      return list.kind === "list" ? { kind: "named", of: list.of } : list;
+    }
+    if (schema instanceof z.ZodObject) return { kind: "object", name: this.add(schema, name) };
+    if (schema instanceof z.ZodRecord) return { kind: "map", of: this.shapeOf(schema.valueType, name) };
+    if (schema instanceof z.ZodArray) return { kind: "list", of: this.shapeOf(schema.element, name) };
+    if (schema instanceof z.ZodUnion) return choiceOf(schema.options.map((one) => this.optionOf(one, name)));
+    if (schema instanceof z.ZodEnum) return { kind: "text", words: schema.options.map(String) };
+    if (schema instanceof z.ZodLiteral) {
+      const [word] = schema.values;
+      return word === false ? { kind: "truth", only: false } : { kind: "text", words: [String(word)] };
+    }
+    if (schema instanceof z.ZodBoolean) return { kind: "truth" };
+    if (schema instanceof z.ZodNumber) return { kind: "number", isWhole: schema.format !== null };
+    if (schema instanceof z.ZodString || schema instanceof z.ZodURL) return { kind: "text" };
+    throw new Error(`${name}: no way to describe ${schema?.constructor.name}`);
+  }
+
+  /** An option is named after its kind: `MigrationStrategyTree`. */
+  private optionOf(schema: unknown, name: string): Shape {
+    const kind = schema instanceof z.ZodObject ? (schema.shape["kind"] as unknown) : undefined;
+    const [word] = kind instanceof z.ZodLiteral ? kind.values : [""];
+    return this.shapeOf(schema, name + capital(String(word)));
+  }
+
+  private add(schema: z.ZodObject, wanted: string): string {
+    const known = this.names.get(schema.def.shape);
+    const name = known ?? aboutOf(schema).title ?? wanted;
+    if (known !== undefined && this.types.has(known)) return known;
+    this.names.set(schema.def.shape, name);
+    // Added before its fields are read, because a connection contains a connection: its jump host.
+    this.types.set(name, { name, text: "", fields: [] });
+    const fields = Object.entries(schema.shape).map(([key, field]) => this.fieldOf(key, field, name));
+    this.types.delete(name);
+    this.types.set(name, { name, text: aboutOf(schema).description ?? "", fields });
+    return name;
+  }
+
+  /** @param owner name of the type that has the field */
+  fieldOf(key: string, schema: unknown, owner: string): Field {
+    const { description, examples, secret } = aboutOf(schema);
+    if (description === undefined) throw new Error(`${owner}.${key} has no description`);
+    return {
+      key,
+      shape: this.shapeOf(schema, owner + capital(key)),
+      text: description,
+      example: examples?.[0],
+      isSecret: secret === true,
+      isRequired: schema instanceof z.ZodType && !schema.safeParse(undefined).success,
+      standard: standardOf(schema),
+    };
+  }
+}
+
+/** Finds the object in a schema. For example, hosts are a map of objects, and a command is a text or an object. */
+function objectIn(schema: unknown): z.ZodObject {
+  if (schema instanceof z.ZodObject) return schema;
+  if (schema instanceof z.ZodRecord) return objectIn(schema.valueType);
+  const option = schema instanceof z.ZodUnion && schema.options.find((one) => one instanceof z.ZodObject);
+  if (option instanceof z.ZodObject) return option;
+  throw new Error("there is no object in this schema");
+}
+
+/** Joins all fixed words of a choice into one text type. */
+function choiceOf(options: readonly Shape[]): Shape {
+  const words = options.flatMap((one) => (one.kind === "text" && one.words) || []);
+  const others = options.filter((one) => one.kind !== "text" || !one.words);
+  const all: Shape[] = words.length > 0 ? [{ kind: "text", words }, ...others] : others;
+  return all.length === 1 && all[0] ? all[0] : { kind: "choice", of: all };
+}
+
+/** Leaves out lists and maps: they are empty by default, as the reader expects. */
+function standardOf(schema: unknown): Field["standard"] {
+  if (!(schema instanceof z.ZodDefault)) return undefined;
+  const value: unknown = schema.def.defaultValue;
+  return typeof value === "object" ? undefined : (value as Field["standard"]);
+}
+
+export function capital(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1);
+}

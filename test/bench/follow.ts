@@ -1,0 +1,211 @@
+/**
+ * `npm run bench -- follow --minutes 60`: a new ensemble follows the old one live for a long time, under load, while
+ * links fail. The memory of the relay and of both leaders must not grow. At the end, every acknowledged write must be
+ * there.
+ *
+ * The writers' pause command delays the switch until the time is over. The clients that write here know both ensembles
+ * and belong to no consumer, so they keep writing all the time.
+ */
+import Table from "cli-table3";
+import { Command, InvalidArgumentError } from "commander";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { once } from "node:events";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
+import type { Phase } from "../../core/engine/step";
+import { ensureEnsemble } from "../../core/migration/install";
+import { moveData } from "../../core/migration/migration";
+import type { MigrationDesired } from "../../core/migration/desired";
+import { migrationSchema } from "../../core/migration/schema";
+import { RESERVED_ADDRESS } from "../../core/zookeeper/ask";
+import { labArguments } from "../lab/arguments";
+import { bootLab, type Lab } from "../lab/lab";
+import { SessionWriter, type Written } from "../lab/load/session-writer";
+import { BRIDGE_ADDRESS, withRole, ZK_CLIENT_PORT, type HostSpec } from "../lab/layout";
+import { must } from "../lab/shell";
+
+const WRITERS = 4;
+/** How many znodes each writer keeps. A growing tree would need more memory. */
+const KEEP = 1_000;
+/** Allowed ratio of memory in the second half to the first. Even after a garbage collection, memory varies a little. */
+const ALLOWED_GROWTH = 1.1;
+const ALLOWED_MB = 2;
+
+interface Sample {
+  readonly minute: number;
+  /** Megabytes in use after a garbage collection. */
+  readonly relay: number;
+  readonly oldLeader: number;
+  readonly newLeader: number;
+}
+
+export function followCommand(): Command {
+  return new Command("follow")
+    .description("following live for a long time: memory, and links that are slow or cut")
+    .option("--minutes <count>", "how long the new ensemble follows", minutes, 60)
+    .action(benchFollow);
+}
+
+function minutes(text: string): number {
+  const count = Number(text);
+  if (Number.isInteger(count) && count >= 8) return count;
+  throw new InvalidArgumentError("Give a whole number, 8 or more.");
+}
+
+async function benchFollow({ minutes }: { readonly minutes: number }): Promise<void> {
+  const folder = mkdtempSync(join(tmpdir(), "bench-follow-"));
+  const over = join(folder, "over");
+  const lab = await bootLab({ znodes: 20_000, replace: true, say: console.log });
+  try {
+    const desired = desiredOf(lab, { run: `until [ -e ${over} ]; do sleep 0.2; done`, minutes });
+    await ensureEnsemble(desired.target, { say: () => undefined });
+    const servers = `${lab.inventory.old},${lab.inventory.new}`;
+    const writers = await Promise.all(
+      Array.from({ length: WRITERS }, () => SessionWriter.start(servers, { keep: KEEP })),
+    );
+    const fenced = new AbortController();
+    const begin = (phase: Phase) => phase === "fence" && fenced.abort();
+    const moved = moveData(desired, "target", { say: console.log, begin });
+    moved.catch(() => undefined);
+    const watched = once(fenced.signal, "abort").then(() => watch(lab, minutes));
+    const samples = await Promise.race([watched, moved.then(endedEarly)]);
+    writeFileSync(over, "");
+    await moved;
+    report(samples, await Promise.all(writers.map((writer) => writer.end())));
+  } finally {
+    await lab.down();
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
+
+function endedEarly(): never {
+  throw new Error("the move has ended, though its writers were never paused");
+}
+
+function desiredOf(
+  { inventory }: Lab,
+  { run, minutes }: { readonly run: string; readonly minutes: number },
+): MigrationDesired {
+  const { target, consumers, ...args } = labArguments(inventory);
+  const pause = [{ run, timeoutSeconds: minutes * 60 * 2 }];
+  return migrationSchema.parse({
+    ...args,
+    target: { ...target, startsWithData: true },
+    consumers: { clickhouse: { ...consumers["clickhouse"], writers: { pause } } },
+    strategy: "live",
+    acceptForeignClients: true,
+  });
+}
+
+/**
+ * Takes one sample a minute. Nothing fails in the first half. In the second, each failure happens once, for a minute.
+ */
+async function watch(lab: Lab, minutes: number): Promise<Sample[]> {
+  const [oldLeader, newLeader] = await Promise.all(
+    [lab.oldEnsemble, withRole(lab.specs, "new-zookeeper")].map((servers) => leaderOf(lab, servers)),
+  );
+  if (!oldLeader || !newLeader) throw new Error("an ensemble without a leader");
+  const failures: readonly Failure[] = [
+    { what: `${oldLeader.name} is cut off from the relay`, host: oldLeader, ...CUT },
+    { what: `${newLeader.name} is cut off from the relay`, host: newLeader, ...CUT },
+    { what: `${oldLeader.name} has a link of a megabit a second`, host: oldLeader, ...SLOW },
+  ];
+  const every = Math.floor(minutes / 2 / (failures.length + 1));
+  const samples: Sample[] = [];
+  for (let minute = 1; minute <= minutes; minute++) {
+    const later = minute - Math.ceil(minutes / 2);
+    const failure = later > 0 && later % every === 0 ? failures[later / every - 1] : undefined;
+    if (failure) {
+      console.log(`minute ${minute}: ${failure.what}`);
+      await must(lab.host(failure.host.name).enter(failure.begin));
+    }
+    await sleep(60_000);
+    if (failure) await must(lab.host(failure.host.name).enter(failure.end));
+    const [inOld, inNew] = await Promise.all([oldLeader, newLeader].map((host) => heapOf(lab, host)));
+    const sample = { minute, relay: ownHeap(), oldLeader: inOld ?? NaN, newLeader: inNew ?? NaN };
+    console.log(`minute ${minute}: ${JSON.stringify(sample)}`);
+    samples.push(sample);
+  }
+  return samples;
+}
+
+interface Failure {
+  readonly what: string;
+  readonly host: HostSpec;
+  /** Commands on that host. */
+  readonly begin: readonly string[];
+  readonly end: readonly string[];
+}
+
+const CUT = {
+  begin: ["ip", "route", "add", "blackhole", `${BRIDGE_ADDRESS}/32`],
+  end: ["ip", "route", "del", "blackhole", `${BRIDGE_ADDRESS}/32`],
+};
+const SLOW = {
+  begin: "tc qdisc add dev eth0 root tbf rate 1mbit burst 32kbit latency 400ms".split(" "),
+  end: "tc qdisc del dev eth0 root".split(" "),
+};
+
+/** Asks on each host itself, because the new ensemble refuses clients from outside. */
+async function leaderOf(lab: Lab, servers: readonly HostSpec[]): Promise<HostSpec | undefined> {
+  const ask = `exec 3<>/dev/tcp/${RESERVED_ADDRESS}/${ZK_CLIENT_PORT}; echo srvr >&3; cat <&3`;
+  const answers = await Promise.all(
+    servers.map(({ name }) => must(lab.host(name).enter(["bash", "-c", ask]))),
+  );
+  return servers[answers.findIndex((answer) => answer.includes("Mode: leader"))];
+}
+
+/** A JVM answers `jcmd` only for its own user. */
+const HISTOGRAM = `
+pid=$(pgrep -f [Q]uorumPeerMain)
+runuser -u "$(stat -c %U "/proc/$pid")" -- jcmd "$pid" GC.class_histogram | tail -n 1
+`;
+
+/** Megabytes of live objects. The class histogram runs a garbage collection first. */
+async function heapOf(lab: Lab, { name }: HostSpec): Promise<number> {
+  const total = await must(lab.host(name).enter(["sh", "-c", HISTOGRAM]));
+  return megabytes(Number(total.trim().split(/\s+/)[2]));
+}
+
+function ownHeap(): number {
+  collect();
+  const { heapUsed, external } = process.memoryUsage();
+  return megabytes(heapUsed + external);
+}
+
+setFlagsFromString("--expose-gc");
+const collect = runInNewContext("gc") as () => void;
+
+function megabytes(bytes: number): number {
+  return Math.round(bytes / 2 ** 20);
+}
+
+function report(samples: readonly Sample[], written: readonly Written[]): void {
+  const half = Math.floor(samples.length / 2);
+  const table = new Table({
+    head: ["MB in use", "first half", "second half"],
+    style: { head: [], border: [] },
+  });
+  const grown = (["relay", "oldLeader", "newLeader"] as const).filter((who) => {
+    const first = medianOf(samples.slice(0, half), who);
+    const second = medianOf(samples.slice(half), who);
+    table.push([who, first, second]);
+    return !(second <= first * ALLOWED_GROWTH + ALLOWED_MB);
+  });
+  console.log(table.toString());
+  const missing = written.flatMap((one) => one.missing).length;
+  const lost = written.flatMap((one) => (one.lost === "" ? [] : [one.lost]));
+  const gap = Math.max(...written.map((one) => one.longestGapMs));
+  const acknowledged = written.reduce((sum, one) => sum + one.acknowledged, 0);
+  console.log(`${acknowledged} acknowledged writes, ${missing} missing; longest without one: ${gap} ms`);
+  if (lost.length > 0) console.log(lost.join("\n"));
+  if (grown.length > 0) console.log(`more memory than before: ${grown.join(", ")}`);
+  if (grown.length > 0 || missing > 0 || lost.length > 0) process.exitCode = 1;
+}
+
+function medianOf(samples: readonly Sample[], who: keyof Sample): number {
+  return samples.map((one) => one[who]).sort((a, b) => a - b)[Math.floor(samples.length / 2)] ?? NaN;
+}

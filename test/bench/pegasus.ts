@@ -1,0 +1,172 @@
+/**
+ * `npm run bench -- pegasus --runs 20`: moves a Pegasus cluster there and back again and again, with both methods,
+ * while clients read and write every partition. It counts the moves that stop half way, and measures what the clients
+ * notice.
+ *
+ * The cluster is the lab's stand-in. For `copy`, replica servers serve as long without a meta as they do with the
+ * shipped leases, because a copy must finish within that time. For `recover`, which waits for the leases to expire, the
+ * leases are as short as in the rest of the lab.
+ */
+import Table from "cli-table3";
+import { Command, InvalidArgumentError, Option } from "commander";
+import { SHELL_SEED } from "../lab/pegasus-hosts";
+import { PegasusClients, type Felt } from "../lab/pegasus/clients";
+import { PegasusScene, readStoppedMs, type Method } from "../e2e/direct/pegasus";
+
+interface Options {
+  readonly runs: number;
+  readonly method?: Method;
+  readonly strategy?: "snapshot" | "live";
+}
+
+interface Move extends Felt {
+  /** Why it stopped half way; empty if it did not. */
+  readonly stopped: string;
+  readonly seconds: number;
+  /** How long the recovery says that it stopped reads and writes; 0 for a copy. */
+  readonly saidStoppedMs: number;
+}
+
+const METHODS: readonly Method[] = ["copy", "recover"];
+/**
+ * With the lab's short intervals for beacons and checks, replica servers then serve without a meta as long as they do
+ * with the shipped settings.
+ */
+const LEASE_SECONDS = 16;
+/** A copy promises that new tables cannot be created for at most this long. */
+const NO_TABLES_MS = 10_000;
+/** Tolerance: clients ask twice a second, and the lab's servers check their clocks every second. */
+const LATE_MS = 2_000;
+/** How often we run the command if a move stops half way. The move counts as stopped even if a later try succeeds. */
+const TRIES = 3;
+
+export function pegasusCommand(): Command {
+  return new Command("pegasus")
+    .description(
+      "moves of a Pegasus cluster (a stand-in) under load: how many stop half way, what clients feel",
+    )
+    .option("--runs <n>", "moves of each method in each direction", oneOrMore, 20)
+    .addOption(new Option("--method <name>", "only this method").choices([...METHODS]))
+    .addOption(
+      new Option("--strategy <name>", "move the whole ensemble, and not only the metadata")
+        .choices(["snapshot", "live"])
+        .implies({ method: "copy" }),
+    )
+    .action(benchPegasus);
+}
+
+async function benchPegasus({ runs, method, strategy }: Options): Promise<void> {
+  console.log(`shells pick metas by the seed ${SHELL_SEED} (PULUMI_ZOOKEEPER_LAB_SEED)`);
+  const scene = await PegasusScene.open();
+  const table = new Table({ head: HEAD, style: { head: [], border: [], compact: true } });
+  try {
+    for (const one of method ? [method] : METHODS) {
+      await scene.reset();
+      if (one === "copy") await scene.setLease(LEASE_SECONDS);
+      await scene.look();
+      const moves: Record<"forward" | "back", Move[]> = { forward: [], back: [] };
+      for (let run = 1; run <= runs; run++) {
+        for (const way of ["forward", "back"] as const) {
+          const move = await moveOnce(scene, { method: one, strategy, way });
+          moves[way].push(move);
+          console.log(`${one} ${way} ${run}: ${sayMove(one, move)}`);
+        }
+      }
+      for (const way of ["forward", "back"] as const) table.push(rowOf(one, way, moves[way]));
+      if (![...moves.forward, ...moves.back].every((move) => isKept(one, move))) process.exitCode = 1;
+    }
+  } finally {
+    await scene.close();
+  }
+  console.log(table.toString());
+}
+
+async function moveOnce(
+  scene: PegasusScene,
+  { method, strategy, way }: { method: Method; strategy: Options["strategy"]; way: "forward" | "back" },
+): Promise<Move> {
+  const desired = scene.desired(method, (_consumer, args) => {
+    args["active"] = way === "forward" ? "target" : "source";
+    if (strategy) args["strategy"] = strategy;
+  });
+  const began = performance.now();
+  const { value, ...felt } = await PegasusClients.during(scene.metas, async () => {
+    let stopped = "";
+    let saidStoppedMs = 0;
+    for (let tried = 1; tried <= TRIES; tried++) {
+      const { said, failed } = await scene.scene.up(desired);
+      saidStoppedMs = readStoppedMs(said) ?? 0;
+      if (failed === "") break;
+      stopped ||= failed;
+    }
+    const seconds = (performance.now() - began) / 1000;
+    await scene.look();
+    return { stopped, seconds, saidStoppedMs };
+  });
+  return { ...felt, ...value };
+}
+
+/**
+ * A copy must not fail any request. A recovery must not stop them for longer than it says. Neither may lose a write.
+ */
+function isKept(method: Method, move: Move): boolean {
+  if (move.stopped !== "" || move.lost.length > 0) return false;
+  if (method === "recover") return !isLonger(move);
+  return move.failed.length === 0 && move.noTablesMs <= NO_TABLES_MS;
+}
+
+/** Whether reads and writes stopped for longer than the recovery said. */
+function isLonger({ stoppedMs, saidStoppedMs }: Move): boolean {
+  return stoppedMs > saidStoppedMs + LATE_MS;
+}
+
+const HEAD = [
+  "method",
+  "way",
+  "moves",
+  "stopped half way",
+  "with a failed request",
+  "lost writes",
+  "longest without reads and writes",
+  "longer than reported",
+  "longest without new tables",
+  "longest move",
+];
+
+function rowOf(method: Method, way: string, moves: readonly Move[]): (string | number)[] {
+  const count = (is: (move: Move) => boolean) => moves.filter(is).length;
+  const longest = (of: (move: Move) => number) => `${Math.max(...moves.map(of)).toFixed(1)} s`;
+  return [
+    method,
+    way,
+    moves.length,
+    count(({ stopped }) => stopped !== ""),
+    count(({ failed }) => failed.length > 0),
+    count(({ lost }) => lost.length > 0),
+    longest(({ stoppedMs }) => stoppedMs / 1000),
+    method === "copy" ? "" : count(isLonger),
+    longest(({ noTablesMs }) => noTablesMs / 1000),
+    longest(({ seconds }) => seconds),
+  ];
+}
+
+function sayMove(
+  method: Method,
+  { stopped, failed, lost, stoppedMs, noTablesMs, seconds, requests }: Move,
+): string {
+  const felt = `${requests} requests, ${failed.length === 0 ? "none failed" : `stopped for ${(stoppedMs / 1000).toFixed(1)} s`}`;
+  // A recovery stops every partition, so its failed requests are expected.
+  const unexpected = method === "copy" ? failed : [];
+  const wrong = [stopped, ...lost.map((gpid) => `lost a write of ${gpid}`), ...unexpected];
+  return [
+    `${seconds.toFixed(1)} s`,
+    felt,
+    `no new tables for ${(noTablesMs / 1000).toFixed(1)} s`,
+    ...wrong.filter((what) => what !== "").map((what) => `\n  ${what}`),
+  ].join(", ");
+}
+
+function oneOrMore(value: string): number {
+  if (!/^[1-9]\d*$/.test(value)) throw new InvalidArgumentError("expected 1 or more");
+  return Number(value);
+}

@@ -1,0 +1,36 @@
+/**
+ * A process that only copies `/memory` from one ensemble to another, and reports its own peak memory. tree.ts starts
+ * it, because the peak of the process that created the tree would include that work.
+ */
+import { copyTree, sayProgress } from "../../core/zookeeper/tree";
+import { endpointAt } from "./tree-seed";
+
+export interface MemoryReport {
+  readonly znodes: number;
+  readonly seconds: number;
+  /** Peak resident set size from the kernel, including all of Node and the on-the-fly TypeScript compiler. */
+  readonly peakMb: number;
+}
+
+async function report(old: string, fresh: string): Promise<MemoryReport> {
+  let told = 0;
+  const { created, seconds } = await copyTree({
+    source: endpointAt("old", old.split(",")),
+    target: endpointAt("new", fresh.split(",")),
+    roots: ["/memory"],
+    options: {
+      progress: (progress) => {
+        if (++told % 10 === 0) console.log(`  ${sayProgress(progress)}`);
+      },
+    },
+  });
+  return { znodes: created, seconds, peakMb: Math.round(process.resourceUsage().maxRSS / 1024) };
+}
+
+void report(process.argv[2] ?? "", process.argv[3] ?? "").then(
+  (done) => process.send?.(done, () => process.exit(0)),
+  (error: unknown) => {
+    console.error(error);
+    process.exit(1);
+  },
+);

@@ -1,0 +1,37 @@
+/**
+ * `npm run versions`: moves real ensembles between all versions that are still in use, forward and back, and writes the
+ * results into docs/versions.md.
+ */
+import { Command } from "commander";
+import { UserError } from "../../core/engine/errors";
+import { CASES, nameOf, SAMPLE } from "./versions/cases";
+import { keepRow, tableOf, type Row } from "./versions/page";
+import { roundTrip } from "./versions/round-trip";
+
+export function versionsCommand(): Command {
+  return new Command("versions")
+    .description(
+      "up, write, back, write, up, destroy between any two versions of ZooKeeper; the trees are compared",
+    )
+    .argument("[words...]", 'only the cases whose names have all of these in them, such as "3.4.5 → 3.9.4"')
+    .option("--sample", "only a few cases, and docs/versions.md stays as it is", false)
+    .action(tryVersions);
+}
+
+async function tryVersions(words: readonly string[], { sample }: { sample: boolean }): Promise<void> {
+  const cases = sample ? CASES.filter((one) => SAMPLE.includes(nameOf(one))) : CASES;
+  const chosen = cases.filter((one) => words.every((word) => nameOf(one).includes(word)));
+  if (chosen.length === 0)
+    throw new UserError(
+      `found no case with "${words.join(" ")}" in its name. There are:\n${cases.map(nameOf).join("\n")}`,
+    );
+  const rows: Row[] = [];
+  for (const one of chosen) {
+    const row = { name: nameOf(one), date: new Date().toISOString().slice(0, 10), ...(await roundTrip(one)) };
+    console.log(`${row.name}: ${row.fault ?? `${row.pauses.join(", ")} s`}`);
+    if (!sample) await keepRow(row);
+    rows.push(row);
+  }
+  console.log(tableOf(rows));
+  if (rows.some(({ fault }) => fault !== undefined)) process.exitCode = 1;
+}

@@ -1,0 +1,44 @@
+/** docs/versions.md: a row for each case, with the day of its last test. */
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { format, resolveConfig } from "prettier";
+import { CASES, nameOf } from "./cases";
+import type { Trip } from "./round-trip";
+
+export interface Row extends Trip {
+  readonly name: string;
+  /** `2026-12-18` */
+  readonly date: string;
+}
+
+const PAGE = join(__dirname, "../../../docs/versions.md");
+const HEAD = [
+  "| from → to | write pause: move | going back | moving again | result | tested |",
+  "|---|--:|--:|--:|---|---|",
+];
+
+/** Replaces the row of the same case. */
+export async function keepRow(row: Row): Promise<void> {
+  const text = readFileSync(PAGE, "utf8");
+  const begin = text.indexOf("| from");
+  const known = new Map(
+    text
+      .slice(begin)
+      .split("\n")
+      .map((line) => [line.split("|")[1]?.trim() ?? "", line] as const),
+  );
+  known.set(row.name, lineOf(row));
+  const lines = CASES.flatMap((one) => known.get(nameOf(one)) ?? []);
+  const page = `${text.slice(0, begin)}${[...HEAD, ...lines].join("\n")}\n`;
+  writeFileSync(PAGE, await format(page, { ...(await resolveConfig(PAGE)), filepath: PAGE }));
+}
+
+export function tableOf(rows: readonly Row[]): string {
+  return [...HEAD, ...rows.map(lineOf)].join("\n");
+}
+
+function lineOf({ name, pauses, fault, date }: Row): string {
+  const [up = "", back = "", again = ""] = pauses.map((seconds) => `${seconds} s`);
+  const result = fault === undefined ? "no difference" : `**${fault.replaceAll("|", "/")}**`;
+  return `| ${[name, up, back, again, result, date].join(" | ")} |`;
+}

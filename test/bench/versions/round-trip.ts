@@ -1,0 +1,126 @@
+/** Runs one case on its own lab, and drives the product's resources as Pulumi does. */
+import type { Span } from "../../../core/engine/timeline";
+import { ensureEnsemble, removeEnsemble } from "../../../core/migration/install";
+import { moveData, rollBack } from "../../../core/migration/migration";
+import type { HostSpec } from "../../lab/layout";
+import { ZK_CLIENT_PORT } from "../../lab/layout";
+import { Scene } from "../../e2e/direct/scene";
+import { differences, readTree, withClient } from "../../e2e/harness/tree";
+import { hasNewKinds, type Case } from "./cases";
+
+export interface Trip {
+  /** Seconds from the fence to the proof of each move: forward, back and forward again. */
+  readonly pauses: readonly string[];
+  /** What went wrong first, and when. */
+  readonly fault?: string;
+}
+
+const EXTENDED = "extendedTypesEnabled";
+
+export async function roundTrip(one: Case): Promise<Trip> {
+  const newKinds = hasNewKinds(one);
+  const { source, target, scenario = "zookeeper", sourceSettings = [], strategy, change = {} } = one;
+  const scene = await Scene.bare({
+    sourceVersion: source,
+    targetVersion: target,
+    scenario,
+    sourceSettings: [...sourceSettings, ...(newKinds ? [`${EXTENDED}=true`] : [])],
+  });
+  const said: string[] = [];
+  const progress = { say: (line: string) => said.push(line) };
+  const pauses: string[] = [];
+  let doing = "installing";
+  try {
+    const desired = scene.desired((args) => {
+      const zooCfg = { ...(change["zooCfg"] as object), ...(newKinds ? { [EXTENDED]: "true" } : {}) };
+      Object.assign(args.target, change, { zooCfg, removeData: true });
+      args["strategy"] = strategy ?? "snapshot";
+    });
+    const { oldEnsemble } = scene.lab;
+    const move = async (
+      what: string,
+      from: readonly HostSpec[],
+      to: readonly HostSpec[],
+      act: () => Promise<Span[]>,
+    ) => {
+      doing = `${what}, writing before`;
+      await write(serverOf(from), what, newKinds);
+      const before = await readTree(serverOf(from));
+      doing = what;
+      pauses.push(...pauseOf(await act()));
+      doing = `${what}, comparing`;
+      const wrong = [...differences(before, await readTree(serverOf(to))), ...(await strangersIn(from, to))];
+      if (wrong.length > 0) throw new Error(`${wrong.length} differences: ${wrong.slice(0, 3).join("; ")}`);
+    };
+    const forward = async () => [...(await moveData(desired, "target", progress)).timeline];
+    const back = async () => [...(await moveData(desired, "source", progress)).timeline];
+    await ensureEnsemble(desired.target, progress);
+    await move("up", oldEnsemble, scene.newEnsemble, forward);
+    await move("back", scene.newEnsemble, oldEnsemble, back);
+    await move("up again", oldEnsemble, scene.newEnsemble, forward);
+    await move("destroy", scene.newEnsemble, oldEnsemble, async () => {
+      await rollBack(desired, progress);
+      return [];
+    });
+    doing = "removing";
+    await removeEnsemble(desired.target, progress);
+    return { pauses };
+  } catch (error) {
+    console.error(`${said.slice(-20).join("\n")}\n${(error as Error).stack}`);
+    return { pauses, fault: `${doing}: ${(error as Error).message.split("\n")[0]}` };
+  } finally {
+    await scene.close();
+  }
+}
+
+const serverOf = ([first]: readonly HostSpec[]) => `${first?.address}:${ZK_CLIENT_PORT}`;
+
+const IN_PAUSE = new Set<Span["phase"]>(["fence", "copy", "start", "switch"]);
+
+/** With `live`, the new servers start before the fence. */
+function pauseOf(timeline: readonly Span[]): string[] {
+  const fence = timeline.findIndex(({ phase }) => phase === "fence");
+  const spans = timeline.slice(Math.max(0, fence)).filter(({ phase }) => IN_PAUSE.has(phase));
+  if (spans.length === 0) return [];
+  const from = Math.min(...spans.map((span) => Date.parse(span.from)));
+  const to = Math.max(...spans.map((span) => Date.parse(span.to)));
+  return [((to - from) / 1000).toFixed(1)];
+}
+
+/** Writes what a day of use leaves: znodes of every kind, some of them changed, deleted or sequential. */
+async function write(server: string, round: string, newKinds: boolean): Promise<void> {
+  await withClient(server, async (client) => {
+    const root = `/${round} größe`;
+    await client.create(root, null);
+    await Promise.all(
+      Array.from({ length: 20 }, (_, at) =>
+        client.create(`${root}/job-`, Buffer.from(`${at}`), { mode: "persistentSequential" }),
+      ),
+    );
+    await client.setData(`${root}/job-0000000003`, Buffer.from("changed"));
+    await client.delete(`${root}/job-0000000004`);
+    if (newKinds) {
+      await client.create(`${root}/container`, Buffer.from("c"), { mode: "container" });
+      await client.create(`${root}/ttl`, Buffer.from("t"), { mode: { ttlMs: 3_600_000 } });
+    }
+    await client.create(`${root}/held`, null, { mode: "ephemeral" });
+    // Like a client that has died: its session and its ephemeral znode still exist when the move begins.
+    client.session.abandon();
+  });
+}
+
+/** Servers whose /zookeeper/config still names the ensemble that we moved away from. Clients would follow it there. */
+async function strangersIn(left: readonly HostSpec[], joined: readonly HostSpec[]): Promise<string[]> {
+  const named = await Promise.all(
+    joined.map(async (host) => {
+      const data = await withClient(serverOf([host]), (client) => client.getData("/zookeeper/config")).then(
+        ({ data }) => data?.toString() ?? "",
+        () => "",
+      );
+      return left.some(({ address }) => data.includes(address))
+        ? [`${host.name} names the ensemble that is left`]
+        : [];
+    }),
+  );
+  return named.flat();
+}

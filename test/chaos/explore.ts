@@ -1,0 +1,286 @@
+/**
+ * The crash explorer. It runs a switchover and takes it back, again and again. Each time it kills the run with SIGKILL
+ * at another crash point, gives the next command (the same again, or the opposite), and checks that nothing is lost.
+ *
+ * It learns the crash points from runs that are not killed. Each point begins in the state where the previous one
+ * ended, so a point costs one switchover. After each point we check the whole state that the next one builds on.
+ */
+import { appendFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { STATE_FOLDER } from "../../core/journal/folder";
+import { keepEvidence } from "../lab/evidence";
+import { ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec } from "../lab/layout";
+import { Load } from "../lab/load/process";
+import { bundleMover, carryOut, type Command, type Ended } from "./command";
+import type { Finding } from "./finding";
+import { Invariants } from "./invariants";
+import { lastEntry } from "./last-entry";
+import { INTERRUPTED_CREATE } from "./resources";
+import type { Side, Subject } from "./subject";
+import { Watch } from "./watch";
+
+/** The stack between two commands: it is empty, its consumers are on the target, or they are back on the source. */
+export type State = "nothing" | "target" | "source";
+
+export interface Direction {
+  readonly name: string;
+  readonly from: State;
+  readonly to: State;
+  readonly command: Command;
+  /** The command that takes it back. */
+  readonly back: Command;
+}
+
+export const DIRECTIONS: readonly Direction[] = [
+  { name: "up", from: "nothing", to: "target", command: "target", back: "destroy" },
+  { name: "active back", from: "target", to: "source", command: "source", back: "target" },
+  { name: "active forward", from: "source", to: "target", command: "target", back: "source" },
+  { name: "destroy", from: "target", to: "nothing", command: "destroy", back: "target" },
+];
+
+export interface Point {
+  readonly direction: Direction;
+  /** Number of the crash point. */
+  readonly at: number;
+  readonly recovery: "again" | "back";
+}
+
+/** Plain data, because a lane sends it to the main process. */
+export interface Outcome {
+  /** Name of the direction. */
+  readonly direction: string;
+  readonly at: number;
+  readonly recovery: Point["recovery"];
+  /** The last line of the journal when the run was killed, and whether that was before or after a write to it. */
+  readonly where: string;
+  readonly findings: readonly Finding[];
+  readonly seconds: number;
+}
+
+/** The same command until it completes, or alternating with the command that takes it back. */
+export const MANNERS = ["again and again", "to and fro"] as const;
+export type Manner = (typeof MANNERS)[number];
+
+export interface Relay {
+  /** Name of the direction. */
+  readonly direction: string;
+  readonly manner: Manner;
+  readonly kills: number;
+  readonly findings: readonly Finding[];
+  readonly seconds: number;
+}
+
+const INSTALLED = "chaos-begin";
+/** The load keeps writing, and every move copies all of it. So the lab is restored after this time. */
+const LAB_LIFE_MS = 8 * 60_000;
+/** Alternating commands make hardly any progress. After this many kills, the last command may run to its end. */
+const KILLS_TO_AND_FRO = 12;
+
+export class Explorer {
+  private state: State = "nothing";
+  /** Findings from earlier labs. */
+  private readonly earlier: Finding[] = [];
+  /** When the lab was last in its initial state. */
+  private freshAt = Date.now();
+
+  private constructor(
+    private readonly subject: Subject,
+    private readonly folder: string,
+    private load: Load,
+    private invariants: Invariants,
+    private readonly watch: Watch,
+  ) {}
+
+  static async begin(subject: Subject, folder: string): Promise<Explorer> {
+    writeFileSync(join(folder, "arguments.json"), JSON.stringify(subject.args));
+    rmSync(join(folder, "state.json"), { force: true });
+    await bundleMover();
+    await subject.lab.save(INSTALLED);
+    const load = await Load.start(folder, subject.load);
+    return new Explorer(subject, folder, load, new Invariants(subject, load), new Watch(subject));
+  }
+
+  /** Runs every direction once without a kill, to learn the texts of the files and the number of crash points. */
+  async learn(directions = DIRECTIONS): Promise<Map<string, number>> {
+    const counts = new Map<string, number>();
+    for (const direction of directions) {
+      const { name } = direction;
+      const ended = await this.carryOut(direction.command, 0);
+      if (ended.how !== "well")
+        throw new FoundUnkilled(direction, [stuck(`${direction.command} ${ended.how}`, ended)]);
+      counts.set(name, ended.crashPoints);
+      this.state = direction.to;
+      const findings = await this.checkNow();
+      findings.push(...this.watch.take());
+      if (findings.length > 0) throw new FoundUnkilled(direction, findings);
+    }
+    const unmeant = this.unmeantTexts();
+    if (unmeant.length > 0) throw new Error(unmeant.join("\n"));
+    this.watch.learned();
+    return counts;
+  }
+
+  unmeantTexts(): string[] {
+    return this.watch.unmeantTexts();
+  }
+
+  /** Kills one direction again and again, each time a few crash points later, until a command completes. */
+  async relay(direction: Direction, manner: Manner, gaps: Iterator<number>): Promise<Relay> {
+    const began = Date.now();
+    await this.beginFrom(direction.from);
+    let command = direction.command;
+    let kills = 0;
+    for (;;) {
+      const lastWord = manner === "to and fro" && kills >= KILLS_TO_AND_FRO;
+      const ended = await this.carryOutAsTold(command, lastWord ? 0 : (gaps.next().value as number));
+      if (ended.how !== "killed") {
+        this.state = command === direction.command ? direction.to : direction.from;
+        const findings = await this.judge(
+          ended.how === "well" ? [] : [stuck(`${command} ${ended.how}`, ended)],
+        );
+        return { direction: direction.name, manner, kills, findings, seconds: (Date.now() - began) / 1000 };
+      }
+      kills++;
+      if (manner === "to and fro")
+        command = command === direction.command ? direction.back : direction.command;
+    }
+  }
+
+  /** @returns undefined if the run ended before it reached that point: runs differ by a few points */
+  async explore(point: Point): Promise<Outcome | undefined> {
+    const began = Date.now();
+    const { direction, at, recovery } = point;
+    await this.beginFrom(direction.from);
+    const killed = await this.carryOut(direction.command, at);
+    if (killed.how === "well") {
+      this.state = direction.to;
+      return undefined;
+    }
+    const where = `${at % 2 === 1 ? "done, not written, after" : "written, not done:"} ${lastEntry(this.subject.lab)}`;
+    const findings: Finding[] = [];
+    if (killed.how !== "killed") findings.push(stuck(`${direction.command} ${killed.how}`, killed));
+    const next = recovery === "again" ? direction.command : direction.back;
+    const ended = await this.carryOutAsTold(next);
+    if (ended.how !== "well") findings.push(stuck(`then ${next} ${ended.how}`, ended));
+    this.state = recovery === "again" ? direction.to : direction.from;
+    if (next === "source") this.state = "source";
+    await this.judge(findings);
+    return { direction: direction.name, at, recovery, where, findings, seconds: (Date.now() - began) / 1000 };
+  }
+
+  /**
+   * Checks the invariants, unless there are findings already, and adds what the watch has seen. After any finding, it
+   * keeps the hosts' logs and restores the lab.
+   */
+  private async judge(findings: Finding[]): Promise<Finding[]> {
+    if (findings.length === 0) findings.push(...(await this.checkNow()));
+    findings.push(...this.watch.take());
+    if (findings.length === 0) return findings;
+    console.log(keepEvidence("chaos", findings.map(({ kind, what }) => `${kind}: ${what}`).join("\n")));
+    await this.startOver();
+    return findings;
+  }
+
+  /** Checks that everything that was ever acknowledged is there. */
+  async end(): Promise<Finding[]> {
+    return [...this.earlier, ...(await this.checkAll())];
+  }
+
+  async close(): Promise<void> {
+    this.watch.stop();
+    await this.load.end();
+  }
+
+  /** Before the first `up`, no host may have traces of an earlier one: no journal, no kept originals, no data. */
+  private async beginFrom(state: State): Promise<void> {
+    if (Date.now() - this.freshAt > LAB_LIFE_MS) {
+      this.earlier.push(...(await this.checkAll()));
+      await this.startOver();
+    }
+    await this.goTo(state);
+    const { lab } = this.subject;
+    if (state !== "nothing") return;
+    const tracesOn = ({ role }: HostSpec) =>
+      role === "new-zookeeper" && this.subject.movesAll
+        ? [STATE_FOLDER, ZK_DATA_DIR, ZK_DATA_LOG_DIR]
+        : [STATE_FOLDER];
+    await Promise.all(lab.specs.map((spec) => lab.host(spec.name).exec(["rm", "-rf", ...tracesOn(spec)])));
+  }
+
+  private async goTo(state: State): Promise<void> {
+    while (this.state !== state) {
+      const ways = DIRECTIONS.filter((one) => one.from === this.state);
+      const step = ways.find((one) => one.to === state) ?? ways[0];
+      if (!step) throw new Error(`no way leads away from ${this.state}`);
+      const ended = await this.carryOut(step.command, 0);
+      if (ended.how !== "well")
+        throw new Error(`${step.name} ${ended.how}, though it was not killed:\n${ended.output}`);
+      this.state = step.to;
+      await this.load.untilWriting();
+    }
+  }
+
+  /**
+   * If the creation of an ensemble or a migration was killed, `destroy` does not know about it. It then says what to do
+   * first: either in Pulumi's warning (see docs/troubleshooting.md), or when it refuses a migration that is half done.
+   * We do that.
+   */
+  private async carryOutAsTold(command: Command, crashAt = 0): Promise<Ended> {
+    const ended = await this.carryOut(command, crashAt);
+    const refused = "pulumi config set active source && pulumi up, then pulumi destroy";
+    const told = [`ensemble, ${INTERRUPTED_CREATE}`, refused].some((words) => ended.output.includes(words));
+    if (ended.how === "killed" || command !== "destroy" || !told) return ended;
+    const back = await this.carryOut("source", 0);
+    return back.how === "well" ? this.carryOut("destroy", 0) : back;
+  }
+
+  private async carryOut(command: Command, crashAt: number): Promise<Ended> {
+    this.watch.start();
+    const ended = await carryOut(command, this.folder, crashAt);
+    appendFileSync(
+      join(this.folder, "log.txt"),
+      `== ${command}, crash point ${crashAt}: ${ended.how}\n${ended.output}\n`,
+    );
+    return ended;
+  }
+
+  private checkAll(): Promise<Finding[]> {
+    this.watch.stop();
+    return this.invariants.checkAll(activeSideIn(this.state));
+  }
+
+  /** Stops the watch first, because during the check the explorer is itself a client of both sides. */
+  private async checkNow(): Promise<Finding[]> {
+    this.watch.stop();
+    return this.invariants.check(activeSideIn(this.state));
+  }
+
+  /** Restores the initial lab, so that the next point does not find again what this one broke. */
+  private async startOver(): Promise<void> {
+    this.watch.stop();
+    await this.load.end();
+    await this.subject.lab.restore(INSTALLED);
+    rmSync(join(this.folder, "state.json"), { force: true });
+    this.state = "nothing";
+    this.freshAt = Date.now();
+    this.subject.forget?.();
+    this.load = await Load.start(this.folder, this.subject.load);
+    this.invariants = new Invariants(this.subject, this.load);
+  }
+}
+
+/** Something is wrong, although no run was killed. */
+export class FoundUnkilled extends Error {
+  constructor({ name }: Direction, findings: readonly Finding[]) {
+    const all = findings.map(({ kind, what }) => `${kind}: ${what}`).join("\n");
+    super(`after ${name}, which nobody killed:\n${all}`);
+  }
+}
+
+function stuck(what: string, ended: Ended): Finding {
+  return { kind: "stuck", what: `${what}:\n${ended.output.trim().split("\n").slice(-12).join("\n")}` };
+}
+
+function activeSideIn(state: State): Side {
+  return state === "target" ? "target" : "source";
+}

@@ -1,0 +1,123 @@
+/**
+ * What must hold once a command has ended well, no matter what was killed before:
+ *
+ * - The writers write on the side that the command was to make active, and nowhere else.
+ * - Everything that was ever acknowledged is there.
+ * - No znode's history went backwards.
+ * - Nothing of ours is left running, locked or lying around.
+ */
+import type { Stat } from "../../core/zookeeper/client/zkwire";
+import { modeOf } from "../lab/old-zookeeper";
+import { ZK_CLIENT_PORT } from "../lab/layout";
+import type { LedgerEntry } from "../lab/load/ledger";
+import type { Load } from "../lab/load/process";
+import { verifyLedger } from "../lab/load/verify";
+import { until } from "../lab/wait";
+import { isEphemeral, readStats } from "../e2e/harness/tree";
+import { found, type Finding } from "./finding";
+import { leftOvers } from "./left-overs";
+import { clientsOf, serversOf, type Side, type Subject } from "./subject";
+
+/** Within this time, a side must come up, sessions must expire, and replicas must become active. */
+const WELL_WITHIN_MS = 60_000;
+
+export class Invariants {
+  /** The stats of all znodes at the last check, except ephemeral ones. */
+  private stats: ReadonlyMap<string, Stat> = new Map();
+  private checked = 0;
+
+  constructor(
+    private readonly subject: Subject,
+    private readonly load: Load,
+  ) {}
+
+  /** Checks everything, but looks only for writes since the last check. {@link checkAll} looks for all writes. */
+  async check(active: Side): Promise<Finding[]> {
+    const { lab } = this.subject;
+    const fenced = await found("stuck", async () => {
+      await this.load.untilWriting();
+      await this.subject.untilWell(active);
+      await this.untilAllServe(active);
+    });
+    const both = fenced.length > 0 ? [] : await found("split brain", () => this.untilOnlyOn(active));
+    if (fenced.length + both.length > 0) return [...fenced, ...both];
+    await this.load.give("pause");
+    const entries = this.load.entries();
+    const findings = [
+      ...(await this.lost(entries.slice(this.checked), active)),
+      ...(await found("lost", async () => this.subject.checkOwn?.())),
+      ...(this.subject.movesAll ? await this.history(active) : []),
+      ...(await found("left over", async () => leftOvers(lab))),
+    ];
+    this.checked = entries.length;
+    await this.load.give("resume");
+    return findings;
+  }
+
+  /** Looks for everything that was acknowledged since the beginning. */
+  async checkAll(active: Side): Promise<Finding[]> {
+    await this.load.give("pause");
+    const findings = await this.lost(this.load.entries(), active);
+    await this.load.give("resume");
+    return findings;
+  }
+
+  private async untilOnlyOn(active: Side): Promise<void> {
+    const { lab, movesAll } = this.subject;
+    const others = serversOf(lab, active === "source" ? "target" : "source");
+    await until(
+      `nobody is served by the other side than the ${active}`,
+      async () => {
+        for (const spec of others) {
+          const left = clientsOf(this.subject, spec).map(({ address }) => address);
+          if (left.length > 0) return `${left.join(", ")} connected to ${spec.name}`;
+          const mode = movesAll ? await modeOf(spec) : "";
+          if (/leader|follower|standalone/.test(mode)) return `${spec.name} is ${mode}`;
+        }
+        return undefined;
+      },
+      WELL_WITHIN_MS,
+    );
+  }
+
+  /** Waits until every server of the active side serves, including those that were stopped for the move. */
+  private async untilAllServe(active: Side): Promise<void> {
+    const servers = serversOf(this.subject.lab, active);
+    await until(
+      `every server of the ${active} serves`,
+      async () => {
+        const modes = await Promise.all(servers.map((spec) => modeOf(spec)));
+        return modes.every((mode) => /^(leader|follower)$/.test(mode)) ? undefined : modes.join(", ");
+      },
+      WELL_WITHIN_MS,
+    );
+  }
+
+  private async lost(entries: readonly LedgerEntry[], active: Side): Promise<Finding[]> {
+    const { lab } = this.subject;
+    const connect = lab.inventory[this.subject.movesAll && active === "target" ? "new" : "old"];
+    const { missing } = await verifyLedger(entries, connect, lab.clickhouse);
+    return missing.map((what) => ({ kind: "lost", what }));
+  }
+
+  /** If a znode still exists, the same transaction must have created it, and its versions may only have grown. */
+  private async history(active: Side): Promise<Finding[]> {
+    const [server] = serversOf(this.subject.lab, active);
+    const now = await readStats(`${server?.address}:${ZK_CLIENT_PORT}`);
+    const findings: Finding[] = [];
+    for (const [path, stat] of now) {
+      const before = this.stats.get(path);
+      // A later transaction created it again under the same name, as ClickHouse does.
+      if (before === undefined || stat.czxid > before.czxid) continue;
+      for (const field of ["czxid", "mzxid", "version", "cversion", "aversion"] as const) {
+        if (stat[field] >= before[field]) continue;
+        findings.push({
+          kind: "history",
+          what: `${path}: ${field} fell from ${before[field]} to ${stat[field]}`,
+        });
+      }
+    }
+    this.stats = new Map([...now].filter(([, stat]) => !isEphemeral(stat)));
+    return findings;
+  }
+}

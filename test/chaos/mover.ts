@@ -1,0 +1,27 @@
+/**
+ * `tsx test/chaos/mover.ts target|source|destroy FOLDER`: runs one command of the operator, in a process that can be killed.
+ *
+ * FOLDER holds arguments.json and the stack's state. If all goes well, it prints how many crash points it passed, and
+ * exits with 0. Otherwise it prints the message that the user would read, and exits with 1.
+ */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { crashPointsPassed } from "../../core/migration/session/crash-point";
+import type { Arguments } from "../lab/arguments";
+import { State } from "./resources";
+
+async function main(command: string, folder: string): Promise<void> {
+  const args = JSON.parse(readFileSync(join(folder, "arguments.json"), "utf8")) as Arguments;
+  const state = new State(join(folder, "state.json"));
+  await (command === "destroy" ? state.destroy() : state.up({ ...args, active: command }));
+  console.log(`crash points: ${crashPointsPassed()}`);
+}
+
+const [command = "", folder = ""] = process.argv.slice(2);
+main(command, folder)
+  .catch((error: unknown) => {
+    console.error(error instanceof Error ? error.message : String(error));
+    process.exitCode = 1;
+  })
+  // Exit at once, as when the engine ends a provider. Do not wait for connections that are kept for the next operation.
+  .finally(() => process.exit());

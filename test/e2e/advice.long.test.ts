@@ -1,0 +1,243 @@
+/**
+ * Errors after the fence: each test does what the message says, first in the preview, and looks for every acknowledged
+ * write. docs/advice.md lists the tests of all other advice. The tests share one lab, and each begins where the one
+ * before has ended.
+ */
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { migration as zkDataMigration } from "../../core/resources/migration";
+import type { MigrationDesired } from "../../core/migration/desired";
+import { isAsWanted, previewMigration } from "../../core/migration/preview";
+import { sayStanding, WRITES_GO_ON } from "../../core/migration/session/standing";
+import { serviceCommand } from "../../core/zookeeper/side";
+import { setAside } from "../../core/zookeeper/snapshot/set-aside";
+import { undoGuard } from "../../core/zookeeper/snapshot/undo-guard";
+import { connectString, ZK_DATA_LOG_DIR } from "../lab/layout";
+import { modeOf, untilQuorum } from "../lab/old-zookeeper";
+import { until } from "../lab/wait";
+import { betweenSteps, cutOffFromOperator, diesAt, reconnectToOperator } from "./direct/faults";
+import { OLD_SERVER, Scene, tell, type Told } from "./direct/scene";
+import { readTree, withZooKeeper, write } from "./direct/tree";
+
+const NEW_SERVER = "/opt/zookeeper/apache-zookeeper-3.7.1-bin/bin/zkServer.sh";
+const SILENT = { say: () => undefined };
+const LOST = ["zk-new2", "zk-new3"];
+
+const reports = mkdtempSync(join(tmpdir(), "advice-"));
+
+let scene: Scene;
+/** Every write whose loss nobody has accepted. */
+const acknowledged: string[] = [];
+
+beforeAll(async () => {
+  scene = await Scene.open("zookeeper", { strategy: "snapshot" });
+  acknowledged.push(...(await write(scene.lab.inventory.old, "/before", 10)));
+});
+afterAll(() => scene?.close());
+afterAll(() => rmSync(reports, { recursive: true }));
+
+const desired = (change: object = {}) => scene.desired((args) => Object.assign(args, change));
+
+/**
+ * Runs `pulumi up` as advised. Its preview accepts, it succeeds, and the active side has every write.
+ * @param servers the connect string to read from; by default all servers of the active side
+ */
+async function follow(advised: MigrationDesired, servers?: string): Promise<Told> {
+  expect(await previewMigration(advised, SILENT)).not.toHaveProperty("complaints");
+  const told = await scene.up(advised);
+  expect(told).toMatchObject({ failed: "" });
+  const tree = await readTree(servers ?? scene.lab.inventory[advised.active === "target" ? "new" : "old"]);
+  expect(acknowledged.filter((path) => !(path in tree))).toEqual([]);
+  expect(sayStanding()).toBe(WRITES_GO_ON);
+  expect(await isAsWanted(advised, SILENT)).toBe(true);
+  return told;
+}
+
+/** While `act` runs, the start command of that host's server fails. */
+async function withoutStart<T>(host: string, script: string, act: () => Promise<T>): Promise<T> {
+  await scene.on(host, `cp -p "$1" "$1.good"; sed -i '2i [ "$1" != start ] || exit 1' "$1"`, script);
+  return act().finally(() => scene.on(host, 'mv "$1.good" "$1"', script));
+}
+
+/** A client that nobody has declared writes on these servers. */
+async function writeOn(names: readonly string[], parent: string): Promise<string[]> {
+  const servers = names.map((name) => scene.lab.host(name).spec);
+  await untilQuorum(servers);
+  return write(servers.map(({ address }) => `${address}:2181`).join(","), parent, 5);
+}
+
+const power = (how: "kill" | "start") => Promise.all(LOST.map((name) => scene.lab.host(name)[how]()));
+
+test("a new server does not start, and a client writes on the others: once that is fixed, the same command goes on", async () => {
+  const { undo } = undoGuard.handler;
+  jest.spyOn(undoGuard.handler, "undo").mockImplementationOnce(async (context) => {
+    acknowledged.push(...(await writeOn(["zk-new1", "zk-new2"], "/early")));
+    return undo?.(context);
+  });
+
+  const { failed } = await withoutStart("zk-new3", NEW_SERVER, () => scene.up(desired()));
+
+  expect(failed).toMatch(/zk-new3.*create \/early.*nothing is undone.*run the same command again/s);
+  await follow(desired());
+});
+
+test("an old server does not start, and a client writes on the others: acceptDataLoss gives up only those writes", async () => {
+  await withoutStart("zk-old3", OLD_SERVER, async () => {
+    const stopped = await scene.up(desired({ active: "source" }));
+    expect(stopped.failed).toContain("pulumi up with active: target makes the target serve again");
+    await writeOn(["zk-old1", "zk-old2"], "/stray");
+
+    const kept = await scene.up(desired());
+    expect(kept.failed).toMatch(/nothing is undone.*set acceptDataLoss: true and active: target/s);
+    expect(sayStanding()).toContain("Go on to the source: pulumi config set active source && pulumi up");
+
+    await follow(desired({ acceptDataLoss: true }));
+  });
+  await scene.on("zk-old1", `grep -rq /stray/n4 ${ZK_DATA_LOG_DIR}/version-2.aside-*`);
+});
+
+test("destroy is refused until an argument is changed: up with active: source takes the new one", async () => {
+  // The form in which Pulumi's engine passes them.
+  const destroy = (change: object) => {
+    const stored = JSON.stringify(scene.arguments((args) => Object.assign(args, { reports }, change)));
+    return tell(() => zkDataMigration.delete("", JSON.parse(stored) as Record<string, unknown>));
+  };
+  await withZooKeeper(scene.lab.inventory.new, async (client) => {
+    await client.create("/foreign", "");
+    acknowledged.push("/foreign");
+    expect((await destroy({})).failed).toMatch(
+      /acceptForeignClients.*set it and active: source, run pulumi up, and then pulumi destroy/s,
+    );
+
+    const changed = { acceptForeignClients: true, active: "source" };
+    await follow(desired(changed));
+    expect(await destroy(changed)).toMatchObject({ failed: "" });
+  });
+});
+
+test("most new hosts are gone for good after a live cutover: with acceptDataLoss the source serves again", async () => {
+  const live = (change = {}) => desired({ strategy: "live", ...change });
+  expect((await scene.up(live(), diesAt(/let clients in/))).failed).toContain("dies here");
+  await power("kill");
+
+  const { failed } = await scene.up(live({ active: "source" }));
+
+  expect(failed).toMatch(/too few servers.*set acceptDataLoss: true and active: source/s);
+  await follow(live({ active: "source", acceptDataLoss: true }));
+  await power("start");
+  await follow(live({ active: "source" }));
+});
+
+test("most new hosts lose power after a client has written: once they are back, the same command keeps that", async () => {
+  const { failed } = await betweenSteps(
+    (onLine) => scene.up(desired(), onLine),
+    /wait for one leader/,
+    async () => {
+      acknowledged.push(...(await write(scene.lab.inventory.new, "/unseen", 5)));
+      await power("kill");
+    },
+  );
+
+  expect(failed).toMatch(/Taking it back failed too.*Bring the hosts back, and run the same command again/s);
+  await power("start");
+  await follow(desired());
+});
+
+test("a way back has to start over, and a host is missing: once it is back, the same command keeps what a client wrote", async () => {
+  const back = desired({ active: "source" });
+  expect((await scene.up(back, diesAt(/wait for one leader/))).failed).toContain("dies here");
+  acknowledged.push(...(await write(scene.lab.inventory.old, "/meanwhile", 5)));
+  await scene.lab.host("zk-new2").kill();
+  await scene.on("zk-old2", `${OLD_SERVER} stop`);
+
+  expect((await scene.up(back)).failed).toContain("cannot reach zk-new2. Bring the host back");
+
+  await scene.lab.host("zk-new2").start();
+  await follow(back);
+});
+
+test("no old server starts in an undo: once somebody has started that ensemble, the same command ends the undo", async () => {
+  const back = desired({ active: "source" });
+  const { oldEnsemble } = scene.lab;
+  expect((await scene.up(desired(), diesAt(/wait for one leader/))).failed).toContain("dies here");
+
+  const { failed } = await withoutStart("zk-old1", OLD_SERVER, () =>
+    withoutStart("zk-old2", OLD_SERVER, () => withoutStart("zk-old3", OLD_SERVER, () => scene.up(back))),
+  );
+
+  expect(failed).toContain("this may be the only copy. Start that ensemble, and run the same command again");
+  await Promise.all(oldEnsemble.map(({ name }) => scene.on(name, `${OLD_SERVER} start`)));
+  await untilQuorum(oldEnsemble);
+  expect((await follow(back)).said).toContain("zk-new1  put version-2 back");
+});
+
+test("somebody starts a new server in an undo: once it is stopped, the same command restores its folders", async () => {
+  const back = desired({ active: "source" });
+  expect((await scene.up(desired(), diesAt(/wait for one leader/))).failed).toContain("dies here");
+  const { undo } = setAside.handler;
+  const meddling = jest.spyOn(setAside.handler, "undo").mockImplementation(async (context) => {
+    if (context.step.host === "zk-new1") {
+      await scene.startAllTheSame("zk-new1", newServer("start"));
+      await untilSays("zk-new1", "not currently serving");
+    }
+    return undo?.(context);
+  });
+
+  const { said } = await scene.up(back).finally(() => meddling.mockRestore());
+
+  expect(said).toMatch(/zk-new1.*a server that runs.*stop it, and run the same command again/s);
+  expect(said).not.toContain("zk-new1  put version-2 back");
+  await scene.on("zk-new1", newServer("stop"));
+  await untilSays("zk-new1", "ECONNREFUSED");
+  expect((await follow(back)).said).toContain("zk-new1  put version-2 back");
+});
+
+test("a new host is out of reach at a live cutover: without the file and after a reboot, its server serves clients", async () => {
+  const host = scene.lab.host("zk-new3");
+  const alone = connectString([host.spec]);
+  const live = desired({ strategy: "live" });
+
+  const { said, failed } = await betweenSteps(
+    (onLine) => scene.up(live, onLine),
+    /bring the last transactions/,
+    () => cutOffFromOperator(scene, "zk-new3"),
+  );
+  await reconnectToOperator(scene, "zk-new3");
+
+  expect(failed).toBe("");
+  const file = /zk-new3 .* remove (\S+) there, reboot it, and start the server/.exec(said)?.[1];
+  expect(file).toBeDefined();
+  await scene.on("zk-new3", 'rm "$1"', file ?? "");
+  await host.kill();
+  await host.start();
+  await scene.on("zk-new3", newServer("start"));
+  await untilQuorum(scene.newEnsemble);
+  acknowledged.push(...(await write(alone, "/rejoined", 5)));
+  await follow(live, alone);
+});
+
+test("a way back cannot start over, and its host stays away: with active: target the other two serve again", async () => {
+  const back = desired({ active: "source" });
+  expect((await scene.up(back, diesAt(/wait for one leader/))).failed).toContain("dies here");
+  await scene.lab.host("zk-new2").kill();
+  await scene.on("zk-old2", `${OLD_SERVER} stop`);
+
+  expect((await scene.up(back)).failed).toMatch(
+    /cannot reach zk-new2.*pulumi up with the other side active/s,
+  );
+
+  await follow(desired(), connectString(scene.newEnsemble.filter(({ name }) => name !== "zk-new2")));
+});
+
+function newServer(verb: "start" | "stop"): string {
+  return `${serviceCommand(scene.target(), verb)} 2>&1`;
+}
+
+/** Waits until the server's answer to `srvr`, or the reason why there is none, has these words. */
+function untilSays(name: string, words: string): Promise<void> {
+  return until(`${name}: ${words}`, async () => {
+    const answer = await modeOf(scene.lab.host(name).spec);
+    return answer.includes(words) ? undefined : answer;
+  });
+}

@@ -1,0 +1,74 @@
+/**
+ * A seeded sample of the crash explorer, under load: `up` and `destroy` are each killed again and again.
+ * `npm run chaos` runs the whole explorer.
+ */
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { gapsOf } from "../chaos/choose";
+import { DIRECTIONS, Explorer } from "../chaos/explore";
+import { subjectOf } from "../chaos/subjects";
+import { Watch } from "../chaos/watch";
+import { migrationSchema } from "../../core/migration/schema";
+import { withMigrationWorld } from "../../core/migration/session/open";
+import { labArguments } from "../lab/arguments";
+import { bootLab, type Lab } from "../lab/lab";
+import { ZK_CLIENT_PORT } from "../lab/layout";
+import { must } from "../lab/shell";
+
+const SEED = 371;
+
+let lab: Lab;
+let explorer: Explorer;
+let folder: string;
+beforeAll(async () => {
+  folder = mkdtempSync(join(tmpdir(), "chaos-"));
+  lab = await bootLab({ znodes: 300, replace: true });
+  explorer = await Explorer.begin(subjectOf(lab, "clickhouse"), folder);
+});
+afterAll(async () => {
+  await explorer?.close();
+  await lab?.down();
+  rmSync(folder, { recursive: true, force: true });
+});
+
+test("killed on the way forward and on the way back: nothing lost, nobody on two ensembles, nothing left", async () => {
+  const gaps = gapsOf(SEED);
+  for (const name of ["up", "destroy"]) {
+    const direction = DIRECTIONS.find((one) => one.name === name)!;
+    const { kills, findings } = await explorer.relay(direction, "again and again", gaps);
+    expect([name, findings, kills > 3]).toEqual([name, [], true]);
+  }
+  expect(explorer.unmeantTexts()).toEqual([]);
+  expect(await explorer.end()).toEqual([]);
+});
+
+test("a consumer's host on both ensembles is a split brain, unless sshd only forwards our own connection", async () => {
+  const { address } = lab.host("zk-new1").spec;
+  const watch = new Watch(subjectOf(lab, "clickhouse"));
+  const findings = () => {
+    watch.look();
+    watch.look();
+    return watch.take();
+  };
+  // A stand-in for a server of the target: it only listens.
+  await hold("zk-new1", `Listen => 5, ReuseAddr => 1, LocalPort => ${ZK_CLIENT_PORT}`);
+
+  await withMigrationWorld(migrationSchema.parse(labArguments(lab.inventory)), async (world) => {
+    const forwarded = await world.host("ck1").dial(ZK_CLIENT_PORT, address);
+    expect(lab.host("zk-new1").connectedTo(ZK_CLIENT_PORT)).toHaveLength(1);
+    expect(findings()).toEqual([]);
+    forwarded.destroy();
+  });
+
+  await hold("ck1", `PeerAddr => "${address}:${ZK_CLIENT_PORT}"`);
+  const what = expect.stringContaining(`while ${lab.host("ck1").spec.address} by the target`);
+  expect(findings()).toEqual([{ kind: "split brain", what }]);
+});
+
+/** Opens a socket on the host. It stays open until the lab is taken down. */
+async function hold(host: string, options: string): Promise<void> {
+  const program = `my $socket = IO::Socket::INET->new(${options}) or die $@;
+    exit if fork; close STDOUT; close STDERR; sleep`;
+  await must(lab.host(host).enter(["perl", "-MIO::Socket", "-e", program]));
+}

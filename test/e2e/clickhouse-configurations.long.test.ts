@@ -1,0 +1,370 @@
+/**
+ * ClickHouse 25.8 as people configure it: other files, auxiliary ensembles, users with few grants, HTTPS. Each trap is
+ * either moved, or refused before anybody is fenced.
+ */
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { sayComplaint } from "../../core/engine/errors";
+import type { MigrationDesired } from "../../core/migration/desired";
+import { migrationId } from "../../core/migration/desired";
+import { previewMigration } from "../../core/migration/preview";
+import type { Arguments } from "../lab/arguments";
+import { CLICKHOUSE_SERVICE, query, untilWritable } from "../lab/clickhouse";
+import { ENSEMBLE_FILES, METRIKA_XML } from "../lab/clickhouse-config";
+import type { HostSpec } from "../lab/layout";
+import { until } from "../lab/wait";
+import { betweenSteps, diesAt, withoutFirewall } from "./direct/faults";
+import { expectRowsOf, insertRow } from "./direct/rows";
+import { OLD_SERVER, Scene, tell } from "./direct/scene";
+
+const ZOOKEEPER_XML = ENSEMBLE_FILES["config.d"];
+const CONFIG_D = "/etc/clickhouse-server/config.d";
+const FENCED = /stop \((leader|standalone)|block ClickHouse/;
+
+let scene: Scene;
+let ck1: HostSpec, ck2: HostSpec;
+let old: string, folder: string;
+
+beforeAll(async () => {
+  folder = mkdtempSync(join(tmpdir(), "clickhouse-configurations-"));
+  scene = await Scene.open("clickhouse-single", { clickhouseVersion: "25.8", clickhouseLayout: "config.d" });
+  [ck1, ck2] = scene.lab.clickhouse as [HostSpec, HostSpec];
+  old = scene.lab.oldEnsemble[0]!.address;
+});
+beforeEach(async () => {
+  await scene.reset();
+  await untilWritable(scene.lab.clickhouse);
+});
+afterAll(async () => {
+  rmSync(folder, { recursive: true });
+  await scene.close();
+});
+
+function desired(consumer: object = {}, migration: object = {}): MigrationDesired {
+  return scene.desired((args) => {
+    args.consumers = args["lab consumers"] as Arguments["consumers"];
+    Object.assign(args.consumers["clickhouse"]!, consumer);
+    Object.assign(args, { reports: folder }, migration);
+  });
+}
+
+/** The reasons against, or the summary. */
+async function preview(migration = desired()): Promise<string> {
+  const { said, failed } = await tell(async (say) => {
+    const shown = await previewMigration(migration, { say: () => undefined });
+    if ("complaints" in shown) shown.complaints.forEach((one) => say(`REFUSED ${sayComplaint(one)}`));
+    if ("summary" in shown) shown.summary.forEach((fact) => say(fact.join("  ")));
+  });
+  return `${said}${failed}`;
+}
+
+const put = ({ name }: HostSpec, path: string, text: string) =>
+  scene.on(name, 'printf %s "$2" >"$1"', path, text);
+const read = ({ name }: HostSpec, path: string) => scene.on(name, 'cat "$1"', path);
+const onBoth = <T>(act: (host: HostSpec) => Promise<T>) => Promise.all([ck1, ck2].map(act));
+const reload = () => onBoth((host) => query(host, "SYSTEM RELOAD CONFIG"));
+const pids = () => onBoth((host) => read(host, "/run/clickhouse-server.pid"));
+const node = (address: string, port = 2181) => `<node><host>${address}</host><port>${port}</port></node>`;
+const xml = (content: string) => `<clickhouse>${content}</clickhouse>\n`;
+const rules = () => onBoth(({ name }) => scene.on(name, "nft list tables"));
+const sessionsOf = (host: HostSpec) =>
+  query(host, "SELECT name, host, port FROM system.zookeeper_connection ORDER BY name");
+
+async function restart(host: HostSpec): Promise<void> {
+  await scene.on(host.name, `${CLICKHOUSE_SERVICE} restart`);
+  await until(`${host.name} answers`, () => query(host, "SELECT 1").then(() => undefined));
+}
+
+async function expectUp(migration: MigrationDesired): Promise<string> {
+  const { said, failed } = await scene.up(migration);
+  expect(failed).toBe("");
+  return said;
+}
+
+/** Inserts and SELECTs that are never paused, and do not retry. */
+async function underLoad(act: () => Promise<unknown>): Promise<void> {
+  let [rows, going] = [0, true];
+  const errors: string[] = [];
+  const repeat = async (one: () => Promise<unknown>) => {
+    while (going) await one().catch((error: Error) => errors.push(error.message));
+  };
+  const insert = `INSERT INTO lab.audit (writer, id) SELECT 'load', sleep(0.1) + `;
+  const load = Promise.all([
+    repeat(() => query(ck1, `${insert}${rows}`, 140_000).then(() => rows++)),
+    repeat(() => query(ck2, "SELECT count(), sleep(0.1) FROM lab.audit")),
+  ]);
+  await act().finally(() => ((going = false), load));
+  expect(errors).toEqual([]);
+  await expectRowsOf(scene.lab.clickhouse, "load", rows);
+}
+
+describe("the server is asked what it uses", () => {
+  test("a metrika.xml that nothing includes is refused as configPath, and otherwise left alone", async () => {
+    const stale = `<yandex><zookeeper-servers>${node(old)}</zookeeper-servers></yandex>`;
+    await onBoth((host) => put(host, METRIKA_XML, stale));
+    expect(await preview(desired({ configPath: METRIKA_XML }))).toContain(
+      `REFUSED ck1:${METRIKA_XML}: found that ClickHouse does not load this file; it takes its ZooKeeper nodes from ${ZOOKEEPER_XML} (zookeeper)`,
+    );
+    expect(await preview()).toContain(`Edits  ck1, ck2 ${ZOOKEEPER_XML}`);
+    await expectUp(desired());
+    expect(await read(ck1, METRIKA_XML)).toBe(stale);
+  });
+
+  test("auxiliary ensembles on the same servers go over too, also hidden or by name, and with an identity", async () => {
+    const identity = "<identity>clickhouse:s3cret</identity>";
+    const files = {
+      [ZOOKEEPER_XML]: xml(`<zookeeper>${node(old)}${identity}</zookeeper>`),
+      [`${CONFIG_D}/second.xml`]: xml(
+        `<auxiliary_zookeepers><second>${node("zk-old1")}${identity}</second>` +
+          `<hidden hide_in_preprocessed="true">${node(old)}${identity}</hidden></auxiliary_zookeepers>`,
+      ),
+    };
+    const names = ["default", "hidden", "second"];
+    for (const [path, text] of Object.entries(files)) await onBoth((host) => put(host, path, text));
+    await reload();
+    await untilWritable(scene.lab.clickhouse);
+    for (const name of names) {
+      const path = `${name === "default" ? "" : `${name}:`}/${name}/t`;
+      const engine = `ReplicatedMergeTree('${path}', '{replica}') ORDER BY id`;
+      for (const host of [ck1, ck2])
+        await query(host, `CREATE TABLE lab.${name}_t (id UInt64) ENGINE = ${engine}`);
+    }
+    const insertEverywhere = (id: number) =>
+      Promise.all(names.map((name) => query(ck1, `INSERT INTO lab.${name}_t VALUES (${id})`)));
+    const before = await pids();
+
+    const said = await expectUp(desired({ element: "zookeeper" }));
+    const target = scene.newEnsemble.map(({ address }) => address);
+    const hosts = (await sessionsOf(ck2)).split("\n").map((row) => row.split("\t")[1]);
+    expect(hosts.filter((host) => target.includes(host ?? ""))).toHaveLength(names.length);
+    await insertEverywhere(1);
+
+    await expectUp(desired({}, { active: "source" }));
+    await insertEverywhere(2);
+    for (const [path, text] of Object.entries(files)) expect(await read(ck1, path)).toBe(text.trim());
+    for (const name of names) {
+      await query(ck2, `SYSTEM SYNC REPLICA lab.${name}_t`);
+      expect(await query(ck2, `SELECT count() FROM lab.${name}_t`)).toBe("2");
+    }
+    expect(await pids()).toEqual(before);
+    const journal = await scene.on("zk-old1", "cat /var/lib/pulumi-zookeeper/migration-*/journal.jsonl");
+    expect(said + journal).not.toContain("s3cret");
+  });
+
+  test("a replica on another ensemble is refused, and so are nodes that no file has", async () => {
+    const other =
+      'mkdir -p /tmp/other; printf "dataDir=/tmp/other\\nclientPort=2182\\n" >/tmp/other.cfg; "$1" start /tmp/other.cfg';
+    await scene.on("zk-old1", other, OLD_SERVER);
+    await put(ck1, ZOOKEEPER_XML, xml(`<zookeeper>${node(old, 2182)}</zookeeper>`));
+    await until("ck1 is on the other ensemble", async () => {
+      await query(ck1, "SYSTEM RELOAD CONFIG");
+      return (await sessionsOf(ck1)).endsWith("2182") ? undefined : "not yet";
+    });
+    await put(ck2, "/etc/clickhouse-server/hosts.xml", xml(`<first>${old}</first>`));
+    const included =
+      '<include_from>/etc/clickhouse-server/hosts.xml</include_from><zookeeper><node><host incl="first"/></node></zookeeper>';
+    await put(ck2, ZOOKEEPER_XML, xml(included));
+    await query(ck2, "SYSTEM RELOAD CONFIG");
+
+    const said = await preview();
+    expect(said).toContain(
+      `REFUSED ck1: found that it uses ${old}:2182, which is not a server of the source`,
+    );
+    expect(said).toMatch(new RegExp(`REFUSED ck2:${ZOOKEEPER_XML}: found .*incl`));
+  });
+
+  test("a cluster that is not healthy, and a user who does not see the tables: refused, with what to do", async () => {
+    await query(ck1, "CREATE USER blind");
+    await query(ck1, "GRANT SELECT ON system.* TO blind");
+    expect(await preview(desired({ query: { user: "blind" } }))).toMatch(
+      /REFUSED ck1: .*SHOW TABLES.*GRANT SHOW ON \*\.\* TO blind/,
+    );
+    await scene.on("ck2", `${CLICKHOUSE_SERVICE} stop`);
+    await until("ck1 misses ck2", async () => {
+      const active = await query(ck1, "SELECT max(active_replicas) FROM system.replicas");
+      return active === "1" ? undefined : `${active} are active`;
+    });
+    const said = await preview();
+    expect(said).toMatch(
+      /ck1: found lab\.\w+ has 1 of 2 replicas active, like 2 more tables.*SYSTEM DROP REPLICA/,
+    );
+    expect(said).toMatch(/ck2: found nothing that listens on port 8123.*Start ClickHouse/);
+  });
+
+  test("the preview says what writers will feel, from the settings and the query log", async () => {
+    await onBoth((host) => query(host, "SYSTEM FLUSH LOGS"));
+    const quiet = await preview();
+    expect(quiet).toContain("inserts wait and do not fail, for up to 143 s (async inserts: 120 s)");
+    expect(quiet).toContain("system.query_log shows none since yesterday, so no writers.pause is needed");
+
+    await query(ck1, "CREATE SETTINGS PROFILE hasty SETTINGS insert_keeper_max_retries = 0");
+    await query(ck2, "INSERT INTO lab.audit (writer, id) SETTINGS insert_quorum = 2 VALUES ('quorum', 1)");
+    await query(ck1, "CREATE TABLE lab.everywhere ON CLUSTER lab_cluster (id UInt8) ENGINE = Memory");
+    await query(ck1, "ALTER TABLE lab.events ADD COLUMN more UInt8");
+    await onBoth((host) => query(host, "SYSTEM FLUSH LOGS"));
+    const busy = await preview();
+    expect(busy).toContain(
+      "inserts with the settings of hasty fail, since insert_keeper_max_retries is 0 there",
+    );
+    expect(busy).toMatch(
+      /shows since yesterday: quorum inserts \(default\), ON CLUSTER.*, ALTER of replicated tables \(default\), changes of users \(default\)\. Stop them with writers\.pause/,
+    );
+  });
+});
+
+describe("what the cutover needs is tried before the fence", () => {
+  test("a file in config.d that does not parse, or that does not load", async () => {
+    await put(
+      ck2,
+      `${CONFIG_D}/drop.xml`,
+      "<clickhouse><max_table_size_to_drop>0</max_table_size_to_drop><clickhouse>",
+    );
+    expect(await preview()).toMatch(
+      new RegExp(`REFUSED ck2:${CONFIG_D}/drop.xml: found .*Repair or remove the file`),
+    );
+
+    await put(ck2, `${CONFIG_D}/drop.xml`, xml("<max_table_size_to_drop>never</max_table_size_to_drop>"));
+    const { said, failed } = await scene.up(desired());
+    expect(failed).toMatch(/ck2: found that SYSTEM RELOAD CONFIG fails: .*never/);
+    expect(said).not.toMatch(FENCED);
+  });
+
+  test("a user who may not reload is refused, but can roll back", async () => {
+    const grants = ["SELECT ON system.*", "SHOW ON *.*", "ALL ON default.*"];
+    await query(ck1, "CREATE USER mover");
+    for (const grant of grants) await query(ck1, `GRANT ${grant} TO mover`);
+    const mover = { query: { user: "mover" } };
+    const { said, failed } = await scene.up(desired(mover));
+    expect(failed).toContain("GRANT SYSTEM RELOAD CONFIG ON *.* TO mover");
+    expect(said).not.toMatch(FENCED);
+
+    await query(ck1, "GRANT SYSTEM RELOAD CONFIG ON *.* TO mover");
+    await expectUp(desired(mover));
+    await query(ck1, "REVOKE SYSTEM RELOAD CONFIG ON *.* FROM mover");
+    await underLoad(() => expectUp(desired(mover, { active: "source" })));
+  });
+
+  test("HTTPS: the certificate is verified", async () => {
+    const make =
+      "cd /etc/clickhouse-server; openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=ck " +
+      '-addext "subjectAltName=IP:$1" -keyout key.pem -out cert.pem 2>/dev/null; chmod 644 key.pem; cat cert.pem';
+    const caFile = join(folder, "ca.pem");
+    writeFileSync(caFile, (await onBoth(({ name, address }) => scene.on(name, make, address))).join("\n"));
+    const files =
+      "<certificateFile>/etc/clickhouse-server/cert.pem</certificateFile><privateKeyFile>/etc/clickhouse-server/key.pem</privateKeyFile>";
+    const https = `<https_port>8443</https_port><openSSL><server>${files}<verificationMode>none</verificationMode></server></openSSL>`;
+    await onBoth(async (host) => {
+      await put(host, `${CONFIG_D}/https.xml`, xml(https));
+      await restart(host);
+    });
+    await untilWritable(scene.lab.clickhouse);
+
+    expect(await preview(desired({ query: { https: true } }))).toMatch(
+      /REFUSED ck1: .*self.signed.*query\.caFile/,
+    );
+    expect(
+      await preview(desired({ query: { https: true, caFile, serverName: "other.example.com" } })),
+    ).toMatch(/REFUSED ck1: .*other\.example\.com/);
+    await expectUp(desired({ query: { https: true, caFile } }));
+  });
+});
+
+describe("the canary", () => {
+  const leftBehind = () =>
+    query(
+      ck2,
+      "SELECT name FROM system.tables WHERE name LIKE 'pulumi%' UNION ALL SELECT table FROM system.dropped_tables " +
+        "UNION ALL SELECT name FROM system.zookeeper WHERE path = '/clickhouse' AND name LIKE 'pulumi%'",
+    );
+
+  test("runs again at once after a kill, and leaves nothing", async () => {
+    const migration = desired({ query: { cluster: "lab_cluster" } });
+    expect((await scene.forward(migration)).failed).toBe("");
+    expect((await scene.up(migration, diesAt(/canary: create/))).failed).toContain("dies here");
+    // As a kill in the middle leaves it.
+    const name = `pulumi_zookeeper_canary_${migrationId(migration).replace("migration-", "")}_0badf00d`;
+    await query(
+      ck2,
+      `CREATE TABLE ${name} (id UInt8) ENGINE = ReplicatedMergeTree('/clickhouse/${name}', 'ck2') ORDER BY id`,
+    );
+    await expectUp(migration);
+    expect(await leftBehind()).toBe("");
+  });
+
+  test.each([
+    ["one shard", "{shard}"],
+    ["two shards", "{replica}"],
+  ])("works in a Replicated database with %s", async (_, shard) => {
+    for (const host of [ck1, ck2])
+      await query(
+        host,
+        `CREATE DATABASE rdb ENGINE = Replicated('/clickhouse/rdb', '${shard}', '{replica}')`,
+      );
+    await expectUp(desired({ query: { database: "rdb", cluster: "lab_cluster" } }));
+    expect(await leftBehind()).toBe("");
+  });
+});
+
+describe("the edit is the cutover", () => {
+  test("killed right after it: what the server then writes to the target is rolled back with the rest", async () => {
+    const migration = desired();
+    const { failed } = await scene.up(migration, diesAt(/edit .*the cutover/));
+    expect(failed).toContain("dies here");
+    await insertRow(scene.lab.clickhouse, "after the edit", 1);
+    const before = await pids();
+    await underLoad(async () => expect((await scene.destroy(migration)).failed).toBe(""));
+    await expectRowsOf(scene.lab.clickhouse, "after the edit", 1);
+    expect(await pids()).toEqual(before);
+    expect(await rules()).toEqual(["", ""]);
+  });
+});
+
+describe("fence consumersOnly", () => {
+  const shared = (more: object = {}) => desired({}, { fence: "consumersOnly", ...more });
+
+  test("no server is stopped, and no insert or SELECT fails, there and back", async () => {
+    const before = await pids();
+    await underLoad(async () => {
+      expect(await expectUp(shared())).toContain("block ClickHouse's connections to the old servers");
+      expect(await sessionsOf(ck1)).not.toContain(old);
+      await expectUp(shared({ active: "source" }));
+    });
+    expect(await pids()).toEqual(before);
+    expect(await rules()).toEqual(["", ""]);
+  });
+
+  test("a host that boots before it is repointed has lost its rules: what it writes is kept by a rollback", async () => {
+    expect((await scene.forward(shared())).failed).toBe("");
+    await scene.lab.host("ck1").kill();
+    await scene.lab.host("ck1").start();
+    await until("ck1 takes a row", () => insertRow(scene.lab.clickhouse, "booted", 1).then(() => undefined));
+    expect((await scene.up(shared())).failed).toMatch(
+      /ck1 \(connected to .*\) was started after it was fenced/,
+    );
+    await expectUp(shared({ active: "source" }));
+    await expectRowsOf(scene.lab.clickhouse, "booted", 1);
+    expect(await rules()).toEqual(["", ""]);
+  });
+
+  test("a move that fails behind the fence lets the inserts go on", async () => {
+    await underLoad(async () => {
+      const { failed } = await betweenSteps(
+        (onLine) => scene.forward(shared(), onLine),
+        /wait until the last zxid stands still/,
+        () => scene.lab.host("zk-new1").kill(),
+      );
+      expect(failed).toContain("the source serves again");
+    });
+    expect(await rules()).toEqual(["", ""]);
+  });
+
+  test("a host without a firewall is stopped instead, and the preview says so", async () => {
+    await withoutFirewall(scene.lab.host("ck2"), async () => {
+      expect(await preview(shared())).toMatch(
+        /ck2: stopped while writes are paused.*firewall cannot be used/,
+      );
+      expect(await expectUp(shared())).toMatch(/^ck2 +stop ClickHouse/m);
+    });
+  });
+});

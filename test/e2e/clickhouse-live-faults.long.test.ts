@@ -1,0 +1,26 @@
+/**
+ * A ClickHouse host is lost during moves with the default strategy, which is live here. Once it is back, the same command
+ * succeeds, and both replicas have every row. Each test goes on where the one before has ended.
+ */
+import type { Arguments } from "../lab/arguments";
+import { expectRowsOf, insertRow } from "./direct/rows";
+import { Scene } from "./direct/scene";
+import { CLICKHOUSE_LOSSES, moveLosing } from "./faults/clickhouse-host";
+
+let scene: Scene;
+beforeAll(async () => {
+  scene = await Scene.open("clickhouse");
+});
+afterAll(() => scene?.close());
+
+let rows = 0;
+
+test.each(CLICKHOUSE_LOSSES)("%s %s on the way to the %s", async (name, fault, to, line) => {
+  const desired = scene.desired((args) => {
+    args.consumers = args["lab consumers"] as Arguments["consumers"];
+    args["active"] = to;
+  });
+  await insertRow(scene.lab.clickhouse, "faults", ++rows);
+  expect(await moveLosing(scene, desired, { name, fault, line })).toMatch(/live until nothing is missing/);
+  await expectRowsOf(scene.lab.clickhouse, "faults", rows);
+});

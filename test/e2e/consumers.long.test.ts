@@ -1,0 +1,326 @@
+/**
+ * What happens to ClickHouse and its writers when a move fails half way, when ClickHouse is repointed too early, and
+ * when the old ensemble continues to serve others. The tests share one lab, and each goes on where the one before has
+ * ended, unless it resets the lab.
+ *
+ * The moves are by snapshot, where ClickHouse stays fenced until it is repointed. go-over.long.test.ts has the live ones.
+ */
+import { setTimeout as sleep } from "node:timers/promises";
+import { migration as zkDataMigration } from "../../core/resources/migration";
+import { repoint as zkRepoint } from "../../core/resources/repoint";
+import { ensureEnsemble } from "../../core/migration/install";
+import { repointOrRollBack } from "../../core/migration/migration";
+import type { MigrationDesired } from "../../core/migration/desired";
+import { serviceCommand } from "../../core/zookeeper/side";
+import { METRIKA_XML, query, untilWritable } from "../lab/clickhouse";
+import { modeOf, untilQuorum } from "../lab/old-zookeeper";
+import type { Arguments } from "../lab/arguments";
+import type { LabHost } from "../lab/host";
+import { betweenSteps } from "./direct/faults";
+import { expectRowsOf, insertRow } from "./direct/rows";
+import { Scene, tell, type Told } from "./direct/scene";
+import { readTree, withZooKeeper, write } from "./direct/tree";
+import { serversOf } from "./harness/connections";
+
+let scene: Scene;
+/** metrika.xml before any move. */
+let original: string;
+beforeAll(async () => {
+  scene = await Scene.open("clickhouse", { strategy: "snapshot" });
+  original = await config("ck1");
+});
+afterAll(() => scene.close());
+
+/** ClickHouse, with writers that leave a line on ck1 when they are paused and resumed. */
+function withWriters(args: Arguments): void {
+  args.consumers = args["lab consumers"] as Arguments["consumers"];
+  const tellOf = (what: string) => [{ run: `echo ${what} >> /var/tmp/writers`, on: "ck1" }];
+  Object.assign(args.consumers["clickhouse"]!, {
+    writers: { pause: tellOf("pause"), resume: tellOf("resume") },
+  });
+}
+
+function desired(change: (args: Arguments) => void = () => undefined): MigrationDesired {
+  return scene.desired((args) => {
+    withWriters(args);
+    change(args);
+  });
+}
+
+const writers = async () => (await scene.on("ck1", "cat /var/tmp/writers 2>/dev/null || true")).split("\n");
+const config = (host: string) => scene.on(host, 'cat "$1"', METRIKA_XML);
+const addresses = (servers: readonly { address: string }[]) => servers.map(({ address }) => address);
+
+/** A move forward. Once the source is stopped, a target host loses its power. */
+const forwardLosing = (victim: LabHost) =>
+  betweenSteps(
+    (onLine) => scene.forward(desired(), onLine),
+    /stop \(leader\)/,
+    () => victim.kill(),
+  );
+
+async function repointAll(migration: MigrationDesired): Promise<Told> {
+  const [consumer] = migration.consumers;
+  if (!consumer) throw new Error("no consumer");
+  return tell((say) => repointOrRollBack({ consumer, migration, verify: [] }, { say }));
+}
+
+describe("before a move", () => {
+  test("a migration that begins with the source active touches no consumer", async () => {
+    const before = await config("ck1");
+    const stay = desired((args) => {
+      args["active"] = "source";
+      args.consumers["clickhouse"]!["restart"] = "false";
+    });
+    const { said, failed } = await scene.up(stay);
+    expect([said, failed]).toEqual(["", ""]);
+    expect(await config("ck1")).toBe(before);
+    expect(await writers()).toEqual([""]);
+  });
+
+  test("a consumer alone is not repointed before its data is there, and nothing of it is touched", async () => {
+    const before = await config("ck1");
+    const { failed } = await repointAll(desired());
+    expect(failed).toContain("the migration's active side is source; expected target");
+    expect(failed).toContain("No consumer was touched.");
+    expect(await config("ck1")).toBe(before);
+    expect(await serversOf(scene.lab.host("ck1"))).not.toEqual([]);
+    expect(await writers()).toEqual([""]);
+  });
+
+  test("a cluster that ClickHouse does not know is a refusal before anybody is fenced", async () => {
+    const wrong = desired((args) =>
+      Object.assign(args.consumers["clickhouse"]!, { query: { cluster: "nowhere" } }),
+    );
+    const { failed } = await scene.forward(wrong);
+    expect(failed).toMatch(/ON CLUSTER 'nowhere'.*not found/);
+    expect(failed).toContain("No consumer was repointed");
+    expect(await writers()).toEqual([""]);
+  });
+});
+
+describe("the first move", () => {
+  beforeEach(() => scene.reset());
+
+  test("the servers go by names, and ClickHouse is stopped before its ensemble: there with distributed DDL, and back", async () => {
+    await insertRow(scene.lab.clickhouse, "names", 1);
+    const named = (args: Arguments) => {
+      // Names and `fence: stopped` matter to the default strategy, too.
+      delete args["strategy"];
+      for (const [name, host] of Object.entries({ ...args.source.hosts, ...args.target.hosts }))
+        host.address = name;
+    };
+    const stopped = desired((args) => {
+      named(args);
+      Object.assign(args.consumers["clickhouse"]!, { fence: "stopped", query: { cluster: "lab_cluster" } });
+    });
+
+    const { said, failed } = await scene.up(stopped);
+    expect(failed).toBe("");
+    expect(said).toContain("stop ClickHouse");
+    expect(said.indexOf("stop ClickHouse")).toBeLessThan(said.indexOf("stop (follower)"));
+    expect(said).toContain("the same by distributed DDL on cluster lab_cluster");
+    await expectRowsOf(scene.lab.clickhouse, "names", 1);
+    expect(await config("ck1")).toContain("<host>zk-new1</host>");
+
+    expect((await scene.up({ ...desired(named), active: "source" })).failed).toBe("");
+    await expectRowsOf(scene.lab.clickhouse, "names", 1);
+  });
+
+  test("a target host loses power after the fence: the source serves again by itself, and the next run goes through", async () => {
+    const before = await readTree(scene.lab.inventory.old, "/seed");
+    const victim = scene.lab.host("zk-new2");
+    const { said, failed } = await forwardLosing(victim);
+
+    expect(said).toContain("taking back what was done");
+    expect(failed).toMatch(/zk-new2/);
+    expect(failed).toContain(
+      "No consumer was repointed: the source serves again, untouched, and its consumers were released. " +
+        "Fix the cause and run pulumi up again.",
+    );
+    expect(await Promise.all(scene.lab.oldEnsemble.map(modeOf))).toContain("leader");
+    expect(await readTree(scene.lab.inventory.old, "/seed")).toEqual(before);
+    await untilWritable(scene.lab.clickhouse);
+    expect(await writers()).toEqual(["pause", "resume"]);
+
+    await victim.start();
+    expect((await scene.forward(desired())).failed).toBe("");
+    expect((await repointAll(desired())).failed).toBe("");
+    expect(await readTree(scene.lab.inventory.new, "/seed")).toEqual(before);
+    await untilWritable(scene.lab.clickhouse);
+    expect(await writers()).toEqual(["pause", "resume", "pause", "resume"]);
+  });
+});
+
+describe("after a move", () => {
+  // This moves only if the test before has not ended on the target.
+  beforeEach(async () => {
+    expect((await scene.up(desired())).failed).toBe("");
+    await scene.on("ck1", "rm -f /var/tmp/writers");
+  });
+
+  test("a file that somebody changed after the move is seen by refresh and preview, and put right while the writers go on", async () => {
+    const moved = await config("ck1");
+    const migration = scene.arguments(withWriters);
+    // The form in which Pulumi's engine passes them.
+    const given = JSON.stringify({ consumer: migration.consumers["clickhouse"], migration });
+    const properties = JSON.parse(given) as Record<string, unknown>;
+    const sees = async () => {
+      const { props } = await zkRepoint.read("clickhouse", properties);
+      return [props["drift"], await zkRepoint.diff("clickhouse", props, properties)];
+    };
+    expect(await sees()).toEqual([[], { changes: false }]);
+
+    const { address = "" } = scene.newEnsemble[0] ?? {};
+    await scene.on("ck1", 'sed -i "s/>$2</>10.9.9.9</" "$1"', METRIKA_XML, address);
+    const changed = `ck1:${METRIKA_XML} was changed since it was repointed: it names 10.9.9.9:2181, `;
+    expect(await sees()).toEqual([[expect.stringContaining(changed)], { changes: true }]);
+
+    const { said, failed } = await repointAll(desired());
+    expect(failed).toBe("");
+    expect(said).toContain(changed);
+    expect(await config("ck1")).toBe(moved);
+    expect(await sees()).toEqual([[], { changes: false }]);
+    expect(await writers()).toEqual([""]);
+  });
+
+  test("from a way back that stopped half way, forward again: ClickHouse is not asked to work before it can, joins nothing that is not proved, and stays fenced where that fails", async () => {
+    const back = desired((args) => {
+      args["active"] = "source";
+      args.consumers["clickhouse"]!["restart"] = "false";
+    });
+    expect((await scene.back(back)).failed).toBe("");
+    expect((await repointAll(back)).failed).toContain("clickhouse stays fenced. Continue going back");
+    expect(await writers()).toEqual(["pause"]);
+
+    const victim = scene.lab.host("zk-new2");
+    const { said, failed } = await forwardLosing(victim);
+    expect(said).toMatch(/^ck1 +stop ClickHouse/m);
+    expect(said).toMatch(/^ck2 +stop ClickHouse/m);
+    expect(failed).toContain("clickhouse fenced by a way back that did not end");
+    expect(await Promise.all(scene.lab.oldEnsemble.map(modeOf))).toContain("leader");
+    expect(await writers()).toEqual(["pause", "pause"]);
+
+    await victim.start();
+    expect((await scene.forward(desired())).failed).toBe("");
+    expect((await repointAll(desired())).failed).toBe("");
+    await untilWritable(scene.lab.clickhouse);
+    expect((await writers()).slice(-2)).toEqual(["pause", "resume"]);
+  });
+
+  test("there and back and there again before ClickHouse had followed: its writers go on all the same", async () => {
+    expect((await scene.back(desired())).failed).toBe("");
+    expect((await scene.up(desired())).failed).toBe("");
+    await untilWritable(scene.lab.clickhouse);
+    expect(await writers()).toEqual(["pause", "pause", "resume"]);
+  });
+
+  test("until ClickHouse is repointed to the source the target is left stopped; started by hand, it is told to be stopped again", async () => {
+    const back = desired((args) => (args["active"] = "source"));
+    expect((await scene.back(back)).failed).toBe("");
+
+    const another = scene.target((target) => Object.assign(target["jvm"] as object, { maxHeap: "640m" }));
+    const installed = await tell((say) => ensureEnsemble(another, { say }));
+    expect(installed.failed).toBe("");
+    expect(installed.said).toContain(
+      "left stopped: zk-new1, zk-new2, zk-new3; clickhouse may still use them",
+    );
+    expect(installed.said).toMatch(/zk-new3 +write java.env/);
+    expect(await Promise.all(scene.newEnsemble.map(modeOf))).not.toContain("leader");
+
+    const [dead, ...others] = scene.newEnsemble;
+    const start = serviceCommand(another, "start");
+    await Promise.all(scene.newEnsemble.map(({ name }) => scene.startAllTheSame(name, start)));
+    await untilQuorum(scene.newEnsemble);
+    const { failed } = await repointAll(back);
+    const stop = serviceCommand(another, "stop");
+    expect(failed).toContain("zk-new1, zk-new2, zk-new3: found the ensemble serving");
+    expect(failed).toContain(`; ${stop}; then run the same command again`);
+    expect(await writers()).toEqual(["pause"]);
+
+    await scene.lab.host(dead!.name).kill();
+    const advice = /on each of its hosts: (.*); then run/.exec(failed)?.[1] ?? "false";
+    await Promise.all(others.map(({ name }) => scene.on(name, advice)));
+    expect((await repointAll(back)).failed).toBe("");
+    expect(await config("ck1")).toBe(original);
+    await untilWritable(scene.lab.clickhouse);
+    expect(await writers()).toEqual(["pause", "resume"]);
+
+    await scene.lab.host(dead!.name).start();
+    await scene.install(another);
+    expect(await Promise.all(scene.newEnsemble.map(modeOf))).not.toContain("leader");
+  });
+});
+
+describe("fence consumersOnly", () => {
+  const others = () => desired((args) => (args["fence"] = "consumersOnly"));
+  beforeAll(() => scene.reset());
+
+  test("anyone who writes on is found out, and ClickHouse runs on the source again", async () => {
+    await withZooKeeper(scene.lab.inventory.old, async (client) => {
+      await client.create("/late", "");
+      let writing: Promise<void> | undefined;
+      let moving = true;
+      const write = async () => {
+        for (let n = 0; moving; n++) await client.create(`/late/n${n}`, "").then(() => sleep(100));
+      };
+      const { failed } = await scene.forward(others(), (line) => {
+        if (/wait until the last zxid stands still/.test(line)) writing = write();
+      });
+      moving = false;
+      await writing;
+      expect(failed).toContain("somebody still writes there");
+      expect(failed).toContain("No consumer was repointed");
+    });
+    await untilWritable(scene.lab.clickhouse);
+    const [first] = scene.lab.clickhouse;
+    expect(first && (await query(first, "SELECT count() FROM lab.events"))).toBe("0");
+    expect(await writers()).toEqual(["pause", "resume"]);
+  });
+
+  test("the source serves others on, ClickHouse is with the new servers alone", async () => {
+    await withZooKeeper(scene.lab.inventory.old, async (client) => {
+      await client.create("/others", "are at rest");
+      expect((await scene.forward(others())).failed).toBe("");
+      expect((await repointAll(others())).failed).toBe("");
+      expect((await client.get("/others")).data.toString()).toBe("are at rest");
+    });
+    expect((await Promise.all(scene.lab.oldEnsemble.map(modeOf))).sort()).toEqual([
+      "follower",
+      "follower",
+      "leader",
+    ]);
+    await untilWritable(scene.lab.clickhouse);
+    for (const { name } of scene.lab.clickhouse) {
+      for (const address of await serversOf(scene.lab.host(name))) {
+        expect(addresses(scene.newEnsemble)).toContain(address);
+      }
+    }
+  });
+
+  test("the source's list of hosts is changed after the move: refused, since the target has the only newest data", async () => {
+    expect((await scene.up(others())).failed).toBe("");
+    const written = await write(scene.lab.inventory.new, "/since", 3);
+    for (const active of ["target", "source"]) {
+      const changed = (args: Arguments) => {
+        Object.assign(args, { fence: "consumersOnly", active });
+        delete args.source.hosts["zk-old3"];
+      };
+      const refusal = expect.stringMatching(
+        /migration-\w+ on .*zk-new1.*: found another migration of these hosts, whose data is on its target: move zk-old1, zk-old2, zk-old3 to zk-new1/,
+      );
+      expect((await scene.up(desired(changed))).failed).toEqual(refusal);
+      const { failures } = await zkDataMigration.check({}, scene.arguments(changed));
+      expect(failures).toEqual([expect.objectContaining({ reason: refusal })]);
+    }
+    expect(Object.keys(await readTree(scene.lab.inventory.new, "/since"))).toEqual(
+      expect.arrayContaining(written),
+    );
+
+    const back = { ...others(), active: "source" as const };
+    expect((await scene.up(back)).failed).toBe("");
+    expect(Object.keys(await readTree(scene.lab.inventory.old, "/since"))).toEqual(
+      expect.arrayContaining(written),
+    );
+  });
+});

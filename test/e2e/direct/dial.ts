@@ -1,0 +1,9 @@
+/** Connects the product's wire client to a lab host without SSH, for znodes that the lab's own client cannot create. */
+import type { Dialler } from "../../../core/transports/contract";
+import { directlyTo } from "../../../core/transports/direct";
+import type { HostSpec } from "../../lab/layout";
+
+export function dialDirectly(spec: HostSpec | undefined): Dialler {
+  if (!spec) throw new Error("no such host in the lab");
+  return directlyTo(spec.address, spec.name);
+}

@@ -1,0 +1,94 @@
+/** Helpers for journeys with faults: something happens once a line was said, and everything ends in time. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { handlers } from "../../../core/migration/session/handlers";
+import type { LabHost } from "../../lab/host";
+import { BRIDGE_ADDRESS } from "../../lab/layout";
+import type { Scene, Told } from "./scene";
+
+/** Every command must end within this many seconds, whatever happened. On a quiet machine it needs a tenth of that. */
+const BOUND_S = 300;
+
+type Command = (onLine: (said: string) => void) => Promise<Told>;
+type Fault = () => Promise<unknown>;
+
+/**
+ * Runs a command, and calls `happen` once the line was said. Both have ended when this returns. The command does not
+ * wait, so the fault may hit any later step. If a test expects it at one place, use {@link betweenSteps}.
+ */
+export async function happening(command: Command, line: RegExp, happen: Fault): Promise<Told> {
+  let happened: Promise<unknown> | undefined;
+  const told = await within(
+    command((said) => {
+      if (happened || !line.test(said)) return;
+      happened = happen();
+      happened.catch(() => undefined); // It is thrown below, once the command has ended.
+    }),
+  );
+  if (!happened) throw new Error(`nothing happened: "${line}" was never said\n${told.said}\n${told.failed}`);
+  await happened;
+  return told;
+}
+
+/**
+ * Runs a command, and calls `happen` after the step that says the line and all steps that run beside it. The next steps
+ * wait until `happen` has ended, so the fault hits the same place on a machine of any speed.
+ */
+export async function betweenSteps(command: Command, line: RegExp, happen: Fault): Promise<Told> {
+  let isDue = false;
+  let happened: Promise<unknown> | undefined;
+  const replaced = Object.entries(handlers).map(([kind, handler]) =>
+    jest.replaceProperty(handlers, kind, {
+      ...handler,
+      // Every step begins with a look.
+      async look(context) {
+        if (isDue && !context.applied) await (happened ??= happen());
+        return handler.look(context);
+      },
+    }),
+  );
+  try {
+    const told = await within(command((said) => (isDue ||= line.test(said))));
+    if (!happened) throw new Error(`nothing happened: no step after "${line}"\n${told.said}\n${told.failed}`);
+    await happened;
+    return told;
+  } finally {
+    for (const each of replaced) each.restore();
+  }
+}
+
+/** Called with each line. Throws when the line matches, as if the operator's process died there. */
+export const diesAt = (line: RegExp) => (said: string) => {
+  if (line.test(said)) throw new Error("the operator's process dies here");
+};
+
+export async function within<T>(act: Promise<T>): Promise<T> {
+  const late = new AbortController();
+  const bound = sleep(BOUND_S * 1000, undefined, { signal: late.signal }).then(() => {
+    throw new Error(`not ended within ${BOUND_S} s`);
+  });
+  bound.catch(() => undefined);
+  return Promise.race([act, bound]).finally(() => late.abort());
+}
+
+/** The host can no longer send anything to the operator, but still reaches all other hosts. */
+export const cutOffFromOperator = (scene: Scene, name: string) =>
+  scene.on(name, 'ip route add blackhole "$1/32"', BRIDGE_ADDRESS);
+
+export const reconnectToOperator = (scene: Scene, name: string) =>
+  scene.on(name, 'ip route del blackhole "$1/32"', BRIDGE_ADDRESS);
+
+/** While `act` runs, the host's firewall tools refuse every command. */
+export async function withoutFirewall<T>(host: LabHost, act: () => Promise<T>): Promise<T> {
+  const tools = ["/usr/local/sbin/nft", "/usr/local/sbin/iptables"];
+  const refusing = '#!/bin/sh\necho "not permitted" >&2\nexit 1\n';
+  await host.exec(["sh", "-c", 'tee "$@" && chmod 755 "$@"', "sh", ...tools], refusing);
+  return act().finally(() => host.exec(["rm", ...tools]));
+}
+
+/** Expects success, or a message that names the host and says what to do next. */
+export function expectSaid(told: Told, name: string): void {
+  if (told.failed === "") return;
+  expect(told.failed).toContain(name);
+  expect(told.failed).toMatch(/pulumi up|same command/);
+  expect(told.failed).not.toMatch(/\n +at /);
+}

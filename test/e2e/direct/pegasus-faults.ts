@@ -1,0 +1,46 @@
+/** Faults for hosts of Pegasus, or of its ensembles, during a switchover. */
+import type { ActiveSide } from "../../../core/engine/operation";
+import type { MigrationDesired } from "../../../core/migration/desired";
+import { untilQuorum } from "../../lab/old-zookeeper";
+import { cutOffFromOperator, reconnectToOperator } from "./faults";
+import type { Method, PegasusScene } from "./pegasus";
+
+const META_AT_BOOT = "/etc/lab/boot.d/pegasus.disabled";
+
+/** `begin` starts a fault, and `end` repairs the host. @param scene must be open when a fault starts */
+export function faultsOf(scene: () => PegasusScene) {
+  const losePower = (name: string) => scene().lab.host(name).kill();
+  const reboot = async (name: string) => {
+    await losePower(name);
+    await scene().lab.host(name).start();
+  };
+  return {
+    "loses its power": {
+      begin: losePower,
+      end: async (name: string) => {
+        const { lab, scene: direct } = scene();
+        await lab.host(name).start();
+        // The product itself waits for meta servers. A server of an ensemble is only back once it serves.
+        for (const ensemble of [lab.oldEnsemble, direct.newEnsemble])
+          if (ensemble.some((server) => server.name === name)) await untilQuorum(ensemble);
+      },
+    },
+    reboots: { begin: reboot, end: async () => undefined },
+    "reboots without its meta": {
+      begin: async (name: string) => {
+        await scene().scene.on(name, `touch ${META_AT_BOOT}`);
+        await reboot(name);
+      },
+      end: (name: string) => scene().scene.on(name, `rm ${META_AT_BOOT}`),
+    },
+    "is cut off from the operator": {
+      begin: (name: string) => cutOffFromOperator(scene().scene, name),
+      end: (name: string) => reconnectToOperator(scene().scene, name),
+    },
+  };
+}
+
+/** Uses a shorter time limit than the default, because waiting for a dead host to become healthy tests nothing. */
+export function impatient(pegasus: PegasusScene, method: Method, active: ActiveSide): MigrationDesired {
+  return { ...pegasus.desired(method, (consumer) => (consumer["healthTimeoutSeconds"] = 30)), active };
+}

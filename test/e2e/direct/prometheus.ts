@@ -1,0 +1,189 @@
+/**
+ * A real Prometheus on a lab host, with the product's files delivered to it over SSH, and Debian's node exporter on
+ * every ZooKeeper host. All waiting times in the product's files are reduced to a tenth: scrapes every second, and 12 s
+ * for `for: 2m`.
+ */
+import { copyFileSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { readArguments } from "../../../core/arguments/read";
+import { ensureMonitoring } from "../../../core/resources/deliver-monitoring";
+import { monitoringSchema } from "../../../core/resources/monitoring-desired";
+import { sayComplaint } from "../../../core/engine/errors";
+import { TEXTFILE_FOLDER } from "../../../core/monitoring/textfile";
+import type { Arguments } from "../../lab/arguments";
+import { findAssets } from "../../lab/assets";
+import { ZK_CLIENT_PORT } from "../../lab/layout";
+import { until } from "../../lab/wait";
+import type { Scene } from "./scene";
+
+export const PROMETHEUS_HOST = "ck1";
+const FOLDER = "/etc/prometheus/zookeeper";
+const PORT = 9090;
+const BIN = "/usr/local/bin";
+
+export type Side = "source" | "target";
+
+/** Alerts by name, each with the hosts that it is about. */
+export type Alerts = ReadonlyMap<string, readonly string[]>;
+
+export class Prometheus {
+  constructor(
+    private readonly scene: Scene,
+    private readonly files: string,
+  ) {}
+
+  /** Copies the programs to the hosts. Hosts do not see set-up's cache if that is in /tmp or on another disk. */
+  install(): void {
+    const { lab, newEnsemble } = this.scene;
+    const cached = join(findAssets().labPackages, "monitoring/usr/bin");
+    const copy = (program: string, host: string) =>
+      copyFileSync(join(cached, program), lab.host(host).seenFromOutside(join(BIN, program)));
+    for (const program of ["prometheus", "promtool"]) copy(program, PROMETHEUS_HOST);
+    for (const { name } of [...lab.oldEnsemble, ...newEnsemble]) copy("prometheus-node-exporter", name);
+  }
+
+  /**
+   * Starts the node exporters. The old hosts have no metrics port, so we run the script for the text file there every
+   * second, in place of cron.
+   */
+  async startExporters(): Promise<void> {
+    const { oldEnsemble } = this.scene.lab;
+    await Promise.all(
+      [...oldEnsemble, ...this.scene.newEnsemble].map(({ name }) =>
+        this.scene.on(name, NODE_EXPORTER, BIN, TEXTFILE_FOLDER),
+      ),
+    );
+    await Promise.all(
+      oldEnsemble.map(({ name, address }) =>
+        this.scene.on(name, TEXTFILE_LOOP, address, String(ZK_CLIENT_PORT), TEXTFILE_FOLDER),
+      ),
+    );
+  }
+
+  /** Delivers the files that are right while `active` serves. @throws Error with the product's complaints */
+  async deliver(
+    active: Side,
+    change: (args: Record<string, unknown>) => void = () => undefined,
+  ): Promise<void> {
+    const args: Record<string, unknown> = {
+      migration: this.scene.arguments((one) => (one["active"] = active)),
+      source: { metrics: { kind: "textfile" } },
+      host: { [PROMETHEUS_HOST]: this.hostArguments() },
+      directory: FOLDER,
+      config: `${FOLDER}/prometheus.yml`,
+      promtool: join(BIN, "promtool"),
+      reload: ["sh", "-c", RELOAD, "sh", BIN, FOLDER],
+      files: this.files,
+      scrapeInterval: "1s",
+      // The lab's servers share one busy machine, whose load must not cause alerts.
+      thresholds: {
+        cpuBusy: 1,
+        memoryAvailable: 0.001,
+        fsyncMs: 30_000,
+        requestLatencyMs: 60_000,
+        gcTime: 1,
+        nearLimit: 1,
+      },
+    };
+    change(args);
+    const read = readArguments(monitoringSchema, args);
+    if ("complaints" in read) throw new Error(read.complaints.map(sayComplaint).join("\n"));
+    await ensureMonitoring(read.desired, { say: () => undefined });
+    await this.scene.on(PROMETHEUS_HOST, HURRY, FOLDER);
+    await until("Prometheus answers", async () => {
+      const seen = await this.count("vector(1)").catch((error: Error) => error.message);
+      return seen === 1 ? undefined : String(seen);
+    });
+  }
+
+  /** Copies the script from the written files to /usr/local/bin, as docs/runbook.md says. */
+  async bringTextfileScript(host: string): Promise<void> {
+    const script = readFileSync(join(this.files, "textfile/zookeeper-srvr.sh"), "utf8");
+    await this.scene.on(
+      host,
+      'printf %s "$1" > /usr/local/bin/zookeeper-srvr.sh; chmod 0755 /usr/local/bin/zookeeper-srvr.sh',
+      script,
+    );
+  }
+
+  /** The number of series in the answer. @throws Prometheus's own error if it does not understand the query */
+  async count(expr: string): Promise<number> {
+    return (await this.query(expr)).length;
+  }
+
+  async query(expr: string): Promise<readonly { readonly metric: Readonly<Record<string, string>> }[]> {
+    const response = await fetch(
+      `http://${this.address}:${PORT}/api/v1/query?query=${encodeURIComponent(expr)}`,
+    );
+    const body = (await response.json()) as {
+      status: string;
+      error?: string;
+      data?: { result: { metric: Record<string, string> }[] };
+    };
+    if (body.status !== "success") throw new Error(`${expr}: ${body.error ?? response.statusText}`);
+    return body.data?.result ?? [];
+  }
+
+  /** Alerts that have fired `within` that time, by name. @param selector further labels, with a comma in front */
+  async fired(within: string, selector = ""): Promise<Alerts> {
+    const series = await this.query(`max_over_time(ALERTS{alertstate="firing"${selector}}[${within}])`);
+    const alerts = new Map<string, string[]>();
+    for (const { metric } of series) {
+      const name = metric["alertname"] ?? "?";
+      alerts.set(name, [...(alerts.get(name) ?? []), metric["host"] ?? metric["ensemble"] ?? "?"].sort());
+    }
+    return alerts;
+  }
+
+  /** Waits until each alert fires now, for at least that many hosts. It may begin later for one host than for another. */
+  async untilFiring(wanted: Readonly<Record<string, number>>): Promise<Alerts> {
+    let alerts: Alerts = new Map();
+    await until(`alerts ${JSON.stringify(wanted)}`, async () => {
+      alerts = await this.fired("3s");
+      const fire = Object.entries(wanted).every(([name, hosts]) => (alerts.get(name)?.length ?? 0) >= hosts);
+      return fire ? undefined : `firing: ${JSON.stringify(Object.fromEntries(alerts))}`;
+    });
+    return alerts;
+  }
+
+  private get address(): string {
+    return this.scene.lab.inventory.hosts[PROMETHEUS_HOST]!.address;
+  }
+
+  private hostArguments(): unknown {
+    let host: unknown;
+    this.scene.arguments((args) => {
+      const lab = args["lab consumers"] as Arguments["consumers"];
+      host = (lab["clickhouse"]!["hosts"] as Record<string, unknown>)[PROMETHEUS_HOST];
+    });
+    return host;
+  }
+}
+
+/**
+ * Collects only what the rules and the dashboard read, because it is asked every second. Overlays count as disks here,
+ * because the lab's hosts have no others. The root does not: it is this machine's.
+ */
+const NODE_EXPORTER = `
+mkdir -p "$2"
+setsid "$1/prometheus-node-exporter" --collector.textfile.directory="$2" \
+  --web.disable-exporter-metrics --collector.disable-defaults \
+  --collector.cpu --collector.diskstats --collector.filesystem --collector.meminfo --collector.textfile \
+  --collector.filesystem.fs-types-exclude='^(proc|sysfs|devpts|cgroup2?|mqueue|nsfs|tmpfs|devtmpfs|ext4|xfs|btrfs|virtiofs|9p)$' \
+  --collector.filesystem.mount-points-exclude='^/$' >/var/log/node-exporter.log 2>&1 </dev/null &`;
+
+const TEXTFILE_LOOP = `
+setsid sh -c 'while :; do /usr/local/bin/zookeeper-srvr.sh "$1" "$2" "$3"; sleep 1; done' \
+  sh "$1" "$2" "$3" >/dev/null 2>&1 </dev/null &`;
+
+/** Reloads Prometheus, or starts it and waits until it listens. Only then can it handle the signal. */
+const RELOAD = `
+pkill -HUP -x prometheus && exit
+setsid "$1/prometheus" --config.file="$2/prometheus.yml" --storage.tsdb.path=/var/lib/prometheus-data \
+  --web.listen-address=0.0.0.0:${PORT} >/var/log/prometheus.log 2>&1 </dev/null &
+until [ -n "$(/usr/bin/ss -Hltn "sport = :${PORT}")" ]; do kill -0 $! || exit 1; sleep 0.1; done`;
+
+/** Reduces every `for` and the rates' window of 2 minutes to a tenth, and reloads Prometheus. */
+const HURRY = `
+sed -i -E -e 's/^( *for: )([0-9]+)m$/echo "\\1$((\\2 * 6))s"/e' -e 's/[[]2m[]]/[12s]/g' "$1/rules/zookeeper.yml"
+pkill -HUP -x prometheus`;

@@ -1,0 +1,195 @@
+/**
+ * A lab, and a migration that runs without Pulumi. It calls the same functions as the resources do, in this process.
+ * That takes seconds, while a run of the Pulumi CLI takes half a minute. So every trap can have its own test.
+ */
+import type { EnsembleDesired } from "../../../core/zookeeper/desired";
+import { ensembleSchema } from "../../../core/zookeeper/desired";
+import { letStartByHand } from "../../../core/zookeeper/keep-down";
+import { serviceCommand } from "../../../core/zookeeper/side";
+import { sayComplaint } from "../../../core/engine/errors";
+import type { MigrationDesired } from "../../../core/migration/desired";
+import { readArguments } from "../../../core/arguments/read";
+import { migrationSchema } from "../../../core/migration/schema";
+import { ensureEnsemble } from "../../../core/migration/install";
+import { moveData, repointOrRollBack, rollBack } from "../../../core/migration/migration";
+import type { ActiveSide } from "../../../core/engine/operation";
+import type { Lab, LabOptions } from "../../lab/lab";
+import { bootLab } from "../../lab/lab";
+import { withRole, ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec, type Scenario } from "../../lab/layout";
+import { modeOf } from "../../lab/old-zookeeper";
+import { labArguments, type Arguments, type Ensemble } from "../../lab/arguments";
+
+/** How a run ended, and every line that it said. */
+export interface Told {
+  readonly said: string;
+  /** Message of the error that ended it; empty when it went well. */
+  readonly failed: string;
+}
+
+/** `undefined` leaves it to the product's default, which is live where that is possible. */
+export type SceneStrategy = "snapshot" | undefined;
+
+interface SceneOptions extends LabOptions {
+  /** For a file that is about the steps of that strategy. */
+  readonly strategy?: SceneStrategy;
+  /** Whether the new servers export metrics. Without the web server for that, they start faster. */
+  readonly metrics?: boolean;
+}
+
+/** The script that starts and stops an old server of the default version. */
+export const OLD_SERVER = "/opt/zookeeper-3.4.14/bin/zkServer.sh";
+
+const INSTALLED = "direct-installed";
+
+export class Scene {
+  protected constructor(
+    readonly lab: Lab,
+    private readonly metrics = false,
+    readonly strategy?: SceneStrategy,
+  ) {}
+
+  /** Boots a lab with some znodes and installs the target, so that each test begins with the move itself. */
+  static async open(scenario: Scenario, options: Omit<SceneOptions, "scenario"> = {}): Promise<Scene> {
+    const scene = await Scene.bare({ scenario, metrics: false, ...options });
+    // If only a part of the tree moves, the target serves already.
+    const serves = scenario.startsWith("pegasus");
+    await scene.install(scene.target((target) => (target["startsWithData"] = !serves)));
+    if (serves) await scene.startTargetAtBoot();
+    return scene;
+  }
+
+  /** A freshly booted lab, with nothing installed on the new hosts. */
+  static async bare({ metrics = true, strategy, ...options }: SceneOptions = {}): Promise<Scene> {
+    return new Scene(await bootLab({ znodes: 300, replace: true, ...options }), metrics, strategy);
+  }
+
+  /**
+   * Every host as it was at the first call: the old ensemble serves, the new one is installed and stopped. Only tests
+   * that call it need a copy of the disks, so the first call makes it.
+   */
+  reset(): Promise<void> {
+    return this.lab.reset(INSTALLED);
+  }
+
+  close(): Promise<void> {
+    return this.lab.down();
+  }
+
+  /** The lab's arguments, without consumers unless the change adds them. */
+  arguments(change: (args: Arguments) => void = () => undefined): Arguments {
+    const args = labArguments(this.lab.inventory);
+    if (!this.metrics) args.target["metrics"] = false;
+    if (this.strategy) args["strategy"] = this.strategy;
+    const consumers = args.consumers;
+    args.consumers = {};
+    args["lab consumers"] = consumers;
+    change(args);
+    delete args["lab consumers"];
+    return args;
+  }
+
+  /** @throws Error with the complaints, if the arguments are refused */
+  desired(change?: (args: Arguments) => void): MigrationDesired {
+    const read = readArguments(migrationSchema, this.arguments(change));
+    if ("desired" in read) return read.desired;
+    throw new Error(read.complaints.map(sayComplaint).join("\n"));
+  }
+
+  target(change?: (args: Ensemble) => void): EnsembleDesired {
+    const read = readArguments(ensembleSchema, this.arguments((args) => change?.(args.target)).target);
+    if ("desired" in read) return read.desired;
+    throw new Error(read.complaints.map(sayComplaint).join("\n"));
+  }
+
+  async install(desired: EnsembleDesired): Promise<void> {
+    await ensureEnsemble(desired, { say: () => undefined });
+  }
+
+  forward(desired = this.desired(), onLine?: (line: string) => void): Promise<Told> {
+    return this.move(desired, "target", onLine);
+  }
+
+  back(desired = this.desired(), onLine?: (line: string) => void): Promise<Told> {
+    return this.move(desired, "source", onLine);
+  }
+
+  /** What `pulumi up` does with the migration and its consumers: the move, and every repointing. */
+  up(desired: MigrationDesired, onLine?: (line: string) => void): Promise<Told> {
+    const { active } = desired;
+    return tell(async (say) => {
+      await moveData(desired, active, { say });
+      for (const consumer of desired.consumers)
+        await repointOrRollBack(
+          { consumer, migration: desired, verify: desired.verify[consumer.name] ?? [] },
+          { say },
+        );
+    }, onLine);
+  }
+
+  /** What `pulumi destroy` does with them. */
+  destroy(desired: MigrationDesired, onLine?: (line: string) => void): Promise<Told> {
+    return tell((say) => rollBack(desired, { say }), onLine);
+  }
+
+  /** Name of the old ensemble's leader. */
+  async oldLeader(): Promise<string> {
+    return leaderOf(this.lab.oldEnsemble);
+  }
+
+  async newLeader(): Promise<string> {
+    return leaderOf(this.newEnsemble);
+  }
+
+  get newEnsemble(): HostSpec[] {
+    return this.lab.specs.filter((spec) => spec.role === "new-zookeeper");
+  }
+
+  /** Runs a script on a host as root, and returns what it printed. @throws Error if it fails */
+  async on(host: string, script: string, ...args: string[]): Promise<string> {
+    const { code, stdout, stderr } = await this.lab.host(host).exec(["sh", "-c", script, "sh", ...args]);
+    if (code !== 0) throw new Error(`${host}: ${script}: exit code ${code}: ${stderr}`);
+    return stdout.trim();
+  }
+
+  /** Starts a server that a move has left stopped, as somebody might do by hand. */
+  startAllTheSame(name: string, start: string): Promise<string> {
+    const alone = withRole(this.lab.specs, this.lab.host(name).spec.role).length === 1;
+    const folders = { dataDir: ZK_DATA_DIR, dataLogDir: ZK_DATA_LOG_DIR, alone };
+    return this.on(name, `${letStartByHand(folders)} && ${start}`);
+  }
+
+  private async startTargetAtBoot(): Promise<void> {
+    const script = `#!/bin/sh\nexec ${serviceCommand(this.target(), "start")}\n`;
+    const put = 'cd /etc/lab/boot.d; printf %s "$1" >zookeeper; chmod +x zookeeper';
+    await Promise.all(this.newEnsemble.map(({ name }) => this.on(name, put, script)));
+  }
+
+  protected move(desired: MigrationDesired, to: ActiveSide, onLine?: (line: string) => void): Promise<Told> {
+    return tell((say) => moveData(desired, to, { say }), onLine);
+  }
+}
+
+/** Runs `act`, and returns what it said and how it failed. */
+export async function tell(
+  act: (say: (line: string) => void) => Promise<unknown>,
+  onLine: (line: string) => void = () => undefined,
+): Promise<Told> {
+  const lines: string[] = [];
+  const say = (line: string) => {
+    lines.push(line);
+    onLine(line);
+  };
+  try {
+    await act(say);
+    return { said: lines.join("\n"), failed: "" };
+  } catch (error) {
+    return { said: lines.join("\n"), failed: (error as Error).message };
+  }
+}
+
+async function leaderOf(servers: readonly HostSpec[]): Promise<string> {
+  const modes = await Promise.all(servers.map(async (spec) => ({ spec, mode: await modeOf(spec) })));
+  const leader = modes.find(({ mode }) => mode === "leader");
+  if (!leader) throw new Error(`no leader: ${modes.map(({ mode }) => mode).join(", ")}`);
+  return leader.spec.name;
+}

@@ -1,0 +1,47 @@
+/** A ClickHouse host loses its power, or the operator cannot reach it, at every phase of a move. */
+import type { ActiveSide } from "../../../core/engine/operation";
+import type { MigrationDesired } from "../../../core/migration/desired";
+import { cutOffFromOperator, expectSaid, happening, reconnectToOperator, within } from "../direct/faults";
+import type { Scene } from "../direct/scene";
+
+const FAULTS = {
+  "loses its power": {
+    begin: (scene: Scene, name: string) => scene.lab.host(name).kill(),
+    end: (scene: Scene, name: string) => scene.lab.host(name).start(),
+  },
+  "is cut off from the operator": { begin: cutOffFromOperator, end: reconnectToOperator },
+};
+type Fault = keyof typeof FAULTS;
+
+/** The host, its fault, where the move goes, and the line after which the fault happens. The directions take turns. */
+export const CLICKHOUSE_LOSSES: [string, Fault, ActiveSide, RegExp][] = [
+  ["ck1", "loses its power", "target", /set version-2 aside/],
+  ["ck2", "loses its power", "source", /stop \(leader\)/],
+  ["ck2", "loses its power", "target", /edit \/etc\/clickhouse-server/],
+  ["ck1", "loses its power", "source", /put .* back/],
+  ["ck2", "is cut off from the operator", "target", /stop \(leader\)/],
+  ["ck1", "is cut off from the operator", "source", /put .* back/],
+];
+
+/**
+ * The move succeeds, or fails with a message that names the host. Once the host is back, the same command succeeds.
+ * @returns what both runs said
+ */
+export async function moveLosing(
+  scene: Scene,
+  desired: MigrationDesired,
+  { name, fault, line }: { readonly name: string; readonly fault: Fault; readonly line: RegExp },
+): Promise<string> {
+  const { begin, end } = FAULTS[fault];
+  const told = await happening(
+    (onLine) => scene.up(desired, onLine),
+    line,
+    () => begin(scene, name),
+  );
+  await end(scene, name);
+  expectSaid(told, name);
+  // A ClickHouse that boots while its ensemble is fenced does not come up. The move has to start it.
+  const again = await within(scene.up(desired));
+  expect(again).toMatchObject({ failed: "" });
+  return `${told.said}\n${again.said}`;
+}

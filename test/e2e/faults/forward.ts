@@ -1,0 +1,161 @@
+/**
+ * Faults of networks, disks, clocks and the old leader on the way forward. The move succeeds, or fails with a message
+ * that says what to do. Then the same command succeeds, with every znode.
+ */
+import { RESERVED_ADDRESS } from "../../../core/zookeeper/ask";
+import { ZK_CLIENT_PORT } from "../../lab/layout";
+import { namespaceOf } from "../../lab/network";
+import { untilQuorum } from "../../lab/old-zookeeper";
+import { capture, must } from "../../lab/shell";
+import { until } from "../../lab/wait";
+import { setOperatorClock } from "../../operator-clock";
+import { expectSaid, happening, within } from "../direct/faults";
+import { OLD_SERVER } from "../direct/scene";
+import { giveClocks, setHostClock } from "./host-clock";
+import { LAST_WRITES, type Faults } from "./scene";
+
+const HOUR_MS = 3_600_000;
+const NEW_SERVER = "/opt/zookeeper/apache-zookeeper-3.7.1-bin/bin/zkServer.sh";
+const SRVR = `exec 3<>/dev/tcp/${RESERVED_ADDRESS}/${ZK_CLIENT_PORT} && echo srvr >&3 && cat <&3`;
+
+/** `2026-12-09`, which is the Swedish format. */
+const dayOf = (date: Date) => date.toLocaleDateString("sv");
+
+export const ON_THE_WAY_FORWARD: Faults = {
+  async "a new server is cut off from everybody"(scene) {
+    const host = scene.lab.host("zk-new3");
+    const told = await scene.moveWhile("target", /set version-2 aside/, () => host.partition());
+    expectSaid(told, "zk-new3");
+    await host.heal();
+    await scene.thenAgain("target");
+  },
+
+  async "a new server is cut off from its peers alone, until they serve without it"(scene) {
+    const peers = scene.newEnsemble.filter(({ name }) => name !== "zk-new3");
+    const route = (verb: string) =>
+      Promise.all(
+        peers.map(({ address }) => scene.on("zk-new3", `ip route ${verb} blackhole ${address}/32`)),
+      );
+    const told = await scene.moveWhile("target", scene.places.beforeStart, async () => {
+      await route("add");
+      // Asked on their own hosts, because the servers of a live move refuse all others until the switch.
+      await until("two of the new servers lead and follow", async () => {
+        const answers = await Promise.all(peers.map(({ name }) => scene.on(name, 'bash -c "$1"', SRVR)));
+        return answers.some((answer) => answer.includes("Mode: leader")) ? undefined : answers.join("\n");
+      });
+      await route("del");
+    });
+    expect(told).toMatchObject({ failed: "" });
+    await scene.expectWhole("target");
+  },
+
+  async "the operator loses its network"(scene) {
+    const route = (verb: string) =>
+      Promise.all(
+        scene.lab.specs.map(({ address }) => capture(["ip", "route", verb, "blackhole", `${address}/32`])),
+      );
+    const told = await scene.moveWhile("target", /stop \(leader\)/, () => route("add"));
+    await route("del");
+    expect(told.failed).toMatch(/zk-(old|new)\d/);
+    expect(told.failed).toMatch(/same command|pulumi up/);
+    await scene.untilUnlocked();
+    await scene.thenAgain("target");
+  },
+
+  async "the sessions of the target's sshd are killed in the middle of a transfer"(scene) {
+    const kill =
+      "for pid in $(ps -e -o pid=,args= | awk '/sshd.*(root@|notty)/ {print $1}'); do kill -9 $pid; done";
+    const told = await scene.moveWhile("target", /set version-2 aside/, () =>
+      scene.lab.host("zk-new1").exec(["sh", "-c", kill]),
+    );
+    expectSaid(told, "zk-new1");
+    await scene.thenAgain("target");
+  },
+
+  async "the target's disk is full"(scene) {
+    await scene.on("zk-new1", "mount -t tmpfs -o size=40k,mode=755 full /opt/zookeeper/data");
+    const told = await within(scene.forward());
+    expect(told.failed).toMatch(/zk-new1.*No space left/s);
+    await scene.on("zk-new1", "umount /opt/zookeeper/data");
+    await scene.thenAgain("target");
+  },
+
+  async "the old leader loses its lead while it is staged"(scene) {
+    const leader = await scene.oldLeader();
+    const told = await scene.moveWhile("target", /zk-new\d  set version-2 aside/, () =>
+      scene.on(leader, `${OLD_SERVER} restart`),
+    );
+    expect(told.failed).toContain(`${leader} in the lead, as when the move was planned`);
+    expect(told.failed).toContain("the source serves again, untouched");
+    expect(told.said).not.toMatch(/stop \((follower|leader)\)/);
+    await untilQuorum(scene.lab.oldEnsemble);
+    await scene.thenAgain("target");
+  },
+
+  async "a byte of a server's snapshot is flipped after the copy"(scene) {
+    const flip =
+      'for f in /opt/zookeeper/data/version-2/snapshot.*; do printf "\\377" | dd of="$f" bs=1 seek=200 conv=notrunc status=none; done';
+    await scene.on(
+      "zk-new2",
+      `cp "$1" "$1.good"; sed -i '2i [ "$1" = start ] && { ${flip}; }' "$1"`,
+      NEW_SERVER,
+    );
+    const told = await within(scene.forward());
+    expect(told.failed).toContain("zk-new2");
+    expect(told.failed).toContain("the source serves again, untouched");
+    await scene.on("zk-new2", 'mv "$1.good" "$1"', NEW_SERVER);
+    await scene.thenAgain("target");
+  },
+
+  async "a slow host: a megabit a second, either way"(scene) {
+    const limit = "rate 1mbit burst 32kbit latency 400ms".split(" ");
+    await must(["tc", "qdisc", "add", "dev", namespaceOf("zk-new2"), "root", "tbf", ...limit]);
+    await scene.on("zk-new2", 'tc qdisc add dev eth0 root tbf "$@"', ...limit);
+    await scene.thenAgain("target");
+    await scene.on("zk-new2", "tc qdisc del dev eth0 root");
+    await must(["tc", "qdisc", "del", "dev", namespaceOf("zk-new2"), "root"]);
+  },
+
+  async "the operator's clock jumps, an hour ahead when it waits and two back later"(scene) {
+    try {
+      const told = await happening(
+        (onLine) =>
+          scene.forward(scene.desired(), (said) => {
+            if (LAST_WRITES.test(said)) setOperatorClock(-HOUR_MS);
+            onLine(said);
+          }),
+        /set version-2 aside/,
+        async () => setOperatorClock(HOUR_MS),
+      );
+      expect(told).toMatchObject({ failed: "" });
+      await scene.expectWhole("target");
+      // The clock was set back. So the operation with the latest start time is not the one that began last.
+      expect(await within(scene.back())).toMatchObject({ failed: "" });
+    } finally {
+      jest.useRealTimers();
+    }
+    await scene.thenAgain("target");
+  },
+
+  async "the clock of a new server jumps ten days ahead and that of an old one ten back"(scene) {
+    const jumps = { "zk-new2": 10, "zk-old2": -10 };
+    const begun = new Date();
+    await giveClocks(scene, Object.keys(jumps));
+    const told = await scene.moveWhile("target", /set version-2 aside/, () =>
+      Promise.all(Object.entries(jumps).map(([name, days]) => setHostClock(scene, name, days))),
+    );
+    expect(told).toMatchObject({ failed: "" });
+    await scene.expectWhole("target");
+    // The way back starts the old server with its changed clock.
+    expect(await within(scene.back())).toMatchObject({ failed: "" });
+    await scene.thenAgain("target");
+    // The clocks did jump: the servers' own logs show the other dates, in local time.
+    for (const [name, days] of Object.entries(jumps)) {
+      const then = [begun, new Date()].map((at) => dayOf(new Date(at.getTime() + days * 24 * HOUR_MS)));
+      const logs = "/alidata1/log /var/log/zookeeper";
+      expect(
+        await scene.on(name, `grep -rl -e "^$1" -e "^$2" ${logs} 2>/dev/null || true`, ...then),
+      ).not.toBe("");
+    }
+  },
+};

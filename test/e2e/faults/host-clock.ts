@@ -1,0 +1,73 @@
+/**
+ * Sets the clocks of single hosts. All hosts of the lab share this machine's kernel, and so its clock. Therefore a
+ * host's ZooKeeper, and whatever the operator starts there, get the time from libfaketime. The monotonic clock and the
+ * times of files do not change, as when a real clock is set.
+ */
+import { setTimeout as sleep } from "node:timers/promises";
+import { untilQuorum } from "../../lab/old-zookeeper";
+import type { Scene } from "../direct/scene";
+
+const OFFSET = "/etc/clock-offset";
+const ENVIRONMENT = [
+  "LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1",
+  `FAKETIME_TIMESTAMP_FILE=${OFFSET}`,
+  "FAKETIME_NO_CACHE=1",
+  "FAKETIME_DONT_FAKE_MONOTONIC=1",
+  // Otherwise libfaketime treats Java's waits on the monotonic clock as waits on the wall clock. They end at once, or
+  // never.
+  "FAKETIME_FORCE_MONOTONIC_FIX=0",
+  "NO_FAKE_STAT=1",
+];
+const EXPORTS = `export ${ENVIRONMENT.map((assignment) => `'${assignment}'`).join(" ")}`;
+
+/** Restarts the hosts. A new ZooKeeper server uses its host's clock from its next start on. */
+export async function giveClocks(scene: Scene, hosts: readonly string[]): Promise<void> {
+  for (const name of hosts) {
+    await setHostClock(scene, name, 0);
+    // sshd uses only the first line with a keyword.
+    await scene.on(name, 'sed -i "s|^SetEnv .*|& $*|" /etc/ssh/sshd_config', ...ENVIRONMENT);
+    if (scene.lab.host(name).spec.role === "old-zookeeper") await addToJavaEnv(scene, name, EXPORTS);
+    await scene.lab.host(name).kill();
+    await scene.lab.host(name).start();
+  }
+  await untilQuorum(scene.lab.oldEnsemble);
+}
+
+/** @param days from the true time */
+export async function setHostClock(scene: Scene, name: string, days: number): Promise<void> {
+  await setClock(scene, name, `${days < 0 ? "-" : "+"}${Math.abs(days)}d`);
+}
+
+/** Much shorter than a session timeout, and longer than the time between two followers that join together. */
+const TICK_MS = 2000;
+const ONCE = "/etc/clock-once";
+
+/**
+ * While `act` runs, each old server gets a clock that moves only every two seconds, for its next start only. So servers
+ * that start together nearly always join "in the same millisecond". The clock must not stand still: then an election
+ * that goes wrong would never time out.
+ */
+export async function withCoarseClocks<T>(scene: Scene, act: () => Promise<T>): Promise<T> {
+  const names = scene.lab.oldEnsemble.map(({ name }) => name);
+  const setAll = (time: string) => Promise.all(names.map((name) => setClock(scene, name, time)));
+  const tick = async () => setAll(await scene.on(names[0]!, "date '+%F %T'"));
+  await tick();
+  for (const name of names) {
+    await addToJavaEnv(scene, name, `if [ "$1" = start ] && rm ${ONCE} 2>/dev/null; then ${EXPORTS}; fi`);
+    await scene.on(name, `touch ${ONCE}`);
+  }
+  const acting = act();
+  const hasEnded = Promise.allSettled([acting]);
+  while (!(await Promise.race([hasEnded, sleep(TICK_MS)]))) await tick();
+  await setAll("+0");
+  return acting;
+}
+
+/** @param time an offset such as `+1d`, or a date and time at which the clock stands still */
+function setClock(scene: Scene, name: string, time: string): Promise<string> {
+  return scene.on(name, 'echo "$1" >"$2.new"; mv "$2.new" "$2"', time, OFFSET);
+}
+
+function addToJavaEnv(scene: Scene, name: string, line: string): Promise<string> {
+  return scene.on(name, 'echo "$1" >>"$2"', line, `${scene.lab.inventory.source.home}/conf/java.env`);
+}

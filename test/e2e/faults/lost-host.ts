@@ -1,0 +1,92 @@
+/**
+ * A host of either ensemble loses its power, or the operator cannot reach it, while a move runs. The move succeeds, or
+ * fails within a time limit with a message that names the host and says which commands you can run. Afterwards the same
+ * command succeeds, with every znode.
+ */
+import type { ActiveSide } from "../../../core/engine/operation";
+import { serviceCommand } from "../../../core/zookeeper/side";
+import { fourLetterWord, untilQuorum } from "../../lab/old-zookeeper";
+import { until } from "../../lab/wait";
+import { cutOffFromOperator, expectSaid, reconnectToOperator } from "../direct/faults";
+import type { SceneStrategy, Told } from "../direct/scene";
+import { LAST_WRITES, useFaultScene, type FaultScene } from "./scene";
+
+/** The host, where the move goes, and the line after which the fault happens. The directions take turns. */
+type Loss = [string, ActiveSide, RegExp];
+
+/** At steps that only a live move has. */
+const LIVE_POWER_CUTS: Loss[] = [
+  ["zk-new2", "target", /live until nothing is missing/],
+  ["zk-old1", "source", /stop \(leader\)/],
+];
+const LIVE_CUT_OFFS: Loss[] = [
+  ["zk-new2", "target", LAST_WRITES],
+  ["zk-old2", "source", /live until nothing is missing/],
+];
+
+export function testLostHosts(strategy: SceneStrategy): void {
+  const sceneOf = useFaultScene(strategy);
+
+  test.each<Loss>([
+    ["zk-new2", "target", /set version-2 aside/],
+    ["zk-old1", "source", /set version-2 aside/],
+    ["zk-new1", "target", /stop \(follower\)/],
+    ["zk-old3", "source", /stop \(follower\)/],
+    ["zk-old2", "target", /stage the newest/],
+    ["zk-new3", "source", /stage the newest/],
+    ...(strategy ? [] : LIVE_POWER_CUTS),
+  ])("power cut of %s on the way to the %s", async (name, to, line) => {
+    const scene = sceneOf();
+    const host = scene.lab.host(name);
+    const told = await scene.moveWhile(to, line, () => host.kill());
+    await host.start();
+    expectSaid(told, name);
+    await openAsTold(scene, told, name);
+    // An old server starts when its host boots, unless a move has stopped it. The move itself starts a new one.
+    if (host.spec.role === "old-zookeeper" && to === "target") {
+      await until(`${name}: its server runs`, () =>
+        fourLetterWord(host.spec, "srvr").then(
+          () => undefined,
+          (error: Error) => error.message,
+        ),
+      );
+    }
+    // The host that has come back may have been the leader.
+    if (to === "target" && told.failed !== "") await untilQuorum(scene.lab.oldEnsemble);
+    await scene.thenAgain(to);
+    // The lost server must be back in service, too.
+    if (!strategy) await untilQuorum(to === "target" ? scene.newEnsemble : scene.lab.oldEnsemble);
+  });
+
+  test.each<Loss>([
+    ["zk-old1", "target", /set version-2 aside/],
+    ["zk-new2", "source", /stop \(follower\)/],
+    ["zk-old2", "target", /stop \(leader\)/],
+    ["zk-new1", "source", LAST_WRITES],
+    ["zk-old3", "target", LAST_WRITES],
+    ["zk-new3", "source", /set version-2 aside/],
+    ...(strategy ? [] : LIVE_CUT_OFFS),
+  ])("%s is cut off from the operator alone on the way to the %s", async (name, to, line) => {
+    const scene = sceneOf();
+    const told = await scene.moveWhile(to, line, () => cutOffFromOperator(scene, name));
+    await reconnectToOperator(scene, name);
+    expectSaid(told, name);
+    await scene.untilUnlocked();
+    await openAsTold(scene, told, name);
+    await scene.thenAgain(to);
+    // The lost server must be back in service, too.
+    if (!strategy) await untilQuorum(to === "target" ? scene.newEnsemble : scene.lab.oldEnsemble);
+  });
+}
+
+/** A live move ends without a server that is out of reach at the switch. It says how to open that server later. */
+async function openAsTold(scene: FaultScene, { said }: Told, name: string): Promise<void> {
+  const [, file] = new RegExp(`^${name} .* remove (\\S+) there, reboot it`, "m").exec(said) ?? [];
+  if (file === undefined) return;
+  const host = scene.lab.host(name);
+  await scene.on(name, 'rm "$1"', file);
+  await host.kill();
+  await host.start();
+  // An old server starts when its host boots.
+  if (host.spec.role === "new-zookeeper") await scene.on(name, serviceCommand(scene.target(), "start"));
+}

@@ -1,0 +1,185 @@
+/**
+ * The whole way by snapshot, from 3.4.5 and under load: forward, back by `active: source`, forward again, back by
+ * `destroy`. After each move we check that no acknowledged write is missing. We compare the trees znode by znode only
+ * while nobody writes: after the data was moved, and before any consumer uses it. A live move has no such moment. On the
+ * way, Pulumi's state is once outdated and once lost.
+ */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Load } from "../lab/load/process";
+import { METRIKA_XML, untilWritable } from "../lab/clickhouse";
+import { modeOf } from "../lab/old-zookeeper";
+import { PulumiStack } from "../lab/pulumi";
+import { clientsOf, serversOf } from "./harness/connections";
+import { ended, only } from "./harness/expect";
+import { findOn } from "./harness/disks";
+import { withOldFiles } from "./harness/old-files";
+import { useStage } from "./harness/stage";
+import { differences, isEphemeral, nextNumber, readTree } from "./harness/tree";
+
+/** The published procedure moves CDH's ensemble, which is 3.4.5. */
+const stage = useStage({ znodes: 3_000, sourceVersion: "3.4.5", metrics: true, strategy: "snapshot" });
+
+let load: Load;
+let originals: string[];
+beforeAll(async () => {
+  originals = await metrikas();
+  stage.configure(undefined, { withLoad: true });
+  load = await stage.startLoad();
+});
+
+test("forward: every persistent znode arrives as it was, and its next sequential number is the right one", async () => {
+  await load.untilWriting();
+  const modes = await Promise.all(stage.old.map(modeOf));
+  const leader = stage.lab.host(stage.old[modes.indexOf("leader")]?.name ?? "no leader");
+
+  // Moves only the data. The consumer stays fenced, so nobody writes on either side.
+  ended(await stage.pulumi.up(only("ZooKeeperEnsemble", "ZkDataMigration")));
+  const target = `${stage.new[0]?.address}:2181`;
+  const after = await readTree(target);
+  await withOldFiles(leader, stage.lab.inventory.source.home, async (source) => {
+    const before = await readTree(source);
+    expect(before.size).toBeGreaterThan(3_000);
+    expect(differences(before, after)).toEqual([]);
+    expect([...after.values()].filter(({ stat }) => isEphemeral(stat))).toEqual([]);
+    const parents = [
+      "/",
+      "/seed/g0000",
+      "/clickhouse/tables/01-01/events/log",
+      "/clickhouse/tables/01-01/metrics/log",
+    ];
+    for (const parent of parents) {
+      expect([parent, await nextNumber(target, parent)]).toEqual([parent, await nextNumber(source, parent)]);
+    }
+  });
+
+  ended(await stage.pulumi.up());
+  await expectComplete("new");
+});
+
+test("back by active: source, and forward again from an outdated state", async () => {
+  const backup = join(stage.pulumi.folder, "backup.json");
+  writeFileSync(backup, await stage.pulumi.export());
+
+  stage.configure((config) => (config.active = "source"), { withLoad: true });
+  ended(await stage.pulumi.up());
+  await expectComplete("old");
+  report("back by active: source", await stage.pulumi.outputs());
+  expect(await metrikas()).toEqual(originals);
+
+  // This state says that the data is on the target.
+  ended(await stage.pulumi.run(["stack", "import", "--file", backup]));
+  expect(await activeSide()).toBe("target");
+  ended(await stage.pulumi.refresh());
+  expect(await activeSide()).toBe("source");
+  stage.configure(undefined, { withLoad: true });
+  ended(await stage.pulumi.up());
+  await expectComplete("new");
+});
+
+test("the state is lost: up takes over what is there, and restarts nothing", async () => {
+  const before = await processes();
+  expect(before).not.toContain("");
+  await PulumiStack.create(stage.pulumi.folder, stage.config({ withLoad: true }));
+  expect(ended(await stage.pulumi.up())).toContain("5 created");
+  expect(await stage.pulumi.outputs()).toMatchObject({ activeSide: "target" });
+  expect(await processes()).toEqual(before);
+});
+
+test("a stack of version 0.2, whose component has another type, shows no change", async () => {
+  const type = "zookeeper:index:ZooKeeperMigration";
+  const earlier = join(stage.pulumi.folder, "earlier.json");
+  writeFileSync(
+    earlier,
+    (await stage.pulumi.export())
+      .replaceAll(`::${type}`, `::pulumi-${type}`)
+      .replace(`"${type}"`, `"pulumi-${type}"`),
+  );
+  ended(await stage.pulumi.run(["stack", "import", "--file", earlier]));
+  expect(await stage.pulumi.export()).toContain(`::pulumi-${type}$`);
+  const rename = `sed -i 's/::${type}/::pulumi-${type}/g' /var/lib/pulumi-zookeeper/*/journal.jsonl`;
+  for (const { name } of [...stage.old, ...stage.new])
+    expect(await stage.lab.host(name).exec(["sh", "-c", rename])).toMatchObject({ code: 0 });
+
+  ended(await stage.pulumi.up(["--expect-no-changes"]));
+  expect(await stage.pulumi.export()).toContain(`"type": "${type}"`);
+  // The state has the new URNs now, and the journals still have the earlier ones.
+  expect(ended(await stage.pulumi.preview(["--expect-no-changes"]))).not.toContain("Takes over");
+});
+
+test("back by destroy: the files are as they were, and nothing of ours is left", async () => {
+  const began = Date.now();
+  const destroyed = ended(await stage.pulumi.destroy());
+  console.log(`destroy took ${((Date.now() - began) / 1000).toFixed(1)} s\n${timelines(destroyed)}`);
+  expect(destroyed).toMatch(/DONE +the source is active/);
+  await expectComplete("old");
+  expect(await metrikas()).toEqual(originals);
+  expect(await findOn(stage.lab, LEFT_OVERS)).toEqual([]);
+});
+
+/** Which process serves on each host, and since when. */
+function processes(): Promise<string[]> {
+  const find = "ps -eo pid,lstart,args | grep -E '[Q]uorumPeerMain|[c]lickhouse-server' | cut -c1-40";
+  return Promise.all(
+    [...stage.new, ...stage.clickhouse].map(
+      async ({ name }) => (await stage.lab.host(name).exec(["sh", "-c", find])).stdout,
+    ),
+  );
+}
+
+/** The active side of the migration in Pulumi's state. */
+async function activeSide(): Promise<unknown> {
+  const { deployment } = JSON.parse(await stage.pulumi.export()) as {
+    deployment: { resources: readonly { urn: string; outputs?: Record<string, unknown> }[] };
+  };
+  return deployment.resources.find(({ urn }) => urn.includes("ZkDataMigration::"))?.outputs?.["activeSide"];
+}
+
+/**
+ * Expects every acknowledged write on that side and on both replicas, which are connected to that side only. Then
+ * writes continue.
+ */
+async function expectComplete(side: "old" | "new"): Promise<void> {
+  await load.untilWriting();
+  await expectOn(side);
+  await stage.expectComplete(side);
+}
+
+function metrikas(): Promise<string[]> {
+  return Promise.all(
+    stage.clickhouse.map(
+      async ({ name }) => (await stage.lab.host(name).exec(["sha256sum", METRIKA_XML])).stdout,
+    ),
+  );
+}
+
+/** Expects that both replicas are writable and connected to that side only, and that the other side has no clients. */
+async function expectOn(side: "old" | "new"): Promise<void> {
+  await untilWritable(stage.clickhouse);
+  const [on, off] = side === "new" ? [stage.new, stage.old] : [stage.old, stage.new];
+  const wanted = on.map(({ address }) => address);
+  for (const { name } of stage.clickhouse) {
+    const servers = await serversOf(stage.lab.host(name));
+    expect([name, servers.length > 0, servers.filter((server) => !wanted.includes(server))]).toEqual([
+      name,
+      true,
+      [],
+    ]);
+  }
+  for (const { name } of off) expect([name, await clientsOf(stage.lab.host(name))]).toEqual([name, []]);
+}
+
+/** Our locks, staging folders and half-written files on any host. The journal and the lock file stay by design. */
+const LEFT_OVERS = `\\( -name '.*pulumi*' -o -name '*.tmp' -o -name '.*.part*' \\) \
+  -not -path './var/lib/pulumi-zookeeper*' -not -path './var/lib/clickhouse/*'`;
+
+function report(what: string, outputs: Record<string, unknown>): void {
+  console.log(`${what}: write pause ${JSON.stringify(outputs["writePauseSeconds"])} s`);
+}
+
+function timelines(output: string): string {
+  return output
+    .split("\n")
+    .filter((line) => /(fence|copy|fold) \d/.test(line))
+    .join("\n");
+}

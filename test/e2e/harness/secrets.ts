@@ -1,0 +1,139 @@
+/**
+ * Plants secrets: an SSH key with its passphrase, ClickHouse's password, and the digest with which ClickHouse logs in
+ * to ZooKeeper. Then searches everything that Pulumi's commands leave behind: their output, Pulumi's state and plan,
+ * the disks of every host with journals and logs, and the command lines of all processes meanwhile.
+ */
+import { execFileSync, spawnSync } from "node:child_process";
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { CLICKHOUSE_SERVICE, METRIKA_XML, untilWritable } from "../../lab/clickhouse";
+import { checkout, hostDir } from "../../lab/layout";
+import { commandLineOf, everyPid } from "../../lab/processes";
+import { STACK_NAME, type StackOptions } from "../../lab/stack-config";
+import type { Stage } from "./stage";
+
+const PASSPHRASE = "planted-passphrase-0a51";
+const PASSWORD = "planted-password-7c2e";
+const IDENTITY = "planted:digest-93bd";
+const USERS_XML = "/etc/clickhouse-server/users.d/planted.xml";
+
+export interface Secrets {
+  /** Expects no secret in these outputs, on the hosts' disks, in Pulumi's folder, or in any command line so far. */
+  expectNowhere(printed: readonly string[]): void;
+  end(): void;
+}
+
+/** Configures the stack with the secrets, and begins to watch the command lines. */
+export async function plantSecrets(stage: Stage, options: StackOptions): Promise<Secrets> {
+  const folder = mkdtempSync(join(tmpdir(), "planted-"));
+  const keyFile = join(folder, "key");
+  execFileSync("ssh-keygen", ["-q", "-t", "ed25519", "-N", PASSPHRASE, "-f", keyFile]);
+  const key = readFileSync(keyFile, "utf8").split("\n")[2] ?? "";
+  const plants = [PASSPHRASE, PASSWORD, IDENTITY, key];
+  await letIn(stage, readFileSync(`${keyFile}.pub`, "utf8"));
+  await guardClickHouse(stage);
+  stage.configure((config) => {
+    const { clickhouse } = config.consumers as Record<string, Record<string, unknown>>;
+    Object.assign(clickhouse!, { query: { user: "planted" } });
+    config.ssh = { user: "root", privateKeyFile: keyFile };
+  }, options);
+  // Set as the documentation says, because Pulumi copies the configuration from the file into its state as it is.
+  setSecret(stage, "sshPrivateKeyPassword", PASSPHRASE);
+  setSecret(stage, "clickhousePassword", PASSWORD);
+
+  // The files in which we planted them.
+  const planted = foundOnDisks(stage, plants);
+  const watch = watchCommandLines(plants);
+  return {
+    expectNowhere(printed) {
+      expect({
+        printed: plants.filter((plant) => printed.some((text) => text.includes(plant))),
+        disks: foundOnDisks(stage, plants).filter((path) => !planted.includes(path)),
+        state: foundBelow(stage.pulumi.folder, plants),
+        commandLines: [...watch.found],
+      }).toEqual({ printed: [], disks: [], state: [], commandLines: [] });
+      // Makes sure that there was something to find: the secrets, a diff that could leak them, and command lines.
+      expect(planted).toEqual(expect.arrayContaining([`ck1:${METRIKA_XML}`, `ck2:${USERS_XML}`]));
+      const [plan = ""] = readdirSync(stage.pulumi.reports).filter((name) => /^plan-.*\.json$/.test(name));
+      expect(readFileSync(join(stage.pulumi.reports, plan), "utf8")).toContain("<identity>");
+      expect(watch.looks).toBeGreaterThan(20);
+    },
+    end() {
+      watch.end();
+      rmSync(folder, { recursive: true, force: true });
+    },
+  };
+}
+
+function setSecret(stage: Stage, key: string, value: string): void {
+  execFileSync("pulumi", ["config", "set", "--secret", key, "--stack", STACK_NAME], {
+    cwd: checkout(),
+    env: { ...process.env, ...stage.pulumi.env },
+    input: value,
+  });
+}
+
+async function letIn(stage: Stage, publicKey: string): Promise<void> {
+  const script = 'printf "%s" "$1" > /root/.ssh/authorized_keys';
+  await Promise.all(
+    stage.lab.specs.map(({ name }) => stage.lab.host(name).exec(["sh", "-c", script, "sh", publicKey])),
+  );
+}
+
+/** A user with a password, and a digest for ZooKeeper beside the nodes that will be edited. */
+async function guardClickHouse(stage: Stage): Promise<void> {
+  const users = `<yandex><users><planted><password>${PASSWORD}</password><networks><ip>::/0</ip></networks>
+<profile>default</profile><quota>default</quota></planted></users></yandex>`;
+  // Written in place: on one of the replicas the file is a mount point.
+  const script = `set -e; mkdir -p "$(dirname "$1")"; printf "%s" "$2" > "$1"
+guarded=$(sed "s,<zookeeper-servers>,<zookeeper-servers><identity>$4</identity>," "$3")
+printf "%s\\n" "$guarded" > "$3"; ${CLICKHOUSE_SERVICE} restart`;
+  for (const { name } of stage.clickhouse) {
+    const argv = ["sh", "-c", script, "sh", USERS_XML, users, METRIKA_XML, IDENTITY];
+    const { code, stderr } = await stage.lab.host(name).exec(argv);
+    if (code !== 0) throw new Error(stderr);
+  }
+  await untilWritable(stage.clickhouse);
+}
+
+/** Where copies of edited files may be: our saved originals, which only root can read, and ClickHouse's own copies. */
+const COPIES = [
+  /^\/var\/lib\/pulumi-zookeeper\/[^/]+\/originals\//,
+  /^\/var\/lib\/clickhouse\/preprocessed_configs\//,
+];
+
+/** Files on the hosts that contain a planted secret, except these copies. */
+function foundOnDisks(stage: Stage, plants: readonly string[]): string[] {
+  return stage.lab.specs.flatMap(({ name }) =>
+    foundBelow(join(hostDir(name), "upper"), plants)
+      .filter((path) => !COPIES.some((copies) => copies.test(path)))
+      .map((path) => `${name}:${path}`),
+  );
+}
+
+function foundBelow(root: string, plants: readonly string[]): string[] {
+  const patterns = plants.flatMap((plant) => ["-e", plant]);
+  const { status, stdout, stderr } = spawnSync("grep", ["-rlaF", ...patterns, root], { encoding: "utf8" });
+  if (status === null || status > 1) throw new Error(stderr);
+  return stdout
+    .split("\n")
+    .filter(Boolean)
+    .map((path) => path.slice(root.length));
+}
+
+/** Reads the arguments of every process on this machine again and again, including those of the hosts. */
+function watchCommandLines(plants: readonly string[]) {
+  const watch = { looks: 0, found: new Set<string>(), end: () => clearTimeout(timer) };
+  const look = () => {
+    watch.looks++;
+    for (const pid of everyPid()) {
+      const line = commandLineOf(pid);
+      if (plants.some((plant) => line.includes(plant))) watch.found.add(line);
+    }
+    // Waits between two looks, because other journeys need the machine too.
+    timer = setTimeout(look, 50).unref();
+  };
+  let timer = setTimeout(look).unref();
+  return watch;
+}

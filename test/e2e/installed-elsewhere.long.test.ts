@@ -1,0 +1,134 @@
+/**
+ * The package works where it is installed: in a program from `pulumi new typescript`, and in a program that has it only
+ * through another package, as pnpm installs that. No host is needed. If a resource's answer is in the preview, it was
+ * loaded.
+ */
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { devDependencies } from "../../package.json";
+import { checkout } from "../lab/layout";
+import { must } from "../lab/shell";
+import { programIn } from "./harness/program";
+
+const folder = mkdtempSync(join(tmpdir(), "elsewhere-"));
+let tarball = "";
+
+beforeAll(async () => {
+  const packed = await must(["npm", "pack", "--silent", "--pack-destination", folder, checkout()]);
+  tarball = join(folder, packed.trim().split("\n").at(-1) ?? "");
+});
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
+
+/** The tsconfig.json of `pulumi new typescript`. */
+const TSCONFIG = {
+  compilerOptions: {
+    strict: true,
+    outDir: "bin",
+    target: "es2020",
+    module: "nodenext",
+    moduleResolution: "nodenext",
+    sourceMap: true,
+    experimentalDecorators: true,
+    pretty: true,
+    noFallthroughCasesInSwitch: true,
+    noImplicitReturns: true,
+    forceConsistentCasingInFileNames: true,
+  },
+  files: ["index.ts"],
+};
+
+const ENSEMBLE = `new ZooKeeperEnsemble("zk", {
+  hosts: {},
+  distribution: { path: "release.tar.gz", sha512: "${"0".repeat(128)}" },
+});
+`;
+const ANSWER = /hosts: found an empty map; expected at least one host/;
+
+test("npm, CommonJS, TypeScript with the template's settings", async () => {
+  const program = write("npm", {
+    "package.json": {
+      dependencies: { "@pulumi/pulumi": devDependencies["@pulumi/pulumi"], "pulumi-zookeeper": tarball },
+      devDependencies: { "@types/node": "^18", typescript: devDependencies.typescript },
+    },
+    "tsconfig.json": TSCONFIG,
+    "index.ts": `import { ZooKeeperEnsemble } from "pulumi-zookeeper";\n${ENSEMBLE}`,
+    "Pulumi.yaml": {
+      name: "elsewhere",
+      main: "bin/",
+      runtime: { name: "nodejs", options: { typescript: false } },
+    },
+  });
+  await must(["npm", "install", "--prefix", program, "--prefer-offline", "--no-audit", "--no-fund"]);
+  await must([join(program, "node_modules/.bin/tsc"), "-p", program]);
+  expect(await preview(program)).toMatch(ANSWER);
+
+  // Other languages use the plugin that comes with the package. They find it by name.
+  const other = write("npm/other", {
+    "package.json": { main: "index.js" },
+    "index.js": `const { ComponentResource } = require("@pulumi/pulumi");
+      const hosts = { zk1: { connection: { host: "127.0.0.1" } } };
+      const source = { hosts, dataDir: "/data", start: "start", stop: "stop" };
+      const target = { hosts: {}, distribution: { path: "release.tar.gz", sha512: "${"0".repeat(128)}" } };
+      new ComponentResource("zookeeper:index:ZooKeeperMigration", "zk", { source, target }, {}, true);`,
+    "Pulumi.yaml": {
+      name: "other",
+      runtime: { name: "nodejs", options: { typescript: false } },
+      plugins: { providers: [{ name: "zookeeper", path: "../node_modules/.bin" }] },
+    },
+  });
+  expect(await preview(other)).toMatch(ANSWER);
+});
+
+test("pnpm, an ES module, and behind another package", async () => {
+  const own = write("own", {
+    "package.json": {
+      name: "own",
+      version: "1.0.0",
+      dependencies: { "pulumi-zookeeper": tarball },
+      peerDependencies: { "@pulumi/pulumi": "^3.0.0" },
+    },
+    "index.js": `const { ZooKeeperEnsemble } = require("pulumi-zookeeper");\nexports.install = () => ${ENSEMBLE}`,
+  });
+  const program = write("pnpm", {
+    "package.json": {
+      type: "module",
+      main: "index.js",
+      dependencies: { "@pulumi/pulumi": devDependencies["@pulumi/pulumi"], own: await packed(own) },
+    },
+    "index.js": `import { install } from "own";\ninstall();\n`,
+    "Pulumi.yaml": { name: "elsewhere", runtime: { name: "nodejs", options: { typescript: false } } },
+  });
+  await must([
+    "npm",
+    "exec",
+    "--yes",
+    "pnpm@10.34.10",
+    "--",
+    "install",
+    "--dir",
+    program,
+    "--prefer-offline",
+  ]);
+  expect(await preview(program)).toMatch(ANSWER);
+});
+
+/** Writes text as it is, and everything else as JSON. Pulumi.yaml may be JSON too. */
+function write(name: string, files: Readonly<Record<string, unknown>>): string {
+  for (const [file, content] of Object.entries(files)) {
+    const path = join(folder, name, file);
+    mkdirSync(dirname(path), { recursive: true });
+    writeFileSync(path, typeof content === "string" ? content : JSON.stringify(content));
+  }
+  return join(folder, name);
+}
+
+async function packed(own: string): Promise<string> {
+  return join(folder, (await must(["npm", "pack", "--silent", "--pack-destination", folder, own])).trim());
+}
+
+async function preview(program: string): Promise<string> {
+  const pulumi = await programIn(program);
+  const { stdout, stderr } = await pulumi("preview");
+  return stdout + stderr;
+}

@@ -1,0 +1,292 @@
+/**
+ * The ensemble that a move leaves, and the one that an undo leaves: each stays down, and no write of a client is replaced
+ * or deleted. The tests share one lab, and each begins where the one before has ended. Where a message gives advice, the
+ * test follows it.
+ */
+import { readDrift, ensureEnsemble } from "../../core/migration/install";
+import type { MigrationDesired } from "../../core/migration/desired";
+import { repointOrRollBack } from "../../core/migration/migration";
+import { previewMigration } from "../../core/migration/preview";
+import { standBy } from "../../core/migration/standby";
+import { sayComplaint } from "../../core/engine/errors";
+import { serviceCommand } from "../../core/zookeeper/side";
+import { undoGuard } from "../../core/zookeeper/snapshot/undo-guard";
+import { query, untilWritable } from "../lab/clickhouse";
+import { ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec } from "../lab/layout";
+import { modeOf, untilQuorum } from "../lab/old-zookeeper";
+import { until } from "../lab/wait";
+import { diesAt, withoutFirewall } from "./direct/faults";
+import { OLD_SERVER, Scene, tell } from "./direct/scene";
+import { readTree, withZooKeeper, write } from "./direct/tree";
+
+const METRIKA = "/etc/clickhouse-server/metrika.xml";
+
+let scene: Scene;
+beforeAll(async () => {
+  scene = await Scene.open("clickhouse");
+});
+afterAll(() => scene?.close());
+
+const old = () => scene.lab.oldEnsemble;
+const onEach = (hosts: readonly HostSpec[], script: string) =>
+  Promise.all(hosts.map(({ name }) => scene.on(name, script)));
+
+/** The migration with ClickHouse as its consumer. */
+function desired(change: Readonly<Record<string, unknown>> = {}): MigrationDesired {
+  return scene.desired((args) => {
+    args.consumers = args["lab consumers"] as typeof args.consumers;
+    Object.assign(args, { strategy: "auto", ...change });
+  });
+}
+
+/** The reasons against, or the summary. */
+async function preview(wanted: MigrationDesired): Promise<string> {
+  const { said, failed } = await tell(async (say) => {
+    const shown = await previewMigration(wanted, { say });
+    if ("complaints" in shown) throw new Error(shown.complaints.map(sayComplaint).join("\n"));
+    say("summary" in shown ? shown.summary.flat().join("\n") : "nothing to do");
+  });
+  return failed === "" ? `accepted\n${said}` : failed;
+}
+
+async function expectKept(paths: readonly string[], side: "old" | "new"): Promise<void> {
+  expect(Object.keys(await readTree(scene.lab.inventory[side]))).toEqual(expect.arrayContaining([...paths]));
+}
+
+/** Waits until no server runs there any more. One that has started would never end. */
+async function expectDown(hosts: readonly HostSpec[]): Promise<void> {
+  const running = async () => (await onEach(hosts, "pgrep -x java || true")).join("") || undefined;
+  await until("every server has exited", running, 30_000);
+}
+
+/** What an agent of configuration management does: it writes `myid`, and runs the start command. */
+function agentRuns(): Promise<unknown> {
+  return Promise.all(
+    old().map(({ name }, at) =>
+      scene.on(name, `echo ${at + 1} >${ZK_DATA_DIR}/myid; ${OLD_SERVER} start || true`),
+    ),
+  );
+}
+
+async function reboot(hosts: readonly HostSpec[]): Promise<void> {
+  await Promise.all(hosts.map(({ name }) => scene.lab.host(name).kill()));
+  await Promise.all(hosts.map(({ name }) => scene.lab.host(name).start()));
+}
+
+/** Prepares the rollback, and then dies. */
+async function standByOnce(): Promise<void> {
+  const { failed } = await tell((say) => standBy(desired(), { say }), diesAt(/^ready: /));
+  expect(failed).toContain("dies here");
+}
+
+describe("a target that clients have written to is not undone", () => {
+  test("auto does not change to snapshot by itself", async () => {
+    const told = await withoutFirewall(scene.lab.host("zk-new2"), () =>
+      scene.forward({ ...desired(), reviewed: "live" }),
+    );
+    expect(told.failed).toMatch(/zk-new2.*use strategy snapshot.*the source serves again, untouched/s);
+    expect(told.said).not.toContain("stop (leader)");
+  });
+
+  test("a client writes as soon as the servers start, and the operator dies: the rollback copies that", async () => {
+    const bySnapshot = desired({ strategy: "snapshot" });
+    expect((await scene.forward(bySnapshot, diesAt(/wait for one leader/))).failed).toContain("dies here");
+    const written = await write(scene.lab.inventory.new, "/early", 10);
+
+    const back = await scene.up({ ...bySnapshot, active: "source" });
+
+    expect(back).toMatchObject({
+      failed: "",
+      said: expect.stringContaining("clients have written there (create /early)"),
+    });
+    await expectKept(written, "old");
+    await untilWritable(scene.lab.clickhouse);
+  });
+
+  test("a target that was left is not started by a refresh and an update", async () => {
+    const target = scene.target((one) => delete one["startsWithData"]);
+    expect(await readDrift(target)).toEqual([]);
+    const { said } = await tell((say) => ensureEnsemble(target, { say }));
+    expect(said).toContain("left stopped: zk-new1, zk-new2, zk-new3; a move has left them");
+    await expectDown(scene.newEnsemble);
+  });
+
+  test("a client writes after the live move was found unused: the source is not started, and the rollback copies that", async () => {
+    // Without a consumer no connection is redirected, and the move can be undone.
+    await onEach(scene.lab.clickhouse, "clickhouse-service stop");
+    const alone = scene.desired((args) => (args["strategy"] = "live"));
+    expect(await scene.forward(alone)).toMatchObject({ failed: "" });
+    let written: string[] = [];
+    const { undo } = undoGuard.handler;
+    jest.spyOn(undoGuard.handler, "undo").mockImplementationOnce(async (context) => {
+      written = await write(scene.lab.inventory.new, "/late", 10);
+      await expectDown(old());
+      return undo?.(context);
+    });
+
+    const back = await scene.back(alone);
+
+    expect(back).toMatchObject({ failed: "", said: expect.stringContaining("(create /late)") });
+    await expectKept(written, "old");
+    await onEach(scene.lab.clickhouse, "clickhouse-service start");
+    await untilWritable(scene.lab.clickhouse);
+  });
+
+  test("it took writes and then lost its quorum, before a consumer was repointed: the rollback copies its files", async () => {
+    const bySnapshot = desired({ strategy: "snapshot" });
+    expect(await scene.forward(bySnapshot)).toMatchObject({ failed: "" });
+    const written = await write(scene.lab.inventory.new, "/by-hand", 10);
+    await onEach(scene.newEnsemble, serviceCommand(scene.target(), "stop"));
+
+    expect(await scene.up({ ...bySnapshot, active: "source" })).toMatchObject({ failed: "" });
+
+    await expectKept(written, "old");
+    await untilWritable(scene.lab.clickhouse);
+  });
+});
+
+describe("a source that others share", () => {
+  const shared = (change = {}) => desired({ strategy: "snapshot", fence: "consumersOnly", ...change });
+  const back = (change = {}) => shared({ active: "source", ...change });
+  let written: string[];
+
+  test("is not stopped for a rollback while they are connected, whatever is accepted for the target", async () => {
+    expect(await preview(shared({ onFailure: "rollBack" }))).toContain(
+      "onFailure: rollBack stops the source",
+    );
+    expect(await scene.up(shared())).toMatchObject({ failed: "" });
+    await withZooKeeper(scene.lab.inventory.old, async (other) => {
+      const { failed, said } = await scene.up(back({ acceptForeignClients: true }));
+      expect(failed).toContain("connection to the source, and no consumer at that address");
+      expect(said).toBe("");
+      await other.children("/");
+    });
+  });
+
+  test("serves them again if the rollback fails", async () => {
+    const before = await readTree(scene.lab.inventory.old);
+    const full = `mkdir ${ZK_DATA_DIR}/.pulumi-zookeeper-staging && mount -t tmpfs -o ro full ${ZK_DATA_DIR}/.pulumi-zookeeper-staging`;
+    await onEach(scene.newEnsemble, full);
+    const { failed } = await scene.back(back());
+    await onEach(scene.newEnsemble, `umount ${ZK_DATA_DIR}/.pulumi-zookeeper-staging`);
+    expect(failed).not.toBe("");
+    await untilQuorum(old());
+    expect(await readTree(scene.lab.inventory.old)).toEqual(before);
+  });
+
+  test("is neither replaced nor deleted once they have written, although it is stopped and its former leader missed that", async () => {
+    const leader = await scene.oldLeader();
+    const others = old().filter(({ name }) => name !== leader);
+    await scene.on(leader, `${OLD_SERVER} stop`);
+    await untilQuorum(others);
+    written = await write(others.map(({ address }) => `${address}:2181`).join(","), "/others", 10);
+    await onEach(others, `${OLD_SERVER} stop`);
+
+    expect((await scene.up(back())).failed).toContain("create /others in the source's logs since the fence");
+    expect(() => shared({ finalized: true, cleanUpSource: true })).toThrow("other clients would be deleted");
+    const disguised = desired({ finalized: true, cleanUpSource: true });
+    const refusal = /cleanUpSource: .*left running for other clients, and create \/others/;
+    expect(await preview(disguised)).toMatch(refusal);
+    expect((await scene.up(disguised)).failed).toMatch(refusal);
+
+    await onEach(old(), `${OLD_SERVER} start`);
+    await untilQuorum(old());
+    await expectKept(written, "old");
+  });
+
+  test("is rolled back to once the loss is accepted, and keeps their writes in a backup", async () => {
+    expect(await scene.up(back({ acceptDataLoss: true }))).toMatchObject({ failed: "" });
+    const backups = await onEach(old(), `grep -rl /others/n9 ${ZK_DATA_LOG_DIR}/version-2.aside-* || true`);
+    expect(backups.filter(Boolean).length).toBeGreaterThanOrEqual(2);
+    await untilWritable(scene.lab.clickhouse);
+  });
+});
+
+describe("a source that was left stays down", () => {
+  const insert = (at: number, id: number) =>
+    query(scene.lab.clickhouse[at]!, `INSERT INTO lab.events VALUES (today(), 'agent', ${id}, '')`);
+
+  test("the preview warns of configuration management", async () => {
+    const header = "<!-- This file is managed by Puppet. Local changes will be lost. -->";
+    await onEach(
+      scene.lab.clickhouse,
+      `{ echo '${header}'; cat ${METRIKA}; } >/root/wanted.xml && cat /root/wanted.xml >${METRIKA}`,
+    );
+    await onEach(old(), `sed -i '1i # Ansible managed' ${scene.lab.inventory.source.home}/conf/zoo.cfg`);
+    const shown = await preview(desired());
+    expect(shown).toContain(`ck1, ck2: ${METRIKA} looks managed (a comment names Puppet)`);
+    expect(shown).toMatch(/zk-old1, zk-old2, zk-old3: \S+zoo.cfg looks managed \(a comment names Ansible\)/);
+  });
+
+  test("when an agent restores myid and a consumer's file, and starts everything", async () => {
+    expect(await scene.up(desired())).toMatchObject({ failed: "" });
+    await agentRuns();
+    await expectDown(old());
+    await scene.on("ck2", `cat /root/wanted.xml >${METRIKA}`);
+    await insert(0, 1);
+
+    const [consumer] = desired().consumers;
+    const repaired = await tell((say) =>
+      repointOrRollBack({ consumer: consumer!, migration: desired() }, { say }),
+    );
+
+    expect(repaired).toMatchObject({ failed: "", said: expect.stringContaining("was changed since") });
+    await untilWritable(scene.lab.clickhouse);
+  });
+
+  test("if somebody enables it all the same, the preview says so, and its advice works", async () => {
+    await onEach(old(), `rm ${ZK_DATA_LOG_DIR}/version-2/log.7fffffffffffffff; ${OLD_SERVER} start`);
+    await untilQuorum(old());
+    const refusal = await preview(desired());
+    expect(refusal).toMatch(/found the old ensemble serving again.*No client has written there yet/);
+
+    await onEach(old(), /on each of its hosts: (.*); then run/.exec(refusal)?.[1] ?? "false");
+    await agentRuns();
+
+    await expectDown(old());
+    expect(await preview(desired())).toMatch(/^accepted/);
+  });
+
+  test("when its hosts reboot while it follows, and nobody puts the firewall rule back", async () => {
+    await standByOnce();
+    expect(await preview(desired())).toMatch(/^accepted/);
+    await reboot(old());
+    await agentRuns();
+    await expectDown(old());
+  });
+
+  test("a write that gets in while it follows is named, and is not deleted", async () => {
+    await standByOnce();
+    await onEach(old(), "nft flush ruleset");
+    await write(scene.lab.inventory.old, "/stray", 3);
+    expect(await preview(desired())).toMatch(/serving again, and create \/stray in the source's logs/);
+
+    const cleaning = desired({ finalized: true, cleanUpSource: true });
+    expect((await scene.up(cleaning)).failed).toMatch(/cleanUpSource: .*create \/stray/);
+
+    await expectDown(old());
+    expect(await onEach(old(), `grep -l /stray ${ZK_DATA_LOG_DIR}/version-2/log.* | wc -l`)).toEqual([
+      "1",
+      "1",
+      "1",
+    ]);
+    expect(await scene.up(desired({ active: "source", acceptDataLoss: true }))).toMatchObject({ failed: "" });
+  });
+
+  test("after standby and finalized, with its data removed", async () => {
+    await untilWritable(scene.lab.clickhouse);
+    expect(await scene.up(desired())).toMatchObject({ failed: "" });
+    await standByOnce();
+
+    expect(await scene.up(desired({ finalized: true, cleanUpSource: true }))).toMatchObject({ failed: "" });
+
+    await reboot(old());
+    await agentRuns();
+    await expectDown(old());
+    expect(
+      await onEach(old(), `find ${ZK_DATA_DIR} ${ZK_DATA_LOG_DIR} -path '*version-2*' -type f | wc -l`),
+    ).toEqual(["1", "1", "1"]);
+    expect(await Promise.all(scene.newEnsemble.map(modeOf))).toContain("leader");
+    await insert(1, 2);
+  });
+});

@@ -1,0 +1,107 @@
+/**
+ * Clients that know both ensembles, while the new one follows live. They cannot connect to the new one before the
+ * switch. A client's session, its ephemeral and everything that it wrote survive, there and back. The old ensemble is the
+ * oldest that we support. It keeps the fewest transactions for a follower, and its servers can give out the same session
+ * ids (ZOOKEEPER-1622).
+ */
+import { connect } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Span } from "../../core/engine/timeline";
+import { ensureEnsemble } from "../../core/migration/install";
+import type { MigrationDesired } from "../../core/migration/desired";
+import { moveData, rollBack } from "../../core/migration/migration";
+import { directlyTo } from "../../core/transports/direct";
+import { probeSessionId } from "../../core/zookeeper/probe";
+import { connectString, ZK_CLIENT_PORT, type HostSpec } from "../lab/layout";
+import { Scene } from "./direct/scene";
+import { write } from "./direct/tree";
+import { withCoarseClocks } from "./faults/host-clock";
+import { SessionWriter } from "../lab/load/session-writer";
+
+let scene: Scene;
+beforeAll(async () => {
+  scene = await Scene.bare({ scenario: "zookeeper", sourceVersion: "3.4.5", metrics: false });
+});
+afterAll(() => scene?.close());
+
+const SILENT = { say: () => undefined };
+
+test("one session, from before the move until after destroy", async () => {
+  const { newEnsemble, lab } = scene;
+  const { oldEnsemble } = lab;
+  const desired = scene.desired((args) => {
+    args["strategy"] = "live";
+    args["acceptForeignClients"] = true;
+    args.target["startsWithData"] = true;
+  });
+  const client = await SessionWriter.start(connectString([...oldEnsemble, ...newEnsemble]));
+  await ensureEnsemble(desired.target, SILENT);
+
+  await move(newEnsemble, desired, "target");
+  await withCoarseClocks(scene, () => move(oldEnsemble, desired, "source"));
+  await expectOwnSessionIds();
+  await move(newEnsemble, desired, "target");
+  await rollBack(desired, SILENT);
+
+  const { acknowledged, missing, lost, longestGapMs } = await client.end();
+  console.log(`${acknowledged} writes, longest gap ${longestGapMs} ms`);
+  expect({ missing, lost }).toEqual({ missing: [], lost: "" });
+  expect(acknowledged).toBeGreaterThan(100);
+});
+
+test.each([
+  ["is undone", false],
+  ["is followed by a way back", true],
+])("the old servers have their own session ids after a move by snapshot that %s", async (_, isUsed) => {
+  const desired = scene.desired((args) => (args["strategy"] = "snapshot"));
+  expect((await scene.forward(desired)).failed).toBe("");
+  if (isUsed) await write(scene.lab.inventory.new, "/used", 1);
+  const { said, failed } = await withCoarseClocks(scene, () => scene.back(desired));
+  expect([failed, said.includes("prove: znodes")]).toEqual(["", isUsed]);
+  await expectOwnSessionIds();
+});
+
+/** Servers of 3.4.5 that have joined in the same millisecond differ only in the lower 16 bits of their ids. */
+async function expectOwnSessionIds(): Promise<void> {
+  const joinedAt = new Set<bigint>();
+  for (const host of scene.lab.oldEnsemble) joinedAt.add((await probeSessionId(clientPortOf(host))) >> 16n);
+  expect(joinedAt.size).toBe(3);
+}
+
+function clientPortOf({ address }: HostSpec) {
+  return { host: directlyTo(address), port: ZK_CLIENT_PORT };
+}
+
+/** Moves, and keeps trying to connect to the destination. It must accept nobody but the relay before the switch. */
+async function move(
+  destination: readonly HostSpec[],
+  desired: MigrationDesired,
+  to: "target" | "source",
+): Promise<void> {
+  const over = new AbortController();
+  const opened = destination.map((host) => firstOpen(host, over.signal));
+  const { timeline } = await moveData(desired, to, SILENT).finally(() => over.abort());
+  const [follow, change] = [spanOf(timeline, "follow"), spanOf(timeline, "switch")];
+  expect(Date.parse(follow.to)).toBeLessThanOrEqual(Date.parse(change.from));
+  for (const at of await Promise.all(opened)) expect(at).toBeGreaterThanOrEqual(Date.parse(change.from));
+}
+
+function spanOf(timeline: readonly Span[], phase: Span["phase"]): Span {
+  const span = timeline.find((one) => one.phase === phase);
+  if (!span) throw new Error(`no phase ${phase} in ${timeline.map((one) => one.phase).join(", ")}`);
+  return span;
+}
+
+/** When the host first accepted a connection to its client port from outside. Infinity if it never did. */
+async function firstOpen({ address }: HostSpec, signal: AbortSignal): Promise<number> {
+  while (!signal.aborted) {
+    const isOpen = await new Promise<boolean>((resolve) => {
+      const socket = connect({ host: address, port: ZK_CLIENT_PORT });
+      socket.once("connect", () => (socket.destroy(), resolve(true)));
+      socket.once("error", () => resolve(false));
+    });
+    if (isOpen) return Date.now();
+    await sleep(20);
+  }
+  return Infinity;
+}

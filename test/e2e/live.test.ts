@@ -1,0 +1,105 @@
+/**
+ * The default strategy: the target follows the source live if it can, in both directions, under load. After the move,
+ * `npx pulumi-zookeeper standby` lets the old ensemble follow the new one, so the way back begins at the fence.
+ */
+import { RESERVED_ADDRESS } from "../../core/zookeeper/ask";
+import { spawn, type ChildProcess } from "node:child_process";
+import { once } from "node:events";
+import { join } from "node:path";
+import type { LabHost } from "../lab/host";
+import { checkout, ZK_CLIENT_PORT } from "../lab/layout";
+import { STACK_NAME } from "../lab/stack-config";
+import type { Load } from "../lab/load/process";
+import { until } from "../lab/wait";
+import { withoutFirewall } from "./direct/faults";
+import { ended } from "./harness/expect";
+import { useStage } from "./harness/stage";
+
+const stage = useStage({ targetVersion: "3.9.4", metrics: true });
+const configure = (active: "source" | "target") =>
+  stage.configure((config) => (config["active"] = active), { withLoad: true });
+beforeAll(() => configure("target"));
+
+let load: Load;
+const started: ChildProcess[] = [];
+afterEach(() => started.splice(0).forEach((child) => child.kill("SIGKILL")));
+
+test("if a host has no firewall, the preview says that the data will move by snapshot", async () => {
+  const preview = await withoutFirewall(stage.lab.host("zk-old2"), () => stage.pulumi.preview());
+  expect(ended(preview)).toMatch(/Warning +by snapshot, with a longer pause than live, because of zk-old2: /);
+});
+
+test("forward: nothing acknowledged is missing", async () => {
+  // Without it, `up` would keep to the preview before, and move by snapshot.
+  expect(ended(await stage.pulumi.preview())).not.toContain("by snapshot");
+  load = await stage.startLoad();
+  await load.untilWriting();
+  const there = ended(await stage.pulumi.up());
+  expect(there).toMatch(/follow zk-old\d live until nothing is missing/);
+  expect(there).toMatch(/\d+ transactions came out the same; \d+ sessions ended/);
+  await stage.expectComplete("new");
+  const { writePauseSeconds } = await stage.pulumi.outputs();
+  console.log(`writes were paused, in seconds: ${JSON.stringify(writePauseSeconds)}`);
+});
+
+test("standby: the way back waits, also after a kill, and then begins at the fence", async () => {
+  const first = standby();
+  await printed(first, READY);
+  first.child.kill("SIGKILL");
+  await load.untilWriting();
+  const second = standby();
+  await printed(second, READY);
+  expect(second.output).toMatch(/going on with: move to the source/);
+  expect(ended(await stage.pulumi.preview())).toMatch(/\d+ unchanged/);
+  await reboot("zk-old2");
+
+  configure("source");
+  const back = ended(await stage.pulumi.up());
+  expect(back).toMatch(/going on with: move to the source/);
+  expect(back).not.toMatch(/into one snapshot/);
+  expect([await second.done, second.output]).toEqual([
+    1,
+    expect.stringMatching(/another one may have begun/),
+  ]);
+  await stage.expectComplete("old");
+
+  const last = standby();
+  expect([await last.done, last.output]).toEqual([0, expect.stringMatching(/the data is on the source/)]);
+});
+
+/** The command as a user starts it, and what it has printed so far. */
+function standby() {
+  const cli = join(checkout(), "dist/cli/pulumi-zookeeper.js");
+  const env = { ...process.env, ...stage.pulumi.env };
+  const child = spawn(process.execPath, [cli, "standby", "--stack", STACK_NAME], { cwd: checkout(), env });
+  started.push(child);
+  const run = { child, output: "", done: once(child, "exit").then(([code]: unknown[]) => code) };
+  for (const stream of [child.stdout, child.stderr])
+    stream.setEncoding("utf8").on("data", (text: string) => (run.output += text));
+  return run;
+}
+
+function printed(run: { readonly output: string }, pattern: RegExp): Promise<void> {
+  const look = async () => (pattern.test(run.output) ? undefined : `it has printed:\n${run.output}`);
+  return until(`standby prints ${pattern}`, look, 180_000);
+}
+
+/** Without the service that starts ZooKeeper at boot. So only `standby` can start it, and close its port again. */
+async function reboot(name: string): Promise<void> {
+  const host = stage.lab.host(name);
+  await host.exec(["touch", "/etc/lab/boot.d/zookeeper.disabled"]);
+  await host.kill();
+  await host.start();
+  await until(`${name} follows again, closed to clients`, () => lacks(host), 180_000);
+}
+
+async function lacks(host: LabHost): Promise<string | undefined> {
+  const { code } = await host.exec(["sh", "-c", CLOSED]);
+  const { stdout } = await host.exec(["bash", "-c", ASK]);
+  return code === 0 && stdout.includes("Mode: ") ? undefined : `nft ended with ${code}, srvr says ${stdout}`;
+}
+
+const CLOSED = `nft list table inet pulumi_zookeeper_${ZK_CLIENT_PORT}`;
+const ASK = `exec 3<>/dev/tcp/${RESERVED_ADDRESS}/${ZK_CLIENT_PORT} && echo srvr >&3 && cat <&3`;
+
+const READY = /ready: the source follows/;

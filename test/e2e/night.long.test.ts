@@ -1,0 +1,240 @@
+/**
+ * A migration as the business sees it: its checks and its writers at every outcome, and the report about it. The tests
+ * call the resources' own functions, without Pulumi's CLI. They share one lab, and all but the last end on the source.
+ */
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { migration } from "../../core/resources/migration";
+import { repoint } from "../../core/resources/repoint";
+import type { Report } from "../../core/report/model";
+import { setProgressSink } from "../../core/migration/session/progress";
+import { untilWritable } from "../lab/clickhouse";
+import { modeOf } from "../lab/old-zookeeper";
+import type { Arguments } from "../lab/arguments";
+import { Scene, tell } from "./direct/scene";
+import { readTree, withZooKeeper, write } from "./direct/tree";
+
+const LOG = "/var/tmp/night.log";
+const METRIKA = "/etc/clickhouse-server/metrika.xml";
+
+let scene: Scene;
+let reports: string;
+beforeAll(async () => {
+  scene = await Scene.open("clickhouse-single");
+});
+afterAll(() => scene?.close());
+beforeEach(async () => {
+  reports = mkdtempSync(join(tmpdir(), "reports-"));
+  await scene.on("ck1", `rm -f ${LOG}`);
+  await untilWritable(scene.lab.clickhouse);
+});
+afterEach(() => rmSync(reports, { recursive: true, force: true }));
+
+const note = (text: string) => ({ run: `echo ${text} >> ${LOG}`, on: "ck1" });
+const noted = () => scene.on("ck1", `cat ${LOG} 2>/dev/null || true`);
+
+/** The lab's ClickHouse with two jobs that write, and one check; each leaves a line in the log. */
+function night(change: (args: Arguments) => void = () => undefined): Arguments {
+  return scene.arguments((args) => {
+    const lab = args["lab consumers"] as Arguments["consumers"];
+    args.consumers = {
+      clickhouse: {
+        ...lab["clickhouse"],
+        writers: {
+          pause: [note("pause-offline"), note("pause-real-time")],
+          resume: [note("resume-offline"), note("resume-real-time")],
+        },
+      },
+    };
+    args["verify"] = { clickhouse: [note("checked")] };
+    args["onCall"] = [{ name: "Li Wei", contact: "+86 10 5555 0100" }];
+    args["reports"] = reports;
+    change(args);
+  });
+}
+
+/** A check that fails while ClickHouse's configuration names a new server, until somebody has fixed it. */
+const failsOnTheTarget = () => ({
+  run: `! grep -q '<host>${scene.newEnsemble[0]?.address ?? ""}</host>' ${METRIKA} || test -e /var/tmp/fixed`,
+  on: "ck1",
+});
+
+const up = (args: Arguments) =>
+  withLines(async () => {
+    await migration.create({ ...args });
+    await repoint.create({ consumer: consumerOf(args), migration: args });
+  });
+
+const revert = (args: Arguments) =>
+  withLines(async () => {
+    const back = { ...args, active: "source" };
+    await migration.update("", {}, back);
+    await repoint.update("", {}, { consumer: consumerOf(args), migration: back });
+  });
+
+const destroy = (args: Arguments) =>
+  withLines(async () => {
+    await repoint.delete("", { consumer: consumerOf(args), migration: args });
+    await migration.delete("", { ...args });
+  });
+
+const consumerOf = ({ consumers }: Arguments) => ({ name: "clickhouse", ...consumers["clickhouse"] });
+
+function withLines(act: () => Promise<unknown>) {
+  return tell(async (say) => {
+    setProgressSink(({ text }) => say(text));
+    await act();
+  });
+}
+
+function reportsWritten(): Report[] {
+  return readdirSync(reports)
+    .filter((name) => name.endsWith(".json") && !name.startsWith("plan-"))
+    .sort()
+    .map((name) => JSON.parse(readFileSync(join(reports, name), "utf8")) as Report);
+}
+
+const servesOld = async () => (await Promise.all(scene.lab.oldEnsemble.map(modeOf))).includes("standalone");
+
+test("checks pass: before the fence, after the repointing, after the way back; writers pause in order and resume in reverse", async () => {
+  const args = night();
+
+  expect(await up(args)).toMatchObject({ failed: "" });
+
+  const there = "checked pause-offline pause-real-time checked resume-real-time resume-offline";
+  expect((await noted()).split("\n").join(" ")).toBe(there);
+  const [forward] = reportsWritten();
+  expect(forward).toMatchObject({ outcome: "done", onCall: [["Li Wei", "+86 10 5555 0100"]] });
+  expect(forward?.proofs.map(({ shows }) => shows)).toEqual(
+    expect.arrayContaining(["the business's own check passes", "ClickHouse's own work goes through"]),
+  );
+  expect(forward?.diffs.map(({ where }) => where)).toEqual([`ck1:${METRIKA}`, `ck2:${METRIKA}`]);
+  expect(forward?.writePause?.seconds).toBeGreaterThan(0);
+  expect(forward?.writePause?.seconds).toBeLessThan(forward?.whole.seconds ?? 0);
+  expect(forward?.runs.map(({ operation }) => operation)).toEqual([
+    "move to the target",
+    "repoint clickhouse to the target",
+  ]);
+  const page = readFileSync(
+    join(
+      reports,
+      readdirSync(reports).find((name) => name.endsWith(".html"))!,
+    ),
+    "utf8",
+  );
+  expect(page).not.toContain(readFileSync(scene.lab.inventory.hosts["ck1"]!.keyPath, "utf8").split("\n")[1]);
+
+  const written = await write(scene.lab.inventory.new, "/since", 5);
+  expect(await destroy(args)).toMatchObject({ failed: "" });
+
+  expect((await noted()).split("\n").slice(6).join(" ")).toBe(
+    "pause-offline pause-real-time checked resume-real-time resume-offline",
+  );
+  expect(Object.keys(await readTree(scene.lab.inventory.old))).toEqual(expect.arrayContaining(written));
+  const back = reportsWritten()[1];
+  expect(back).toMatchObject({ outcome: "done" });
+  expect(back?.runs.map(({ operation }) => operation)).toEqual([
+    "move to the source",
+    "repoint clickhouse to the source",
+  ]);
+});
+
+test("a check that fails already is a refusal: nobody is fenced, and the report says so", async () => {
+  const args = night((one) => (one["verify"] = { clickhouse: [{ run: "echo 0 rows; exit 3", on: "ck2" }] }));
+
+  const { failed, said } = await up(args);
+
+  expect(failed).toContain("ck2: echo 0 rows; exit 3 ended with exit code 3: 0 rows");
+  expect(failed).toContain("No consumer was repointed: the source serves again, untouched");
+  expect(said).not.toMatch(/pause writers|stop \(/);
+  expect(await noted()).toBe("");
+  expect(await servesOld()).toBe(true);
+  expect(reportsWritten()).toMatchObject([
+    { outcome: "taken back", error: expect.stringContaining("0 rows") },
+  ]);
+});
+
+test("onFailure rollBack: data and consumer go back by themselves, with what was written since", async () => {
+  const args = night((one) => {
+    one["verify"] = { clickhouse: [failsOnTheTarget()] };
+    one["onFailure"] = "rollBack";
+  });
+
+  const { failed } = await up(args);
+
+  expect(failed).toContain("Rolled back, as onFailure: rollBack asks for");
+  expect(failed).toContain("Fix the cause and run pulumi up again.");
+  expect(await servesOld()).toBe(true);
+  await untilWritable(scene.lab.clickhouse);
+  expect((await noted()).split("\n").slice(-2).join(" ")).toBe("resume-real-time resume-offline");
+  expect(await scene.on("ck1", `cat ${METRIKA}`)).not.toContain(scene.newEnsemble[0]?.address ?? "none");
+  expect(reportsWritten().at(-1)).toMatchObject({ error: expect.stringContaining("Rolled back") });
+
+  expect(await revert(args)).toMatchObject({ failed: "" });
+});
+
+test("a pause that fails: what was paused is resumed, and the source was not touched", async () => {
+  const args = night((one) => {
+    const { writers } = one.consumers["clickhouse"] as { writers: { pause: unknown[] } };
+    writers.pause = [note("pause-offline"), { run: "echo no such job; exit 1", on: "ck1" }];
+  });
+
+  const { failed, said } = await up(args);
+
+  expect(failed).toContain("no such job");
+  expect(failed).toContain("No consumer was repointed");
+  expect(said).not.toMatch(/stop \((leader|follower)\)/);
+  expect((await noted()).split("\n").join(" ")).toBe("checked pause-offline resume-real-time resume-offline");
+});
+
+test("a pause without effect shows by the zxid that keeps changing: refused, and the writers go on", async () => {
+  const args = night((one) => (one["fence"] = "consumersOnly"));
+  const writer = { stopped: false };
+  const writing = withZooKeeper(scene.lab.inventory.old, async (session) => {
+    await session.create("/busy", "");
+    for (let count = 0; !writer.stopped; count++) {
+      await session.create(`/busy/n${count}`, "still here");
+      // Ten writes a second keep the zxid changing, and leave the cores to the other journeys.
+      await sleep(100);
+    }
+  });
+
+  const { failed } = await up({ ...args, acceptForeignClients: true }).finally(() => (writer.stopped = true));
+  await writing;
+
+  expect(failed).toMatch(/zxid.*still|writes.*pause/i);
+  expect((await noted()).split("\n").slice(-2).join(" ")).toBe("resume-real-time resume-offline");
+  await untilWritable(scene.lab.clickhouse);
+});
+
+test("a restart fails, and then a check: each time it stays there, says both commands, and goes on once fixed", async () => {
+  const withCheck = (one: Arguments) =>
+    (one["verify"] = { clickhouse: [failsOnTheTarget(), note("checked")] });
+  const args = night(withCheck);
+  const again = () =>
+    withLines(() => repoint.update("", {}, { consumer: consumerOf(args), migration: args }));
+  const wrong = night((one) => {
+    withCheck(one);
+    Object.assign(one.consumers["clickhouse"]!, { restart: "echo no such unit >&2; exit 5" });
+  });
+
+  expect((await up(wrong)).failed).toMatch(/no such unit.*clickhouse stays fenced.*pulumi up again/s);
+  expect(await servesOld()).toBe(false);
+
+  // The restart is corrected in the arguments.
+  const { failed, said } = await again();
+  expect(said + failed).not.toContain("no such unit");
+  expect(failed).toMatch(/clickhouse stays fenced.*pulumi up again.*pulumi destroy/s);
+  expect(await noted()).toBe("checked\npause-offline\npause-real-time");
+  expect(reportsWritten()).toMatchObject([
+    { outcome: "not finished", error: expect.stringContaining("stays fenced") },
+  ]);
+
+  await scene.on("ck1", "touch /var/tmp/fixed");
+  expect(await again()).toMatchObject({ failed: "" });
+  expect((await noted()).split("\n").slice(3).join(" ")).toBe("checked resume-real-time resume-offline");
+  expect(reportsWritten()).toMatchObject([{ outcome: "done" }]);
+  await untilWritable(scene.lab.clickhouse);
+});

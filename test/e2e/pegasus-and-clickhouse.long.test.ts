@@ -1,0 +1,80 @@
+/**
+ * ClickHouse and Pegasus use the same ensemble. One `pulumi up` moves both, with one fence, one switch and one timeline,
+ * while both are written to. One `pulumi destroy` brings both back, with everything that was written since.
+ * The stack has secrets, and none of them shows up anywhere.
+ */
+import { join } from "node:path";
+import { METRIKA_XML, untilWritable } from "../lab/clickhouse";
+import type { Load } from "../lab/load/process";
+import { PegasusCluster } from "./direct/pegasus";
+import { serversOf } from "./harness/connections";
+import { ended } from "./harness/expect";
+import { plantSecrets, type Secrets } from "./harness/secrets";
+import { useStage } from "./harness/stage";
+
+const stage = useStage({ znodes: 1_000, scenario: "full" });
+
+let secrets: Secrets;
+beforeAll(async () => {
+  secrets = await plantSecrets(stage, { withLoad: true });
+});
+afterAll(() => secrets?.end());
+
+test("one up moves both, one destroy brings both back, and no secret is left or shown", async () => {
+  const pegasus = new PegasusCluster(stage.lab);
+  const before = await pegasus.look();
+  const originals = [await pegasus.configs(), await metrikas()];
+  const load = await stage.startLoad();
+  await load.untilWriting();
+
+  // The plan says how large the tree is, rounded up. So the tree must not grow until the move has begun.
+  await load.give("pause");
+  const planFile = join(stage.pulumi.folder, "plan.json");
+  const review = ended(await stage.pulumi.preview(["--diff", "--save-plan", planFile]));
+  const up = stage.pulumi.start(["up", "--yes", "--skip-preview", "--diff", "--plan", planFile]);
+  await up.printed(/prepare, while everything works/, 300_000);
+  await load.give("resume");
+  const text = ended(await up.done);
+  // Pulumi prints each line at once, and again at the end.
+  expect(new Set(text.match(/fence [\d.]+ s, switch.*/g)).size).toBe(1);
+  expect(text).toMatch(/WRITES RESUMED: clickhouse, after [\d.]+ s/);
+  expect(text).toMatch(/WRITES RESUMED: pegasus, after [\d.]+ s/);
+  await pegasus.expectOn("new", before);
+  await expectComplete(load, "new");
+  secrets.expectNowhere([
+    review,
+    text,
+    await stage.pulumi.export(),
+    JSON.stringify(await stage.pulumi.outputs()),
+  ]);
+
+  await pegasus.shell("create made_on_new -p 4");
+  const withMore = await pegasus.look();
+  secrets.expectNowhere([ended(await stage.pulumi.destroy(["--diff"]))]);
+  await pegasus.expectOn("old", withMore);
+  await expectComplete(load, "old");
+  expect([await pegasus.configs(), await metrikas()]).toEqual(originals);
+});
+
+async function expectComplete(load: Load, side: "old" | "new"): Promise<void> {
+  await load.untilWriting();
+  await untilWritable(stage.clickhouse);
+  const wanted = stage[side].map(({ address }) => address);
+  for (const { name } of stage.clickhouse) {
+    const servers = await serversOf(stage.lab.host(name));
+    expect([name, servers.length > 0, servers.filter((server) => !wanted.includes(server))]).toEqual([
+      name,
+      true,
+      [],
+    ]);
+  }
+  await stage.expectComplete(side);
+}
+
+function metrikas(): Promise<string[]> {
+  return Promise.all(
+    stage.clickhouse.map(
+      async ({ name }) => (await stage.lab.host(name).exec(["sha256sum", METRIKA_XML])).stdout,
+    ),
+  );
+}

@@ -1,0 +1,256 @@
+/**
+ * Somebody else works on a Pegasus cluster during its switchover. They start a meta server that was stopped, create or
+ * drop a table, or write on the side that is left. None of it is lost. The same command succeeds, or says what you have
+ * to decide.
+ */
+import type { ActiveSide } from "../../core/engine/operation";
+import { connectZooKeeper } from "../../core/zookeeper/client/zkwire";
+import type { HostSpec } from "../lab/layout";
+import { PEGASUS_ROOT } from "../lab/pegasus-hosts";
+import { until } from "../lab/wait";
+import { dialDirectly } from "./direct/dial";
+import {
+  betweenSteps,
+  cutOffFromOperator,
+  diesAt,
+  expectSaid,
+  reconnectToOperator,
+  within,
+} from "./direct/faults";
+import { PegasusScene, type ClusterLook, type Method } from "./direct/pegasus";
+import { faultsOf, impatient } from "./direct/pegasus-faults";
+
+let pegasus: PegasusScene;
+let before: ClusterLook;
+let originals: string[];
+beforeAll(async () => {
+  pegasus = await PegasusScene.open("pegasus-single");
+  before = await pegasus.look();
+  originals = await pegasus.configs();
+});
+afterAll(() => pegasus?.close());
+
+const cut = faultsOf(() => pegasus);
+const by = (method: Method, active: ActiveSide) => impatient(pegasus, method, active);
+
+test.each<[Method, ActiveSide, RegExp]>([
+  ["copy", "target", /read both sides again/],
+  ["copy", "source", /make sure that it is stopped/],
+  ["recover", "target", /stop \(primary meta\)/],
+  ["recover", "source", /make sure that it is stopped/],
+])(
+  "a table that is made on a meta whose host boots after the fence comes along: %s to the %s",
+  async (method, active, line) => {
+    const desired = by(method, active);
+    const table = `by_${method}_to_${active}`;
+    const left = active === "target" ? "old" : "new";
+
+    const told = await betweenSteps(
+      (onLine) => pegasus.scene.up(desired, onLine),
+      line,
+      () => cut["loses its power"].begin("pg-meta2"),
+    );
+    expectSaid(told, "pg-meta2");
+    await cut["loses its power"].end("pg-meta2");
+    await pegasus.look();
+    expect(await pegasus.shell("cluster_info")).toContain(pegasus.ensemble(left));
+    await make(table);
+
+    expect(await within(pegasus.scene.up(desired))).toMatchObject({ failed: "" });
+    await pegasus.expectOn(active === "target" ? "new" : "old", before);
+  },
+);
+
+test("a run that starts over gives back the level of before, not the one that it has set", async () => {
+  expect(await within(pegasus.scene.up(by("copy", "target")))).toMatchObject({ failed: "" });
+  const desired = by("copy", "source");
+  const { primary, backup } = await pegasus.leader();
+
+  const told = await betweenSteps(
+    (onLine) => pegasus.scene.up(desired, onLine),
+    /set_meta_level blind/,
+    () => cutOffFromOperator(pegasus.scene, primary),
+  );
+  expect(told.failed).toContain(primary);
+  await reconnectToOperator(pegasus.scene, primary);
+  await pegasus.service(backup, "start");
+
+  const again = await within(pegasus.scene.up(desired));
+  expect(again).toMatchObject({ failed: "", said: expect.stringContaining("starting over") });
+  await pegasus.expectOn("old", before);
+});
+
+test("a meta is started when all were stopped: the run starts over, and keeps what it set aside at first", async () => {
+  expect(await within(pegasus.scene.up(by("copy", "target")))).toMatchObject({ failed: "" });
+  const desired = by("copy", "source");
+  await make("after_the_move");
+  const { backup } = await pegasus.leader();
+  const dies = diesAt(/stop \(primary meta\)/);
+  expect((await within(pegasus.scene.up(desired, dies))).failed).toContain("dies here");
+  await pegasus.service(backup, "start");
+
+  const again = await within(pegasus.scene.up(desired));
+  expect(again).toMatchObject({ failed: "", said: expect.stringContaining("starting over") });
+  await pegasus.expectOn("old", before);
+  const first = await dumpBefore("zk-old1", "set-aside-*-2.dump.gz");
+  // It has the state before the first try. That try had already copied the new table.
+  expect(first).toContain('"app_name":"stat"');
+  expect(first).not.toContain("after_the_move");
+});
+
+test("somebody writes on the side that is left: once they are gone, the same command copies what they wrote", async () => {
+  expect(await within(pegasus.scene.up(by("copy", "target")))).toMatchObject({ failed: "" });
+  const desired = by("copy", "source");
+  const writer = await writeOn(pegasus.scene.newEnsemble[0]);
+  const stopped = await within(pegasus.scene.up(desired));
+  await writer.stop();
+  expect(stopped.failed).toContain("the two sides differ after the copy");
+
+  expect(await within(pegasus.scene.up(desired))).toMatchObject({ failed: "" });
+  await pegasus.expectOn("old", before);
+});
+
+test("a meta is started before it shall recover: the run starts over, and keeps the root as it was set aside at first", async () => {
+  const desired = by("recover", "target");
+  const dies = diesAt(/pg-meta2  edit .*recover_from_replica_server = true/);
+  expect((await within(pegasus.scene.up(desired, dies))).failed).toContain("dies here");
+  await pegasus.service("pg-meta1", "start");
+
+  const again = await within(pegasus.scene.up(desired));
+  expect(again).toMatchObject({ failed: "", said: expect.stringContaining("starting over") });
+  await pegasus.expectOn("new", before);
+  expect(await dumpBefore("pg-meta1", "pegasus-root-*-2.dump.gz")).toContain('"app_name":"stat"');
+
+  const waits = diesAt(/until it waits for recover/);
+  expect((await within(pegasus.scene.up(by("recover", "source"), waits))).failed).toContain("dies here");
+  // The root is empty now. With it, a copy that is taken for done would be the loss of every table.
+  for (const active of ["source", "target"] as const)
+    expect((await within(pegasus.scene.up(by("copy", active)))).failed).toContain("a recovery is half done");
+  expect(await within(pegasus.scene.up(by("recover", "source")))).toMatchObject({ failed: "" });
+  await pegasus.expectOn("old", before);
+});
+
+// A recovery would be refused from here on, because it would restore the dropped table.
+test("a table that somebody drops once it is recorded stops the repointing, until that is said to be wanted", async () => {
+  await make("to_be_dropped");
+  const told = await betweenSteps(
+    (onLine) => pegasus.scene.up(by("copy", "target"), onLine),
+    /ls -a -d into the journal/,
+    () => pegasus.shell("drop to_be_dropped"),
+  );
+  expect(told.failed).toMatch(/table to_be_dropped .* is gone.*acceptLost: true/);
+
+  const accepting = pegasus.desired("copy", (consumer) => (consumer["acceptLost"] = true));
+  expect(await within(pegasus.scene.up({ ...accepting, active: "target" }))).toMatchObject({ failed: "" });
+  before = { ...(await pegasus.look()), level: before.level };
+  await pegasus.expectOn("new", before);
+});
+
+test("too few replica servers are ALIVE on the way back: once they are fixed, the same command gives back the level of before", async () => {
+  const desired = by("copy", "source");
+  const dead = ["pg-rep1", "pg-rep2"];
+  await Promise.all(dead.map(cut["loses its power"].begin));
+  await until("a freezed cluster", async () => {
+    const info = await pegasus.shell("cluster_info");
+    return info.includes(": freezed") ? undefined : info;
+  });
+
+  const stopped = await within(pegasus.scene.up(desired));
+  expect(stopped.failed).toContain("not healthy 30 s after the metas started");
+  await Promise.all(dead.map(cut["loses its power"].end));
+  expect(await within(pegasus.scene.up(desired))).toMatchObject({ failed: "" });
+
+  before = { ...before, replicaServers: (await pegasus.look()).replicaServers };
+  await pegasus.expectOn("old", before);
+});
+
+test("made by a meta after the way back had copied: only going on with that keeps it, the other way is refused", async () => {
+  expect(await within(pegasus.scene.up(by("copy", "target")))).toMatchObject({ failed: "" });
+  expect(await within(pegasus.scene.back(by("copy", "source")))).toMatchObject({ failed: "" });
+  await pegasus.service("pg-meta2", "start");
+  await make("after_the_way_back");
+
+  const refused = await within(pegasus.scene.up(by("copy", "target")));
+  expect(refused.failed).toContain("pg-meta2");
+  expect(refused.failed).toContain("active as it was before");
+
+  expect(await within(pegasus.scene.up(by("copy", "source")))).toMatchObject({ failed: "" });
+  await pegasus.expectOn("old", before);
+});
+
+test("made by a meta that was started there after the cluster was recorded: nothing is copied over it either", async () => {
+  expect(await within(pegasus.scene.up(by("copy", "target")))).toMatchObject({ failed: "" });
+  expect(await within(pegasus.scene.back(by("copy", "source")))).toMatchObject({ failed: "" });
+  let backup = "";
+  const dies = (line: string) => {
+    backup = /^(\S+)  stop \(backup meta\)/.exec(line)?.[1] ?? "";
+    if (backup !== "") throw new Error("the operator's process dies here");
+  };
+  expect((await within(pegasus.scene.up(by("copy", "target"), dies))).failed).toContain("dies here");
+  await pegasus.service(backup, "start");
+  await make("after_the_record");
+
+  const refused = await within(pegasus.scene.up(by("copy", "target")));
+  expect(refused.failed).toContain(backup);
+  expect(refused.failed).toContain("active as it was before");
+
+  expect(await within(pegasus.scene.up(by("copy", "source")))).toMatchObject({ failed: "" });
+  await pegasus.expectOn("old", before);
+});
+
+test("made by a meta whose file was edited before a repointing failed: going back brings it along", async () => {
+  const told = await betweenSteps(
+    (onLine) => pegasus.scene.up(by("copy", "target"), onLine),
+    /copy again/,
+    () => cut["loses its power"].begin("pg-meta2"),
+  );
+  expectSaid(told, "pg-meta2");
+  expect(told.failed).not.toBe("");
+  await pegasus.scene.lab.host("pg-meta2").start();
+  await pegasus.service("pg-meta2", "stop");
+  await pegasus.service("pg-meta1", "start");
+  await make("by_the_edited_one");
+  // The next run stops this meta server, but dies before its journal says so.
+  const dies = diesAt(/^pg-meta\d  make sure that it is stopped/);
+  expect((await within(pegasus.scene.up(by("copy", "target"), dies))).failed).toContain("dies here");
+  expect(await pegasus.scene.on("pg-meta1", "/usr/bin/ss -Hltn 'sport = :34601'")).toBe("");
+
+  expect(await within(pegasus.scene.up(by("copy", "source")))).toMatchObject({ failed: "" });
+  await pegasus.expectOn("old", before);
+  expect(await pegasus.configs()).toEqual(originals);
+});
+
+/** The first dump, in lines. The run that started over has made the `second` one. */
+async function dumpBefore(host: string, second: string): Promise<string> {
+  const script = `set -- $(ls -t /var/lib/pulumi-zookeeper/*/${second}) && zcat "\${1%-2.dump.gz}.dump.gz"`;
+  const lines = (await pegasus.scene.on(host, script))
+    .split("\n")
+    .map((line) => JSON.parse(line) as { data?: string });
+  return lines.map(({ data }) => Buffer.from(data ?? "", "base64").toString()).join("\n");
+}
+
+/** Writes below the cluster's root as fast as the server accepts it, to a znode that no meta server reads. */
+async function writeOn(server: HostSpec | undefined): Promise<{ stop: () => Promise<void> }> {
+  const client = await connectZooKeeper({ host: dialDirectly(server), port: 2181 });
+  const path = `${PEGASUS_ROOT}/somebody-elses`;
+  await client.create(path, Buffer.from("0"));
+  let stopped = false;
+  const writing = (async () => {
+    for (let n = 0; !stopped; n++) await client.setData(path, Buffer.from(String(n).padStart(9, "0")));
+  })();
+  return {
+    async stop() {
+      stopped = true;
+      await writing;
+      await client.close();
+    },
+  };
+}
+
+/** Creates another table, through whichever meta server leads. From now on this table must not be lost. */
+async function make(table: string): Promise<void> {
+  await pegasus.look();
+  expect(await pegasus.shell(`create ${table} -p 4`)).toContain("succeed");
+  before = { ...(await pegasus.look()), level: before.level };
+  expect(before.tables.join("\n")).toContain(table);
+}

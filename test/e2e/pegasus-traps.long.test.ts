@@ -1,0 +1,350 @@
+/**
+ * Traps in a Pegasus switchover. Each one ends with a message that says what to do. The commands in the message lead to
+ * a cluster that works as before, so all traps can share one lab.
+ */
+import type { MigrationDesired } from "../../core/migration/desired";
+import { handlers } from "../../core/migration/session/handlers";
+import { copyTree, endpointOn } from "../../core/zookeeper/tree";
+import { serviceCommand } from "../../core/zookeeper/side";
+import { PEGASUS_CONFIG, PEGASUS_ROOT, PEGASUS_RUN, PEGASUS_SERVICE, metaList } from "../lab/pegasus-hosts";
+import { untilQuorum } from "../lab/old-zookeeper";
+import { until } from "../lab/wait";
+import { dialDirectly } from "./direct/dial";
+import { betweenSteps } from "./direct/faults";
+import { PegasusScene, type ClusterLook, type Method } from "./direct/pegasus";
+import type { Told } from "./direct/scene";
+
+/** Wraps Pegasus's shell. If /root/say-WORD exists, prints it instead of running a command that begins with WORD. */
+const SHELL = `#!/bin/sh
+command=$(cat)
+word=\${command%%[!a-z_]*}
+[ -e "/root/say-$word" ] && exec cat "/root/say-$word"
+printf '%s\\n' "$command" | ${PEGASUS_RUN} shell "$@"
+`;
+/** Records the configuration with which a meta server is started. */
+const START = `#!/bin/sh
+sed -n -E 's/^ *(hosts_list|recover_from_replica_server) *= *//p' ${PEGASUS_CONFIG} | xargs echo >>/root/starts
+exec ${PEGASUS_SERVICE} start
+`;
+
+let pegasus: PegasusScene;
+let before: ClusterLook;
+let originals: string[];
+
+beforeAll(async () => {
+  pegasus = await PegasusScene.open("pegasus-single");
+  const put =
+    'printf %s "$1" >/root/wrapped-shell; printf %s "$2" >/root/wrapped-start; chmod +x /root/wrapped-*';
+  await onMetas(put, SHELL, START);
+  before = await pegasus.look();
+  originals = await pegasus.configs();
+});
+afterAll(() => pegasus?.close());
+beforeEach(() => onMetas("rm -f /root/starts /root/say-*"));
+afterEach(async () => {
+  expect(await pegasus.look()).toEqual(before);
+  const old = pegasus.ensemble("old");
+  expect(await pegasus.hostsLists()).toEqual([old, old]);
+  expect(await pegasus.configs()).toEqual(originals);
+});
+
+const wrapped = (method: Method, change: (consumer: Record<string, unknown>) => void = () => undefined) =>
+  pegasus.desired(method, (consumer) => {
+    const shell = `/root/wrapped-shell --cluster ${metaList(pegasus.lab.specs)}`;
+    Object.assign(consumer, { shell, start: "/root/wrapped-start" });
+    change(consumer);
+  });
+const onMetas = (script: string, ...args: string[]) =>
+  Promise.all(pegasus.metas.map(({ name }) => pegasus.scene.on(name, script, ...args)));
+
+const up = (desired: MigrationDesired) => (onLine?: (line: string) => void) =>
+  pegasus.scene.up(desired, onLine);
+const goBack = async (desired: MigrationDesired) =>
+  expect((await pegasus.scene.up({ ...desired, active: "source" })).failed).toBe("");
+
+/** Makes the shell print this text, in the form of a recorded real answer, with exit code 0. */
+const sayInstead = (word: string, text: string) =>
+  onMetas(
+    `printf '%s\\n' "Pegasus Shell 2.6.0-SNAPSHOT" "The config file is: config.ini" "The cluster name is: onebox" \\
+      "The cluster meta list is: a:1" "$1" "dsn exit with code 0" >/root/say-${word}`,
+    text,
+  );
+const sayAgain = (word: string) => onMetas(`rm -f /root/say-${word}`);
+
+async function untilNodeIs(state: "ALIVE" | "UNALIVE", node: string): Promise<void> {
+  await until(`${node} ${state}`, async () => {
+    const listed = await pegasus.shell("nodes");
+    return new RegExp(`^${node}\\S* +${state}`, "m").test(listed) ? undefined : listed;
+  });
+}
+
+test.each(["copy", "recover"] as const)(
+  "an UNALIVE node: %s is refused before anything is touched",
+  async (method) => {
+    const { replicaServers } = before;
+    const processes = await Promise.all(pegasus.metas.map(({ name }) => pegasus.processOn(name)));
+    await pegasus.service("pg-rep3", "stop");
+    await untilNodeIs("UNALIVE", "pg-rep3");
+
+    const { failed } = await pegasus.scene.up(wrapped(method));
+
+    expect(failed).toContain("replica server pg-rep3:34801 is UNALIVE");
+    expect(failed).toContain("expected every node ALIVE and every partition fully healthy");
+    expect(await Promise.all(pegasus.metas.map(({ name }) => pegasus.processOn(name)))).toEqual(processes);
+    await pegasus.service("pg-rep3", "start");
+    before = { ...(await pegasus.look()) };
+    expect(before.replicaServers.slice(0, 2)).toEqual(replicaServers.slice(0, 2));
+  },
+);
+
+test("a shell that prints an error and ends with 0: refused before, or taken back", async () => {
+  await sayInstead("cluster_info", "list nodes failed, error=ERR_NETWORK_FAILURE");
+  expect((await pegasus.scene.up(wrapped("copy"))).failed).toContain(
+    "list nodes failed, error=ERR_NETWORK_FAILURE",
+  );
+  await sayAgain("cluster_info");
+
+  await sayInstead("set_meta_level", "control meta level got error ERR_TIMEOUT");
+  const { failed } = await pegasus.scene.up(wrapped("copy"));
+  expect(failed).toContain("set_meta_level blind: control meta level got error ERR_TIMEOUT");
+  expect(failed).toContain("No consumer was repointed");
+  await sayAgain("set_meta_level");
+});
+
+test("a primary that does not stop: taken back, with the level that was there", async () => {
+  const { primary } = await pegasus.leader();
+  await pegasus.shell("set_meta_level lively");
+
+  const { failed } = await pegasus.scene.up(
+    wrapped("copy", (consumer) => {
+      consumer["stop"] = `[ "$(hostname)" = ${primary} ] && exit 0; ${PEGASUS_SERVICE} stop`;
+    }),
+  );
+
+  expect(failed).toMatch(new RegExp(`${primary}: still runs 30 s after`));
+  expect(failed).toContain("No consumer was repointed");
+  expect((await pegasus.look()).level).toBe("lively");
+  await pegasus.shell("set_meta_level steady");
+});
+
+test("recover with ERR_TRY_AGAIN: nothing was written, and the way back needs no recovery", async () => {
+  const desired = wrapped("recover");
+  const { failed } = await betweenSteps(up(desired), /until it waits for recover/, () =>
+    pegasus.service("pg-rep3", "stop"),
+  );
+
+  expect(failed).toContain(
+    "recover: ERR_TRY_AGAIN, nothing was written: node pg-rep3:34801 answered ERR_NETWORK_FAILURE",
+  );
+  expect(failed).toContain("pegasus stays fenced");
+  await pegasus.service("pg-rep3", "start");
+  const { said, failed: backFailed } = await pegasus.scene.up({ ...desired, active: "source" });
+  expect(backFailed).toBe("");
+  expect(said).not.toContain("recover -f");
+  before = { ...before, replicaServers: (await pegasus.look()).replicaServers };
+  // The root on the new ensemble was empty. So meta servers were only ever started there with the flag.
+  expect(await startsWith(pegasus.ensemble("new"))).toEqual(["true"]);
+});
+
+test("a lost partition: refused, and gone on with once its replica is back", async () => {
+  const desired = wrapped("recover");
+  const folder = "/pegasus/data/replica/reps/1.0.pegasus";
+  const onReplicas = (script: string) =>
+    Promise.all(pegasus.replicaServers.map(({ name }) => pegasus.scene.on(name, script)));
+  const { failed } = await betweenSteps(up(desired), /until it waits for recover/, async () => {
+    await onReplicas(`${PEGASUS_SERVICE} stop && mv ${folder} /root/lost && ${PEGASUS_SERVICE} start`);
+    await untilRecoverable();
+  });
+
+  expect(failed).toContain("recover: ERR_TRY_AGAIN, nothing was written: partition 1.0 has no replica left");
+  expect(failed).toContain("skipLostPartitions: true (-l)");
+  await onReplicas(`${PEGASUS_SERVICE} stop && mv /root/lost ${folder} && ${PEGASUS_SERVICE} start`);
+  await untilRecoverable();
+  expect((await pegasus.scene.up(desired)).failed).toBe("");
+  before = { ...before, replicaServers: (await pegasus.look()).replicaServers };
+  expect(await startsWith(pegasus.ensemble("new"))).toEqual(["false", "false", "true"]);
+  await goBack(desired);
+});
+
+test("recover on a root that somebody has filled meanwhile: the meta ends by itself, and the way back is free", async () => {
+  const desired = wrapped("recover");
+  const { failed } = await betweenSteps(up(desired), /wait \d+ s with every meta down/, () =>
+    copyTree({ source: endpoint("old"), target: endpoint("new"), roots: [PEGASUS_ROOT] }),
+  );
+
+  expect(failed).toContain("the meta server ended by itself after it was started");
+  expect(failed).toContain("find apps from remote storage");
+  await goBack(desired);
+});
+
+test.each(["up with active: source", "destroy"])(
+  "the target cannot be reached when the metas start: %s brings the cluster back",
+  async (command) => {
+    const desired = wrapped("recover");
+    try {
+      const { failed } = await betweenSteps(up(desired), /wait \d+ s with every meta down/, () =>
+        newEnsemble("stop"),
+      );
+      expect(failed).toContain("the meta server ended by itself after it was started");
+      expect(failed).toContain("ERR_TIMEOUT means an ensemble that it cannot reach");
+      expect(failed).toContain("pegasus stays fenced");
+      const { said, failed: backFailed } =
+        command === "destroy"
+          ? await pegasus.scene.destroy(desired)
+          : await pegasus.scene.up({ ...desired, active: "source" });
+      expect(backFailed).toBe("");
+      expect(said).not.toContain("recover -f");
+    } finally {
+      await newEnsemble("start");
+    }
+  },
+);
+
+test("a backup meta that cannot reach the target does not count as started", async () => {
+  const desired = wrapped("copy");
+  const { backup } = await pegasus.leader();
+  const route = (verb: string) =>
+    pegasus.scene.on(backup, `ip route ${verb} blackhole ${pegasus.scene.newEnsemble[0]?.address}/32`);
+
+  const { failed } = await betweenSteps(up(desired), /until it leads/, () => route("add"));
+  await route("del");
+
+  expect(failed).toContain(`${backup}: the meta server ended by itself after it was started`);
+  expect((await pegasus.scene.up(desired)).failed).toBe("");
+  await goBack(desired);
+});
+
+test("the wait for the leases, cut short by force: the cluster is broken, and nobody calls it done", async () => {
+  const desired = wrapped("recover", (consumer) => (consumer["healthTimeoutSeconds"] = 15));
+  await pegasus.setLease(60);
+  originals = await pegasus.configs();
+  const waiting = handlers["pg.lease"];
+  if (!waiting) throw new Error("nobody waits for the leases");
+  const noWait = { ...waiting, apply: async () => undefined };
+  const forced = jest.replaceProperty(handlers, "pg.lease", noWait);
+  const { failed } = await pegasus.scene.up(desired);
+  forced.restore();
+
+  expect(failed).toMatch(/not healthy 15 s after the metas started: .*partitions are fully healthy/);
+  expect(failed).toContain("pegasus stays fenced");
+  const died = await Promise.all(
+    pegasus.replicaServers.map(({ name }) => pegasus.scene.on(name, `${PEGASUS_SERVICE} status || true`)),
+  );
+  expect(died.join("\n")).toContain("not running");
+  await pegasus.setLease(3);
+  await untilRecoverable();
+  await goBack(desired);
+  originals = await pegasus.configs();
+  before = { ...before, replicaServers: (await pegasus.look()).replicaServers };
+});
+
+test("a meta is started while the leases run out: once it is stopped, the same command recovers", async () => {
+  const desired = wrapped("recover");
+  const { failed } = await betweenSteps(up(desired), /make sure that it is stopped/, async () => {
+    await pegasus.service("pg-meta2", "start");
+    await pegasus.look();
+  });
+
+  expect(failed).toMatch(/pg-meta2: .*the leases had to run out. Stop it, and run the same command again/);
+  await pegasus.service("pg-meta2", "stop");
+  await goOn(desired);
+});
+
+test("a recovery finds two replicas of three: with acceptLost it goes on, and every table is whole again", async () => {
+  const { failed } = await recoverWithout(["pg-rep3"]);
+
+  expect(failed).toMatch(/ERR_OK, but partition 1.0 had only 2 of 3 replicas.*set acceptLost: true/s);
+  await goOn(wrapped("recover", (consumer) => (consumer["acceptLost"] = true)));
+});
+
+test("a partition is lost for good: with skipLostPartitions the recovery goes on, and names only that one", async () => {
+  const { failed } = await recoverWithout(pegasus.replicaServers.map(({ name }) => name));
+
+  expect(failed).toContain("skipLostPartitions: true (-l)");
+  const said = await goOn(wrapped("recover", (consumer) => (consumer["skipLostPartitions"] = true)));
+  expect(said.match(/partition \S+ (has no replica|had only).*/g)).toEqual([
+    "partition 1.0 has no replica left, now empty",
+  ]);
+});
+
+test("the tables were recovered already: with acceptLost they are recovered once more", async () => {
+  expect((await recoverTwice()).failed).toMatch(/ERR_SERVICE_ALREADY_RUNNING.*set acceptLost: true/s);
+
+  const said = await goOn(wrapped("recover", (consumer) => (consumer["acceptLost"] = true)));
+  expect(said).toContain("recover -f");
+});
+
+test("the tables were recovered already: with active: source the cluster is back as it was", async () => {
+  expect((await recoverTwice()).failed).toMatch(/ERR_SERVICE_ALREADY_RUNNING.*the other side active/s);
+
+  await goBack(wrapped("recover"));
+});
+
+/** Moves by recovery, but the first answer to `recover` is lost, and the meta is asked again. */
+async function recoverTwice(): Promise<Told> {
+  const real = handlers["pg.recover"];
+  if (!real) throw new Error("nobody recovers");
+  const apply: typeof real.apply = (context) => real.apply(context).then(() => real.apply(context));
+  const replaced = jest.replaceProperty(handlers, "pg.recover", { ...real, apply });
+  return pegasus.scene.up(wrapped("recover")).finally(() => replaced.restore());
+}
+
+/** Moves by recovery. Just before `recover`, these replica servers lose their replica of partition 1.0. */
+async function recoverWithout(names: readonly string[]): Promise<Told> {
+  const lose = `${PEGASUS_SERVICE} stop && rm -r /pegasus/data/replica/reps/1.0.pegasus && ${PEGASUS_SERVICE} start`;
+  return betweenSteps(up(wrapped("recover")), /until it waits for recover/, async () => {
+    await Promise.all(names.map((name) => pegasus.scene.on(name, lose)));
+    await untilRecoverable();
+    const replicaServers = await Promise.all(
+      pegasus.replicaServers.map(({ name }) => pegasus.processOn(name)),
+    );
+    before = { ...before, replicaServers };
+  });
+}
+
+/**
+ * Runs `pulumi up` as advised, expects the same cluster on the target, and goes back.
+ * @returns what it said on the way there
+ */
+async function goOn(advised: MigrationDesired): Promise<string> {
+  const { said, failed } = await pegasus.scene.up(advised);
+  expect(failed).toBe("");
+  await pegasus.expectOn("new", before);
+  await goBack(advised);
+  return said;
+}
+
+/** The flags with which meta servers were started on that list, from all hosts, sorted. `-` is a missing line. */
+async function startsWith(list: string): Promise<string[]> {
+  const notes = (await onMetas("cat /root/starts 2>/dev/null || true")).flatMap((text) => text.split("\n"));
+  const starts = notes.flatMap((note) => {
+    const words = note.trim().split(/\s+/);
+    if (!words.includes(list)) return [];
+    return [words.find((word) => word !== list) ?? "-"];
+  });
+  // Any of the meta servers may be the first to lead.
+  return starts.sort();
+}
+
+/** Waits until every replica server listens. The shell cannot list them while the meta server waits for recovery. */
+async function untilRecoverable(): Promise<void> {
+  await until("every replica server's port", async () => {
+    const open = await Promise.all(
+      pegasus.replicaServers.map(({ name }) =>
+        pegasus.scene.on(name, "/usr/bin/ss -Hltn 'sport = :34801' | wc -l"),
+      ),
+    );
+    return open.every((count) => count !== "0") ? undefined : open.join(" ");
+  });
+}
+
+function endpoint(side: "old" | "new") {
+  const specs = side === "old" ? pegasus.scene.lab.oldEnsemble : pegasus.scene.newEnsemble;
+  return endpointOn({ name: side, servers: specs.map((spec) => ({ host: dialDirectly(spec), port: 2181 })) });
+}
+
+async function newEnsemble(verb: "start" | "stop"): Promise<void> {
+  const command = serviceCommand(pegasus.scene.target(), verb);
+  await Promise.all(pegasus.scene.newEnsemble.map(({ name }) => pegasus.scene.on(name, `${command} 2>&1`)));
+  if (verb === "start") await untilQuorum(pegasus.scene.newEnsemble);
+}

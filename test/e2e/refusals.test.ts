@@ -1,0 +1,372 @@
+/**
+ * What we refuse before anything changes, each with the message that the user reads. All tests share one lab that is
+ * never reset, because nothing may change on it. The last test checks this for every host's files.
+ */
+import { sayComplaint } from "../../core/engine/errors";
+import { readArguments } from "../../core/arguments/read";
+import { migrationSchema } from "../../core/migration/schema";
+import { reviewEnsemble } from "../../core/migration/install";
+import { readHistory } from "../../core/migration/decide/history";
+import { complainForward, observeForward } from "../../core/migration/plan/forward";
+import { withMigrationWorld } from "../../core/migration/session/open";
+import { query } from "../lab/clickhouse";
+import { BRIDGE_ADDRESS } from "../lab/layout";
+import { until } from "../lab/wait";
+import type { Arguments, Ensemble } from "../lab/arguments";
+import { withDownload } from "./direct/download";
+import { Scene, tell } from "./direct/scene";
+import { ensureEnsemble } from "../../core/migration/install";
+import { withZooKeeper } from "./direct/tree";
+
+const METRIKA = "/etc/clickhouse-server/metrika.xml";
+let scene: Scene;
+let before: string;
+
+beforeAll(async () => {
+  scene = await Scene.bare();
+  before = await fingerprints();
+});
+afterAll(() => scene?.close());
+
+/** Checksums of everything that the product could have changed on any host: its folders, its state, configurations. */
+async function fingerprints(): Promise<string> {
+  const lines = await Promise.all(
+    scene.lab.specs.map(async ({ name }) => {
+      const script = `find /opt/zookeeper /var/lib/pulumi-zookeeper /etc/clickhouse-server /alidata1 -type f ! -path "*/version-2/*" ! -name "*.pid" 2>/dev/null | sort | xargs -r sha256sum; id zookeeper 2>/dev/null; true`;
+      return `${name}\n${await scene.on(name, script)}`;
+    }),
+  );
+  return lines.join("\n");
+}
+
+/** What a preview says about the target. */
+async function complaintsOfTarget(change: (target: Ensemble) => void): Promise<string> {
+  const { said, failed } = await tell(async (say) => {
+    const { complaints } = await reviewEnsemble(scene.target(change));
+    complaints.forEach((complaint) => say(sayComplaint(complaint)));
+  });
+  return `${said}${failed}`;
+}
+
+/** What a preview says about the migration. */
+async function complaintsOfMove(change: (args: Arguments) => void): Promise<string> {
+  const { said, failed } = await tell(async (say) => {
+    const desired = scene.desired(change);
+    const complaints = await withMigrationWorld(desired, async (world) =>
+      complainForward(desired, await observeForward({ world, desired, history: readHistory([]) })),
+    );
+    complaints.forEach((complaint) => say(sayComplaint(complaint)));
+  });
+  return `${said}${failed}`;
+}
+
+function withClickHouse(change: (consumer: Record<string, unknown>) => void = () => undefined) {
+  return (args: Arguments) => {
+    const clickhouse = structuredClone((args["lab consumers"] as Arguments["consumers"])["clickhouse"] ?? {});
+    change(clickhouse);
+    args.consumers["clickhouse"] = clickhouse;
+  };
+}
+
+/** Waits until ClickHouse has loaded its files again. It checks every two seconds whether they have changed. */
+async function untilLoaded(isSo: (config: string) => boolean): Promise<void> {
+  await until("ck1 has loaded its files again", async () => {
+    const config = await scene.on("ck1", "cat /var/lib/clickhouse/preprocessed_configs/config.xml");
+    return isSo(config) ? undefined : "not yet";
+  });
+}
+
+const hostOf = (ensemble: Ensemble, name: string) => {
+  const host = ensemble.hosts[name];
+  if (!host) throw new Error(`no ${name} in the arguments`);
+  return host;
+};
+
+test("nothing speaks against the lab as it is", async () => {
+  expect(await complaintsOfTarget(() => undefined)).toBe("");
+  expect(await complaintsOfMove(withClickHouse())).toBe("");
+});
+
+describe("the target's hosts", () => {
+  test("a host key that is another", async () => {
+    const other = scene.lab.inventory.hosts["zk-new1"]?.hostKey;
+    const said = await complaintsOfTarget((target) => {
+      hostOf(target, "zk-new2").connection["hostKey"] = other;
+    });
+    expect(said).toContain("hosts.zk-new2.connection.hostKey");
+    expect(said).toMatch(/found .*; expected .*/);
+  });
+
+  test("no host key: refused with the line that fetches it", async () => {
+    const said = await complaintsOfTarget((target) => {
+      delete hostOf(target, "zk-new2").connection["hostKey"];
+    });
+    expect(said).toContain("hosts.zk-new2.connection.hostKey");
+    expect(said).toContain(`ssh-keyscan`);
+  });
+
+  test("a port that is taken", async () => {
+    const said = await complaintsOfTarget((target) => {
+      target["electionPort"] = 22;
+    });
+    expect(said).toMatch(/zk-new1: found port 22 taken by .*sshd.*; expected electionPort free/);
+    expect(said).toContain("choose another electionPort");
+  });
+
+  test("no Java", async () => {
+    await scene.on(
+      "zk-new3",
+      "which -a java > /run/javas; for java in $(cat /run/javas); do mount --bind /etc/hostname $java; done",
+    );
+    const said = await complaintsOfTarget(() => undefined);
+    // If one file has two names, we have mounted over it twice.
+    await scene.on("zk-new3", "for java in $(cat /run/javas); do umount $java; done; java -version");
+    expect(said).toBe(
+      "zk-new3: found no java on the PATH; expected a Java 8, 11 or 17 runtime. Install one, for example openjdk-17-jre-headless. The stack in stacks/prepare-hosts does that: see docs/getting-started.md.",
+    );
+  });
+
+  test("too little disk", async () => {
+    await scene.on("zk-new2", "mkdir -p /alidata1/log && mount -t tmpfs -o size=20m tmpfs /alidata1/log");
+    const said = await complaintsOfTarget(() => undefined);
+    await scene.on("zk-new2", "umount /alidata1/log && rmdir -p /alidata1/log 2>/dev/null || true");
+    expect(said).toBe(
+      "zk-new2:/alidata1/log/zookeeper: found 20 MiB free; expected at least 1024 MiB. Free some space, or choose another folder.",
+    );
+  });
+
+  test("a third host that nobody has, as in the procedure's host list", async () => {
+    const said = await complaintsOfTarget((target) => {
+      const host = hostOf(target, "zk-new3");
+      host.connection["host"] = String(host.connection["host"]).replace(/\d+$/, "99");
+    });
+    expect(said).toMatch(/^zk-new3: found no SSH connection: .*\.99:22 after 1 try/);
+    expect(said).toContain("Check hosts.zk-new3.connection for a typo");
+  });
+
+  test("a third host with the procedure's very typing mistake: 127 for 172", async () => {
+    const said = await complaintsOfTarget((target) => {
+      hostOf(target, "zk-new3").connection["host"] = "127.26.64.168";
+    });
+    expect(said).toContain("found the address 127.26.64.168, which always means the machine itself");
+  });
+
+  test("two servers with one myid", async () => {
+    const said = await complaintsOfTarget((target) => {
+      target["myIds"] = { "zk-new1": 1, "zk-new2": 2, "zk-new3": 2 };
+    });
+    expect(said).toContain("found the id 2 for both zk-new2 and zk-new3");
+  });
+});
+
+describe("the source and its clients", () => {
+  test("the old ensemble names a server of the new one", async () => {
+    const config = "/opt/zookeeper-3.4.14/conf/zoo.cfg";
+    const { address } = scene.lab.inventory.hosts["zk-new1"] ?? { address: "" };
+    await scene.on(
+      "zk-old2",
+      `cp -p ${config} /run/zoo.cfg && echo server.4=${address}:2888:3888 >> ${config}`,
+    );
+    const said = await complaintsOfMove(() => undefined);
+    await scene.on("zk-old2", `cat /run/zoo.cfg > ${config}`);
+    expect(said).toContain(`zk-old2:`);
+    expect(said).toContain(`found server.4=${address}:2888:3888, a server of the other ensemble`);
+  });
+
+  test("a client that is no consumer, unless it is accepted", async () => {
+    await withZooKeeper(scene.lab.inventory.old, async () => {
+      const said = await complaintsOfMove(withClickHouse());
+      expect(said).toMatch(
+        new RegExp(
+          `^${BRIDGE_ADDRESS}: found 1 connection to the source, and no consumer at that address; expected only the consumers' clients`,
+        ),
+      );
+      expect(said).toContain("acceptForeignClients: true");
+      const accepted = await complaintsOfMove((args) => {
+        withClickHouse()(args);
+        args["acceptForeignClients"] = true;
+      });
+      expect(accepted).toBe("");
+    });
+  });
+});
+
+test("a consumer that is declared by its host's name is known by the address that it is connected from", async () => {
+  const byName = withClickHouse((consumer) => {
+    for (const [name, host] of Object.entries((consumer as unknown as Ensemble).hosts)) host.address = name;
+  });
+  expect(await complaintsOfMove(byName)).toBe("");
+});
+
+describe("ClickHouse", () => {
+  test("a table that is not well already: a replica is gone", async () => {
+    await scene.on("ck2", 'clickhouse-client --query "DETACH TABLE lab.events"');
+    const said = await complaintsOfMove(withClickHouse());
+    await scene.on("ck2", 'clickhouse-client --query "ATTACH TABLE lab.events"');
+    expect(said).toContain("ck1: found lab.events has 1 of 2 replicas active");
+    expect(said).toContain("Fix the table first");
+  });
+
+  test("a replica that is read-only already", async () => {
+    const routes = (verb: string) =>
+      scene.lab.oldEnsemble.map(({ address }) => `ip route ${verb} blackhole ${address}`).join("; ");
+    await scene.on("ck2", routes("add"));
+    await until("lab.audit is read-only", async () => {
+      const [ck2] = scene.lab.clickhouse.slice(1);
+      if (!ck2) return "no ck2";
+      const sql = "SELECT is_readonly FROM system.replicas WHERE table = 'audit'";
+      return (await query(ck2, sql)) === "1" ? undefined : "it is not";
+    });
+
+    const said = await complaintsOfMove(withClickHouse());
+    await scene.on("ck2", routes("del"));
+    await scene.lab.untilReady();
+
+    expect(said).toContain(
+      "ck2: found lab.audit is read-only; expected every replicated table writable before the move begins",
+    );
+  });
+
+  test("a replica that is not among the consumer's hosts", async () => {
+    const said = await complaintsOfMove((args) => {
+      args["acceptForeignClients"] = true;
+      withClickHouse((consumer) => delete (consumer as unknown as Ensemble).hosts["ck2"])(args);
+    });
+    expect(said).toMatch(/^ck2: found ck2, a replica of lab\.\w+, on a host that the consumer does not name/);
+  });
+
+  test("a part of the nodes comes from another file", async () => {
+    const folder = "/etc/clickhouse-server/config.d";
+    const put = (file: string, node: string) =>
+      scene.on(
+        "ck1",
+        'mkdir -p "$1"; printf %s "$3" > "$1/$2"',
+        folder,
+        file,
+        `<yandex><zookeeper>${node}<port>2181</port></node></zookeeper></yandex>`,
+      );
+    await put("one.xml", '<node index="1"><host>10.9.9.1</host>');
+    await put("two.xml", "<node><host>10.9.9.2</host>");
+    await untilLoaded((config) => config.includes("10.9.9.2"));
+    const said = await complaintsOfMove(
+      withClickHouse((consumer) => {
+        Object.assign(consumer, { configPath: `${folder}/one.xml`, element: "zookeeper" });
+        delete (consumer as unknown as Ensemble).hosts["ck2"];
+      }),
+    );
+    await scene.on("ck1", 'rm -r "$1"', folder);
+    await untilLoaded((config) => !config.includes("10.9.9.2"));
+    expect(said).toContain(
+      `ck1:${folder}/one.xml: found only some of the servers that ClickHouse uses; it has loaded 10.9.9.2:2181 from another file`,
+    );
+    expect(said).toContain(`${folder}/two.xml`);
+  });
+
+  test("a file that cannot be written", async () => {
+    await scene.on("ck1", 'mount --bind "$1" "$1" && mount -o remount,bind,ro "$1"', METRIKA);
+    const said = await complaintsOfMove(withClickHouse());
+    await scene.on("ck1", 'umount "$1"', METRIKA);
+    expect(said).toContain(
+      `ck1:${METRIKA}: found a file that cannot be opened for writing: Read-only file system; expected a file that can be replaced`,
+    );
+  });
+
+  test("the new servers are out of reach for it", async () => {
+    const { address = "" } = scene.lab.inventory.hosts["zk-new2"] ?? {};
+    await scene.on("ck2", 'ip route add unreachable "$1"', address);
+    const said = await complaintsOfMove(withClickHouse());
+    await scene.on("ck2", 'ip route del unreachable "$1"', address);
+    expect(said).toContain(
+      `ck2: found no connection to ${address}:2181: No route to host; expected a connection to every server`,
+    );
+  });
+
+  test("sshd forwards no connection", async () => {
+    const allow = (value: string) => scene.on("ck1", ALLOW_FORWARDING, value);
+    await allow("no");
+    const said = await complaintsOfMove(withClickHouse());
+    await allow("yes");
+    expect(said).toMatch(/^ck1: found cannot connect to .*:8123 from the host/);
+    expect(said).toContain(
+      "Set `AllowTcpForwarding yes` (or `local`) for this user in sshd_config and reload sshd.",
+    );
+    expect(said.split("\n")).toHaveLength(1);
+  });
+
+  test("another password", async () => {
+    const said = await complaintsOfMove(
+      withClickHouse((consumer) => (consumer["query"] = { user: "default", password: "wrong" })),
+    );
+    expect(said).toMatch(/^ck1: found ClickHouse refused the user default: Code: 193/);
+    expect(said).toContain("clickhousePassword");
+  });
+
+  test("the element is not in the file", async () => {
+    const said = await complaintsOfMove(
+      withClickHouse((consumer) => {
+        consumer["element"] = "zookeeper-server";
+      }),
+    );
+    expect(said).toContain(`ck1:${METRIKA}: found`);
+    expect(said).toContain("zookeeper-servers");
+  });
+
+  test("the element is there twice", async () => {
+    const twin = "<zookeeper-servers><node><host>a</host><port>2181</port></node></zookeeper-servers>";
+    await scene.on(
+      "ck2",
+      `cp -p ${METRIKA} /run/m.xml && sed 's,</yandex>,${twin}</yandex>,' /run/m.xml > ${METRIKA}`,
+    );
+    const said = await complaintsOfMove(withClickHouse());
+    await scene.on("ck2", `cat /run/m.xml > ${METRIKA}`);
+    expect(said).toContain(`ck2:${METRIKA}: found`);
+    expect(said).not.toContain("ck1:");
+  });
+});
+
+describe("the release", () => {
+  const WRONG = "0".repeat(128);
+
+  test("a wrong SHA-512 of a file that the operator sends: told by the preview", async () => {
+    const { path, sha512 } = scene.lab.inventory.distribution;
+    const said = await complaintsOfTarget((target) => {
+      target["distribution"] = { path, sha512: WRONG };
+    });
+    expect(said).toContain(
+      `distribution.path: found SHA-512 ${sha512} of ${path}; expected SHA-512 ${WRONG}`,
+    );
+  });
+
+  test("a wrong SHA-512 of a file that the hosts download", async () => {
+    const { path, sha512 } = scene.lab.inventory.distribution;
+    await withDownload(path, async (url) => {
+      const desired = scene.target((target) => (target["distribution"] = { url, sha512: WRONG }));
+      const { failed } = await tell((say) => ensureEnsemble(desired, { say }));
+      expect(failed).toContain(`zk-new1: ${url}: found SHA-512 ${sha512}; expected SHA-512 ${WRONG}`);
+      expect(failed).toContain("Nothing was installed.");
+    });
+  });
+});
+
+test("arguments that do not exist are told with the one that was meant", () => {
+  const read = readArguments(migrationSchema, { ...scene.arguments(), fense: "stopSource" });
+  expect("complaints" in read && read.complaints.map(sayComplaint).join()).toContain("Did you mean fence?");
+});
+
+test("after all of these, nothing on any host was changed, but for the journals of the two installations", async () => {
+  const kept = (text: string) =>
+    text.split("\n").filter((line) => line !== "" && !line.includes("/var/lib/pulumi-zookeeper/"));
+  expect(kept(await fingerprints())).toEqual(kept(before));
+});
+
+/**
+ * Changes the setting and reloads sshd. Waits until the earlier connections are gone, so that none is used again, and
+ * until sshd listens again.
+ */
+const ALLOW_FORWARDING = `
+listener() { awk '$2 ~ /:0016$/ && $4 == "0A" { print $10 }' /proc/net/tcp; }
+before=$(listener)
+sed -i "s/^AllowTcpForwarding.*/AllowTcpForwarding $1/" /etc/ssh/sshd_config
+kill -HUP $(pgrep -o sshd)
+while pkill -f "^sshd[^ ]*: root"; do sleep 0.02; done
+until now=$(listener) && [ -n "$now" ] && [ "$now" != "$before" ]; do sleep 0.02; done`;

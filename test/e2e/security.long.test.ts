@@ -1,0 +1,189 @@
+/**
+ * Installs, moves, repoints and goes back as a user who is not root. This user has dash as the shell and only the
+ * sudoers list of SECURITY.md, and reaches every host through another one. No host has curl, rsync or python. What is
+ * left on the hosts has the right owners, and nobody else can read what is for root alone.
+ *
+ * All the while, the arguments that are not the user's own commands contain shell metacharacters, blanks, quotes and
+ * Unicode. They reach the host as data, or we refuse them before. Nor does anything run that root on
+ * one host has written into the journal.
+ */
+import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { readArguments } from "../../core/arguments/read";
+import { folderOf } from "../../core/journal/folder";
+import { checkResume, isTrusted } from "../../core/migration/decide/trust";
+import { migrationId, type MigrationDesired } from "../../core/migration/desired";
+import { previewMigration } from "../../core/migration/preview";
+import { historyOf, readEntries, withMigrationWorld } from "../../core/migration/session/open";
+import { ensembleSchema } from "../../core/zookeeper/desired";
+import { METRIKA_XML } from "../lab/clickhouse";
+import type { Arguments, Ensemble } from "../lab/arguments";
+import { clientKeyFile, PLAIN_USER } from "../lab/disk";
+import { checkout, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../lab/layout";
+import { Scene } from "./direct/scene";
+import { readTree } from "./direct/tree";
+import { findOn } from "./harness/disks";
+
+const EVIL = `a b'c"d;$(touch /pwned)\`touch /pwned\`|&*节点 -n`;
+const DATA = `/srv/data ${EVIL}`;
+const LOGS = `/srv/logs ${EVIL}`;
+const CONFIG = `/etc/click ${EVIL}/metrika ${EVIL}.xml`;
+
+const folder = mkdtempSync(join(tmpdir(), "injection $(touch pwned) "));
+const tarball = join(folder, `zookeeper ${EVIL.replaceAll("/", "")}.tar.gz`);
+
+let scene: Scene;
+beforeAll(async () => {
+  scene = await Scene.bare();
+  await Promise.all(
+    scene.lab.specs.map(async ({ name }) => {
+      await scene.on(name, 'printf %s "$1" > "$2"', sudoersOf(PLAIN_USER), `/etc/sudoers.d/${PLAIN_USER}`);
+      await scene.on(name, WITHOUT, "curl", "wget", "rsync", "python3", "perl", "nc");
+    }),
+  );
+  for (const { name } of scene.lab.oldEnsemble) {
+    await link(name, ZK_DATA_DIR, DATA);
+    await link(name, ZK_DATA_LOG_DIR, LOGS);
+  }
+  for (const { name } of scene.lab.clickhouse) await link(name, METRIKA_XML, CONFIG);
+  copyFileSync(scene.lab.inventory.distribution.path, tarball);
+});
+afterAll(async () => {
+  await scene?.close();
+  rmSync(folder, { recursive: true, force: true });
+});
+
+test("the sudoers list of SECURITY.md is enough, modes and owners are right, and nothing in a path is run", async () => {
+  const asUser = ["setpriv", "--reuid", PLAIN_USER, "--clear-groups", "sudo", "-n", "cat", "/etc/shadow"];
+  expect((await scene.lab.host("zk-new1").exec(asUser)).stderr).toMatch(/password is required|not allowed/);
+  const [desired, back] = [desiredTo("target"), desiredTo("source")];
+  const before = await readTree(scene.lab.inventory.old);
+  const config = await ownedBy("ck1", METRIKA_XML);
+
+  await scene.install(desired.target);
+  const elsewhere = desiredTo("target", (args) =>
+    Object.assign(args.source, { dataDir: DATA, dataLogDir: LOGS }),
+  );
+  // The zoo.cfg of a running server names its folders, and the arguments must agree with it.
+  expect((await scene.forward(elsewhere)).failed).toContain(`expected dataDir=${DATA}, as the arguments say`);
+
+  expect(await scene.up(desired)).toMatchObject({ failed: "" });
+  expect(await readTree(scene.lab.inventory.new)).toMatchObject(before);
+
+  expect(await ownedBy("ck1", METRIKA_XML)).toBe(config);
+  for (const { name } of scene.newEnsemble) {
+    expect(await ownedBy(name, "/var/lib/pulumi-zookeeper")).toBe("700 root:root");
+    expect(await ownedBy(name, "/opt/zookeeper/data/version-2")).toMatch(/^7[05][05] zookeeper:zookeeper$/);
+    // No files of the operator, and none that the group or everybody can write.
+    expect(await scene.on(name, FOREIGN, PLAIN_USER)).toBe("");
+  }
+
+  expect(await scene.up(back)).toMatchObject({ failed: "" });
+  expect(await readTree(scene.lab.inventory.old)).toMatchObject(before);
+  expect(await ownedBy("ck1", METRIKA_XML)).toBe(config);
+  for (const { name } of scene.lab.specs) expect(await scene.on(name, FOREIGN, PLAIN_USER)).toBe("");
+  expect(await findOn(scene.lab, "-name pwned")).toEqual([]);
+});
+
+test("a run that root on one old host has forged is refused and stays there; once it is removed, the move works", async () => {
+  const desired = desiredTo("target");
+  const journal = `${folderOf(migrationId(desired))}/journal.jsonl`;
+  const here = join(mkdtempSync(join(tmpdir(), "forged-")), "pwned");
+  const undo = [{ run: `touch ${here}` }, { run: "touch /pwned", on: "ck1" }];
+  const steps = [
+    { id: "a", host: "ops", kind: "user.command", args: { command: { run: "true" }, undo } },
+    { id: "b", host: "zk-new1", kind: "zk.stage", args: { staging: "/srv/precious" } },
+  ].map((step) => ({ ...step, says: "check", undo: "clean up" }));
+  const plan = {
+    title: "move",
+    operation: { kind: "move", to: "target" },
+    stages: [{ phase: "prepare", steps }],
+  };
+  const lines = [
+    { event: "begin", owner: "ana", number: 99, plan },
+    ...steps.map(({ id }) => ({ event: "intent", step: id })),
+  ].map((line, seq) => JSON.stringify({ run: "forged", seq, at: "2026-01-01T00:00:00Z", ...line }));
+  await scene.on("zk-new1", "mkdir -p /srv/precious");
+  await scene.on("zk-old3", 'printf "\\n%s\\n" "$2" >> "$1"', journal, lines.join("\n"));
+
+  const { failed } = await scene.up(desiredTo("source"));
+  const hasRunHere = existsSync(here);
+  rmSync(dirname(here), { recursive: true });
+  expect({ hasRunHere, there: await findOn(scene.lab, "-name pwned") }).toEqual({
+    hasRunHere: false,
+    there: [],
+  });
+  expect(await scene.on("zk-new1", "ls -d /srv/precious")).toBe("/srv/precious");
+  expect(failed).toContain("None of it was run");
+  await expect(previewMigration(desired, { say: () => undefined })).rejects.toThrow("touch /pwned");
+  for (const { name } of [...scene.lab.oldEnsemble, ...scene.newEnsemble]) {
+    const count = await scene.on(name, 'grep -c forged "$1" || true', journal);
+    expect({ name, count }).toEqual({ name, count: name === "zk-old3" ? "3" : "0" });
+  }
+
+  await scene.on("zk-old3", 'sed -i /forged/d "$1"', journal);
+  expect(await scene.up(desired)).toMatchObject({ failed: "" });
+});
+
+test("every run so far passes that check, with all that it found on the hosts", async () => {
+  const desired = desiredTo("target");
+  const entries = await withMigrationWorld(desired, (world) => readEntries(world, desired));
+  expect(entries.filter(({ event }) => event === "begin").length).toBeGreaterThan(3);
+  for (const run of historyOf(entries, desired).runs) checkResume({ ...run, results: new Map() }, desired);
+  expect(entries.filter((entry) => !isTrusted(entry, desired))).toEqual([]);
+});
+
+test.each(["installDir", "dataDir", "dataLogDir", "logDir", "runAs", "version"])(
+  "%s, which ZooKeeper's own scripts read, is refused",
+  (argument) => {
+    const args = scene.arguments().target;
+    expect(readArguments(ensembleSchema, { ...args, [argument]: `/srv/${EVIL}` })).toMatchObject({
+      complaints: [{ where: argument }],
+    });
+  },
+);
+
+/** Links the path that the arguments name to the real one. */
+const link = (host: string, real: string, named: string) =>
+  scene.on(host, 'mkdir -p "$(dirname "$2")" && ln -s "$1" "$2"', real, named);
+
+/** Hides programs of this machine from the host. */
+const WITHOUT = `
+for name in "$@"; do
+  printf '#!/bin/sh\\necho "%s: not found" >&2\\nexit 127\\n' "$name" > "/usr/local/sbin/$name"
+  chmod 0755 "/usr/local/sbin/$name"
+done`;
+
+const FOREIGN = `find /opt/zookeeper /var/lib/pulumi-zookeeper /etc/clickhouse-server \\
+  \\( -user "$1" -o -perm /022 -not -type l \\) 2>/dev/null; true`;
+
+function desiredTo(active: "target" | "source", change?: (args: Arguments) => void): MigrationDesired {
+  return scene.desired((args) => {
+    args.consumers = args["lab consumers"] as Arguments["consumers"];
+    args["active"] = active;
+    args.target["distribution"] = { path: tarball, sha512: scene.lab.inventory.distribution.sha512 };
+    Object.assign(args.consumers["clickhouse"]!, { configPath: CONFIG });
+    change?.(args);
+    const login = { user: PLAIN_USER, privateKey: readFileSync(clientKeyFile(PLAIN_USER), "utf8") };
+    const proxy = { ...args.target.hosts["zk-new3"]?.connection, ...login };
+    for (const part of [args.source, args.target, ...Object.values(args.consumers)] as Ensemble[]) {
+      for (const host of Object.values(part.hosts)) {
+        Object.assign(host, { sudo: true, connection: { ...host.connection, ...login, proxy } });
+      }
+    }
+  });
+}
+
+/** The sudoers list of SECURITY.md, for another user. */
+function sudoersOf(user: string): string {
+  const document = readFileSync(join(checkout(), "SECURITY.md"), "utf8");
+  const [, list] = /^```\n\w+ (ALL=\(root\) NOPASSWD:[^`]*)```$/m.exec(document) ?? [];
+  if (list === undefined) throw new Error("SECURITY.md has no sudoers list");
+  return `${user} ${list}`;
+}
+
+/** Mode and owner, for example `755 root:root`. */
+function ownedBy(host: string, path: string): Promise<string> {
+  return scene.on(host, 'stat -L -c "%a %U:%G" -- "$1"', path);
+}

@@ -1,0 +1,196 @@
+/**
+ * What a person sees on the screen: the review, ^C during the pause, the run that continues, the way back and the end.
+ * Each time the last screen says what the state is and what to type next. In between, a second operator meets the lock,
+ * and a CLI is killed alone.
+ *
+ * A command whose screen we check runs once, in a terminal of 100 columns. Pulumi records it, and shows it again in a
+ * narrow and in a wide one.
+ */
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { moveData } from "../../core/migration/migration";
+import { migrationSchema } from "../../core/migration/schema";
+import { labArguments } from "../lab/arguments";
+import type { HostSpec } from "../lab/layout";
+import { commandLineOf, sessionMembers, startTime } from "../lab/processes";
+import { TerminalRun } from "../lab/terminal";
+import { until } from "../lab/wait";
+import { ended } from "./harness/expect";
+import { useStage } from "./harness/stage";
+
+const WIDTHS = [80, 100, 160];
+const ROWS = 50;
+/** While this file exists on a host, a run waits there: before it stops an old server, or restarts ClickHouse. */
+const HOLD = "/root/hold";
+/** A provider checks once a second whether its engine is still there. */
+const PROVIDER_GONE_WITHIN_MS = 20_000;
+
+// With a snapshot, writes stay paused while the stop and restart commands run. So a test can hold the run in the pause.
+const stage = useStage({ scenario: "clickhouse-single", strategy: "snapshot" });
+beforeAll(() =>
+  stage.configure((config) => {
+    const wait = `while [ -e ${HOLD} ]; do sleep 0.05; done`;
+    const source = config["source"] as { stop: string };
+    const { clickhouse } = config["consumers"] as { clickhouse: { restart: string } };
+    source.stop = `${wait}; ${source.stop}`;
+    clickhouse.restart = `${wait}; ${clickhouse.restart}`;
+  }),
+);
+const on = (hosts: readonly HostSpec[], argv: string[]) =>
+  Promise.all(hosts.map(({ name }) => stage.lab.host(name).exec(argv)));
+const hold = (hosts: readonly HostSpec[]) => on(hosts, ["touch", HOLD]);
+const release = (hosts: readonly HostSpec[]) => on(hosts, ["rm", HOLD]);
+
+const folder = mkdtempSync(join(tmpdir(), "terminal-"));
+const events = join(folder, "events");
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
+
+let run: TerminalRun | undefined;
+afterEach(() => run?.end());
+
+function type(args: readonly string[], columns = 100): TerminalRun {
+  run = new TerminalRun(stage.pulumi, args, { columns, rows: ROWS });
+  return run;
+}
+
+async function succeeds(started: TerminalRun): Promise<TerminalRun> {
+  expect([await started.done, started.screen]).toEqual([0, expect.any(String)]);
+  return started;
+}
+
+const ends = (args: readonly string[], columns?: number) => succeeds(type(args, columns));
+
+function record(args: readonly string[]): TerminalRun {
+  rmSync(events, { force: true });
+  return type([...args, "--event-log", events]);
+}
+
+/** The last screen of what was recorded, in each width. */
+async function replay(command = ""): Promise<TerminalRun[]> {
+  const kind = { preview: ["update", "--preview"], destroy: ["destroy"] }[command] ?? ["update"];
+  const screens: TerminalRun[] = [];
+  for (const columns of WIDTHS) screens.push(await ends(["replay-events", ...kind, events], columns));
+  return screens;
+}
+
+/** Runs a command to its end, and expects all patterns on the last screen of every width. @returns these screens */
+async function shows(args: readonly string[], ...patterns: readonly RegExp[]): Promise<TerminalRun[]> {
+  const screens = [await succeeds(record(args)), ...(await replay(args[0]))];
+  expectOn(screens, patterns);
+  return screens;
+}
+
+function expectOn(screens: readonly TerminalRun[], patterns: readonly RegExp[]): void {
+  for (const { text } of screens) {
+    for (const pattern of patterns) expect(text).toMatch(pattern);
+    expect(text).not.toContain("Undefined value");
+  }
+}
+
+test("the review fits on a screen", async () => {
+  const screens = await shows(
+    ["preview"],
+    /PREVIEW +can be carried out; nothing was changed/,
+    /WRITES PAUSE +about \d+ s, from step \d+ to step \d+/,
+    /Next +pulumi up \(with --plan=FILE/,
+  );
+  for (const { screen } of screens) {
+    const review = screen.slice(screen.indexOf("Diagnostics:"), screen.indexOf("Outputs:"));
+    expect(review.trim().split("\n").length).toBeLessThanOrEqual(25);
+  }
+});
+
+test("^C in the pause says that writes are paused; up goes on, and each way ends with where things stand", async () => {
+  await hold(stage.old);
+  const up = record(["up", "--yes", "--skip-preview"]);
+  // The resource's row on the screen has no room for this.
+  const paused = async () => {
+    const log = readFileSync(join(stage.pulumi.reports, "progress.log"), "utf8");
+    return /WRITES PAUSED/.test(log) ? undefined : log;
+  };
+  await until("the log tells of the pause", paused, 300_000);
+  up.interrupt();
+  await up.shows(/press \^C again/);
+  up.interrupt();
+  expect(await up.done).not.toBe(0);
+  expectOn(
+    [up, ...(await replay("up"))],
+    [
+      /WRITES ARE PAUSED: clickhouse cannot write/,
+      /Go on to the target: run the same command again\./,
+      /pulumi config set active source && pulumi up/,
+    ],
+  );
+  await release(stage.old);
+
+  await ends(["cancel", "--yes"]);
+  await shows(
+    ["up", "--yes", "--skip-preview"],
+    /DONE +the target is active; writes were paused for [\d.]+ s/,
+    /WRITES RESUMED: clickhouse/,
+    /Way back +pulumi config set active source && pulumi up/,
+  );
+  await shows(["preview"], /nothing to do: the target is active/);
+
+  // Pulumi warns of the interrupted run until then.
+  await ends(["refresh", "--clear-pending-creates", "--yes", "--non-interactive"]);
+  // This is what the last screen said.
+  await ends(["config", "set", "active", "source"]);
+  await shows(
+    ["up", "--yes", "--skip-preview"],
+    /DONE +the source is active; writes were paused for [\d.]+ s/,
+    /Way back +pulumi config set active target && pulumi up/,
+  );
+});
+
+test("a second operator is refused while a run goes on; its CLI is killed alone, and the next up continues", async () => {
+  await ends(["config", "set", "active", "target"]);
+  await hold(stage.old);
+  const up = stage.pulumi.start(["up", "--yes", "--skip-preview"]);
+  await up.printed(/make sure that it still leads/);
+  const held = moveData(migrationSchema.parse(labArguments(stage.lab.inventory)), "source", {
+    say: () => undefined,
+  });
+  await expect(held).rejects.toThrow(
+    /^zk-\w+\d: another run is in progress: \S+@\S+, pid \d+, since \d{4}-\d\d-\d\dT[\d:.]+Z\. Nothing was changed\. Wait for it to end, or stop it: its lock is released when its process ends\.$/,
+  );
+
+  const provider = providersOf(up.pid);
+  expect(provider.length).toBeGreaterThan(0);
+  up.killCli();
+  await until(
+    "the provider ends with its CLI",
+    async () => provider.filter((pid) => startTime(pid) !== undefined).join(", ") || undefined,
+    PROVIDER_GONE_WITHIN_MS,
+  );
+  await up.done;
+  await release(stage.old);
+
+  ended(await stage.pulumi.run(["cancel", "--yes"]));
+  const second = ended(await stage.pulumi.run(["up", "--yes"]));
+  expect(second).toContain("going on with: move to the target");
+});
+
+test("destroy goes on after the first ^C and ends with the second; the next destroy finishes it", async () => {
+  await hold(stage.clickhouse);
+  const destroy = stage.pulumi.start(["destroy", "--yes", "--skip-preview"]);
+  await destroy.printed(/stage the newest/);
+  destroy.interrupt();
+  await destroy.printed(/remove what was staged|release/);
+  destroy.interrupt();
+  expect((await destroy.done).code).not.toBe(0);
+  await release(stage.clickhouse);
+
+  await stage.pulumi.run(["cancel", "--yes"]);
+  await shows(
+    ["destroy", "--yes", "--skip-preview"],
+    /DONE +the source is active; writes were paused for [\d.]+ s/,
+    /Resources:\s+- \d+ deleted/,
+  );
+});
+
+/** The provider of the dynamic resources, and the processes that started it. */
+function providersOf(session: number): number[] {
+  return sessionMembers(session).filter((pid) => commandLineOf(pid).includes("dynamic-provider"));
+}

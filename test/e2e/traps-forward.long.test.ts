@@ -1,0 +1,246 @@
+/**
+ * Traps in an old ensemble's folders. We set each trap in the files of real servers. The move must bring along every
+ * znode, or be refused with a message that names the place, while the source serves as before.
+ */
+import { connectZooKeeper } from "../../core/zookeeper/client/zkwire";
+import { dialDirectly } from "./direct/dial";
+import { OLD_SERVER, Scene } from "./direct/scene";
+import { readTree, withZooKeeper, write } from "./direct/tree";
+import { modeOf, untilQuorum } from "../lab/old-zookeeper";
+import { until } from "../lab/wait";
+
+const DATA = "/opt/zookeeper/data/version-2";
+const LOGS = "/opt/zookeeper/log/version-2";
+/** The most transactions between two snapshots of an old server. */
+const SNAP_COUNT = 200;
+
+let scene: Scene;
+beforeAll(async () => {
+  scene = await Scene.open("zookeeper", { sourceSettings: [`snapCount=${SNAP_COUNT}`] });
+});
+afterAll(() => scene?.close());
+beforeEach(() => scene.reset());
+
+const oldServers = () => scene.lab.inventory.old;
+const newServers = () => scene.lab.inventory.new;
+
+const list = async (host: string, glob: string) =>
+  (await scene.on(host, `ls -1tr ${glob} 2>/dev/null || true`)).split("\n").filter(Boolean);
+
+/**
+ * Writes until the leader has several logs, and snapshots between them.
+ * @returns the leader and its files, oldest first
+ */
+async function busyLeader(): Promise<{ leader: string; logs: string[]; snapshots: string[] }> {
+  // In rounds, because a server skips a snapshot while it still writes the one before.
+  for (let round = 0; round < 8; round++) await write(oldServers(), `/busy${round}`, SNAP_COUNT / 2);
+  const leader = await scene.oldLeader();
+  const byZxid = async (dir: string, kind: string) =>
+    (await list(leader, `${dir}/${kind}.*`)).sort((a, b) => zxidOf(a) - zxidOf(b));
+  return { leader, logs: await byZxid(LOGS, "log"), snapshots: await byZxid(DATA, "snapshot") };
+}
+
+const zxidOf = (file: string) => parseInt(file.split(".").pop() ?? "", 16);
+
+/**
+ * Makes a server the leader whose logs go back to the ensemble's first transaction. A server that joined late has a
+ * snapshot instead. We empty the other servers and start them one by one, so they get everything from the leader.
+ * @returns the name of the leader
+ */
+async function leadWithEveryLog(): Promise<string> {
+  const names = scene.lab.oldEnsemble.map(({ name }) => name);
+  const logs = await Promise.all(names.map((name) => list(name, `${LOGS}/log.100000001`)));
+  const first = names.find((_, at) => logs[at]?.length === 1) ?? "";
+  const others = names.filter((name) => name !== first);
+  await Promise.all(names.map((name) => scene.on(name, `${OLD_SERVER} stop`)));
+  await Promise.all(others.map((name) => scene.on(name, `rm -rf ${DATA} ${LOGS}`)));
+  const begun = [first];
+  await scene.on(first, `${OLD_SERVER} start`);
+  for (const name of others) {
+    begun.push(name);
+    await scene.on(name, `${OLD_SERVER} start`);
+    await untilQuorum(scene.lab.oldEnsemble.filter((server) => begun.includes(server.name)));
+  }
+  expect(await scene.oldLeader()).toBe(first);
+  return first;
+}
+
+/** Expects that the source has all its data and accepts writes, as if nothing had been tried. */
+async function expectSourceServes(before: Awaited<ReturnType<typeof readTree>>): Promise<void> {
+  expect(await readTree(oldServers())).toEqual(before);
+  await write(oldServers(), "/after", 1);
+}
+
+test("the leader has no snapshot: its logs are folded from the first on, and an empty start is trusted once only", async () => {
+  const leader = await leadWithEveryLog();
+  const before = await readTree(oldServers());
+  await scene.on(leader, `rm -f ${DATA}/snapshot.*`);
+
+  expect(await scene.forward()).toMatchObject({ failed: "" });
+
+  expect(await readTree(newServers())).toEqual(before);
+  for (const { name } of scene.newEnsemble) {
+    const traces = await scene.on(
+      name,
+      "tr '\\0' ' ' < /proc/$(pgrep -f QuorumPeerMain | head -n 1)/cmdline; cat /opt/zookeeper/*/conf/java.env",
+    );
+    expect(traces).not.toContain("trust.empty");
+  }
+});
+
+test("the newest snapshot is truncated: that is said, and the oldest is taken with all logs since; strays are not", async () => {
+  const { leader, logs, snapshots } = await busyLeader();
+  const before = await readTree(oldServers());
+  const [oldest = "", ...between] = snapshots;
+  const newest = between.pop() ?? "";
+  // Copies that a colleague may have left behind. A server that finds them would load them.
+  await scene.on(leader, `cp ${newest} ${DATA}/snapshot.ffffffffff.bak; cp ${newest} ${DATA}/snapshot.`);
+  await scene.on(leader, `rm -f ${between.join(" ")}; truncate -s -100 ${newest}`);
+  expect(logs.filter((log) => zxidOf(log) > zxidOf(oldest)).length).toBeGreaterThan(1);
+
+  const { said, failed } = await scene.forward();
+
+  expect(failed).toBe("");
+  expect(said).toMatch(new RegExp(`skipped ${newest.split("/").pop()}`));
+  expect(await readTree(newServers())).toEqual(before);
+});
+
+test("a log in the middle is truncated: refused before anybody is fenced, with the place and the gap", async () => {
+  const { leader, logs, snapshots } = await busyLeader();
+  const before = await readTree(oldServers());
+  const middle = logs.find((log) => zxidOf(log) > zxidOf(snapshots[0] ?? "")) ?? "";
+  expect(middle).not.toBe(logs[logs.length - 1]);
+  await scene.on(leader, `rm ${snapshots.slice(1).join(" ")}; truncate -s 2000 ${middle}`);
+
+  const { said, failed } = await scene.forward();
+
+  expect(failed).toContain(`${leader}:/opt/zookeeper/data/`);
+  expect(failed).toMatch(/as the next transaction after 0x[0-9a-f]+ in log\.[0-9a-f]+.*torn or empty/);
+  expect(failed).toContain("Take the files of another server");
+  expect(failed).toContain("the source serves again, untouched");
+  expect(said).not.toContain("stop (leader)");
+  await expectSourceServes(before);
+});
+
+test("the target's folders are not empty: set aside, not lost; a supervisor cannot start the old servers again", async () => {
+  const before = await readTree(oldServers());
+  const supervise = `while :; do pgrep -x java >/dev/null || ${OLD_SERVER} start; sleep 0.2; done`;
+  for (const { name } of scene.lab.oldEnsemble)
+    await scene.on(name, 'setsid sh -c "$1" </dev/null >/dev/null 2>&1 &', supervise);
+  await scene.on(
+    "zk-new2",
+    `mkdir -p ${DATA} ${LOGS} && echo old > ${DATA}/snapshot.ffff00000001 && echo old > ${LOGS}/log.ffff00000002`,
+  );
+
+  expect(await scene.forward()).toMatchObject({ failed: "" });
+
+  expect(await readTree(newServers())).toEqual(before);
+  expect(await list("zk-new2", "/opt/zookeeper/data/version-2.aside-*/snapshot.ffff00000001")).toHaveLength(
+    1,
+  );
+  expect(await list("zk-new2", "/opt/zookeeper/log/version-2.aside-*/log.ffff00000002")).toHaveLength(1);
+
+  for (const { name } of scene.lab.oldEnsemble)
+    await until(`${name}: its supervisor has tried`, async () =>
+      /myid file is missing/.test(await scene.on(name, "cat /var/log/zookeeper/*")) ? undefined : "not yet",
+    );
+  expect(await scene.back()).toMatchObject({ failed: "" });
+  expect(await readTree(oldServers())).toEqual(before);
+});
+
+test("the old ensemble has no leader: refused, with what each server answers", async () => {
+  const leader = await scene.oldLeader();
+  const down = scene.lab.oldEnsemble.filter(({ name }) => name !== leader).map(({ name }) => name);
+  await Promise.all(down.map((name) => scene.on(name, `${OLD_SERVER} stop`)));
+  // It still answers "leader" for some ticks without a follower. The unit tests cover that case.
+  await until(`${leader} has lost its lead`, async () => {
+    const modes = await Promise.all(
+      scene.lab.oldEnsemble.filter(({ name }) => name === leader).map((host) => modeOf(host)),
+    );
+    return modes.includes("leader") ? "leader" : undefined;
+  });
+
+  const { said, failed } = await scene.forward();
+
+  expect(failed).toContain(
+    "zk-old1, zk-old2, zk-old3: found no single leader: " +
+      scene.lab.oldEnsemble
+        .map(({ name }) => `${name} ${name === leader ? "notServing" : "refused"}`)
+        .join(", "),
+  );
+  expect(failed).toContain("Fix that ensemble first");
+  expect(said).toBe("");
+});
+
+describe("a znode above the default jute.maxbuffer", () => {
+  const BIG = 3_000_000;
+
+  beforeEach(async () => {
+    for (const { name } of scene.lab.oldEnsemble) {
+      await scene.on(
+        name,
+        `echo 'export JVMFLAGS="$JVMFLAGS -Djute.maxbuffer=4194304"' >> /opt/zookeeper-3.4.14/conf/java.env; ${OLD_SERVER} restart`,
+      );
+    }
+    await untilQuorum(scene.lab.oldEnsemble);
+    const client = await connectZooKeeper(
+      { host: dialDirectly(scene.lab.oldEnsemble[0]), port: 2181 },
+      {
+        maxRequestBytes: 4_000_000,
+      },
+    );
+    await client.create("/big", Buffer.alloc(BIG, "x"));
+    await client.close();
+  });
+
+  test("is refused while the target could not load it, and moves once its servers may", async () => {
+    const refused = await scene.forward();
+    expect(refused.failed).toContain(`/big: found a znode of ${BIG} bytes`);
+    expect(refused.failed).toContain("less than jute.maxbuffer of zk-new1,zk-new2,zk-new3");
+    expect(refused.failed).toContain("-Djute.maxbuffer=4194304");
+    expect(refused.failed).toContain("the source serves again, untouched");
+
+    const desired = scene.desired(({ target }) => {
+      (target["jvm"] as { flags: string[] }).flags.push("-Djute.maxbuffer=4194304");
+    });
+    await scene.install(desired.target);
+    expect(await scene.forward(desired)).toMatchObject({ failed: "" });
+    const client = await connectZooKeeper({ host: dialDirectly(scene.newEnsemble[0]), port: 2181 });
+    expect((await client.exists("/big"))?.dataLength).toBe(BIG);
+    await client.close();
+  });
+});
+
+test("TTL and container znodes, which 3.4 does not know: the way back asks before it makes them persistent", async () => {
+  const desired = scene.desired((args) => {
+    // A live move cannot take such znodes along.
+    args["strategy"] = "snapshot";
+    args.target["zooCfg"] = { extendedTypesEnabled: "true" };
+  });
+  await scene.install(desired.target);
+  expect(await scene.forward(desired)).toMatchObject({ failed: "" });
+  const client = await connectZooKeeper({ host: dialDirectly(scene.newEnsemble[0]), port: 2181 });
+  await client.create2("/lease", Buffer.from("x"), { mode: { ttlMs: 3_600_000 } });
+  await client.create("/box", null, { mode: "container" });
+  await client.create("/box/child", null);
+  await client.create("/kept", Buffer.from("written on the new side"));
+  expect((await scene.back(desired)).failed).toContain(
+    "1 connection to the target, and no consumer at that address",
+  );
+  await client.close();
+
+  const refused = await scene.back(desired);
+  expect(refused.failed).toContain("found 1 container znode to load, for example /box");
+  expect(refused.failed).toContain("found 1 TTL znode to load, for example /lease");
+  expect(refused.failed).toContain("acceptDataLoss: true");
+  expect(refused.failed).toContain("the target still serves, with all its data");
+  expect(Object.keys(await readTree(newServers()))).toContain("/kept");
+
+  expect(await scene.back({ ...desired, acceptDataLoss: true })).toMatchObject({ failed: "" });
+  const tree = await readTree(oldServers());
+  expect(tree).toMatchObject({ "/kept": expect.anything(), "/lease": expect.anything() });
+  // It must not be a container any more. 3.4 would take it for an ephemeral of a dead session and delete it, but not
+  // its child.
+  expect(tree).toHaveProperty(["/box/child"]);
+  await withZooKeeper(oldServers(), (session) => session.remove("/kept"));
+});

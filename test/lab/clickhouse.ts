@@ -1,0 +1,243 @@
+/**
+ * ClickHouse: two replicas of one shard. Their configuration is in clickhouse-config.ts.
+ *
+ * Lab hosts have no systemd, so a script at a fixed path starts and stops the server.
+ */
+import { UserError } from "../../core/engine/errors";
+import { directlyTo } from "../../core/transports/direct";
+import { endpointOn, removeTree } from "../../core/zookeeper/tree";
+import {
+  configFiles,
+  ENSEMBLE_FILES,
+  METRIKA_XML,
+  type ClickHouseLayout,
+  type ClickHouseVersion,
+} from "./clickhouse-config";
+import { CLICKHOUSE_UID, type Disk } from "./disk";
+import * as layout from "./layout";
+import { until } from "./wait";
+
+export { METRIKA_XML };
+export const CLICKHOUSE_SERVICE = "/usr/local/bin/clickhouse-service";
+const SERVER = "/usr/sbin/clickhouse-server";
+const PROGRAM_FOLDER = "/usr/lib/clickhouse";
+const MOUNTED_METRIKA = "/srv/clickhouse/metrika.xml";
+/** Replicated tables of the lab, all with the columns of {@link TABLE_COLUMNS}. */
+export const TABLES = ["events", "metrics", "audit"] as const;
+const TABLE_COLUMNS = "day Date, writer String, id UInt64, payload String";
+
+export interface ClickHouseOptions {
+  /** One version for all replicas, or a list with one for each. @default "25.8" */
+  readonly clickhouseVersion?: ClickHouseVersion | readonly ClickHouseVersion[];
+  /** Which file names the ensemble. @default "metrika" */
+  readonly clickhouseLayout?: ClickHouseLayout;
+}
+
+/** What the replicas of a lab run. */
+export interface ClickHouseServers {
+  readonly layout: ClickHouseLayout;
+  /** By host. `folder` is where set-up keeps that version on this machine. */
+  readonly replicas: Readonly<
+    Record<string, { readonly version: ClickHouseVersion; readonly folder: string }>
+  >;
+}
+
+/** @throws UserError if a list of versions does not have one for each replica, or if they do not work together */
+export function chooseServers(
+  hosts: readonly layout.HostSpec[],
+  { clickhouseVersion = "18.16", clickhouseLayout = "metrika" }: ClickHouseOptions,
+  folders: Readonly<Record<ClickHouseVersion, string>>,
+): ClickHouseServers {
+  const versions = [clickhouseVersion].flat();
+  if (versions.includes("18.16") && new Set(versions).size > 1)
+    throw new UserError("ClickHouse 18.16 cannot share a table with a modern server. Mix 24.8 and 25.8.");
+  const replicas = hosts.map(({ name }, at) => {
+    const version = versions[versions.length === 1 ? 0 : at];
+    if (version !== undefined && versions.length <= hosts.length)
+      return [name, { version, folder: folders[version] }] as const;
+    throw new UserError(
+      `Found ${versions.length} versions of ClickHouse; expected one, or one for each of the ${hosts.length} replicas.`,
+    );
+  });
+  return { layout: clickhouseLayout, replicas: Object.fromEntries(replicas) };
+}
+
+export function putClickHouse(disk: Disk, old: readonly layout.HostSpec[], servers: ClickHouseServers): void {
+  const server = servers.replicas[disk.host];
+  if (!server) throw new Error(`${disk.host} is no replica of this lab`);
+  // 18.16 is a layer of the disk. A modern program has almost a gigabyte, so it is not copied.
+  if (server.version !== "18.16") {
+    disk.share(PROGRAM_FOLDER, server.folder);
+    disk.link(SERVER, `${PROGRAM_FOLDER}/clickhouse`);
+  }
+  const ensembleFile = ENSEMBLE_FILES[servers.layout];
+  const files = configFiles({
+    name: disk.host,
+    version: server.version,
+    layout: servers.layout,
+    ensemble: old,
+  });
+  for (const [path, text] of Object.entries(files)) {
+    disk.write(path, text, 0o644, path === ensembleFile ? CLICKHOUSE_UID : 0);
+    // On one replica, the file is a mount point, as in containers. Nothing can be renamed over it.
+    if (path === METRIKA_XML && disk.host === "ck2") disk.write(MOUNTED_METRIKA, text, 0o644, CLICKHOUSE_UID);
+  }
+  for (const folder of ["config.d", "users.d"]) disk.folder(`/etc/clickhouse-server/${folder}`);
+  for (const folder of ["/var/lib/clickhouse", "/var/log/clickhouse-server"]) {
+    disk.folder(folder, 0o750, CLICKHOUSE_UID);
+  }
+  disk.write(CLICKHOUSE_SERVICE, SERVICE, 0o755);
+  disk.atBoot("clickhouse", atBoot(ensembleFile));
+}
+
+/** Waits until every server answers and none of its replicated tables is read-only. */
+export async function untilWritable(hosts: readonly layout.HostSpec[]): Promise<void> {
+  await Promise.all(
+    hosts.map((host) =>
+      until(`${host.name}: replicated tables writable`, async () => {
+        const blocked = await query(
+          host,
+          "SELECT count() FROM system.replicas WHERE is_readonly OR is_session_expired",
+        );
+        return blocked === "0" ? undefined : `${blocked} tables are read-only`;
+      }),
+    ),
+  );
+}
+
+/**
+ * Creates the lab's tables. The replicas take turns on each table, so that they do not compete for its znodes.
+ *
+ * Every statement is retried, because a server that answers may still end. We have seen that after a boot on a busy
+ * machine, in the middle of the server's next answer. Its keeper starts it again.
+ */
+export async function createTables(
+  hosts: readonly layout.HostSpec[],
+  old: readonly layout.HostSpec[],
+): Promise<void> {
+  await Promise.all(
+    hosts.map((host) =>
+      until(`${host.name}: the database is created`, async () => {
+        await query(host, "SELECT count() FROM system.zookeeper WHERE path = '/'");
+        await query(host, "CREATE DATABASE IF NOT EXISTS lab");
+        return undefined;
+      }),
+    ),
+  );
+  await Promise.all(
+    TABLES.map(async (table) => {
+      for (const host of hosts)
+        await until(`${host.name}: lab.${table} is created`, () => createTable(host, table, old));
+    }),
+  );
+}
+
+/**
+ * An interrupted CREATE can leave the replica's znodes without a table. ClickHouse then refuses every further try, so we
+ * remove them.
+ * @returns why it has to be tried again
+ */
+async function createTable(host: layout.HostSpec, table: string, old: readonly layout.HostSpec[]) {
+  try {
+    await query(
+      host,
+      `CREATE TABLE IF NOT EXISTS lab.${table} (${TABLE_COLUMNS}) ENGINE = ReplicatedMergeTree` +
+        `('/clickhouse/tables/{layer}-{shard}/${table}', '{replica}') PARTITION BY day ORDER BY (writer, id)`,
+    );
+    return undefined;
+  } catch (error) {
+    const left = /Replica (\S+) already exists/.exec(String(error))?.[1];
+    if (left === undefined) throw error;
+    const servers = old.map(({ address }) => ({ host: directlyTo(address), port: layout.ZK_CLIENT_PORT }));
+    await removeTree(endpointOn({ name: "the old ensemble", servers }), [left]);
+    return String(error);
+  }
+}
+
+/**
+ * Runs a query over HTTP.
+ * @throws Error with the server's own words if it refuses
+ */
+export async function query(host: layout.HostSpec, sql: string, timeoutMs = 30_000): Promise<string> {
+  const response = await fetch(`http://${host.address}:${layout.CLICKHOUSE_HTTP_PORT}/`, {
+    method: "POST",
+    body: sql,
+    signal: AbortSignal.timeout(timeoutMs),
+  });
+  const text = (await response.text()).trim();
+  if (!response.ok) throw new Error(`${host.name}: ${text.slice(0, 300)}`);
+  return text;
+}
+
+/**
+ * Waits for ZooKeeper at boot, because all hosts may have lost power together. If 18.16 finds no ZooKeeper at its
+ * start, it ends. With more than one replicated table, it hangs forever in its own clean-up instead (a mutex of a
+ * thread pool that is gone).
+ */
+const atBoot = (ensembleFile: string) => `#!/bin/bash
+[ ! -e ${MOUNTED_METRIKA} ] || mount --bind ${MOUNTED_METRIKA} ${METRIKA_XML}
+servers() { sed -En '/<zookeeper(-servers)?>/,/<.zookeeper(-servers)?>/p' ${ensembleFile} | sed -n "s/.*<$1>\\(.*\\)<.$1>.*/\\1/p"; }
+until zookeeper-serves $(paste -d : <(servers host) <(servers port)); do sleep 0.1; done
+exec ${CLICKHOUSE_SERVICE} start
+`;
+
+const SERVICE = `#!/bin/sh
+# Starts and stops the ClickHouse server of this host: clickhouse-service start|stop|restart|status
+#
+# It keeps the server running as its systemd unit does (Restart=always): 18.16 ends by itself when it finds no
+# ZooKeeper at its start, and has to be there again once there is one. It may also hang then, and ignore SIGTERM. So a
+# server that has not ended after half a minute is killed, as systemd does it (TimeoutStopSec).
+#
+# As with systemd, commands run one after the other. A move may start the server at the same moment as the boot does, and
+# nobody could stop a second server.
+keeper=/run/clickhouse-keeper.pid
+server=/run/clickhouse-server.pid
+alive() { [ -s "$1" ] && kill -0 "$(cat "$1")" 2>/dev/null; }
+keep() {
+  ulimit -n 262144 2>/dev/null
+  trap 'stopping=1; kill "$child" 2>/dev/null' TERM
+  stopping=
+  # 25.8 ends if its user may not read the current folder. This loop takes the place of its own watchdog.
+  cd /
+  export CLICKHOUSE_WATCHDOG_ENABLE=0
+  while [ -z "$stopping" ]; do
+    setpriv --reuid clickhouse --regid clickhouse --clear-groups env HOME=/var/lib/clickhouse \\
+      ${SERVER} --config-file=/etc/clickhouse-server/config.xml &
+    child=$!
+    [ -z "$stopping" ] || kill "$child"
+    echo "$child" >"$server"
+    # A signal ends wait before the server has ended.
+    while kill -0 "$child" 2>/dev/null; do wait "$child"; done
+    [ -n "$stopping" ] || sleep 0.5
+  done
+  rm -f "$server" "$keeper"
+}
+start() {
+  if alive "$keeper"; then echo "clickhouse-server already runs: $(cat "$server")"; return 0; fi
+  setsid "$0" keep >>/var/log/clickhouse-server/stdout.log 2>&1 </dev/null 9>&- &
+  echo $! >"$keeper"
+  echo "started clickhouse-server"
+}
+stop() {
+  if ! alive "$keeper"; then echo "clickhouse-server does not run"; return 0; fi
+  pid=$(cat "$keeper")
+  kill "$pid"
+  waited=0
+  while kill -0 "$pid" 2>/dev/null; do
+    sleep 0.1
+    waited=$((waited + 1))
+    if [ "$waited" -eq 300 ]; then echo "clickhouse-server hangs: killing it"; kill -KILL "$(cat "$server")"; fi
+    if [ "$waited" -ge 600 ]; then echo "clickhouse-server does not end"; return 1; fi
+  done
+  echo "stopped clickhouse-server"
+}
+lock() { exec 9>/run/clickhouse-service.lock && flock 9; }
+case "$1" in
+  start) lock && start ;;
+  stop) lock && stop ;;
+  restart) lock && stop && start ;;
+  status) if alive "$server"; then echo "running: $(cat "$server")"; else echo "not running"; exit 3; fi ;;
+  keep) keep ;;
+  *) echo "usage: $0 start|stop|restart|status" >&2; exit 2 ;;
+esac
+`;

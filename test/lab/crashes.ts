@@ -1,0 +1,42 @@
+/**
+ * Finds crashes of ClickHouse. A server whose thread has crashed may answer for minutes, or be started again by its
+ * service. So a test could pass without anybody noticing. The server logs a crash as `<Fatal>`.
+ */
+import { appendFileSync, existsSync, readdirSync } from "node:fs";
+import { join } from "node:path";
+import { UserError } from "../../core/engine/errors";
+import { hostDir } from "./layout";
+import { readText } from "./processes";
+
+const ERROR_LOG = "/var/log/clickhouse-server/clickhouse-server.err.log";
+const LINES_SHOWN = 12;
+
+/**
+ * Reads the hosts' disks from outside, so it also works for a host that is off. Each line is reported only once, also
+ * to other processes: a crash fails one test, and not all that follow.
+ * @returns an error with the new `<Fatal>` lines, or undefined if there are none
+ */
+export function newCrashes(): UserError | undefined {
+  const hosts = existsSync(hostDir("")) ? readdirSync(hostDir("")) : [];
+  const found = hosts.flatMap((host) => {
+    const reportedFile = join(hostDir(host), "reported-crashes");
+    const reported = readText(reportedFile);
+    const lines = readText(join(hostDir(host), "upper", ERROR_LOG))
+      .split("\n")
+      .filter((line) => line.includes("<Fatal>") && !reported.includes(line));
+    if (lines.length === 0) return [];
+    appendFileSync(reportedFile, `${lines.join("\n")}\n`);
+    return [`${host}: ClickHouse has crashed. From ${ERROR_LOG}:`, ...lines.slice(0, LINES_SHOWN)];
+  });
+  return found.length === 0 ? undefined : new UserError(found.join("\n"));
+}
+
+/**
+ * Runs `wipe`, which removes logs.
+ * @throws UserError afterwards, if those logs had a new crash
+ */
+export async function reportingCrashes(wipe: () => Promise<void>): Promise<void> {
+  const crashes = newCrashes();
+  await wipe();
+  if (crashes) throw crashes;
+}

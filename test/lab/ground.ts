@@ -1,0 +1,145 @@
+/**
+ * What a lab needs on this machine: one state folder and one lock. This file also removes what an earlier lab left.
+ *
+ * There can be only one lab for each number, because the number determines the addresses. To find out whether a lab
+ * runs, we look for processes in its namespaces. We do not rely on a file, because a crash would leave it behind.
+ */
+import { existsSync, mkdirSync, readFileSync, rmdirSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { UserError } from "../../core/engine/errors";
+import type { Assets } from "./assets";
+import { removeInventory } from "./inventory";
+import { removeStackConfig } from "./stack-config";
+import { CLASS_DATA, layersDir, stateDir, type Scenario } from "./layout";
+import { namespaces, processesIn, removeNetwork } from "./network";
+import { startTime } from "./processes";
+import { must } from "./shell";
+import { until } from "./wait";
+
+/** What we know about the lab on this machine. `ready` is false while it boots, and after a crash during the boot. */
+export interface LabRecord {
+  readonly scenario: Scenario;
+  readonly znodes: number;
+  readonly bootedBy: number;
+  readonly ready: boolean;
+}
+
+const recordFile = () => join(stateDir(), "lab.json");
+
+export function refuseWithoutRoot(): void {
+  if (process.platform !== "linux") {
+    throw new UserError(
+      `The lab needs Linux, this is ${process.platform}. Run it in a Linux virtual machine.`,
+    );
+  }
+  if (process.getuid?.() !== 0) {
+    throw new UserError(
+      "The lab needs root, for network namespaces and overlay mounts. Run it again with sudo.",
+    );
+  }
+}
+
+export function readRecord(): LabRecord | undefined {
+  return existsSync(recordFile()) ? (JSON.parse(readFileSync(recordFile(), "utf8")) as LabRecord) : undefined;
+}
+
+/** @param flag `wx` to fail if there is a record already */
+export function writeRecord(record: LabRecord, flag: "w" | "wx" = "w"): void {
+  writeFileSync(recordFile(), `${JSON.stringify(record)}\n`, { flag });
+}
+
+/**
+ * Reserves this machine for a new lab, and removes what a crashed lab left.
+ * @param replace take down a running lab instead of refusing
+ * @returns true if there was something to remove
+ * @throws UserError if a lab runs, or if another process is booting one
+ */
+export async function takeGround(record: LabRecord, replace: boolean): Promise<boolean> {
+  const found = readRecord();
+  const booting =
+    found && !found.ready && found.bootedBy !== process.pid && startTime(found.bootedBy) !== undefined;
+  const running = found?.ready === true && (await liveProcesses()).length > 0;
+  if ((booting || running) && !replace) {
+    const state = booting
+      ? `is being booted by process ${found.bootedBy}`
+      : `runs (scenario ${found?.scenario})`;
+    throw new UserError(
+      `A lab ${state}. One at a time for each PULUMI_ZOOKEEPER_LAB: npm run lab -- down, or up --replace.`,
+    );
+  }
+  const cleared = found !== undefined || (await namespaces()).length > 0;
+  if (cleared) await clearGround();
+  mkdirSync(stateDir(), { recursive: true, mode: 0o700 });
+  if (inMemory()) await must(["mount", "-t", "tmpfs", "-o", "size=50%,mode=700", DISKS, stateDir()]);
+  try {
+    writeRecord(record, "wx");
+  } catch (cause) {
+    throw new UserError("Another process has just begun to boot a lab.", { cause });
+  }
+  return cleared;
+}
+
+/** Removes everything of the lab from the machine: processes, namespaces, links, mounts, disks, inventory. */
+export async function clearGround(): Promise<void> {
+  removeInventory();
+  removeStackConfig();
+  const doomed = await liveProcesses();
+  for (const pid of doomed) {
+    try {
+      process.kill(pid, "SIGKILL");
+    } catch {
+      // It has already ended with the first process of its host.
+    }
+  }
+  await until("the lab's processes are gone", async () => {
+    const left = await liveProcesses();
+    return left.length === 0 ? undefined : `processes ${left.join(", ")} are still there`;
+  });
+  await removeNetwork();
+  await unmount(LAYERS, layersDir());
+  await unmount(DISKS, stateDir());
+  for (const part of ["hosts", "saved", "keys", "layers", "lab.json"]) {
+    rmSync(join(stateDir(), part), { recursive: true, force: true });
+  }
+  try {
+    rmdirSync(stateDir());
+  } catch {
+    // The folder is a mounted volume, or it never existed.
+  }
+}
+
+/**
+ * Whether the hosts' disks are in memory. The disks are restored before many tests. If a file system reports every
+ * freed block to its device, that may take longer than the test. In both cases, a power cut looks the same to a host.
+ */
+const inMemory = () => process.env.PULUMI_ZOOKEEPER_LAB_IN_MEMORY === "1";
+
+/** Sources of our mounts in memory, to tell them from a volume of the user on which a folder of the lab may be. */
+const DISKS = "pzk-lab";
+const LAYERS = "pzk-layers";
+
+async function unmount(source: string, folder: string): Promise<void> {
+  const mounted = () => readFileSync("/proc/mounts", "utf8").includes(`${source} ${folder} tmpfs`);
+  while (mounted()) await must(["umount", "-l", folder]);
+}
+
+/** Copies the read-only layers of the hosts' disks into memory. That of ClickHouse 18.16 is empty unless it is needed. */
+export async function layLayers(assets: Assets, oldClickHouse: boolean): Promise<void> {
+  mkdirSync(layersDir(), { recursive: true });
+  await must(["mount", "-t", "tmpfs", "-o", "size=1g,mode=755", LAYERS, layersDir()]);
+  const copy = (from: string, to: string) => must(["cp", "-a", from, join(layersDir(), to)]);
+  const packages = ["base", "clock", "firewall", ...(oldClickHouse ? ["clickhouse"] : [])];
+  if (!oldClickHouse) mkdirSync(join(layersDir(), "clickhouse"));
+  const jobs = packages.map((name) => copy(join(assets.labPackages, name), name));
+  mkdirSync(join(layersDir(), "old-zookeeper/opt"), { recursive: true });
+  mkdirSync(join(layersDir(), "class-data", CLASS_DATA), { recursive: true });
+  const { source, target } = assets;
+  jobs.push(copy(source.release, join("old-zookeeper", source.home)));
+  jobs.push(copy(source.classes, join("class-data", CLASS_DATA, "source.jsa")));
+  jobs.push(copy(target.classes, join("class-data", CLASS_DATA, "target.jsa")));
+  await Promise.all(jobs);
+}
+
+async function liveProcesses(): Promise<number[]> {
+  return (await Promise.all((await namespaces()).map((name) => processesIn(name)))).flat();
+}

@@ -1,0 +1,92 @@
+/**
+ * `.lab/inventory.json`: how to reach everything in the lab, for programs of this repository and for people.
+ *
+ * It is written when the lab is ready, and it is the first thing removed when the lab goes down. So a program that
+ * finds it may use it.
+ */
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { dirname } from "node:path";
+import { UserError } from "../../core/engine/errors";
+import { sha512Of, type Assets } from "./assets";
+import type { ClickHouseServers } from "./clickhouse";
+import { clientKeyFile, hostKeyOf, PLAIN_USER } from "./disk";
+import * as layout from "./layout";
+import type { OldZooKeeper } from "./old-zookeeper";
+
+export interface InventoryHost extends layout.HostSpec {
+  readonly sshPort: number;
+  readonly user: string;
+  readonly keyPath: string;
+  /** `ssh-ed25519 AAAA…` */
+  readonly hostKey: string;
+  /** A user without root who may use sudo without a password. */
+  readonly plainUser: { readonly user: string; readonly keyPath: string };
+}
+
+export interface Inventory {
+  readonly createdAt: string;
+  readonly scenario: layout.Scenario;
+  /** By name, the old ensemble first. */
+  readonly hosts: Readonly<Record<string, InventoryHost>>;
+  /** Connect string of the old ensemble. */
+  readonly old: string;
+  /** Connect string of the new hosts; nothing answers there before ZooKeeper is installed. */
+  readonly new: string;
+  readonly source: OldZooKeeper;
+  /** What will be installed on the new hosts. */
+  readonly distribution: { readonly version: string; readonly path: string; readonly sha512: string };
+  readonly clickhouse: ClickHouseServers & { readonly httpPort: number; readonly tcpPort: number };
+}
+
+export function takeInventory(
+  scenario: layout.Scenario,
+  assets: Assets,
+  {
+    sourceSettings,
+    clickhouse,
+  }: { readonly sourceSettings: readonly string[]; readonly clickhouse: ClickHouseServers },
+): Inventory {
+  const hosts = layout.hostsOf(scenario);
+  return {
+    createdAt: new Date().toISOString(),
+    scenario,
+    hosts: Object.fromEntries(
+      hosts.map((host) => [
+        host.name,
+        {
+          ...host,
+          sshPort: layout.SSH_PORT,
+          user: "root",
+          keyPath: clientKeyFile("root"),
+          hostKey: hostKeyOf(host.name),
+          plainUser: { user: PLAIN_USER, keyPath: clientKeyFile(PLAIN_USER) },
+        },
+      ]),
+    ),
+    old: layout.connectString(layout.withRole(hosts, "old-zookeeper")),
+    new: layout.connectString(layout.withRole(hosts, "new-zookeeper")),
+    source: { version: assets.source.version, home: assets.source.home, settings: sourceSettings },
+    distribution: {
+      version: assets.target.version,
+      path: assets.target.release,
+      sha512: sha512Of(assets.target),
+    },
+    clickhouse: { ...clickhouse, httpPort: layout.CLICKHOUSE_HTTP_PORT, tcpPort: layout.CLICKHOUSE_TCP_PORT },
+  };
+}
+
+export function writeInventory(inventory: Inventory): void {
+  mkdirSync(dirname(layout.inventoryFile()), { recursive: true });
+  writeFileSync(layout.inventoryFile(), `${JSON.stringify(inventory, null, 2)}\n`);
+}
+
+/** @throws UserError when there is none */
+export function readInventory(file = layout.inventoryFile()): Inventory {
+  if (!existsSync(file))
+    throw new UserError(`There is no lab: ${file} does not exist. Run: npm run lab -- up`);
+  return JSON.parse(readFileSync(file, "utf8")) as Inventory;
+}
+
+export function removeInventory(): void {
+  rmSync(layout.inventoryFile(), { force: true });
+}

@@ -1,0 +1,222 @@
+/**
+ * The lab as a library: boot it, reach its hosts, save and restore its disks, take it down.
+ *
+ * Boot order: all hosts at once, then the old ensemble's quorum, then ClickHouse's tables and the seed in parallel.
+ * Each step waits for a condition (a leader, a writable table), never for a fixed time.
+ */
+import { existsSync, mkdirSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { lt } from "semver";
+import { UserError } from "../../core/engine/errors";
+import { closeSpares } from "../../core/transports/ssh/spare";
+import { makeAssets, makeClickHouse, type Versions } from "./assets";
+import { chooseServers, createTables, type ClickHouseOptions } from "./clickhouse";
+import { reportingCrashes } from "./crashes";
+import { createKeys, Disk } from "./disk";
+import { clearGround, layLayers, readRecord, refuseWithoutRoot, takeGround, writeRecord } from "./ground";
+import { LabHost } from "./host";
+import { readInventory, takeInventory, writeInventory, type Inventory } from "./inventory";
+import { writeStackConfig } from "./stack-config";
+import { hostDir, hostsOf, savedDir, withRole, type HostSpec, type Scenario } from "./layout";
+import { createNetwork } from "./network";
+import { bundlePegasus } from "./pegasus/bundle";
+import { modeOf, untilQuorum } from "./old-zookeeper";
+import { SHELL_SEED } from "./pegasus-hosts";
+import { PARTS } from "./parts";
+import { seedZnodes } from "./seed";
+import { must } from "./shell";
+
+export interface LabOptions extends Versions, ClickHouseOptions {
+  /** More lines of the old servers' zoo.cfg. @default none */
+  readonly sourceSettings?: readonly string[];
+  /** @default "clickhouse" */
+  readonly scenario?: Scenario;
+  /** Znodes to load into the old ensemble. @default 0 */
+  readonly znodes?: number;
+  /** Take down a lab that runs, instead of refusing. @default false */
+  readonly replace?: boolean;
+  /** Gets a line for each finished step. @default silent */
+  readonly say?: (line: string) => void;
+}
+
+/**
+ * Boots a lab from nothing.
+ * @throws UserError without Linux, root or set-up, or when a lab runs already
+ */
+export async function bootLab(options: LabOptions = {}): Promise<Lab> {
+  const {
+    scenario = "clickhouse",
+    znodes = 0,
+    replace = false,
+    say = () => undefined,
+    sourceSettings = [],
+  } = options;
+  refuseWithoutRoot();
+  const assets = await makeAssets(options, say);
+  const specs = hostsOf(scenario);
+  const clickhouse = withRole(specs, "clickhouse");
+  const servers = chooseServers(clickhouse, options, assets.clickhouse);
+  const versions = [...new Set(Object.values(servers.replicas).map(({ version }) => version))];
+  await makeClickHouse(assets, versions, say);
+  const record = { scenario, znodes, bootedBy: process.pid, ready: false };
+  if (await takeGround(record, replace)) say("cleared away the lab that was there");
+  if (withRole(specs, "pegasus-meta").length > 0) await bundlePegasus();
+  if (withRole(specs, "pegasus-meta").length > 0)
+    say(`Pegasus's shells pick metas by the seed ${SHELL_SEED} (PULUMI_ZOOKEEPER_LAB_SEED)`);
+  await Promise.all([layLayers(assets, versions.includes("18.16")), createKeys(specs), createNetwork(specs)]);
+
+  const lab = new Lab(
+    specs,
+    takeInventory(scenario, assets, { sourceSettings, clickhouse: servers }),
+    znodes,
+  );
+  await lab.bootAll((host) => lab.resetHost(host.name));
+  say(`${specs.length} hosts are up: ${specs.map((spec) => spec.name).join(", ")}`);
+  await untilQuorum(lab.oldEnsemble);
+  say(`old ensemble: ${assets.source.version} serves at ${lab.inventory.old}`);
+  await Promise.all([
+    createTables(clickhouse, lab.oldEnsemble).then(
+      () =>
+        clickhouse.length > 0 && say(`ClickHouse ${versions.join(" and ")}: tables created on both replicas`),
+    ),
+    znodes > 0 &&
+      seedZnodes(lab.inventory.old, znodes).then((rate) => say(`seeded ${znodes} znodes, ${rate}/s`)),
+  ]);
+  await lab.untilReady();
+  writeInventory(lab.inventory);
+  writeStackConfig(lab.inventory);
+  writeRecord({ ...record, ready: true });
+  return lab;
+}
+
+/**
+ * The lab that runs on this machine, no matter who booted it.
+ * @throws UserError when there is none
+ */
+export function attachLab(): Lab {
+  const record = readRecord();
+  if (!record?.ready) throw new UserError("No lab is running. Run: npm run lab -- up");
+  return new Lab(hostsOf(record.scenario), readInventory(), record.znodes);
+}
+
+export class Lab {
+  private readonly hosts: ReadonlyMap<string, LabHost>;
+
+  constructor(
+    readonly specs: readonly HostSpec[],
+    readonly inventory: Inventory,
+    private readonly znodes: number,
+  ) {
+    this.hosts = new Map(specs.map((spec) => [spec.name, new LabHost(spec)]));
+  }
+
+  get oldEnsemble(): HostSpec[] {
+    return withRole(this.specs, "old-zookeeper");
+  }
+
+  get clickhouse(): HostSpec[] {
+    return withRole(this.specs, "clickhouse");
+  }
+
+  /** @throws UserError for a name that is not in this scenario */
+  host(name: string): LabHost {
+    const host = this.hosts.get(name);
+    if (!host)
+      throw new UserError(
+        `There is no host ${name} in the lab. There are: ${[...this.hosts.keys()].join(", ")}`,
+      );
+    return host;
+  }
+
+  /** Waits until all that starts at boot serves: one leader, writable tables. Does not wait for disabled services. */
+  async untilReady(): Promise<void> {
+    await PARTS["old-zookeeper"].untilReady(this.oldEnsemble);
+    const roles = [...new Set(this.specs.map((spec) => spec.role))].filter(
+      (role) => role !== "old-zookeeper",
+    );
+    await Promise.all(roles.map((role) => PARTS[role].untilReady(withRole(this.specs, role))));
+  }
+
+  /** Cuts the host's power, restores the disk's initial state, and boots the host. */
+  async resetHost(name: string): Promise<void> {
+    const host = this.host(name);
+    await host.kill();
+    const disk = new Disk(name);
+    await reportingCrashes(() => disk.wipe(this.specs));
+    const { source, clickhouse } = this.inventory;
+    const context = { everyHost: this.specs, znodes: this.znodes, source, clickhouse };
+    PARTS[host.spec.role].put(disk, host.spec, context);
+    await host.start();
+  }
+
+  /**
+   * Saves the disks of all hosts, which shut down and boot again. ClickHouse goes first, to leave no session behind.
+   */
+  async save(name: string): Promise<void> {
+    const hosts = [...this.hosts.values()];
+    await Promise.all(hosts.filter((host) => host.spec.role === "clickhouse").map((host) => host.shutDown()));
+    await Promise.all(hosts.map((host) => host.shutDown()));
+    rmSync(savedDir(name), { recursive: true, force: true });
+    mkdirSync(savedDir(name), { recursive: true });
+    await Promise.all(hosts.map((host) => copyFolder(host.ownDisk, join(savedDir(name), host.name))));
+    await this.startAll();
+  }
+
+  /** Restores the disks from {@link save} and boots. Every host is then as it was when it was saved. */
+  async restore(name: string): Promise<void> {
+    if (!existsSync(savedDir(name))) throw new UserError(`Nothing was saved as ${name}.`);
+    const putBack = async (host: LabHost) => {
+      await host.kill();
+      for (const part of ["upper", "work"]) {
+        rmSync(join(hostDir(host.name), part), { recursive: true, force: true });
+      }
+      mkdirSync(join(hostDir(host.name), "work"));
+      await copyFolder(join(savedDir(name), host.name), host.ownDisk);
+    };
+    await reportingCrashes(async () => {
+      await Promise.all([...this.hosts.values()].map(putBack));
+      await this.startAll();
+    });
+  }
+
+  /** Brings every host back to its state at the first call with this name. That call saves the disks. */
+  reset(name: string): Promise<void> {
+    return existsSync(savedDir(name)) ? this.restore(name) : this.save(name);
+  }
+
+  /**
+   * Takes everything down; nothing of the lab is left on the machine, and no connection to it in this process.
+   * @throws UserError afterwards, if a ClickHouse server has crashed. So do {@link restore} and {@link resetHost}.
+   */
+  async down(): Promise<void> {
+    await closeSpares();
+    await reportingCrashes(clearGround);
+  }
+
+  /**
+   * Boots all hosts at once. But servers before 3.4.6 may give out the same session ids if they join in the same
+   * millisecond (ZOOKEEPER-1622). So these boot before any client, and their followers boot once more, one by one.
+   */
+  async bootAll(boot: (host: LabHost) => Promise<unknown>): Promise<void> {
+    const first = lt(this.inventory.source.version, "3.4.6") ? this.oldEnsemble : [];
+    await Promise.all(first.map(({ name }) => boot(this.host(name))));
+    for (const spec of first) {
+      await untilQuorum(first);
+      if ((await modeOf(spec)) === "leader") continue;
+      await this.host(spec.name).kill();
+      await this.host(spec.name).start();
+    }
+    const others = this.specs.filter((spec) => !first.includes(spec));
+    await Promise.all(others.map(({ name }) => boot(this.host(name))));
+  }
+
+  private async startAll(): Promise<void> {
+    await this.bootAll((host) => host.start());
+    await this.untilReady();
+  }
+}
+
+/** Keeps owners, modes and the overlay's own attributes. Shares blocks if the file system can. */
+function copyFolder(from: string, to: string): Promise<string> {
+  return must(["cp", "-a", "--reflink=auto", from, to]);
+}

@@ -1,0 +1,153 @@
+/**
+ * Names, addresses, ports and folders of the lab. They are in one place because the hosts' files, the network, the
+ * inventory and the tests must all agree on them.
+ */
+import { join } from "node:path";
+
+/**
+ * What is on the hosts. Each ensemble has three servers, unless it says something else here:
+ * - `zookeeper`: the two ensembles without a consumer.
+ * - `single`: one standalone old server, and one new host.
+ * - `clickhouse-single` and `pegasus-single`: the same, with consumers. For tests that are not about ensembles.
+ * - `observer`: five old servers. The last one is an observer.
+ */
+export const SCENARIOS = [
+  "clickhouse",
+  "pegasus",
+  "full",
+  "zookeeper",
+  "single",
+  "clickhouse-single",
+  "pegasus-single",
+  "observer",
+] as const;
+export type Scenario = (typeof SCENARIOS)[number];
+
+export type Role = "old-zookeeper" | "new-zookeeper" | "clickhouse" | "pegasus-meta" | "pegasus-replica";
+
+export interface HostSpec {
+  readonly name: string;
+  readonly address: string;
+  readonly role: Role;
+}
+
+/**
+ * The number of this lab on the machine, 0 to 9, from `PULUMI_ZOOKEEPER_LAB`. The default is 0. Each lab has its own
+ * network, disks and inventory, so that tests can run while somebody looks at another lab.
+ */
+export const LAB_NUMBER = labNumber(process.env.PULUMI_ZOOKEEPER_LAB ?? "0");
+
+function labNumber(text: string): number {
+  if (/^\d$/.test(text)) return Number(text);
+  throw new Error(`PULUMI_ZOOKEEPER_LAB: found "${text}"; expected one digit. Choose one from 0 to 9.`);
+}
+
+const NETWORK = `10.77.${LAB_NUMBER}`;
+export const BRIDGE = `pzk${LAB_NUMBER}`;
+export const BRIDGE_ADDRESS = `${NETWORK}.1`;
+export const NETWORK_PREFIX = 24;
+/** Prefix of every network namespace and link of the lab, so that we can recognise left-overs by their names. */
+export const NAME_PREFIX = `pzk${LAB_NUMBER}-`;
+
+export const ZK_CLIENT_PORT = 2181;
+export const ZK_PEER_PORT = 2888;
+export const ZK_ELECTION_PORT = 3888;
+export const CLICKHOUSE_HTTP_PORT = 8123;
+export const CLICKHOUSE_TCP_PORT = 9000;
+export const SSH_PORT = 22;
+/** Pegasus's default ports. */
+export const PEGASUS_META_PORT = 34601;
+export const PEGASUS_REPLICA_PORT = 34801;
+
+/** The folder with the archives of both ZooKeepers' classes, which set-up makes: `source.jsa` and `target.jsa`. */
+export const CLASS_DATA = "/opt/class-data";
+/**
+ * JVM flags for a ZooKeeper that lives for a minute and shares two cores with a dozen others. Only with G1 does Java 17
+ * take the objects in the archive of classes. Only the fast compiler runs, and only for hot code. The heap is in huge
+ * pages, as most distributions do it by themselves. The loggers are not registered with JMX, where nobody looks.
+ */
+export const jvmFlagsOf = (side: "source" | "target"): string[] => [
+  "-XX:+UseG1GC",
+  "-XX:TieredStopAtLevel=1",
+  "-XX:CompileThresholdScaling=5",
+  "-XX:-UsePerfData",
+  "-XX:+UseTransparentHugePages",
+  "-Dzookeeper.jmx.log4j.disable=true",
+  ...classFlagsOf(side),
+];
+/** Classes come from an archive that is not relocated in memory, and their byte code is not verified. */
+export const classFlagsOf = (side: "source" | "target"): string[] => [
+  "-XX:+UnlockDiagnosticVMOptions",
+  "-XX:-BytecodeVerificationRemote",
+  "-XX:ArchiveRelocationMode=0",
+  `-XX:SharedArchiveFile=${CLASS_DATA}/${side}.jsa`,
+];
+export const ZK_DATA_DIR = "/opt/zookeeper/data";
+export const ZK_DATA_LOG_DIR = "/opt/zookeeper/log";
+
+const ADDRESSES: Readonly<Record<Role, readonly [prefix: string, firstAddress: number, count: number]>> = {
+  "old-zookeeper": ["zk-old", 11, 3],
+  "new-zookeeper": ["zk-new", 21, 3],
+  clickhouse: ["ck", 31, 2],
+  "pegasus-meta": ["pg-meta", 41, 2],
+  "pegasus-replica": ["pg-rep", 51, 3],
+};
+
+const ROLES: Readonly<Record<Scenario, readonly Role[]>> = {
+  clickhouse: ["old-zookeeper", "new-zookeeper", "clickhouse"],
+  pegasus: ["old-zookeeper", "new-zookeeper", "pegasus-meta", "pegasus-replica"],
+  full: ["old-zookeeper", "new-zookeeper", "clickhouse", "pegasus-meta", "pegasus-replica"],
+  zookeeper: ["old-zookeeper", "new-zookeeper"],
+  single: ["old-zookeeper", "new-zookeeper"],
+  "clickhouse-single": ["old-zookeeper", "new-zookeeper", "clickhouse"],
+  "pegasus-single": ["old-zookeeper", "new-zookeeper", "pegasus-meta", "pegasus-replica"],
+  observer: ["old-zookeeper", "new-zookeeper"],
+};
+const ONE_OF_EACH = { "old-zookeeper": 1, "new-zookeeper": 1 };
+/** Numbers of hosts that differ from {@link ADDRESSES}. */
+const COUNTS: Partial<Record<Scenario, Partial<Record<Role, number>>>> = {
+  single: ONE_OF_EACH,
+  "clickhouse-single": ONE_OF_EACH,
+  "pegasus-single": ONE_OF_EACH,
+  observer: { "old-zookeeper": 5 },
+};
+
+/** The hosts of a scenario, the old ensemble first. */
+export function hostsOf(scenario: Scenario): HostSpec[] {
+  return ROLES[scenario].flatMap((role) => {
+    const [prefix, first, usual] = ADDRESSES[role];
+    return Array.from({ length: COUNTS[scenario]?.[role] ?? usual }, (_, at) => ({
+      name: `${prefix}${at + 1}`,
+      address: `${NETWORK}.${first + at}`,
+      role,
+    }));
+  });
+}
+
+export function withRole(hosts: readonly HostSpec[], role: Role): HostSpec[] {
+  return hosts.filter((host) => host.role === role);
+}
+
+/** `10.77.0.11:2181,10.77.0.12:2181,…` */
+export function connectString(hosts: readonly HostSpec[]): string {
+  return hosts.map((host) => `${host.address}:${ZK_CLIENT_PORT}`).join(",");
+}
+
+/**
+ * The folder of the hosts' disks. It must be on a file system that can hold an overlay's upper layer (ext4, xfs, btrfs,
+ * tmpfs, but not an overlay). In a container, set `PULUMI_ZOOKEEPER_LAB_DIR` to a folder on a volume.
+ */
+export function stateDir(): string {
+  const parent = process.env.PULUMI_ZOOKEEPER_LAB_DIR ?? "/var/lib/pulumi-zookeeper-lab";
+  return join(parent, String(LAB_NUMBER));
+}
+
+export const hostDir = (name: string) => join(stateDir(), "hosts", name);
+/** This is a tmpfs. An overlay refuses a lower layer that is inside another one, and `/` is one of the lower layers. */
+export const layersDir = () => join(stateDir(), "layers");
+export const keysDir = () => join(stateDir(), "keys");
+export const savedDir = (name: string) => join(stateDir(), "saved", name);
+export const checkout = () => join(__dirname, "../..");
+/** `.lab/inventory.json`, and `.lab/1/inventory.json` for lab 1. */
+export const inventoryFile = () =>
+  join(checkout(), ".lab", ...(LAB_NUMBER === 0 ? [] : [String(LAB_NUMBER)]), "inventory.json");

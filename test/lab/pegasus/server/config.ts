@@ -1,0 +1,70 @@
+/**
+ * The configuration of a stand-in process: the user's own config.ini, read by the rules of the real parser
+ * (`core/editors/ini`). The lab tests that an edited file means the same to the server as to the editor. If the real
+ * server would not load a file, the stand-in does not load it either.
+ *
+ * Keys and sections are Pegasus's own. The few settings of the stand-in are in `[stand_in]`.
+ */
+import { readFileSync } from "node:fs";
+import { parseIni } from "../../../../core/editors/ini/parse-ini";
+
+export type Release = "HEAD" | "2.5";
+
+export class Config {
+  private constructor(private readonly sections: ReadonlyMap<string, ReadonlyMap<string, string>>) {}
+
+  /** @throws when the file is not there or the real server would not load it */
+  static load(path: string): Config {
+    const sections = parseIni(readFileSync(path, "utf8")).map(({ name, entries }) => {
+      const effective = entries
+        .filter((entry) => !entry.shadowed)
+        .map(({ key, value }) => [key, value] as const);
+      return [name, new Map(effective)] as const;
+    });
+    return new Config(new Map(sections));
+  }
+
+  /** The value, or `fallback` when the key is not there or empty. */
+  text(section: string, key: string, fallback: string): string {
+    return this.sections.get(section)?.get(key) || fallback;
+  }
+
+  /** Numbers may have decimals, so that the lab can use half a second. The real server allows only whole seconds. */
+  number(section: string, key: string, fallback: number): number {
+    const text = this.text(section, key, String(fallback));
+    const value = Number(text);
+    if (!Number.isFinite(value)) throw new Error(`[${section}] ${key}: found ${text}, expected a number`);
+    return value;
+  }
+
+  flag(section: string, key: string, fallback: boolean): boolean {
+    return this.text(section, key, String(fallback)) === "true";
+  }
+
+  list(section: string, key: string): readonly string[] {
+    return this.text(section, key, "")
+      .split(",")
+      .map((item) => item.trim())
+      .filter((item) => item !== "");
+  }
+
+  /**
+   * Sections whose names start with `prefix`, in the order of their names, which is that of the default tables' ids.
+   */
+  sectionsBelow(prefix: string): readonly ReadonlyMap<string, string>[] {
+    const below = [...this.sections].filter(([name]) => name.startsWith(prefix));
+    return below.sort(([a], [b]) => (a < b ? -1 : 1)).map(([, entries]) => entries);
+  }
+
+  /** Which Pegasus to look like: `[stand_in] release = HEAD | 2.5`. */
+  get release(): Release {
+    return this.text("stand_in", "release", "HEAD") === "2.5" ? "2.5" : "HEAD";
+  }
+}
+
+/** A version that nobody can mistake for that of a real server. */
+export function versionOf(release: Release): string {
+  return release === "2.5" ? "2.5.0-stand-in" : "2.6.0-stand-in";
+}
+
+export const GIT_COMMIT = "stand-in";

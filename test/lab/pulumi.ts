@@ -1,0 +1,248 @@
+/**
+ * Runs the real Pulumi CLI like a user of this checkout, with its state in a separate folder.
+ *
+ * Each run is a session of processes. Pulumi puts its plugins into process groups of their own. If we ended only
+ * Pulumi's group, the provider would keep working on the hosts and keep our pipe open. So we end the whole session.
+ */
+import { spawn, type ChildProcess } from "node:child_process";
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { parse, stringify } from "yaml";
+import { UserError } from "../../core/engine/errors";
+import { findAssets } from "./assets";
+import { checkout } from "./layout";
+import { endSession } from "./processes";
+import { must } from "./shell";
+import { STACK_CONFIG, STACK_NAME } from "./stack-config";
+import { until } from "./wait";
+
+const PROJECT = "pulumi-zookeeper";
+const ENDED_BY_US = 124;
+
+/**
+ * The URL of a backend in `folder` that is still readable after the CLI was killed. By default, Pulumi rewrites a file
+ * `<stack>.json.attrs` in place at each checkpoint (`setAttrs` in gocloud.dev's fileblob). If a kill leaves it empty,
+ * every command fails with "failed to load checkpoint: EOF". With `metadata=skip`, there is no such file.
+ */
+export function fileBackend(folder: string): string {
+  return `file://${folder}?metadata=skip`;
+}
+
+/** The CLI's home and its backend, below `folder`. */
+export function pulumiFolders(folder: string): { readonly home: string; readonly state: string } {
+  return { home: join(folder, "home"), state: join(folder, "state") };
+}
+
+/**
+ * What the CLI needs to work with {@link pulumiFolders}.
+ * @param path folders that come first on PATH
+ * @throws UserError if the CLI is not set up
+ */
+export function pulumiEnvironment(folder: string, path: readonly string[] = []): Record<string, string> {
+  const bin = findAssets().pulumiBin;
+  if (bin === undefined) throw new UserError("Pulumi's CLI is not there. Run: npm run setup");
+  const { home, state } = pulumiFolders(folder);
+  return {
+    PATH: [...path, bin, process.env.PATH].join(":"),
+    PULUMI_HOME: home,
+    PULUMI_BACKEND_URL: fileBackend(state),
+    // Nothing in the lab is secret, but Pulumi would ask for a passphrase if there were none.
+    PULUMI_CONFIG_PASSPHRASE: "lab",
+    PULUMI_SKIP_UPDATE_CHECK: "true",
+    // These two save CPU time: the CLI collects garbage less often, and Node reads no extra certificates.
+    GOGC: "400",
+    NODE_EXTRA_CA_CERTS: "",
+  };
+}
+
+export interface PulumiResult {
+  /** 124 if we ended the run because its time was up. */
+  readonly code: number;
+  /** The output of both streams in the order in which it arrived, without Pulumi's lines of dots. */
+  readonly output: string;
+}
+
+export interface PulumiOptions {
+  /** @default 600 000 */
+  readonly timeoutMs?: number;
+  /** Added to the CLI's environment; the program and the provider inherit it. */
+  readonly env?: Readonly<Record<string, string>>;
+  /** Gets each line as it comes, without Pulumi's lines of dots. */
+  readonly onLine?: (line: string) => void;
+}
+
+/** A stack of this checkout's program, with a `file://` backend below `folder`. */
+export class PulumiStack {
+  readonly env: Readonly<Record<string, string>>;
+
+  private constructor(readonly folder: string) {
+    this.env = pulumiEnvironment(folder);
+  }
+
+  /** Builds the program if its sources have changed, and creates an empty stack. Deletes the earlier state in `folder`. */
+  static async create(folder: string, config: Readonly<Record<string, unknown>>): Promise<PulumiStack> {
+    await must([process.execPath, join(checkout(), "scripts/build.mjs")]);
+    const stack = new PulumiStack(folder);
+    rmSync(STACK_CONFIG, { force: true });
+    for (const path of Object.values(pulumiFolders(folder))) {
+      rmSync(path, { recursive: true, force: true });
+      mkdirSync(path, { recursive: true });
+    }
+    await stack.mustRun(["stack", "init", STACK_NAME]);
+    stack.configure(config);
+    return stack;
+  }
+
+  /** Where plan pages and reports go, unless the configuration says otherwise. */
+  get reports(): string {
+    return join(this.folder, "reports");
+  }
+
+  /** Replaces the stack's configuration. Its keys lack the project's name. By default, reports go next to the state. */
+  configure(config: Readonly<Record<string, unknown>>): void {
+    const before = existsSync(STACK_CONFIG)
+      ? (parse(readFileSync(STACK_CONFIG, "utf8")) as Record<string, unknown> | null)
+      : {};
+    const keys = Object.entries({ reports: this.reports, ...config }).map(
+      ([key, value]) => [`${PROJECT}:${key}`, value] as const,
+    );
+    writeFileSync(STACK_CONFIG, stringify({ ...before, config: Object.fromEntries(keys) }));
+  }
+
+  up(args: readonly string[] = [], options?: PulumiOptions): Promise<PulumiResult> {
+    return this.run(["up", "--yes", "--skip-preview", ...args], options);
+  }
+
+  preview(args: readonly string[] = [], options?: PulumiOptions): Promise<PulumiResult> {
+    return this.run(["preview", ...args], options);
+  }
+
+  destroy(args: readonly string[] = [], options?: PulumiOptions): Promise<PulumiResult> {
+    return this.run(["destroy", "--yes", "--skip-preview", ...args], options);
+  }
+
+  refresh(args: readonly string[] = [], options?: PulumiOptions): Promise<PulumiResult> {
+    return this.run(["refresh", "--yes", "--skip-preview", ...args], options);
+  }
+
+  /** The stack's state as `pulumi stack export` prints it, secrets as they are stored. */
+  async export(): Promise<string> {
+    return this.mustRun(["stack", "export"]);
+  }
+
+  async outputs(): Promise<Record<string, unknown>> {
+    return JSON.parse(await this.mustRun(["stack", "output", "--json"])) as Record<string, unknown>;
+  }
+
+  run(args: readonly string[], options: PulumiOptions = {}): Promise<PulumiResult> {
+    return this.start(args, options).done;
+  }
+
+  /** Starts a command and does not wait for it, so that a test can inspect or break things while it runs. */
+  start(args: readonly string[], options: PulumiOptions = {}): PulumiRun {
+    return new PulumiRun([...args, "--non-interactive", "--color", "never", ...stackOf(args)], {
+      ...options,
+      env: { ...this.env, ...options.env },
+    });
+  }
+
+  private async mustRun(args: readonly string[]): Promise<string> {
+    const { code, output } = await this.run(args);
+    if (code !== 0) throw new Error(`pulumi ${args.join(" ")} ended with ${code}: ${output}`);
+    return output;
+  }
+}
+
+/** One running command. */
+export class PulumiRun {
+  /** Resolves when all its processes are gone. It does not reject if the CLI fails. */
+  readonly done: Promise<PulumiResult>;
+  private readonly child: ChildProcess;
+  private text = "";
+  private ended = false;
+  private leavesRest = false;
+
+  constructor(args: readonly string[], options: PulumiOptions) {
+    const child = spawn("pulumi", args, {
+      cwd: checkout(),
+      env: { ...process.env, ...options.env },
+      // Starts a new session: `detached` calls setsid.
+      detached: true,
+      stdio: ["ignore", "pipe", "pipe"],
+    });
+    this.child = child;
+    for (const stream of [child.stdout, child.stderr]) {
+      stream.setEncoding("utf8").on("data", (text: string) => (this.text += text));
+      if (options.onLine) createInterface({ input: stream }).on("line", withoutDotLines(options.onLine));
+    }
+    const timer = setTimeout(() => this.end(), options.timeoutMs ?? 600_000);
+    this.done = new Promise<PulumiResult>((resolve, reject) => {
+      child.on("error", reject);
+      // Processes that the CLI has left behind keep our pipe open, so "close" would never come.
+      child.on("exit", () => child.pid !== undefined && !this.leavesRest && endSession(child.pid));
+      child.on("close", (code) => resolve({ code: code ?? ENDED_BY_US, output: withoutDots(this.text) }));
+    }).finally(() => {
+      clearTimeout(timer);
+      this.ended = true;
+    });
+  }
+
+  get pid(): number {
+    if (this.child.pid === undefined) throw new Error("pulumi did not start");
+    return this.child.pid;
+  }
+
+  /** What it has printed so far. */
+  get output(): string {
+    return this.text;
+  }
+
+  /**
+   * Waits until it has printed `pattern`.
+   * @throws Error if it does not print that in time
+   */
+  async printed(pattern: RegExp, timeoutMs = 120_000): Promise<void> {
+    await until(
+      `pulumi prints ${String(pattern)}`,
+      async () => {
+        if (pattern.test(this.text)) return undefined;
+        return `it has printed:\n${withoutDots(this.text)}`;
+      },
+      this.ended ? 0 : timeoutMs,
+    );
+  }
+
+  /** ^C, as a terminal sends it: to the CLI and its group. */
+  interrupt(): void {
+    process.kill(-this.pid, "SIGINT");
+  }
+
+  /** Kills the CLI, its language host, the program and the provider. */
+  end(): void {
+    endSession(this.pid);
+  }
+
+  /** Kills only the CLI. The processes that it started keep running. */
+  killCli(): void {
+    this.leavesRest = true;
+    process.kill(this.pid, "SIGKILL");
+  }
+}
+
+/** The option that names the stack, if the command has one. */
+export function stackOf([command, what]: readonly string[]): string[] {
+  const hasNone = command === "replay-events" || (command === "stack" && what === "init");
+  return hasNone ? [] : ["--stack", STACK_NAME];
+}
+
+/** Removes the lines that Pulumi prints as a sign of life if it cannot redraw a line. */
+function withoutDots(text: string): string {
+  return text.replace(/^@ .*\n/gm, "");
+}
+
+function withoutDotLines(take: (line: string) => void): (line: string) => void {
+  return (line) => {
+    if (!line.startsWith("@ ")) take(line);
+  };
+}

@@ -1,0 +1,119 @@
+/**
+ * `Pulumi.lab.yaml`: the stack configuration for a lab, written together with the inventory. It has no secrets, only
+ * the path of the lab's key.
+ */
+import { rmSync, writeFileSync } from "node:fs";
+import { resolve } from "node:path";
+import { stringify } from "yaml";
+import { ENSEMBLE_FILES } from "./clickhouse-config";
+import type { Inventory, InventoryHost } from "./inventory";
+import * as layout from "./layout";
+import { metaList, PEGASUS_CONFIG, PEGASUS_ROOT, PEGASUS_RUN, PEGASUS_SERVICE } from "./pegasus-hosts";
+
+/** `Pulumi.lab.yaml`, and `Pulumi.lab1.yaml` for lab 1. */
+export const STACK_NAME = layout.LAB_NUMBER === 0 ? "lab" : `lab${layout.LAB_NUMBER}`;
+export const STACK_CONFIG = resolve(__dirname, "../..", `Pulumi.${STACK_NAME}.yaml`);
+
+export function writeStackConfig(inventory: Inventory): void {
+  const config = Object.fromEntries(
+    Object.entries(stackConfig(inventory)).map(([key, value]) => [`pulumi-zookeeper:${key}`, value]),
+  );
+  writeFileSync(STACK_CONFIG, stringify({ config }));
+}
+
+export function removeStackConfig(): void {
+  rmSync(STACK_CONFIG, { force: true });
+}
+
+export interface StackOptions {
+  /**
+   * Configures the load in test/lab/load as the consumer's writers, with its commands to pause and resume, and its address.
+   * @default false
+   */
+  readonly withLoad?: boolean;
+}
+
+/** The configuration by key, for tests that change a part of it. */
+export function stackConfig(inventory: Inventory, options: StackOptions = {}): Record<string, unknown> {
+  const withRole = (role: layout.Role) =>
+    Object.fromEntries(
+      Object.entries(inventory.hosts)
+        .filter(([, host]) => host.role === role)
+        .map(([name, host]) => [name, { connection: connectionOf(host) }]),
+    );
+  const first = Object.values(inventory.hosts)[0] as InventoryHost;
+  const zkServer = (verb: string) => `${inventory.source.home}/bin/zkServer.sh ${verb}`;
+  return {
+    ssh: { user: first.user, privateKeyFile: first.keyPath },
+    source: {
+      hosts: withRole("old-zookeeper"),
+      clientPort: layout.ZK_CLIENT_PORT,
+      dataDir: layout.ZK_DATA_DIR,
+      dataLogDir: layout.ZK_DATA_LOG_DIR,
+      start: zkServer("start"),
+      stop: zkServer("stop"),
+    },
+    target: {
+      hosts: withRole("new-zookeeper"),
+      version: inventory.distribution.version,
+      distribution: { path: inventory.distribution.path, sha512: inventory.distribution.sha512 },
+      jvm: { initialHeap: "256m", maxHeap: "768m", flags: layout.jvmFlagsOf("target") },
+    },
+    ...consumersOf(inventory, withRole, options),
+  };
+}
+
+/** Scenario `pegasus` moves only the metadata, as a tree. `full` moves the whole ensemble. */
+function consumersOf(
+  { scenario, hosts, clickhouse: servers }: Inventory,
+  withRole: (role: layout.Role) => Record<string, unknown>,
+  options: StackOptions,
+): Record<string, unknown> {
+  const clickhouse = {
+    kind: "clickhouse",
+    hosts: withRole("clickhouse"),
+    restart: "/usr/local/bin/clickhouse-service restart",
+    stop: "/usr/local/bin/clickhouse-service stop",
+    ...(options.withLoad ? { writers: loadWriters(ENSEMBLE_FILES[servers.layout]) } : {}),
+  };
+  const pegasus = {
+    kind: "pegasus",
+    metas: withRole("pegasus-meta"),
+    configPath: PEGASUS_CONFIG,
+    start: `${PEGASUS_SERVICE} start`,
+    stop: `${PEGASUS_SERVICE} stop`,
+    shell: `${PEGASUS_RUN} shell --cluster ${metaList(Object.values(hosts))}`,
+    method: "copy",
+  };
+  switch (scenario) {
+    case "clickhouse":
+    case "clickhouse-single":
+      return { consumers: { clickhouse } };
+    case "pegasus":
+    case "pegasus-single":
+      return {
+        consumers: { pegasus },
+        options: { strategy: { kind: "tree", roots: [PEGASUS_ROOT] } },
+      };
+    case "full":
+      return { consumers: { clickhouse, pegasus } };
+    default:
+      return { consumers: {} };
+  }
+}
+
+/**
+ * The writers are those of the load, which connects from the bridge. They resume on the ensemble that ClickHouse's file names
+ * at that time. So the same command is right after a move, after going back, and after a move that was undone.
+ */
+function loadWriters(ensembleFile: string): Record<string, unknown> {
+  return {
+    pause: [{ run: "writers pause", on: "ck1" }],
+    resume: [{ run: `writers follow ${ensembleFile}`, on: "ck1" }],
+    addresses: [layout.BRIDGE_ADDRESS],
+  };
+}
+
+function connectionOf(host: InventoryHost): Record<string, unknown> {
+  return { host: host.address, port: host.sshPort, hostKey: host.hostKey };
+}

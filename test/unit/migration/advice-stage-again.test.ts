@@ -1,0 +1,71 @@
+/**
+ * After the fence, the copy turns out to be of no use. The same command must then copy again, and not resume with that
+ * copy. The planner, the engine and the journal are real. The hosts and the steps are fakes, and no data moves.
+ */
+import { caller, migration, NEW, OLD, runs } from "./fake-migration";
+import { otherSide } from "../../../core/engine/advice";
+import type { ActiveSide } from "../../../core/engine/operation";
+import { moveData } from "../../../core/migration/migration";
+import { handlers } from "../../../core/migration/session/handlers";
+import { onceDone } from "../../../core/zookeeper/define-step";
+import { expired } from "../../../core/zookeeper/live/diverged";
+import { bringTail } from "../../../core/zookeeper/snapshot/bring-tail";
+import { Disk } from "../zookeeper/snapshot/disk";
+
+/** Ids of the steps that were applied. */
+let applied: string[];
+/** By the id of a step. */
+let failing: Record<string, () => Promise<unknown>>;
+
+beforeEach(() => {
+  [applied, failing] = [[], {}];
+  for (const kind of Object.keys(handlers)) {
+    jest.replaceProperty(handlers, kind, {
+      look: onceDone("done", "not done yet"),
+      async apply({ step: { id } }) {
+        await failing[id]?.();
+        applied.push(id);
+        return undefined;
+      },
+      undo: async () => undefined,
+    });
+  }
+});
+afterEach(() => jest.restoreAllMocks());
+
+const treesDiffer = () => Promise.reject(expired(7n));
+
+function logIsGone() {
+  const folders = { dataDir: "/data", dataLogDir: "/logs" };
+  const limits = { juteMaxBuffer: 1 << 20, extendedTypes: false, containers: true, acceptDataLoss: false };
+  return bringTail(
+    { from: new Disk("origin"), folders, last: { log: "log.1", offset: 16 }, atLeast: undefined },
+    { hosts: [], dataLogDir: "/logs", limits },
+    { after: 1n, sessions: [], unknown: new Set(), now: 0 },
+  );
+}
+
+describe.each<ActiveSide>(["target", "source"])("to the %s", (to) => {
+  test.each([
+    ["the logs were cut back", "snapshot", "tail", logIsGone],
+    ["the trees differ before the origin stops", "live", "still follows", treesDiffer],
+    ["the trees differ at the cutover", "live", "tail", treesDiffer],
+  ])("%s: the same command begins with a new snapshot", async (_what, strategy, step, fail) => {
+    const desired = migration({ strategy });
+    if (to === "source") {
+      await moveData(desired, "target", caller);
+      runs(OLD, "stopped");
+      runs(NEW, "serving");
+    }
+    failing = { [step]: fail };
+    await expect(moveData(desired, to, caller)).rejects.toThrow(
+      new RegExp(`un the same command again.*the ${otherSide(to)} (still serves|serves again)`, "s"),
+    );
+
+    [applied, failing] = [[], {}];
+    const { history } = await moveData(desired, to, caller);
+
+    expect(history.isSettledOn(to)).toBe(true);
+    expect(applied.filter((id) => ["stage", "fold", "tail"].includes(id))).toEqual(["stage", "fold", "tail"]);
+  });
+});

@@ -1,0 +1,187 @@
+/**
+ * Follows the advice of the errors that a consumer can end in, through the calls that Pulumi makes. The hosts and the
+ * consumer are fakes, and no data moves. So this shows that the advice is accepted, and that the consumer ends up working
+ * on the side that was asked for. It does not show that no write is lost.
+ */
+import { fake, NEW, runs } from "./fake-migration";
+import { NeedsDecision } from "../../../core/engine/advice";
+import { HostUnreachable, Refusal, UserError } from "../../../core/engine/errors";
+import type { ActiveSide } from "../../../core/engine/operation";
+import type { Phase, Stage } from "../../../core/engine/step";
+import type { Lifecycle, Properties } from "../../../core/resources/lifecycle";
+import { migration } from "../../../core/resources/migration";
+import { repoint } from "../../../core/resources/repoint";
+import { handlers } from "../../../core/migration/session/handlers";
+import { setProgressSink } from "../../../core/migration/session/progress";
+import { FakeHost } from "../world";
+import { answering } from "../zookeeper/answering";
+import { ensembleInput, existing } from "../zookeeper/samples";
+import { play, toy } from "./toy-consumer";
+
+// The toy takes the place of Pegasus in the list of kinds.
+jest.mock("../../../core/consumers/pegasus/consumer", () => ({
+  pegasus: jest.requireActual<{ toy: unknown }>("./toy-consumer").toy,
+}));
+
+const consumer = { kind: "toy", name: "toy", players: { toy1: { connection: { host: "10.0.0.61" } } } };
+const BROKEN = new UserError("broken");
+
+let state: { on: string; isPaused: boolean };
+/** By the id of a step, or `undo`. */
+let failing: Record<string, Error>;
+
+beforeEach(() => {
+  [state, failing] = [{ on: "source", isPaused: false }, {}];
+  setProgressSink(() => undefined);
+  fake.world.hosts.set("toy1", new FakeHost("toy1"));
+  runs(NEW, "serving");
+  // Its host reaches every server.
+  fake.world.host("toy1").dial = async () => answering("follower");
+  const stage = (phase: Phase, id: string, undo?: string): Stage => ({
+    phase,
+    steps: [play.step({ id, host: "toy1", args: {}, says: id, undo })],
+  });
+  const { sketch } = toy;
+  jest.spyOn(toy, "worksOn").mockResolvedValue(true);
+  jest.spyOn(toy, "sketch").mockImplementation((...args) => ({
+    ...sketch(...args),
+    fence: () => ({ check: [], stop: [stage("fence", "pause", "resume")] }),
+    repoint: ({ restore }) => [
+      stage("repoint", restore ? "source" : "target"),
+      stage("release", "resume"),
+      stage("repoint", "restart"),
+    ],
+  }));
+  jest.replaceProperty(handlers, play.kind, {
+    ...play.handler,
+    async apply({ step: { id } }) {
+      if (id === "pause") state.isPaused = true;
+      if (failing[id]) throw failing[id];
+      if (id === "resume") state.isPaused = false;
+      if (id === "source" || id === "target") state.on = id;
+      return undefined;
+    },
+    async undo() {
+      if (failing["undo"]) throw failing["undo"];
+      state.isPaused = false;
+    },
+  });
+});
+afterEach(() => jest.restoreAllMocks());
+
+function argumentsFor(active: ActiveSide, more: object = {}): Properties {
+  const sides = { source: existing, target: ensembleInput() };
+  return {
+    ...sides,
+    reports: fake.folder,
+    strategy: { kind: "none" },
+    consumers: [consumer],
+    active,
+    ...more,
+  };
+}
+
+/** @returns the error, or an empty string */
+async function apply(...resources: (readonly [Lifecycle, Properties])[]): Promise<string> {
+  for (const [resource, args] of resources)
+    expect((await resource.check({}, args)).failures ?? []).toEqual([]);
+  try {
+    for (const [resource, args] of resources) await resource.update("", {}, args);
+    return "";
+  } catch (error) {
+    return (error as Error).message;
+  }
+}
+
+function up(active: ActiveSide, more?: object): Promise<string> {
+  const args = argumentsFor(active, more);
+  return apply([migration, args], [repoint, { consumer, migration: args }]);
+}
+
+/** Fixes the cause, and runs `pulumi up`. */
+async function follow(active: ActiveSide, more?: object): Promise<void> {
+  failing = {};
+  expect(await up(active, more)).toBe("");
+  expect(state).toEqual({ on: active, isPaused: false });
+}
+
+const SIDES = ["source", "target"] as const;
+const ROLL_BACK = { onFailure: "rollBack" };
+
+test("a consumer is repointed before its data is there: up moves first", async () => {
+  expect(await apply([repoint, { consumer, migration: argumentsFor("target") }])).toContain("Run pulumi up");
+  await follow("target");
+});
+
+test("a repointing fails after the writers were resumed: the same command finishes it", async () => {
+  failing = { restart: BROKEN };
+  expect(await up("target")).toMatch(/writers go on.*same command again.\nWrites are not paused.$/);
+  await follow("target");
+});
+
+test("after an automatic rollback, up moves again", async () => {
+  failing = { target: BROKEN };
+  expect(await up("target", ROLL_BACK)).toMatch(/Rolled back.*run pulumi up again/);
+  await follow("target", ROLL_BACK);
+});
+
+test("a step that needs a decision is the only one to give advice", async () => {
+  failing = { target: new NeedsDecision("Only going back keeps it.") };
+  expect(await up("target")).toMatch(/keeps it.\ntoy stays fenced.\nWRITES ARE PAUSED: [^\n]*$/);
+  await follow("source");
+});
+
+describe.each(SIDES)("up with active: %s", (side) => {
+  test("after an automatic rollback that failed too", async () => {
+    const pauseFailsNow = () => ((failing["pause"] = BROKEN), BROKEN);
+    Object.defineProperty(failing, "target", { get: pauseFailsNow });
+    const failed = await up("target", ROLL_BACK);
+    expect(failed).toMatch(/failed too.*Go on to the source: pulumi config set active source/s);
+    expect(failed).not.toContain("same command again goes on with the way back");
+    await follow(side, ROLL_BACK);
+  });
+
+  test("after a repointing to the source that failed", async () => {
+    await follow("target");
+    failing = { source: BROKEN };
+    expect(await up("source")).toMatch(/Continue going back.*To cancel it: set active: target/);
+    await follow(side);
+  });
+
+  test("after a way back that stopped behind its fence", async () => {
+    await follow("target");
+    failing = { pause: BROKEN };
+    expect(await up("source")).toContain("The same command again goes on with the way back");
+    await follow(side);
+  });
+
+  test("after a move that was undone, while an earlier way back still fences the consumer", async () => {
+    await follow("target");
+    failing = { source: BROKEN };
+    await up("source");
+    failing = { pause: BROKEN };
+    expect(await up("target")).toContain("toy fenced by a way back that did not end");
+    await follow(side);
+  });
+
+  test("after a way back that was refused, while the move forward still fences the consumer", async () => {
+    failing = { target: BROKEN };
+    await up("target");
+    failing = { pause: refusal() };
+    expect(await up("source")).toContain("Still fenced since the move forward: toy");
+    await follow(side);
+  });
+
+  test.each(SIDES)("after a move to the %s that could not be undone", async (to) => {
+    if (to === "source") await follow("target");
+    failing = { pause: refusal(), undo: new HostUnreachable("toy1", "no answer", "Start it.") };
+    expect(await up(to)).toMatch(
+      new RegExp(`Bring the host back.*the same command goes on to the ${to}`, "s"),
+    );
+    await follow(side);
+  });
+});
+
+function refusal(): Refusal {
+  return new Refusal([{ where: "toy1", found: "a player", expected: "none", next: "End it." }]);
+}

@@ -1,0 +1,66 @@
+/** For every step that runs while writers wait, docs/cut-over.md says what has shown before that it can succeed. */
+import { readFileSync } from "node:fs";
+import { blockServer } from "../../../core/consumers/clickhouse/steps/block-server";
+import type { Phase } from "../../../core/engine/step";
+import { sketchConsumers } from "../../../core/migration/repoint/consumers";
+import { migrationSchema } from "../../../core/migration/schema";
+import { sketchBack, sketchMove } from "../../../core/migration/plan/sketch";
+import { repointStages } from "../../../core/migration/plan/consumer-stages";
+import { sessionIds, sessionIdsOnUndo } from "../../../core/zookeeper/service/session-ids";
+import { ensembleInput, existing } from "../zookeeper/samples";
+
+const ROWS = readFileSync("docs/cut-over.md", "utf8")
+  .split("\n")
+  .flatMap((line) => {
+    const [, kind, ...texts] = /^\| `(\w+\.\w+)` +\| (.*?) +\| (.*?) +\|$/.exec(line) ?? [];
+    return kind === undefined ? [] : [{ kind, texts }];
+  });
+
+const BEHIND: readonly Phase[] = ["fence", "copy", "switch", "start", "repoint", "release"];
+
+const connection = { host: "10.0.0.30" };
+const other = { connection: { host: "10.0.0.31" } };
+const clickhouse = {
+  kind: "clickhouse",
+  hosts: { ck1: { connection } },
+  restart: "restart",
+  writers: { pause: ["pause"], resume: ["resume"], addresses: ["10.0.0.40"] },
+};
+const pegasus = {
+  kind: "pegasus",
+  metas: { meta1: { connection }, meta2: other },
+  configPath: "/pegasus/config.ini",
+  start: "start-meta",
+  stop: "stop-meta",
+  shell: "run.sh shell",
+  canary: true,
+};
+const CASES = [
+  { consumers: [clickhouse] },
+  { consumers: [clickhouse], fence: "consumersOnly" },
+  { consumers: [clickhouse], strategy: "live", acceptForeignClients: true },
+  { consumers: [{ ...pegasus, method: "copy" }], strategy: { kind: "tree", roots: ["/pegasus"] } },
+  { consumers: [{ ...pegasus, method: "recover" }], strategy: { kind: "none" } },
+];
+
+function kindsBehindTheFence(): Set<string> {
+  const stages = CASES.flatMap((one) => {
+    const desired = migrationSchema.parse({ source: existing, target: ensembleInput(), ...one });
+    const consumers = sketchConsumers(desired);
+    const repointings = consumers.flatMap((consumer) => repointStages(desired, consumer, "target"));
+    return [
+      ...sketchMove(desired, "target").stages,
+      ...repointings,
+      ...sketchBack(desired, consumers).stages,
+    ];
+  });
+  const behind = stages.filter(({ phase }) => BEHIND.includes(phase));
+  // These are only planned for some versions, which a sketch does not know.
+  const others = [sessionIds, sessionIdsOnUndo, blockServer];
+  return new Set([...behind.flatMap(({ steps }) => steps), ...others].map(({ kind }) => kind));
+}
+
+test("the table has a row for each of them, and none is empty", () => {
+  expect(ROWS.map(({ kind }) => kind).sort()).toEqual([...kindsBehindTheFence()].sort());
+  expect(ROWS.flatMap(({ texts }) => texts).filter((text) => text === "")).toEqual([]);
+});

@@ -1,0 +1,172 @@
+/** What the arguments claim about both ensembles is compared with what the servers show. The hosts are fakes. */
+import { fake, migration, moved, NEW, OLD, preview, runs } from "./fake-migration";
+import { Readable } from "node:stream";
+import { planBack } from "../../../core/migration/plan/way-back";
+import { RESERVED_ADDRESS } from "../../../core/zookeeper/ask";
+import { endOf } from "../sockets";
+import { answering, type State } from "../zookeeper/answering";
+import { recorded } from "../zookeeper/files/recorded";
+import { existing, hosts } from "../zookeeper/samples";
+
+const FIVE = [1, 2, 3, 4, 5].map((id) => `server.${id}=10.0.0.1${id}:2888:3888`).join("\n");
+const withSource = (names: string[]) =>
+  migration({ source: { ...existing, hosts: hosts(names, "10.0.0.11") } });
+
+/** Changes what some scripts print on that host. */
+function prints(name: string, answer: (text: string, args: readonly string[]) => string | undefined): void {
+  const host = fake.world.host(name);
+  const before = host.answer;
+  host.answer = (text, args, stdin) => answer(text, args) ?? before?.(text, args, stdin) ?? "";
+}
+
+function edit(names: string[], change: (text: string) => string): void {
+  for (const { files } of names.map((name) => fake.world.host(name)))
+    files.set("/etc/zoo.cfg", Buffer.from(change(String(files.get("/etc/zoo.cfg")))));
+}
+
+function answers(name: string, state: State, words: Record<string, string> = {}): void {
+  fake.world.host(name).dial = async () => answering(state, undefined, words);
+}
+
+describe("members", () => {
+  test("a source with servers that are not in source.hosts is refused", async () => {
+    runs(OLD, "serving", { cfg: FIVE });
+    expect(await preview(withSource(["zk-old1", "zk-old2"]))).not.toBe("accepted");
+  });
+
+  test("each is named once", async () => {
+    expect((await preview(withSource(["zk-old1"]))).match(/server\.\d/g)).toEqual(["server.2", "server.3"]);
+  });
+
+  test("an observer that only one file names", async () => {
+    edit(["zk-old3"], (text) => `${text}\nserver.9=10.0.0.19:2888:3888:observer`);
+    expect(await preview(migration())).toContain("server.9=10.0.0.19:2888:3888:observer, a member that");
+  });
+
+  test("a stopped host with the id of a member that is elsewhere", async () => {
+    runs(["zk-old3"], "stopped");
+    edit(OLD, (text) => text.replace("10.0.0.13", "10.0.0.19"));
+    expect(await preview(migration())).toContain("server.3=10.0.0.19");
+  });
+
+  test("a server of another ensemble with the same id", async () => {
+    edit(["zk-old3"], (text) => text.replace("10.0.0.11", "10.0.9.11"));
+    expect(await preview(migration())).toContain("server.1=10.0.9.11");
+  });
+
+  test("servers that reach each other at other addresses than the declared ones are accepted", async () => {
+    OLD.forEach((name, at) =>
+      edit([name], (text) => text.replace(`10.0.0.1${at + 1}`, "0.0.0.0").replaceAll("=10.0.0.", "=10.9.9.")),
+    );
+    expect(await preview(migration())).toBe("accepted");
+  });
+
+  test("a declared host that is no member", async () => {
+    edit(OLD, (text) => text.replace(/server\.3.*/, ""));
+    expect(await preview(migration())).toContain("no line for zk-old3");
+  });
+
+  describe("that were taken out of the files since the start", () => {
+    const two = () => withSource(["zk-old1", "zk-old2"]);
+    beforeEach(() => edit(OLD, (text) => text.replace(/server\.3.*/, "")));
+
+    test("are found in the leader's connections", async () => {
+      const lines = ["12", "13"].map(
+        (host) => `${endOf("10.0.0.11:2888")} ${endOf(`10.0.0.${host}:4000`)} 1\n`,
+      );
+      prints("zk-old1", (_, [port]) => (port === "2888" ? lines.join("") : undefined));
+      expect(await preview(two())).toContain("followed from 10.0.0.13,");
+    });
+
+    test.each([
+      ["conf", "membership: \nserver.3=10.0.0.13:2888:3888:participant\nversion=0", "server.3=10.0.0.13"],
+      ["mntr", "zk_quorum_size\t3\n", "3 members in its answer to mntr"],
+      ["mntr", "zk_followers\t2\n", "3 members in its answer to mntr"],
+    ])("are found in the answer to %s", async (word, text, found) => {
+      answers("zk-old1", "leader", { [word]: text });
+      expect(await preview(two())).toContain(found);
+    });
+  });
+
+  test("an observer does not count for the quorum", async () => {
+    edit(OLD, (text) => text.replace(/server\.3.*/, "$&:observer"));
+    answers("zk-old3", "observer");
+    answers("zk-old2", "no quorum");
+    expect(await preview(migration())).toContain("no quorum");
+  });
+
+  test("a rollback is refused if the target has got another member", async () => {
+    runs(OLD, "stopped");
+    runs(NEW, "serving", { cfg: "server.4=10.0.0.24:2888:3888" });
+    const desired = migration();
+    await expect(planBack({ world: fake.world, desired, history: moved(desired) })).rejects.toThrow(
+      "server.4=10.0.0.24:2888:3888, a member that is not in target.hosts",
+    );
+  });
+});
+
+describe("the configuration", () => {
+  test.each(["/etc/zoo.cfg", "/opt/kafka/config/zookeeper.properties"])(
+    "a wrong dataDir is refused if the server runs on %s",
+    async (file) => {
+      runs(OLD, "serving", { file, cfg: "dataDir=/elsewhere" });
+      expect(await preview(migration())).toContain("/elsewhere");
+    },
+  );
+
+  test("a dataLogDir that the arguments leave out", async () => {
+    runs(OLD, "serving", { file: "/etc/zookeeper.properties", cfg: "dataLogDir=/logs" });
+    expect(await preview(migration())).toContain("dataLogDir=/logs");
+  });
+
+  test("a file that is gone", async () => {
+    fake.world.host("zk-old2").files.delete("/etc/zoo.cfg");
+    expect(await preview(migration())).toContain("cannot be read, /etc/zoo.cfg");
+  });
+
+  test("a server that listens on one address cannot follow", async () => {
+    fake.world.host("zk-old2").dial = async (_, address) =>
+      answering(address === RESERVED_ADDRESS ? "stopped" : "follower");
+    expect(await preview(migration({ strategy: "live" }))).toContain(
+      `does not answer at ${RESERVED_ADDRESS}`,
+    );
+    expect(await preview(migration({ strategy: "snapshot" }))).toBe("accepted");
+  });
+});
+
+test.each([
+  ["no process listens", "pid=$pid", "", "no process of zk-old2 listens"],
+  [
+    "a proxy holds its port",
+    "pid=$pid",
+    "port=2181 pid=9\narg=docker-proxy\n",
+    "(docker-proxy), which is not",
+  ],
+  ["it has mounts of its own", "mounted=", "mounted=/etc/zoo.cfg\n", "mounts of its own"],
+])("a server that answers is refused if %s", async (_, script, output, found) => {
+  prints("zk-old2", (text) => (text.includes(script) ? output : undefined));
+  expect(await preview(migration())).toContain(found);
+});
+
+describe("the target", () => {
+  test("a target that has clients is not overwritten", async () => {
+    runs(NEW, "serving", { client: true });
+    expect(await preview(migration())).not.toBe("accepted");
+  });
+
+  test("that serves, is empty and has no clients is accepted", async () => {
+    runs(NEW, "serving");
+    expect(await preview(migration())).toBe("accepted");
+  });
+
+  test("that is stopped is refused if its files have znodes", async () => {
+    prints("zk-new2", (text, [folder]) => {
+      if (text.includes("$where=")) return "logs=100 log.1\n";
+      return text.includes('"%s %f') && folder?.endsWith("log") ? "100 log.1\n" : undefined;
+    });
+    Object.assign(fake.world.host("zk-new2"), {
+      readStream: async () => Readable.from([recorded("3.7.1", "log.1")]),
+    });
+    expect(await preview(migration())).toMatch(/did not put there: \/\w+.*kind: tree/);
+  });
+});

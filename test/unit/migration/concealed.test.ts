@@ -1,0 +1,81 @@
+/** A secret argument leaves an operation by none of its exits: the journal, the progress, the errors. */
+import { caller, CLICKHOUSE, fake, migration, NEW, OLD } from "./fake-migration";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { inspect } from "node:util";
+import { commandSteps } from "../../../core/consumers/steps/command";
+import { moveTo } from "../../../core/engine/operation";
+import { stepsOf, type Plan, type Step } from "../../../core/engine/step";
+import { folderOf } from "../../../core/journal/folder";
+import { migrationId, type MigrationDesired } from "../../../core/migration/desired";
+import { moveData } from "../../../core/migration/migration";
+import { sketchMove } from "../../../core/migration/plan/sketch";
+import { logged } from "../../../core/migration/reports/progress-log";
+import { withMigrationSession } from "../../../core/migration/session/open";
+import { ensembleSchema } from "../../../core/zookeeper/desired";
+import { ensembleInput } from "../zookeeper/samples";
+
+const withPassword = (password: string, more: object = {}) =>
+  migration({ consumers: [{ ...CLICKHOUSE, query: { password }, ...more }] });
+const planOf = (steps: readonly Step[]): Plan => ({
+  title: "t",
+  operation: moveTo("target"),
+  stages: [{ phase: "prepare", steps }],
+});
+
+function journalsWith(desired: MigrationDesired, text: string): string[] {
+  const journal = `${folderOf(migrationId(desired))}/journal.jsonl`;
+  return [...OLD, ...NEW].filter((name) => fake.world.host(name).files.get(journal)?.includes(text));
+}
+
+test("a failed command that prints a secret leaves it in no journal and no log", async () => {
+  const desired = withPassword("hunter2");
+  writeFileSync(join(fake.folder, "client.xml"), "<password>hunter2</password>");
+  const plan = planOf(commandSteps("verify", [{ run: `cat ${fake.folder}/client.xml; false` }]));
+  const progress = logged(caller, fake.folder);
+  // guard.ts says the message of the error.
+  await withMigrationSession(desired, progress, (session) => session.run(plan)).catch((error: Error) =>
+    progress.say(error.message),
+  );
+  const journals = journalsWith(desired, "hunter2");
+  const log = readFileSync(join(fake.folder, "progress.log"), "utf8").includes("hunter2");
+  expect({ journals, log }).toEqual({ journals: [], log: false });
+});
+
+test("nor in what a command has matched, in a quoted output, in the progress, or in the causes of the error", async () => {
+  const desired = withPassword('hunter"2');
+  const run = `echo 'hunter"2'`;
+  const plan = planOf(
+    commandSteps("verify", [
+      { run, expect: "h.*" },
+      { run, expect: "other" },
+    ]),
+  );
+  const said: string[] = [];
+  const error: unknown = await withMigrationSession(desired, { say: (line) => said.push(line) }, (session) =>
+    session.run(plan),
+  ).catch((failure: unknown) => failure);
+  expect(said.join()).toContain("echo '•••'");
+  expect(inspect(error)).toContain("expected /other/");
+  expect([...said, (error as Error).stack, inspect((error as Error).cause)].join()).not.toContain("hunter");
+  expect(journalsWith(desired, "hunter")).toEqual([]);
+});
+
+test("a run is undone from its journal, though its commands and paths have the password in them", async () => {
+  const proof = join(fake.folder, "zookeeper");
+  const desired = withPassword("zookeeper", { writers: { pause: ["false"], resume: [`touch ${proof}`] } });
+  const move = sketchMove(desired, "target");
+  const pause = stepsOf(move).filter(({ kind }) => kind === "user.command");
+  const plan = { ...move, stages: [...planOf(pause).stages, ...move.stages.slice(0, 3)] };
+  await expect(withMigrationSession(desired, caller, (session) => session.run(plan))).rejects.toThrow(
+    "false",
+  );
+  expect(journalsWith(desired, proof)).toEqual([]);
+  await moveData(desired, "source", caller);
+  expect(existsSync(proof)).toBe(true);
+});
+
+test("a secret is found in an item of jvm.flags that has two flags", () => {
+  const flags = ["-Da=b -Dzookeeper.ssl.keyStore.password=hunter2"];
+  expect(ensembleSchema.safeParse(ensembleInput({ jvm: { flags } })).success).toBe(false);
+});

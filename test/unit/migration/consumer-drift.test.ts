@@ -1,0 +1,50 @@
+/** A consumer's file after its repointing: changed by somebody, unchanged, or out of reach. */
+import type { Operation } from "../../../core/engine/operation";
+import { folderOf } from "../../../core/journal/folder";
+import { readDrift } from "../../../core/migration/repoint/consumer-drift";
+import { migrationSchema } from "../../../core/migration/schema";
+import { readHistory } from "../../../core/migration/decide/history";
+import { planOf, runWith } from "../engine/scene";
+import { World } from "../world";
+import { ensembleInput, existing, hosts } from "../zookeeper/samples";
+
+const PATH = "/etc/clickhouse-server/metrika.xml";
+const migration = migrationSchema.parse({
+  source: existing,
+  target: ensembleInput(),
+  consumers: { ck: { kind: "clickhouse", hosts: hosts(["ck1", "ck2"], "10.0.0.31"), configPath: PATH } },
+});
+
+function driftOn(world: World, ...runs: Operation[]) {
+  const [consumer] = migration.consumers;
+  if (!consumer) throw new Error("no consumer");
+  const history = readHistory(
+    runs.map((operation) => runWith({ plan: { ...planOf(), operation }, outcome: "done" })),
+  );
+  return readDrift(world, { consumer, migration, to: "target" }, history);
+}
+
+const REPOINTED: Operation = { kind: "repoint", consumer: "ck", to: "target" };
+
+test("a host that cannot be reached is named, and is not taken for one that has nothing to do", async () => {
+  const world = new World(["ck1", "ck2"]);
+  world.host("ck1").files.set(PATH, Buffer.from(naming("10.9.9.9")));
+  world
+    .host("ck1")
+    .files.set(`${folderOf(world.migration)}/originals${PATH}`, Buffer.from(naming("10.0.0.11")));
+  world.host("ck2").down = "no route to it";
+  expect(await driftOn(world, REPOINTED)).toEqual({
+    changed: [
+      expect.stringContaining(`ck1:${PATH} was changed since it was repointed: it names 10.9.9.9:2181`),
+    ],
+    unseen: [expect.stringMatching(`^ck2:${PATH} could not be checked: .*no route to it`)],
+  });
+});
+
+test("what was never repointed is as its owners want it", async () => {
+  expect(await driftOn(new World([]))).toEqual({ changed: [], unseen: [] });
+});
+
+function naming(address: string): string {
+  return `<yandex><zookeeper-servers><node index="1"><host>${address}</host><port>2181</port></node></zookeeper-servers></yandex>`;
+}

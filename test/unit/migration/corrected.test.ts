@@ -1,0 +1,150 @@
+/** What the user has changed since a run was planned. The run adopts some changes, and others need a new plan. */
+import type { Run } from "../../../core/engine/journal";
+import type { Operation } from "../../../core/engine/operation";
+import { moveTo } from "../../../core/engine/operation";
+import { stepsOf, type Step } from "../../../core/engine/step";
+import { corrected, fingerprintOf } from "../../../core/migration/decide/corrected";
+import type { MigrationDesired } from "../../../core/migration/desired";
+import { migrationSchema } from "../../../core/migration/schema";
+import { sketchMove } from "../../../core/migration/plan/sketch";
+import { withConsumers } from "../../../core/migration/plan/consumer-stages";
+import { sidesOf } from "../../../core/migration/sides";
+import { strategyOf } from "../../../core/migration/strategies/kinds";
+import { runWith } from "../engine/scene";
+import { ensembleInput, existing } from "../zookeeper/samples";
+
+const connection = { host: "10.0.0.30" };
+const clickhouse = {
+  kind: "clickhouse",
+  name: "ck",
+  hosts: { ck1: { connection } },
+  restart: "systemctl restart clikhouse",
+  writers: { pause: ["stop-jobs"], resume: ["start-jobs"] },
+};
+type Change = { readonly source?: object; readonly consumer?: object; readonly migration?: object };
+const desired = ({ source, consumer, migration }: Change = {}): MigrationDesired =>
+  migrationSchema.parse({
+    source: { ...existing, ...source },
+    target: ensembleInput(),
+    consumers: [{ ...clickhouse, ...consumer }],
+    fence: "consumersOnly",
+    ...migration,
+  });
+
+const BACK = moveTo("source");
+const REPOINT: Operation = { kind: "repoint", consumer: "ck", to: "target" };
+
+test.each<[string, Change]>([
+  ["the command that starts the source", { source: { start: "service zookeeper start" } }],
+  ["how ClickHouse is restarted", { consumer: { restart: "systemctl restart clickhouse-server" } }],
+  ["how the writers resume", { consumer: { writers: { pause: ["stop-jobs"], resume: ["a", "b"] } } }],
+  ["a host's login", { consumer: { hosts: { ck1: { connection: { ...connection, user: "ops" } } } } }],
+  ["the side that is wanted", { migration: { active: "source" } }],
+])("a half done move is gone on with after a change of %s", (_what, change) => {
+  expect(fingerprintOf(desired(change), BACK)).toBe(fingerprintOf(desired(), BACK));
+});
+
+test.each<[string, Change]>([
+  ["the source's folder", { source: { dataDir: "/elsewhere" } }],
+  [
+    "how the writers are paused",
+    { consumer: { writers: { pause: ["stop-all-jobs"], resume: ["start-jobs"] } } },
+  ],
+  ["ClickHouse's port", { consumer: { query: { port: 8124 } } }],
+  [
+    "the hosts of a consumer",
+    { consumer: { hosts: { ck1: { connection }, ck2: { connection: { host: "10.0.0.31" } } } } },
+  ],
+  ["what may be lost", { migration: { acceptDataLoss: true } }],
+])("it is planned again after a change of %s", (_what, change) => {
+  expect(fingerprintOf(desired(change), BACK)).not.toBe(fingerprintOf(desired(), BACK));
+});
+
+test("a repointing is planned again for another file, and for one more check", () => {
+  const before = fingerprintOf(desired(), REPOINT);
+  expect(fingerprintOf(desired({ consumer: { restart: "other" } }), REPOINT)).toBe(before);
+  expect(fingerprintOf(desired({ consumer: { configPath: "/etc/other.xml" } }), REPOINT)).not.toBe(before);
+  expect(fingerprintOf(desired({ migration: { verify: { ck: ["true"] } } }), REPOINT)).not.toBe(before);
+});
+
+test("what is left of a run, and what is taken back, uses the commands of today; the rest stays as it was done", () => {
+  const { plan, begunSteps } = corrected(
+    begun(desired()),
+    desired({
+      source: { start: "service zookeeper start", dataDir: "/elsewhere" },
+      consumer: { restart: "fixed", writers: { pause: ["stop-jobs"], resume: ["fixed-resume"] } },
+    }),
+  );
+  const step = (id: string) => stepsOf(plan).find((one) => one.id === id);
+  expect(step("start zk-old1")?.args).toMatchObject({
+    start: "service zookeeper start",
+    dataDir: existing.dataDir,
+  });
+  expect(step("stop ck ck1")?.args["restart"]).toBe("fixed");
+  expect(step("pause writers of ck 1")).toMatchObject({
+    undo: "fixed-resume",
+    args: { undo: [{ run: "fixed-resume" }] },
+  });
+  expect(begunSteps).toEqual(stepsOf(plan));
+  expect(plan.stages.every(({ steps }) => steps.every((one) => begunSteps.includes(one)))).toBe(true);
+});
+
+test("a corrected command reaches every step", () => {
+  const alone = { consumers: [], fence: "stopSource" };
+  const before = desired({ source: { start: "typo" }, migration: alone });
+  const { from, to } = sidesOf(before, "source");
+  const move = { desired: before, operation: BACK, origin: from, destination: { ...to, version: "3.4.5" } };
+  const plan = strategyOf(before).sketch(withConsumers(move, []));
+  const now = corrected(runWith({ plan }), desired({ migration: alone }));
+  expect(
+    stepsOf(now.plan)
+      .filter(({ args }) => args["start"] === "typo")
+      .map(({ id }) => id),
+  ).toEqual([]);
+});
+
+test("it also reaches a stop of ClickHouse that was planned because of what was found", () => {
+  const now = corrected(
+    begun(desired()),
+    desired({ consumer: { restart: "fixed" }, migration: { fence: "stopSource" } }),
+  );
+  expect(now.begunSteps.find(({ kind }) => kind === "ck.stop")?.args["restart"]).toBe("fixed");
+});
+
+const pegasus = {
+  kind: "pegasus",
+  metas: { meta1: { connection } },
+  configPath: "/pegasus/config.ini",
+  method: "copy",
+  ...{ start: "start-meta", stop: "stop-meta", shell: "run.sh shell" },
+};
+
+test("another command for Pegasus's shell still asks only the meta servers that run, by the names that were found", () => {
+  const asking = (shell: string) => desired({ migration: { consumers: [{ ...pegasus, shell }] } });
+  const metas = [{ name: "meta1", port: 34601, names: ["pg-1:34601"] }];
+  const asks = (step: Step) => "shell" in step.args;
+  const found = (step: Step): Step =>
+    asks(step)
+      ? { ...step, args: { ...step.args, shell: { run: "run.sh shell", on: "meta1", metas } } }
+      : step;
+  const { plan } = begun(asking("run.sh shell"));
+  const stages = plan.stages.map((stage) => ({ ...stage, steps: stage.steps.map(found) }));
+
+  const now = corrected(runWith({ plan: { ...plan, stages } }), asking("fixed.sh shell"));
+  const shells = stepsOf(now.plan)
+    .filter(asks)
+    .map(({ args }) => args["shell"]);
+  expect(shells.length).toBeGreaterThan(0);
+  for (const shell of shells) expect(shell).toMatchObject({ run: "fixed.sh shell", metas });
+});
+
+test("a cluster of Pegasus is compared as well, though its files are not read for that", () => {
+  const by = (method: string) => desired({ migration: { consumers: [{ ...pegasus, method }] } });
+  expect(fingerprintOf(by("copy"), BACK)).toBe(fingerprintOf(by("copy"), BACK));
+  expect(fingerprintOf(by("copy"), BACK)).not.toBe(fingerprintOf(by("recover"), BACK));
+});
+
+function begun(asked: MigrationDesired): Run {
+  const plan = sketchMove(asked, "source");
+  return runWith({ plan, begunSteps: stepsOf(plan) });
+}

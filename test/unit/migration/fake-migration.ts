@@ -1,0 +1,125 @@
+/**
+ * A whole migration on fake hosts: the real preview, planner and journal, with servers that only answer. Import it
+ * before anything of core, since it replaces SSH and the readers of ZooKeeper's files.
+ */
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { stepsOf, type Step } from "../../../core/engine/step";
+import { readHistory } from "../../../core/migration/decide/history";
+import type { MigrationDesired } from "../../../core/migration/desired";
+import { sketchMove } from "../../../core/migration/plan/sketch";
+import { previewMigration } from "../../../core/migration/preview";
+import { migrationSchema } from "../../../core/migration/schema";
+import { handlers } from "../../../core/migration/session/handlers";
+import { runWith } from "../engine/scene";
+import { shellHost } from "../shell";
+import { contextOf, World } from "../world";
+import { answering, type State } from "../zookeeper/answering";
+import { ensemble, ensembleInput, existing, hosts } from "../zookeeper/samples";
+
+export const OLD = ["zk-old1", "zk-old2", "zk-old3"];
+export const NEW = ["zk-new1", "zk-new2", "zk-new3"];
+export const CLICKHOUSE = { kind: "clickhouse", name: "ck", hosts: hosts(["ck1"], "10.0.0.31") };
+export const caller = { say: () => undefined };
+
+/** Made anew for each test. The source serves, and the target is stopped. */
+export const fake = {
+  world: new World([]),
+  /** An empty folder of this machine. */
+  folder: "",
+  /** The kinds of transactions that every log has since the fence. */
+  writtenSince: [] as string[],
+};
+
+jest.mock("../../../core/transports/ssh", () => ({
+  openHost: async (name: string) => fake.world.host(name),
+}));
+jest.mock("../../../core/migration/preflight/rehearse", () => ({ rehearse: async () => undefined }));
+jest.mock("../../../core/migration/preflight/complain-commands", () => ({
+  complainCommands: async () => [],
+}));
+jest.mock("../../../core/zookeeper/snapshot/judge-files", () => ({
+  ...jest.requireActual<object>("../../../core/zookeeper/snapshot/judge-files"),
+  judgeFiles: async () => ({ kind: "usable", lastZxid: 9n }),
+}));
+jest.mock("../../../core/zookeeper/snapshot/changes-after", () => ({
+  changesAfter: async () => fake.writtenSince,
+}));
+
+beforeEach(() => {
+  fake.folder = mkdtempSync(join(tmpdir(), "fake-migration-"));
+  fake.world = new World([...OLD, ...NEW, "ck1"]);
+  fake.writtenSince = [];
+  runs(OLD, "serving");
+  runs(NEW, "stopped");
+});
+afterEach(() => rmSync(fake.folder, { recursive: true }));
+
+export function migration(change: object = {}): MigrationDesired {
+  return migrationSchema.parse({
+    source: existing,
+    target: ensembleInput(),
+    reports: fake.folder,
+    ...change,
+  });
+}
+
+/**
+ * The first server leads. A client is at 10.0.0.99.
+ * @param options.cfg lines at the end of the configuration, which has the folder and the three members of that ensemble
+ */
+export function runs(
+  names: string[],
+  how: "serving" | "stopped",
+  { client = false, file = "/etc/zoo.cfg", cfg = "" } = {},
+): void {
+  names.forEach((name, at) => {
+    const host = fake.world.host(name);
+    const state: State = how === "stopped" ? "stopped" : at === 0 ? "leader" : "follower";
+    const [{ dataDir }, tens] = OLD.includes(name) ? [existing, 1] : [ensemble(), 2];
+    const members = [1, 2, 3].map((id) => `server.${id}=10.0.0.${tens}${id}:2888:3888`);
+    host.dial = async () => answering(state);
+    host.files.set(file, Buffer.from([`dataDir=${dataDir}`, ...members, cfg].join("\n")));
+    host.files.set(`${dataDir}/myid`, Buffer.from(name.slice(-1)));
+    host.answer = (text, [port]) => {
+      if (how === "stopped") return "";
+      if (text.includes('echo "port=$port pid=$pid"'))
+        return `port=2181 pid=7\narg=java\narg=QuorumPeerMain\narg=${file}\n`;
+      return client && port === "2181" && text.includes('sockets 01 "$1"')
+        ? "0B00000A:0885 6300000A:C000 1\n"
+        : "";
+    };
+  });
+}
+
+/** What `pulumi preview` answers: the reasons against, or the word `accepted`. */
+export async function preview(desired: MigrationDesired): Promise<string> {
+  const shown = await previewMigration(desired, caller).catch((error: Error) => {
+    if (error.name === "Refusal") return { complaints: [error.message] };
+    throw error;
+  });
+  return "complaints" in shown ? JSON.stringify(shown.complaints) : "accepted";
+}
+
+/** The history after a move to the target. */
+export function moved(desired: MigrationDesired, results = new Map()) {
+  const plan = sketchMove(desired, "target");
+  return readHistory([runWith({ plan, outcome: "done", begunSteps: stepsOf(plan), results })]);
+}
+
+/** A real folder, as a member of an ensemble has it. */
+export function dataFolder(): string {
+  const dataDir = join(fake.folder, "data");
+  mkdirSync(join(dataDir, "version-2"), { recursive: true });
+  writeFileSync(join(dataDir, "myid"), "1");
+  return dataDir;
+}
+
+/** Lets the step's host run its scripts in a real shell. */
+export function onShell(step: Step, state: State = "stopped") {
+  const host = shellHost(step.host);
+  host.dial = async () => answering(state);
+  fake.world.hosts.set(step.host, host);
+  return { host, handler: handlers[step.kind]!, context: contextOf(step, fake.world) };
+}

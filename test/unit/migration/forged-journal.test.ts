@@ -1,0 +1,144 @@
+/** Root on one old host writes lines into its journal. Nothing of them runs, and they stay on that host. */
+import { caller, CLICKHOUSE, fake, migration, NEW, OLD, preview } from "./fake-migration";
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { moveTo } from "../../../core/engine/operation";
+import { stepsOf, type Plan } from "../../../core/engine/step";
+import { folderOf } from "../../../core/journal/folder";
+import { fingerprintOf } from "../../../core/migration/decide/corrected";
+import { migrationId, type MigrationDesired } from "../../../core/migration/desired";
+import { moveData } from "../../../core/migration/migration";
+import { sketchMove } from "../../../core/migration/plan/sketch";
+import { previewMigration } from "../../../core/migration/preview";
+import { sideOf, withLimitsThen } from "../../../core/migration/sides";
+import { withMigrationSession } from "../../../core/migration/session/open";
+import { runWith } from "../engine/scene";
+import { FakeHost } from "../world";
+
+const journalOf = (desired: MigrationDesired) => `${folderOf(migrationId(desired))}/journal.jsonl`;
+const holders = (desired: MigrationDesired, text: string) =>
+  [...OLD, ...NEW].filter((name) => fake.world.host(name).files.get(journalOf(desired))?.includes(text));
+const readLocked = (desired: MigrationDesired) =>
+  withMigrationSession(desired, caller, (session) => session.runs());
+
+function write(desired: MigrationDesired, lines: readonly unknown[], hosts = ["zk-old3"]): void {
+  const text = lines.map((one) => JSON.stringify(one)).join("\n");
+  for (const name of hosts) fake.world.host(name).files.set(journalOf(desired), Buffer.from(text));
+}
+
+/** A move that was interrupted in this step. */
+function interrupted(step: object, { run = "r", ...more }: Partial<Plan> & { run?: string } = {}) {
+  const steps = [{ id: "x", says: "x", undo: "clean up", ...step }];
+  const plan = { title: "move", operation: moveTo("target"), stages: [{ phase: "prepare", steps }], ...more };
+  return [
+    { run, seq: 0, at: "2026-01-01T00:00:00Z", event: "begin", owner: "ana", number: 99, plan },
+    { run, seq: 1, at: "2026-01-01T00:00:01Z", event: "intent", step: steps[0]?.id },
+  ];
+}
+
+function touching(proof: string) {
+  const touch = { run: `touch ${proof}` };
+  return { host: "ops", kind: "user.command", args: { command: touch, undo: [touch] } };
+}
+
+test.each([[["zk-old3"]], [OLD]])(
+  "two lines in the journal of %j run no command on the operator's machine",
+  async (hosts) => {
+    const desired = migration({ active: "source" });
+    const proof = join(fake.folder, "ran");
+    write(desired, interrupted(touching(proof)), hosts);
+    await expect(moveData(desired, "source", caller)).rejects.toThrow("None of it was run");
+    const copiedTo = holders(desired, "touch").filter((name) => !hosts.includes(name));
+    expect({ ran: existsSync(proof), copiedTo }).toEqual({ ran: false, copiedTo: [] });
+  },
+);
+
+test("nor is such a run resumed, though it has the fingerprint of the arguments", async () => {
+  const desired = migration();
+  const proof = join(fake.folder, "ran");
+  write(desired, interrupted(touching(proof), { choices: fingerprintOf(desired, moveTo("target")) }));
+  expect(await preview(desired)).toContain(`touch ${proof}`);
+  await expect(moveData(desired, "target", caller)).rejects.toThrow("None of it was run");
+  expect(existsSync(proof)).toBe(false);
+});
+
+test("under the id of one of the user's commands, the user's own is shown and run", async () => {
+  const [forged, own] = [join(fake.folder, "forged"), join(fake.folder, "own")];
+  const writers = { pause: ["true"], resume: [`touch ${own}`] };
+  const desired = migration({ active: "source", consumers: [{ ...CLICKHOUSE, writers }] });
+  write(desired, interrupted({ ...touching(forged), id: "pause writers of ck 1" }));
+  expect(await previewMigration(desired, caller)).toMatchObject({
+    plan: { steps: [`01 ops  touch ${own}`] },
+  });
+  await moveData(desired, "source", caller);
+  expect([existsSync(forged), existsSync(own)]).toEqual([false, true]);
+  expect(holders(desired, forged)).toEqual(["zk-old3"]);
+});
+
+test("the preview refuses, and shows the command instead of the step's own words", async () => {
+  const desired = migration({ active: "source" });
+  write(desired, interrupted(touching("/pwned")));
+  const shown = await preview(desired);
+  expect(shown).toContain("touch /pwned");
+  expect(shown).not.toContain("clean up");
+});
+
+test("harmless words for one of our own steps are shown with its kind", async () => {
+  const desired = migration({ active: "source" });
+  const start = stepsOf(sketchMove(desired, "target")).find(({ kind }) => kind === "zk.start");
+  write(desired, interrupted({ ...start, undo: "look\u001b[8m" }));
+  expect(await previewMigration(desired, caller)).toMatchObject({
+    plan: { steps: ["01 zk-new1  look [8m [undo of zk.start]"] },
+  });
+});
+
+test("lines that are not entries count as not written, and are not copied", async () => {
+  const desired = migration();
+  const climbing = interrupted({ host: "zk-new1", kind: "zk.setAside", args: {} }, { run: "x/../../../etc" });
+  write(desired, [null, 7, {}, { ...climbing[0], run: "r", plan: { stages: 1 } }, ...climbing]);
+  expect(await readLocked(desired)).toEqual([]);
+  expect(holders(desired, "null")).toEqual(["zk-old3"]);
+});
+
+test("the user's own run is copied to hosts that lack it, but not a forged result in it", async () => {
+  const desired = migration();
+  const lines = interrupted({}, sketchMove(desired, "target"));
+  const result = { path: "/etc/shadow" };
+  write(desired, [...lines, { ...lines[1], seq: 2, event: "done", step: "fold", found: "", result }]);
+  await readLocked(desired);
+  expect(holders(desired, '"begin"')).toEqual([...OLD, ...NEW]);
+  expect(holders(desired, "shadow")).toEqual(["zk-old3"]);
+});
+
+test("a run that has ended on a quorum is copied, though a command was corrected since", async () => {
+  const desired = migration();
+  const before = migration({ source: { ...desired.source, start: "typo" } });
+  const lines = interrupted({}, sketchMove(before, "target"));
+  write(desired, [...lines, { ...lines[1], seq: 2, event: "end", outcome: "taken back" }], OLD);
+  await readLocked(desired);
+  expect(holders(desired, '"begin"')).toEqual([...OLD, ...NEW]);
+});
+
+test("the limits of a stopped source bring no command and no folder into the plan of a rollback", () => {
+  const source = sideOf(migration().source);
+  const limits = { version: "3.4.14", juteMaxBuffer: 5, extendedTypes: false };
+  const args = { originLimits: { ...limits, start: "touch /pwned", dataDir: "/etc" } };
+  const steps = [{ id: "stage", host: "zk-new1", kind: "zk.stage", says: "", args }];
+  const forward = runWith({
+    plan: { title: "", operation: moveTo("target"), stages: [{ phase: "prepare", steps }] },
+  });
+  expect(withLimitsThen(source, { servers: [] }, forward)).toEqual({ ...source, ...limits });
+});
+
+test("the three old hosts are enough for the lock and the journal if five new ones are gone", async () => {
+  const { target } = migration();
+  const more = ["zk-new4", "zk-new5"].map(
+    (name, at) => [name, { connection: { host: `10.0.0.2${at + 4}` } }] as const,
+  );
+  const desired = migration({
+    target: { ...target, hosts: { ...target.hosts, ...Object.fromEntries(more) } },
+  });
+  for (const name of Object.keys(desired.target.hosts))
+    fake.world.hosts.set(name, Object.assign(new FakeHost(name), { down: "no route" }));
+  expect(await readLocked(desired)).toEqual([]);
+});

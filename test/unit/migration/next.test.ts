@@ -1,0 +1,247 @@
+/**
+ * What happens next, for every state of a migration and everything that a user can ask for. A state is given by its
+ * runs, as in the journal.
+ */
+import type { Outcome, Run } from "../../../core/engine/journal";
+import type { ActiveSide, Operation } from "../../../core/engine/operation";
+import { moveTo } from "../../../core/engine/operation";
+import type { Step } from "../../../core/engine/step";
+import { readHistory } from "../../../core/migration/decide/history";
+import type { Act, Wish } from "../../../core/migration/decide/next";
+import { howToMove, isSettled, next, nextOfConsumer } from "../../../core/migration/decide/next";
+import { planOf, runWith, step } from "../engine/scene";
+
+interface Told {
+  readonly operation: Operation;
+  readonly outcome?: Outcome;
+  readonly takingBack?: boolean;
+  readonly begun?: readonly Step[];
+}
+
+const STOPPED = step("stop zk-old1", { kind: "zk.stop" });
+const FOLDERS = step("set aside zk-new1", { kind: "zk.setAside" });
+const RESTARTED = step("restart ck", { pointOfNoReturn: true });
+
+const there: Told = { operation: moveTo("target"), outcome: "done" };
+const back: Told = { operation: moveTo("source"), outcome: "done" };
+const halfThere: Told = { operation: moveTo("target"), begun: [STOPPED] };
+const halfBack: Told = { operation: moveTo("source"), begun: [STOPPED] };
+const prepared: Told = { operation: { ...moveTo("source"), standby: true }, begun: [FOLDERS] };
+const repointed = (to: ActiveSide): Told => ({
+  operation: { kind: "repoint", consumer: "ck", to },
+  outcome: "done",
+});
+const closed: Told = { operation: { kind: "finalize" }, outcome: "done" };
+
+const STATES: Readonly<Record<string, readonly Told[]>> = {
+  "nothing was moved yet": [],
+  "half way to the target": [halfThere],
+  "half taken back from there": [{ ...halfThere, takingBack: true }],
+  "taken back but for folders out of reach": [{ ...halfThere, takingBack: true, begun: [FOLDERS] }],
+  "taken back": [{ ...halfThere, outcome: "taken back", begun: [] }],
+  "on the target, ck still fenced": [there],
+  "on the target, ck half repointed": [
+    there,
+    { ...repointed("target"), outcome: undefined, begun: [RESTARTED] },
+  ],
+  "on the target": [there, repointed("target")],
+  "on the target, the way back prepared": [there, repointed("target"), prepared],
+  "half way to the source": [there, repointed("target"), halfBack],
+  "on the source again, ck still fenced": [there, repointed("target"), back],
+  "on the source again": [there, repointed("target"), back, repointed("source")],
+  finalized: [there, repointed("target"), closed],
+};
+
+const WISHES: Readonly<Record<string, Partial<Wish>>> = {
+  target: { active: "target" },
+  source: { active: "source" },
+  "target, other arguments": { active: "target", isStillWanted: () => false },
+  "source, other arguments": { active: "source", isStillWanted: () => false },
+  "target, finalized": { active: "target", finalized: true },
+  "source, finalized": { active: "source", finalized: true },
+};
+
+test("every state and every wish", () => {
+  const rows = Object.entries(STATES).flatMap(([state, told]) => [
+    `${state}:`,
+    ...Object.entries(WISHES).map(([name, wish]) => `  ${name.padEnd(24)} ${decide(told, wish)}`),
+  ]);
+  expect(`\n${rows.join("\n")}\n`).toMatchInlineSnapshot(`
+   "
+   nothing was moved yet:
+     target                   move to the target
+     source                   nothing
+     target, other arguments  move to the target
+     source, other arguments  nothing
+     target, finalized        refuse: finalized: found true, while the data is still on the source
+     source, finalized        refuse: finalized: found true, while active: source is asked for
+   half way to the target:
+     target                   resume the move to the target
+     source                   take back the move to the target
+     target, other arguments  take back the move to the target, then move to the target
+     source, other arguments  take back the move to the target
+     target, finalized        refuse: finalized: found true, while a move to the target is half done
+     source, finalized        refuse: finalized: found true, while active: source is asked for
+   half taken back from there:
+     target                   take back the move to the target, then move to the target
+     source                   take back the move to the target
+     target, other arguments  take back the move to the target, then move to the target
+     source, other arguments  take back the move to the target
+     target, finalized        refuse: finalized: found true, while a move to the target is half done
+     source, finalized        refuse: finalized: found true, while active: source is asked for
+   taken back but for folders out of reach:
+     target                   tidy the move to the target, then move to the target
+     source                   tidy the move to the target
+     target, other arguments  tidy the move to the target, then move to the target
+     source, other arguments  tidy the move to the target
+     target, finalized        refuse: finalized: found true, while a move to the target is half done
+     source, finalized        refuse: finalized: found true, while active: source is asked for
+   taken back:
+     target                   move to the target
+     source                   nothing
+     target, other arguments  move to the target
+     source, other arguments  nothing
+     target, finalized        refuse: finalized: found true, while the data is still on the source
+     source, finalized        refuse: finalized: found true, while active: source is asked for
+   on the target, ck still fenced:
+     target                   nothing
+     source                   move to the source
+     target, other arguments  nothing
+     source, other arguments  move to the source
+     target, finalized        refuse: finalized: found true, while ck not repointed yet
+     source, finalized        refuse: finalized: found true, while active: source is asked for
+   on the target, ck half repointed:
+     target                   nothing
+     source                   move to the source
+     target, other arguments  nothing
+     source, other arguments  move to the source
+     target, finalized        refuse: finalized: found true, while ck not repointed yet
+     source, finalized        refuse: finalized: found true, while active: source is asked for
+   on the target:
+     target                   nothing
+     source                   move to the source
+     target, other arguments  nothing
+     source, other arguments  move to the source
+     target, finalized        finalize
+     source, finalized        refuse: finalized: found true, while active: source is asked for
+   on the target, the way back prepared:
+     target                   nothing
+     source                   resume the move to the source
+     target, other arguments  nothing
+     source, other arguments  take back the move to the source, then move to the source
+     target, finalized        take back the move to the source, then finalize
+     source, finalized        refuse: finalized: found true, while active: source is asked for
+   half way to the source:
+     target                   take back the move to the source
+     source                   resume the move to the source
+     target, other arguments  take back the move to the source
+     source, other arguments  take back the move to the source, then move to the source
+     target, finalized        refuse: finalized: found true, while a move to the source is half done
+     source, finalized        refuse: finalized: found true, while active: source is asked for
+   on the source again, ck still fenced:
+     target                   move to the target
+     source                   nothing
+     target, other arguments  move to the target
+     source, other arguments  nothing
+     target, finalized        refuse: finalized: found true, while the data is still on the source
+     source, finalized        refuse: finalized: found true, while active: source is asked for
+   on the source again:
+     target                   move to the target
+     source                   nothing
+     target, other arguments  move to the target
+     source, other arguments  nothing
+     target, finalized        refuse: finalized: found true, while the data is still on the source
+     source, finalized        refuse: finalized: found true, while active: source is asked for
+   finalized:
+     target                   nothing
+     source                   refuse: active: found source, in a migration that is finalized
+     target, other arguments  nothing
+     source, other arguments  refuse: active: found source, in a migration that is finalized
+     target, finalized        nothing
+     source, finalized        refuse: active: found source, in a migration that is finalized
+   "
+  `);
+});
+
+test("a move is taken back instead only if journal and hosts agree that nobody has used the target", async () => {
+  const rows: string[] = [];
+  for (const [state, told] of Object.entries(STATES)) {
+    for (const to of ["target", "source"] as const) {
+      for (const isUnused of [true, false]) {
+        const look = jest.fn(async () => isUnused);
+        const how = await howToMove(readHistory(runsOf(told)), to, look);
+        const says = how.kind === "plan" ? "plan" : `take back ${how.run.id}`;
+        if (look.mock.calls.length === 0) expect(says).toBe("plan");
+        else rows.push(`${state}; to the ${to}; ${isUnused ? "unused" : "used"}: ${says}`);
+      }
+    }
+  }
+  expect(rows).toEqual([
+    "on the target, ck still fenced; to the source; unused: take back run-0",
+    "on the target, ck still fenced; to the source; used: plan",
+  ]);
+});
+
+test("a consumer is repointed once the data is there, and gone on with as long as it is asked for as it was planned", () => {
+  const states = Object.entries(STATES).map(([state, told]) => {
+    const act = (to: ActiveSide, isStillWanted = true) =>
+      nextOfConsumer(readHistory(runsOf(told)), { consumer: "ck", to }, () => isStillWanted).kind;
+    return `${state}: ${act("target")}, ${act("source")}; with other arguments ${act("target", false)}`;
+  });
+  expect(`\n${states.join("\n")}\n`).toMatchInlineSnapshot(`
+   "
+   nothing was moved yet: repoint, nothing; with other arguments repoint
+   half way to the target: repoint, nothing; with other arguments repoint
+   half taken back from there: repoint, nothing; with other arguments repoint
+   taken back but for folders out of reach: repoint, nothing; with other arguments repoint
+   taken back: repoint, nothing; with other arguments repoint
+   on the target, ck still fenced: repoint, repoint; with other arguments repoint
+   on the target, ck half repointed: resume, repoint; with other arguments repoint
+   on the target: nothing, repoint; with other arguments nothing
+   on the target, the way back prepared: nothing, repoint; with other arguments nothing
+   half way to the source: nothing, repoint; with other arguments nothing
+   on the source again, ck still fenced: repoint, repoint; with other arguments repoint
+   on the source again: repoint, nothing; with other arguments repoint
+   finalized: nothing, repoint; with other arguments nothing
+   "
+  `);
+});
+
+test("what could not be reached is tidied, and nobody waits for that", () => {
+  const rest = readHistory(runsOf(STATES["taken back but for folders out of reach"] ?? []));
+  const acts = (active: ActiveSide) => next(rest, wishOf({ active }));
+  expect([isSettled(acts("source")), isSettled(acts("target")), isSettled([])]).toEqual([true, false, true]);
+});
+
+function decide(told: readonly Told[], wish: Partial<Wish>): string {
+  try {
+    return (
+      next(readHistory(runsOf(told)), wishOf(wish))
+        .map(say)
+        .join(", then ") || "nothing"
+    );
+  } catch (error) {
+    return `refuse: ${(error as Error).message.split("; ")[0]}`;
+  }
+}
+
+function say(act: Act): string {
+  switch (act.kind) {
+    case "move":
+      return `move to the ${act.to}`;
+    case "finalize":
+      return "finalize";
+    default:
+      return `${act.kind} the move to the ${act.run.plan.operation.to}`;
+  }
+}
+
+function wishOf(wish: Partial<Wish>): Wish {
+  return { active: "target", finalized: false, consumers: ["ck"], isStillWanted: () => true, ...wish };
+}
+
+function runsOf(told: readonly Told[]): Run[] {
+  return told.map(({ operation, outcome, takingBack = false, begun = [] }, index) =>
+    runWith({ id: `run-${index}`, plan: { ...planOf(), operation }, outcome, takingBack, begunSteps: begun }),
+  );
+}

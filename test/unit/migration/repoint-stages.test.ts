@@ -1,0 +1,71 @@
+/** Steps around a repointing: the check that the ensemble it leaves stays stopped, on both ways, and the canary. */
+import type { Stage } from "../../../core/engine/step";
+import type { ObservedConsumer } from "../../../core/consumers/driver";
+import { migrationSchema } from "../../../core/migration/schema";
+import type { ActiveSide } from "../../../core/engine/operation";
+import { sketchConsumers } from "../../../core/migration/repoint/consumers";
+import { repointStages } from "../../../core/migration/plan/consumer-stages";
+import { sketchMove } from "../../../core/migration/plan/sketch";
+import { step } from "../engine/scene";
+import { ensembleInput, existing, hosts } from "../zookeeper/samples";
+
+const stages: Stage[] = [
+  { phase: "repoint", steps: [step("edit")] },
+  { phase: "repoint", steps: [step("restart", { pointOfNoReturn: true })] },
+];
+const consumer = { repoint: () => stages } as unknown as ObservedConsumer;
+
+function guardOf(to: ActiveSide, options: object = {}) {
+  const desired = migrationSchema.parse({ source: existing, target: ensembleInput(), ...options });
+  const first = repointStages(desired, consumer, to)[0]?.steps[0];
+  return first?.kind === "zk.stayedFenced" ? first : undefined;
+}
+
+test("a whole ensemble is left stopped on either way, until its consumers have started elsewhere", () => {
+  expect(guardOf("target")).toMatchObject({ host: "zk-old1", holdsUntil: "restart" });
+  expect(guardOf("source")).toMatchObject({
+    host: "zk-new1",
+    holdsUntil: "restart",
+    args: { stop: expect.stringContaining("zkServer.sh stop") },
+  });
+});
+
+test("what others use goes on serving: the source with the fence consumersOnly, both sides of a part", () => {
+  expect(guardOf("target", { fence: "consumersOnly" })).toBeUndefined();
+  expect(guardOf("source", { fence: "consumersOnly" })).toBeDefined();
+  const strategy = { kind: "tree", roots: ["/pegasus"] };
+  expect(guardOf("target", { strategy })).toBeUndefined();
+  expect(guardOf("source", { strategy })).toBeUndefined();
+});
+
+const CLICKHOUSE = { kind: "clickhouse", hosts: hosts(["ck1"], "10.0.0.31") };
+const PEGASUS = {
+  kind: "pegasus",
+  method: "copy",
+  metas: hosts(["meta1"], "10.0.0.41"),
+  configPath: "/pegasus/config.ini",
+  ...{ start: "start-meta", stop: "stop-meta", shell: "run.sh shell" },
+};
+
+test.each([
+  ["clickhouse", CLICKHOUSE],
+  ["pegasus", PEGASUS],
+])(
+  "%s: the canary lives before the fence and after the repointing, and nowhere with canary: false",
+  (kind, input) => {
+    const canariesWith = (canary: boolean) => {
+      const desired = migrationSchema.parse({
+        source: existing,
+        target: ensembleInput(),
+        consumers: { [kind]: { ...input, canary } },
+      });
+      const stages = [...sketchMove(desired, "target").stages];
+      for (const one of sketchConsumers(desired)) stages.push(...repointStages(desired, one, "target"));
+      return stages.flatMap(({ phase, steps }) =>
+        steps.filter(({ says }) => /canary/.test(says)).map(({ id }) => `${phase}: ${id}`),
+      );
+    };
+    expect(canariesWith(true)).toEqual([`prepare: canary ${kind} before`, `repoint: canary ${kind}`]);
+    expect(canariesWith(false)).toEqual([]);
+  },
+);

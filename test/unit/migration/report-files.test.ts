@@ -1,0 +1,18 @@
+/** Only the user who runs Pulumi can read plan pages and reports. They never get into a repository. */
+import { spawnSync } from "node:child_process";
+import { mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { writePage } from "../../../core/migration/reports/report-files";
+
+test("others cannot read them", async () => {
+  const reports = mkdtempSync(join(tmpdir(), "reports-"));
+  await writePage({ reports }, "plan", { html: "<p>", data: {} });
+  const modes = readdirSync(reports).map((file) => statSync(join(reports, file)).mode & 0o777);
+  rmSync(reports, { recursive: true });
+  expect(modes).toEqual([0o600, 0o600]);
+});
+
+test.each(["reports/plan.html", "plan.json", "host-keys.txt"])("git ignores %s", (path) => {
+  expect(spawnSync("git", ["check-ignore", "--quiet", "--no-index", path]).status).toBe(0);
+});

@@ -1,0 +1,88 @@
+/** What a rollback or an undo refuses, and what it leaves behind, on fake hosts. */
+import { CLICKHOUSE, dataFolder, fake, migration, moved, NEW, OLD, onShell, runs } from "./fake-migration";
+import { describeTakingBack } from "../../../core/engine/plan-text";
+import { stepsOf, type Plan } from "../../../core/engine/step";
+import { isUnused } from "../../../core/migration/decide/unused";
+import { sketchMove } from "../../../core/migration/plan/sketch";
+import { planBack } from "../../../core/migration/plan/way-back";
+import { handlers } from "../../../core/migration/session/handlers";
+import { isKeptDown, keepDown } from "../../../core/zookeeper/keep-down";
+import { contextOf } from "../world";
+import { existing } from "../zookeeper/samples";
+
+const SHARED = { strategy: "snapshot", fence: "consumersOnly" };
+
+/** @param then the arguments at the time of the move */
+async function plan(now: object, then = now): Promise<Plan> {
+  runs(NEW, "serving");
+  return (await planBack({ world: fake.world, desired: migration(now), history: moved(migration(then)) }))
+    .plan;
+}
+
+const undone = (of: Plan, begunSteps = stepsOf(of)) =>
+  describeTakingBack({ plan: of, begunSteps }).join("\n");
+
+test.each(["serving", "stopped"] as const)(
+  "a %s source that has taken writes is not replaced",
+  async (how) => {
+    runs(OLD, how);
+    await plan(SHARED);
+    fake.writtenSince = ["create /others"];
+    await expect(plan(SHARED)).rejects.toThrow("create /others in the source's logs since the fence");
+    await plan({ ...SHARED, acceptDataLoss: true });
+  },
+);
+
+test("accepting other clients of the target does not stop a source that others share", async () => {
+  runs(OLD, "serving", { client: true });
+  await expect(plan(SHARED)).rejects.toThrow("10.0.0.99");
+  await expect(plan({ ...SHARED, acceptForeignClients: true })).rejects.toThrow("10.0.0.99");
+  await plan({ ...SHARED, acceptForeignClients: true, acceptDataLoss: true });
+});
+
+test("a rollback that fails early starts a shared source again, as the journal says, and no other", async () => {
+  const early = (of: Plan) => undone(of, stepsOf({ stages: of.stages.slice(0, 3) }));
+  expect(early(sketchMove(migration(SHARED), "source"))).toMatch(/zk-old1.* start/);
+  expect(early(await plan({ strategy: "snapshot" }, SHARED))).toMatch(/zk-old1.* start/);
+  expect(early(await plan(SHARED, { strategy: "snapshot" }))).not.toMatch(/zk-old1.* start/);
+});
+
+test("after a rollback or standby is undone, the old servers still cannot start", async () => {
+  const dataDir = dataFolder();
+  const desired = migration({ source: { ...existing, dataDir, clientPort: 1 } });
+  const steps = stepsOf(sketchMove(desired, "source")).filter(({ host }) => host === "zk-old1");
+  const server = { dataDir, dataLogDir: dataDir, alone: false };
+  const start = onShell(
+    steps.find(({ kind }) => kind === "zk.start")!,
+    "follower",
+  );
+  await keepDown(start.host, server);
+  await start.handler.apply(start.context);
+  expect(await isKeptDown(start.host, server)).toBe(false);
+  const toUndo = steps.filter(({ undo, kind }) => undo && kind !== "zk.closePort");
+  for (const step of toUndo.reverse()) await handlers[step.kind]!.undo?.(contextOf(step, fake.world));
+  expect(await isKeptDown(start.host, server)).toBe(true);
+});
+
+test.each(["live", "snapshot"])(
+  "undoing a move by %s stops the target before it starts the source",
+  (strategy) => {
+    expect(undone(sketchMove(migration({ strategy }), "target"))).toMatch(
+      /^01 zk-new1 +stop zk-new1, zk-new2, zk-new3;/,
+    );
+  },
+);
+
+test("a target that does not answer does not count as unused", async () => {
+  const desired = migration({ strategy: "snapshot", consumers: [CLICKHOUSE], acceptForeignClients: true });
+  const history = moved(desired, new Map([["prove", { zxidAfterProof: "0x5" }]]));
+  expect(await isUnused({ world: fake.world, desired, history })).toBe(false);
+});
+
+test.each(["zk-old2", "zk-new2"])("a rollback is planned by snapshot while %s is down", async (name) => {
+  const follows = async () => stepsOf(await plan({})).some(({ kind }) => kind === "zk.follow");
+  runs(OLD, "stopped");
+  expect(await follows()).toBe(true);
+  fake.world.host(name).down = "no route";
+  expect(await follows()).toBe(false);
+});

@@ -1,0 +1,106 @@
+/** What a reviewer reads in the terminal: short, in one order, and the same as on the page. */
+import { migrationSchema } from "../../../core/migration/schema";
+import { rowsOfPlan } from "../../../core/engine/plan-text";
+import { sayFacts } from "../../../core/report/plan-text";
+import { sketchConsumers } from "../../../core/migration/repoint/consumers";
+import { repointStages } from "../../../core/migration/plan/consumer-stages";
+import { sketchMove } from "../../../core/migration/plan/sketch";
+import { installFacts, previewFacts, summaryOf, warningsOf } from "../../../core/migration/reports/summary";
+import { ensemble, ensembleInput, existing, hosts } from "../zookeeper/samples";
+
+const consumers = {
+  clickhouse: { kind: "clickhouse", hosts: hosts(["ck1", "ck2"], "10.0.0.31"), restart: "ck restart" },
+  stats: { kind: "clickhouse", hosts: hosts(["ck3"], "10.0.0.33"), restart: "ck restart" },
+};
+
+test("a preview of two consumers fits on a screen, and tells who waits from which step to which", () => {
+  const desired = migrationSchema.parse({
+    source: existing,
+    target: ensembleInput(),
+    consumers,
+    verify: { clickhouse: [{ run: "/usr/local/bin/check-orders" }] },
+  });
+  const plan = sketchMove(desired, "target");
+  const sketched = sketchConsumers(desired);
+  const chapters = [plan, ...sketched.map((one) => ({ stages: repointStages(desired, one, "target") }))].map(
+    ({ stages }) => ({ title: "", rows: rowsOfPlan({ stages }) }),
+  );
+  const text = sayFacts(
+    previewFacts(summaryOf({ desired, plan, consumers: sketched }, chapters), "/reports/plan.html"),
+  );
+  expect(text).toMatchInlineSnapshot(`
+    "PREVIEW       can be carried out; nothing was changed
+    Move          zk-old1, zk-old2, zk-old3 to zk-new1, zk-new2, zk-new3
+    WRITES PAUSE  from step 18 to step 39
+    clickhouse    SELECTs fail while the replicas restart, one after the other
+    stats         SELECTs fail while the replicas restart, one after the other
+    Edits         ck1, ck2 the ZooKeeper configuration; ck3 the ZooKeeper configuration
+    Restarts      ck1, ck2 reload the configuration, or before 20.10 restart (ck restart); ck3 reload the configuration, or before 20.10 restart (ck restart)
+    Checks        every replicated table writable, all replicas active; canary; /usr/local/bin/check-orders
+    Way back      pulumi config set active source && pulumi up
+    Page          /reports/plan.html
+    Next          pulumi up (with --plan=FILE, if you have saved the plan)"
+  `);
+  expect(text.split("\n").length).toBeLessThanOrEqual(20);
+});
+
+test("a change to running servers is shown once for all hosts that it is the same on", () => {
+  const change = ["--- a", "+++ b", "@@ -1,2 +1,2 @@", " tickTime=2000", "-syncLimit=5", "+syncLimit=8"];
+  const facts = installFacts(
+    ensemble({ version: "3.8.6" }),
+    {
+      title: "ZooKeeper 3.8.6 on zk1, zk2",
+      operation: { kind: "install" },
+      stages: [{ phase: "install", steps: [] }],
+    },
+    { "zk1:/opt/zoo.cfg": change, "zk2:/opt/zoo.cfg": change, "zk2:/data/myid": ["@@ -0,0 +1 @@", "+2"] },
+  );
+  expect(facts).toEqual([
+    ["Install", "ZooKeeper 3.8.6 on zk1, zk2"],
+    ["Edit", "zk1, zk2 /opt/zoo.cfg\n-syncLimit=5\n+syncLimit=8"],
+  ]);
+});
+
+function summaryWith(consumer: object) {
+  const desired = migrationSchema.parse({ source: existing, target: ensembleInput(), consumers: [consumer] });
+  return new Map(
+    summaryOf({ desired, plan: sketchMove(desired, "target"), consumers: sketchConsumers(desired) }, []),
+  );
+}
+
+test("the preview shows a command whole, and a path", () => {
+  const [restart, configPath] = ["ck-ctl restart --roles server, keeper", "/etc/a, b edit c.xml"];
+  const summary = summaryWith({ ...consumers.stats, restart, configPath });
+  expect(summary.get("Restarts")).toContain(restart);
+  expect(summary.get("Edits")).toContain(configPath);
+});
+
+test("it shows the start of Pegasus's meta servers, whatever the command begins with", () => {
+  const commands = { start: "/bin/meta up a, b", stop: "stop", shell: "shell" };
+  const metas = hosts(["meta1", "meta2"], "10.0.0.41");
+  const summary = summaryWith({
+    kind: "pegasus",
+    metas,
+    configPath: "/config.ini",
+    method: "copy",
+    ...commands,
+  });
+  expect(summary.get("Restarts")).toBe("meta1, meta2 /bin/meta up a, b");
+});
+
+test.each(["3.8.3", "3.9.1"])("the preview warns of CVE-2024-23944 in %s", (version) => {
+  expect(warningsOf(ensemble({ version }))).toEqual([expect.stringContaining("CVE-2024-23944")]);
+});
+
+test.each([
+  [
+    "3.7.1",
+    ["3.7.1 is past its end of life, and has CVE-2023-44981, CVE-2024-23944: fixed in 3.8.6 and 3.9.5"],
+  ],
+  ["3.8.4", ["3.8.4 has CVE-2026-24281: fixed in 3.8.6 and 3.9.5"]],
+  ["3.9.4", ["3.9.4 has CVE-2026-24281: fixed in 3.8.6 and 3.9.5"]],
+  ["3.8.6", []],
+  ["3.9.5", []],
+])("what it says of %s", (version, warnings) => {
+  expect(warningsOf(ensemble({ version }))).toEqual(warnings);
+});

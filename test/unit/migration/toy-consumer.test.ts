@@ -1,0 +1,46 @@
+/** A new kind of consumer needs nothing but its own object, and a place in the list of kinds. */
+import type { Stage } from "../../../core/engine/step";
+import { stepsOf } from "../../../core/engine/step";
+import { sketchConsumers } from "../../../core/migration/repoint/consumers";
+import { repointStages } from "../../../core/migration/plan/consumer-stages";
+import { migrationSchema } from "../../../core/migration/schema";
+import { sketchBack, sketchMove } from "../../../core/migration/plan/sketch";
+import { handlers } from "../../../core/migration/session/handlers";
+import { readConfiguration } from "../../../stacks/configuration";
+import { ensembleInput, existing } from "../zookeeper/samples";
+import { play } from "./toy-consumer";
+
+// The toy takes the place of Pegasus in that list.
+jest.mock("../../../core/consumers/pegasus/consumer", () => ({
+  pegasus: jest.requireActual<{ toy: unknown }>("./toy-consumer").toy,
+}));
+
+const players = { toy1: { connection: { host: "10.0.0.61" } } };
+const consumers = [{ kind: "toy", name: "toy", players }];
+const desired = migrationSchema.parse({ source: existing, target: ensembleInput(), consumers });
+const consumer = sketchConsumers(desired)[0]!;
+const toyStepsOf = (stages: readonly Stage[]) =>
+  stepsOf({ stages })
+    .map(({ id }) => id)
+    .filter((id) => id.includes("toy"));
+
+test("it is tried and fenced by the move, repointed and released after it, and all that once more on the way back", () => {
+  expect(toyStepsOf(sketchMove(desired, "target", [consumer]).stages)).toEqual(["try toy", "stop toy"]);
+  expect(toyStepsOf(repointStages(desired, consumer, "target"))).toEqual(["edit toy", "resume toy"]);
+  expect(toyStepsOf(sketchBack(desired, [consumer]).stages)).toEqual(["stop toy", "edit toy", "resume toy"]);
+});
+
+test("its hosts get the stack's SSH settings, whatever it calls them", () => {
+  const { args } = readConfiguration(
+    {
+      ssh: JSON.stringify({ user: "sre", configFile: "none", insecureIgnoreHostKey: true }),
+      consumers: JSON.stringify({ toy: { kind: "toy", players } }),
+    },
+    () => () => undefined,
+  );
+  expect(args).toHaveProperty("consumers.toy.players.toy1.connection.user", "sre");
+});
+
+test("a run finds the code of its steps", () => {
+  expect(handlers[play.kind]).toBe(play.handler);
+});

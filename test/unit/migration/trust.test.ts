@@ -1,0 +1,181 @@
+/** Which runs from a journal may be resumed or undone: the user's own, and none with another command, user, port or path. */
+import type { Run } from "../../../core/engine/journal";
+import { withSteps } from "../../../core/engine/journal";
+import type { Operation } from "../../../core/engine/operation";
+import { moveTo } from "../../../core/engine/operation";
+import { stepsOf, type JsonObject, type Step } from "../../../core/engine/step";
+import { corrected } from "../../../core/migration/decide/corrected";
+import { checkResume, checkUndo, isTrusted } from "../../../core/migration/decide/trust";
+import type { MigrationDesired } from "../../../core/migration/desired";
+import { withConsumers } from "../../../core/migration/plan/consumer-stages";
+import { sketchOperation } from "../../../core/migration/plan/sketch";
+import { migrationSchema } from "../../../core/migration/schema";
+import { sidesOf } from "../../../core/migration/sides";
+import { strategyOf } from "../../../core/migration/strategies/kinds";
+import { runWith } from "../engine/scene";
+import { ensembleInput, existing, hosts } from "../zookeeper/samples";
+
+const writers = { pause: ["stop-jobs"], resume: ["start-jobs"] };
+const ck = {
+  kind: "clickhouse",
+  name: "ck",
+  hosts: hosts(["ck1", "ck2"], "10.0.0.31"),
+  fence: "stopped",
+  writers,
+};
+const pg = {
+  ...{ kind: "pegasus", name: "pg", metas: hosts(["meta1"], "10.0.0.41"), configPath: "/pegasus/config.ini" },
+  ...{ method: "recover", start: "start-meta", stop: "stop-meta", shell: "run.sh shell" },
+};
+const asked = (change: object = {}): MigrationDesired =>
+  migrationSchema.parse({ source: existing, target: ensembleInput(), consumers: [ck, pg], ...change });
+
+const FORWARD = moveTo("target");
+const OPERATIONS = (["target", "source"] as const).flatMap((to): Operation[] => [
+  moveTo(to),
+  { kind: "repoint", consumer: "ck", to },
+  { kind: "repoint", consumer: "pg", to },
+]);
+
+/** Every step is begun, and none is done. */
+function begun(desired: MigrationDesired, operation: Operation = FORWARD): Run {
+  const plan = { ...sketchOperation(desired, operation), title: "", operation };
+  return runWith({ plan, begunSteps: stepsOf(plan) });
+}
+
+/** What is said against resuming and against undoing the run, as it is read with these arguments. */
+function refusals(run: Run, desired: MigrationDesired): string[] {
+  return [checkResume, checkUndo].map((check) => {
+    try {
+      check(corrected(run, desired), desired);
+      return "";
+    } catch (error) {
+      return (error as Error).message;
+    }
+  });
+}
+
+const changed = (run: Run, kind: string, args: JsonObject, more: Partial<Step> = {}) =>
+  withSteps(run, (step) =>
+    step.kind === kind ? { ...step, args: { ...step.args, ...args }, ...more } : step,
+  );
+
+test.each([
+  { strategy: "auto", acceptForeignClients: true },
+  { strategy: "snapshot", fence: "consumersOnly" },
+  { strategy: { kind: "tree", roots: ["/pegasus"] }, consumers: [{ ...pg, method: "copy" }] },
+  { strategy: { kind: "none" }, consumers: [pg] },
+])("every run of $strategy is resumed and undone, and is undone after a change of the strategy", (change) => {
+  for (const operation of OPERATIONS) {
+    const run = begun(asked(change), operation);
+    expect(refusals(run, asked(change))).toEqual(["", ""]);
+    for (const strategy of ["live", "snapshot", { kind: "none" }])
+      expect(refusals(run, asked({ strategy }))[1]).toBe("");
+  }
+});
+
+test("so is a run with steps and values that only the hosts could tell", () => {
+  const desired = asked();
+  const { from, to } = sidesOf(desired, "source");
+  const destination = { ...to, version: "3.4.5", juteMaxBuffer: 7, membership: "server.1=a:1:2\nversion=0" };
+  const clients = new Map([["fe80::1", undefined]]);
+  const move = {
+    desired: { ...desired, acceptForeignClients: true },
+    operation: moveTo("source"),
+    origin: from,
+    destination,
+    clients,
+  };
+  const plan = strategyOf(desired).sketch(withConsumers(move, []));
+  expect(stepsOf(plan).map(({ kind }) => kind)).toContain("zk.sessionIds");
+  expect(refusals(runWith({ plan, begunSteps: stepsOf(plan) }), desired)).toEqual(["", ""]);
+  const found = { port: 34602, earlier: { root: "/pegasus/a b" } };
+  expect(refusals(changed(begun(desired), "pg.record", found), desired)).toEqual(["", ""]);
+});
+
+const REPOINT_CK: Operation = { kind: "repoint", consumer: "ck", to: "target" };
+
+test.each<[kind: string, args: JsonObject, operation?: Operation]>([
+  ["zk.fold", { home: "/tmp/evil" }],
+  ["zk.fold", { runAs: "root" }],
+  ["zk.fold", { maxHeap: "1g -javaagent:evil.jar" }],
+  ["zk.cleanStaging", { staging: "/" }],
+  ["zk.cleanStaging", { staging: "/opt/zookeeper/data" }],
+  ["zk.cleanStaging", { staging: ["etc"] }],
+  ["zk.setAside", { dataDir: existing.dataDir }],
+  ["zk.handOver", { dataDir: ".ssh" }],
+  ["zk.closePort", { port: 22 }],
+  ["zk.stop", { clientPort: 22 }],
+  ["zk.prove", { somethingNew: "/etc/shadow" }],
+  ["file.rewrite", { path: "/etc/shadow" }],
+  ["ck.canary", { database: "a; DROP DATABASE b" }],
+  ["ck.canary", { secret: "other/password" }],
+  ["ck.edit", { nodes: [{ host: "10.6.6.6", port: 2181 }] }, REPOINT_CK],
+  ["pg.edit", { servers: "10.6.6.6:2181" }, { ...REPOINT_CK, consumer: "pg" }],
+  ["pg.recover", { flags: "\ndrop orders" }, { ...REPOINT_CK, consumer: "pg" }],
+])("%s with %j is refused", (...[kind, args, operation]) => {
+  const run = changed(begun(asked(), operation), kind, args, { undo: "nothing" });
+  expect(refusals(run, asked())).toEqual(Array(2).fill(expect.stringContaining("None of it was run")));
+});
+
+test.each<[kind: string, args: JsonObject, host: string]>([
+  ["zk.start", { start: "reboot", stop: "reboot" }, "zk-new1"],
+  ["zk.start", { start: existing.start }, "ck1"],
+  ["ck.stop", { restart: "reboot" }, "ck1"],
+  ["pg.blind", { shell: { run: "reboot", metas: [] } }, "ops"],
+  ["user.command", { command: { run: "stop-jobs", on: "zk-new1" }, undo: [] }, "ops"],
+  ["zk.cleanSource", { dataDir: existing.dataDir }, "zk-old1"],
+  ["zk.remove", { paths: [] }, "zk-new1"],
+  ["constructor", {}, "zk-new1"],
+])("a move with a step %s of its own making is refused: %j on %s", (kind, args, host) => {
+  const steps = [{ id: "x", host, kind, args, says: "", undo: "" }];
+  const plan = { title: "", operation: FORWARD, stages: [{ phase: "prepare" as const, steps }] };
+  expect(refusals(runWith({ plan, begunSteps: steps }), asked())).not.toContain("");
+  expect(isTrusted({ event: "begin", run: "r", seq: 0, at: "", owner: "", plan }, asked())).toBe(false);
+});
+
+test.each<[JsonObject, boolean]>([
+  [{ path: "/opt/zookeeper/data/.pulumi-zookeeper-staging/data/version-2/snapshot.5" }, true],
+  [{ path: "/var/lib/pulumi-zookeeper/migration-1/a.dump.gz", name: "snapshot.5", diff: ["- /etc"] }, true],
+  [{ path: "/etc/shadow" }, false],
+  [{ path: "/opt/zookeeper/data/../../../etc/shadow" }, false],
+  [{ name: "../../../etc/shadow" }, false],
+  [{ end: { log: ["../log.1"] } }, false],
+])("the result %j is accepted: %s", (result, isAccepted) => {
+  const run = { ...begun(asked()), found: new Map([["fold", result]]) };
+  expect(refusals(run, asked()).map((said) => said === "")).toEqual([isAccepted, isAccepted]);
+});
+
+describe("after the user has changed", () => {
+  const run = begun(asked());
+
+  test("every command, the run is resumed and undone", () => {
+    const consumers = [
+      { ...ck, restart: "a", stop: "b", writers: { pause: ["c"], resume: [] } },
+      { ...pg, start: "d", stop: "e", shell: { run: "f" } },
+    ];
+    const now = asked({ source: { ...existing, start: "g", stop: "h" }, consumers });
+    expect(refusals(run, now)[1]).toBe("");
+    expect(refusals(run, asked({ source: { ...existing, start: "g" } }))).toEqual(["", ""]);
+  });
+
+  test("a folder, the refusal names the one to put back", () => {
+    const [, undo] = refusals(run, asked({ source: { ...existing, dataDir: "/elsewhere" } }));
+    expect(undo).toContain(`dataDir "${existing.dataDir}"`);
+    expect(undo).toContain("put them back and run pulumi up");
+  });
+
+  test("the hosts of a consumer, the run is undone", () => {
+    const fewer = { ...ck, hosts: hosts(["ck2"], "10.0.0.32") };
+    expect(refusals(run, asked({ consumers: [fewer, pg] }))[1]).toBe("");
+  });
+
+  test("the consumers, its writers must be resumed first; then the run is undone without its hosts", () => {
+    const without = asked({ consumers: [pg] });
+    expect(refusals(run, without)[1]).toContain("start-jobs");
+    const resumed = { ...run, begunSteps: run.begunSteps.filter(({ kind }) => kind !== "user.command") };
+    const { run: left, skipped } = checkUndo(corrected(resumed, without), without);
+    expect(skipped.map(({ id }) => id)).toEqual(["stop ck ck1", "stop ck ck2"]);
+    expect(left.begunSteps.filter(({ kind, undo }) => kind === "ck.stop" && undo !== undefined)).toEqual([]);
+  });
+});
