@@ -2,7 +2,7 @@
 /**
  * `npx pulumi-zookeeper plan`: prints what the last preview would do, with every step and every diff.
  * `npx pulumi-zookeeper load`: loads znodes that a move has set aside as a dump.
- * `npx pulumi-zookeeper standby`: keeps the way back prepared.
+ * `npx pulumi-zookeeper standby`: keeps the rollback prepared.
  */
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
@@ -38,7 +38,7 @@ program
   });
 program
   .command("standby")
-  .description("after a move: let the old ensemble follow the new one, so that going back takes seconds")
+  .description("after a move: let the old ensemble follow the new one, so that rolling back takes seconds")
   .option("--stack <name>", "the stack of the migration; otherwise the selected one")
   .action(async (options: { stack?: string }) => {
     const { standByForStack } = await import("./standby");

@@ -4,7 +4,7 @@
  */
 import { spawnSync } from "node:child_process";
 import { UserError } from "../core/engine/errors";
-import { readDesired } from "../core/resources/lifecycle";
+import { readArgs } from "../core/resources/lifecycle";
 import { migrationSchema } from "../core/migration/schema";
 import { standBy } from "../core/migration/standby";
 import { callerOf, timeOfDay } from "../core/migration/session/progress";
@@ -21,7 +21,7 @@ export interface StandbyOptions {
 }
 
 export async function standByForStack({ stack }: StandbyOptions): Promise<void> {
-  const desired = readDesired(migrationSchema, migrationIn(exportStack(stack)));
+  const desired = readArgs(migrationSchema, migrationIn(exportStack(stack)));
   const say = (line: string) => console.log(`${timeOfDay()}  ${line}`);
   await standBy(desired, { ...callerOf(undefined), say, show: say });
 }

@@ -9,10 +9,10 @@
 #   pulumi config set --secret sshPrivateKey < ~/.ssh/id_ed25519 # if the machine that runs Pulumi has no key
 #   pulumi config set --secret sshPrivateKeyPassword # if the key has a passphrase
 config:
-  # Which ensemble is in use: `target` is the new one, `source` the old one. To move or go back, change this and run `pulumi up`.
+  # Which ensemble is in use: `target` is the new one, `source` the old one. To move or roll back, change this and run `pulumi up`.
   pulumi-zookeeper:active: target
 
-  # `true` finishes the move. You cannot go back after that. See docs/finalize.md.
+  # `true` finishes the move. You cannot roll back after that. See docs/finalize.md.
   pulumi-zookeeper:finalized: false
 
   # The name of the move in Pulumi.
@@ -131,7 +131,7 @@ config:
       writers: { pause: [], resume: [] }
 
   # An example. Your own checks, for each ClickHouse or Pegasus cluster. They run before writers are paused, before they
-  # resume, and after going back. If one fails before the pause, nothing is moved.
+  # resume, and after rolling back. If one fails before the pause, nothing is moved.
   pulumi-zookeeper:verify:
     clickhouse:
       - run: clickhouse-client --query 'SELECT count() FROM db.table'
@@ -142,9 +142,9 @@ config:
   pulumi-zookeeper:options:
     strategy: auto # everything; docs/live.md has `live` and `snapshot`; only for Pegasus: { kind: tree, roots: [/pegasus/onebox] } or { kind: none }
     fence: stopSource # `consumersOnly`: the old ensemble goes on for other clients
-    onFailure: stop # `rollBack`: if a consumer or check fails after the move, go back at once
+    onFailure: stop # `rollBack`: if a consumer or check fails after the move, roll back at once
     acceptForeignClients: false # `true`: other clients may lose their ZooKeeper
-    acceptDataLoss: false # `true`: go back even if something is lost; the message says what
+    acceptDataLoss: false # `true`: roll back even if something is lost; the message says what
     cleanUpSource: false # `true`: `finalized` also removes the old ensemble's data
 
   # The folder for plan pages and reports, on the machine that runs Pulumi.

@@ -563,7 +563,7 @@ export interface Migration {
    */
   readonly fence?: "stopSource" | "consumersOnly";
   /**
-   * Whether the way back is closed.
+   * Whether the rollback is closed.
    * @default false
    */
   readonly finalized?: boolean;
@@ -573,7 +573,7 @@ export interface Migration {
    */
   readonly cleanUpSource?: boolean;
   /**
-   * Whether a way back that would lose something may go on.
+   * Whether a rollback that would lose something may go on.
    * @default false
    */
   readonly acceptDataLoss?: boolean;

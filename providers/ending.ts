@@ -7,7 +7,7 @@
  */
 import { appendFileSync } from "node:fs";
 import { isBusy } from "../core/migration/session/session";
-import { sayStanding, WRITES_GO_ON } from "../core/migration/session/standing";
+import { formatStatus, WRITES_GO_ON } from "../core/migration/session/status";
 import type { EngineLog } from "./engine-log";
 
 /** The engine kills this process after five seconds. */
@@ -31,7 +31,7 @@ export function endWithTerminalTold(code: number): never {
 }
 
 function lastWords(): string | undefined {
-  const standing = sayStanding();
+  const standing = formatStatus();
   if (isBusy()) return `Stopped before the end.\n${standing ?? "Nothing was changed."}`;
   return standing === WRITES_GO_ON ? undefined : standing;
 }

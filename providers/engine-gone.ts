@@ -18,12 +18,12 @@ const EVERY_MS = 1_000;
  */
 export function endWithEngine(address: string, end: () => void): void {
   const [host = "", port = ""] = address.split(/:(?=\d+$)/);
-  const look = () => {
+  const observe = () => {
     const socket = connect({ host, port: Number(port) }, () => socket.destroy());
     socket.once("error", (error: NodeJS.ErrnoException) => {
       if (error.code === "ECONNREFUSED") end();
     });
     socket.unref();
   };
-  setInterval(look, EVERY_MS).unref();
+  setInterval(observe, EVERY_MS).unref();
 }

@@ -2,7 +2,7 @@
  * `ZooKeeperMonitoring`: Prometheus rules, scrape configuration and a Grafana dashboard for both sides of a migration.
  */
 import * as pulumi from "@pulumi/pulumi";
-import { monitoringSchema } from "../core/resources/monitoring-desired";
+import { monitoringSchema } from "../core/resources/monitoring-args";
 import type { Migration, Monitoring, ZooKeeperMonitoring as Watched } from "./arguments";
 import type { Arguments, DeepInput } from "./inputs";
 import { propertiesOf } from "./inputs";

@@ -10,14 +10,14 @@ import { secretText } from "../core/arguments/fields";
 import { hostSchema, loginSchema } from "../core/arguments/hosts";
 import { isMap, schemaUnder } from "../core/arguments/place";
 import { readArguments } from "../core/arguments/read";
-import type { Complaint } from "../core/engine/errors";
+import type { Problem } from "../core/engine/errors";
 import { consumerSecrets } from "../core/consumers/drivers";
 import { migrationSchema } from "../core/migration/schema";
-import { componentSchema } from "../core/resources/monitoring-desired";
+import { componentSchema } from "../core/resources/monitoring-args";
 import type { Plain } from "./connections";
 import { Connections } from "./connections";
 import type { Completed } from "./logins";
-import { complainLogins } from "./logins";
+import { checkLogins } from "./logins";
 import type { AskSsh } from "./openssh";
 import { openSsh } from "./openssh";
 
@@ -58,7 +58,7 @@ export interface Configured {
   readonly name: string;
   readonly args: Plain;
   readonly connections: readonly Completed[];
-  readonly complaints: readonly Complaint[];
+  readonly problems: readonly Problem[];
 }
 
 /**
@@ -71,7 +71,7 @@ export function readConfiguration(
 ): Configured {
   const written = Object.fromEntries(Object.entries(texts).map(([key, text]) => [key, valueOf(text)]));
   const read = readArguments(stackSchema, written);
-  const wrong = "complaints" in read ? read.complaints : [];
+  const wrong = "problems" in read ? read.problems : [];
   // Wrong values are reported and then left out, so that the rest can be checked too.
   const isWrong = (key: string) => wrong.some(({ where }) => where.split(".")[0] === key);
   const stack = Object.fromEntries(Object.entries(written).filter(([key]) => !isWrong(key)));
@@ -96,19 +96,19 @@ export function readConfiguration(
     name: (stack["name"] ?? "zookeeper") as string,
     args,
     connections: completed,
-    complaints: [
+    problems: [
       ...wrong,
-      ...("complaints" in checked ? checked.complaints.map(withSecretWay) : []),
-      ...connections.complaints,
-      ...complainLogins(completed, shared),
+      ...("problems" in checked ? checked.problems.map(withSecretWay) : []),
+      ...connections.problems,
+      ...checkLogins(completed, shared),
     ],
   };
 }
 
 /** A secret should not be written into the file, so the advice is another command. */
-function withSecretWay(complaint: Complaint): Complaint {
-  if (complaint.where !== "grafana.token" || complaint.found !== "nothing") return complaint;
-  return { ...complaint, next: "Run `pulumi config set --secret grafanaToken`." };
+function withSecretWay(problem: Problem): Problem {
+  if (problem.where !== "grafana.token" || problem.found !== "nothing") return problem;
+  return { ...problem, next: "Run `pulumi config set --secret grafanaToken`." };
 }
 
 /** Pulumi stores `finalized: true` as text, and maps and lists as JSON. */

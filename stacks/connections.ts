@@ -7,7 +7,7 @@
 import { existsSync } from "node:fs";
 import { userInfo } from "node:os";
 import { isMap } from "../core/arguments/place";
-import type { Complaint } from "../core/engine/errors";
+import type { Problem } from "../core/engine/errors";
 import { localPath } from "../core/transports/local-path";
 import type { AskSsh, SshEntry } from "./openssh";
 
@@ -27,7 +27,7 @@ const MOST_JUMPS = 5;
 
 export class Connections {
   /** About settings of OpenSSH that are not supported. */
-  readonly complaints: Complaint[] = [];
+  readonly problems: Problem[] = [];
 
   constructor(
     private readonly ask: AskSsh,
@@ -56,7 +56,7 @@ export class Connections {
       proxy: this.completeBy({ ...by, jumps }, `${where}.proxy`, jump),
     });
     if (proxy !== undefined) return through(proxy, { ...login, shared });
-    if (entry?.proxyCommand !== undefined) this.complaints.push(complainCommand(where, entry.proxyCommand));
+    if (entry?.proxyCommand !== undefined) this.problems.push(checkCommand(where, entry.proxyCommand));
     const jump = jumps <= MOST_JUMPS ? jumpOf(entry?.jumps ?? [], given["host"]) : undefined;
     if (jump === undefined) return connection;
     // This jump host comes from OpenSSH's configuration, so its user does too.
@@ -116,7 +116,7 @@ function jumpOf(jumps: readonly string[], host: unknown): Plain | undefined {
   }, undefined);
 }
 
-function complainCommand(where: string, command: string): Complaint {
+function checkCommand(where: string, command: string): Problem {
   return {
     where: `${where}.proxy`,
     found: `a ProxyCommand in the configuration of SSH, which is not supported: ${command}`,

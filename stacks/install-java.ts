@@ -1,10 +1,10 @@
 /** Installs Java with `@pulumi/command`, on the connections of a migration. */
 import { remote, type types } from "@pulumi/command";
 import type { Output } from "@pulumi/pulumi";
-import type { Complaint } from "../core/engine/errors";
+import type { Problem } from "../core/engine/errors";
 import type { Connection, Hosts } from "../core/transports/contract";
 import { commandLine } from "../core/transports/quote";
-import { complainConnection } from "../core/transports/ssh/login";
+import { checkConnection } from "../core/transports/ssh/login";
 import { oneLogin } from "../core/transports/ssh/ways-in";
 import { refuse } from "./stack-configuration";
 
@@ -15,9 +15,7 @@ import { refuse } from "./stack-configuration";
  */
 export function installJava(hosts: Hosts): Record<string, Output<string>> {
   const entries = Object.entries(hosts);
-  refuse(
-    entries.flatMap(([name, host]) => checkConnection(host.connection, `target.hosts.${name}.connection`)),
-  );
+  refuse(entries.flatMap(([name, host]) => checkRemote(host.connection, `target.hosts.${name}.connection`)));
   return Object.fromEntries(
     entries.map(([name, { connection, sudo = false }]) => {
       // `remote.Command` makes the whole connection a secret.
@@ -36,8 +34,8 @@ export function installJava(hosts: Hosts): Record<string, Output<string>> {
 }
 
 /** `@pulumi/command` accepts any host key if it is given none. So a missing one must be refused here. */
-function checkConnection(connection: Connection, where: string): Complaint[] {
-  const problems = complainConnection(connection, where);
+function checkRemote(connection: Connection, where: string): Problem[] {
+  const problems = checkConnection(connection, where);
   if (!connection.proxy?.proxy) return problems;
   return [
     ...problems,

@@ -4,8 +4,8 @@
  */
 import { connectionSchema } from "../core/arguments/hosts";
 import { isMap } from "../core/arguments/place";
-import type { Complaint } from "../core/engine/errors";
-import { complainConnection } from "../core/transports/ssh/login";
+import type { Problem } from "../core/engine/errors";
+import { checkConnection } from "../core/transports/ssh/login";
 import type { Plain } from "./connections";
 
 export interface Completed {
@@ -16,16 +16,16 @@ export interface Completed {
 }
 
 /** @param shared the settings for all connections, from the stack's `ssh` and its secrets */
-export function complainLogins(all: readonly Completed[], shared: Plain): Complaint[] {
-  const complaints = all.flatMap(({ where, written, connection }) => {
+export function checkLogins(all: readonly Completed[], shared: Plain): Problem[] {
+  const problems = all.flatMap(({ where, written, connection }) => {
     // For other mistakes, the schema complains.
     const { data } = connectionSchema.safeParse(connection);
-    const found = data ? complainConnection(data, where) : [];
+    const found = data ? checkConnection(data, where) : [];
     return found
       .filter((one) => !(one.where.endsWith(".hostKey") && one.found === "nothing"))
       .map((one) => ({ ...one, where: madeAt(one.where, written, shared) }));
   });
-  return [...complainKeys(all.map(({ connection }) => connection)), ...once(complaints)];
+  return [...checkKeys(all.map(({ connection }) => connection)), ...once(problems)];
 }
 
 /** The argument that is wrong: the host's own, or the one for all hosts. */
@@ -37,7 +37,7 @@ function madeAt(where: string, written: Plain, shared: Plain): string {
   return field === "privateKey" ? "sshPrivateKey" : `ssh.${field}`;
 }
 
-function complainKeys(connections: readonly unknown[]): Complaint[] {
+function checkKeys(connections: readonly unknown[]): Problem[] {
   const places = [...new Set(connections.flatMap(withoutKey))];
   if (places.length === 0) return [];
   return [
@@ -57,10 +57,10 @@ function withoutKey(connection: unknown): string[] {
   return [...withoutKey(proxy), ...(isKnown ? [] : [port === 22 ? host : `${host}:${String(port)}`])];
 }
 
-function once(complaints: readonly Complaint[]): Complaint[] {
-  const said = (one: Complaint) => `${one.found} ${one.next}`;
-  return [...new Set(complaints.map(said))].flatMap((text) => {
-    const same = complaints.filter((one) => said(one) === text);
+function once(problems: readonly Problem[]): Problem[] {
+  const said = (one: Problem) => `${one.found} ${one.next}`;
+  return [...new Set(problems.map(said))].flatMap((text) => {
+    const same = problems.filter((one) => said(one) === text);
     const where = [...new Set(same.map((one) => one.where))].join(", ");
     return same.slice(0, 1).map((one) => ({ ...one, where }));
   });

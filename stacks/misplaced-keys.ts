@@ -6,10 +6,10 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse } from "yaml";
 import { isMap } from "../core/arguments/place";
-import type { Complaint } from "../core/engine/errors";
+import type { Problem } from "../core/engine/errors";
 
 /** @param folder that of Pulumi.yaml. If the stack's file is elsewhere, nothing is found. */
-export function complainMisplaced(folder: string, stack: string, project: string): Complaint[] {
+export function checkMisplaced(folder: string, stack: string, project: string): Problem[] {
   const file = `Pulumi.${stack}.yaml`;
   const path = join(folder, file);
   // Pulumi has read it already, so it is YAML.

@@ -1,24 +1,24 @@
 /** Reads the configuration of the stack that Pulumi runs, and ends the program if it has mistakes. */
 import * as pulumi from "@pulumi/pulumi";
-import type { Complaint } from "../core/engine/errors";
-import { sayComplaint, UserError } from "../core/engine/errors";
+import type { Problem } from "../core/engine/errors";
+import { formatProblem, UserError } from "../core/engine/errors";
 import type { Configured } from "./configuration";
 import { readConfiguration } from "./configuration";
-import { complainMisplaced } from "./misplaced-keys";
+import { checkMisplaced } from "./misplaced-keys";
 
 /**
  * @param namespace what the keys begin with, before the colon
  * @throws RunError with all mistakes in the configuration
  */
 export function checkedConfiguration(namespace: string): Pick<Configured, "name" | "args"> {
-  const { name, args, complaints } = configured(namespace);
-  refuse([...complainMisplaced(pulumi.getRootDirectory(), pulumi.getStack(), namespace), ...complaints]);
+  const { name, args, problems } = configured(namespace);
+  refuse([...checkMisplaced(pulumi.getRootDirectory(), pulumi.getStack(), namespace), ...problems]);
   return { name, args };
 }
 
 /** @throws RunError, which Pulumi prints without a stack trace, unless the list is empty */
-export function refuse(problems: readonly Complaint[]): void {
-  if (problems.length > 0) throw new pulumi.RunError(problems.map(sayComplaint).join("\n"));
+export function refuse(problems: readonly Problem[]): void {
+  if (problems.length > 0) throw new pulumi.RunError(problems.map(formatProblem).join("\n"));
 }
 
 function configured(namespace: string): Configured {

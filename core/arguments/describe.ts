@@ -1,4 +1,4 @@
-/** Describes values and schemas in a few words, for complaints. */
+/** Describes values and schemas in a few words, for problems. */
 import { z } from "zod";
 import type { About } from "./place";
 import { isMap } from "./place";
@@ -6,7 +6,7 @@ import { isMap } from "./place";
 const LONGEST_SHOWN = 80;
 
 /** The value in the arguments. Secrets and long texts are never shown. */
-export function sayFound(value: unknown, { secret = false }: About): string {
+export function formatFound(value: unknown, { secret = false }: About): string {
   if (value === undefined || value === null) return "nothing";
   if (Array.isArray(value)) return value.length === 0 ? "an empty list" : "a list";
   if (isMap(value)) return Object.keys(value).length === 0 ? "an empty map" : "a map";
@@ -23,29 +23,29 @@ export function sayFound(value: unknown, { secret = false }: About): string {
  * What the value must be.
  * @param rule the schema's own description, which says more than its type
  */
-export function sayExpected(schema: unknown, about: About, rule: string | undefined): string {
-  const expected = rule ?? [sayKind(schema), about.description].filter(Boolean).join(": ");
+export function formatExpected(schema: unknown, about: About, rule: string | undefined): string {
+  const expected = rule ?? [formatKind(schema), about.description].filter(Boolean).join(": ");
   const example = about.examples?.[0];
   const hasExample = example === undefined || /such as|for example/.test(expected);
   return hasExample ? expected : `${expected}, for example ${example}`;
 }
 
 /** `a, b or c` */
-export function sayList(words: readonly string[]): string {
+export function formatList(words: readonly string[]): string {
   const last = words.at(-1) ?? "";
   return words.length < 2 ? last : `${words.slice(0, -1).join(", ")} or ${last}`;
 }
 
-function sayKind(schema: unknown): string {
+function formatKind(schema: unknown): string {
   if (schema instanceof z.ZodString) return "text";
-  if (schema instanceof z.ZodNumber) return sayNumber(schema);
+  if (schema instanceof z.ZodNumber) return formatNumber(schema);
   if (schema instanceof z.ZodBoolean) return "true or false";
   if (schema instanceof z.ZodArray) return "a list";
   if (schema instanceof z.ZodObject || schema instanceof z.ZodRecord) return "a map";
   return "another value";
 }
 
-function sayNumber({ minValue, maxValue }: z.ZodNumber): string {
+function formatNumber({ minValue, maxValue }: z.ZodNumber): string {
   // For a whole number without limits, zod gives the largest safe numbers as its limits.
   const bound = (value: number | null) =>
     value !== null && Math.abs(value) < Number.MAX_SAFE_INTEGER ? value : undefined;

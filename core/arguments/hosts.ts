@@ -1,7 +1,7 @@
 /** Arguments that every resource has: hosts, their SSH connections, and the user's own commands. */
 import { z } from "zod";
-import type { OwnWords } from "./complain";
-import { complaintIn } from "./complain";
+import type { OwnWords } from "./problems";
+import { problemIn } from "./problems";
 import { command, port, secretText, shortName } from "./fields";
 
 /** Only a name or an address. User and port have their own arguments. */
@@ -9,8 +9,8 @@ const hostAddress = z
   .string()
   .min(1)
   .superRefine((written, context) => {
-    const words = complainAddress(written);
-    if (words) context.addIssue(complaintIn([], words));
+    const words = checkAddress(written);
+    if (words) context.addIssue(problemIn([], words));
   })
   .meta({ examples: ["192.0.2.11"] });
 
@@ -109,7 +109,7 @@ export const userCommandSchema = z
   .describe("a command of your own")
   .meta({ examples: ["{ run: systemctl stop datax, on: ck1 }"] });
 
-function complainAddress(written: string): OwnWords | undefined {
+function checkAddress(written: string): OwnWords | undefined {
   const expected = "a name or an address alone";
   const found = JSON.stringify(written);
   const [, user, afterUser = written] = /^([^@\s]+)@(.*)$/.exec(written) ?? [];

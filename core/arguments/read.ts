@@ -1,7 +1,7 @@
-/** Checks the user's arguments against a schema. Returns a complaint for every mistake, and never throws. */
+/** Checks the user's arguments against a schema. Returns a problem for every mistake, and never throws. */
 import type { z } from "zod";
-import type { Complaint } from "../engine/errors";
-import { complainIssue } from "./complain";
+import type { Problem } from "../engine/errors";
+import { checkIssue } from "./problems";
 
 let isStored = false;
 
@@ -29,8 +29,8 @@ export function isNewInput(): boolean {
 export function readArguments<T extends z.ZodType>(
   schema: T,
   value: unknown,
-): { readonly desired: z.output<T> } | { readonly complaints: Complaint[] } {
+): { readonly desired: z.output<T> } | { readonly problems: Problem[] } {
   const result = schema.safeParse(value);
   if (result.success) return { desired: result.data };
-  return { complaints: result.error.issues.flatMap((issue) => complainIssue(schema, value, issue)) };
+  return { problems: result.error.issues.flatMap((issue) => checkIssue(schema, value, issue)) };
 }

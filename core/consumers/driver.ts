@@ -1,19 +1,19 @@
 /**
  * The interface between a migration and the programs that use ZooKeeper (its consumers).
  *
- * Each kind of consumer has its own folder, which exports one {@link ConsumerKind}. `run/consumers/consumer-kinds.ts`
+ * Each kind of consumer has its own folder, which exports one {@link ConsumerKind}. `drivers.ts`
  * lists them. No other file needs to know them.
  *
  * One look at a consumer answers all questions of planning: what speaks against moving it, how to fence, edit and
  * release it, and what to show the reviewer.
  */
 import { createHash } from "node:crypto";
-import type { Complaint } from "../engine/errors";
+import type { Problem } from "../engine/errors";
 import type { Run } from "../engine/journal";
 import type { ActiveSide } from "../engine/operation";
 import type { Handlers, JsonObject, Stage, Step } from "../engine/step";
 import type { Hosts, UserCommand, World } from "../transports/contract";
-import type { GoOver } from "../zookeeper/live/redirect";
+import type { Redirection } from "../zookeeper/live/redirect";
 import type { Side } from "../zookeeper/side";
 
 /** The arguments that every consumer has. */
@@ -23,32 +23,28 @@ interface ConsumerArguments {
 }
 
 /** @typeParam Desired its arguments, as `schema` reads them */
-export interface ConsumerKind<Desired extends ConsumerArguments> {
-  readonly kind: Desired["kind"];
+export interface ConsumerKind<Args extends ConsumerArguments> {
+  readonly kind: Args["kind"];
   /** The hosts of its servers, which are connected to the ensemble. */
-  hostsOf(desired: Desired): Hosts;
+  hostsOf(desired: Args): Hosts;
   /** Other addresses from which its writers connect to the ensemble. */
-  writersOf(desired: Desired): readonly string[];
+  writersOf(desired: Args): readonly string[];
   /** The user's own commands, by the argument that has them. */
-  commandsOf(desired: Desired): Readonly<Record<string, readonly UserCommand[]>>;
+  commandsOf(desired: Args): Readonly<Record<string, readonly UserCommand[]>>;
   /** Its secrets, by the names that steps use for them. */
-  secretsOf(desired: Desired): Readonly<Record<string, string | undefined>>;
+  secretsOf(desired: Args): Readonly<Record<string, string | undefined>>;
   /** Secrets that the stack's configuration has for all consumers of this kind. @default none */
   readonly stackSecrets?: readonly StackSecret[];
   /** The arguments with which the user accepts that something is lost. */
-  acceptedBy(desired: Desired): readonly string[];
-  observe(world: World, desired: Desired, way: Way): Promise<ObservedConsumer>;
+  acceptedBy(desired: Args): readonly string[];
+  observe(world: World, desired: Args, way: Way): Promise<ObservedConsumer>;
   /** The same without asking the hosts, for a plan that is only shown. @param past its history, if it is known */
-  sketch(desired: Desired, past?: Past): ObservedConsumer;
+  offline(desired: Args, past?: Past): ObservedConsumer;
   /**
    * Whether one of its servers may have written on that side, although it was never repointed and no session shows it
    * there. This happens if its file was edited and its host was rebooted.
    */
-  worksOn(
-    world: World,
-    desired: Desired,
-    where: { readonly side: Side; readonly past: Past },
-  ): Promise<boolean>;
+  worksOn(world: World, desired: Args, where: { readonly side: Side; readonly past: Past }): Promise<boolean>;
   /** Whether an interrupted repointing must be planned again from the beginning. */
   beginsAgain(interrupted: Run): boolean;
   readonly handlers: Handlers<World>;
@@ -70,15 +66,15 @@ export interface StackSecret {
 /** A consumer as it was found. */
 export interface ObservedConsumer {
   readonly consumer: ConsumerArguments;
-  complain(options: ComplainOptions): Complaint[];
+  check(options: CheckOptions): Problem[];
   /** Whether its health may recover by itself, for example after a restart. After a refused password it never does. */
   readonly mayRecover: boolean;
   /** What stops its writes before the data moves. */
   fence(direction: FenceDirection): FenceStages;
   /** How it switches to an ensemble that has followed live, without a restart. Undefined if it cannot. */
-  goOver(): GoOver | undefined;
+  redirection(): Redirection | undefined;
   /** Tries the edits and the consumer's own work before it is fenced. Leaves nothing behind. */
-  check(direction: Direction): Stage[];
+  preflight(direction: Direction): Stage[];
   /** Edits the files, starts or restarts the servers, proves that they work, and releases the writers. */
   repoint(direction: RepointDirection): Stage[];
   /** Picks the stages of a repointing that correct changed files while the writers continue. */
@@ -91,11 +87,11 @@ export interface ObservedConsumer {
   readonly files: Readonly<Record<string, string>>;
   /** What was found, for the reviewer. */
   readonly found: readonly string[];
-  /** What its own clients will notice. @param move `goesOver`: see {@link GoOver} */
-  feels(move: Pick<FenceDirection, "stopServers"> & { readonly goesOver: boolean }): string[];
+  /** What its own clients will notice. @param move `isRedirected`: see {@link Redirection} */
+  impact(move: Pick<FenceDirection, "stopServers"> & { readonly isRedirected: boolean }): string[];
   /** Znodes that are never copied. */
   readonly excluded: readonly string[];
-  /** The consumer as it will be after the move, for the plan of the way back. */
+  /** The consumer as it will be after the move, for the plan of the rollback. */
   afterwards(): ObservedConsumer;
 }
 
@@ -127,11 +123,11 @@ export interface Worked {
 
 export interface LastDone {
   readonly result: JsonObject;
-  /** False after its run was taken back or started over: the result may be out of date. */
+  /** False after its run was undone or started over: the result may be out of date. */
   readonly stands: boolean;
 }
 
-export interface ComplainOptions {
+export interface CheckOptions {
   /** Whether the consumer must be healthy. True before a move of a consumer that works, false to rescue one. */
   readonly healthMatters: boolean;
   /** What the strategy copies to the other side: the whole ensemble, only these roots, or nothing. */
@@ -142,7 +138,7 @@ export interface ComplainOptions {
 export interface Direction {
   readonly from: Side;
   readonly to: Side;
-  /** Whether the consumer goes back. Then each file gets the content that the user had there. */
+  /** Whether the consumer rolls back. Then each file gets the content that the user had there. */
   readonly restore: boolean;
 }
 
@@ -160,8 +156,8 @@ export interface FenceDirection extends Direction {
 export interface RepointDirection extends Direction {
   /** Whether the ensemble that the consumer leaves keeps serving. Then a server that starts at boot can write there. */
   readonly leftServes: boolean;
-  /** Whether its servers may have switched without a restart, see {@link GoOver}. @default false */
-  readonly mayHaveGoneOver?: boolean;
+  /** Whether its servers may have switched without a restart, see {@link Redirection}. @default false */
+  readonly mayBeRedirected?: boolean;
 }
 
 /** The checks before anything is copied, and the stages that stop the writes. */

@@ -27,7 +27,7 @@ export function diffsOf(
       const after = edit(config);
       if (after !== before) diffs[where] = unifiedDiff(where, { before, after }, findSecrets);
     } catch (error) {
-      // A file that cannot be edited has no diff. The complaints name it already.
+      // A file that cannot be edited has no diff. The problems name it already.
       if (!(error instanceof EditError)) throw error;
     }
   }

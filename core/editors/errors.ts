@@ -1,8 +1,8 @@
 /**
  * What an editor refuses: one type for each reason.
  *
- * Editors do not know which host and path the text is from. So these errors hold a complaint without its place, and the
- * caller adds it: `new Refusal([{ where: "ck1:/etc/…", ...error.complaint }])`. No error quotes a value from the file,
+ * Editors do not know which host and path the text is from. So these errors hold a problem without its place, and the
+ * caller adds it: `new Refusal([{ where: "ck1:/etc/…", ...error.problem }])`. No error quotes a value from the file,
  * because a line that does not parse may hold a password.
  */
 
@@ -17,8 +17,8 @@ export abstract class EditError extends Error {
     this.name = new.target.name;
   }
 
-  /** A complaint without its place. */
-  get complaint(): { readonly found: string; readonly expected: string; readonly next: string } {
+  /** A problem without its place. */
+  get problem(): { readonly found: string; readonly expected: string; readonly next: string } {
     return { found: this.found, expected: this.expected, next: this.next };
   }
 }
@@ -52,7 +52,7 @@ export class NotExpressible extends EditError {
 }
 
 /** The edited text was read back, and holds something else than was asked for. It must not be written. */
-export class EditNotProven extends EditError {
+export class EditNotVerified extends EditError {
   constructor(reader: string, found: string) {
     super(
       `${found}, when the edited text was read back by ${reader}`,

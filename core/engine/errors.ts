@@ -3,7 +3,7 @@
  * printed without a stack trace. Any other error is a bug in our code and keeps its trace.
  */
 
-export interface Complaint {
+export interface Problem {
   /** Host, file or argument: `zk-new3`, `ck1:/etc/clickhouse-server/metrika.xml`, `hosts.zk3.connection.host`. */
   readonly where: string;
   readonly found: string;
@@ -21,10 +21,10 @@ export class UserError extends Error {
   }
 }
 
-/** Nothing was changed, because the hosts or the arguments are not as the plan needs them. Holds all complaints. */
+/** Nothing was changed, because the hosts or the arguments are not as the plan needs them. Holds all problems. */
 export class Refusal extends UserError {
-  constructor(readonly complaints: readonly Complaint[]) {
-    super(complaints.map(sayComplaint).join("\n"));
+  constructor(readonly problems: readonly Problem[]) {
+    super(problems.map(formatProblem).join("\n"));
   }
 }
 
@@ -72,20 +72,20 @@ export class CommandFailed extends UserError {
   }
 }
 
-export function sayComplaint(complaint: Complaint): string {
-  return `${complaint.where}: found ${complaint.found}; expected ${complaint.expected}. ${complaint.next}`;
+export function formatProblem(problem: Problem): string {
+  return `${problem.where}: found ${problem.found}; expected ${problem.expected}. ${problem.next}`;
 }
 
 function lastLines(text: string): string {
   return text.trim().split("\n").slice(-6).join("\n");
 }
 
-/** Waits for all and returns their results. If some are refused, throws one refusal with all their complaints. */
+/** Waits for all and returns their results. If some are refused, throws one refusal with all their problems. */
 export async function gather<T>(asked: readonly Promise<T>[]): Promise<T[]> {
   const settled = await Promise.allSettled(asked);
   const failures = settled.flatMap((one) => (one.status === "rejected" ? [one.reason as unknown] : []));
   const refusals = failures.filter((failure) => failure instanceof Refusal);
-  if (refusals.length > 0) throw new Refusal(refusals.flatMap(({ complaints }) => complaints));
+  if (refusals.length > 0) throw new Refusal(refusals.flatMap(({ problems }) => problems));
   if (failures.length > 0) throw failures[0];
   return settled.flatMap((one) => (one.status === "fulfilled" ? [one.value] : []));
 }

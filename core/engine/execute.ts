@@ -1,5 +1,5 @@
 /**
- * Carries out every plan, and takes runs back.
+ * Carries out every plan, and undoes runs.
  *
  * For each step: write to the journal that it begins, look whether it is done already, apply it, look again, write that
  * it is done. The journal says which step comes next. The hosts say whether earlier steps still hold.
@@ -11,7 +11,7 @@
  */
 import { HostUnreachable, UserError } from "./errors";
 import type { Event, Journal, Run } from "./journal";
-import type { Handlers, JsonObject, Phase, Plan, Finding, Stage, Step, StepContext } from "./step";
+import type { Handlers, JsonObject, Phase, Plan, Observation, Stage, Step, StepContext } from "./step";
 import { stepsOf } from "./step";
 
 /** Tells the user what is done. A line is a whole sentence, or `host  what  1.2 s`. */
@@ -96,25 +96,25 @@ export async function execute<World>(execution: Execution<World>): Promise<Map<s
 }
 
 /**
- * Takes back every step that the run has begun, the latest first.
+ * Undoes every step that the run has begun, the latest first.
  *
- * Steps of one stage are taken back at the same time: servers that are started one by one would wait for each other.
+ * Steps of one stage are undone at the same time: servers that are started one by one would wait for each other.
  * After a failure it goes on, so that one dead host does not keep the others fenced. At the end it throws all failures,
- * except those that can stay as they are (see {@link Handler.canStayAsItIs}). Every step gets the results that were
- * written when the steps were done, even if the run has started over since, or was already half taken back.
+ * except those that can stay as they are (see {@link Handler.canSkipUndo}). Every step gets the results that were
+ * written when the steps were done, even if the run has started over since, or was already half undone.
  *
- * @throws CannotUndo, or another error of a guard, before any other step is taken back
+ * @throws CannotUndo, or another error of a guard, before any other step is undone
  */
-export async function takeBack<World>(
+export async function undoRun<World>(
   run: Run,
   execution: Omit<Execution<World>, "plan" | "earlier">,
 ): Promise<void> {
   await passGuards(run, execution);
   const failures: Failure[] = [];
-  const hasWayBack = (step: Step) =>
+  const hasUndo = (step: Step) =>
     step.undo !== undefined && !step.guardsUndo && handlerOf(execution, step).undo !== undefined;
   for (const steps of begunTogether(run).reverse()) {
-    const todo = steps.filter(hasWayBack);
+    const todo = steps.filter(hasUndo);
     if (todo.length === 0) continue;
     const undoing = execution.journal.write(todo.map(({ id }) => ({ event: "undoing", step: id })));
     const one = async (step: Step) => {
@@ -130,8 +130,8 @@ export async function takeBack<World>(
     };
     await Promise.all(todo.map(one));
   }
-  const serious = await withoutThoseThatCanStay(run, execution, failures);
-  if (serious.length > 0) throw new TakeBackFailed(serious);
+  const serious = await withoutSkippable(run, execution, failures);
+  if (serious.length > 0) throw new UndoFailed(serious);
   await execution.journal.write([{ event: "end", outcome: "taken back" }]);
 }
 
@@ -160,13 +160,13 @@ interface Failure {
   readonly error: Error;
 }
 
-async function withoutThoseThatCanStay<World>(
+async function withoutSkippable<World>(
   run: Run,
   execution: Omit<Execution<World>, "plan" | "earlier">,
   failures: readonly Failure[],
 ): Promise<readonly Failure[]> {
   const judged = await Promise.all(
-    failures.map(async (failure) => ({ ...failure, stays: await canStayAsItIs(run, execution, failure) })),
+    failures.map(async (failure) => ({ ...failure, stays: await canSkipUndo(run, execution, failure) })),
   );
   const staying = judged.filter(({ stays }) => stays);
   if (staying.length > 0)
@@ -177,14 +177,14 @@ async function withoutThoseThatCanStay<World>(
 }
 
 /** If we cannot find out, the answer is no. */
-async function canStayAsItIs<World>(
+async function canSkipUndo<World>(
   run: Run,
   execution: Omit<Execution<World>, "plan" | "earlier">,
   { step, error }: Failure,
 ): Promise<boolean> {
   try {
     const context = contextOf(execution, step, run.found);
-    return (await handlerOf(execution, step).canStayAsItIs?.(context, error)) ?? false;
+    return (await handlerOf(execution, step).canSkipUndo?.(context, error)) ?? false;
   } catch (reason) {
     if (!(reason instanceof UserError)) throw reason;
     return false;
@@ -204,8 +204,8 @@ function begunTogether({ plan, begunSteps }: Run): Step[][] {
 const WITHOUT_IT =
   "Bring the host back and run the same command again. If it is a consumer's host that is gone for good, remove it from the consumer's arguments first.";
 
-/** Some steps could not be taken back. All others were. */
-export class TakeBackFailed extends UserError {
+/** Some steps could not be undone. All others were. */
+export class UndoFailed extends UserError {
   constructor(readonly failures: readonly Failure[]) {
     const each = failures.map(({ step, error }) => `${step.undo ?? step.says}: ${error.message}`);
     const isLost = failures.some(({ error }) => error instanceof HostUnreachable);
@@ -213,7 +213,7 @@ export class TakeBackFailed extends UserError {
   }
 }
 
-/** Whether the run can no longer be taken back step by step: the way back then needs its own plan. */
+/** Whether the run can no longer be undone step by step: the rollback then needs its own plan. */
 export function isPastReturn(run: Run): boolean {
   return run.kept === true || run.begunSteps.some((step) => step.pointOfNoReturn === true);
 }
@@ -244,7 +244,7 @@ async function whereToResume<World>(
 ): Promise<{ from: number; startedOver: boolean }> {
   const stages = execution.plan.stages;
   const reached = stageReached(earlier);
-  if (repeatsNothing(earlier)) return { from: reached, startedOver: earlier.rewound };
+  if (repeatsNothing(earlier)) return { from: reached, startedOver: earlier.restarted };
   const begun = new Set(earlier.begunSteps.map(({ id }) => id));
   const holds = (step: Step) =>
     step.lasting ?? (step.holdsUntil !== undefined && !begun.has(step.holdsUntil));
@@ -253,9 +253,9 @@ async function whereToResume<World>(
   const checked = await lookAll(execution, earlier, lasting);
   const broken = checked.find(isNotDone);
   if (broken) {
-    const { step, finding } = broken;
-    const because = `${step.host}: "${step.says}" is no longer in effect: ${finding.found}`;
-    const unreachable = checked.filter((one) => one.finding.outOfReach);
+    const { step, observation } = broken;
+    const because = `${step.host}: "${step.says}" is no longer in effect: ${observation.found}`;
+    const unreachable = checked.filter((one) => one.observation.outOfReach);
     if (unreachable.length > 0) throw new CannotStartOver(because, unreachable);
     await passGuards(earlier, execution);
     execution.progress.say(`${because}; starting over`);
@@ -265,7 +265,7 @@ async function whereToResume<World>(
   const started = passed.flatMap((stage) => stage.steps.filter((step) => step.startsAgain === true));
   const ended = (await lookAll(execution, earlier, started)).find(isNotDone);
   const from = ended ? stages.findIndex((stage) => stage.steps.includes(ended.step)) : reached;
-  return { from, startedOver: earlier.rewound };
+  return { from, startedOver: earlier.restarted };
 }
 
 /**
@@ -283,7 +283,7 @@ class CannotStartOver extends UserError {
 
 interface CheckedStep {
   readonly step: Step;
-  readonly finding: Finding;
+  readonly observation: Observation;
 }
 
 function lookAll<World>(
@@ -294,13 +294,13 @@ function lookAll<World>(
   return Promise.all(
     steps.map(async (step) => ({
       step,
-      finding: await handlerOf(execution, step).look(contextOf(execution, step, results)),
+      observation: await handlerOf(execution, step).observe(contextOf(execution, step, results)),
     })),
   );
 }
 
-function isNotDone({ finding }: CheckedStep): boolean {
-  return !finding.done;
+function isNotDone({ observation }: CheckedStep): boolean {
+  return !observation.done;
 }
 
 async function runStage<World>(pass: Pass<World>, { steps: todo }: Stage): Promise<void> {
@@ -328,9 +328,9 @@ async function runStep<World>(pass: Pass<World>, step: Step): Promise<Event> {
   try {
     // A step that has to last looks at the present state (a server is stopped), not at files that may be left over.
     const looksAtPresent = step.lasting ?? step.holdsUntil !== undefined;
-    const before = startedOver && !looksAtPresent ? LEFT_OVER : await handler.look(context);
+    const before = startedOver && !looksAtPresent ? LEFT_OVER : await handler.observe(context);
     const applied = before.done ? undefined : await handler.apply(context);
-    const after = before.done ? before : await handler.look({ ...context, applied: true });
+    const after = before.done ? before : await handler.observe({ ...context, applied: true });
     if (!after.done) throw new StepFailed(step, `did not have the expected effect: ${after.found}`);
     const result = applied ?? after.result ?? {};
     results.set(step.id, result);
@@ -345,7 +345,7 @@ async function runStep<World>(pass: Pass<World>, step: Step): Promise<Event> {
 }
 
 /** Used instead of a look after the run has started over, so that the step is applied again. */
-const LEFT_OVER: Finding = { done: false, found: "left from before the run started over" };
+const LEFT_OVER: Observation = { done: false, found: "left from before the run started over" };
 
 function contextOf<World>(
   execution: Pick<Execution<World>, "world" | "journal" | "progress">,

@@ -8,7 +8,7 @@
  * This file defines the entries, and reads runs from them. A {@link JournalStore} stores them.
  */
 import { inOrder } from "./in-order";
-import { sayOperation } from "./operation";
+import { formatOperation } from "./operation";
 import type { JsonObject, Plan, Step } from "./step";
 import { stepsOf } from "./step";
 
@@ -46,7 +46,7 @@ export type Entry = {
 /** Used instead of a run's name for entries that belong to no run. */
 const OWNERS = "owners";
 
-/** How a run ended: all steps done, or all taken back. */
+/** How a run ended: all steps done, or all undone. */
 export type Outcome = "done" | "taken back";
 
 type WithoutPlace<T> = T extends unknown ? Omit<T, "run" | "seq" | "at"> : never;
@@ -72,14 +72,14 @@ export interface Run {
   readonly outcome?: Outcome;
   /** Steps that were begun, finished or not, in that order. */
   readonly begunSteps: readonly Step[];
-  /** Results of the steps that are done and not taken back, since the run last started over. */
+  /** Results of the steps that are done and not undone, since the run last started over. */
   readonly results: ReadonlyMap<string, JsonObject>;
-  /** The last result of each step, also of steps that were taken back since. */
+  /** The last result of each step, also of steps that were undone since. */
   readonly found: ReadonlyMap<string, JsonObject>;
   /** The run has started over: what looks done on the hosts may be left from before. */
-  readonly rewound: boolean;
-  /** Somebody has begun to take it back, and that is not finished. */
-  readonly takingBack: boolean;
+  readonly restarted: boolean;
+  /** Somebody has begun to undo it, and that is not finished. */
+  readonly isUndoing: boolean;
   /** An undo was given up, because it would have lost data. @default false */
   readonly kept?: boolean;
 }
@@ -98,8 +98,8 @@ export function personOf(owner: string): string {
 }
 
 /** `move to the target, begun 2026-12-22T02:01:02Z by ops@laptop` */
-export function sayRun({ plan, begun, owner }: Pick<Run, "plan" | "begun" | "owner">): string {
-  return `${sayOperation(plan.operation)}, begun ${begun.replace(/\.\d+/, "")} by ${personOf(owner)}`;
+export function formatRun({ plan, begun, owner }: Pick<Run, "plan" | "begun" | "owner">): string {
+  return `${formatOperation(plan.operation)}, begun ${begun.replace(/\.\d+/, "")} by ${personOf(owner)}`;
 }
 
 /** The names of the resource that manages `what`. */
@@ -141,18 +141,18 @@ function readRun(entries: readonly Entry[]): Run | undefined {
   const results = new Map<string, JsonObject>();
   const found = new Map<string, JsonObject>();
   let outcome: Outcome | undefined;
-  let rewound = false;
-  let takingBack = false;
+  let restarted = false;
+  let isUndoing = false;
   let kept = false;
   for (const entry of withoutUndosGivenUp(entries)) {
     if (entry.event === "kept" || entry.event === "undoing") kept = entry.event === "kept";
     if (entry.event === "end") {
       outcome = entry.outcome;
-      takingBack = false;
+      isUndoing = false;
     }
-    if (entry.event === "undoing") takingBack = true;
+    if (entry.event === "undoing") isUndoing = true;
     if (entry.event === "intent") {
-      takingBack = false;
+      isUndoing = false;
       const step = steps.get(entry.step);
       // If a step was begun again, only its latest beginning counts.
       begun.delete(entry.step);
@@ -164,9 +164,9 @@ function readRun(entries: readonly Entry[]): Run | undefined {
       found.set(entry.step, entry.result ?? {});
     }
     if (entry.event === "rewound" || entry.event === "undoing") {
-      // A run that is half taken back counts as unfinished. Continuing it means starting over.
+      // A run that is half undone counts as unfinished. Continuing it means starting over.
       outcome = undefined;
-      rewound = true;
+      restarted = true;
       results.clear();
     }
     if (entry.event === "undone") {
@@ -185,8 +185,8 @@ function readRun(entries: readonly Entry[]): Run | undefined {
     begunSteps: [...begun.values()],
     results,
     found,
-    rewound,
-    takingBack,
+    restarted,
+    isUndoing,
     kept,
   };
 }

@@ -6,7 +6,7 @@ export type ActiveSide = "source" | "target";
 export interface Move {
   readonly kind: "move";
   readonly to: ActiveSide;
-  /** It was prepared in case that somebody wants to go back. Until then, it waits before the fence. */
+  /** It was prepared in case that somebody wants to roll back. Until then, it waits before the fence. */
   readonly standby?: true;
 }
 
@@ -28,7 +28,7 @@ export function moveTo(to: ActiveSide): Move {
 }
 
 /** `move to the target` */
-export function sayOperation(operation: Operation): string {
+export function formatOperation(operation: Operation): string {
   switch (operation.kind) {
     case "move":
       return `move to the ${operation.to}`;

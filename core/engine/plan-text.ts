@@ -23,8 +23,8 @@ export function describeSteps(plan: Plan, noReturn = NO_RETURN): string[] {
   });
 }
 
-/** The steps that take a run back, in order: `zk-old1, zk-old3   start` */
-export function describeTakingBack({ plan, begunSteps }: Pick<Run, "plan" | "begunSteps">): string[] {
+/** The steps that undo a run, in order: `zk-old1, zk-old3   start` */
+export function describeUndo({ plan, begunSteps }: Pick<Run, "plan" | "begunSteps">): string[] {
   const stages = plan.stages.map(({ phase, steps }): Stage => {
     const undone = steps.filter((step) => step.undo !== undefined && begunSteps.includes(step));
     return { phase, steps: undone.map((step) => ({ ...step, says: step.undo ?? "", undo: undefined })) };
@@ -39,7 +39,7 @@ export function describeTakingBack({ plan, begunSteps }: Pick<Run, "plan" | "beg
   return describeSteps({ title, operation, stages: [...only(true), ...only(false)] });
 }
 
-const NO_RETURN = "-- from here on, going back means copying the data back --";
+const NO_RETURN = "-- from here on, rolling back means copying the data back --";
 
 /** A step on one host, or the same step on several hosts at the same time. */
 export interface PlanRow {

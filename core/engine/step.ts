@@ -46,7 +46,7 @@ export interface Step {
   readonly restarts?: true;
   /** What it proves when it is done, for the report: `the business's own check`. Absent when it proves nothing. */
   readonly proves?: string;
-  /** What is done to take it back. Absent when there is nothing to take back. */
+  /** What is done to undo it. Absent when there is nothing to undo. */
   readonly undo?: string;
   /** Its effect must last until the plan ends. A run that is resumed checks it again. */
   readonly lasting?: true;
@@ -60,7 +60,7 @@ export interface Step {
    * step.
    */
   readonly startsAgain?: true;
-  /** Once this step has begun, the run can no longer be taken back step by step. The way back is a new plan. */
+  /** Once this step has begun, the run can no longer be undone step by step. The rollback is a new plan. */
   readonly pointOfNoReturn?: true;
   /**
    * Its undo comes before all others, and before the run starts over. If that undo fails, nothing else is touched,
@@ -89,7 +89,7 @@ export interface Plan {
  * What was found on the host.
  * @typeParam Result what the step returns
  */
-export interface Finding<Result = JsonObject> {
+export interface Observation<Result = JsonObject> {
   /** Whether the step is done. */
   readonly done: boolean;
   /** What was found, for messages: `pid 4711 listens on 2181`. */
@@ -121,17 +121,17 @@ export interface StepContext<World> {
 /** Carries out one kind of step. */
 export interface Handler<World> {
   /** Looks at the host, never at the journal. */
-  look(context: StepContext<World>): Promise<Finding>;
+  observe(context: StepContext<World>): Promise<Observation>;
   /** Does the step. What it returns is written to the journal, for later steps and for the report. */
   apply(context: StepContext<World>): Promise<JsonObject | void>;
-  /** Takes the step back. It must also work when the step was half done, or somebody else did it. */
+  /** Undoes the step. It must also work when the step was half done, or somebody else did it. */
   undo?(context: StepContext<World>): Promise<void>;
   /**
    * Whether the step may stay as it is when `undo` has failed, for example because the host is gone for good. Asked
-   * after all other steps were taken back, so that the handler can check whether the service works without this host.
+   * after all other steps were undone, so that the handler can check whether the service works without this host.
    * @default never
    */
-  canStayAsItIs?(context: StepContext<World>, failure: Error): Promise<boolean>;
+  canSkipUndo?(context: StepContext<World>, failure: Error): Promise<boolean>;
 }
 
 export type Handlers<World> = Readonly<Record<string, Handler<World>>>;

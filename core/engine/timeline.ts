@@ -42,6 +42,6 @@ export function writesResumedAt(run: Run): string | undefined {
 }
 
 /** `prepare 3.1 s, fence 1.4 s, copy 0.6 s`. */
-export function sayTimeline(spans: readonly Span[]): string {
+export function formatTimeline(spans: readonly Span[]): string {
   return spans.map((span) => `${span.phase} ${span.seconds.toFixed(1)} s`).join(", ");
 }

@@ -77,12 +77,12 @@ export async function lockHosts(
 
 function lossOf(holders: readonly (Held | undefined)[], sourceHosts: number): AbortSignal {
   const losing = new AbortController();
-  const look = () => {
+  const observe = () => {
     const held = holders.map((one) => one !== undefined && one.lost?.aborted !== true);
     if (!isQuorum(held, sourceHosts)) losing.abort(new LockLost());
   };
-  for (const holder of holders) holder?.lost?.addEventListener("abort", look, { once: true });
-  look();
+  for (const holder of holders) holder?.lost?.addEventListener("abort", observe, { once: true });
+  observe();
   return losing.signal;
 }
 

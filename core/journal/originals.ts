@@ -15,7 +15,7 @@ export interface NamedSides {
 }
 
 /**
- * Whether a file that is about to be edited to name the target is the one that the way back must restore. It is not if
+ * Whether a file that is about to be edited to name the target is the one that the rollback must restore. It is not if
  * somebody changed the servers in it after the move, and the edit only puts that right. If the file names both
  * ensembles or neither, it counts only before the first edit.
  */

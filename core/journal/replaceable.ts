@@ -2,13 +2,13 @@
  * Checks whether a file can be replaced, without changing it. Otherwise we would notice a problem only after the file's
  * consumer is fenced. Mount points are fine: they are written in place.
  */
-import type { Complaint } from "../engine/errors";
+import type { Problem } from "../engine/errors";
 import type { HostAccess } from "../transports/contract";
 import { IS_MOUNTED } from "./in-place";
 
 const EXPECTED = "a file that can be replaced";
 
-export async function complainReplace(host: HostAccess, path: string): Promise<Complaint[]> {
+export async function checkReplace(host: HostAccess, path: string): Promise<Problem[]> {
   const { stdout } = await host.script(LOOK, [path]);
   return stdout.split("\n").flatMap((line) => {
     const [kind = "", ...rest] = line.split(" ");
@@ -17,7 +17,7 @@ export async function complainReplace(host: HostAccess, path: string): Promise<C
   });
 }
 
-const OBSTACLES: Readonly<Record<string, (detail: string) => Pick<Complaint, "found" | "next">>> = {
+const OBSTACLES: Readonly<Record<string, (detail: string) => Pick<Problem, "found" | "next">>> = {
   file: (reason) => ({
     found: `a file that cannot be opened for writing: ${reason}`,
     next: "Make it writable: change its mode or how its disk is mounted, or set sudo: true for this host.",

@@ -1,11 +1,11 @@
 /** What every decision about a migration is based on. */
 import type { World } from "../transports/contract";
 import type { History } from "./decide/history";
-import type { MigrationDesired } from "./desired";
+import type { MigrationArgs } from "./args";
 
 export interface Context {
   readonly world: World;
-  readonly desired: MigrationDesired;
+  readonly desired: MigrationArgs;
   readonly history: History;
 }
 

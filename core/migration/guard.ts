@@ -1,18 +1,18 @@
 /**
  * What a failed move leaves behind, and what the user is told about it.
  *
- * A failed move forward is taken back completely. No consumer has been repointed, so the untouched source can go on.
+ * A failed move forward is undone completely. No consumer has been repointed, so the untouched source can go on.
  *
- * A failed way back is taken back if nobody was fenced yet, or if it was refused (then only the user can decide). The
- * target keeps serving as before. After any other failure, the way back stops and the consumers stay fenced, since the
+ * A failed rollback is undone if nobody was fenced yet, or if it was refused (then only the user can decide). The
+ * target keeps serving as before. After any other failure, the rollback stops and the consumers stay fenced, since the
  * next command continues it.
  *
  * In both directions, consumers that the last move had left fenced stay fenced, because they may be half repointed.
- * Nothing is taken back once clients may write on the side that is joined.
+ * Nothing is undone once clients may write on the side that is joined.
  */
 import { adviseDataLoss, commandFor, Ending, needsDecision, otherSide } from "../engine/advice";
 import { Refusal, UserError } from "../engine/errors";
-import { CannotUndo, isPastReturn, StepFailed, TakeBackFailed } from "../engine/execute";
+import { CannotUndo, isPastReturn, StepFailed, UndoFailed } from "../engine/execute";
 import type { Run } from "../engine/journal";
 import type { ActiveSide } from "../engine/operation";
 import type { Session } from "./session/session";
@@ -20,7 +20,7 @@ import { hasFenced, readHistory } from "./decide/history";
 
 export interface Guarded {
   readonly to: ActiveSide;
-  /** Hosts that serve nobody while `to` is not active. If taking back fails there, it does no harm. */
+  /** Hosts that serve nobody while `to` is not active. If undoing fails there, it does no harm. */
   readonly destinationHosts: ReadonlySet<string>;
   /** Names of the consumers. */
   readonly consumers: readonly string[];
@@ -45,13 +45,13 @@ export async function guard(
     const mayGiveUp = !isPastReturn({ ...failed, kept: false });
     if (isPastReturn(failed)) throw new PastReturn(error, to, mayGiveUp);
     if (to === "source" && hasFenced(failed) && !isRefusal(error)) throw new StoppedFenced(error);
-    session.progress.say(`${error.message}; taking back what was done`);
-    const leftOvers = await takeBackHarmless(session, failed, destinationHosts).catch((second: Error) => {
-      if (!(second instanceof CannotUndo)) throw new NotTakenBack(error, second, to);
+    session.progress.say(`${error.message}; undoing what was done`);
+    const leftOvers = await undoHarmless(session, failed, destinationHosts).catch((second: Error) => {
+      if (!(second instanceof CannotUndo)) throw new NotUndone(error, second, to);
       throw new PastReturn(new UserError(`${error.message}\n${second.message}`, { cause: error }), to, true);
     });
     const { awaitsRepointing } = readHistory(await session.runs());
-    const Failed = to === "source" ? WayBackRefused : TakenBack;
+    const Failed = to === "source" ? RollbackRefused : MoveUndone;
     throw new Failed({
       cause: error,
       leftOvers,
@@ -62,20 +62,20 @@ export async function guard(
 }
 
 /**
- * Takes a run back. Failures on hosts that serve nobody are reported and left to the next run.
- * @throws TakeBackFailed if it fails on any other host
+ * Undoes a run. Failures on hosts that serve nobody are reported and left to the next run.
+ * @throws UndoFailed if it fails on any other host
  */
-export async function takeBackHarmless(
+export async function undoHarmless(
   session: Session,
   run: Run,
   destinationHosts: ReadonlySet<string>,
 ): Promise<readonly string[]> {
   try {
-    await session.takeBack(run);
+    await session.undoRun(run);
     return [];
   } catch (error) {
     if (
-      !(error instanceof TakeBackFailed) ||
+      !(error instanceof UndoFailed) ||
       !error.failures.every(({ step }) => destinationHosts.has(step.host))
     ) {
       throw error;
@@ -114,25 +114,25 @@ interface Undone {
 }
 
 /** The move failed, and everything is as it was before. */
-export class TakenBack extends Ending {
+export class MoveUndone extends Ending {
   constructor({ cause, leftOvers, fenced }: Undone) {
     const [consumers, advice] =
       fenced.length === 0
         ? ["were released", "Fix the cause and run pulumi up again."]
         : [
-            `are as they were before: ${fenced.join(", ")} fenced by a way back that did not end`,
-            `Go on: fix the cause and run pulumi up again. Go back: ${commandFor("source")} releases them there.`,
+            `are as they were before: ${fenced.join(", ")} fenced by a rollback that did not end`,
+            `Go on: fix the cause and run pulumi up again. Roll back: ${commandFor("source")} releases them there.`,
           ];
     super(
       `${cause.message}\nNo consumer was repointed: the source serves again, untouched, and its consumers ${consumers}.`,
-      `${advice}${sayLeftOvers(leftOvers)}`,
+      `${advice}${formatLeftOvers(leftOvers)}`,
       cause,
     );
   }
 }
 
-/** The way back would lose something, or cannot be planned as things are. The target keeps serving. */
-export class WayBackRefused extends Ending {
+/** The rollback would lose something, or cannot be planned as things are. The target keeps serving. */
+export class RollbackRefused extends Ending {
   readonly hadFenced: boolean;
 
   constructor({ cause, leftOvers, fenced, hadFenced }: Undone) {
@@ -142,14 +142,14 @@ export class WayBackRefused extends Ending {
         : `Still fenced since the move forward: ${fenced.join(", ")}; pulumi up with active: target releases them there. `;
     super(
       `${cause.message}\nNothing was moved: the target still serves, with all its data, and the writers that this run paused go on.`,
-      `${stay}Decide as described above, then run the same command again.${sayLeftOvers(leftOvers)}`,
+      `${stay}Decide as described above, then run the same command again.${formatLeftOvers(leftOvers)}`,
       cause,
     );
     this.hadFenced = hadFenced;
   }
 }
 
-/** A repointing failed, and the user had chosen to go back in this case. */
+/** A repointing failed, and the user had chosen to roll back in this case. */
 export class RolledBack extends Ending {
   constructor(cause: Error) {
     super(
@@ -161,26 +161,26 @@ export class RolledBack extends Ending {
   }
 }
 
-/** A repointing failed, and the way back that the user had chosen for this case failed too. */
+/** A repointing failed, and the rollback that the user had chosen for this case failed too. */
 export class NotRolledBack extends Ending {
   constructor(cause: Error, second: Error) {
-    // The arguments still say `active: target`, so here the same command does not go on with the way back.
+    // The arguments still say `active: target`, so here the same command does not go on with the rollback.
     const why = second instanceof Ending ? second.facts : second.message;
     super(
       `${reasonOf(cause)}\nRolling back, as onFailure: rollBack asks for, failed too: ${why}\nConsumers may still be fenced.`,
-      `Fix the cause. Then go on with the way back: ${commandFor("source")}. Or try the target again: pulumi up.`,
+      `Fix the cause. Then go on with the rollback: ${commandFor("source")}. Or try the target again: pulumi up.`,
       cause,
     );
   }
 }
 
-/** What failed, without the advice for users who do not go back. */
+/** What failed, without the advice for users who do not roll back. */
 function reasonOf(error: Error): string {
   return error.cause instanceof Error ? error.cause.message : error.message;
 }
 
-/** The move failed, and so did taking it back. */
-export class NotTakenBack extends Ending {
+/** The move failed, and so did undoing it. */
+export class NotUndone extends Ending {
   constructor(cause: Error, second: Error, to: ActiveSide) {
     const other = otherSide(to);
     const advice = `Fix that first. Then the same command goes on to the ${to}, and ${commandFor(other)} stays on the ${other}.`;
@@ -192,12 +192,12 @@ export class NotTakenBack extends Ending {
   }
 }
 
-/** The way back failed while the only complete copy of the data was being moved. */
+/** The rollback failed while the only complete copy of the data was being moved. */
 export class StoppedFenced extends Ending {
   constructor(cause: Error) {
     const advice =
-      "The same command again goes on with the way back; pulumi up with active: target makes the target serve again, " +
-      "even if a host is gone for good; then going back is planned without it.";
+      "The same command again goes on with the rollback; pulumi up with active: target makes the target serve again, " +
+      "even if a host is gone for good; then rolling back is planned without it.";
     super(
       `${cause.message}\nThe consumers stay fenced, nothing is lost.`,
       needsDecision(cause) ? "" : advice,
@@ -206,7 +206,7 @@ export class StoppedFenced extends Ending {
   }
 }
 
-function sayLeftOvers(leftOvers: readonly string[]): string {
+function formatLeftOvers(leftOvers: readonly string[]): string {
   if (leftOvers.length === 0) return "";
   return `\nLeft for the next run to clean up (the active side does not need these hosts): ${leftOvers.join("; ")}`;
 }

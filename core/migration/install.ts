@@ -2,35 +2,35 @@
 import { namesOf } from "../arguments/hosts";
 import { unifiedDiff } from "../editors/edit";
 import { lineSecrets } from "../editors/secrets";
-import type { Complaint } from "../engine/errors";
+import type { Problem } from "../engine/errors";
 import { ifReachable, Refusal, UserError } from "../engine/errors";
 import type { Run } from "../engine/journal";
 import { runsOf } from "../engine/journal";
-import { sayOperation } from "../engine/operation";
+import { formatOperation } from "../engine/operation";
 import type { Plan } from "../engine/step";
 import type { Span } from "../engine/timeline";
 import { timelineOf } from "../engine/timeline";
 import { FINALIZED_MARK } from "../journal/folder";
 import { secretsIn } from "../report/conceal";
 import type { World } from "../transports/contract";
-import type { EnsembleDesired } from "../zookeeper/desired";
+import type { EnsembleArgs } from "../zookeeper/args";
 import { findGone } from "../zookeeper/install/gone";
 import type { EnsembleObserved } from "../zookeeper/install/observe";
 import { observeServers } from "../zookeeper/install/observe";
 import { differing, driftOf, planEnsemble } from "../zookeeper/install/plan";
-import { complainPreflight } from "../zookeeper/install/complain-preflight";
+import { checkPreflight } from "../zookeeper/install/check-preflight";
 import { preflight } from "../zookeeper/install/preflight";
-import { complainReleaseFile } from "../zookeeper/install/release-file";
+import { checkReleaseFile } from "../zookeeper/install/release-file";
 import { planRemoval } from "../zookeeper/install/plan-removal";
-import { isKeptDown, letStartByHand } from "../zookeeper/keep-down";
+import { isKeptDown, enableByHand } from "../zookeeper/disable";
 import { observeEnsemble } from "../zookeeper/observe";
 import { quorumOf, sideOfManaged } from "../zookeeper/side";
 import { foreignClients } from "../zookeeper/snapshot/observe";
-import { ensembleId } from "./desired";
+import { ensembleId } from "./args";
 import { checkRemovedData } from "./removed-data";
 import type { FoundMigration } from "./session/journals";
 import { isMoving, isOver, migrationsOn, namedStill } from "./session/journals";
-import { otherOwner, sayTakenOver } from "./session/owner";
+import { otherOwner, formatTakenOver } from "./session/owner";
 import type { Caller } from "./session/progress";
 import { readJournal, withSession } from "./session/session";
 import { withWorld } from "./session/world";
@@ -39,13 +39,13 @@ import { withWorld } from "./session/world";
  * Installs what is missing, changes what differs, and starts servers that are down, except those that must stay
  * stopped.
  */
-export async function ensureEnsemble(desired: EnsembleDesired, caller: Caller): Promise<readonly Span[]> {
+export async function ensureEnsemble(desired: EnsembleArgs, caller: Caller): Promise<readonly Span[]> {
   return withEnsembleWorld(desired, (opened) =>
     withSession(
       { opened, journalHosts: namesOf(desired.hosts), caller, concealed: secretsIn(desired) },
       async (session) => {
-        const { observed, complaints, leftDown } = await observe(session.world, desired);
-        if (!observed) throw new Refusal(complaints);
+        const { observed, problems, leftDown } = await observe(session.world, desired);
+        if (!observed) throw new Refusal(problems);
         await session.own("ensemble");
         const plan = planEnsemble(desired, observed, leftDown !== undefined);
         const down = observed.servers.filter(({ mode }) => mode === "down").map(({ name }) => name);
@@ -61,7 +61,7 @@ export async function ensureEnsemble(desired: EnsembleDesired, caller: Caller): 
  * Whether a change or a removal of the ensemble was begun and not finished, or another resource owns it now. Hosts that
  * do not answer quickly are left out, since a rollback must work without them.
  */
-export async function isUnsettled(desired: EnsembleDesired, caller: Caller): Promise<boolean> {
+export async function isUnsettled(desired: EnsembleArgs, caller: Caller): Promise<boolean> {
   const hosts = Object.entries(desired.hosts).map(([name, host]) => {
     const perDialTimeout = Math.min(host.connection.perDialTimeout ?? AT_ONCE_SECONDS, AT_ONCE_SECONDS);
     return [
@@ -89,22 +89,22 @@ function leftHalfWay(runs: readonly Run[]): boolean {
 export interface EnsembleReview {
   /** Absent when the change is refused. */
   readonly plan?: Plan;
-  readonly complaints: readonly Complaint[];
+  readonly problems: readonly Problem[];
   /** Unified diffs of the files that will be written, by host and path; secrets masked. */
   readonly diffs: Readonly<Record<string, readonly string[]>>;
 }
 
 /** The plan, or the reasons why it cannot be carried out. Changes nothing. */
-export async function reviewEnsemble(desired: EnsembleDesired): Promise<EnsembleReview> {
+export async function reviewEnsemble(desired: EnsembleArgs): Promise<EnsembleReview> {
   return withEnsembleWorld(desired, async (world) => {
-    const { observed, complaints, leftDown } = await observe(world, desired);
-    if (!observed) return { complaints, diffs: {} };
+    const { observed, problems, leftDown } = await observe(world, desired);
+    if (!observed) return { problems, diffs: {} };
     const plan = planEnsemble(desired, observed, leftDown !== undefined);
-    return { plan, complaints, diffs: diffsOf(desired, observed) };
+    return { plan, problems, diffs: diffsOf(desired, observed) };
   });
 }
 
-function diffsOf(desired: EnsembleDesired, observed: EnsembleObserved): Record<string, string[]> {
+function diffsOf(desired: EnsembleArgs, observed: EnsembleObserved): Record<string, string[]> {
   const diffs: Record<string, string[]> = {};
   for (const state of observed.servers) {
     for (const file of differing(desired, state)) {
@@ -117,7 +117,7 @@ function diffsOf(desired: EnsembleDesired, observed: EnsembleObserved): Record<s
 }
 
 /** How the hosts differ from the arguments, in words. */
-export async function readDrift(desired: EnsembleDesired): Promise<string[]> {
+export async function readDrift(desired: EnsembleArgs): Promise<string[]> {
   return withEnsembleWorld(desired, async (world) => {
     const facts = await preflight(world, desired);
     const unreachable = facts.flatMap((one) => (one.seen ? [] : [`${one.name}: ${one.unreachable}`]));
@@ -136,7 +136,7 @@ export async function readDrift(desired: EnsembleDesired): Promise<string[]> {
  * @returns false when nothing was removed: its migration is finalized, or another resource owns the ensemble
  * @throws Refusal when clients are connected, a migration has its data here, or `removeData` would delete writes
  */
-export async function removeEnsemble(desired: EnsembleDesired, caller: Caller): Promise<boolean> {
+export async function removeEnsemble(desired: EnsembleArgs, caller: Caller): Promise<boolean> {
   return withEnsembleWorld(desired, async (opened) => {
     if (await isFinalized(opened, desired)) {
       caller.say("the migration to this ensemble is finalized: it stays as it is");
@@ -148,7 +148,7 @@ export async function removeEnsemble(desired: EnsembleDesired, caller: Caller): 
         const { world } = session;
         const owner = await session.otherOwner("ensemble");
         if (owner !== undefined) {
-          caller.say(sayTakenOver("ensemble", owner));
+          caller.say(formatTakenOver("ensemble", owner));
           return false;
         }
         const migrations = await migrationsOn(world, namesOf(desired.hosts));
@@ -162,8 +162,7 @@ export async function removeEnsemble(desired: EnsembleDesired, caller: Caller): 
         const side = { ...whole, servers: whole.servers.filter((server) => !gone.includes(server)) };
         const facts = await observeEnsemble(world, side);
         const foreign = foreignClients(facts, new Set());
-        if (foreign.size > 0)
-          throw new Refusal([...foreign].map(([address, n]) => complainClient(address, n)));
+        if (foreign.size > 0) throw new Refusal([...foreign].map(([address, n]) => checkClient(address, n)));
         const histories = migrations.map(({ history }) => history);
         const lost = desired.removeData ? await checkRemovedData(world, side, histories) : [];
         if (lost.length > 0) throw new Refusal(lost);
@@ -181,30 +180,27 @@ export async function removeEnsemble(desired: EnsembleDesired, caller: Caller): 
  */
 function refuseUnsettled(migrations: readonly FoundMigration[]): void {
   const unsettled = migrations.filter((one) => !isOver(one));
-  if (unsettled.length > 0) throw new Refusal(unsettled.map(complainUnsettled));
+  if (unsettled.length > 0) throw new Refusal(unsettled.map(checkUnsettled));
 }
 
-function complainUnsettled({ folder, history: { pendingMove } }: FoundMigration): Complaint {
+function checkUnsettled({ folder, history: { pendingMove } }: FoundMigration): Problem {
   return {
     where: folder,
     found: pendingMove
-      ? `a migration whose ${sayOperation(pendingMove.plan.operation)}, begun ${pendingMove.begun}, is half done`
+      ? `a migration whose ${formatOperation(pendingMove.plan.operation)}, begun ${pendingMove.begun}, is half done`
       : "a migration whose data is on the target",
     expected: "the data back on the source, before the ensemble is removed",
     next:
-      "Nothing was changed. To go on, run pulumi up. To go back, run pulumi config set active source && pulumi up, " +
+      "Nothing was changed. To go on, run pulumi up. To roll back, run pulumi config set active source && pulumi up, " +
       "then pulumi destroy.",
   };
 }
 
-export function withEnsembleWorld<T>(
-  desired: EnsembleDesired,
-  act: (world: World) => Promise<T>,
-): Promise<T> {
+export function withEnsembleWorld<T>(desired: EnsembleArgs, act: (world: World) => Promise<T>): Promise<T> {
   return withWorld({ migration: ensembleId(desired), hosts: [desired.hosts] }, act);
 }
 
-async function isFinalized(world: World, desired: EnsembleDesired): Promise<boolean> {
+async function isFinalized(world: World, desired: EnsembleArgs): Promise<boolean> {
   const marks = await Promise.all(
     namesOf(desired.hosts).map((name) => ifReachable(world.host(name).readFile(FINALIZED_MARK))),
   );
@@ -213,35 +209,32 @@ async function isFinalized(world: World, desired: EnsembleDesired): Promise<bool
 
 async function observe(
   world: World,
-  desired: EnsembleDesired,
+  desired: EnsembleArgs,
 ): Promise<{
   observed?: EnsembleObserved;
-  complaints: readonly Complaint[];
+  problems: readonly Problem[];
   /** Why servers that are down must stay stopped. Undefined if they are started. */
   leftDown?: string;
 }> {
   const facts = await preflight(world, desired);
   const isMissing = facts.some(({ seen }) => seen?.unpacked === false);
-  const complaints = [
-    ...(isMissing ? complainReleaseFile(desired) : []),
-    ...complainPreflight(desired, facts),
-  ];
-  if (complaints.length > 0) return { complaints };
+  const problems = [...(isMissing ? checkReleaseFile(desired) : []), ...checkPreflight(desired, facts)];
+  if (problems.length > 0) return { problems };
   const [observed, leftDown] = await Promise.all([
     observeServers(world, desired, facts),
     whyLeftDown(world, desired),
   ]);
-  return { observed, complaints, leftDown };
+  return { observed, problems, leftDown };
 }
 
-async function whyLeftDown(world: World, desired: EnsembleDesired): Promise<string | undefined> {
+async function whyLeftDown(world: World, desired: EnsembleArgs): Promise<string | undefined> {
   const migrations = await migrationsOn(world, namesOf(desired.hosts));
   const namedBy = migrations.flatMap((one) => namedStill(desired, one));
   if (namedBy.length > 0) return `${namedBy.join(", ")} may still use them until repointed to the source`;
   if (migrations.some((one) => isMoving(desired, one)))
     return "a move that is not finished starts and stops them";
   if (await isDisabled(world, desired)) {
-    const byHand = letStartByHand({ ...desired, alone: namesOf(desired.hosts).length === 1 });
+    const byHand = enableByHand({ ...desired, alone: namesOf(desired.hosts).length === 1 });
     return `a move has left them, and their data is out of date. The next move here starts them. To use them for something else, run on each host: ${byHand}`;
   }
   const hasData = migrations.some(({ history }) => history.finalized || !history.isSettledOn("source"));
@@ -249,7 +242,7 @@ async function whyLeftDown(world: World, desired: EnsembleDesired): Promise<stri
 }
 
 /** Whether so many servers are disabled that the others are no quorum. A single one has only missed a move. */
-async function isDisabled(world: World, desired: EnsembleDesired): Promise<boolean> {
+async function isDisabled(world: World, desired: EnsembleArgs): Promise<boolean> {
   const side = sideOfManaged(desired);
   const server = { ...side, alone: side.servers.length === 1 };
   const each = await Promise.all(
@@ -258,7 +251,7 @@ async function isDisabled(world: World, desired: EnsembleDesired): Promise<boole
   return each.filter((disabled) => !disabled).length < quorumOf(side);
 }
 
-function complainClient(address: string, connections: number): Complaint {
+function checkClient(address: string, connections: number): Problem {
   return {
     where: address,
     found: `${connections} connection${connections === 1 ? "" : "s"} to the ensemble`,

@@ -6,22 +6,22 @@
  */
 import { namesOf } from "../arguments/hosts";
 import { Refusal } from "../engine/errors";
-import { CannotUndo, show, TakeBackFailed } from "../engine/execute";
+import { CannotUndo, show, UndoFailed } from "../engine/execute";
 import type { Run } from "../engine/journal";
 import type { ActiveSide, Move } from "../engine/operation";
 import type { Plan } from "../engine/step";
 import type { Span } from "../engine/timeline";
-import { sayTimeline, timelineOf } from "../engine/timeline";
+import { formatTimeline, timelineOf } from "../engine/timeline";
 import type { World } from "../transports/contract";
-import type { EnsembleDesired } from "../zookeeper/desired";
+import type { EnsembleArgs } from "../zookeeper/args";
 import { observeEnsemble } from "../zookeeper/observe";
 import { sideOfManaged } from "../zookeeper/side";
-import { complainQuorumServes } from "../zookeeper/snapshot/observe";
+import { checkQuorumServes } from "../zookeeper/snapshot/observe";
 import type { Repointed } from "./repoint/repoint";
 import { repointConsumer, StaysFenced, wantedOf } from "./repoint/repoint";
 import { refuseAnother } from "./session/journals";
 import { withMigrationSession } from "./session/open";
-import { sayTakenOver } from "./session/owner";
+import { formatTakenOver } from "./session/owner";
 import type { Caller } from "./session/progress";
 import type { Session } from "./session/session";
 import { stopsOrigin } from "./preflight/left-behind";
@@ -29,18 +29,18 @@ import type { Context } from "./context";
 import { fingerprintOf } from "./decide/corrected";
 import type { History, RunOf } from "./decide/history";
 import { isStandby, readHistory } from "./decide/history";
-import type { Act } from "./decide/next";
+import type { Action } from "./decide/next";
 import { howToMove, next } from "./decide/next";
 import { checkResume } from "./decide/trust";
 import { isUnused } from "./decide/unused";
-import { wishOf } from "./decide/wish";
-import type { MigrationDesired, RepointDesired } from "./desired";
+import { goalOf } from "./decide/goal";
+import type { MigrationArgs, RepointArgs } from "./args";
 import { checkFinalize, planFinalize } from "./finalize/finalize";
 import type { Guarded } from "./guard";
-import { guard, NotRolledBack, RolledBack, takeBackHarmless } from "./guard";
+import { guard, NotRolledBack, RolledBack, undoHarmless } from "./guard";
 import { observeForward, planForward } from "./plan/forward";
 import { foundOf } from "./plan/review";
-import { planBack, refuseNewClients } from "./plan/way-back";
+import { planRollback, refuseNewClients } from "./plan/rollback";
 import { chooseForward } from "./strategies/choose-strategy";
 import { strategyOf } from "./strategies/kinds";
 
@@ -48,12 +48,12 @@ export interface Moved {
   readonly active: ActiveSide;
   /** The timeline of the move that made this side active. Empty if nothing had to be moved. */
   readonly timeline: readonly Span[];
-  /** Contains at least this move. It is used to describe the way back. */
+  /** Contains at least this move. It is used to describe the rollback. */
   readonly history: History;
 }
 
 /** Brings the data to `to`. The consumers stay fenced until their own resources repoint and release them. */
-export async function moveData(desired: MigrationDesired, to: ActiveSide, caller: Caller): Promise<Moved> {
+export async function moveData(desired: MigrationArgs, to: ActiveSide, caller: Caller): Promise<Moved> {
   return withMigrationSession(desired, caller, async (session) => {
     await refuseAnother(session.world, desired, readHistory(await session.runs()));
     await session.own("migration");
@@ -62,24 +62,24 @@ export async function moveData(desired: MigrationDesired, to: ActiveSide, caller
 }
 
 /**
- * The way back of `pulumi destroy`: brings the data to the source, and releases every consumer there.
+ * The rollback of `pulumi destroy`: brings the data to the source, and releases every consumer there.
  * @returns false if another resource has taken over the migration, for example after a rename. Then nothing is touched.
  */
-export async function rollBack(desired: MigrationDesired, caller: Caller): Promise<boolean> {
+export async function rollBack(desired: MigrationArgs, caller: Caller): Promise<boolean> {
   return withMigrationSession({ ...desired, active: "source" }, caller, async (session) => {
     const owner = await session.otherOwner("migration");
     if (owner === undefined) await returnToSource(session, desired);
-    else caller.say(sayTakenOver("migration", owner));
+    else caller.say(formatTakenOver("migration", owner));
     return owner === undefined;
   });
 }
 
 /**
  * Repoints one consumer to the active side. If that fails and the user chose `onFailure: "rollBack"`, data and
- * consumers go back to the source at once, including what was written on the target.
+ * consumers roll back to the source at once, including what was written on the target.
  * @throws RolledBack once they are there, or the repointing's own error if the user chose to stop
  */
-export async function repointOrRollBack(desired: RepointDesired, caller: Caller): Promise<Repointed> {
+export async function repointOrRollBack(desired: RepointArgs, caller: Caller): Promise<Repointed> {
   const wanted = wantedOf(desired);
   const { migration } = wanted;
   return withMigrationSession(migration, caller, async (session) => {
@@ -88,7 +88,7 @@ export async function repointOrRollBack(desired: RepointDesired, caller: Caller)
     } catch (error) {
       const chosen = migration.onFailure === "rollBack" && migration.active === "target";
       if (!(error instanceof StaysFenced) || !chosen) throw error;
-      session.progress.say(`${error.message}\nonFailure: rollBack: going back to the source`);
+      session.progress.say(`${error.message}\nonFailure: rollBack: rolling back to the source`);
       // Other clients may use the target by now. They must not keep the consumers fenced. But nobody has agreed to
       // anything for the clients of a source that is shared.
       const isShared = !stopsOrigin(readHistory(await session.runs()).lastMoveTo("target"));
@@ -101,7 +101,7 @@ export async function repointOrRollBack(desired: RepointDesired, caller: Caller)
   });
 }
 
-async function returnToSource(session: Session, desired: MigrationDesired): Promise<void> {
+async function returnToSource(session: Session, desired: MigrationArgs): Promise<void> {
   await activate(session, { ...desired, active: "source", finalized: false });
   const history = readHistory(await session.runs());
   for (const consumer of desired.consumers) {
@@ -111,8 +111,8 @@ async function returnToSource(session: Session, desired: MigrationDesired): Prom
 }
 
 /** Carries out everything that {@link next} decides for `desired`. */
-async function activate(session: Session, desired: MigrationDesired): Promise<Moved> {
-  const acts = next(readHistory(await session.runs()), wishOf(desired));
+async function activate(session: Session, desired: MigrationArgs): Promise<Moved> {
+  const acts = next(readHistory(await session.runs()), goalOf(desired));
   let last: Run | undefined;
   try {
     for (const act of acts) last = await carryOut(session, desired, act);
@@ -123,22 +123,22 @@ async function activate(session: Session, desired: MigrationDesired): Promise<Mo
     return activate(session, desired);
   }
   const timeline = last && last.plan.operation.kind === "move" ? timelineOf(last) : [];
-  if (timeline.length > 0) show(session.progress, sayTimeline(timeline));
+  if (timeline.length > 0) show(session.progress, formatTimeline(timeline));
   // Somebody may be waiting for the next step. So we read the whole journal only if nothing was moved.
   return { active: desired.active, timeline, history: readHistory(last ? [last] : await session.runs()) };
 }
 
-/** @returns the run that was carried out, or undefined if one was taken back */
-async function carryOut(session: Session, desired: MigrationDesired, act: Act): Promise<Run | undefined> {
+/** @returns the run that was carried out, or undefined if one was undone */
+async function carryOut(session: Session, desired: MigrationArgs, act: Action): Promise<Run | undefined> {
   switch (act.kind) {
     case "resume":
       // Before the guard, which would take the refusal for a step that has failed.
       checkResume(act.run, desired);
       if (isStandby(act.run)) await refuseNewClients({ world: session.world, desired });
       return guard(session, guardedBy(desired, act.run.plan.operation.to), () => session.resume(act.run));
-    case "take back":
+    case "undo":
     case "tidy":
-      await takeBackPending(session, desired, act.run);
+      await undoPending(session, desired, act.run);
       return undefined;
     case "move":
       return move(session, desired, act.to);
@@ -147,21 +147,21 @@ async function carryOut(session: Session, desired: MigrationDesired, act: Act): 
   }
 }
 
-async function finalize(session: Session, desired: MigrationDesired): Promise<Run> {
+async function finalize(session: Session, desired: MigrationArgs): Promise<Run> {
   const history = readHistory(await session.runs());
-  const complaints = await checkFinalize({ world: session.world, desired, history });
-  if (complaints.length > 0) throw new Refusal(complaints);
+  const problems = await checkFinalize({ world: session.world, desired, history });
+  if (problems.length > 0) throw new Refusal(problems);
   return session.run(planFinalize(desired, history));
 }
 
-async function move(session: Session, desired: MigrationDesired, to: ActiveSide): Promise<Run | undefined> {
+async function move(session: Session, desired: MigrationArgs, to: ActiveSide): Promise<Run | undefined> {
   const { world, progress } = session;
   const history = readHistory(await session.runs());
   const how = await howToMove(history, to, () => isUnused({ world, desired, history }));
-  if (how.kind === "take back") {
+  if (how.kind === "undo") {
     progress.say("nobody has used the target yet: the source continues with its own, unchanged files");
-    for (const run of history.halfRepointed) await session.takeBack(run);
-    await takeBackHarmless(session, how.run, hostsOfSide(desired, "target"));
+    for (const run of history.halfRepointed) await session.undoRun(run);
+    await undoHarmless(session, how.run, hostsOfSide(desired, "target"));
     return undefined;
   }
   const plan = await planTo({ world, desired, history }, to);
@@ -185,7 +185,7 @@ async function move(session: Session, desired: MigrationDesired, to: ActiveSide)
 }
 
 async function planTo(context: Context, to: ActiveSide): Promise<Plan> {
-  return to === "target" ? planThere(context) : (await planBack(context)).plan;
+  return to === "target" ? planThere(context) : (await planRollback(context)).plan;
 }
 
 async function planThere(context: Context): Promise<Plan> {
@@ -194,7 +194,7 @@ async function planThere(context: Context): Promise<Plan> {
   return { ...planForward(desired, facts), found: foundOf(desired, facts) };
 }
 
-export function guardedBy(desired: MigrationDesired, to: ActiveSide): Guarded {
+export function guardedBy(desired: MigrationArgs, to: ActiveSide): Guarded {
   return {
     to,
     destinationHosts: hostsOfSide(desired, to),
@@ -202,29 +202,29 @@ export function guardedBy(desired: MigrationDesired, to: ActiveSide): Guarded {
   };
 }
 
-function hostsOfSide(desired: MigrationDesired, side: ActiveSide): ReadonlySet<string> {
+function hostsOfSide(desired: MigrationArgs, side: ActiveSide): ReadonlySet<string> {
   return new Set(namesOf(desired[side].hosts));
 }
 
 /**
- * Takes back a move in the other direction, or one that the user no longer wants as planned. The next one is planned
+ * Undoes a move in the other direction, or one that the user no longer wants as planned. The next one is planned
  * again.
  */
-async function takeBackPending(session: Session, desired: MigrationDesired, run: RunOf<Move>): Promise<void> {
+async function undoPending(session: Session, desired: MigrationArgs, run: RunOf<Move>): Promise<void> {
   const { to } = run.plan.operation;
   try {
-    await takeBackHarmless(session, run, hostsOfSide(desired, to));
+    await undoHarmless(session, run, hostsOfSide(desired, to));
   } catch (error) {
-    // A way back that is planned again does not need a target that serves. It uses the files that are left there.
+    // A rollback that is planned again does not need a target that serves. It uses the files that are left there.
     const isAnother = to === "source" && desired.active === "source";
-    if (!isAnother || !(error instanceof TakeBackFailed) || (await serves(session.world, desired.target)))
+    if (!isAnother || !(error instanceof UndoFailed) || (await serves(session.world, desired.target)))
       throw error;
     session.progress.say(
-      `${error.message}; the target cannot serve any more, the way back is planned from what is left`,
+      `${error.message}; the target cannot serve any more, the rollback is planned from what is left`,
     );
   }
 }
 
-async function serves(world: World, ensemble: EnsembleDesired): Promise<boolean> {
-  return complainQuorumServes(await observeEnsemble(world, sideOfManaged(ensemble))).length === 0;
+async function serves(world: World, ensemble: EnsembleArgs): Promise<boolean> {
+  return checkQuorumServes(await observeEnsemble(world, sideOfManaged(ensemble))).length === 0;
 }

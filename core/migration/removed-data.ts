@@ -1,7 +1,7 @@
 /** Keeps `removeData` from deleting what clients have written on an ensemble since a move left it. */
-import type { Complaint } from "../engine/errors";
+import type { Problem } from "../engine/errors";
 import type { World } from "../transports/contract";
-import { quorumOf, sayServers, type Side } from "../zookeeper/side";
+import { quorumOf, formatServers, type Side } from "../zookeeper/side";
 import { changesAfter } from "../zookeeper/snapshot/changes-after";
 import { changesInEnsemble } from "../zookeeper/snapshot/ensemble-changes";
 import { stage } from "../zookeeper/snapshot/stage";
@@ -17,7 +17,7 @@ export async function checkRemovedData(
   world: World,
   ensemble: Side,
   histories: readonly History[],
-): Promise<Complaint[]> {
+): Promise<Problem[]> {
   const lastMoves = histories.flatMap((history) => {
     const move = history.lastMoveTo(history.active);
     return move ? [{ history, move }] : [];
@@ -35,7 +35,7 @@ export async function checkRemovedData(
   if (changes?.length === 0) return [];
   return [
     {
-      where: sayServers(ensemble),
+      where: formatServers(ensemble),
       found: formatWrites(changes, side),
       expected: "only data that the other ensemble got, since removeData leaves no copy",
       next: "Nothing was removed. Set removeData: false, and after a rollback active: source. Run pulumi up, and then pulumi destroy: the data stays.",

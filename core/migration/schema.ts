@@ -1,10 +1,10 @@
-/** Reads and checks the arguments of `ZkDataMigration` and `ConsumerRepoint`: those of `desired.ts`, and the strategy. */
+/** Reads and checks the arguments of `ZkDataMigration` and `ConsumerRepoint`: those of `args.ts`, and the strategy. */
 import { z } from "zod";
-import { complaintIn } from "../arguments/complain";
-import { sayList } from "../arguments/describe";
+import { problemIn } from "../arguments/problems";
+import { formatList } from "../arguments/describe";
 import { userCommandSchema } from "../arguments/hosts";
 import { consumerSchema } from "../consumers/drivers";
-import { commonSchema } from "./desired";
+import { commonSchema } from "./args";
 import { strategyOf, strategySchema } from "./strategies/kinds";
 
 // Messages and the reference list the arguments in this order.
@@ -15,9 +15,9 @@ export const migrationSchema = z
   .superRefine(({ verify, consumers }, context) => {
     const names = consumers.map(({ name }) => name);
     for (const name of Object.keys(verify).filter((one) => !names.includes(one))) {
-      const expected = `the name of a consumer: ${sayList(names) || "there is none"}`;
+      const expected = `the name of a consumer: ${formatList(names) || "there is none"}`;
       const next = "Correct the name.";
-      context.addIssue(complaintIn(["verify", name], { found: "no consumer of that name", expected, next }));
+      context.addIssue(problemIn(["verify", name], { found: "no consumer of that name", expected, next }));
     }
   })
   .superRefine((desired, context) => {

@@ -6,16 +6,16 @@ import type { ActiveSide } from "../engine/operation";
 import type { EnsembleFacts } from "../zookeeper/observe";
 import type { Side } from "../zookeeper/side";
 import { sideOfExisting, sideOfManaged } from "../zookeeper/side";
-import { setAside } from "../zookeeper/snapshot/set-aside";
+import { backUpData } from "../zookeeper/snapshot/back-up-data";
 import { stage } from "../zookeeper/snapshot/stage";
-import type { EitherEnsemble, MigrationDesired } from "./desired";
-import { isManaged } from "./desired";
+import type { EitherEnsemble, MigrationArgs } from "./args";
+import { isManaged } from "./args";
 
 export function sideOf(ensemble: EitherEnsemble): Side {
   return isManaged(ensemble) ? sideOfManaged(ensemble) : sideOfExisting(ensemble);
 }
 
-export function sidesOf(desired: MigrationDesired, to: ActiveSide): { from: Side; to: Side } {
+export function sidesOf(desired: MigrationArgs, to: ActiveSide): { from: Side; to: Side } {
   const source = sideOf(desired.source);
   const target = sideOfManaged(desired.target);
   return to === "target" ? { from: source, to: target } : { from: target, to: source };
@@ -64,7 +64,7 @@ export function withLimitsThen(source: Side, facts: EnsembleFacts, forward: Run 
 
 /** Marks the servers that were observers when the move forward was planned. */
 export function withObserversThen(source: Side, forward: Run | undefined): Side {
-  const then = (forward && setAside.argsIn(forward.plan)?.left.servers) ?? [];
+  const then = (forward && backUpData.argsIn(forward.plan)?.left.servers) ?? [];
   const servers = source.servers.map((server) =>
     then.some(({ name, observer }) => observer && name === server.name)
       ? { ...server, observer: true as const }

@@ -1,20 +1,20 @@
 /**
- * Keeps the old ensemble warm after a move: prepares the way back, and lets the old ensemble follow the new one live.
- * When somebody wants to go back, `pulumi up` or `pulumi destroy` continues at the fence. See docs/standby.md.
+ * Keeps the old ensemble warm after a move: prepares the rollback, and lets the old ensemble follow the new one live.
+ * When somebody wants to roll back, `pulumi up` or `pulumi destroy` continues at the fence. See docs/standby.md.
  *
  * It can be killed at any moment, as every run. It gives its lock to every other run that asks, and then ends.
  */
 import { setTimeout as pause } from "node:timers/promises";
-import type { Complaint } from "../engine/errors";
+import type { Problem } from "../engine/errors";
 import { Refusal, UserError } from "../engine/errors";
 import type { Progress } from "../engine/execute";
 import { show } from "../engine/execute";
 import type { Move } from "../engine/operation";
-import { moveTo, sayOperation } from "../engine/operation";
+import { moveTo, formatOperation } from "../engine/operation";
 import type { HostAccess } from "../transports/contract";
-import { markClosed } from "../zookeeper/keep-down";
+import { markClosed } from "../zookeeper/disable";
 import { closeAgain } from "../zookeeper/live/port-rule";
-import { sayProgress } from "../zookeeper/live/follow-step";
+import { formatProgress } from "../zookeeper/live/follow-step";
 import type { Relay } from "../zookeeper/live/relay";
 import { runningRelay } from "../zookeeper/live/running";
 import { serviceOf } from "../zookeeper/service/service";
@@ -28,11 +28,11 @@ import type { History } from "./decide/history";
 import { readHistory } from "./decide/history";
 import { howToMove } from "./decide/next";
 import { isUnused } from "./decide/unused";
-import { wishOf } from "./decide/wish";
-import type { MigrationDesired } from "./desired";
-import { guard, takeBackHarmless } from "./guard";
+import { goalOf } from "./decide/goal";
+import type { MigrationArgs } from "./args";
+import { guard, undoHarmless } from "./guard";
 import { guardedBy } from "./migration";
-import { planBack } from "./plan/way-back";
+import { planRollback } from "./plan/rollback";
 import { sideOf } from "./sides";
 import { isFollowing } from "./strategies/live";
 
@@ -41,34 +41,34 @@ const WAITS = { before: "fence" } as const;
 const SAY_EVERY_MS = 60_000;
 
 /**
- * Resolves when there is no way back to prepare: the data is on the source, or the migration is finalized.
+ * Resolves when there is no rollback to prepare: the data is on the source, or the migration is finalized.
  * @throws UserError if the source cannot follow, or if another run has taken over
  */
-export async function standBy(asked: MigrationDesired, caller: Caller): Promise<void> {
+export async function standBy(asked: MigrationArgs, caller: Caller): Promise<void> {
   const desired = { ...asked, active: "source", finalized: false } as const;
   await withMigrationSession(desired, { ...caller, yields: true }, async (session) => {
     const history = readHistory(await session.runs());
-    if (history.finalized) return caller.say("the migration is finalized: there is no way back to prepare");
+    if (history.finalized) return caller.say("the migration is finalized: there is no rollback to prepare");
     if (history.active === "source") return caller.say("the data is on the source: nothing to prepare");
     if (history.pendingMove) throw new Refusal([halfDone(history.pendingMove.plan.operation)]);
     await prepare(session, desired, history);
-    caller.say("ready: the source follows, and pulumi up or pulumi destroy can go back at any time");
+    caller.say("ready: the source follows, and pulumi up or pulumi destroy can roll back at any time");
     await followUntilTaken(session, desired);
   });
 }
 
-async function prepare(session: Session, desired: MigrationDesired, history: History): Promise<void> {
+async function prepare(session: Session, desired: MigrationArgs, history: History): Promise<void> {
   const { world } = session;
   const { standby } = history;
   const guarded = guardedBy(desired, "source");
-  if (standby && wishOf(desired).isStillWanted(standby)) {
+  if (standby && goalOf(desired).isStillWanted(standby)) {
     await guard(session, guarded, () => session.resume(standby, WAITS));
     return;
   }
-  if (standby) await takeBackHarmless(session, standby, guarded.destinationHosts);
+  if (standby) await undoHarmless(session, standby, guarded.destinationHosts);
   const how = await howToMove(history, "source", () => isUnused({ world, desired, history }));
-  if (how.kind === "take back") throw new Refusal([UNUSED]);
-  const { plan } = await planBack({ world, desired, history });
+  if (how.kind === "undo") throw new Refusal([UNUSED]);
+  const { plan } = await planRollback({ world, desired, history });
   if (!isFollowing(plan)) throw new Refusal([CANNOT_FOLLOW]);
   const operation: Move = { ...moveTo("source"), standby: true };
   const choices = fingerprintOf(desired, operation);
@@ -76,7 +76,7 @@ async function prepare(session: Session, desired: MigrationDesired, history: His
 }
 
 /** @throws UserError when another run takes over, or when the source cannot follow any longer */
-async function followUntilTaken(session: Session, { source }: MigrationDesired): Promise<never> {
+async function followUntilTaken(session: Session, { source }: MigrationArgs): Promise<never> {
   const { world, progress } = session;
   const following = sideOf(source);
   const relay = runningRelay(world);
@@ -89,7 +89,7 @@ async function followUntilTaken(session: Session, { source }: MigrationDesired):
     await Promise.race([ended, minute]);
     session.lost.throwIfAborted();
     await Promise.all(following.servers.map(({ name }) => keepUp(world.host(name), following, progress)));
-    show(progress, sayProgress(before, seenNow(relay)));
+    show(progress, formatProgress(before, seenNow(relay)));
   }
 }
 
@@ -109,26 +109,26 @@ function seenNow(relay: Relay) {
   return { ...relay.progress(), at: performance.now() };
 }
 
-function halfDone(operation: Move): Complaint {
+function halfDone(operation: Move): Problem {
   return {
     where: "standby",
-    found: `a ${sayOperation(operation)} that is half done`,
+    found: `a ${formatOperation(operation)} that is half done`,
     expected: "a target that serves",
     next: "Run pulumi up first.",
   };
 }
 
-const UNUSED: Complaint = {
+const UNUSED: Problem = {
   where: "standby",
   found: "a target that nobody has used yet",
   expected: "consumers that write there",
   next: "Nothing to prepare: pulumi destroy lets the source go on with its own files, within seconds.",
 };
 
-const CANNOT_FOLLOW: Complaint = {
+const CANNOT_FOLLOW: Problem = {
   where: "standby",
   found:
     "a migration that was moved by snapshot, a target without a leader, or a host that cannot be reached",
   expected: "strategy live or auto, a target that serves, and all hosts",
-  next: "Going back works without standby, too: pulumi destroy prepares it first.",
+  next: "Rolling back works without standby, too: pulumi destroy prepares it first.",
 };

@@ -4,7 +4,7 @@
  * The name of the alert is also the heading of its section in docs/runbook.md, so the alert links to what to do. A unit
  * test checks that both lists are the same.
  */
-import type { Monitoring } from "./desired";
+import type { Monitoring } from "./args";
 
 export interface Alert {
   /** Also its heading in the runbook. */

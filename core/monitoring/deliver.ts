@@ -42,8 +42,8 @@ export class DeliveryLeftBehind extends UserError {
     { reason, cause }: { readonly reason: unknown; readonly cause: unknown },
   ) {
     super(
-      `${host}: the new monitoring files failed: ${sayError(reason)}. ` +
-        `The previous files could not be restored: ${sayError(cause)}. ` +
+      `${host}: the new monitoring files failed: ${formatError(reason)}. ` +
+        `The previous files could not be restored: ${formatError(cause)}. ` +
         `Look at ${paths.join(", ")} before you restart Prometheus.`,
       { cause },
     );
@@ -170,6 +170,6 @@ async function restore(
   }
 }
 
-function sayError(error: unknown): string {
+function formatError(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }

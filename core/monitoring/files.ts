@@ -12,13 +12,13 @@ import { hostAlerts } from "./alerts/host";
 import { jvmAlerts, loadAlerts } from "./alerts/load";
 import { migrationAlerts } from "./alerts/migration";
 import { dashboardJson, dashboardProvider } from "./dashboard/dashboard";
-import { completeMonitoring, sidesOf, type Monitoring, type MonitoringDesired } from "./desired";
+import { completeMonitoring, sidesOf, type Monitoring, type MonitoringArgs } from "./args";
 import { RECORDINGS } from "./recording";
 import { HOST_TARGETS, hostTargets, scrapeJobs, SERVER_TARGETS, serverTargets } from "./scrape";
 import { textfileCron, textfileScript } from "./textfile";
 
 export interface MonitoringFile {
-  /** Relative to {@link MonitoringDesired.directory}. */
+  /** Relative to {@link MonitoringArgs.directory}. */
   readonly path: string;
   readonly content: string;
 }
@@ -26,7 +26,7 @@ export interface MonitoringFile {
 export const RULES = "rules/zookeeper.yml";
 
 /** @throws {@link Refusal} for arguments with which a rule would not work. */
-export function monitoringFiles(desired: MonitoringDesired): MonitoringFile[] {
+export function monitoringFiles(desired: MonitoringArgs): MonitoringFile[] {
   const monitoring = completeMonitoring(desired);
   const jobs = scrapeJobs(monitoring);
   return [

@@ -4,7 +4,7 @@
  * A switchover changes only the roles, which are in the target files. Prometheus reads these again by itself, so its
  * configuration does not change.
  */
-import { sidesOf, type Monitoring } from "./desired";
+import { sidesOf, type Monitoring } from "./args";
 
 export interface ScrapeJob {
   readonly job_name: string;

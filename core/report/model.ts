@@ -8,7 +8,7 @@ import { editsOf } from "../engine/file-edit";
 import type { Interval } from "../engine/interval";
 import { interval } from "../engine/interval";
 import { personOf, type Entry, type Run } from "../engine/journal";
-import { sayOperation } from "../engine/operation";
+import { formatOperation } from "../engine/operation";
 import type { Json, JsonObject, Phase } from "../engine/step";
 import { stepsOf } from "../engine/step";
 import { timelineOf, writesResumedAt } from "../engine/timeline";
@@ -31,7 +31,7 @@ export interface ReportedStep {
   readonly took?: Interval;
 }
 
-export interface Proof {
+export interface Verification {
   readonly host: string;
   readonly shows: string;
   readonly says: string;
@@ -47,11 +47,11 @@ export interface ReportedRun {
   readonly owner: string;
   readonly begun: string;
   readonly outcome: "done" | "taken back" | "not finished";
-  /** Phases of the plan, and "take back" if the run was taken back. */
+  /** Phases of the plan, and "undo" if the run was undone. */
   readonly phases: readonly NamedInterval[];
   readonly steps: readonly ReportedStep[];
   /** Why the run started over, for each time that it did. */
-  readonly rewound: readonly string[];
+  readonly restarted: readonly string[];
 }
 
 /** A named value, for a list of facts. */
@@ -76,9 +76,9 @@ export interface ReportContext {
   readonly onCall: readonly Fact[];
   /** The error that the operation ended with. */
   readonly error?: string;
-  /** The steps of the way back. */
-  readonly wayBack: readonly string[];
-  readonly wayBackUntil: string;
+  /** The steps of the rollback. */
+  readonly rollback: readonly string[];
+  readonly rollbackUntil: string;
   /** ISO 8601. */
   readonly written: string;
 }
@@ -92,7 +92,7 @@ export interface Report extends ReportContext {
   /** What was found on the hosts when the plans were made. */
   readonly found: readonly Fact[];
   readonly runs: readonly ReportedRun[];
-  readonly proofs: readonly Proof[];
+  readonly verifications: readonly Verification[];
   readonly diffs: readonly Diff[];
   /** Earlier runs, one line each. */
   readonly before: readonly string[];
@@ -115,7 +115,7 @@ export function reportOf(
     writePause: pauseOf(switchover),
     found: switchover.flatMap(({ plan }) => Object.entries(plan.found ?? {})),
     runs,
-    proofs: switchover.flatMap(proofsOf),
+    verifications: switchover.flatMap(verificationsOf),
     diffs: switchover.flatMap(diffsOf),
     before: earlier.map(
       (run) => `${run.begun}  ${run.plan.title}: ${run.outcome ?? "not finished"} (${personOf(run.owner)})`,
@@ -126,26 +126,23 @@ export function reportOf(
 function reportRun(run: Run): ReportedRun {
   return {
     title: run.plan.title,
-    operation: sayOperation(run.plan.operation),
+    operation: formatOperation(run.plan.operation),
     owner: personOf(run.owner),
     begun: run.begun,
     outcome: run.outcome ?? "not finished",
-    phases: [
-      ...timelineOf(run).map(({ phase, ...span }) => ({ ...span, name: phase })),
-      ...takingBackOf(run),
-    ],
+    phases: [...timelineOf(run).map(({ phase, ...span }) => ({ ...span, name: phase })), ...undoOf(run)],
     steps: run.plan.stages.flatMap(({ phase, steps }) =>
       steps.map((step) => ({ phase, host: step.host, says: step.says, ...lastOf(run, step.id) })),
     ),
-    rewound: run.entries.flatMap((entry) => (entry.event === "rewound" ? [entry.because] : [])),
+    restarted: run.entries.flatMap((entry) => (entry.event === "rewound" ? [entry.because] : [])),
   };
 }
 
-function takingBackOf(run: Run): NamedInterval[] {
+function undoOf(run: Run): NamedInterval[] {
   const times = run.entries.flatMap(({ event, at }) =>
     event === "undoing" || event === "undone" ? [at] : [],
   );
-  return times.length === 0 ? [] : [{ ...spanning(times), name: "take back" }];
+  return times.length === 0 ? [] : [{ ...spanning(times), name: "undo" }];
 }
 
 /** How a step has ended, from its entries. If it was done twice, the second time counts. */
@@ -167,7 +164,7 @@ function lastOf(run: Run, id: string): Pick<ReportedStep, "state" | "found" | "t
 }
 
 /** The steps that prove something, with what they have compared. */
-function proofsOf(run: Run): Proof[] {
+function verificationsOf(run: Run): Verification[] {
   return stepsOf(run.plan).flatMap((step) => {
     const done = lastDone(run, step.id);
     if (step.proves === undefined || !done || run.results.get(step.id) === undefined) return [];
@@ -178,7 +175,7 @@ function proofsOf(run: Run): Proof[] {
         says: step.says,
         found: done.found,
         at: done.at,
-        compared: sayResult(done.result ?? {}),
+        compared: formatResult(done.result ?? {}),
       },
     ];
   });
@@ -197,7 +194,7 @@ function lastDone(run: Run, id: string): Extract<Entry, { event: "done" }> | und
 }
 
 /**
- * Writes are paused from the first fence until the last writer is released. If the move was taken back, the pause lasts
+ * Writes are paused from the first fence until the last writer is released. If the move was undone, the pause lasts
  * until it is completely undone.
  */
 function pauseOf(switchover: readonly Run[]): Interval | undefined {
@@ -210,16 +207,16 @@ function pauseOf(switchover: readonly Run[]): Interval | undefined {
   return spanning([first, ...ends.filter((at) => at >= first)]);
 }
 
-function sayResult(result: JsonObject): Record<string, string> {
+function formatResult(result: JsonObject): Record<string, string> {
   return Object.fromEntries(
     Object.entries(result).flatMap(([key, value]) =>
-      value === undefined || value === null ? [] : [[key, sayJson(value)]],
+      value === undefined || value === null ? [] : [[key, formatJson(value)]],
     ),
   );
 }
 
-function sayJson(value: Json): string {
-  if (Array.isArray(value)) return value.map(sayJson).join(", ");
+function formatJson(value: Json): string {
+  if (Array.isArray(value)) return value.map(formatJson).join(", ");
   return typeof value === "object" ? JSON.stringify(value) : String(value);
 }
 

@@ -1,5 +1,5 @@
 /** The plan as text for the terminal. It says the same as the HTML page. Pure. */
-import { sayComplaint } from "../engine/errors";
+import { formatProblem } from "../engine/errors";
 import type { PlanReview } from "./page/plan-page";
 import type { Fact } from "./model";
 
@@ -17,18 +17,18 @@ export function planText(review: PlanReview): string {
   const { pause } = review;
   const notes = [
     ...(pause ? [`writes are paused from step ${pause.from} to step ${pause.to}`] : []),
-    ...(number > 0 ? ["! after this step, going back means copying the data back"] : []),
+    ...(number > 0 ? ["! after this step, rolling back means copying the data back"] : []),
   ];
   return [
-    section(review.title, sayFacts(review.summary).split("\n")),
-    section("Refused", review.refused.map(sayComplaint)),
+    section(review.title, formatFacts(review.summary).split("\n")),
+    section("Refused", review.refused.map(formatProblem)),
     section("Warnings", review.warnings),
     section("Accepted", review.accepted),
-    section("Details", sayFacts(review.facts).split("\n")),
+    section("Details", formatFacts(review.facts).split("\n")),
     ...chapters,
     section("About these steps", notes),
     ...review.diffs.map(({ where, lines }) => section(where, lines)),
-    section("The way back", [review.wayBackUntil, ...review.wayBack]),
+    section("The rollback", [review.rollbackUntil, ...review.rollback]),
   ]
     .filter((text) => text !== "")
     .join("\n");
@@ -40,7 +40,7 @@ function section(title: string, lines: readonly string[]): string {
 }
 
 /** Names in one column, values in the next. */
-export function sayFacts(facts: readonly Fact[]): string {
+export function formatFacts(facts: readonly Fact[]): string {
   const width = Math.max(0, ...facts.map(([name]) => name.length));
   const indent = `\n${" ".repeat(width + 2)}`;
   return facts.map(([name, value]) => `${name.padEnd(width)}  ${value.replaceAll("\n", indent)}`).join("\n");

@@ -11,16 +11,16 @@ import { UserError } from "../engine/errors";
 import type { Progress } from "../engine/execute";
 import type { ActiveSide } from "../engine/operation";
 import { deliverMonitoring } from "../monitoring/deliver";
-import type { MetricsSource, MonitoredSide, MonitoringDesired, Role } from "../monitoring/desired";
-import { unwatched } from "../monitoring/desired";
+import type { MetricsSource, MonitoredSide, MonitoringArgs, Role } from "../monitoring/args";
+import { unwatched } from "../monitoring/args";
 import type { MonitoringFile } from "../monitoring/files";
 import { monitoringFiles } from "../monitoring/files";
-import { addressOf } from "../zookeeper/desired";
-import type { EitherEnsemble } from "../migration/desired";
-import { isManaged, migrationId } from "../migration/desired";
-import type { MonitoringArguments } from "./monitoring-desired";
+import { addressOf } from "../zookeeper/args";
+import type { EitherEnsemble } from "../migration/args";
+import { isManaged, migrationId } from "../migration/args";
+import type { MonitoringArguments } from "./monitoring-args";
 import { readEntries, withMigrationSession, withMigrationWorld } from "../migration/session/open";
-import { otherOwner, sayTakenOver } from "../migration/session/owner";
+import { otherOwner, formatTakenOver } from "../migration/session/owner";
 import { leavesRunning } from "../migration/strategies/kinds";
 import type { Caller } from "../migration/session/progress";
 import { withWorld } from "../migration/session/world";
@@ -63,7 +63,7 @@ export async function removeMonitoring(args: MonitoringArguments, caller: Caller
   const entries = withMigrationWorld(migration, (world) => readEntries(world, migration));
   const owner = otherOwner((await entries.catch(unlessUserError)) ?? [], "monitoring", caller);
   if (owner === undefined) await putMonitoring(args, "source", caller);
-  else caller.say(sayTakenOver("monitoring", owner));
+  else caller.say(formatTakenOver("monitoring", owner));
 }
 
 function unlessUserError(error: unknown): undefined {
@@ -111,7 +111,7 @@ async function writeHere(
   }
 }
 
-function desiredOf(args: MonitoringArguments, active: ActiveSide): MonitoringDesired {
+function desiredOf(args: MonitoringArguments, active: ActiveSide): MonitoringArgs {
   const { migration, source, target, host: _host, config: _config, promtool: _promtool, ...rest } = args;
   const { reload: _reload, files: _files, ...chosen } = rest;
   const roles = rolesOf(args, active);

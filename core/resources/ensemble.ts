@@ -1,18 +1,18 @@
 /** Pulumi's calls for a `ZooKeeperEnsemble`. The work is done in `run/ensemble.ts`. */
 import { isDeepStrictEqual } from "node:util";
 import { namesOf } from "../arguments/hosts";
-import type { Complaint } from "../engine/errors";
+import type { Problem } from "../engine/errors";
 import { Refusal } from "../engine/errors";
 import { describeSteps } from "../engine/plan-text";
 import { readStored } from "../arguments/read";
-import { ensembleId } from "../migration/desired";
+import { ensembleId } from "../migration/args";
 import { ensureEnsemble, isUnsettled, readDrift, removeEnsemble, reviewEnsemble } from "../migration/install";
 import { installFacts } from "../migration/reports/summary";
-import { sayFacts } from "../report/plan-text";
+import { formatFacts } from "../report/plan-text";
 import type { Caller } from "../migration/session/progress";
 import { callerOf } from "../migration/session/progress";
-import type { EnsembleDesired } from "../zookeeper/desired";
-import { addressOf, connectStringOf, ensembleSchema, serverIds } from "../zookeeper/desired";
+import type { EnsembleArgs } from "../zookeeper/args";
+import { addressOf, connectStringOf, ensembleSchema, serverIds } from "../zookeeper/args";
 import type { Lifecycle, Properties } from "./lifecycle";
 import {
   accepted,
@@ -22,11 +22,11 @@ import {
   outputs,
   partsOf,
   plainError,
-  readDesired,
+  readArgs,
   readForCheck,
   refused,
   refuseNewerState,
-  sayDrift,
+  logDrift,
   urnOf,
 } from "./lifecycle";
 
@@ -42,16 +42,16 @@ export const ensemble: Lifecycle = {
     if (same && !(await isUnsettled(desired, callerOf(urnOf(news), urnOf(olds)))))
       return accepted(news, { plan: olds["plan"] });
     // If the first installation has failed, all arguments may still be corrected.
-    const fixed = old && olds["neverRan"] !== true ? complainFixed(old, desired) : [];
+    const fixed = old && olds["neverRan"] !== true ? checkFixed(old, desired) : [];
     if (fixed.length > 0) return refused(news, fixed);
     const review = await reviewEnsemble(desired);
-    if (review.complaints.length > 0) {
-      // A way back must be possible with a broken ensemble.
-      return same ? accepted(news, { plan: olds["plan"] }) : refused(news, review.complaints);
+    if (review.problems.length > 0) {
+      // A rollback must be possible with a broken ensemble.
+      return same ? accepted(news, { plan: olds["plan"] }) : refused(news, review.problems);
     }
     if (!review.plan) return accepted(news, { unsettled: same || undefined });
     const { plan, diffs } = review;
-    if (isReview(news)) callerOf(urnOf(news)).say(sayFacts(installFacts(desired, plan, diffs)));
+    if (isReview(news)) callerOf(urnOf(news)).say(formatFacts(installFacts(desired, plan, diffs)));
     const parts = partsOf({ installs: plan.title, steps: describeSteps(plan), ...diffs });
     return accepted(news, { plan: parts, unsettled: same || undefined });
   },
@@ -64,7 +64,7 @@ export const ensemble: Lifecycle = {
   },
 
   async create(inputs) {
-    const desired = readDesired(ensembleSchema, inputs);
+    const desired = readArgs(ensembleSchema, inputs);
     const id = ensembleId(desired);
     try {
       return { id, outs: await ensure(desired, inputs, callerOf(urnOf(inputs))) };
@@ -77,7 +77,7 @@ export const ensemble: Lifecycle = {
   },
 
   async update(id, olds, news) {
-    const desired = readDesired(ensembleSchema, news);
+    const desired = readArgs(ensembleSchema, news);
     const { neverRan } = olds;
     try {
       if (neverRan === true) await removeFailed(olds, desired);
@@ -88,15 +88,15 @@ export const ensemble: Lifecycle = {
   },
 
   async read(id, props) {
-    const drift = await readDrift(readDesired(ensembleSchema, props));
-    sayDrift(props, drift);
+    const drift = await readDrift(readArgs(ensembleSchema, props));
+    logDrift(props, drift);
     return { id, props: { ...props, drift } };
   },
 
   async delete(_id, props) {
     try {
       refuseNewerState(props);
-      await removeEnsemble(readDesired(ensembleSchema, props), callerOf(urnOf(props)));
+      await removeEnsemble(readArgs(ensembleSchema, props), callerOf(urnOf(props)));
     } catch (error) {
       throw plainError(error);
     }
@@ -104,12 +104,12 @@ export const ensemble: Lifecycle = {
 };
 
 /** Removes a first installation that has failed, if the corrected arguments put the ensemble somewhere else. */
-async function removeFailed(olds: Properties, wanted: EnsembleDesired): Promise<void> {
-  const failed = readDesired(ensembleSchema, olds);
-  if (complainFixed(failed, wanted).length > 0) await removeEnsemble(failed, callerOf(urnOf(olds)));
+async function removeFailed(olds: Properties, wanted: EnsembleArgs): Promise<void> {
+  const failed = readArgs(ensembleSchema, olds);
+  if (checkFixed(failed, wanted).length > 0) await removeEnsemble(failed, callerOf(urnOf(olds)));
 }
 
-async function ensure(desired: EnsembleDesired, inputs: Properties, caller: Caller): Promise<Properties> {
+async function ensure(desired: EnsembleArgs, inputs: Properties, caller: Caller): Promise<Properties> {
   const timeline = await ensureEnsemble(desired, caller);
   const ids = serverIds(desired);
   return outputs({
@@ -127,21 +127,21 @@ async function ensure(desired: EnsembleDesired, inputs: Properties, caller: Call
   });
 }
 
-/** Complains about changes that are not possible on an installed ensemble. */
-function complainFixed(old: EnsembleDesired, wanted: EnsembleDesired): Complaint[] {
-  const complaints: Complaint[] = [];
-  const hosts = (desired: EnsembleDesired) =>
+/** Checks about changes that are not possible on an installed ensemble. */
+function checkFixed(old: EnsembleArgs, wanted: EnsembleArgs): Problem[] {
+  const problems: Problem[] = [];
+  const hosts = (desired: EnsembleArgs) =>
     namesOf(desired.hosts)
       .map((name) => `${name}=${addressOf(desired.hosts, name)}`)
       .join(", ");
-  const ids = (desired: EnsembleDesired) =>
+  const ids = (desired: EnsembleArgs) =>
     [...serverIds(desired)].map(([name, id]) => `${name}=${id}`).join(", ");
   const next =
     "Create a second ZooKeeperEnsemble on the new hosts, move the data to it with a ZkDataMigration, then remove this one.";
   if (hosts(old) !== hosts(wanted)) {
-    complaints.push({ where: "hosts", found: hosts(wanted), expected: `${hosts(old)}, as installed`, next });
+    problems.push({ where: "hosts", found: hosts(wanted), expected: `${hosts(old)}, as installed`, next });
   } else if (ids(old) !== ids(wanted)) {
-    complaints.push({ where: "myIds", found: ids(wanted), expected: `${ids(old)}, as installed`, next });
+    problems.push({ where: "myIds", found: ids(wanted), expected: `${ids(old)}, as installed`, next });
   }
   for (const key of [
     "dataDir",
@@ -154,7 +154,7 @@ function complainFixed(old: EnsembleDesired, wanted: EnsembleDesired): Complaint
     "service",
   ] as const) {
     if (old[key] === wanted[key]) continue;
-    complaints.push({ where: key, found: String(wanted[key]), expected: `${old[key]}, as installed`, next });
+    problems.push({ where: key, found: String(wanted[key]), expected: `${old[key]}, as installed`, next });
   }
-  return complaints;
+  return problems;
 }

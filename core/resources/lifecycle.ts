@@ -6,12 +6,12 @@
  */
 import type { z } from "zod";
 import { needsDecision } from "../engine/advice";
-import type { Complaint } from "../engine/errors";
-import { UserError, sayComplaint } from "../engine/errors";
+import type { Problem } from "../engine/errors";
+import { UserError, formatProblem } from "../engine/errors";
 import { fingerprint } from "../engine/plan-text";
 import { readArguments, readStored } from "../arguments/read";
 import { callerOf } from "../migration/session/progress";
-import { sayStanding } from "../migration/session/standing";
+import { formatStatus } from "../migration/session/status";
 
 export type Properties = Readonly<Record<string, unknown>>;
 
@@ -69,11 +69,11 @@ export function urnOf(properties: Properties): string | undefined {
   return typeof urn === "string" ? urn : undefined;
 }
 
-/** @throws UserError with all complaints. That should not happen, since `check` has accepted these properties. */
-export function readDesired<T extends z.ZodType>(schema: T, properties: Properties): z.output<T> {
+/** @throws UserError with all problems. That should not happen, since `check` has accepted these properties. */
+export function readArgs<T extends z.ZodType>(schema: T, properties: Properties): z.output<T> {
   const result = readStored(schema, argumentsOf(properties));
   if ("desired" in result) return result.desired;
-  throw new UserError(result.complaints.map(sayComplaint).join("\n"));
+  throw new UserError(result.problems.map(formatProblem).join("\n"));
 }
 
 /** The first part of every `check`. If the arguments are wrong or not known yet, it returns the answer of `check`. */
@@ -87,7 +87,7 @@ export function readForCheck<T extends z.ZodType>(
   }
   const read = readArguments(schema, argumentsOf(news));
   if ("desired" in read) return read;
-  return { answer: refused(news, read.complaints) };
+  return { answer: refused(news, read.problems) };
 }
 
 /** Accepts the arguments and adds what was found. Leaves out `undefined`, since the engine has no such value. */
@@ -110,8 +110,8 @@ export function partsOf(plan: object): Readonly<Record<string, string>> {
   );
 }
 
-export function refused(news: Properties, complaints: readonly Complaint[]): CheckResult {
-  const failures = complaints.map((complaint) => ({ property: "", reason: sayComplaint(complaint) }));
+export function refused(news: Properties, problems: readonly Problem[]): CheckResult {
+  const failures = problems.map((problem) => ({ property: "", reason: formatProblem(problem) }));
   return { inputs: news, failures };
 }
 
@@ -125,7 +125,7 @@ function hasUnknown(value: unknown): boolean {
 }
 
 /** Says what somebody has changed on the hosts. Not every version of the Pulumi CLI shows that outputs differ. */
-export function sayDrift(props: Properties, drift: readonly string[]): void {
+export function logDrift(props: Properties, drift: readonly string[]): void {
   const { say } = callerOf(urnOf(props));
   for (const line of drift) say(line);
 }
@@ -151,8 +151,8 @@ export function plainError(error: unknown): unknown {
 }
 
 /** Adds to the error whether writes are paused. The indented commands are left out if the error names its own. */
-export function sayEnding(error: unknown): unknown {
-  const standing = error instanceof UserError ? sayStanding() : undefined;
+export function formatEnding(error: unknown): unknown {
+  const standing = error instanceof UserError ? formatStatus() : undefined;
   if (!(error instanceof UserError) || standing === undefined) return error;
   error.message += `\n${needsDecision(error) ? standing.replace(/\n {2}.*/g, "") : standing}`;
   return error;

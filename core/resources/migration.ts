@@ -2,14 +2,14 @@
 import { isDeepStrictEqual } from "node:util";
 import { Refusal, UserError } from "../engine/errors";
 import { describeSteps } from "../engine/plan-text";
-import { complainNames } from "../migration/repoint/complain-consumers";
-import { sketchConsumers } from "../migration/repoint/consumers";
-import type { MigrationDesired } from "../migration/desired";
+import { checkNames } from "../migration/repoint/check-consumers";
+import { offlineConsumers } from "../migration/repoint/consumers";
+import type { MigrationArgs } from "../migration/args";
 import { readArguments } from "../arguments/read";
-import { migrationId } from "../migration/desired";
+import { migrationId } from "../migration/args";
 import { migrationSchema } from "../migration/schema";
 import { moveData, rollBack } from "../migration/migration";
-import { sketchBack } from "../migration/plan/sketch";
+import { planRollbackOffline } from "../migration/plan/offline";
 import { activeSideOf, isAsWanted, previewMigration } from "../migration/preview";
 import { strategyOf } from "../migration/strategies/kinds";
 import type { Caller } from "../migration/session/progress";
@@ -19,7 +19,7 @@ import { reported } from "../migration/reports/report";
 import { readReviewed, writeReviewed } from "../migration/reports/reviewed-strategy";
 import { previewFacts, settledFacts } from "../migration/reports/summary";
 import { conceal, secretsIn } from "../report/conceal";
-import { sayFacts } from "../report/plan-text";
+import { formatFacts } from "../report/plan-text";
 import type { Lifecycle, Properties } from "./lifecycle";
 import {
   accepted,
@@ -28,11 +28,11 @@ import {
   outputs,
   partsOf,
   plainError,
-  readDesired,
+  readArgs,
   readForCheck,
   refused,
   refuseNewerState,
-  sayEnding,
+  formatEnding,
   urnOf,
 } from "./lifecycle";
 
@@ -41,8 +41,8 @@ export const migration: Lifecycle = {
     const read = readForCheck(migrationSchema, news);
     if ("answer" in read) return read.answer;
     const { desired } = read;
-    const complaints = complainNames(desired);
-    if (complaints.length > 0) return refused(news, complaints);
+    const problems = checkNames(desired);
+    if (problems.length > 0) return refused(news, problems);
     if (isClosed(olds, desired)) {
       return accepted(news, { plan: olds["plan"], planPage: olds["planPage"] });
     }
@@ -53,24 +53,24 @@ export const migration: Lifecycle = {
       if ("isSettled" in shown) {
         const { takesOver } = shown;
         const isAsBefore = takesOver === undefined && olds["plan"] !== undefined;
-        if (isReview(news)) caller.say(sayFacts(settledFacts(desired, takesOver)));
+        if (isReview(news)) caller.say(formatFacts(settledFacts(desired, takesOver)));
         const plan = isAsBefore ? olds["plan"] : partsOf({ takesOver });
         return accepted(news, { plan, planPage: olds["planPage"] });
       }
-      if ("complaints" in shown) return refused(news, conceal(shown.complaints, secretsIn(desired)));
+      if ("problems" in shown) return refused(news, conceal(shown.problems, secretsIn(desired)));
       const { plan, summary, page } = shown;
-      if (isReview(news)) caller.say(sayFacts(previewFacts(summary, page)));
+      if (isReview(news)) caller.say(formatFacts(previewFacts(summary, page)));
       const { files = {}, ...parts } = plan as { readonly files?: Readonly<Record<string, string>> };
       return accepted(news, { plan: partsOf({ ...parts, ...files }), planPage: page });
     } catch (error) {
-      if (error instanceof Refusal) return refused(news, error.complaints);
+      if (error instanceof Refusal) return refused(news, error.problems);
       throw plainError(error);
     }
   },
 
   async diff(_id, olds, news) {
     if (!isDeepStrictEqual(argumentsOf(olds), argumentsOf(news))) return { changes: true };
-    const desired = readDesired(migrationSchema, news);
+    const desired = readArgs(migrationSchema, news);
     if (desired.finalized) return { changes: false };
     // After a rollback that was killed, Pulumi's state is not up to date. The journal is.
     try {
@@ -81,17 +81,17 @@ export const migration: Lifecycle = {
   },
 
   async create(inputs) {
-    const desired = readDesired(migrationSchema, inputs);
+    const desired = readArgs(migrationSchema, inputs);
     return { id: migrationId(desired), outs: await move(desired, inputs, callerOf(urnOf(inputs))) };
   },
 
   async update(_id, olds, news) {
-    const desired = readDesired(migrationSchema, news);
+    const desired = readArgs(migrationSchema, news);
     return { outs: await move(desired, news, callerOf(urnOf(news), urnOf(olds))) };
   },
 
   async read(id, props) {
-    const desired = readDesired(migrationSchema, props);
+    const desired = readArgs(migrationSchema, props);
     if (desired.finalized) return { id, props };
     try {
       return { id, props: outputs({ ...props, activeSide: await activeSideOf(desired) }) };
@@ -103,7 +103,7 @@ export const migration: Lifecycle = {
   async delete(_id, props) {
     try {
       refuseNewerState(props);
-      const desired = readDesired(migrationSchema, props);
+      const desired = readArgs(migrationSchema, props);
       const by = callerOf(urnOf(props));
       if (desired.finalized) return by.say("the migration is finalized: no host is touched");
       const caller = logged(by, desired.reports);
@@ -113,7 +113,7 @@ export const migration: Lifecycle = {
         withStoredArguments,
       );
     } catch (error) {
-      throw plainError(sayEnding(error));
+      throw plainError(formatEnding(error));
     }
   },
 };
@@ -128,7 +128,7 @@ function withStoredArguments(error: unknown): never {
   throw error;
 }
 
-async function move(desired: MigrationDesired, inputs: Properties, by: Caller): Promise<Properties> {
+async function move(desired: MigrationArgs, inputs: Properties, by: Caller): Promise<Properties> {
   const caller = logged(by, desired.reports);
   try {
     const { value: moved, report } = await reported(
@@ -145,21 +145,21 @@ async function move(desired: MigrationDesired, inputs: Properties, by: Caller): 
       report,
       rollbackPlan: desired.finalized
         ? ["finalized: destroy removes the resources and touches no host"]
-        : describeSteps(sketchBack(desired, sketchConsumers(desired, moved.history))),
+        : describeSteps(planRollbackOffline(desired, offlineConsumers(desired, moved.history))),
     });
   } catch (error) {
-    throw plainError(sayEnding(error));
+    throw plainError(formatEnding(error));
   }
 }
 
 /** The arguments, with what `auto` has chosen in the preview. */
-async function asReviewed(desired: MigrationDesired): Promise<MigrationDesired> {
+async function asReviewed(desired: MigrationArgs): Promise<MigrationArgs> {
   const chooses = desired.active === "target" && strategyOf(desired).choose !== undefined;
   return chooses ? { ...desired, reviewed: await readReviewed(desired) } : desired;
 }
 
 /** Whether it was already finalized with the same arguments. Nothing can change now, and the old hosts may be gone. */
-function isClosed(olds: Properties, desired: MigrationDesired): boolean {
+function isClosed(olds: Properties, desired: MigrationArgs): boolean {
   if (olds["plan"] === undefined || !desired.finalized) return false;
   const before = readArguments(migrationSchema, argumentsOf(olds));
   return "desired" in before && isDeepStrictEqual(before.desired, desired);

@@ -1,7 +1,7 @@
 /** Pulumi's calls for a `ZooKeeperMonitoring`. The work is done in `run/monitoring.ts`. */
 import { isDeepStrictEqual } from "node:util";
 import { Refusal } from "../engine/errors";
-import { monitoringSchema } from "./monitoring-desired";
+import { monitoringSchema } from "./monitoring-args";
 import type { Caller } from "../migration/session/progress";
 import { callerOf } from "../migration/session/progress";
 import type { Lifecycle, Properties } from "./lifecycle";
@@ -10,7 +10,7 @@ import {
   argumentsOf,
   outputs,
   plainError,
-  readDesired,
+  readArgs,
   readForCheck,
   refused,
   refuseNewerState,
@@ -30,7 +30,7 @@ export const monitoring: Lifecycle = {
       const plan = { files: files.map(({ path }) => path), unwatched };
       return accepted(news, { plan });
     } catch (error) {
-      if (error instanceof Refusal) return refused(news, error.complaints);
+      if (error instanceof Refusal) return refused(news, error.problems);
       throw error;
     }
   },
@@ -42,7 +42,7 @@ export const monitoring: Lifecycle = {
   async create(inputs) {
     const { monitoringId } = await run();
     return {
-      id: monitoringId(readDesired(monitoringSchema, inputs)),
+      id: monitoringId(readArgs(monitoringSchema, inputs)),
       outs: await put(inputs, callerOf(urnOf(inputs))),
     };
   },
@@ -59,7 +59,7 @@ export const monitoring: Lifecycle = {
     try {
       refuseNewerState(props);
       const { removeMonitoring } = await run();
-      await removeMonitoring(readDesired(monitoringSchema, props), callerOf(urnOf(props)));
+      await removeMonitoring(readArgs(monitoringSchema, props), callerOf(urnOf(props)));
     } catch (error) {
       throw plainError(error);
     }
@@ -69,7 +69,7 @@ export const monitoring: Lifecycle = {
 async function put(inputs: Properties, caller: Caller): Promise<Properties> {
   try {
     const { ensureMonitoring } = await run();
-    const { changed } = await ensureMonitoring(readDesired(monitoringSchema, inputs), caller);
+    const { changed } = await ensureMonitoring(readArgs(monitoringSchema, inputs), caller);
     return outputs({ ...inputs, changed });
   } catch (error) {
     throw plainError(error);

@@ -2,16 +2,16 @@
 import { isDeepStrictEqual } from "node:util";
 import { Refusal, UserError } from "../engine/errors";
 import { readArguments } from "../arguments/read";
-import { complainNames, complainUnknown } from "../migration/repoint/complain-consumers";
-import type { RepointDesired } from "../migration/desired";
-import { migrationId } from "../migration/desired";
+import { checkNames, checkUnknown } from "../migration/repoint/check-consumers";
+import type { RepointArgs } from "../migration/args";
+import { migrationId } from "../migration/args";
 import { repointSchema } from "../migration/schema";
 import { repointOrRollBack } from "../migration/migration";
 import { callerOf } from "../migration/session/progress";
 import { logged } from "../migration/reports/progress-log";
 import { reported } from "../migration/reports/report";
-import { sayFacts } from "../report/plan-text";
-import { reviewRepoint, standingOf } from "../migration/repoint/repoint";
+import { formatFacts } from "../report/plan-text";
+import { reviewRepoint, statusOf } from "../migration/repoint/repoint";
 import type { Lifecycle, Properties } from "./lifecycle";
 import {
   accepted,
@@ -21,12 +21,12 @@ import {
   outputs,
   partsOf,
   plainError,
-  readDesired,
+  readArgs,
   readForCheck,
   refused,
   refuseNewerState,
-  sayDrift,
-  sayEnding,
+  logDrift,
+  formatEnding,
   urnOf,
 } from "./lifecycle";
 
@@ -34,18 +34,18 @@ export const repoint: Lifecycle = {
   async check(olds, news) {
     const read = readForCheck(repointSchema, news);
     if ("answer" in read) return read.answer;
-    const complaints = [...complainNames(read.desired.migration), ...complainUnknown(read.desired)];
-    if (complaints.length > 0) return refused(news, complaints);
+    const problems = [...checkNames(read.desired.migration), ...checkUnknown(read.desired)];
+    if (problems.length > 0) return refused(news, problems);
     const before = readArguments(repointSchema, argumentsOf(olds));
     const isSame =
       olds["plan"] !== undefined && "desired" in before && isDeepStrictEqual(before.desired, read.desired);
     try {
       if (isSame && !(await isDrifted(read.desired))) return accepted(news, { plan: olds["plan"] });
       const { summary, steps, diffs } = await reviewRepoint(read.desired);
-      if (isReview(news) && summary.length > 0) callerOf(urnOf(news)).say(sayFacts(summary));
+      if (isReview(news) && summary.length > 0) callerOf(urnOf(news)).say(formatFacts(summary));
       return accepted(news, { plan: partsOf({ steps, ...diffs }) });
     } catch (error) {
-      if (error instanceof Refusal) return refused(news, error.complaints);
+      if (error instanceof Refusal) return refused(news, error.problems);
       throw plainError(error);
     }
   },
@@ -53,11 +53,11 @@ export const repoint: Lifecycle = {
   async diff(_id, olds, news) {
     const same = isDeepStrictEqual(argumentsOf(olds), argumentsOf(news));
     if (!same || olds["incomplete"] === true) return { changes: true };
-    const desired = readDesired(repointSchema, news);
+    const desired = readArgs(repointSchema, news);
     if (desired.migration.finalized) return { changes: false };
     // Pulumi's state may be out of date: after a repointing in the other direction that was killed, or an edit by hand.
     try {
-      const { awaits, drift } = await standingOf(desired);
+      const { awaits, drift } = await statusOf(desired);
       for (const line of drift.unseen) callerOf(urnOf(news)).say(line);
       return { changes: awaits };
     } catch (error) {
@@ -66,7 +66,7 @@ export const repoint: Lifecycle = {
   },
 
   async create(inputs) {
-    const { consumer, migration } = readDesired(repointSchema, inputs);
+    const { consumer, migration } = readArgs(repointSchema, inputs);
     const id = `${migrationId(migration)}-${consumer.name}`;
     return { id, outs: await carryOut(id, inputs) };
   },
@@ -76,12 +76,12 @@ export const repoint: Lifecycle = {
   },
 
   async read(id, props) {
-    const desired = readDesired(repointSchema, props);
+    const desired = readArgs(repointSchema, props);
     if (desired.migration.finalized) return { id, props };
     try {
-      const { changed, unseen } = (await standingOf(desired)).drift;
+      const { changed, unseen } = (await statusOf(desired)).drift;
       const drift = [...changed, ...unseen];
-      sayDrift(props, drift);
+      logDrift(props, drift);
       return { id, props: outputs({ ...props, drift }) };
     } catch (error) {
       throw plainError(error);
@@ -90,16 +90,16 @@ export const repoint: Lifecycle = {
 
   /**
    * Does nothing on the hosts. Pulumi deletes a repointing before its migration. If the consumer were fenced here, its
-   * writes would be paused during the whole preparation of the way back.
+   * writes would be paused during the whole preparation of the rollback.
    */
   async delete(_id, props) {
     try {
       refuseNewerState(props);
-      const { consumer, migration } = readDesired(repointSchema, props);
+      const { consumer, migration } = readArgs(repointSchema, props);
       callerOf(urnOf(props)).say(
         migration.finalized
           ? "the migration is finalized: no host is touched"
-          : `no host is touched: ${consumer.name} keeps working, and goes back together with the migration's data`,
+          : `no host is touched: ${consumer.name} keeps working, and rolls back together with the migration's data`,
       );
     } catch (error) {
       throw plainError(error);
@@ -108,14 +108,14 @@ export const repoint: Lifecycle = {
 };
 
 /** Whether the consumer's files have changed since the plan was made. */
-async function isDrifted(desired: RepointDesired): Promise<boolean> {
+async function isDrifted(desired: RepointArgs): Promise<boolean> {
   if (desired.migration.finalized) return false;
-  return (await standingOf(desired)).drift.changed.length > 0;
+  return (await statusOf(desired)).drift.changed.length > 0;
 }
 
 async function carryOut(id: string, inputs: Properties): Promise<Properties> {
   try {
-    const desired = readDesired(repointSchema, inputs);
+    const desired = readArgs(repointSchema, inputs);
     const progress = logged(callerOf(urnOf(inputs)), desired.migration.reports);
     const { value, report } = await reported({ desired: desired.migration, progress }, () =>
       repointOrRollBack(desired, progress),
@@ -128,10 +128,10 @@ async function carryOut(id: string, inputs: Properties): Promise<Properties> {
       drift: [],
       report,
       rollbackPlan:
-        "the migration's way back fences the consumer, restores its configuration and releases it",
+        "the migration's rollback fences the consumer, restores its configuration and releases it",
     });
   } catch (error) {
-    // The consumer may have been changed. So the resource must exist, and destroy can take it back.
-    throw error instanceof UserError ? initError(sayEnding(error), id, inputs) : error;
+    // The consumer may have been changed. So the resource must exist, and destroy can undo it.
+    throw error instanceof UserError ? initError(formatEnding(error), id, inputs) : error;
   }
 }

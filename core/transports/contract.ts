@@ -106,7 +106,7 @@ export interface Endpoint<From extends Dialler = Dialler> {
 }
 
 /** `10.0.0.1:2181` */
-export function sayEndpoint({ host, port, address = host.address }: Endpoint): string {
+export function formatEndpoint({ host, port, address = host.address }: Endpoint): string {
   return `${address}:${port}`;
 }
 

@@ -31,6 +31,6 @@ export class Deadline {
 }
 
 /** Milliseconds for messages: `300 ms`, `30 s`. */
-export function sayMs(ms: number): string {
+export function formatMs(ms: number): string {
   return ms < 1000 ? `${ms} ms` : `${Math.round(ms / 100) / 10} s`;
 }

@@ -15,19 +15,19 @@ export function runLocally(text: string, seconds: number): Promise<RunResult> {
   child.stdin.end(userCommand(text, { mark, seconds, args: [] }));
   return new Promise((resolve, reject) => {
     let code: number | undefined;
-    const stdout = new Output(child.stdout, mark, look);
-    const stderr = new Output(child.stderr, mark, look);
+    const stdout = new Output(child.stdout, mark, observe);
+    const stderr = new Output(child.stderr, mark, observe);
     child.on("error", reject);
     child.on("exit", (exit) => {
       code = exit ?? 1;
       // A shell that was killed prints no last mark.
       if (exit === null) finish();
-      else look();
+      else observe();
     });
     child.on("close", finish);
 
     // A server that the command started may keep the output open. So we only wait for the command itself to end.
-    function look(): void {
+    function observe(): void {
       if (code !== undefined && stdout.ended && stderr.ended) finish();
     }
     function finish(): void {

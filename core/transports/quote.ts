@@ -21,7 +21,7 @@ export function quote(argument: string): string {
 }
 
 /** `argv` for messages: only the first line, and at most 160 characters. */
-export function sayCommand(argv: readonly string[]): string {
+export function formatCommand(argv: readonly string[]): string {
   const text = argv.map((each) => (/^[\w@%+=:,./-]+$/.test(each) ? each : quote(each))).join(" ");
   const [line = ""] = text.split("\n");
   return line.length > 160 || line !== text ? `${line.slice(0, 160)}…` : line;

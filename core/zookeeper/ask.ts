@@ -154,13 +154,13 @@ export function isLead(mode: Mode): boolean {
 }
 
 /** `zk1 leader 3.4.14, zk2 is out of reach` */
-export function sayEach(servers: readonly Answered[]): string {
+export function formatEach(servers: readonly Answered[]): string {
   return servers
-    .map(({ name, answer }) => `${name} ${answer ? sayAnswer(answer) : "is out of reach"}`)
+    .map(({ name, answer }) => `${name} ${answer ? formatAnswer(answer) : "is out of reach"}`)
     .join(", ");
 }
 
-export function sayAnswer(answer: SrvrAnswer): string {
+export function formatAnswer(answer: SrvrAnswer): string {
   switch (answer.kind) {
     case "serving":
       return `${answer.mode} ${answer.version}`;

@@ -6,7 +6,7 @@
  * allowed everywhere. The leader's connections show only the members that run.
  */
 import { readProperties } from "../editors/properties/parse-properties";
-import { ifReachable, type Complaint } from "../engine/errors";
+import { ifReachable, type Problem } from "../engine/errors";
 import type { World } from "../transports/contract";
 import { connectionsOf } from "../transports/sockets";
 import { askConf, askMntr } from "./ask";
@@ -41,7 +41,7 @@ export async function checkMembers(
   world: World,
   facts: EnsembleFacts,
   declaration: Declaration,
-): Promise<Complaint[]> {
+): Promise<Problem[]> {
   if (!facts.servers.some(isMember)) return [];
   const hosts = await Promise.all(facts.servers.map((one) => observeDeclared(world, one)));
   const leader = hosts.find((one) => isMember(one) && one.server.name === facts.leader?.name);
@@ -108,8 +108,8 @@ function checkUndeclared(
   views: readonly View[],
   hosts: readonly Declared[],
   { side }: Declaration,
-): Complaint[] {
-  const complaints = views.flatMap((view) => {
+): Problem[] {
+  const problems = views.flatMap((view) => {
     const isMeant = (member: Member, host: Declared) => means(member, host, views);
     const unknown = view.members.filter((member) => !hosts.some((host) => isMeant(member, host)));
     // A host that cannot be reached may be a member under another address.
@@ -122,12 +122,12 @@ function checkUndeclared(
       found: `${line}, a member that is not in ${side}.hosts`,
     }));
   });
-  return complaints
-    .filter(({ id }, at) => complaints.findIndex((first) => first.id === id) === at)
+  return problems
+    .filter(({ id }, at) => problems.findIndex((first) => first.id === id) === at)
     .map(({ where, found }) => ({ where, found, ...allDeclared(side) }));
 }
 
-function allDeclared(side: Declaration["side"]): Pick<Complaint, "expected" | "next"> {
+function allDeclared(side: Declaration["side"]): Pick<Problem, "expected" | "next"> {
   return {
     expected: `every member in ${side}.hosts, observers too: any other would not be stopped, and its clients not be seen`,
     next:
@@ -137,11 +137,7 @@ function allDeclared(side: Declaration["side"]): Pick<Complaint, "expected" | "n
 }
 
 /** A voter must be in every server's configuration. An observer works even if only its own names it. */
-function checkUnlisted(
-  views: readonly View[],
-  hosts: readonly Declared[],
-  { side }: Declaration,
-): Complaint[] {
+function checkUnlisted(views: readonly View[], hosts: readonly Declared[], { side }: Declaration): Problem[] {
   const without = (host: Declared) =>
     views.find(
       (view) =>
@@ -166,7 +162,7 @@ async function checkLeader(
   world: World,
   { leader, hosts }: { readonly leader: Declared; readonly hosts: readonly Declared[] },
   { side, clientPort: port }: Declaration,
-): Promise<Complaint[]> {
+): Promise<Problem[]> {
   const { server, seen, addresses } = leader;
   const host = world.host(server.name);
   const own = membersIn(seen?.config ?? new Map()).find(({ id }) => id === seen?.myid);
@@ -174,7 +170,7 @@ async function checkLeader(
     own ? connectionsOf(host, { own: own.quorumPort }) : [],
     askMntr({ host, port }),
   ]);
-  const complain = (found: string) => [{ where: server.name, found, ...allDeclared(side) }];
+  const check = (found: string) => [{ where: server.name, found, ...allDeclared(side) }];
   // Our own relay joins from the leader's host.
   const peers = [...new Set(connections.map(({ peer }) => peer.address))].filter(
     (one) => !isLoopback(one) && !addresses.has(one),
@@ -186,10 +182,10 @@ async function checkLeader(
       one !== leader && one.seen?.answer.kind !== "refused" && !peers.some((peer) => one.addresses.has(peer)),
   );
   if (strangers.length > unaccounted.length)
-    return complain(`a leader that is followed from ${strangers.join(", ")}, which is not in ${side}.hosts`);
+    return check(`a leader that is followed from ${strangers.join(", ")}, which is not in ${side}.hosts`);
   // `followers` also counts our relay, and dead connections. So it is only used if the connections are not seen.
   const count = Math.max(mntr?.quorumSize ?? 0, connections.length === 0 ? (mntr?.followers ?? 0) + 1 : 0);
   return count > hosts.length
-    ? complain(`${count} members in its answer to mntr, and ${hosts.length} in ${side}.hosts`)
+    ? check(`${count} members in its answer to mntr, and ${hosts.length} in ${side}.hosts`)
     : [];
 }

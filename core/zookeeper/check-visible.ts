@@ -3,14 +3,14 @@
  * host's sockets, and copies its files from the host's folders. For a server in a container or behind a proxy, each of
  * these finds nothing, and that would pass for "stopped" and "no clients".
  */
-import { ifReachable, type Complaint } from "../engine/errors";
+import { ifReachable, type Problem } from "../engine/errors";
 import type { World } from "../transports/contract";
 import { listenersOn } from "../transports/sockets";
 import type { EnsembleFacts, ServerFacts } from "./observe";
 import { observeStopped, PATIENCE_MS } from "./service/stopped";
 
 /** Hosts that cannot be reached are reported elsewhere. */
-export async function checkVisible(world: World, facts: EnsembleFacts, port: number): Promise<Complaint[]> {
+export async function checkVisible(world: World, facts: EnsembleFacts, port: number): Promise<Problem[]> {
   const reasons = await Promise.all(facts.servers.map((one) => ifReachable(whyHidden(world, one, port))));
   return facts.servers.flatMap(({ server }, at) => {
     const found = reasons[at];
@@ -39,7 +39,7 @@ async function whyHidden(
 }
 
 /** Without its configuration, neither a server's folders nor its ensemble's members can be checked. */
-export function checkConfigsKnown({ servers }: EnsembleFacts): Complaint[] {
+export function checkConfigsKnown({ servers }: EnsembleFacts): Problem[] {
   return servers.flatMap(({ server, seen }) => {
     if (seen?.unknownConfig === undefined || seen.hidden !== undefined) return [];
     return {

@@ -8,8 +8,8 @@
  */
 import { gte } from "semver";
 import { quote } from "../transports/quote";
-import type { EnsembleDesired } from "./desired";
-import { homeOf, serverIds } from "./desired";
+import type { EnsembleArgs } from "./args";
+import { homeOf, serverIds } from "./args";
 import { serverEntries } from "./membership";
 
 export interface ConfigFile {
@@ -23,7 +23,7 @@ export interface ConfigFile {
  * @param name short name of the server
  * @param javaMajor major version of the Java on the host: 8, 11, 17 …; the flags for GC logs changed in 9
  */
-export function configFiles(desired: EnsembleDesired, name: string, javaMajor: number): ConfigFile[] {
+export function configFiles(desired: EnsembleArgs, name: string, javaMajor: number): ConfigFile[] {
   const conf = `${homeOf(desired)}/conf`;
   const owner = `${desired.runAs}:`;
   const readable = { mode: "0644", owner };
@@ -51,7 +51,7 @@ const HARDENING: Readonly<Record<string, string>> = {
 };
 
 /** How many connections a server accepts from one address. Infinity if zoo.cfg has 0. */
-export function clientLimitOf({ zooCfg }: Pick<EnsembleDesired, "zooCfg">): number {
+export function clientLimitOf({ zooCfg }: Pick<EnsembleArgs, "zooCfg">): number {
   return readClientLimit({ ...HARDENING, ...zooCfg }["maxClientCnxns"]);
 }
 
@@ -60,7 +60,7 @@ export function readClientLimit(value: string | undefined): number {
   return Number(value ?? 60) || Infinity;
 }
 
-function zooCfg(desired: EnsembleDesired): string {
+function zooCfg(desired: EnsembleArgs): string {
   const entries: Record<string, string> = {
     tickTime: String(desired.tickTime),
     initLimit: String(desired.initLimit),
@@ -76,7 +76,7 @@ function zooCfg(desired: EnsembleDesired): string {
   return lines(Object.entries(entries).map(([key, value]) => `${key}=${value}`));
 }
 
-function metricsEntries(desired: EnsembleDesired): Record<string, string> {
+function metricsEntries(desired: EnsembleArgs): Record<string, string> {
   if (desired.metrics === false) return {};
   return {
     "metricsProvider.className": "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider",
@@ -86,7 +86,7 @@ function metricsEntries(desired: EnsembleDesired): Record<string, string> {
 }
 
 /** zkEnv.sh sources this file. The variables are exported so that zkServer.sh passes them on to the JVM. */
-function javaEnv(desired: EnsembleDesired, javaMajor: number): string {
+function javaEnv(desired: EnsembleArgs, javaMajor: number): string {
   const flags = [
     `-Xms${desired.jvm.initialHeap}`,
     `-Xmx${desired.jvm.maxHeap}`,
@@ -142,7 +142,7 @@ function gcLogFlags(path: string, javaMajor: number): string[] {
 
 /** Servers from 3.8 on use logback and do not read log4j's file. */
 function logging(
-  desired: EnsembleDesired,
+  desired: EnsembleArgs,
   conf: string,
   readable: Pick<ConfigFile, "mode" | "owner">,
 ): ConfigFile {
@@ -154,13 +154,13 @@ function logging(
 /** Logs at INFO which tree a server has loaded. We verify a move by that line, so it is logged at every level. */
 const SAYS_WHAT_IT_LOADED = "org.apache.zookeeper.server.ZKDatabase";
 
-const isSilent = ({ log4j }: EnsembleDesired) => log4j.level === "WARN" || log4j.level === "ERROR";
+const isSilent = ({ log4j }: EnsembleArgs) => log4j.level === "WARN" || log4j.level === "ERROR";
 
 /**
  * Does not use ${zookeeper.log.file}, because zkServer.sh builds that name from the user and the host. The same applies
  * to logback.
  */
-function log4jProperties(desired: EnsembleDesired): string {
+function log4jProperties(desired: EnsembleArgs): string {
   const { level, maxFileSize, maxBackupIndex } = desired.log4j;
   return lines([
     `zookeeper.root.logger=${level}, ROLLINGFILE`,
@@ -178,7 +178,7 @@ function log4jProperties(desired: EnsembleDesired): string {
 
 const LOG_PATTERN = "%d{ISO8601} [myid:%X{myid}] - %-5p [%t:%C{1}@%L] - %m%n";
 
-function logbackXml(desired: EnsembleDesired): string {
+function logbackXml(desired: EnsembleArgs): string {
   const { level, maxFileSize, maxBackupIndex } = desired.log4j;
   const file = `${desired.logDir}/zookeeper.log`;
   return lines([
@@ -200,7 +200,7 @@ function logbackXml(desired: EnsembleDesired): string {
   ]);
 }
 
-function systemdUnit(desired: EnsembleDesired): string {
+function systemdUnit(desired: EnsembleArgs): string {
   const home = homeOf(desired);
   return lines([
     "[Unit]",

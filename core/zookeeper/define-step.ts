@@ -6,7 +6,16 @@
  * gives them their types back. So the compiler checks what a step needs, including the results of earlier steps.
  */
 import type { Run } from "../engine/journal";
-import type { Finding, Handler, Handlers, Json, JsonObject, Plan, Step, StepContext } from "../engine/step";
+import type {
+  Observation,
+  Handler,
+  Handlers,
+  Json,
+  JsonObject,
+  Plan,
+  Step,
+  StepContext,
+} from "../engine/step";
 import { stepsOf } from "../engine/step";
 import type { HostAccess, World } from "../transports/contract";
 
@@ -39,10 +48,10 @@ interface Definition<Args, Result> {
   readonly kind: string;
   /** The id of its step. Only for a kind that a plan has at most once. */
   readonly id?: string;
-  look(work: Work<Args>): Promise<Finding<Result>>;
+  observe(work: Work<Args>): Promise<Observation<Result>>;
   apply(work: Work<Args>): Promise<Result | void>;
   undo?(work: Work<Args>): Promise<void>;
-  canStayAsItIs?(work: Work<Args>, failure: Error): Promise<boolean>;
+  canSkipUndo?(work: Work<Args>, failure: Error): Promise<boolean>;
 }
 
 /** The part of a kind of step that is needed to read its result. */
@@ -64,19 +73,19 @@ export interface StepKind<Args, Result> {
   resultOf(done: { readonly result: JsonObject }): Result;
 }
 
-/** @typeParam Result what `apply` returns, for later steps, proofs and the way back */
+/** @typeParam Result what `apply` returns, for later steps, proofs and the rollback */
 export function defineStep<Args extends Storable<Args>, Result extends Storable<Result> = JsonObject>(
   definition: Definition<Args, Result>,
 ): StepKind<Args, Result> {
-  const { kind, id, look, apply, undo, canStayAsItIs } = definition;
+  const { kind, id, observe, apply, undo, canSkipUndo } = definition;
   return {
     kind,
     id,
     handler: {
-      look: (context) => look(workOf(context)),
+      observe: (context) => observe(workOf(context)),
       apply: (context) => apply(workOf(context)),
       undo: undo && ((context) => undo(workOf(context))),
-      canStayAsItIs: canStayAsItIs && ((context, failure) => canStayAsItIs(workOf(context), failure)),
+      canSkipUndo: canSkipUndo && ((context, failure) => canSkipUndo(workOf(context), failure)),
     },
     step: ({ args, ...planned }) => ({
       ...planned,
@@ -97,8 +106,8 @@ export function handlersOf(kinds: readonly { kind: string; handler: Handler<Worl
 /**
  * Looks at a step that leaves nothing to see on its host. It counts as done only if this process has just applied it.
  */
-export function onceDone(done: string, notYet: string) {
-  return async ({ applied }: { readonly applied: boolean }): Promise<Finding<never>> => ({
+export function runsOnce(done: string, notYet: string) {
+  return async ({ applied }: { readonly applied: boolean }): Promise<Observation<never>> => ({
     done: applied,
     found: applied ? done : notYet,
   });

@@ -3,9 +3,9 @@
  * Clients may follow that znode (Curator does).
  */
 import { namesOf } from "../arguments/hosts";
-import { addressOf, serverIds, type EnsembleDesired } from "./desired";
+import { addressOf, serverIds, type EnsembleArgs } from "./args";
 
-type Members = Pick<EnsembleDesired, "hosts" | "myIds" | "peerPort" | "electionPort">;
+type Members = Pick<EnsembleArgs, "hosts" | "myIds" | "peerPort" | "electionPort">;
 
 /** Entries of zoo.cfg: `server.1` → `10.0.0.21:3181:4181`. */
 export function serverEntries(desired: Members): Record<string, string> {

@@ -10,7 +10,7 @@ import type { HostAccess, World } from "../transports/contract";
 import { clientsOf, connectionsOf, listenersOn } from "../transports/sockets";
 import type { SrvrAnswer } from "./ask";
 import { askPatiently, isLead } from "./ask";
-import { readMyid } from "./keep-down";
+import { readMyid } from "./disable";
 import { membersIn, normalId } from "./members";
 import { compareFiles, mayBeZooKeeper, readRunningConfig } from "./running-config";
 import type { Server, Side } from "./side";

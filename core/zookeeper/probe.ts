@@ -12,7 +12,7 @@ import { UserError } from "../engine/errors";
 import { orNotYet, waitFor } from "../engine/wait";
 import type { Endpoint } from "../transports/contract";
 import { Code, ConnectionLost, connectZooKeeper, KeeperError } from "./client/zkwire";
-import { askPatiently, sayAnswer } from "./ask";
+import { askPatiently, formatAnswer } from "./ask";
 
 const PROBE = "/zookeeper/pulumi-zookeeper-probe";
 
@@ -80,8 +80,8 @@ const REFUSED: readonly number[] = [Code.noNode, Code.badVersion, Code.noAuth];
 /** The session shows that this server takes clients, too. */
 async function expectApplied(server: Endpoint, zxid: bigint): Promise<void> {
   await (await connectZooKeeper(server)).close();
-  const look = async () => ({ done: (await lastZxid(server)) >= zxid, found: "behind" });
-  const { done } = await waitFor(look, { timeoutMs: SEEN_WITHIN_MS });
+  const observe = async () => ({ done: (await lastZxid(server)) >= zxid, found: "behind" });
+  const { done } = await waitFor(observe, { timeoutMs: SEEN_WITHIN_MS });
   if (done) return;
   throw new UserError(
     `${server.host.name}: a write acknowledged by the ensemble was not there ${SEEN_WITHIN_MS / 1000} s later`,
@@ -91,5 +91,5 @@ async function expectApplied(server: Endpoint, zxid: bigint): Promise<void> {
 async function lastZxid(server: Endpoint): Promise<bigint> {
   const answer = await askPatiently(server);
   if (answer.kind === "serving") return answer.zxid;
-  throw new ConnectionLost(server.host.name, sayAnswer(answer), "Check its log.");
+  throw new ConnectionLost(server.host.name, formatAnswer(answer), "Check its log.");
 }

@@ -11,7 +11,7 @@ export interface RunningConfig {
   readonly path?: string;
   /** Empty only if there is no process, or with `unreadable`. A relative `dataDir` or `dataLogDir` is made absolute. */
   readonly entries: ReadonlyMap<string, string>;
-  /** Why the configuration is not known, as the `found` of a complaint. */
+  /** Why the configuration is not known, as the `found` of a problem. */
   readonly unreadable?: string;
 }
 

@@ -5,8 +5,8 @@
 import { gte } from "semver";
 import { namesOf } from "../arguments/hosts";
 import type { Endpoint, HostAccess, World } from "../transports/contract";
-import type { EnsembleDesired, ExistingDesired } from "./desired";
-import { addressOf, homeOf } from "./desired";
+import type { EnsembleArgs, ExistingArgs } from "./args";
+import { addressOf, homeOf } from "./args";
 import { membershipOf } from "./membership";
 
 export interface Server {
@@ -64,7 +64,7 @@ export type ManagedSide = Side & Required<Pick<Side, "managed">>;
 /** `jute.maxbuffer`'s default, org.apache.jute.BinaryInputArchive. */
 export const DEFAULT_JUTE_MAX_BUFFER = 0xfffff;
 
-export function sideOfManaged(desired: EnsembleDesired): ManagedSide {
+export function sideOfManaged(desired: EnsembleArgs): ManagedSide {
   const home = homeOf(desired);
   return {
     servers: serversOf(desired),
@@ -88,7 +88,7 @@ export function sideOfManaged(desired: EnsembleDesired): ManagedSide {
 
 /** @param found what the running servers report; if they are down, defaults are used */
 export function sideOfExisting(
-  desired: ExistingDesired,
+  desired: ExistingArgs,
   found: Partial<Pick<Side, "servers" | "version" | "juteMaxBuffer" | "extendedTypes">> = {},
 ): Side {
   return {
@@ -110,14 +110,14 @@ export function knowsContainers({ version }: Pick<Side, "version">): boolean {
 }
 
 /** Whether the servers compute digests. Entries of zoo.cfg become JVM properties and override the JVM's flags. */
-function digests({ version, zooCfg, jvm }: EnsembleDesired): boolean {
+function digests({ version, zooCfg, jvm }: EnsembleArgs): boolean {
   const flags = jvm.flags.flatMap((flag) => flag.split(/\s+/));
   const flag = flags.findLast((one) => one.startsWith("-Dzookeeper.digest.enabled="))?.split("=")[1];
   return gte(version, "3.6.0") && (zooCfg["digest.enabled"] ?? flag ?? "true").toLowerCase() === "true";
 }
 
 /** `zk-old1, zk-old2` */
-export function sayServers({ servers }: { readonly servers: readonly Server[] }): string {
+export function formatServers({ servers }: { readonly servers: readonly Server[] }): string {
   return servers.map(({ name }) => name).join(", ");
 }
 
@@ -141,11 +141,11 @@ export function juteMaxBufferOf(flags: readonly string[]): number {
   return last === undefined ? DEFAULT_JUTE_MAX_BUFFER : Number(last);
 }
 
-export function serviceCommand(desired: EnsembleDesired, verb: "start" | "stop"): string {
+export function serviceCommand(desired: EnsembleArgs, verb: "start" | "stop"): string {
   if (desired.service === "systemd") return `systemctl ${verb} zookeeper`;
   return `runuser -u ${desired.runAs} -- ${homeOf(desired)}/bin/zkServer.sh ${verb}`;
 }
 
-function serversOf(desired: Pick<ExistingDesired, "hosts">): Server[] {
+function serversOf(desired: Pick<ExistingArgs, "hosts">): Server[] {
   return namesOf(desired.hosts).map((name) => ({ name, address: addressOf(desired.hosts, name) }));
 }

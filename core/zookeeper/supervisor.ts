@@ -2,7 +2,7 @@
  * Finds what starts a server again when it ends: systemd, runit or supervisord, if the server is its own child. A
  * command that bypasses the supervisor, such as `zkServer.sh stop`, does not stop the server for good.
  */
-import { ifReachable, type Complaint } from "../engine/errors";
+import { ifReachable, type Problem } from "../engine/errors";
 import type { HostAccess, World } from "../transports/contract";
 import { listenersOn } from "../transports/sockets";
 import { endpointsOf, type Ensemble, type Server, type Side } from "./side";
@@ -51,7 +51,7 @@ case $(cat "/proc/$parent/comm" 2>/dev/null) in
 esac`;
 
 /** For each running server with a supervisor: a sentence that names it and says how to stop the server for good. */
-export async function saySupervisors(world: World, ensemble: Ensemble): Promise<string> {
+export async function formatSupervisors(world: World, ensemble: Ensemble): Promise<string> {
   const told = endpointsOf(world, ensemble).map(async ({ host, port }) => {
     const [listener] = (await ifReachable(listenersOn({ host, port }))) ?? [];
     const supervisor = listener && (await ifReachable(supervisorOf(host, listener.pid)));
@@ -61,13 +61,13 @@ export async function saySupervisors(world: World, ensemble: Ensemble): Promise<
 }
 
 /**
- * Complains if the stop command bypasses a supervisor. The supervisor would start the server again during the move, and
- * on the way back it would do so in parallel with our own start command.
+ * Checks if the stop command bypasses a supervisor. The supervisor would start the server again during the move, and
+ * in a rollback it would do so in parallel with our own start command.
  */
-export function complainSupervisors(
+export function checkSupervisors(
   { servers }: { readonly servers: readonly Supervised[] },
   { stop }: Pick<Side, "stop">,
-): Complaint[] {
+): Problem[] {
   if (!/\b(zkServer(\.sh)?|p?kill|killall)\b/.test(stop)) return [];
   return servers.flatMap(({ server, seen }) =>
     seen?.supervisor

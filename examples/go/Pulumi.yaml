@@ -1,5 +1,5 @@
 name: move-zookeeper
-description: Moves ZooKeeper to new hosts, and goes back.
+description: Moves ZooKeeper to new hosts, and rolls back.
 runtime: go
 plugins:
   providers:

@@ -1,6 +1,6 @@
 # Moves ZooKeeper to new hosts. The hosts, and how to log in, are in the stack's configuration.
 name: move-zookeeper
-description: Moves ZooKeeper to new hosts, and goes back.
+description: Moves ZooKeeper to new hosts, and rolls back.
 runtime: yaml
 plugins:
   providers:

@@ -6,8 +6,8 @@ import { z } from "zod";
 import { connectionSchema, hostsSchema, userCommandSchema } from "../../core/arguments/hosts";
 import { aboutOf } from "../../core/arguments/place";
 import { migrationSchema, repointSchema } from "../../core/migration/schema";
-import { choicesSchema, componentSchema, monitoringSchema } from "../../core/resources/monitoring-desired";
-import { ensembleSchema, existingEnsembleSchema } from "../../core/zookeeper/desired";
+import { choicesSchema, componentSchema, monitoringSchema } from "../../core/resources/monitoring-args";
+import { ensembleSchema, existingEnsembleSchema } from "../../core/zookeeper/args";
 
 export type Shape =
   | { readonly kind: "text"; readonly words?: readonly string[] }

@@ -3,7 +3,7 @@ import type { Field, Model, Shape } from "./model";
 import type { Output, Resource } from "./resources";
 import { OUTPUT_TYPES, RESOURCES } from "./resources";
 import { capital } from "./model";
-import { sayField } from "./say";
+import { formatField } from "./say";
 
 type Json = Readonly<Record<string, unknown>>;
 
@@ -57,7 +57,7 @@ function propertiesOf(fields: readonly Field[]): Json {
 /** Defaults are only described here. The provider sets them, so they are the same for every language. */
 function describe(field: Field): string {
   const { standard } = field;
-  return sayField(field) + (standard === undefined ? "" : ` Default: \`${String(standard)}\`.`);
+  return formatField(field) + (standard === undefined ? "" : ` Default: \`${String(standard)}\`.`);
 }
 
 function requiredOf(fields: readonly Field[]): string[] {

@@ -3,7 +3,7 @@ import type { Field, Model, Shape } from "./model";
 import { capital } from "./model";
 import type { Resource } from "./resources";
 import { RESOURCES } from "./resources";
-import { sayField } from "./say";
+import { formatField } from "./say";
 
 const HEAD = `# Reference
 
@@ -43,7 +43,7 @@ function resourceSection(model: Model, { name, text, argumentsType, outputs }: R
 function tableOf(fields: readonly Field[]): string {
   const rows = fields.map(
     (field) =>
-      `| \`${field.key}\` | ${typeOf(field.shape)} | ${cell(sayField(field))} | ${standardOf(field)} |`,
+      `| \`${field.key}\` | ${typeOf(field.shape)} | ${cell(formatField(field))} | ${standardOf(field)} |`,
   );
   return ["| argument | type | | default |", "| --- | --- | --- | --- |", ...rows].join("\n");
 }

@@ -1,7 +1,7 @@
 /** `docs/stack.schema.json`: with it, an editor completes and checks `Pulumi.*.yaml`. */
 import { stackSchema } from "../../stacks/configuration";
 import type { Field, Model, Shape } from "./model";
-import { sayField } from "./say";
+import { formatField } from "./say";
 
 type Json = Readonly<Record<string, unknown>>;
 
@@ -45,7 +45,7 @@ function objectOf(fields: readonly Field[]): Json {
 
 function propertyOf(field: Field): Json {
   const schema = schemaOf(field.shape);
-  const about = { description: sayField(field), default: field.standard };
+  const about = { description: formatField(field), default: field.standard };
   // JSON Schema ignores everything beside a `$ref`.
   if ("$ref" in schema) return { ...about, allOf: [schema] };
   return field.isSecret ? { ...about, anyOf: [schema, ENCRYPTED] } : { ...about, ...schema };

@@ -1,6 +1,6 @@
 /** `providers/arguments.ts`: the argument types for TypeScript programs, with the texts that an editor shows. */
 import type { Field, Model, Shape } from "./model";
-import { sayField } from "./say";
+import { formatField } from "./say";
 
 const HEAD = `/**
  * The arguments of the resources, with the texts that an editor shows. Generated from their schemas by \`npm run reference\`: do
@@ -20,7 +20,7 @@ export function typescriptOf({ types }: Model): string {
 
 function lineOf(field: Field): string {
   const standard = field.standard === undefined ? "" : `\n   * @default ${JSON.stringify(field.standard)}`;
-  const comment = `  /**\n   * ${sayField(field)}${standard}\n   */`;
+  const comment = `  /**\n   * ${formatField(field)}${standard}\n   */`;
   return `${comment}\n  readonly ${field.key}${field.isRequired ? "" : "?"}: ${typeOf(field.shape)};`;
 }
 

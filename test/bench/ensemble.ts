@@ -55,7 +55,7 @@ export async function startEnsemble(name: string): Promise<Ensemble> {
       rmSync(directory, { recursive: true, force: true });
     },
   };
-  const finding = await waitFor(
+  const observation = await waitFor(
     async () => {
       const modes = await Promise.all([0, 1, 2].map((at) => modeOf(port(at))));
       const done = modes.filter((mode) => mode === "follower").length === 2 && modes.includes("leader");
@@ -63,10 +63,10 @@ export async function startEnsemble(name: string): Promise<Ensemble> {
     },
     { timeoutMs: START_TIMEOUT_MS, everyMs: 100 },
   );
-  if (finding.done) return ensemble;
+  if (observation.done) return ensemble;
   const log = readFileSync(join(directory, "1", "log"), "utf8").slice(-2000);
   await ensemble.stop();
-  throw new UserError(`The bench's ensemble ${name} did not start: found ${finding.found}. ${log}`);
+  throw new UserError(`The bench's ensemble ${name} did not start: found ${observation.found}. ${log}`);
 }
 
 function startServer(

@@ -18,7 +18,7 @@ import { runInNewContext } from "node:vm";
 import type { Phase } from "../../core/engine/step";
 import { ensureEnsemble } from "../../core/migration/install";
 import { moveData } from "../../core/migration/migration";
-import type { MigrationDesired } from "../../core/migration/desired";
+import type { MigrationArgs } from "../../core/migration/args";
 import { migrationSchema } from "../../core/migration/schema";
 import { RESERVED_ADDRESS } from "../../core/zookeeper/ask";
 import { labArguments } from "../lab/arguments";
@@ -88,7 +88,7 @@ function endedEarly(): never {
 function desiredOf(
   { inventory }: Lab,
   { run, minutes }: { readonly run: string; readonly minutes: number },
-): MigrationDesired {
+): MigrationArgs {
   const { target, consumers, ...args } = labArguments(inventory);
   const pause = [{ run, timeoutSeconds: minutes * 60 * 2 }];
   return migrationSchema.parse({

@@ -9,7 +9,7 @@ import Table from "cli-table3";
 import { Command, InvalidArgumentError } from "commander";
 import { UserError } from "../../core/engine/errors";
 import { ensureEnsemble } from "../../core/migration/install";
-import type { MigrationDesired } from "../../core/migration/desired";
+import type { MigrationArgs } from "../../core/migration/args";
 import { migrationSchema } from "../../core/migration/schema";
 import { moveData } from "../../core/migration/migration";
 import { labArguments } from "../lab/arguments";
@@ -59,7 +59,7 @@ async function benchLive({ znodes }: { readonly znodes: readonly number[] }): Pr
     if (autogroups !== undefined) writeFileSync(AUTOGROUPS, autogroups);
   }
   const table = new Table({
-    head: ["znodes", "moving", "going back"],
+    head: ["znodes", "moving", "rolling back"],
     style: { head: [], border: [] },
     colAligns: ["right", "right", "right"],
   });
@@ -101,7 +101,7 @@ async function letServe(lab: Lab, role: Role): Promise<void> {
   }
 }
 
-function desiredOf({ inventory }: Lab): MigrationDesired {
+function desiredOf({ inventory }: Lab): MigrationArgs {
   const args = labArguments(inventory);
   const target = { ...args.target, startsWithData: true };
   return migrationSchema.parse({

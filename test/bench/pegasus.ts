@@ -63,13 +63,13 @@ async function benchPegasus({ runs, method, strategy }: Options): Promise<void> 
     for (const one of method ? [method] : METHODS) {
       await scene.reset();
       if (one === "copy") await scene.setLease(LEASE_SECONDS);
-      await scene.look();
+      await scene.observe();
       const moves: Record<"forward" | "back", Move[]> = { forward: [], back: [] };
       for (let run = 1; run <= runs; run++) {
         for (const way of ["forward", "back"] as const) {
           const move = await moveOnce(scene, { method: one, strategy, way });
           moves[way].push(move);
-          console.log(`${one} ${way} ${run}: ${sayMove(one, move)}`);
+          console.log(`${one} ${way} ${run}: ${formatMove(one, move)}`);
         }
       }
       for (const way of ["forward", "back"] as const) table.push(rowOf(one, way, moves[way]));
@@ -100,7 +100,7 @@ async function moveOnce(
       stopped ||= failed;
     }
     const seconds = (performance.now() - began) / 1000;
-    await scene.look();
+    await scene.observe();
     return { stopped, seconds, saidStoppedMs };
   });
   return { ...felt, ...value };
@@ -150,7 +150,7 @@ function rowOf(method: Method, way: string, moves: readonly Move[]): (string | n
   ];
 }
 
-function sayMove(
+function formatMove(
   method: Method,
   { stopped, failed, lost, stoppedMs, noTablesMs, seconds, requests }: Move,
 ): string {

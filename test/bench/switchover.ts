@@ -35,7 +35,7 @@ type Switchover = (to: "target" | "source") => Promise<Phases>;
 
 export function switchoverCommand(): Command {
   return new Command("switchover")
-    .description("the write pause of a switchover and of its way back, against the published procedure")
+    .description("the write pause of a switchover and of its rollback, against the published procedure")
     .option("--znodes <count>", "znodes in the old ensemble", "300000")
     .option("--only <which>", "only the published procedure, or only ours")
     .addOption(

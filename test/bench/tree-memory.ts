@@ -2,7 +2,7 @@
  * A process that only copies `/memory` from one ensemble to another, and reports its own peak memory. tree.ts starts
  * it, because the peak of the process that created the tree would include that work.
  */
-import { copyTree, sayProgress } from "../../core/zookeeper/tree";
+import { copyTree, formatProgress } from "../../core/zookeeper/tree";
 import { endpointAt } from "./tree-seed";
 
 export interface MemoryReport {
@@ -20,7 +20,7 @@ async function report(old: string, fresh: string): Promise<MemoryReport> {
     roots: ["/memory"],
     options: {
       progress: (progress) => {
-        if (++told % 10 === 0) console.log(`  ${sayProgress(progress)}`);
+        if (++told % 10 === 0) console.log(`  ${formatProgress(progress)}`);
       },
     },
   });

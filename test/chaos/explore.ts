@@ -1,5 +1,5 @@
 /**
- * The crash explorer. It runs a switchover and takes it back, again and again. Each time it kills the run with SIGKILL
+ * The crash explorer. It runs a switchover and undoes it, again and again. Each time it kills the run with SIGKILL
  * at another crash point, gives the next command (the same again, or the opposite), and checks that nothing is lost.
  *
  * It learns the crash points from runs that are not killed. Each point begins in the state where the previous one
@@ -12,7 +12,7 @@ import { keepEvidence } from "../lab/evidence";
 import { ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec } from "../lab/layout";
 import { Load } from "../lab/load/process";
 import { bundleMover, carryOut, type Command, type Ended } from "./command";
-import type { Finding } from "./finding";
+import type { Observation } from "./finding";
 import { Invariants } from "./invariants";
 import { lastEntry } from "./last-entry";
 import { INTERRUPTED_CREATE } from "./resources";
@@ -27,7 +27,7 @@ export interface Direction {
   readonly from: State;
   readonly to: State;
   readonly command: Command;
-  /** The command that takes it back. */
+  /** The command that undoes it. */
   readonly back: Command;
 }
 
@@ -53,11 +53,11 @@ export interface Outcome {
   readonly recovery: Point["recovery"];
   /** The last line of the journal when the run was killed, and whether that was before or after a write to it. */
   readonly where: string;
-  readonly findings: readonly Finding[];
+  readonly findings: readonly Observation[];
   readonly seconds: number;
 }
 
-/** The same command until it completes, or alternating with the command that takes it back. */
+/** The same command until it completes, or alternating with the command that undoes it. */
 export const MANNERS = ["again and again", "to and fro"] as const;
 export type Manner = (typeof MANNERS)[number];
 
@@ -66,7 +66,7 @@ export interface Relay {
   readonly direction: string;
   readonly manner: Manner;
   readonly kills: number;
-  readonly findings: readonly Finding[];
+  readonly findings: readonly Observation[];
   readonly seconds: number;
 }
 
@@ -79,7 +79,7 @@ const KILLS_TO_AND_FRO = 12;
 export class Explorer {
   private state: State = "nothing";
   /** Findings from earlier labs. */
-  private readonly earlier: Finding[] = [];
+  private readonly earlier: Observation[] = [];
   /** When the lab was last in its initial state. */
   private freshAt = Date.now();
 
@@ -157,7 +157,7 @@ export class Explorer {
       return undefined;
     }
     const where = `${at % 2 === 1 ? "done, not written, after" : "written, not done:"} ${lastEntry(this.subject.lab)}`;
-    const findings: Finding[] = [];
+    const findings: Observation[] = [];
     if (killed.how !== "killed") findings.push(stuck(`${direction.command} ${killed.how}`, killed));
     const next = recovery === "again" ? direction.command : direction.back;
     const ended = await this.carryOutAsTold(next);
@@ -172,7 +172,7 @@ export class Explorer {
    * Checks the invariants, unless there are findings already, and adds what the watch has seen. After any finding, it
    * keeps the hosts' logs and restores the lab.
    */
-  private async judge(findings: Finding[]): Promise<Finding[]> {
+  private async judge(findings: Observation[]): Promise<Observation[]> {
     if (findings.length === 0) findings.push(...(await this.checkNow()));
     findings.push(...this.watch.take());
     if (findings.length === 0) return findings;
@@ -182,7 +182,7 @@ export class Explorer {
   }
 
   /** Checks that everything that was ever acknowledged is there. */
-  async end(): Promise<Finding[]> {
+  async end(): Promise<Observation[]> {
     return [...this.earlier, ...(await this.checkAll())];
   }
 
@@ -244,13 +244,13 @@ export class Explorer {
     return ended;
   }
 
-  private checkAll(): Promise<Finding[]> {
+  private checkAll(): Promise<Observation[]> {
     this.watch.stop();
     return this.invariants.checkAll(activeSideIn(this.state));
   }
 
   /** Stops the watch first, because during the check the explorer is itself a client of both sides. */
-  private async checkNow(): Promise<Finding[]> {
+  private async checkNow(): Promise<Observation[]> {
     this.watch.stop();
     return this.invariants.check(activeSideIn(this.state));
   }
@@ -271,13 +271,13 @@ export class Explorer {
 
 /** Something is wrong, although no run was killed. */
 export class FoundUnkilled extends Error {
-  constructor({ name }: Direction, findings: readonly Finding[]) {
+  constructor({ name }: Direction, findings: readonly Observation[]) {
     const all = findings.map(({ kind, what }) => `${kind}: ${what}`).join("\n");
     super(`after ${name}, which nobody killed:\n${all}`);
   }
 }
 
-function stuck(what: string, ended: Ended): Finding {
+function stuck(what: string, ended: Ended): Observation {
   return { kind: "stuck", what: `${what}:\n${ended.output.trim().split("\n").slice(-12).join("\n")}` };
 }
 

@@ -12,15 +12,15 @@ export const KINDS: readonly Kind[] = [
 /** Exit code of the explorer if it has found something. 1 means that the explorer itself failed. */
 export const FOUND = 3;
 
-export interface Finding {
+export interface Observation {
   readonly kind: Kind;
   readonly what: string;
 }
 
 /** Runs a check. If it throws, that is a finding of this kind. */
-export async function found(kind: Kind, look: () => Promise<void>): Promise<Finding[]> {
+export async function found(kind: Kind, observe: () => Promise<void>): Promise<Observation[]> {
   try {
-    await look();
+    await observe();
     return [];
   } catch (error) {
     return [{ kind, what: error instanceof Error ? error.message : String(error) }];

@@ -14,7 +14,7 @@ import type { Load } from "../lab/load/process";
 import { verifyLedger } from "../lab/load/verify";
 import { until } from "../lab/wait";
 import { isEphemeral, readStats } from "../e2e/harness/tree";
-import { found, type Finding } from "./finding";
+import { found, type Observation } from "./finding";
 import { leftOvers } from "./left-overs";
 import { clientsOf, serversOf, type Side, type Subject } from "./subject";
 
@@ -32,7 +32,7 @@ export class Invariants {
   ) {}
 
   /** Checks everything, but looks only for writes since the last check. {@link checkAll} looks for all writes. */
-  async check(active: Side): Promise<Finding[]> {
+  async check(active: Side): Promise<Observation[]> {
     const { lab } = this.subject;
     const fenced = await found("stuck", async () => {
       await this.load.untilWriting();
@@ -55,7 +55,7 @@ export class Invariants {
   }
 
   /** Looks for everything that was acknowledged since the beginning. */
-  async checkAll(active: Side): Promise<Finding[]> {
+  async checkAll(active: Side): Promise<Observation[]> {
     await this.load.give("pause");
     const findings = await this.lost(this.load.entries(), active);
     await this.load.give("resume");
@@ -93,7 +93,7 @@ export class Invariants {
     );
   }
 
-  private async lost(entries: readonly LedgerEntry[], active: Side): Promise<Finding[]> {
+  private async lost(entries: readonly LedgerEntry[], active: Side): Promise<Observation[]> {
     const { lab } = this.subject;
     const connect = lab.inventory[this.subject.movesAll && active === "target" ? "new" : "old"];
     const { missing } = await verifyLedger(entries, connect, lab.clickhouse);
@@ -101,10 +101,10 @@ export class Invariants {
   }
 
   /** If a znode still exists, the same transaction must have created it, and its versions may only have grown. */
-  private async history(active: Side): Promise<Finding[]> {
+  private async history(active: Side): Promise<Observation[]> {
     const [server] = serversOf(this.subject.lab, active);
     const now = await readStats(`${server?.address}:${ZK_CLIENT_PORT}`);
-    const findings: Finding[] = [];
+    const findings: Observation[] = [];
     for (const [path, stat] of now) {
       const before = this.stats.get(path);
       // A later transaction created it again under the same name, as ClickHouse does.

@@ -9,7 +9,7 @@ import { checkout, inventoryFile } from "../lab/layout";
 import { choosePoints, gapsOf, gapsToAndFro } from "./choose";
 import { MOVER } from "./command";
 import { DIRECTIONS, Explorer, FoundUnkilled, MANNERS, type Outcome, type Relay } from "./explore";
-import { FOUND, type Finding } from "./finding";
+import { FOUND, type Observation } from "./finding";
 import { scenarioOf, subjectOf, type SubjectName } from "./subjects";
 import { Tried } from "./tried";
 
@@ -33,7 +33,7 @@ export interface Verdict {
   readonly subject: SubjectName;
   relays: readonly Relay[];
   outcomes: readonly Outcome[];
-  atLast: readonly Finding[];
+  atLast: readonly Observation[];
 }
 
 /** The shortest round trip. It is enough to learn the texts of the files. */
@@ -78,7 +78,7 @@ async function explore(share: Share, verdict: Verdict): Promise<void> {
         manner === "to and fro" ? gapsToAndFro(seed, count) : gaps,
       );
       tried.addRelay(relay);
-      say(`relay ${direction.name}, ${manner}, killed ${relay.kills} times: ${sayFindings(relay)}`);
+      say(`relay ${direction.name}, ${manner}, killed ${relay.kills} times: ${formatFindings(relay)}`);
     }
     const all = new Map(directions.map(({ name }) => [name, counts.get(name) ?? 0]));
     const chosen = choosePoints(all, { seed, atMost: points, part, parts });
@@ -91,7 +91,7 @@ async function explore(share: Share, verdict: Verdict): Promise<void> {
       const { at, direction, recovery } = point;
       const then = recovery === "again" ? `${direction.command} again` : direction.back;
       const where = `${direction.name} ${at} (${outcome.where})`;
-      say(`${index + 1}/${chosen.length} ${where}, then ${then}: ${sayFindings(outcome)}`);
+      say(`${index + 1}/${chosen.length} ${where}, then ${then}: ${formatFindings(outcome)}`);
     }
     verdict.atLast = await explorer.end();
     for (const { kind, what } of verdict.atLast) say(`at the end: ${kind}: ${what}`);
@@ -101,7 +101,7 @@ async function explore(share: Share, verdict: Verdict): Promise<void> {
   }
 }
 
-function sayFindings({ findings, seconds }: Pick<Outcome, "findings" | "seconds">): string {
+function formatFindings({ findings, seconds }: Pick<Outcome, "findings" | "seconds">): string {
   const verdict =
     findings.length === 0 ? "well" : findings.map(({ kind, what }) => `\n  ${kind}: ${what}`).join("");
   return `${verdict}  ${seconds.toFixed(1)} s`;

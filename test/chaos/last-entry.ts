@@ -1,7 +1,7 @@
 /** Finds the newest journal line in the lab. It shows where a run was when it was killed. */
 import { existsSync, readdirSync } from "node:fs";
 import type { Operation } from "../../core/engine/operation";
-import { sayOperation } from "../../core/engine/operation";
+import { formatOperation } from "../../core/engine/operation";
 import { STATE_FOLDER } from "../../core/journal/folder";
 import type { LabHost } from "../lab/host";
 import type { Lab } from "../lab/lab";
@@ -19,7 +19,7 @@ export function lastEntry(lab: Lab): string {
     .flatMap(({ name }) => lastLines(lab.host(name)))
     .reduce<Line | undefined>((a, b) => (a === undefined || b.at >= a.at ? b : a), undefined);
   if (!newest) return "nothing";
-  return [newest.event, newest.step ?? (newest.plan && sayOperation(newest.plan.operation))]
+  return [newest.event, newest.step ?? (newest.plan && formatOperation(newest.plan.operation))]
     .filter(Boolean)
     .join(" ");
 }

@@ -26,7 +26,7 @@ export async function leftOvers(lab: Lab): Promise<void> {
           const host = lab.host(name);
           const processes = running.get(host.pidNamespace() ?? "") ?? [];
           const left = [
-            ...processes.filter(({ line }) => !BELONGS.test(line)).map(sayRunning),
+            ...processes.filter(({ line }) => !BELONGS.test(line)).map(formatRunning),
             ...files(host),
             ...(await lock(host)),
           ];
@@ -46,7 +46,7 @@ export async function leftOvers(lab: Lab): Promise<void> {
 const BELONGS =
   /^(sh \/etc\/lab\/init\.sh|sleep |sshd: \/usr\/sbin\/sshd|\/usr\/sbin\/sshd|.*QuorumPeerMain \/opt\/\S*zoo\.cfg|.*clickhouse-(server|service)|.*pegasus)/;
 
-function sayRunning({ pid, line }: Running): string {
+function formatRunning({ pid, line }: Running): string {
   const { parent, children } = relativesOf(pid);
   return `${line}(started by: ${parent || "a process that is gone"}; has started: ${children.join(", ") || "nothing"})`;
 }

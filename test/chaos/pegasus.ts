@@ -24,7 +24,7 @@ export function pegasusSubject(lab: Lab, method: Method): Subject {
     movesAll: false,
     load: { inserts: 0, znodes: 10 },
     untilWell: async (active) => {
-      await cluster.look();
+      await cluster.observe();
       await untilAllOn(cluster, active);
       await tables.makeOne();
     },
@@ -61,7 +61,7 @@ class Tables {
   }
 
   async check(): Promise<void> {
-    const now = await this.cluster.look();
+    const now = await this.cluster.observe();
     const before = this.known;
     const names = now.tables.map((line) => line.split(" ")[1]);
     const missing = [

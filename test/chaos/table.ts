@@ -26,7 +26,7 @@ export function tableOf(verdicts: readonly Verdict[]): string {
       }
       for (const recovery of ["again", "back"] as const) {
         const points = outcomes.filter((one) => one.direction === name && one.recovery === recovery);
-        const then = recovery === "again" ? `the same command (${command})` : `the way back (${back})`;
+        const then = recovery === "again" ? `the same command (${command})` : `the rollback (${back})`;
         row(then, points.length, points);
       }
     }

@@ -6,7 +6,7 @@
  *   A connection that sshd forwards does not count: it is our own, for example to test that a server can be reached.
  * - Half written: a configuration file has a text that is not one of the intended texts.
  */
-import type { Finding } from "./finding";
+import type { Observation } from "./finding";
 import { clientsOf, serversOf, type Side, type Subject } from "./subject";
 import type { End } from "../lab/connections";
 
@@ -14,7 +14,7 @@ const EVERY_MS = 100;
 const NO_FILE = Buffer.from("no such file").toString("base64");
 
 export class Watch {
-  private readonly findings = new Map<string, Finding>();
+  private readonly findings = new Map<string, Observation>();
   private readonly texts = new Map<string, Set<string>>();
   private timer: NodeJS.Timeout | undefined;
   /** The connections at the last look, if there were some to both ensembles. */
@@ -25,7 +25,7 @@ export class Watch {
 
   start(): void {
     this.suspects = [];
-    this.timer ??= setInterval(() => this.look(), EVERY_MS);
+    this.timer ??= setInterval(() => this.observe(), EVERY_MS);
   }
 
   /** Call this while the explorer itself is a client. */
@@ -53,14 +53,14 @@ export class Watch {
   }
 
   /** What was found since the last call. */
-  take(): Finding[] {
+  take(): Observation[] {
     const findings = [...this.findings.values()];
     this.findings.clear();
     return findings;
   }
 
   /** Looks once. After {@link start}, that happens by itself. */
-  look(): void {
+  observe(): void {
     this.lookAtConnections();
     for (const { host, path } of this.subject.configs) {
       const text = this.subject.lab.host(host).peek(path)?.toString("base64") ?? NO_FILE;
@@ -102,8 +102,8 @@ export class Watch {
     return ends.filter((end) => !isAmong(forwarded, end));
   }
 
-  private note(finding: Finding): void {
-    this.findings.set(`${finding.kind} ${finding.what}`, finding);
+  private note(observation: Observation): void {
+    this.findings.set(`${observation.kind} ${observation.what}`, observation);
   }
 }
 

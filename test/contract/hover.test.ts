@@ -3,7 +3,7 @@ import { join } from "node:path";
 import ts from "typescript";
 import type { Field, Shape } from "../../scripts/reference/model";
 import { Model } from "../../scripts/reference/model";
-import { sayField } from "../../scripts/reference/say";
+import { formatField } from "../../scripts/reference/say";
 
 const model = new Model();
 const entry = join(__dirname, "../../components/index.ts");
@@ -31,7 +31,7 @@ function silent(types: readonly ts.Type[], fields: readonly Field[], path: strin
     const texts = written.map((one) => ts.displayPartsToString(one.getDocumentationComment(checker)));
     // A jump host has the same type as the connection, so we check it only once.
     const inner = field.key === "proxy" ? [] : written.map((one) => checker.getTypeOfSymbol(one));
-    return [...(texts.includes(sayField(field)) ? [] : [place]), ...silentIn(inner, field.shape, place)];
+    return [...(texts.includes(formatField(field)) ? [] : [place]), ...silentIn(inner, field.shape, place)];
   });
 }
 

@@ -129,7 +129,7 @@ test("clients go over in their own sessions, there and back", async () => {
   await load.moveTo(portsOf(next));
   expect(load.sessions).toEqual(sessions);
 
-  // The way back works the same.
+  // The rollback works the same.
   const back = await lay("3.4.14");
   const relayBack = await startRelay(await begin(next, back));
   await pause(1_000);

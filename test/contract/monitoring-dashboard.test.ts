@@ -13,7 +13,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { ROWS } from "../../core/monitoring/dashboard/panels";
-import type { MonitoredSide } from "../../core/monitoring/desired";
+import type { MonitoredSide } from "../../core/monitoring/args";
 import { monitoringFiles } from "../../core/monitoring/files";
 import { RECORDINGS } from "../../core/monitoring/recording";
 import { prometheusTool } from "./prometheus-tools";

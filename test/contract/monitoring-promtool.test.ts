@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { stringify } from "yaml";
 import { alertRule } from "../../core/monitoring/alert";
-import { completeMonitoring, type MonitoringDesired } from "../../core/monitoring/desired";
+import { completeMonitoring, type MonitoringArgs } from "../../core/monitoring/args";
 import { alertGroups, monitoringFiles, RULES } from "../../core/monitoring/files";
 import { AVAILABILITY_CASES } from "./monitoring-alert-cases/availability";
 import type { AlertCase } from "./monitoring-alert-cases/case";
@@ -26,7 +26,7 @@ const PARTS: Readonly<Record<string, readonly AlertCase[]>> = {
 const CASES = Object.values(PARTS).flat();
 
 const folder = mkdtempSync(join(tmpdir(), "monitoring-"));
-const desired: MonitoringDesired = {
+const desired: MonitoringArgs = {
   old: {
     ensemble: "zk-old",
     servers: { old1: "10.77.0.11" },

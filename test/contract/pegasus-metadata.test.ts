@@ -47,7 +47,7 @@ async function run(kind: string, more: JsonObject) {
     say: (line: string) => said.push(line),
   };
   await pegasus.handlers[kind]!.apply(context);
-  expect(await pegasus.handlers[kind]!.look({ ...context, applied: true })).toMatchObject({ done: true });
+  expect(await pegasus.handlers[kind]!.observe({ ...context, applied: true })).toMatchObject({ done: true });
 }
 
 const save = (more: JsonObject = {}) => run("pg.saveSettings", { root: left, ...more });

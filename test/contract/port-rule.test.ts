@@ -8,7 +8,7 @@ import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { RESERVED_ADDRESS } from "../../core/zookeeper/ask";
-import { close, complainFirewalls, isPortClosed, letIn } from "../../core/zookeeper/live/port-rule";
+import { close, checkFirewalls, isPortClosed, letIn } from "../../core/zookeeper/live/port-rule";
 import { findAssets } from "../lab/assets";
 import { FakeHost } from "../unit/world";
 
@@ -58,7 +58,7 @@ describe.each<[string, Record<string, string>]>([
   });
 
   test("the preview tries it, and closes nothing", async () => {
-    expect(await complainFirewalls([host])).toEqual([]);
+    expect(await checkFirewalls([host])).toEqual([]);
     expect(await isPortClosed({ host, port: 0 })).toBe(false);
   });
 

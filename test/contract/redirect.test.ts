@@ -8,7 +8,7 @@ import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface, type Interface } from "node:readline";
-import { endRedirect, redirect, redirectStep, sentElsewhere } from "../../core/zookeeper/live/redirect";
+import { endRedirect, redirect, redirectStep, redirectedAway } from "../../core/zookeeper/live/redirect";
 import type { Side } from "../../core/zookeeper/side";
 import { findAssets } from "../lab/assets";
 import { shellHost } from "../unit/shell";
@@ -86,10 +86,10 @@ describe.each([
     expect(await whoAnswers()).toBe("joined");
 
     const both = [`${LEFT}:2181`, `${JOINED}:2181`];
-    expect(await sentElsewhere(world.host("ck1"), both)).toEqual([`${LEFT}:2181`]);
+    expect(await redirectedAway(world.host("ck1"), both)).toEqual([`${LEFT}:2181`]);
     await endRedirect(world.host("ck1"));
     await endRedirect(world.host("ck1"));
-    expect(await sentElsewhere(world.host("ck1"), both)).toBeUndefined();
+    expect(await redirectedAway(world.host("ck1"), both)).toBeUndefined();
     program.stdin!.write("connect again\n");
     expect(await whoAnswers()).toBe("left");
   });

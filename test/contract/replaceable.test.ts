@@ -1,8 +1,8 @@
-/** What prevents the replacement of a file on a real host. Each complaint says how to remove the obstacle. */
+/** What prevents the replacement of a file on a real host. Each problem says how to remove the obstacle. */
 import { execFileSync } from "node:child_process";
 import { chmodSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
-import { complainReplace } from "../../core/journal/replaceable";
+import { checkReplace } from "../../core/journal/replaceable";
 import type { HostAccess } from "../../core/transports/contract";
 import { shellHost } from "../unit/shell";
 import { sshScene } from "./ssh-scene";
@@ -20,18 +20,18 @@ function fileIn(folder: string, folderMode: number, mode: number): string {
   return path;
 }
 
-async function complaintsAbout(path: string, user: string) {
-  return complaintsOf(await ssh.open({ user }), path);
+async function problemsAbout(path: string, user: string) {
+  return problemsOf(await ssh.open({ user }), path);
 }
 
-async function complaintsOf(host: HostAccess, path: string) {
-  const complaints = await complainReplace(host, path);
+async function problemsOf(host: HostAccess, path: string) {
+  const problems = await checkReplace(host, path);
   expect(readFileSync(path, "utf8")).toBe("<yandex/>");
-  return complaints.map(({ where, found, next }) => `${where.replace(path, "FILE")}: ${found}. ${next}`);
+  return problems.map(({ where, found, next }) => `${where.replace(path, "FILE")}: ${found}. ${next}`);
 }
 
 test("a file of root's, by root", async () => {
-  expect(await complaintsAbout(fileIn("free", 0o755, 0o644), "root")).toEqual([]);
+  expect(await problemsAbout(fileIn("free", 0o755, 0o644), "root")).toEqual([]);
 });
 
 test.each([
@@ -39,8 +39,8 @@ test.each([
   ["folder", 0o755, 0o666, /no permission to create a file in \S+folder\. .*set sudo: true/],
   ["owner", 0o777, 0o666, /belongs to root, and a login that may not change owners.*Set sudo: true/],
 ])("%s, by a plain user", async (folder, folderMode, mode, expected) => {
-  const complaints = await complaintsAbout(fileIn(folder, folderMode, mode), PLAIN_USER);
-  expect(complaints).toEqual([expect.stringMatching(expected)]);
+  const problems = await problemsAbout(fileIn(folder, folderMode, mode), PLAIN_USER);
+  expect(problems).toEqual([expect.stringMatching(expected)]);
 });
 
 test.each(["the file", "its folder"])("attributes of %s", async (which) => {
@@ -48,7 +48,7 @@ test.each(["the file", "its folder"])("attributes of %s", async (which) => {
   const locked = which === "the file" ? path : dirname(path);
   execFileSync("chattr", ["+i", locked]);
   try {
-    expect(await complaintsAbout(path, "root")).toEqual([
+    expect(await problemsAbout(path, "root")).toEqual([
       expect.stringMatching(/with the attributes i, so it cannot be replaced.*chattr -i -a/),
     ]);
   } finally {
@@ -63,7 +63,7 @@ test("a full disk", async () => {
   try {
     writeFileSync(path, "<yandex/>");
     // The host of the other tests does not see file systems that were mounted after it started.
-    expect(await complaintsOf(shellHost("zk1"), path)).toEqual([
+    expect(await problemsOf(shellHost("zk1"), path)).toEqual([
       expect.stringMatching(/\d+ KiB free on its disk/),
     ]);
   } finally {

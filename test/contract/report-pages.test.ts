@@ -127,10 +127,10 @@ test("both themes differ, and paper is white in either", async () => {
 
 test("the policy of the page holds: what is smuggled in is not loaded, and said on the console", async () => {
   const { page, troubles } = await open("report-done", "light", WIDTHS.desktop);
-  const complaint = page.waitForEvent("console", (one) => one.text().includes("Content Security Policy"));
+  const problem = page.waitForEvent("console", (one) => one.text().includes("Content Security Policy"));
   await page.evaluate(() =>
     document.body.append(Object.assign(new Image(), { src: "http://127.0.0.1:9/x.png" })),
   );
-  await complaint;
+  await problem;
   expect(troubles.join()).toContain("Content Security Policy");
 });

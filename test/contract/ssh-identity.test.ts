@@ -23,7 +23,7 @@ describe("who answers, and who asks", () => {
   test("every bad argument is named at once, jump hosts too", async () => {
     const proxy = { host: "10.0.0.1", hostKey: "nonsense", privateKey: "not a key" };
     const error = await rejection(open({ hostKey: undefined, proxy }));
-    expect((error as Refusal).complaints.map((each) => each.where)).toEqual([
+    expect((error as Refusal).problems.map((each) => each.where)).toEqual([
       "hosts.zk1.connection.hostKey",
       "hosts.zk1.connection.proxy.hostKey",
       "hosts.zk1.connection.proxy.privateKey",

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { execute } from "../../core/engine/execute";
 import { Journal } from "../../core/engine/journal";
 import { moveTo } from "../../core/engine/operation";
-import { defineStep, handlersOf, onceDone } from "../../core/zookeeper/define-step";
+import { defineStep, handlersOf, runsOnce } from "../../core/zookeeper/define-step";
 import { connectZooKeeper, OPEN_ACL, type ZooKeeperClient } from "../../core/zookeeper/client/zkwire";
 import { serviceHandlers } from "../../core/zookeeper/service/kinds";
 import { sideOfManaged, type Side } from "../../core/zookeeper/side";
@@ -72,7 +72,7 @@ async function up({ meanwhile, digests }: Command = {}): Promise<string> {
   for (const host of world.hosts.values()) host.dial = (port) => loopback().dial(port);
   const fence = defineStep<object>({
     kind: "fake.fence",
-    look: onceDone("fenced", "not fenced yet"),
+    observe: runsOnce("fenced", "not fenced yet"),
     apply: async () => void (await meanwhile?.()),
   });
   const steps = [fence.step({ id: "fence", host: "old", args: {}, says: "fence" })];

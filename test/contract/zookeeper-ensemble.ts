@@ -11,7 +11,7 @@ import type { JsonObject } from "../../core/engine/step";
 import type { HostAccess, World } from "../../core/transports/contract";
 import { askSrvr } from "../../core/zookeeper/ask";
 import { copySet } from "../../core/zookeeper/snapshot/copy-set";
-import { handOver } from "../../core/zookeeper/snapshot/hand-over";
+import { distribute } from "../../core/zookeeper/snapshot/distribute";
 import { foldOffline } from "../../core/zookeeper/snapshot/offline-start";
 import { leaderOf, type LiveEnsemble, type LiveServer } from "../../core/zookeeper/live/ensemble";
 import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/side";
@@ -162,8 +162,8 @@ export async function seed(
   const results: Record<string, JsonObject> = { stage: { lastZxid: String(lastZxid) }, fold: { path } };
   for (const { dataLogDir } of to.servers) {
     const args = { ...limits, to: ["here"], dataDir: dataLogDir, dataLogDir, follows: true };
-    await handOver.handler.apply({
-      step: handOver.step({ host: "here", args, says: "" }),
+    await distribute.handler.apply({
+      step: distribute.step({ host: "here", args, says: "" }),
       world: { host: () => host } as unknown as World,
       run: "run-1",
       applied: false,

@@ -7,11 +7,11 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { migration as zkDataMigration } from "../../core/resources/migration";
-import type { MigrationDesired } from "../../core/migration/desired";
+import type { MigrationArgs } from "../../core/migration/args";
 import { isAsWanted, previewMigration } from "../../core/migration/preview";
-import { sayStanding, WRITES_GO_ON } from "../../core/migration/session/standing";
+import { formatStatus, WRITES_GO_ON } from "../../core/migration/session/status";
 import { serviceCommand } from "../../core/zookeeper/side";
-import { setAside } from "../../core/zookeeper/snapshot/set-aside";
+import { backUpData } from "../../core/zookeeper/snapshot/back-up-data";
 import { undoGuard } from "../../core/zookeeper/snapshot/undo-guard";
 import { connectString, ZK_DATA_LOG_DIR } from "../lab/layout";
 import { modeOf, untilQuorum } from "../lab/old-zookeeper";
@@ -43,13 +43,13 @@ const desired = (change: object = {}) => scene.desired((args) => Object.assign(a
  * Runs `pulumi up` as advised. Its preview accepts, it succeeds, and the active side has every write.
  * @param servers the connect string to read from; by default all servers of the active side
  */
-async function follow(advised: MigrationDesired, servers?: string): Promise<Told> {
-  expect(await previewMigration(advised, SILENT)).not.toHaveProperty("complaints");
+async function follow(advised: MigrationArgs, servers?: string): Promise<Told> {
+  expect(await previewMigration(advised, SILENT)).not.toHaveProperty("problems");
   const told = await scene.up(advised);
   expect(told).toMatchObject({ failed: "" });
   const tree = await readTree(servers ?? scene.lab.inventory[advised.active === "target" ? "new" : "old"]);
   expect(acknowledged.filter((path) => !(path in tree))).toEqual([]);
-  expect(sayStanding()).toBe(WRITES_GO_ON);
+  expect(formatStatus()).toBe(WRITES_GO_ON);
   expect(await isAsWanted(advised, SILENT)).toBe(true);
   return told;
 }
@@ -90,7 +90,7 @@ test("an old server does not start, and a client writes on the others: acceptDat
 
     const kept = await scene.up(desired());
     expect(kept.failed).toMatch(/nothing is undone.*set acceptDataLoss: true and active: target/s);
-    expect(sayStanding()).toContain("Go on to the source: pulumi config set active source && pulumi up");
+    expect(formatStatus()).toContain("Go on to the source: pulumi config set active source && pulumi up");
 
     await follow(desired({ acceptDataLoss: true }));
   });
@@ -139,12 +139,12 @@ test("most new hosts lose power after a client has written: once they are back, 
     },
   );
 
-  expect(failed).toMatch(/Taking it back failed too.*Bring the hosts back, and run the same command again/s);
+  expect(failed).toMatch(/Undoing it failed too.*Bring the hosts back, and run the same command again/s);
   await power("start");
   await follow(desired());
 });
 
-test("a way back has to start over, and a host is missing: once it is back, the same command keeps what a client wrote", async () => {
+test("a rollback has to start over, and a host is missing: once it is back, the same command keeps what a client wrote", async () => {
   const back = desired({ active: "source" });
   expect((await scene.up(back, diesAt(/wait for one leader/))).failed).toContain("dies here");
   acknowledged.push(...(await write(scene.lab.inventory.old, "/meanwhile", 5)));
@@ -175,8 +175,8 @@ test("no old server starts in an undo: once somebody has started that ensemble, 
 test("somebody starts a new server in an undo: once it is stopped, the same command restores its folders", async () => {
   const back = desired({ active: "source" });
   expect((await scene.up(desired(), diesAt(/wait for one leader/))).failed).toContain("dies here");
-  const { undo } = setAside.handler;
-  const meddling = jest.spyOn(setAside.handler, "undo").mockImplementation(async (context) => {
+  const { undo } = backUpData.handler;
+  const meddling = jest.spyOn(backUpData.handler, "undo").mockImplementation(async (context) => {
     if (context.step.host === "zk-new1") {
       await scene.startAllTheSame("zk-new1", newServer("start"));
       await untilSays("zk-new1", "not currently serving");
@@ -217,7 +217,7 @@ test("a new host is out of reach at a live cutover: without the file and after a
   await follow(live, alone);
 });
 
-test("a way back cannot start over, and its host stays away: with active: target the other two serve again", async () => {
+test("a rollback cannot start over, and its host stays away: with active: target the other two serve again", async () => {
   const back = desired({ active: "source" });
   expect((await scene.up(back, diesAt(/wait for one leader/))).failed).toContain("dies here");
   await scene.lab.host("zk-new2").kill();

@@ -32,7 +32,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-test("killed on the way forward and on the way back: nothing lost, nobody on two ensembles, nothing left", async () => {
+test("killed on the way forward and in a rollback: nothing lost, nobody on two ensembles, nothing left", async () => {
   const gaps = gapsOf(SEED);
   for (const name of ["up", "destroy"]) {
     const direction = DIRECTIONS.find((one) => one.name === name)!;
@@ -47,8 +47,8 @@ test("a consumer's host on both ensembles is a split brain, unless sshd only for
   const { address } = lab.host("zk-new1").spec;
   const watch = new Watch(subjectOf(lab, "clickhouse"));
   const findings = () => {
-    watch.look();
-    watch.look();
+    watch.observe();
+    watch.observe();
     return watch.take();
   };
   // A stand-in for a server of the target: it only listens.

@@ -2,8 +2,8 @@
  * Ensembles that are not what the arguments claim, or not what the usual installation is. Each is either moved without a
  * loss, or refused in the preview while nothing has changed.
  */
-import { sayComplaint } from "../../core/engine/errors";
-import type { MigrationDesired } from "../../core/migration/desired";
+import { formatProblem } from "../../core/engine/errors";
+import type { MigrationArgs } from "../../core/migration/args";
 import { previewMigration } from "../../core/migration/preview";
 import { connectZooKeeper } from "../../core/zookeeper/client/zkwire";
 import { serviceCommand } from "../../core/zookeeper/side";
@@ -27,7 +27,7 @@ beforeEach(() => scene.reset());
 const oldServers = () => scene.lab.inventory.old;
 const newServers = () => scene.lab.inventory.new;
 
-function moving(strategy: "live" | "snapshot", change?: (args: Arguments) => void): MigrationDesired {
+function moving(strategy: "live" | "snapshot", change?: (args: Arguments) => void): MigrationArgs {
   return scene.desired((args) => {
     args["strategy"] = strategy;
     change?.(args);
@@ -35,9 +35,9 @@ function moving(strategy: "live" | "snapshot", change?: (args: Arguments) => voi
 }
 
 /** The reasons against, or the word `accepted`. */
-async function preview(desired: MigrationDesired): Promise<string> {
+async function preview(desired: MigrationArgs): Promise<string> {
   const shown = await previewMigration(desired, { say: () => undefined });
-  return "complaints" in shown ? shown.complaints.map(sayComplaint).join("\n") : "accepted";
+  return "problems" in shown ? shown.problems.map(formatProblem).join("\n") : "accepted";
 }
 
 const onOld = (script: string) =>

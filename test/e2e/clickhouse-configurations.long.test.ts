@@ -5,9 +5,9 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { sayComplaint } from "../../core/engine/errors";
-import type { MigrationDesired } from "../../core/migration/desired";
-import { migrationId } from "../../core/migration/desired";
+import { formatProblem } from "../../core/engine/errors";
+import type { MigrationArgs } from "../../core/migration/args";
+import { migrationId } from "../../core/migration/args";
 import { previewMigration } from "../../core/migration/preview";
 import type { Arguments } from "../lab/arguments";
 import { CLICKHOUSE_SERVICE, query, untilWritable } from "../lab/clickhouse";
@@ -41,7 +41,7 @@ afterAll(async () => {
   await scene.close();
 });
 
-function desired(consumer: object = {}, migration: object = {}): MigrationDesired {
+function desired(consumer: object = {}, migration: object = {}): MigrationArgs {
   return scene.desired((args) => {
     args.consumers = args["lab consumers"] as Arguments["consumers"];
     Object.assign(args.consumers["clickhouse"]!, consumer);
@@ -53,7 +53,7 @@ function desired(consumer: object = {}, migration: object = {}): MigrationDesire
 async function preview(migration = desired()): Promise<string> {
   const { said, failed } = await tell(async (say) => {
     const shown = await previewMigration(migration, { say: () => undefined });
-    if ("complaints" in shown) shown.complaints.forEach((one) => say(`REFUSED ${sayComplaint(one)}`));
+    if ("problems" in shown) shown.problems.forEach((one) => say(`REFUSED ${formatProblem(one)}`));
     if ("summary" in shown) shown.summary.forEach((fact) => say(fact.join("  ")));
   });
   return `${said}${failed}`;
@@ -76,7 +76,7 @@ async function restart(host: HostSpec): Promise<void> {
   await until(`${host.name} answers`, () => query(host, "SELECT 1").then(() => undefined));
 }
 
-async function expectUp(migration: MigrationDesired): Promise<string> {
+async function expectUp(migration: MigrationArgs): Promise<string> {
   const { said, failed } = await scene.up(migration);
   expect(failed).toBe("");
   return said;

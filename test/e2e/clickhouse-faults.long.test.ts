@@ -6,7 +6,7 @@
  *
  * These moves are by snapshot. clickhouse-live-faults.long.test.ts has the same faults with the default strategy.
  */
-import type { MigrationDesired } from "../../core/migration/desired";
+import type { MigrationArgs } from "../../core/migration/args";
 import { previewMigration } from "../../core/migration/preview";
 import type { ActiveSide } from "../../core/engine/operation";
 import { CLICKHOUSE_SERVICE, METRIKA_XML, untilWritable } from "../lab/clickhouse";
@@ -41,8 +41,8 @@ test.each(CLICKHOUSE_LOSSES)("%s %s on the way to the %s", async (name, fault, t
   await expectRows(written);
 });
 
-describe("what is left takes a write after the copy: refused, and the way back has what was written", () => {
-  async function refusedThenBack(to: (active: ActiveSide) => MigrationDesired, boot: () => Promise<unknown>) {
+describe("what is left takes a write after the copy: refused, and the rollback has what was written", () => {
+  async function refusedThenBack(to: (active: ActiveSide) => MigrationArgs, boot: () => Promise<unknown>) {
     const told = await happening(
       (onLine) => scene.up(to("target"), onLine),
       /prove: znodes, digest/,
@@ -113,7 +113,7 @@ test("ck2 never comes back: taken out of the arguments, it keeps nobody from goi
   await expectRows(written);
 });
 
-test("a half done move: preview says what up will do; once taken back, the next one waits until ClickHouse works with its ensemble again", async () => {
+test("a half done move: preview says what up will do; once undone, the next one waits until ClickHouse works with its ensemble again", async () => {
   const written = ++row;
   await insert(written);
   const dies = diesAt(/^zk-new\d  start/);

@@ -10,7 +10,7 @@ import { migration as zkDataMigration } from "../../core/resources/migration";
 import { repoint as zkRepoint } from "../../core/resources/repoint";
 import { ensureEnsemble } from "../../core/migration/install";
 import { repointOrRollBack } from "../../core/migration/migration";
-import type { MigrationDesired } from "../../core/migration/desired";
+import type { MigrationArgs } from "../../core/migration/args";
 import { serviceCommand } from "../../core/zookeeper/side";
 import { METRIKA_XML, query, untilWritable } from "../lab/clickhouse";
 import { modeOf, untilQuorum } from "../lab/old-zookeeper";
@@ -40,7 +40,7 @@ function withWriters(args: Arguments): void {
   });
 }
 
-function desired(change: (args: Arguments) => void = () => undefined): MigrationDesired {
+function desired(change: (args: Arguments) => void = () => undefined): MigrationArgs {
   return scene.desired((args) => {
     withWriters(args);
     change(args);
@@ -59,7 +59,7 @@ const forwardLosing = (victim: LabHost) =>
     () => victim.kill(),
   );
 
-async function repointAll(migration: MigrationDesired): Promise<Told> {
+async function repointAll(migration: MigrationArgs): Promise<Told> {
   const [consumer] = migration.consumers;
   if (!consumer) throw new Error("no consumer");
   return tell((say) => repointOrRollBack({ consumer, migration, verify: [] }, { say }));
@@ -132,7 +132,7 @@ describe("the first move", () => {
     const victim = scene.lab.host("zk-new2");
     const { said, failed } = await forwardLosing(victim);
 
-    expect(said).toContain("taking back what was done");
+    expect(said).toContain("undoing what was done");
     expect(failed).toMatch(/zk-new2/);
     expect(failed).toContain(
       "No consumer was repointed: the source serves again, untouched, and its consumers were released. " +
@@ -184,20 +184,20 @@ describe("after a move", () => {
     expect(await writers()).toEqual([""]);
   });
 
-  test("from a way back that stopped half way, forward again: ClickHouse is not asked to work before it can, joins nothing that is not proved, and stays fenced where that fails", async () => {
+  test("from a rollback that stopped half way, forward again: ClickHouse is not asked to work before it can, joins nothing that is not proved, and stays fenced where that fails", async () => {
     const back = desired((args) => {
       args["active"] = "source";
       args.consumers["clickhouse"]!["restart"] = "false";
     });
     expect((await scene.back(back)).failed).toBe("");
-    expect((await repointAll(back)).failed).toContain("clickhouse stays fenced. Continue going back");
+    expect((await repointAll(back)).failed).toContain("clickhouse stays fenced. Continue rolling back");
     expect(await writers()).toEqual(["pause"]);
 
     const victim = scene.lab.host("zk-new2");
     const { said, failed } = await forwardLosing(victim);
     expect(said).toMatch(/^ck1 +stop ClickHouse/m);
     expect(said).toMatch(/^ck2 +stop ClickHouse/m);
-    expect(failed).toContain("clickhouse fenced by a way back that did not end");
+    expect(failed).toContain("clickhouse fenced by a rollback that did not end");
     expect(await Promise.all(scene.lab.oldEnsemble.map(modeOf))).toContain("leader");
     expect(await writers()).toEqual(["pause", "pause"]);
 

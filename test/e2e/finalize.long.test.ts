@@ -1,4 +1,4 @@
-/** The end of a migration: `finalized` closes the way back, and only then may the old data be deleted. */
+/** The end of a migration: `finalized` closes the rollback, and only then may the old data be deleted. */
 import { ZK_DATA_DIR } from "../lab/layout";
 import { modeOf } from "../lab/old-zookeeper";
 import { untilWritable } from "../lab/clickhouse";
@@ -8,7 +8,7 @@ import { useStage, type StackConfig } from "./harness/stage";
 
 const stage = useStage({ targetVersion: "3.9.4" });
 
-test("finalized closes the way back; the old data goes only then, and destroy touches no host", async () => {
+test("finalized closes the rollback; the old data goes only then, and destroy touches no host", async () => {
   let name = "zookeeper";
   const cleaning = (config: StackConfig) => {
     config["name"] = name;
@@ -30,10 +30,10 @@ test("finalized closes the way back; the old data goes only then, and destroy to
     config.finalized = true;
   });
   const review = ended(await stage.pulumi.preview(["--diff"]));
-  expect(review).toMatch(/Closes +the way back, for good/);
-  expect(review).toMatch(/no way back --[^]*remove the old ensemble's data/);
+  expect(review).toMatch(/Closes +the rollback, for good/);
+  expect(review).toMatch(/no rollback --[^]*remove the old ensemble's data/);
   // The diff also shows the previous plan, on the left. This text may only be there.
-  expect(review).not.toMatch(/(=>|\+ .*:) *"[^"]*going back means copying/);
+  expect(review).not.toMatch(/(=>|\+ .*:) *"[^"]*rolling back means copying/);
   ended(await stage.pulumi.up());
   expect(await oldData()).toEqual(["zk-old1: gone", "zk-old2: gone", "zk-old3: gone"]);
 

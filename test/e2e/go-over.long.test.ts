@@ -3,7 +3,7 @@
  * Whatever happens in between, the same command continues, you can also go the other way, and no row is lost.
  * Each test goes on where the one before has ended.
  */
-import type { MigrationDesired } from "../../core/migration/desired";
+import type { MigrationArgs } from "../../core/migration/args";
 import { METRIKA_XML, untilWritable } from "../lab/clickhouse";
 import type { Arguments } from "../lab/arguments";
 import { modeOf, untilQuorum } from "../lab/old-zookeeper";
@@ -18,7 +18,7 @@ beforeAll(async () => {
 afterAll(() => scene?.close());
 beforeEach(() => untilWritable(scene.lab.clickhouse));
 
-function desired(change: (args: Arguments) => void = () => undefined): MigrationDesired {
+function desired(change: (args: Arguments) => void = () => undefined): MigrationArgs {
   return scene.desired((args) => {
     args.consumers = args["lab consumers"] as Arguments["consumers"];
     args["strategy"] = "live";
@@ -52,7 +52,7 @@ test("it writes on the new servers before it is restarted, there and back by des
   await expectRows();
 });
 
-test("the way back before it is repointed brings along what it wrote", async () => {
+test("the rollback before it is repointed brings along what it wrote", async () => {
   expect((await scene.forward(desired())).failed).toBe("");
   await insert();
   expect(await scene.up(desired((args) => (args["active"] = "source")))).toMatchObject({ failed: "" });
@@ -72,7 +72,7 @@ test("somebody removes all rules of a firewall before it is repointed: all repli
   await expectRows();
 });
 
-test("by default, the way back moves by snapshot if an old host has no firewall, and says so", async () => {
+test("by default, the rollback moves by snapshot if an old host has no firewall, and says so", async () => {
   const byDefault = desired((args) => delete args["strategy"]);
   expect(await scene.up(byDefault)).toMatchObject({ failed: "" });
   await insert();
@@ -84,20 +84,20 @@ test("by default, the way back moves by snapshot if an old host has no firewall,
   await expectRows();
 });
 
-test("a new server goes down when the operator dies after it went over: nothing is taken back", async () => {
+test("a new server goes down when the operator dies after it went over: nothing is undone", async () => {
   const died = await scene.forward(desired(), diesAt(/without a restart/));
   expect(died.failed).toContain("dies here");
   await insert();
   await scene.lab.host("zk-new2").kill();
   const { said, failed } = await scene.up(desired());
-  expect(said).not.toMatch(/starting over|taking back/);
+  expect(said).not.toMatch(/starting over|undoing/);
   await scene.lab.host("zk-new2").start();
   if (failed !== "") expect(await scene.up(desired())).toMatchObject({ failed: "" });
   await expectRows();
   expect(await Promise.all(scene.lab.oldEnsemble.map(modeOf))).not.toContain("leader");
 });
 
-test("a way back by snapshot is killed after its test write: the second proof passes too", async () => {
+test("a rollback by snapshot is killed after its test write: the second proof passes too", async () => {
   const back = { ...desired(), strategy: { kind: "snapshot" }, active: "source" } as const;
   expect((await scene.up(back, diesAt(/prove: znodes/))).failed).toContain("dies here");
   expect(await scene.up(back)).toMatchObject({ failed: "", said: expect.stringContaining("prove: znodes") });

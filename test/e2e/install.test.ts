@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { ensureEnsemble, removeEnsemble } from "../../core/migration/install";
-import type { EnsembleDesired } from "../../core/zookeeper/desired";
+import type { EnsembleArgs } from "../../core/zookeeper/args";
 import { modeOf } from "../lab/old-zookeeper";
 import { cutOffFromOperator, reconnectToOperator } from "./direct/faults";
 import { withDownload } from "./direct/download";
@@ -22,7 +22,7 @@ afterAll(() => scene.close());
 test("downloaded, checked, run by systemd, changed server by server, and removed with its unit", async () => {
   const { path, sha512 } = scene.lab.inventory.distribution;
   await withDownload(path, async (url) => {
-    const desired = (maxHeap: string): EnsembleDesired =>
+    const desired = (maxHeap: string): EnsembleArgs =>
       scene.target((target) => {
         Object.assign(target, { service: "systemd", distribution: { url, sha512 } });
         Object.assign(target["jvm"] as object, { maxHeap });

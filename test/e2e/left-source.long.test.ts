@@ -4,11 +4,11 @@
  * test follows it.
  */
 import { readDrift, ensureEnsemble } from "../../core/migration/install";
-import type { MigrationDesired } from "../../core/migration/desired";
+import type { MigrationArgs } from "../../core/migration/args";
 import { repointOrRollBack } from "../../core/migration/migration";
 import { previewMigration } from "../../core/migration/preview";
 import { standBy } from "../../core/migration/standby";
-import { sayComplaint } from "../../core/engine/errors";
+import { formatProblem } from "../../core/engine/errors";
 import { serviceCommand } from "../../core/zookeeper/side";
 import { undoGuard } from "../../core/zookeeper/snapshot/undo-guard";
 import { query, untilWritable } from "../lab/clickhouse";
@@ -32,7 +32,7 @@ const onEach = (hosts: readonly HostSpec[], script: string) =>
   Promise.all(hosts.map(({ name }) => scene.on(name, script)));
 
 /** The migration with ClickHouse as its consumer. */
-function desired(change: Readonly<Record<string, unknown>> = {}): MigrationDesired {
+function desired(change: Readonly<Record<string, unknown>> = {}): MigrationArgs {
   return scene.desired((args) => {
     args.consumers = args["lab consumers"] as typeof args.consumers;
     Object.assign(args, { strategy: "auto", ...change });
@@ -40,10 +40,10 @@ function desired(change: Readonly<Record<string, unknown>> = {}): MigrationDesir
 }
 
 /** The reasons against, or the summary. */
-async function preview(wanted: MigrationDesired): Promise<string> {
+async function preview(wanted: MigrationArgs): Promise<string> {
   const { said, failed } = await tell(async (say) => {
     const shown = await previewMigration(wanted, { say });
-    if ("complaints" in shown) throw new Error(shown.complaints.map(sayComplaint).join("\n"));
+    if ("problems" in shown) throw new Error(shown.problems.map(formatProblem).join("\n"));
     say("summary" in shown ? shown.summary.flat().join("\n") : "nothing to do");
   });
   return failed === "" ? `accepted\n${said}` : failed;

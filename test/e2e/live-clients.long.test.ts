@@ -8,7 +8,7 @@ import { connect } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Span } from "../../core/engine/timeline";
 import { ensureEnsemble } from "../../core/migration/install";
-import type { MigrationDesired } from "../../core/migration/desired";
+import type { MigrationArgs } from "../../core/migration/args";
 import { moveData, rollBack } from "../../core/migration/migration";
 import { directlyTo } from "../../core/transports/direct";
 import { probeSessionId } from "../../core/zookeeper/probe";
@@ -51,7 +51,7 @@ test("one session, from before the move until after destroy", async () => {
 
 test.each([
   ["is undone", false],
-  ["is followed by a way back", true],
+  ["is followed by a rollback", true],
 ])("the old servers have their own session ids after a move by snapshot that %s", async (_, isUsed) => {
   const desired = scene.desired((args) => (args["strategy"] = "snapshot"));
   expect((await scene.forward(desired)).failed).toBe("");
@@ -75,7 +75,7 @@ function clientPortOf({ address }: HostSpec) {
 /** Moves, and keeps trying to connect to the destination. It must accept nobody but the relay before the switch. */
 async function move(
   destination: readonly HostSpec[],
-  desired: MigrationDesired,
+  desired: MigrationArgs,
   to: "target" | "source",
 ): Promise<void> {
   const over = new AbortController();

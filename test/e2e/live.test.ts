@@ -1,6 +1,6 @@
 /**
  * The default strategy: the target follows the source live if it can, in both directions, under load. After the move,
- * `npx pulumi-zookeeper standby` lets the old ensemble follow the new one, so the way back begins at the fence.
+ * `npx pulumi-zookeeper standby` lets the old ensemble follow the new one, so the rollback begins at the fence.
  */
 import { RESERVED_ADDRESS } from "../../core/zookeeper/ask";
 import { spawn, type ChildProcess } from "node:child_process";
@@ -42,7 +42,7 @@ test("forward: nothing acknowledged is missing", async () => {
   console.log(`writes were paused, in seconds: ${JSON.stringify(writePauseSeconds)}`);
 });
 
-test("standby: the way back waits, also after a kill, and then begins at the fence", async () => {
+test("standby: the rollback waits, also after a kill, and then begins at the fence", async () => {
   const first = standby();
   await printed(first, READY);
   first.child.kill("SIGKILL");
@@ -80,8 +80,8 @@ function standby() {
 }
 
 function printed(run: { readonly output: string }, pattern: RegExp): Promise<void> {
-  const look = async () => (pattern.test(run.output) ? undefined : `it has printed:\n${run.output}`);
-  return until(`standby prints ${pattern}`, look, 180_000);
+  const observe = async () => (pattern.test(run.output) ? undefined : `it has printed:\n${run.output}`);
+  return until(`standby prints ${pattern}`, observe, 180_000);
 }
 
 /** Without the service that starts ZooKeeper at boot. So only `standby` can start it, and close its port again. */

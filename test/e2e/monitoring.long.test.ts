@@ -10,7 +10,7 @@ import { ROWS } from "../../core/monitoring/dashboard/panels";
 import { RECORDINGS } from "../../core/monitoring/recording";
 import { CLICKHOUSE_SERVICE } from "../lab/clickhouse";
 import { until } from "../lab/wait";
-import { both } from "../unit/monitoring/desired";
+import { both } from "../unit/monitoring/args";
 import { everyQuery, namesAnswered, namesIn } from "../unit/monitoring/names";
 import { Prometheus, PROMETHEUS_HOST } from "./direct/prometheus";
 import { OLD_SERVER, Scene } from "./direct/scene";

@@ -98,7 +98,7 @@ function reportsWritten(): Report[] {
 
 const servesOld = async () => (await Promise.all(scene.lab.oldEnsemble.map(modeOf))).includes("standalone");
 
-test("checks pass: before the fence, after the repointing, after the way back; writers pause in order and resume in reverse", async () => {
+test("checks pass: before the fence, after the repointing, after the rollback; writers pause in order and resume in reverse", async () => {
   const args = night();
 
   expect(await up(args)).toMatchObject({ failed: "" });
@@ -107,7 +107,7 @@ test("checks pass: before the fence, after the repointing, after the way back; w
   expect((await noted()).split("\n").join(" ")).toBe(there);
   const [forward] = reportsWritten();
   expect(forward).toMatchObject({ outcome: "done", onCall: [["Li Wei", "+86 10 5555 0100"]] });
-  expect(forward?.proofs.map(({ shows }) => shows)).toEqual(
+  expect(forward?.verifications.map(({ shows }) => shows)).toEqual(
     expect.arrayContaining(["the business's own check passes", "ClickHouse's own work goes through"]),
   );
   expect(forward?.diffs.map(({ where }) => where)).toEqual([`ck1:${METRIKA}`, `ck2:${METRIKA}`]);
@@ -156,7 +156,7 @@ test("a check that fails already is a refusal: nobody is fenced, and the report 
   ]);
 });
 
-test("onFailure rollBack: data and consumer go back by themselves, with what was written since", async () => {
+test("onFailure rollBack: data and consumer roll back by themselves, with what was written since", async () => {
   const args = night((one) => {
     one["verify"] = { clickhouse: [failsOnTheTarget()] };
     one["onFailure"] = "rollBack";

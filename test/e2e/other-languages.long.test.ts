@@ -1,5 +1,5 @@
 /**
- * Programs in Python, Go and YAML move the lab's ensemble and ClickHouse, and go back. They come from examples/, and
+ * Programs in Python, Go and YAML move the lab's ensemble and ClickHouse, and roll back. They come from examples/, and
  * are installed as docs/other-languages.md says. They use the plugin, as all languages but TypeScript do.
  */
 import {

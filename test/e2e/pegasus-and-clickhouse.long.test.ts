@@ -22,7 +22,7 @@ afterAll(() => secrets?.end());
 
 test("one up moves both, one destroy brings both back, and no secret is left or shown", async () => {
   const pegasus = new PegasusCluster(stage.lab);
-  const before = await pegasus.look();
+  const before = await pegasus.observe();
   const originals = [await pegasus.configs(), await metrikas()];
   const load = await stage.startLoad();
   await load.untilWriting();
@@ -49,7 +49,7 @@ test("one up moves both, one destroy brings both back, and no secret is left or 
   ]);
 
   await pegasus.shell("create made_on_new -p 4");
-  const withMore = await pegasus.look();
+  const withMore = await pegasus.observe();
   secrets.expectNowhere([ended(await stage.pulumi.destroy(["--diff"]))]);
   await pegasus.expectOn("old", withMore);
   await expectComplete(load, "old");

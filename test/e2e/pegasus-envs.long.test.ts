@@ -24,7 +24,7 @@ const configure = (command: string) => pegasus.shell(`use orders\n${command}`);
 
 /** The tables that are not dropped. So a canary must not be among them. */
 async function tables(): Promise<string[]> {
-  return (await pegasus.look()).tables.filter((line) => !line.includes(" DROPPED "));
+  return (await pegasus.observe()).tables.filter((line) => !line.includes(" DROPPED "));
 }
 
 test("recover, there: envs that were added, changed and deleted, the last one just before the metas stop", async () => {

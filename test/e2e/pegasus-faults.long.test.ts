@@ -14,7 +14,7 @@ let before: ClusterLook;
 let originals: string[];
 beforeAll(async () => {
   pegasus = await PegasusScene.open();
-  before = await pegasus.look();
+  before = await pegasus.observe();
   originals = await pegasus.configs();
 });
 afterAll(() => pegasus?.close());
@@ -53,7 +53,7 @@ test.each<[string, keyof typeof cut, Method, ActiveSide, RegExp]>([
 
   // A replica server that was switched off runs as another process now.
   if (name.startsWith("pg-rep"))
-    before = { ...before, replicaServers: (await pegasus.look()).replicaServers };
+    before = { ...before, replicaServers: (await pegasus.observe()).replicaServers };
   await pegasus.expectOn(active === "target" ? "new" : "old", before);
   if (active === "source") expect(await pegasus.configs()).toEqual(originals);
 });

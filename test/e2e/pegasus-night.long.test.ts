@@ -1,8 +1,8 @@
 /**
  * The business's checks of a Pegasus cluster at every outcome. The canary and the user's own commands run before the
- * fence, after the repointing and after going back, by both methods. The tests share one lab.
+ * fence, after the repointing and after rolling back, by both methods. The tests share one lab.
  */
-import type { MigrationDesired } from "../../core/migration/desired";
+import type { MigrationArgs } from "../../core/migration/args";
 import { metaList, PEGASUS_CONFIG, PEGASUS_RUN } from "../lab/pegasus-hosts";
 import { PegasusScene, type ClusterLook, type Method } from "./direct/pegasus";
 
@@ -34,7 +34,7 @@ beforeAll(async () => {
   );
   const put = 'printf %s "$1" >/root/gate-shell; printf %s "$2" >/root/refusal; chmod +x /root/gate-shell';
   await onMetas(put, shell, REFUSAL);
-  before = await pegasus.look();
+  before = await pegasus.observe();
   originals = await pegasus.configs();
 });
 afterAll(() => pegasus?.close());
@@ -52,11 +52,11 @@ function night(method: Method, change: (args: Record<string, unknown>) => void =
   });
 }
 
-const up = (desired: MigrationDesired) => pegasus.scene.up(desired);
+const up = (desired: MigrationArgs) => pegasus.scene.up(desired);
 
 /** Expects the same cluster as before, on that side. Only the records of dropped tables are left of the canaries. */
 async function expectOn(side: "old" | "new"): Promise<void> {
-  const now = await pegasus.look();
+  const now = await pegasus.observe();
   const canaries = now.tables.filter((line) => line.includes(CANARY));
   expect({ ...now, tables: now.tables.filter((line) => !line.includes(CANARY)) }).toEqual(before);
   expect(canaries.filter((line) => !line.includes(" DROPPED "))).toEqual([]);
@@ -66,7 +66,7 @@ async function expectOn(side: "old" | "new"): Promise<void> {
 }
 
 test.each(["copy", "recover"] as const)(
-  "method %s: a table lives and dies before the fence, after the repointing and after the way back",
+  "method %s: a table lives and dies before the fence, after the repointing and after the rollback",
   async (method) => {
     const there = await up(night(method));
     expect(there.failed).toBe("");
@@ -111,7 +111,7 @@ test("a cluster that makes no tables on the target: it stays there, says both co
   await expectOn("old");
 });
 
-test("onFailure rollBack: it goes back by itself", async () => {
+test("onFailure rollBack: it rolls back by itself", async () => {
   const desired = night("copy", (args) => (args["onFailure"] = "rollBack"));
   await onMetas("touch /root/broken");
 

@@ -1,4 +1,4 @@
-/** Both methods through Pulumi: what the preview says, `up` forward, and each of the two ways back. */
+/** Both methods through Pulumi: what the preview says, `up` forward, and each of the two rollbacks. */
 import { PegasusCluster } from "./direct/pegasus";
 import { ended } from "./harness/expect";
 import { useStage } from "./harness/stage";
@@ -9,7 +9,7 @@ test("method recover: refused for what it would lose; accepted, there by up and 
   const pegasus = new PegasusCluster(stage.lab);
   // The replicas of t1 were created with another value, which is what a recovery finds.
   await pegasus.shell("use t1\nset_app_envs rocksdb.usage_scenario prefer_write");
-  const before = await pegasus.look();
+  const before = await pegasus.observe();
   expect(before.tables.at(-1)).toContain("prefer_write");
   const originals = await pegasus.configs();
   await pegasus.shell("add_dup t1 other_cluster");
@@ -57,7 +57,7 @@ test("method recover: refused for what it would lose; accepted, there by up and 
 
 test("method copy: a preview that shows it all, up, and back by active: source", async () => {
   const pegasus = new PegasusCluster(stage.lab);
-  const before = await pegasus.look();
+  const before = await pegasus.observe();
   const originals = await pegasus.configs();
   stage.configure();
 

@@ -25,7 +25,7 @@ let before: ClusterLook;
 let originals: string[];
 beforeAll(async () => {
   pegasus = await PegasusScene.open("pegasus-single");
-  before = await pegasus.look();
+  before = await pegasus.observe();
   originals = await pegasus.configs();
 });
 afterAll(() => pegasus?.close());
@@ -52,7 +52,7 @@ test.each<[Method, ActiveSide, RegExp]>([
     );
     expectSaid(told, "pg-meta2");
     await cut["loses its power"].end("pg-meta2");
-    await pegasus.look();
+    await pegasus.observe();
     expect(await pegasus.shell("cluster_info")).toContain(pegasus.ensemble(left));
     await make(table);
 
@@ -142,11 +142,11 @@ test("a table that somebody drops once it is recorded stops the repointing, unti
 
   const accepting = pegasus.desired("copy", (consumer) => (consumer["acceptLost"] = true));
   expect(await within(pegasus.scene.up({ ...accepting, active: "target" }))).toMatchObject({ failed: "" });
-  before = { ...(await pegasus.look()), level: before.level };
+  before = { ...(await pegasus.observe()), level: before.level };
   await pegasus.expectOn("new", before);
 });
 
-test("too few replica servers are ALIVE on the way back: once they are fixed, the same command gives back the level of before", async () => {
+test("too few replica servers are ALIVE in a rollback: once they are fixed, the same command gives back the level of before", async () => {
   const desired = by("copy", "source");
   const dead = ["pg-rep1", "pg-rep2"];
   await Promise.all(dead.map(cut["loses its power"].begin));
@@ -160,11 +160,11 @@ test("too few replica servers are ALIVE on the way back: once they are fixed, th
   await Promise.all(dead.map(cut["loses its power"].end));
   expect(await within(pegasus.scene.up(desired))).toMatchObject({ failed: "" });
 
-  before = { ...before, replicaServers: (await pegasus.look()).replicaServers };
+  before = { ...before, replicaServers: (await pegasus.observe()).replicaServers };
   await pegasus.expectOn("old", before);
 });
 
-test("made by a meta after the way back had copied: only going on with that keeps it, the other way is refused", async () => {
+test("made by a meta after the rollback had copied: only going on with that keeps it, the other way is refused", async () => {
   expect(await within(pegasus.scene.up(by("copy", "target")))).toMatchObject({ failed: "" });
   expect(await within(pegasus.scene.back(by("copy", "source")))).toMatchObject({ failed: "" });
   await pegasus.service("pg-meta2", "start");
@@ -198,7 +198,7 @@ test("made by a meta that was started there after the cluster was recorded: noth
   await pegasus.expectOn("old", before);
 });
 
-test("made by a meta whose file was edited before a repointing failed: going back brings it along", async () => {
+test("made by a meta whose file was edited before a repointing failed: rolling back brings it along", async () => {
   const told = await betweenSteps(
     (onLine) => pegasus.scene.up(by("copy", "target"), onLine),
     /copy again/,
@@ -249,8 +249,8 @@ async function writeOn(server: HostSpec | undefined): Promise<{ stop: () => Prom
 
 /** Creates another table, through whichever meta server leads. From now on this table must not be lost. */
 async function make(table: string): Promise<void> {
-  await pegasus.look();
+  await pegasus.observe();
   expect(await pegasus.shell(`create ${table} -p 4`)).toContain("succeed");
-  before = { ...(await pegasus.look()), level: before.level };
+  before = { ...(await pegasus.observe()), level: before.level };
   expect(before.tables.join("\n")).toContain(table);
 }

@@ -3,14 +3,14 @@
  *
  * After each move, every meta server has loaded the list of the right ensemble, and one of them leads. The level, the
  * nodes, and the tables with their partitions and envs are as before. Every partition has all of its replicas, and no
- * replica server was restarted. A table that was created on the new side is still there after going back.
+ * replica server was restarted. A table that was created on the new side is still there after rolling back.
  *
  * Clients read and write every partition all the time. With `copy` they notice nothing. With `recover` they wait for
  * the leases and for the replica servers, but lose nothing. `npm run bench -- pegasus` measures how long they wait.
  *
- * The user's own `hosts_list` goes by names, and leaves out a server. Each way back restores it. The tests share one lab.
+ * The user's own `hosts_list` goes by names, and leaves out a server. Each rollback restores it. The tests share one lab.
  */
-import type { MigrationDesired } from "../../core/migration/desired";
+import type { MigrationArgs } from "../../core/migration/args";
 import { PegasusClients } from "../lab/pegasus/clients";
 import { PEGASUS_CONFIG } from "../lab/pegasus-hosts";
 import { until } from "../lab/wait";
@@ -22,7 +22,7 @@ let pegasus: PegasusScene;
 beforeAll(async () => {
   pegasus = await PegasusScene.open();
   for (const { name } of pegasus.metas) await setHostsList(name, USERS_LIST);
-  expect(await pegasus.look()).toMatchObject({
+  expect(await pegasus.observe()).toMatchObject({
     tables: [
       "1 stat AVAILABLE 4/3 {}",
       "2 temp AVAILABLE 8/3 {}",
@@ -44,7 +44,7 @@ test.each([
   async (method, lease, felt) => {
     await pegasus.setLease(lease);
     const desired = pegasus.desired(method);
-    const before = await pegasus.look();
+    const before = await pegasus.observe();
     const originals = await pegasus.configs();
     await expectBack(before, originals);
 
@@ -55,7 +55,7 @@ test.each([
     expect(await pegasus.shell(`create ${table} -p 4 -e region=eu`)).toContain(
       `create app "${table}" succeed`,
     );
-    const withMore = await pegasus.look();
+    const withMore = await pegasus.observe();
     expect(withMore.tables).toEqual([
       ...before.tables,
       `${before.tables.length + 1} ${table} AVAILABLE 4/3 {"region":"eu"}`,
@@ -79,7 +79,7 @@ test.each([
 );
 
 test("there by copy, back by recovery, there by copy again: the metas' lock has counted on meanwhile", async () => {
-  const before = await pegasus.look();
+  const before = await pegasus.observe();
   const originals = await pegasus.configs();
   await up(pegasus.desired("copy"));
   await up({ ...pegasus.desired("recover"), active: "source" });
@@ -101,8 +101,8 @@ test("no move has requested /meta/* from a meta server that was starting, which 
 });
 
 /** Expects this cluster on the old ensemble, with the user's own list and files. */
-async function expectBack(look: ClusterLook, originals: readonly string[]): Promise<void> {
-  expect(await pegasus.look()).toEqual(look);
+async function expectBack(observe: ClusterLook, originals: readonly string[]): Promise<void> {
+  expect(await pegasus.observe()).toEqual(observe);
   expect(await pegasus.hostsLists()).toEqual([USERS_LIST, USERS_LIST]);
   expect(await pegasus.configs()).toEqual(originals);
 }
@@ -113,7 +113,7 @@ function setHostsList(meta: string, list: string): Promise<string> {
   return pegasus.scene.on(meta, `sed -i "s/^\\( *hosts_list *=\\).*/\\1 $1/" ${PEGASUS_CONFIG}`, list);
 }
 
-async function up(desired: MigrationDesired): Promise<string> {
+async function up(desired: MigrationArgs): Promise<string> {
   const { said, failed } = await pegasus.scene.up(desired);
   expect(failed).toBe("");
   return said;

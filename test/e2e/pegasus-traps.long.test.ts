@@ -2,7 +2,7 @@
  * Traps in a Pegasus switchover. Each one ends with a message that says what to do. The commands in the message lead to
  * a cluster that works as before, so all traps can share one lab.
  */
-import type { MigrationDesired } from "../../core/migration/desired";
+import type { MigrationArgs } from "../../core/migration/args";
 import { handlers } from "../../core/migration/session/handlers";
 import { copyTree, endpointOn } from "../../core/zookeeper/tree";
 import { serviceCommand } from "../../core/zookeeper/side";
@@ -36,13 +36,13 @@ beforeAll(async () => {
   const put =
     'printf %s "$1" >/root/wrapped-shell; printf %s "$2" >/root/wrapped-start; chmod +x /root/wrapped-*';
   await onMetas(put, SHELL, START);
-  before = await pegasus.look();
+  before = await pegasus.observe();
   originals = await pegasus.configs();
 });
 afterAll(() => pegasus?.close());
 beforeEach(() => onMetas("rm -f /root/starts /root/say-*"));
 afterEach(async () => {
-  expect(await pegasus.look()).toEqual(before);
+  expect(await pegasus.observe()).toEqual(before);
   const old = pegasus.ensemble("old");
   expect(await pegasus.hostsLists()).toEqual([old, old]);
   expect(await pegasus.configs()).toEqual(originals);
@@ -57,19 +57,18 @@ const wrapped = (method: Method, change: (consumer: Record<string, unknown>) => 
 const onMetas = (script: string, ...args: string[]) =>
   Promise.all(pegasus.metas.map(({ name }) => pegasus.scene.on(name, script, ...args)));
 
-const up = (desired: MigrationDesired) => (onLine?: (line: string) => void) =>
-  pegasus.scene.up(desired, onLine);
-const goBack = async (desired: MigrationDesired) =>
+const up = (desired: MigrationArgs) => (onLine?: (line: string) => void) => pegasus.scene.up(desired, onLine);
+const goBack = async (desired: MigrationArgs) =>
   expect((await pegasus.scene.up({ ...desired, active: "source" })).failed).toBe("");
 
 /** Makes the shell print this text, in the form of a recorded real answer, with exit code 0. */
-const sayInstead = (word: string, text: string) =>
+const formatInstead = (word: string, text: string) =>
   onMetas(
     `printf '%s\\n' "Pegasus Shell 2.6.0-SNAPSHOT" "The config file is: config.ini" "The cluster name is: onebox" \\
       "The cluster meta list is: a:1" "$1" "dsn exit with code 0" >/root/say-${word}`,
     text,
   );
-const sayAgain = (word: string) => onMetas(`rm -f /root/say-${word}`);
+const formatAgain = (word: string) => onMetas(`rm -f /root/say-${word}`);
 
 async function untilNodeIs(state: "ALIVE" | "UNALIVE", node: string): Promise<void> {
   await until(`${node} ${state}`, async () => {
@@ -92,26 +91,26 @@ test.each(["copy", "recover"] as const)(
     expect(failed).toContain("expected every node ALIVE and every partition fully healthy");
     expect(await Promise.all(pegasus.metas.map(({ name }) => pegasus.processOn(name)))).toEqual(processes);
     await pegasus.service("pg-rep3", "start");
-    before = { ...(await pegasus.look()) };
+    before = { ...(await pegasus.observe()) };
     expect(before.replicaServers.slice(0, 2)).toEqual(replicaServers.slice(0, 2));
   },
 );
 
-test("a shell that prints an error and ends with 0: refused before, or taken back", async () => {
-  await sayInstead("cluster_info", "list nodes failed, error=ERR_NETWORK_FAILURE");
+test("a shell that prints an error and ends with 0: refused before, or undone", async () => {
+  await formatInstead("cluster_info", "list nodes failed, error=ERR_NETWORK_FAILURE");
   expect((await pegasus.scene.up(wrapped("copy"))).failed).toContain(
     "list nodes failed, error=ERR_NETWORK_FAILURE",
   );
-  await sayAgain("cluster_info");
+  await formatAgain("cluster_info");
 
-  await sayInstead("set_meta_level", "control meta level got error ERR_TIMEOUT");
+  await formatInstead("set_meta_level", "control meta level got error ERR_TIMEOUT");
   const { failed } = await pegasus.scene.up(wrapped("copy"));
   expect(failed).toContain("set_meta_level blind: control meta level got error ERR_TIMEOUT");
   expect(failed).toContain("No consumer was repointed");
-  await sayAgain("set_meta_level");
+  await formatAgain("set_meta_level");
 });
 
-test("a primary that does not stop: taken back, with the level that was there", async () => {
+test("a primary that does not stop: undone, with the level that was there", async () => {
   const { primary } = await pegasus.leader();
   await pegasus.shell("set_meta_level lively");
 
@@ -123,11 +122,11 @@ test("a primary that does not stop: taken back, with the level that was there", 
 
   expect(failed).toMatch(new RegExp(`${primary}: still runs 30 s after`));
   expect(failed).toContain("No consumer was repointed");
-  expect((await pegasus.look()).level).toBe("lively");
+  expect((await pegasus.observe()).level).toBe("lively");
   await pegasus.shell("set_meta_level steady");
 });
 
-test("recover with ERR_TRY_AGAIN: nothing was written, and the way back needs no recovery", async () => {
+test("recover with ERR_TRY_AGAIN: nothing was written, and the rollback needs no recovery", async () => {
   const desired = wrapped("recover");
   const { failed } = await betweenSteps(up(desired), /until it waits for recover/, () =>
     pegasus.service("pg-rep3", "stop"),
@@ -141,7 +140,7 @@ test("recover with ERR_TRY_AGAIN: nothing was written, and the way back needs no
   const { said, failed: backFailed } = await pegasus.scene.up({ ...desired, active: "source" });
   expect(backFailed).toBe("");
   expect(said).not.toContain("recover -f");
-  before = { ...before, replicaServers: (await pegasus.look()).replicaServers };
+  before = { ...before, replicaServers: (await pegasus.observe()).replicaServers };
   // The root on the new ensemble was empty. So meta servers were only ever started there with the flag.
   expect(await startsWith(pegasus.ensemble("new"))).toEqual(["true"]);
 });
@@ -161,12 +160,12 @@ test("a lost partition: refused, and gone on with once its replica is back", asy
   await onReplicas(`${PEGASUS_SERVICE} stop && mv /root/lost ${folder} && ${PEGASUS_SERVICE} start`);
   await untilRecoverable();
   expect((await pegasus.scene.up(desired)).failed).toBe("");
-  before = { ...before, replicaServers: (await pegasus.look()).replicaServers };
+  before = { ...before, replicaServers: (await pegasus.observe()).replicaServers };
   expect(await startsWith(pegasus.ensemble("new"))).toEqual(["false", "false", "true"]);
   await goBack(desired);
 });
 
-test("recover on a root that somebody has filled meanwhile: the meta ends by itself, and the way back is free", async () => {
+test("recover on a root that somebody has filled meanwhile: the meta ends by itself, and the rollback is free", async () => {
   const desired = wrapped("recover");
   const { failed } = await betweenSteps(up(desired), /wait \d+ s with every meta down/, () =>
     copyTree({ source: endpoint("old"), target: endpoint("new"), roots: [PEGASUS_ROOT] }),
@@ -235,14 +234,14 @@ test("the wait for the leases, cut short by force: the cluster is broken, and no
   await untilRecoverable();
   await goBack(desired);
   originals = await pegasus.configs();
-  before = { ...before, replicaServers: (await pegasus.look()).replicaServers };
+  before = { ...before, replicaServers: (await pegasus.observe()).replicaServers };
 });
 
 test("a meta is started while the leases run out: once it is stopped, the same command recovers", async () => {
   const desired = wrapped("recover");
   const { failed } = await betweenSteps(up(desired), /make sure that it is stopped/, async () => {
     await pegasus.service("pg-meta2", "start");
-    await pegasus.look();
+    await pegasus.observe();
   });
 
   expect(failed).toMatch(/pg-meta2: .*the leases had to run out. Stop it, and run the same command again/);
@@ -303,10 +302,10 @@ async function recoverWithout(names: readonly string[]): Promise<Told> {
 }
 
 /**
- * Runs `pulumi up` as advised, expects the same cluster on the target, and goes back.
+ * Runs `pulumi up` as advised, expects the same cluster on the target, and rolls back.
  * @returns what it said on the way there
  */
-async function goOn(advised: MigrationDesired): Promise<string> {
+async function goOn(advised: MigrationArgs): Promise<string> {
   const { said, failed } = await pegasus.scene.up(advised);
   expect(failed).toBe("");
   await pegasus.expectOn("new", before);

@@ -49,7 +49,7 @@ test("a preview says what will be done, and changes nothing on any host", async 
 
   const plan = await stage.plan();
   expect(plan).toMatch(new RegExp(`\\d  ${leader} +stop \\(leader\\)`));
-  expect(plan).toContain("after this step, going back means copying the data back");
+  expect(plan).toContain("after this step, rolling back means copying the data back");
   for (const { address } of stage.old) expect(plan).toMatch(new RegExp(`- +<host>${address}</host>`));
   for (const { address } of stage.new) expect(plan).toMatch(new RegExp(`\\+ +<host>${address}</host>`));
   for (const shown of [text, plan]) {

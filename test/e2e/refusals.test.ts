@@ -2,12 +2,12 @@
  * What we refuse before anything changes, each with the message that the user reads. All tests share one lab that is
  * never reset, because nothing may change on it. The last test checks this for every host's files.
  */
-import { sayComplaint } from "../../core/engine/errors";
+import { formatProblem } from "../../core/engine/errors";
 import { readArguments } from "../../core/arguments/read";
 import { migrationSchema } from "../../core/migration/schema";
 import { reviewEnsemble } from "../../core/migration/install";
 import { readHistory } from "../../core/migration/decide/history";
-import { complainForward, observeForward } from "../../core/migration/plan/forward";
+import { checkForward, observeForward } from "../../core/migration/plan/forward";
 import { withMigrationWorld } from "../../core/migration/session/open";
 import { query } from "../lab/clickhouse";
 import { BRIDGE_ADDRESS } from "../lab/layout";
@@ -40,22 +40,22 @@ async function fingerprints(): Promise<string> {
 }
 
 /** What a preview says about the target. */
-async function complaintsOfTarget(change: (target: Ensemble) => void): Promise<string> {
+async function problemsOfTarget(change: (target: Ensemble) => void): Promise<string> {
   const { said, failed } = await tell(async (say) => {
-    const { complaints } = await reviewEnsemble(scene.target(change));
-    complaints.forEach((complaint) => say(sayComplaint(complaint)));
+    const { problems } = await reviewEnsemble(scene.target(change));
+    problems.forEach((problem) => say(formatProblem(problem)));
   });
   return `${said}${failed}`;
 }
 
 /** What a preview says about the migration. */
-async function complaintsOfMove(change: (args: Arguments) => void): Promise<string> {
+async function problemsOfMove(change: (args: Arguments) => void): Promise<string> {
   const { said, failed } = await tell(async (say) => {
     const desired = scene.desired(change);
-    const complaints = await withMigrationWorld(desired, async (world) =>
-      complainForward(desired, await observeForward({ world, desired, history: readHistory([]) })),
+    const problems = await withMigrationWorld(desired, async (world) =>
+      checkForward(desired, await observeForward({ world, desired, history: readHistory([]) })),
     );
-    complaints.forEach((complaint) => say(sayComplaint(complaint)));
+    problems.forEach((problem) => say(formatProblem(problem)));
   });
   return `${said}${failed}`;
 }
@@ -83,14 +83,14 @@ const hostOf = (ensemble: Ensemble, name: string) => {
 };
 
 test("nothing speaks against the lab as it is", async () => {
-  expect(await complaintsOfTarget(() => undefined)).toBe("");
-  expect(await complaintsOfMove(withClickHouse())).toBe("");
+  expect(await problemsOfTarget(() => undefined)).toBe("");
+  expect(await problemsOfMove(withClickHouse())).toBe("");
 });
 
 describe("the target's hosts", () => {
   test("a host key that is another", async () => {
     const other = scene.lab.inventory.hosts["zk-new1"]?.hostKey;
-    const said = await complaintsOfTarget((target) => {
+    const said = await problemsOfTarget((target) => {
       hostOf(target, "zk-new2").connection["hostKey"] = other;
     });
     expect(said).toContain("hosts.zk-new2.connection.hostKey");
@@ -98,7 +98,7 @@ describe("the target's hosts", () => {
   });
 
   test("no host key: refused with the line that fetches it", async () => {
-    const said = await complaintsOfTarget((target) => {
+    const said = await problemsOfTarget((target) => {
       delete hostOf(target, "zk-new2").connection["hostKey"];
     });
     expect(said).toContain("hosts.zk-new2.connection.hostKey");
@@ -106,7 +106,7 @@ describe("the target's hosts", () => {
   });
 
   test("a port that is taken", async () => {
-    const said = await complaintsOfTarget((target) => {
+    const said = await problemsOfTarget((target) => {
       target["electionPort"] = 22;
     });
     expect(said).toMatch(/zk-new1: found port 22 taken by .*sshd.*; expected electionPort free/);
@@ -118,7 +118,7 @@ describe("the target's hosts", () => {
       "zk-new3",
       "which -a java > /run/javas; for java in $(cat /run/javas); do mount --bind /etc/hostname $java; done",
     );
-    const said = await complaintsOfTarget(() => undefined);
+    const said = await problemsOfTarget(() => undefined);
     // If one file has two names, we have mounted over it twice.
     await scene.on("zk-new3", "for java in $(cat /run/javas); do umount $java; done; java -version");
     expect(said).toBe(
@@ -128,7 +128,7 @@ describe("the target's hosts", () => {
 
   test("too little disk", async () => {
     await scene.on("zk-new2", "mkdir -p /alidata1/log && mount -t tmpfs -o size=20m tmpfs /alidata1/log");
-    const said = await complaintsOfTarget(() => undefined);
+    const said = await problemsOfTarget(() => undefined);
     await scene.on("zk-new2", "umount /alidata1/log && rmdir -p /alidata1/log 2>/dev/null || true");
     expect(said).toBe(
       "zk-new2:/alidata1/log/zookeeper: found 20 MiB free; expected at least 1024 MiB. Free some space, or choose another folder.",
@@ -136,7 +136,7 @@ describe("the target's hosts", () => {
   });
 
   test("a third host that nobody has, as in the procedure's host list", async () => {
-    const said = await complaintsOfTarget((target) => {
+    const said = await problemsOfTarget((target) => {
       const host = hostOf(target, "zk-new3");
       host.connection["host"] = String(host.connection["host"]).replace(/\d+$/, "99");
     });
@@ -145,14 +145,14 @@ describe("the target's hosts", () => {
   });
 
   test("a third host with the procedure's very typing mistake: 127 for 172", async () => {
-    const said = await complaintsOfTarget((target) => {
+    const said = await problemsOfTarget((target) => {
       hostOf(target, "zk-new3").connection["host"] = "127.26.64.168";
     });
     expect(said).toContain("found the address 127.26.64.168, which always means the machine itself");
   });
 
   test("two servers with one myid", async () => {
-    const said = await complaintsOfTarget((target) => {
+    const said = await problemsOfTarget((target) => {
       target["myIds"] = { "zk-new1": 1, "zk-new2": 2, "zk-new3": 2 };
     });
     expect(said).toContain("found the id 2 for both zk-new2 and zk-new3");
@@ -167,7 +167,7 @@ describe("the source and its clients", () => {
       "zk-old2",
       `cp -p ${config} /run/zoo.cfg && echo server.4=${address}:2888:3888 >> ${config}`,
     );
-    const said = await complaintsOfMove(() => undefined);
+    const said = await problemsOfMove(() => undefined);
     await scene.on("zk-old2", `cat /run/zoo.cfg > ${config}`);
     expect(said).toContain(`zk-old2:`);
     expect(said).toContain(`found server.4=${address}:2888:3888, a server of the other ensemble`);
@@ -175,14 +175,14 @@ describe("the source and its clients", () => {
 
   test("a client that is no consumer, unless it is accepted", async () => {
     await withZooKeeper(scene.lab.inventory.old, async () => {
-      const said = await complaintsOfMove(withClickHouse());
+      const said = await problemsOfMove(withClickHouse());
       expect(said).toMatch(
         new RegExp(
           `^${BRIDGE_ADDRESS}: found 1 connection to the source, and no consumer at that address; expected only the consumers' clients`,
         ),
       );
       expect(said).toContain("acceptForeignClients: true");
-      const accepted = await complaintsOfMove((args) => {
+      const accepted = await problemsOfMove((args) => {
         withClickHouse()(args);
         args["acceptForeignClients"] = true;
       });
@@ -195,13 +195,13 @@ test("a consumer that is declared by its host's name is known by the address tha
   const byName = withClickHouse((consumer) => {
     for (const [name, host] of Object.entries((consumer as unknown as Ensemble).hosts)) host.address = name;
   });
-  expect(await complaintsOfMove(byName)).toBe("");
+  expect(await problemsOfMove(byName)).toBe("");
 });
 
 describe("ClickHouse", () => {
   test("a table that is not well already: a replica is gone", async () => {
     await scene.on("ck2", 'clickhouse-client --query "DETACH TABLE lab.events"');
-    const said = await complaintsOfMove(withClickHouse());
+    const said = await problemsOfMove(withClickHouse());
     await scene.on("ck2", 'clickhouse-client --query "ATTACH TABLE lab.events"');
     expect(said).toContain("ck1: found lab.events has 1 of 2 replicas active");
     expect(said).toContain("Fix the table first");
@@ -218,7 +218,7 @@ describe("ClickHouse", () => {
       return (await query(ck2, sql)) === "1" ? undefined : "it is not";
     });
 
-    const said = await complaintsOfMove(withClickHouse());
+    const said = await problemsOfMove(withClickHouse());
     await scene.on("ck2", routes("del"));
     await scene.lab.untilReady();
 
@@ -228,7 +228,7 @@ describe("ClickHouse", () => {
   });
 
   test("a replica that is not among the consumer's hosts", async () => {
-    const said = await complaintsOfMove((args) => {
+    const said = await problemsOfMove((args) => {
       args["acceptForeignClients"] = true;
       withClickHouse((consumer) => delete (consumer as unknown as Ensemble).hosts["ck2"])(args);
     });
@@ -248,7 +248,7 @@ describe("ClickHouse", () => {
     await put("one.xml", '<node index="1"><host>10.9.9.1</host>');
     await put("two.xml", "<node><host>10.9.9.2</host>");
     await untilLoaded((config) => config.includes("10.9.9.2"));
-    const said = await complaintsOfMove(
+    const said = await problemsOfMove(
       withClickHouse((consumer) => {
         Object.assign(consumer, { configPath: `${folder}/one.xml`, element: "zookeeper" });
         delete (consumer as unknown as Ensemble).hosts["ck2"];
@@ -264,7 +264,7 @@ describe("ClickHouse", () => {
 
   test("a file that cannot be written", async () => {
     await scene.on("ck1", 'mount --bind "$1" "$1" && mount -o remount,bind,ro "$1"', METRIKA);
-    const said = await complaintsOfMove(withClickHouse());
+    const said = await problemsOfMove(withClickHouse());
     await scene.on("ck1", 'umount "$1"', METRIKA);
     expect(said).toContain(
       `ck1:${METRIKA}: found a file that cannot be opened for writing: Read-only file system; expected a file that can be replaced`,
@@ -274,7 +274,7 @@ describe("ClickHouse", () => {
   test("the new servers are out of reach for it", async () => {
     const { address = "" } = scene.lab.inventory.hosts["zk-new2"] ?? {};
     await scene.on("ck2", 'ip route add unreachable "$1"', address);
-    const said = await complaintsOfMove(withClickHouse());
+    const said = await problemsOfMove(withClickHouse());
     await scene.on("ck2", 'ip route del unreachable "$1"', address);
     expect(said).toContain(
       `ck2: found no connection to ${address}:2181: No route to host; expected a connection to every server`,
@@ -284,7 +284,7 @@ describe("ClickHouse", () => {
   test("sshd forwards no connection", async () => {
     const allow = (value: string) => scene.on("ck1", ALLOW_FORWARDING, value);
     await allow("no");
-    const said = await complaintsOfMove(withClickHouse());
+    const said = await problemsOfMove(withClickHouse());
     await allow("yes");
     expect(said).toMatch(/^ck1: found cannot connect to .*:8123 from the host/);
     expect(said).toContain(
@@ -294,7 +294,7 @@ describe("ClickHouse", () => {
   });
 
   test("another password", async () => {
-    const said = await complaintsOfMove(
+    const said = await problemsOfMove(
       withClickHouse((consumer) => (consumer["query"] = { user: "default", password: "wrong" })),
     );
     expect(said).toMatch(/^ck1: found ClickHouse refused the user default: Code: 193/);
@@ -302,7 +302,7 @@ describe("ClickHouse", () => {
   });
 
   test("the element is not in the file", async () => {
-    const said = await complaintsOfMove(
+    const said = await problemsOfMove(
       withClickHouse((consumer) => {
         consumer["element"] = "zookeeper-server";
       }),
@@ -317,7 +317,7 @@ describe("ClickHouse", () => {
       "ck2",
       `cp -p ${METRIKA} /run/m.xml && sed 's,</yandex>,${twin}</yandex>,' /run/m.xml > ${METRIKA}`,
     );
-    const said = await complaintsOfMove(withClickHouse());
+    const said = await problemsOfMove(withClickHouse());
     await scene.on("ck2", `cat /run/m.xml > ${METRIKA}`);
     expect(said).toContain(`ck2:${METRIKA}: found`);
     expect(said).not.toContain("ck1:");
@@ -329,7 +329,7 @@ describe("the release", () => {
 
   test("a wrong SHA-512 of a file that the operator sends: told by the preview", async () => {
     const { path, sha512 } = scene.lab.inventory.distribution;
-    const said = await complaintsOfTarget((target) => {
+    const said = await problemsOfTarget((target) => {
       target["distribution"] = { path, sha512: WRONG };
     });
     expect(said).toContain(
@@ -350,7 +350,7 @@ describe("the release", () => {
 
 test("arguments that do not exist are told with the one that was meant", () => {
   const read = readArguments(migrationSchema, { ...scene.arguments(), fense: "stopSource" });
-  expect("complaints" in read && read.complaints.map(sayComplaint).join()).toContain("Did you mean fence?");
+  expect("problems" in read && read.problems.map(formatProblem).join()).toContain("Did you mean fence?");
 });
 
 test("after all of these, nothing on any host was changed, but for the journals of the two installations", async () => {

@@ -1,5 +1,5 @@
 /**
- * Installs, moves, repoints and goes back as a user who is not root. This user has dash as the shell and only the
+ * Installs, moves, repoints and rolls back as a user who is not root. This user has dash as the shell and only the
  * sudoers list of SECURITY.md, and reaches every host through another one. No host has curl, rsync or python. What is
  * left on the hosts has the right owners, and nobody else can read what is for root alone.
  *
@@ -13,10 +13,10 @@ import { dirname, join } from "node:path";
 import { readArguments } from "../../core/arguments/read";
 import { folderOf } from "../../core/journal/folder";
 import { checkResume, isTrusted } from "../../core/migration/decide/trust";
-import { migrationId, type MigrationDesired } from "../../core/migration/desired";
+import { migrationId, type MigrationArgs } from "../../core/migration/args";
 import { previewMigration } from "../../core/migration/preview";
 import { historyOf, readEntries, withMigrationWorld } from "../../core/migration/session/open";
-import { ensembleSchema } from "../../core/zookeeper/desired";
+import { ensembleSchema } from "../../core/zookeeper/args";
 import { METRIKA_XML } from "../lab/clickhouse";
 import type { Arguments, Ensemble } from "../lab/arguments";
 import { clientKeyFile, PLAIN_USER } from "../lab/disk";
@@ -139,7 +139,7 @@ test.each(["installDir", "dataDir", "dataLogDir", "logDir", "runAs", "version"])
   (argument) => {
     const args = scene.arguments().target;
     expect(readArguments(ensembleSchema, { ...args, [argument]: `/srv/${EVIL}` })).toMatchObject({
-      complaints: [{ where: argument }],
+      problems: [{ where: argument }],
     });
   },
 );
@@ -158,7 +158,7 @@ done`;
 const FOREIGN = `find /opt/zookeeper /var/lib/pulumi-zookeeper /etc/clickhouse-server \\
   \\( -user "$1" -o -perm /022 -not -type l \\) 2>/dev/null; true`;
 
-function desiredTo(active: "target" | "source", change?: (args: Arguments) => void): MigrationDesired {
+function desiredTo(active: "target" | "source", change?: (args: Arguments) => void): MigrationArgs {
   return scene.desired((args) => {
     args.consumers = args["lab consumers"] as Arguments["consumers"];
     args["active"] = active;

@@ -1,5 +1,5 @@
 /**
- * What a person sees on the screen: the review, ^C during the pause, the run that continues, the way back and the end.
+ * What a person sees on the screen: the review, ^C during the pause, the run that continues, the rollback and the end.
  * Each time the last screen says what the state is and what to type next. In between, a second operator meets the lock,
  * and a CLI is killed alone.
  *
@@ -129,7 +129,7 @@ test("^C in the pause says that writes are paused; up goes on, and each way ends
     ["up", "--yes", "--skip-preview"],
     /DONE +the target is active; writes were paused for [\d.]+ s/,
     /WRITES RESUMED: clickhouse/,
-    /Way back +pulumi config set active source && pulumi up/,
+    /Rollback +pulumi config set active source && pulumi up/,
   );
   await shows(["preview"], /nothing to do: the target is active/);
 
@@ -140,7 +140,7 @@ test("^C in the pause says that writes are paused; up goes on, and each way ends
   await shows(
     ["up", "--yes", "--skip-preview"],
     /DONE +the source is active; writes were paused for [\d.]+ s/,
-    /Way back +pulumi config set active target && pulumi up/,
+    /Rollback +pulumi config set active target && pulumi up/,
   );
 });
 

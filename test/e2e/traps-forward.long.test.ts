@@ -211,7 +211,7 @@ describe("a znode above the default jute.maxbuffer", () => {
   });
 });
 
-test("TTL and container znodes, which 3.4 does not know: the way back asks before it makes them persistent", async () => {
+test("TTL and container znodes, which 3.4 does not know: the rollback asks before it makes them persistent", async () => {
   const desired = scene.desired((args) => {
     // A live move cannot take such znodes along.
     args["strategy"] = "snapshot";

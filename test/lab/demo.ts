@@ -31,11 +31,11 @@ async function demo(keep: boolean): Promise<void> {
     await migrate(lab, stack, load);
     if (keep) {
       await load.give("pause");
-      sayHowToLook(lab, stack);
+      logHowToLook(lab, stack);
       return;
     }
     await rollBack(lab, stack, load);
-    title("Everything that was acknowledged is there, after the way forward and after the way back.");
+    title("Everything that was acknowledged is there, after the way forward and after the rollback.");
   } finally {
     await load?.end();
     if (!keep) {
@@ -54,7 +54,7 @@ async function migrate(lab: Lab, stack: PulumiStack, load: Load): Promise<void> 
   const output = show(await stack.up([], LIVE));
   await load.untilWriting();
   say(`forward: ${timelineIn(output)}`);
-  sayPauses(load, since);
+  logPauses(load, since);
   await check(lab, load, lab.inventory.new);
 }
 
@@ -67,7 +67,7 @@ async function rollBack(lab: Lab, stack: PulumiStack, load: Load): Promise<void>
   const seconds = (Date.now() - since) / 1000;
   await load.untilWriting();
   say(`back in ${seconds.toFixed(1)} s (the procedure allows 600): ${timelineIn(output)}`);
-  sayPauses(load, since);
+  logPauses(load, since);
   await check(lab, load, lab.inventory.old);
 }
 
@@ -92,12 +92,12 @@ async function check(lab: Lab, load: Load, connect: string): Promise<void> {
   say(`acknowledged so far: ${rows} rows, ${znodes} znodes; all of it is at ${connect} and on both replicas`);
 }
 
-function sayPauses(load: Load, since: number): void {
+function logPauses(load: Load, since: number): void {
   const pauses = load.pauses(since).map(({ who, ms }) => `${who} ${(ms / 1000).toFixed(1)} s`);
   say(`longest pause as the writers felt it: ${pauses.join(", ")}`);
 }
 
-function sayHowToLook(lab: Lab, stack: PulumiStack): void {
+function logHowToLook(lab: Lab, stack: PulumiStack): void {
   const number = LAB_NUMBER === 0 ? [] : [`export PULUMI_ZOOKEEPER_LAB=${LAB_NUMBER}`];
   const [first] = Object.values(lab.inventory.hosts);
   title("The migrated lab is up, its writers paused. To look around, paste any of these:");

@@ -104,7 +104,7 @@ function consumersOf(
 
 /**
  * The writers are those of the load, which connects from the bridge. They resume on the ensemble that ClickHouse's file names
- * at that time. So the same command is right after a move, after going back, and after a move that was undone.
+ * at that time. So the same command is right after a move, after rolling back, and after a move that was undone.
  */
 function loadWriters(ensembleFile: string): Record<string, unknown> {
   return {

@@ -10,12 +10,12 @@ const POLL_MS = 50;
  */
 export async function until(
   what: string,
-  look: () => Promise<string | undefined>,
+  observe: () => Promise<string | undefined>,
   timeoutMs = 60_000,
 ): Promise<void> {
   const deadline = performance.now() + timeoutMs;
   for (;;) {
-    const reason = await look().catch((error: unknown) =>
+    const reason = await observe().catch((error: unknown) =>
       error instanceof Error ? error.message : String(error),
     );
     if (reason === undefined) return;

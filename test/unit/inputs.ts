@@ -2,8 +2,8 @@
 import type { z } from "zod";
 import type { consumerSchema } from "../../core/consumers/drivers";
 import type { migrationSchema, repointSchema } from "../../core/migration/schema";
-import type { monitoringSchema } from "../../core/resources/monitoring-desired";
-import type { ensembleSchema, existingEnsembleSchema } from "../../core/zookeeper/desired";
+import type { monitoringSchema } from "../../core/resources/monitoring-args";
+import type { ensembleSchema, existingEnsembleSchema } from "../../core/zookeeper/args";
 
 export type EnsembleInput = z.input<typeof ensembleSchema>;
 export type ConsumerInput = z.input<typeof consumerSchema>;

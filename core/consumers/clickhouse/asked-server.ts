@@ -5,7 +5,7 @@ import type { Work } from "../../zookeeper/define-step";
 import type { World } from "../../transports/contract";
 import type { TlsOptions } from "../../transports/http";
 import { localPath } from "../../transports/local-path";
-import type { ClickHouseDesired } from "./desired";
+import type { ClickHouseArgs } from "./args";
 import type { ClickHouseServer } from "./query";
 
 export interface LoginArgs {
@@ -16,14 +16,14 @@ export interface LoginArgs {
   readonly secret: string;
 }
 
-export function loginArgs({ name, query: { port, https, user } }: ClickHouseDesired): LoginArgs {
+export function loginArgs({ name, query: { port, https, user } }: ClickHouseArgs): LoginArgs {
   return { port: port ?? (https ? 8443 : 8123), user, secret: `${name}/password` };
 }
 
-type Https = Pick<ClickHouseDesired["query"], "caFile" | "serverName" | "insecureSkipVerify">;
+type Https = Pick<ClickHouseArgs["query"], "caFile" | "serverName" | "insecureSkipVerify">;
 
 /** The settings for HTTPS go with the password. So no journal can have it sent without them. */
-export function secretsOf(desired: ClickHouseDesired): Record<string, string | undefined> {
+export function secretsOf(desired: ClickHouseArgs): Record<string, string | undefined> {
   const { password, https, caFile, serverName, insecureSkipVerify } = desired.query;
   const { secret } = loginArgs(desired);
   const settings: Https = { caFile, serverName, insecureSkipVerify };

@@ -186,16 +186,16 @@ async function expectCount(
 ): Promise<void> {
   await Promise.all(
     servers.map(async (server) => {
-      const finding = await waitFor(
+      const observation = await waitFor(
         async () => {
           const found = (await query(server, `SELECT count() FROM ${table}`))[0]?.[0];
           return { done: found === String(expected), found: String(found) };
         },
         { timeoutMs: TIMEOUT_MS, everyMs: 50 },
       );
-      if (!finding.done) {
+      if (!observation.done) {
         throw new UserError(
-          `${server.host.name}: the canary table holds ${finding.found} rows after ${TIMEOUT_MS / 1000} s, ` +
+          `${server.host.name}: the canary table holds ${observation.found} rows after ${TIMEOUT_MS / 1000} s, ` +
             `expected ${expected}: replication does not work.`,
         );
       }

@@ -3,10 +3,10 @@
  * come whole from one place in one file. Otherwise the edit would leave some nodes behind, or have no effect. Pure.
  */
 import { EditError } from "../../editors/errors";
-import { Refusal, type Complaint } from "../../engine/errors";
-import { sayNodes, serversOf, writeNodes, type ConfigLocation, type Node } from "./config-file";
+import { Refusal, type Problem } from "../../engine/errors";
+import { formatNodes, serversOf, writeNodes, type ConfigLocation, type Node } from "./config-file";
 import type { ConfigFile, Configuration } from "./configuration";
-import type { ClickHouseDesired } from "./desired";
+import type { ClickHouseArgs } from "./args";
 import { elementOf, ensembleOf } from "./loaded";
 import type { Preflight } from "./observe";
 
@@ -17,7 +17,7 @@ export interface Configured {
 }
 
 /** What keeps the nodes from being written. This counts in both directions, however the server is. */
-export function checkEditable({ name, configuration }: Configured): Complaint[] {
+export function checkEditable({ name, configuration }: Configured): Problem[] {
   return configuration.edited.flatMap(({ path, content, elements }) => {
     if (!content) return [missing(`${name}:${path}`)];
     return elements.flatMap((element) => checkWritable(name, content, { path, element }));
@@ -25,7 +25,7 @@ export function checkEditable({ name, configuration }: Configured): Complaint[] 
 }
 
 /** For a server whose files name neither ensemble. */
-export function noPlace({ name, configuration: { loaded, files } }: Configured, side: string): Complaint {
+export function noPlace({ name, configuration: { loaded, files } }: Configured, side: string): Problem {
   if (!loaded) {
     return {
       where: name,
@@ -34,7 +34,7 @@ export function noPlace({ name, configuration: { loaded, files } }: Configured, 
       next: "Start ClickHouse, or set configPath and element.",
     };
   }
-  const used = sayNodes([...loaded.ensembles.values()].flat());
+  const used = formatNodes([...loaded.ensembles.values()].flat());
   return {
     where: name,
     found:
@@ -49,7 +49,7 @@ export function noPlace({ name, configuration: { loaded, files } }: Configured, 
 const ADDRESS_ADVICE = "If it is the same server, set its address to the one that ClickHouse uses.";
 
 /** A reload takes all files or none, and a server does not start with a broken one. */
-export function checkFiles({ name, configuration }: Configured, { unloaded }: Preflight): Complaint[] {
+export function checkFiles({ name, configuration }: Configured, { unloaded }: Preflight): Problem[] {
   if (!configuration.loaded) return [];
   const isEdited = ({ path }: ConfigFile) => configuration.edited.some((one) => one.path === path);
   return [...configuration.files.filter((file) => !isEdited(file)), ...unloaded].flatMap(
@@ -64,10 +64,10 @@ export function checkFiles({ name, configuration }: Configured, { unloaded }: Pr
 }
 
 /** Before a move to the target: the server works with the source, and the edit will move all that does. */
-export function checkUsesSource(server: Configured, preflight: Preflight): Complaint[] {
+export function checkUsesSource(server: Configured, preflight: Preflight): Problem[] {
   const { name, configuration } = server;
   const { loaded, unread, sidesOf } = configuration;
-  if (!loaded) return unread instanceof Refusal ? [...unread.complaints] : [];
+  if (!loaded) return unread instanceof Refusal ? [...unread.problems] : [];
   const { sessions, unconnected, aliased } = preflight;
   // `hide_in_preprocessed` takes an ensemble out of the loaded configuration. Its session still shows it.
   const hidden = sessions.filter(({ ensemble, isOnLeft }) => isOnLeft && !loaded.ensembles.has(ensemble));
@@ -78,7 +78,7 @@ export function checkUsesSource(server: Configured, preflight: Preflight): Compl
   if (moving.size === 0) return [noPlace(server, "source")];
   const strayed = sessions.filter(({ ensemble, isOnLeft }) => moving.has(ensemble) && !isOnLeft);
   const elsewhere = [
-    ...strayed.map(({ node }) => `that it uses ${sayNodes([node])}, which is not a server of the source`),
+    ...strayed.map(({ node }) => `that it uses ${formatNodes([node])}, which is not a server of the source`),
     ...(unconnected === undefined ? [] : [unconnected]),
   ];
   return [
@@ -91,7 +91,7 @@ export function checkUsesSource(server: Configured, preflight: Preflight): Compl
     })),
     ...aliased.map((ensemble) => ({
       where: name,
-      found: `that ${elementOf(ensemble)} names the old servers too, by other addresses: ${sayNodes(loaded.ensembles.get(ensemble) ?? [])}`,
+      found: `that ${elementOf(ensemble)} names the old servers too, by other addresses: ${formatNodes(loaded.ensembles.get(ensemble) ?? [])}`,
       expected: "the addresses that the source's hosts have in the arguments",
       next: "Write these addresses into that element.",
     })),
@@ -102,7 +102,7 @@ function checkCovered(
   { name, configuration }: Configured,
   ensemble: string,
   used: readonly Node[],
-): Complaint[] {
+): Problem[] {
   const { files, edited } = configuration;
   const element = elementOf(ensemble);
   // An element of another name may be included with `incl`.
@@ -128,8 +128,8 @@ function checkCovered(
     {
       where: best ? `${name}:${best.path}` : name,
       found: best
-        ? `only some of the servers that ClickHouse uses; it has loaded ${sayNodes(best.others)} from another file`
-        : `that ${element} names the old servers (${sayNodes(used)}), but no file that has these nodes`,
+        ? `only some of the servers that ClickHouse uses; it has loaded ${formatNodes(best.others)} from another file`
+        : `that ${element} names the old servers (${formatNodes(used)}), but no file that has these nodes`,
       expected: `all nodes of ${element} written out in one file: any other would stay on the old servers`,
       next: `Look for them in ${paths}, and leave the nodes in one file only, without from_env or from_zk.`,
     },
@@ -140,7 +140,7 @@ function checkCovered(
 function surplusOf(loaded: readonly Node[], nodes: readonly Node[]): Node[] {
   const expected = serversOf(nodes);
   return loaded.filter((node) => {
-    const at = expected.indexOf(sayNodes([node]));
+    const at = expected.indexOf(formatNodes([node]));
     if (at >= 0) expected.splice(at, 1);
     return at < 0;
   });
@@ -149,12 +149,12 @@ function surplusOf(loaded: readonly Node[], nodes: readonly Node[]): Node[] {
 /** `configPath` and `element` must name a place that ClickHouse has loaded, and that is edited. */
 export function checkClaims(
   { name, configuration: { loaded, edited, files } }: Configured,
-  { configPath, element }: ClickHouseDesired,
+  { configPath, element }: ClickHouseArgs,
   { claimed }: Preflight,
-): Complaint[] {
+): Problem[] {
   if (!loaded || edited.length === 0) return [];
   const actual = edited.map(({ path, elements }) => `${path} (${elements.join(", ")})`).join(" and ");
-  const refuse = (path: string, what: string): Complaint[] => [
+  const refuse = (path: string, what: string): Problem[] => [
     {
       where: `${name}:${path}`,
       found: `that ${what}; it takes its ZooKeeper nodes from ${actual}`,
@@ -176,17 +176,17 @@ export function checkClaims(
   );
 }
 
-function checkWritable(host: string, content: Buffer, place: ConfigLocation): Complaint[] {
+function checkWritable(host: string, content: Buffer, place: ConfigLocation): Problem[] {
   try {
     writeNodes(content, place, [{ host: "probe", port: 2181 }]);
     return [];
   } catch (error) {
-    if (error instanceof EditError) return [{ where: `${host}:${place.path}`, ...error.complaint }];
+    if (error instanceof EditError) return [{ where: `${host}:${place.path}`, ...error.problem }];
     throw error;
   }
 }
 
-function missing(where: string): Complaint {
+function missing(where: string): Problem {
   return {
     where,
     found: "no such file",

@@ -71,7 +71,7 @@ export function nodesOf(side: Side): Node[] {
   return side.servers.map(({ address }) => ({ host: address, port: side.clientPort }));
 }
 
-export function sayNodes(nodes: readonly Node[]): string {
+export function formatNodes(nodes: readonly Node[]): string {
   return serversOf(nodes).join(", ");
 }
 

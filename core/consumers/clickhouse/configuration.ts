@@ -14,7 +14,7 @@ import type { HostAccess } from "../../transports/contract";
 import { listNodes, type ConfigLocation, type Node } from "./config-file";
 import type { Direction } from "../driver";
 import { sidesArgs, sidesOn, type SidesArgs, type SidesOf } from "./connected";
-import type { ClickHouseDesired } from "./desired";
+import type { ClickHouseArgs } from "./args";
 import { readLoaded, type Loaded } from "./loaded";
 import type { ClickHouseServer } from "./query";
 
@@ -54,7 +54,7 @@ export interface SearchArgs extends SidesArgs, Partial<ConfigLocation> {
 }
 
 export function searchArgs(
-  { name, configPath, element }: ClickHouseDesired,
+  { name, configPath, element }: ClickHouseArgs,
   direction: Pick<Direction, "from" | "to">,
 ): SearchArgs {
   return { consumer: name, path: configPath, element, ...sidesArgs(direction) };

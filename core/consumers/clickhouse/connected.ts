@@ -1,6 +1,6 @@
 /** Finds out which ensemble of the migration some nodes mean, and which one a host is connected to. */
 import type { Direction } from "../driver";
-import type { Finding } from "../../engine/step";
+import type { Observation } from "../../engine/step";
 import type { NamedSides } from "../../journal/originals";
 import type { HostAccess } from "../../transports/contract";
 import { connectionsOf } from "../../transports/sockets";
@@ -67,7 +67,7 @@ export async function connected(
   host: HostAccess,
   { from, to }: SidesArgs,
   uid?: number,
-): Promise<Finding<never> & NamedSides> {
+): Promise<Observation<never> & NamedSides> {
   const [connections, aliasesOf] = await Promise.all([
     connectionsOf(host),
     aliasesOn(host, [...from, ...to]),

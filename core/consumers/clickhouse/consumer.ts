@@ -2,21 +2,21 @@
 import { namesOf } from "../../arguments/hosts";
 import type { ConsumerKind, Direction, ObservedConsumer } from "../driver";
 import { lastOfKind, onEach } from "../driver";
-import type { Complaint } from "../../engine/errors";
+import type { Problem } from "../../engine/errors";
 import { releasesEarly } from "../../engine/step";
 import { secretsOf } from "./asked-server";
-import { checksumsOfClickHouse, complainClickHouse, diffsOfClickHouse } from "./complain";
-import type { ClickHouseDesired } from "./desired";
-import { clickhouseSchema } from "./desired";
+import { checksumsOfClickHouse, checkClickHouse, diffsOfClickHouse } from "./check";
+import type { ClickHouseArgs } from "./args";
+import { clickhouseSchema } from "./args";
 import { formatImpact } from "./impact";
 import type { ClickHouseFacts, ReplicaServerFacts } from "./observe";
 import { observeClickHouse } from "./observe";
 import {
-  canGoOver,
-  checkClickHouse,
+  canRedirect,
+  preflightClickHouse,
   fenceClickHouse,
-  goOverClickHouse,
-  recheckClickHouse,
+  redirectClickHouse,
+  repeatPreflight,
   repointClickHouse,
 } from "./plan";
 import { editConfig } from "./steps/edit-config";
@@ -57,15 +57,15 @@ export const clickhouse = {
     });
     return observed(desired, facts, { mayJoin, fencedBy, direction });
   },
-  sketch,
+  offline,
   // If a server writes there, its session shows it.
   worksOn: async () => false,
   // We must check again whether the servers can still be restarted one by one.
   beginsAgain: ({ plan }) => releasesEarly(plan),
   handlers: clickhouseHandlers,
-} satisfies ConsumerKind<ClickHouseDesired> & { readonly schema: unknown };
+} satisfies ConsumerKind<ClickHouseArgs> & { readonly schema: unknown };
 
-interface Standing {
+interface Status {
   /** Whether one of its servers may have started with the addresses of the side that it will join. */
   readonly mayJoin: boolean;
   /** Id of the move that left it fenced. */
@@ -74,29 +74,30 @@ interface Standing {
   readonly direction?: Direction;
 }
 
-function sketch(desired: ClickHouseDesired): ObservedConsumer {
+function offline(desired: ClickHouseArgs): ObservedConsumer {
   return observed(desired, { servers: namesOf(desired.hosts).map((name) => ({ name })) }, { mayJoin: false });
 }
 
 function observed(
-  desired: ClickHouseDesired,
+  desired: ClickHouseArgs,
   facts: ClickHouseFacts,
-  { mayJoin, fencedBy, direction }: Standing,
+  { mayJoin, fencedBy, direction }: Status,
 ): ObservedConsumer {
   return {
     consumer: desired,
-    complain: ({ healthMatters, carries }) => [
-      ...(direction ? complainClickHouse(desired, facts, { ...direction, healthMatters }) : []),
+    check: ({ healthMatters, carries }) => [
+      ...(direction ? checkClickHouse(desired, facts, { ...direction, healthMatters }) : []),
       ...(carries === "everything" ? [] : [onlyBySnapshot(desired)]),
     ],
     mayRecover: facts.servers.every(({ silence }) => silence?.mayPass !== false),
     fence: (fencing) => ({
-      check: fencedBy === undefined ? recheckClickHouse(desired, facts, fencing) : [],
+      check: fencedBy === undefined ? repeatPreflight(desired, facts, fencing) : [],
       stop: fenceClickHouse(desired, facts, { ...fencing, mayJoin }),
     }),
     // A server that may start with the joined side's addresses is stopped before that side serves.
-    goOver: () => (!mayJoin && canGoOver(desired, facts) ? goOverClickHouse(desired, facts) : undefined),
-    check: (forward) => checkClickHouse(desired, facts, forward),
+    redirection: () =>
+      !mayJoin && canRedirect(desired, facts) ? redirectClickHouse(desired, facts) : undefined,
+    preflight: (forward) => preflightClickHouse(desired, facts, forward),
     repoint: (direction) => repointClickHouse(desired, facts, { ...direction, fencedBy }),
     // The servers may have loaded the changed file. We check them, and restart those that have.
     repair: (stages) => stages.filter(({ phase }) => phase !== "release"),
@@ -104,8 +105,8 @@ function observed(
     diffs: (to) => diffsOfClickHouse(facts, to),
     files: checksumsOfClickHouse(facts),
     found: [],
-    feels: ({ goesOver, stopServers }) =>
-      sayFelt(desired, facts, { goesOver, isKeptOut: stopServers || mayJoin }),
+    impact: ({ isRedirected, stopServers }) =>
+      describeImpact(desired, facts, { isRedirected, isKeptOut: stopServers || mayJoin }),
     excluded: [],
     afterwards: () =>
       observed(
@@ -117,10 +118,10 @@ function observed(
 }
 
 /** @param isKeptOut whether the servers must be kept from an ensemble that serves */
-function sayFelt(
-  { fence, writers }: ClickHouseDesired,
+function describeImpact(
+  { fence, writers }: ClickHouseArgs,
   { servers }: ClickHouseFacts,
-  { goesOver, isKeptOut }: { readonly goesOver: boolean; readonly isKeptOut: boolean },
+  { isRedirected, isKeptOut }: { readonly isRedirected: boolean; readonly isKeptOut: boolean },
 ): string[] {
   if (fence === "stopped") return ["inserts and SELECTs fail while writes are paused"];
   const stopped = servers.filter(({ blockable }) => isKeptOut && !(blockable && "uid" in blockable));
@@ -132,7 +133,7 @@ function sayFelt(
     stopped.flatMap(({ blockable }) => (blockable && "whyNot" in blockable ? [blockable.whyNot] : [])),
   );
   const order =
-    goesOver && canGoOver({ fence }, { servers }) ? "one after the other" : "all at the same time";
+    isRedirected && canRedirect({ fence }, { servers }) ? "one after the other" : "all at the same time";
   const about = (some: readonly ReplicaServerFacts[], line: string) =>
     some.length === 0
       ? []
@@ -148,7 +149,7 @@ function sayFelt(
   ];
 }
 
-function onlyBySnapshot({ name }: ClickHouseDesired): Complaint {
+function onlyBySnapshot({ name }: ClickHouseArgs): Problem {
   return {
     where: `consumers.${name}`,
     found: "a ClickHouse consumer, while the strategy moves only a part of the tree",

@@ -1,5 +1,5 @@
 /** The state of a server's replicated tables: what is wrong with them, and which replicas they have. */
-import type { Complaint, UserError } from "../../engine/errors";
+import type { Problem, UserError } from "../../engine/errors";
 import { HostUnreachable } from "../../engine/errors";
 import { DialFailed } from "../../transports/contract";
 import { TlsFailed } from "../../transports/http";
@@ -57,7 +57,7 @@ export async function checkSeesAllTables(server: ClickHouseServer): Promise<void
 }
 
 /** What is wrong with the replicated tables, and what to do about it. Tables with the same problem count once. */
-export function problemsOf(replicas: readonly ReplicaFacts[]): Pick<Complaint, "found" | "next">[] {
+export function problemsOf(replicas: readonly ReplicaFacts[]): Pick<Problem, "found" | "next">[] {
   const byProblem = new Map<string, { tables: string[]; next: string }>();
   for (const replica of replicas) {
     const [problem, next] = problemOf(replica) ?? [];
@@ -95,7 +95,7 @@ function problemOf({
 }
 
 /** Why a server could not be asked, and what to do about it. */
-export interface Silence extends Pick<Complaint, "found" | "next"> {
+export interface Silence extends Pick<Problem, "found" | "next"> {
   /** Whether it may soon answer by itself, for example because it has just been started. */
   readonly mayPass: boolean;
 }

@@ -2,9 +2,9 @@
 import { dirname, extname } from "node:path";
 import { namesOf } from "../../arguments/hosts";
 import type { Direction, Way } from "../driver";
-import type { Complaint } from "../../engine/errors";
+import type { Problem } from "../../engine/errors";
 import { ifReachable, Refusal, UserError } from "../../engine/errors";
-import { complainReplace } from "../../journal/replaceable";
+import { checkReplace } from "../../journal/replaceable";
 import type { HostAccess, World } from "../../transports/contract";
 import { isLoopback, readOwnAddresses } from "../../zookeeper/named-servers";
 import { loginArgs, serverOn } from "./asked-server";
@@ -19,7 +19,7 @@ import {
   type Configuration,
 } from "./configuration";
 import { connected, sidesArgs, sidesOn } from "./connected";
-import type { ClickHouseDesired } from "./desired";
+import type { ClickHouseArgs } from "./args";
 import { checkSeesAllTables, explainSilence, problemsOf, readReplicas } from "./health";
 import type { ReplicaFacts, Silence } from "./health";
 import { observeImpact, type Impact } from "./impact";
@@ -34,7 +34,7 @@ export interface ReplicaServerFacts {
   readonly unreachable?: string;
   readonly configuration?: Configuration;
   /** What keeps each edited file from being replaced, by its path. */
-  readonly obstacles?: ReadonlyMap<string, readonly Complaint[]>;
+  readonly obstacles?: ReadonlyMap<string, readonly Problem[]>;
   /** Version of the running server. If it does not answer, that of the installed binary. */
   readonly version?: string;
   /** ClickHouse's names for its ensembles that name a side of the migration, and for the others. */
@@ -79,13 +79,13 @@ export interface Occasion extends Direction, Pick<Way, "operation"> {
 
 interface Looking extends Occasion {
   readonly world: World;
-  readonly desired: ClickHouseDesired;
+  readonly desired: ClickHouseArgs;
 }
 
 /** @throws Refusal if `query.caFile` cannot be read */
 export async function observeClickHouse(
   world: World,
-  desired: ClickHouseDesired,
+  desired: ClickHouseArgs,
   occasion: Occasion,
 ): Promise<ClickHouseFacts> {
   const asked = namesOf(desired.hosts).map((name) => serverOn(world, name, loginArgs(desired)));
@@ -118,7 +118,7 @@ async function observeServer(server: ClickHouseServer, looking: Looking): Promis
     const reloads = reloadsZooKeeper(version);
     const [obstacles, blockable, answers] = await Promise.all([
       Promise.all(
-        configuration.edited.map(async ({ path }) => [path, await complainReplace(host, path)] as const),
+        configuration.edited.map(async ({ path }) => [path, await checkReplace(host, path)] as const),
       ),
       reloads && operation === "move" ? observeBlockable(server) : undefined,
       // Writers wait for this plan, and it needs the tables only of servers that are restarted one by one.

@@ -17,17 +17,17 @@
 import { commandSteps } from "../steps/command";
 import type { Direction, FenceDirection, RepointDirection } from "../driver";
 import { stagesOf, type Stage, type Step } from "../../engine/step";
-import type { GoOver } from "../../zookeeper/live/redirect";
+import type { Redirection } from "../../zookeeper/live/redirect";
 import { writersGoneStep } from "../../zookeeper/snapshot/writers-gone";
 import { sideNames } from "./block";
-import type { ClickHouseDesired } from "./desired";
+import type { ClickHouseArgs } from "./args";
 import { isWell, type ClickHouseFacts, type ReplicaServerFacts } from "./observe";
 import { blockServerStep } from "./steps/block-server";
 import { checkNoneWasStartedStep } from "./steps/check-none-was-started";
 import { editConfigStep } from "./steps/edit-config";
 import { ensureServerIsDownStep } from "./steps/ensure-server-is-down";
-import { goOverStep } from "./steps/go-over";
-import { proveHealthyStep } from "./steps/prove-healthy";
+import { awaitRedirectStep } from "./steps/await-redirect";
+import { verifyHealthyStep } from "./steps/verify-healthy";
 import { reconnectStep } from "./steps/reconnect";
 import { stopServerStep } from "./steps/stop-server";
 import { tryCanarySteps } from "./steps/try-canary";
@@ -36,8 +36,8 @@ import { tryReloadStep } from "./steps/try-reload";
 import { reloadsZooKeeper } from "./version";
 
 /** Tries what the repointing will do, before anything is copied. If this fails, nobody has been fenced yet. */
-export function checkClickHouse(
-  desired: ClickHouseDesired,
+export function preflightClickHouse(
+  desired: ClickHouseArgs,
   { servers }: ClickHouseFacts,
   direction: Direction,
 ): Stage[] {
@@ -51,8 +51,8 @@ export function checkClickHouse(
  * Tries the files right before the fence, in both directions: the copy may have taken hours. A server that does not work
  * is left out, so that it cannot stop a rollback.
  */
-export function recheckClickHouse(
-  desired: ClickHouseDesired,
+export function repeatPreflight(
+  desired: ClickHouseArgs,
   { servers }: ClickHouseFacts,
   direction: Direction,
 ): Stage[] {
@@ -63,7 +63,7 @@ export function recheckClickHouse(
   );
 }
 
-function tryFiles(desired: ClickHouseDesired, servers: readonly ReplicaServerFacts[], trial: Trial): Stage[] {
+function tryFiles(desired: ClickHouseArgs, servers: readonly ReplicaServerFacts[], trial: Trial): Stage[] {
   const reloading = servers.filter(({ version }) => reloadsZooKeeper(version) && desired.fence !== "stopped");
   return stagesOf(
     "prepare",
@@ -82,7 +82,7 @@ export interface Fencing extends Pick<FenceDirection, keyof Direction | "stopSer
  * others. And from the new one, if they may join it as soon as it starts: nobody may write there before it is proved.
  */
 export function fenceClickHouse(
-  desired: ClickHouseDesired,
+  desired: ClickHouseArgs,
   { servers }: ClickHouseFacts,
   fencing: Fencing,
 ): Stage[] {
@@ -109,17 +109,14 @@ export function fenceClickHouse(
 }
 
 /** False if the servers are stopped anyway, or need no restart: newer versions reload their files while they run. */
-export function canGoOver(
-  { fence }: Pick<ClickHouseDesired, "fence">,
-  { servers }: ClickHouseFacts,
-): boolean {
+export function canRedirect({ fence }: Pick<ClickHouseArgs, "fence">, { servers }: ClickHouseFacts): boolean {
   return fence === "readOnly" && !servers.some(({ version }) => reloadsZooKeeper(version));
 }
 
-export function goOverClickHouse(desired: ClickHouseDesired, { servers }: ClickHouseFacts): GoOver {
+export function redirectClickHouse(desired: ClickHouseArgs, { servers }: ClickHouseFacts): Redirection {
   return {
     hosts: servers.map(({ name }) => name),
-    settle: servers.map((server) => goOverStep(desired, server)),
+    settle: servers.map((server) => awaitRedirectStep(desired, server)),
   };
 }
 
@@ -127,10 +124,10 @@ export function goOverClickHouse(desired: ClickHouseDesired, { servers }: ClickH
  * Makes every server work only with `to`, proves it, and resumes the writers.
  *
  * If the ensemble that is left goes on serving, a host's boot may start its server there again. That server writes what
- * the copy does not have. We stop the server and the repointing, since only going back keeps what it wrote.
+ * the copy does not have. We stop the server and the repointing, since only rolling back keeps what it wrote.
  */
 export function repointClickHouse(
-  desired: ClickHouseDesired,
+  desired: ClickHouseArgs,
   { servers }: ClickHouseFacts,
   direction: RepointDirection & { readonly fencedBy?: string },
 ): Stage[] {
@@ -140,12 +137,12 @@ export function repointClickHouse(
   const canary = tryCanarySteps(desired, servers, `canary ${desired.name}`);
   const edits = servers.map((server) => editConfigStep(desired, server, direction));
   const reconnects = servers.map((server) => reconnectStep(desired, server, direction));
-  const proofs = servers.map((server) => proveHealthyStep(desired, server));
-  if (direction.mayHaveGoneOver && canGoOver(desired, { servers }) && servers.every(isWell)) {
+  const verifications = servers.map((server) => verifyHealthyStep(desired, server));
+  if (direction.mayBeRedirected && canRedirect(desired, { servers }) && servers.every(isWell)) {
     const isWellThere = servers.map((server) =>
-      proveHealthyStep(desired, server, `went over ${server.name}`),
+      verifyHealthyStep(desired, server, `went over ${server.name}`),
     );
-    const oneByOne = reconnects.flatMap((step, at) => [[step], proofs.slice(at, at + 1)]);
+    const oneByOne = reconnects.flatMap((step, at) => [[step], verifications.slice(at, at + 1)]);
     return [
       // Writers may read the same files, so they resume after the edits.
       ...stagesOf("repoint", [...canary, ...edits]),
@@ -161,7 +158,7 @@ export function repointClickHouse(
       leftServes ? [checkNoneWasStartedStep(desired, servers)] : [],
       edits,
       reconnects,
-      proofs,
+      verifications,
       canary,
     ),
     ...release,

@@ -23,7 +23,7 @@ export async function findUndeclaredReplicas(servers: readonly Answering[]): Pro
   const all = servers.flatMap(({ server, replicas }) => replicas.map((replica) => ({ server, replica })));
   const found = all.find(({ replica: { path, active, total } }) => {
     const declared = new Set(all.filter((one) => one.replica.path === path).map((one) => one.replica.name));
-    // There is a separate complaint about inactive replicas.
+    // There is a separate problem about inactive replicas.
     return active === total && total > declared.size;
   });
   if (!found) return [];

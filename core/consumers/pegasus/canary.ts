@@ -11,7 +11,7 @@ import { UserError } from "../../engine/errors";
 import type { JsonObject } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import type { World } from "../../transports/contract";
-import { sayShellFailure } from "./read/answer";
+import { formatShellFailure } from "./read/answer";
 import { readApps, type App } from "./read/apps";
 import { CANARY_PREFIX, isCanary } from "./read/judge";
 import { readNodes } from "./read/nodes";
@@ -71,19 +71,20 @@ class Cluster {
     for (const { name } of found) await this.tell(`drop ${name} -r 1`);
     if (found.length === 0) return;
     const names = (apps: readonly App[]) => apps.map(({ name, status }) => `${name} is ${status}`).join(", ");
-    const finding = await waitFor(
+    const observation = await waitFor(
       async () => {
         const still = await left();
         return { done: still.length === 0, found: names(still) };
       },
       { timeoutMs: HEALTHY_WITHIN_MS, everyMs: 500 },
     );
-    if (!finding.done) throw new UserError(`after drop: ${finding.found}. Check the primary meta's log.`);
+    if (!observation.done)
+      throw new UserError(`after drop: ${observation.found}. Check the primary meta's log.`);
   }
 
   async nodesAlive(): Promise<number> {
     const answer = await askShell(this.world, this.shell, { command: "nodes -d", read: readNodes });
-    if (!answer.ok) throw new UserError(`nodes -d: ${sayShellFailure(answer.failure)}`);
+    if (!answer.ok) throw new UserError(`nodes -d: ${formatShellFailure(answer.failure)}`);
     return answer.value.filter(({ alive }) => alive).length;
   }
 
@@ -97,21 +98,21 @@ class Cluster {
     if (answer.ok || (answer.failure.kind === "server-error" && HEARD_BEFORE.includes(answer.failure.code)))
       return;
     const said = command.replaceAll("\n", "; ");
-    throw new UserError(`${said}: ${sayShellFailure(answer.failure)}. Check the primary meta's log.`);
+    throw new UserError(`${said}: ${formatShellFailure(answer.failure)}. Check the primary meta's log.`);
   }
 
   async until(name: string, expected: string, holds: (app: App) => boolean): Promise<App> {
     let seen: App | undefined;
-    const finding = await waitFor(
+    const observation = await waitFor(
       async () => {
         seen = (await this.tables()).find((app) => app.name === name && app.status !== "DROPPED");
-        return { done: seen !== undefined && holds(seen), found: seen ? sayApp(seen) : "no such table" };
+        return { done: seen !== undefined && holds(seen), found: seen ? formatApp(seen) : "no such table" };
       },
       { timeoutMs: HEALTHY_WITHIN_MS, everyMs: 500 },
     );
-    if (finding.done && seen) return seen;
+    if (observation.done && seen) return seen;
     throw new UserError(
-      `the canary table ${name}: found ${finding.found} after ${HEALTHY_WITHIN_MS / 1000} s; expected ${expected}. ` +
+      `the canary table ${name}: found ${observation.found} after ${HEALTHY_WITHIN_MS / 1000} s; expected ${expected}. ` +
         "Check the primary meta's log.",
     );
   }
@@ -119,10 +120,10 @@ class Cluster {
   private async tables(): Promise<readonly App[]> {
     const answer = await askShell(this.world, this.shell, { command: "ls -a -d", read: readApps });
     if (answer.ok) return answer.value;
-    throw new UserError(`ls -a -d: ${sayShellFailure(answer.failure)}`);
+    throw new UserError(`ls -a -d: ${formatShellFailure(answer.failure)}`);
   }
 }
 
-function sayApp({ status, partitions, envs, health }: App): string {
+function formatApp({ status, partitions, envs, health }: App): string {
   return `${status}, ${health?.fullyHealthy ?? "?"} of ${partitions} partitions fully healthy, ${envs} envs`;
 }

@@ -3,7 +3,7 @@ import { EditError } from "../../editors/errors";
 import { setIniValues } from "../../editors/ini/set-ini-values";
 import { getIniValue, type IniChange } from "../../editors/ini/parse-ini";
 import { decodeText, editBytes } from "../../editors/text";
-import type { Complaint } from "../../engine/errors";
+import type { Problem } from "../../engine/errors";
 import type { Side } from "../../zookeeper/side";
 
 /** The two values that a migration changes. */
@@ -64,12 +64,12 @@ export function explicitNameOf(config: Buffer): string | undefined {
 }
 
 /** What keeps the file from being edited, or from being loaded by the server. */
-export function complainConfig(config: Buffer, where: string): Complaint[] {
+export function checkConfig(config: Buffer, where: string): Problem[] {
   try {
     writeSettings(config, { hostsList: "probe:2181", recover: "true" });
     return [];
   } catch (error) {
-    if (error instanceof EditError) return [{ where, ...error.complaint }];
+    if (error instanceof EditError) return [{ where, ...error.problem }];
     throw error;
   }
 }

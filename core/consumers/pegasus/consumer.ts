@@ -2,20 +2,20 @@
 import type { ConsumerKind, ObservedConsumer, Past } from "../driver";
 import { checksumsOf, lastOfKind, onEach } from "../driver";
 import {
-  complainPegasus,
+  checkPegasus,
   describePegasus,
   diffsOfPegasus,
   excludedOf,
-  sayFelt,
-  sayRecovered,
-} from "./complain";
+  describeImpact,
+  formatRecovered,
+} from "./check";
 import { hostsListOf } from "./config";
-import type { PegasusDesired } from "./desired";
-import { pegasusSchema } from "./desired";
+import type { PegasusArgs } from "./args";
+import { pegasusSchema } from "./args";
 import { findMetasOn } from "./joined-ensemble";
 import type { PegasusFacts } from "./observe";
-import { observeMetas, observePegasus, sketchPegasus } from "./observe";
-import { checkPegasus, fencePegasus, repointPegasus } from "./plan";
+import { observeMetas, observePegasus, offlinePegasus } from "./observe";
+import { preflightPegasus, fencePegasus, repointPegasus } from "./plan";
 import type { ClusterRecord } from "./record";
 import { editConfig } from "./steps/edit-config";
 import { pegasusHandlers } from "./steps/kinds";
@@ -43,8 +43,8 @@ export const pegasus = {
     const { fencedBy } = past;
     return observed(desired, await observePegasus(world, desired, { from, newest, record, fencedBy }));
   },
-  sketch: (desired, past) =>
-    observed(desired, sketchPegasus(desired, past && lastRecord(desired, past)?.leaseSeconds)),
+  offline: (desired, past) =>
+    observed(desired, offlinePegasus(desired, past && lastRecord(desired, past)?.leaseSeconds)),
   async worksOn(world, desired, { side, past: { fencedBy } }) {
     // A meta that was started for a recovery only waits.
     if (desired.method !== "copy") return false;
@@ -63,23 +63,23 @@ export const pegasus = {
   },
   handlers: pegasusHandlers,
   facts: ["port", "names", "record", "earlier", "roots"],
-} satisfies ConsumerKind<PegasusDesired> & { readonly schema: unknown };
+} satisfies ConsumerKind<PegasusArgs> & { readonly schema: unknown };
 
 /** If the move was undone, the metas were started again, and tables may have been created since. */
-function lastRecord({ name }: PegasusDesired, { lastDone }: Past): ClusterRecord | undefined {
+function lastRecord({ name }: PegasusArgs, { lastDone }: Past): ClusterRecord | undefined {
   const last = lastDone(recordId(name));
   return last && { ...recordCluster.resultOf(last), ...(last.stands ? {} : { older: true }) };
 }
 
-function observed(desired: PegasusDesired, facts: PegasusFacts): ObservedConsumer {
+function observed(desired: PegasusArgs, facts: PegasusFacts): ObservedConsumer {
   const edits: ObservedConsumer["edits"] = (stages) => lastOfKind(stages, editConfig.kind);
   const leaseSeconds = facts.record?.leaseSeconds ?? facts.withoutMeta.stoppedAfter;
   return {
     consumer: desired,
-    complain: (options) => complainPegasus(desired, facts, options),
+    check: (options) => checkPegasus(desired, facts, options),
     mayRecover: true,
     fence: (direction) => fencePegasus(desired, facts, direction),
-    check: () => checkPegasus(desired, facts),
+    preflight: () => preflightPegasus(desired, facts),
     repoint: (direction) => repointPegasus(desired, facts, direction),
     // A meta server reads its file only when it starts, so those that run are left alone.
     repair: (stages) =>
@@ -91,9 +91,9 @@ function observed(desired: PegasusDesired, facts: PegasusFacts): ObservedConsume
     diffs: (to) => diffsOfPegasus(desired, facts, to),
     files: checksumsOf(desired.configPath, facts.metas),
     found: describePegasus(desired, facts),
-    goOver: () => undefined,
-    feels: () => [...sayFelt(desired, facts.withoutMeta), ...sayRecovered(desired, facts)],
+    redirection: () => undefined,
+    impact: () => [...describeImpact(desired, facts.withoutMeta), ...formatRecovered(desired, facts)],
     excluded: excludedOf(desired, facts),
-    afterwards: () => observed(desired, sketchPegasus(desired, leaseSeconds)),
+    afterwards: () => observed(desired, offlinePegasus(desired, leaseSeconds)),
   };
 }

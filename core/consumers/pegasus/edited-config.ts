@@ -1,6 +1,6 @@
 /**
  * Says how an edit changes config.ini, and when the present file must be kept as the original. We change only two
- * values. Going back restores the original byte for byte. If somebody has edited the file since, only the two values
+ * values. Rolling back restores the original byte for byte. If somebody has edited the file since, only the two values
  * are restored.
  */
 import { isDeepStrictEqual } from "node:util";
@@ -34,14 +34,14 @@ export async function editedConfig(edit: ConfigEdit, current: Buffer): Promise<B
 
 /** Whether the present file must be kept as the original. */
 export async function isOriginal(edit: ConfigEdit, current: Buffer): Promise<boolean> {
-  // On the way back, a file may be edited for the first time, to turn the recovery on.
+  // In a rollback, a file may be edited for the first time, to turn the recovery on.
   if (edit.restore) return (await readUsersConfig(edit.host, edit.migration, edit))?.equals(current) === true;
   if (!(await isToBeKept(edit, await sidesInList(edit.host, readSettings(current).hostsList, edit))))
     return false;
   return !(await isHalfRestored(edit, current));
 }
 
-/** If a way back was interrupted during a recovery, the file is the original with the recovery's switch still on. */
+/** If a rollback was interrupted during a recovery, the file is the original with the recovery's switch still on. */
 async function isHalfRestored(edit: ConfigEdit, current: Buffer): Promise<boolean> {
   const original = await readOriginal(edit);
   if (!original) return false;
@@ -54,6 +54,6 @@ function write({ host, path }: ConfigEdit, config: Buffer, settings: ZooKeeperSe
     return writeSettings(config, settings);
   } catch (error) {
     if (!(error instanceof EditError)) throw error;
-    throw new Refusal([{ where: `${host.name}:${path}`, ...error.complaint }]);
+    throw new Refusal([{ where: `${host.name}:${path}`, ...error.problem }]);
   }
 }

@@ -8,7 +8,7 @@ import { readUnexpectedStarts } from "../../journal/unexpected-starts";
 import type { HostAccess, World } from "../../transports/contract";
 import { askConfig } from "./ask-config";
 import { hostsListOf, readSettings } from "./config";
-import type { PegasusDesired } from "./desired";
+import type { PegasusArgs } from "./args";
 import { namesServers, sameZooKeeperHosts } from "./read/judge";
 import type { MetaPort } from "./running";
 import { readUsersConfig } from "./users-config";
@@ -21,7 +21,7 @@ export interface JoinedEnsemble {
   readonly servers: string;
   /** The servers of the ensemble that the metas leave, in the same form. */
   readonly left: string;
-  /** Whether the metas go back to the source. Each user's own file may name the source in its own way. */
+  /** Whether the metas roll back to the source. Each user's own file may name the source in its own way. */
   readonly restore: boolean;
 }
 
@@ -40,7 +40,7 @@ export type ForbiddenEnsemble = (JoinedEnsemble | ByAddress) & {
 };
 
 export function joinedEnsemble(
-  { configPath }: PegasusDesired,
+  { configPath }: PegasusArgs,
   { from, to, restore }: Direction,
 ): JoinedEnsemble {
   return { path: configPath, servers: hostsListOf(to), left: hostsListOf(from), restore };

@@ -1,23 +1,23 @@
 /** The meta level of a cluster: which changes its metas allow. */
 import { UserError } from "../../engine/errors";
-import type { Finding } from "../../engine/step";
+import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import type { World } from "../../transports/contract";
-import { sayShellFailure } from "./read/answer";
+import { formatShellFailure } from "./read/answer";
 import { GET_META_LEVEL, META_LEVELS, readSetMetaLevel, type MetaLevel } from "./read/meta-level";
 import { askShell, type ShellPlace } from "./shell";
 
 const LEVEL_TIMEOUT_MS = 120_000;
 
-export async function isLevel(world: World, shell: ShellPlace, level: MetaLevel): Promise<Finding> {
+export async function isLevel(world: World, shell: ShellPlace, level: MetaLevel): Promise<Observation> {
   const answer = await askShell(world, shell, GET_META_LEVEL);
-  if (!answer.ok) return { done: false, found: sayShellFailure(answer.failure) };
+  if (!answer.ok) return { done: false, found: formatShellFailure(answer.failure) };
   return { done: answer.value === level, found: `level ${answer.value}` };
 }
 
 /** Waits until a meta leads, and sets the level if the meta has started with another one. */
 export async function returnToLevel(world: World, shell: ShellPlace, level: MetaLevel): Promise<void> {
-  let seen: Finding = { done: false, found: "not asked" };
+  let seen: Observation = { done: false, found: "not asked" };
   await waitFor(
     async () => {
       seen = await isLevel(world, shell, level);
@@ -37,5 +37,5 @@ export async function setLevel(world: World, shell: ShellPlace, level: MetaLevel
     );
   }
   const answer = await askShell(world, shell, { command: `set_meta_level ${level}`, read: readSetMetaLevel });
-  if (!answer.ok) throw new UserError(`set_meta_level ${level}: ${sayShellFailure(answer.failure)}`);
+  if (!answer.ok) throw new UserError(`set_meta_level ${level}: ${formatShellFailure(answer.failure)}`);
 }

@@ -4,7 +4,7 @@ import { waitFor } from "../../engine/wait";
 import type { HostAccess } from "../../transports/contract";
 import { stopServer } from "../../zookeeper/service/stop-server";
 import { askConfig } from "./ask-config";
-import type { PegasusDesired } from "./desired";
+import type { PegasusArgs } from "./args";
 import type { MetaFacts } from "./observe";
 
 /**
@@ -23,7 +23,7 @@ export interface MetaService {
   readonly stop: string;
 }
 
-export function serviceOf({ start, stop }: PegasusDesired, { port }: MetaFacts): MetaService {
+export function serviceOf({ start, stop }: PegasusArgs, { port }: MetaFacts): MetaService {
   return { port, start, stop };
 }
 
@@ -36,15 +36,15 @@ export async function stopService(host: HostAccess, { port, stop }: MetaService)
 export async function startService(host: HostAccess, { port, start }: MetaService): Promise<void> {
   // A daemon must not keep our channel open. Its output goes to its own logs.
   await host.command(`{\n${start}\n} >/dev/null 2>&1 </dev/null`, [], { timeoutMs: START_TIMEOUT_MS });
-  const finding = await waitFor(
+  const observation = await waitFor(
     async () => {
       const hostsList = await askConfig({ host, port }, "hosts_list");
       return { done: hostsList !== undefined, found: hostsList ?? `nobody answers on ${port}` };
     },
     { timeoutMs: START_TIMEOUT_MS },
   );
-  if (finding.done) return;
+  if (observation.done) return;
   throw new UserError(
-    `${host.name}: ${finding.found} ${START_TIMEOUT_MS / 1000} s after "${start}". Check its log.`,
+    `${host.name}: ${observation.found} ${START_TIMEOUT_MS / 1000} s after "${start}". Check its log.`,
   );
 }

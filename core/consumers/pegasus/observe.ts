@@ -5,17 +5,17 @@
  * shell.
  */
 import { namesOf } from "../../arguments/hosts";
-import type { Complaint } from "../../engine/errors";
+import type { Problem } from "../../engine/errors";
 import { UserError } from "../../engine/errors";
-import { complainReplace } from "../../journal/replaceable";
+import { checkReplace } from "../../journal/replaceable";
 import type { World } from "../../transports/contract";
-import { addressOf } from "../../zookeeper/desired";
+import { addressOf } from "../../zookeeper/args";
 import type { Side } from "../../zookeeper/side";
 import { explicitNameOf, lockPathOf, metaPortOf, SHIPPED_META_PORT } from "./config";
-import type { PegasusDesired } from "./desired";
+import type { PegasusArgs } from "./args";
 import { leaseIn, observeLeases, withoutMeta, type WithoutMeta } from "./leases";
 import { findReturning, isDropped, observeMetadata, serversOf } from "./metadata";
-import { sayShellFailure } from "./read/answer";
+import { formatShellFailure } from "./read/answer";
 import { LOOK_AT_CLUSTER, type Cluster } from "./read/cluster";
 import type { ClusterRecord } from "./record";
 import type { MetaPort } from "./running";
@@ -30,7 +30,7 @@ export interface MetaFacts {
   /** Bytes of config.ini; absent when there is none. */
   readonly config?: Buffer;
   /** What keeps that file from being replaced. */
-  readonly obstacles?: readonly Complaint[];
+  readonly obstacles?: readonly Problem[];
   readonly port: number;
   /** The names that the cluster's own answers may use for it. */
   readonly names: readonly string[];
@@ -66,7 +66,7 @@ export interface PegasusFacts {
 
 /** What the user wants for a cluster, and what we found. Its steps are planned from both. */
 export interface Pegasus {
-  readonly desired: PegasusDesired;
+  readonly desired: PegasusArgs;
   readonly facts: PegasusFacts;
 }
 
@@ -85,7 +85,7 @@ export interface FromJournal {
 
 export async function observePegasus(
   world: World,
-  desired: PegasusDesired,
+  desired: PegasusArgs,
   { from, newest, fencedBy, record }: FromJournal,
 ): Promise<PegasusFacts> {
   const metas = await observeMetas(world, desired);
@@ -123,7 +123,7 @@ export async function observePegasus(
 }
 
 /** A shell that is given as a string runs on a meta's host. We list them all, since one may die during the plan. */
-function shellPlace(desired: PegasusDesired, metas: readonly MetaFacts[]): ShellPlace {
+function shellPlace(desired: PegasusArgs, metas: readonly MetaFacts[]): ShellPlace {
   const asked = metas.map(({ name, port, names }) => ({ name, port, names }));
   if (typeof desired.shell !== "string") return { ...desired.shell, metas: asked };
   const on = metas.find((meta) => meta.unreachable === undefined)?.name ?? metas[0]?.name;
@@ -131,17 +131,17 @@ function shellPlace(desired: PegasusDesired, metas: readonly MetaFacts[]): Shell
   return { run: desired.shell, on, others, metas: asked };
 }
 
-export function observeMetas(world: World, desired: PegasusDesired): Promise<MetaFacts[]> {
+export function observeMetas(world: World, desired: PegasusArgs): Promise<MetaFacts[]> {
   return Promise.all(namesOf(desired.metas).map((name) => observeMeta(world, desired, name)));
 }
 
-async function observeMeta(world: World, desired: PegasusDesired, name: string): Promise<MetaFacts> {
+async function observeMeta(world: World, desired: PegasusArgs, name: string): Promise<MetaFacts> {
   const address = addressOf(desired.metas, name);
   try {
     const host = world.host(name);
     const [config, obstacles, hostNames] = await Promise.all([
       host.readFile(desired.configPath),
-      complainReplace(host, desired.configPath),
+      checkReplace(host, desired.configPath),
       host.script("hostname; hostname -f 2>/dev/null; true"),
     ]);
     const port = config ? metaPortOf(config) : SHIPPED_META_PORT;
@@ -168,7 +168,7 @@ export async function observeCluster(
 ): Promise<ClusterState | string> {
   try {
     const answer = await askShell(world, shell, LOOK_AT_CLUSTER);
-    if (!answer.ok) return sayShellFailure(answer.failure);
+    if (!answer.ok) return formatShellFailure(answer.failure);
     const leads = answer.value.info.primaryMetaServer;
     const primary = metas.find((meta) => leads !== undefined && meta.names.includes(leads))?.name;
     return { ...answer.value, primary };
@@ -182,7 +182,7 @@ export async function observeCluster(
  * Facts for a plan that is only shown. No host is asked.
  * @param leaseSeconds as known from before; if it is missing, the value that Pegasus comes with is used
  */
-export function sketchPegasus(desired: PegasusDesired, leaseSeconds?: number): PegasusFacts {
+export function offlinePegasus(desired: PegasusArgs, leaseSeconds?: number): PegasusFacts {
   const metas = namesOf(desired.metas).map((name) => ({
     name,
     address: addressOf(desired.metas, name),

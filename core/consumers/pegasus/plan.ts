@@ -19,15 +19,15 @@ import { commandSteps } from "../steps/command";
 import type { FenceStages, FenceDirection, RepointDirection } from "../driver";
 import { stagesOf, type Stage, type Step } from "../../engine/step";
 import { rewriteStep } from "../steps/rewrite";
-import { znodesOf } from "./complain";
-import type { PegasusDesired } from "./desired";
+import { znodesOf } from "./check";
+import type { PegasusArgs } from "./args";
 import type { MetaFacts, Pegasus, PegasusFacts } from "./observe";
 import { checkNoMetaThereSteps } from "./steps/check-no-meta-there";
 import { clearRootStep } from "./steps/clear-root";
 import { copyAgainStep } from "./steps/copy-again";
 import { editConfigSteps, endRecoverySteps } from "./steps/edit-config";
 import { ensureMetaIsDownStep } from "./steps/ensure-meta-is-down";
-import { proveHealthyStep } from "./steps/prove-healthy";
+import { verifyHealthyStep } from "./steps/verify-healthy";
 import { recordClusterStep } from "./steps/record-cluster";
 import { recoverMetadataStep } from "./steps/recover-metadata";
 import { restoreLevelStep } from "./steps/restore-level";
@@ -46,7 +46,7 @@ import { tryCanarySteps } from "./steps/try-canary";
 import { waitForLeasesStep } from "./steps/wait-for-leases";
 
 /** Tries to edit each file, and runs the canary on the present ensemble. If this fails, the move has not begun. */
-export function checkPegasus(desired: PegasusDesired, facts: PegasusFacts): Stage[] {
+export function preflightPegasus(desired: PegasusArgs, facts: PegasusFacts): Stage[] {
   return stagesOf(
     "prepare",
     facts.metas.map(({ name }) => rewriteStep(name, desired.configPath)),
@@ -55,7 +55,7 @@ export function checkPegasus(desired: PegasusDesired, facts: PegasusFacts): Stag
 }
 
 export function fencePegasus(
-  desired: PegasusDesired,
+  desired: PegasusArgs,
   facts: PegasusFacts,
   direction: FenceDirection,
 ): FenceStages {
@@ -78,7 +78,7 @@ export function fencePegasus(
 
 /** Repoints a fenced cluster to `to`, proves that it is healthy there and resumes its writers. */
 export function repointPegasus(
-  desired: PegasusDesired,
+  desired: PegasusArgs,
   facts: PegasusFacts,
   direction: RepointDirection,
 ): Stage[] {
@@ -105,7 +105,7 @@ export function repointPegasus(
       [startPrimaryStep(pegasus, primary, direction)],
       backups.map((meta) => startBackupStep(pegasus, meta, direction)),
       [restoreLevelStep(pegasus)],
-      [proveHealthyStep(pegasus, direction)],
+      [verifyHealthyStep(pegasus, direction)],
       tryCanarySteps(pegasus, `canary ${desired.name}`),
     ),
     ...stagesOf("release", ...resumes.map((step) => [step])),

@@ -15,7 +15,7 @@ export async function allDown(world: World, metas: readonly MetaPort[]): Promise
   const findings = await Promise.all(
     metas.map(({ name, port }) => ifDeclared(async () => isFree({ host: world.host(name), port }))),
   );
-  return findings.every((finding) => finding?.done ?? true);
+  return findings.every((observation) => observation?.done ?? true);
 }
 
 /**

@@ -11,7 +11,7 @@ import { z } from "zod";
 import { UserError } from "../../engine/errors";
 import { folderOf, makeFolder } from "../../journal/folder";
 import type { World } from "../../transports/contract";
-import { sayShellFailure, type ShellFailure } from "./read/answer";
+import { formatShellFailure, type ShellFailure } from "./read/answer";
 import type { App } from "./read/apps";
 import { envsSchema, getAppEnvs, parseJson, type Envs } from "./read/envs";
 import { isCanary } from "./read/judge";
@@ -91,7 +91,7 @@ export async function observeSettings(
   while (envs.length < asked.length) {
     const names = asked.slice(envs.length, envs.length + TABLES_PER_RUN).map(({ name }) => name);
     const answer = await askShell(world, shell, getAppEnvs(names));
-    if (!answer.ok) return `get_app_envs: ${sayWithoutEnvs(answer.failure)}`;
+    if (!answer.ok) return `get_app_envs: ${formatWithoutEnvs(answer.failure)}`;
     envs.push(...answer.value);
   }
   const envsOf = new Map(asked.map(({ id }, at) => [id, envs[at]]));
@@ -105,10 +105,10 @@ export async function observeSettings(
 }
 
 /** These failures quote lines of the output. */
-function sayWithoutEnvs(failure: ShellFailure): string {
+function formatWithoutEnvs(failure: ShellFailure): string {
   if (failure.kind === "server-error") return failure.code;
   if (failure.kind === "aborted") return `the shell ended early with exit code ${failure.exitCode}`;
-  return sayShellFailure(failure);
+  return formatShellFailure(failure);
 }
 
 /**
@@ -129,14 +129,14 @@ export function findChangedSettings(
     const keys = Object.keys({ ...was.envs, ...now.envs }).filter((key) => !WRITTEN_BY_METAS.includes(key));
     const changes = keys
       .filter((key) => was.envs[key] !== now.envs[key])
-      .map((key) => `the env ${key} ${sayChange(was.envs[key], now.envs[key])}`);
+      .map((key) => `the env ${key} ${formatChange(was.envs[key], now.envs[key])}`);
     if (was.atomicIdempotent !== undefined && was.atomicIdempotent !== now.atomicIdempotent)
       changes.push(`atomic_idempotent was ${was.atomicIdempotent}, is ${now.atomicIdempotent}`);
     return changes.map((change) => `table ${now.name} (${now.id}): ${change}`);
   });
 }
 
-function sayChange(before: string | undefined, after: string | undefined): string {
+function formatChange(before: string | undefined, after: string | undefined): string {
   if (before === undefined) return "is new";
   return after === undefined ? "is gone" : "has another value";
 }

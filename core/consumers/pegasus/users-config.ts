@@ -8,7 +8,7 @@ import { readSettings } from "./config";
  * This is the original that was kept before the first edit. If there is none, either the file was never edited, or the
  * meta was added after the move and its file names the target. So the present file counts only if its servers are the
  * source's.
- * @param options `servers` and `left`: the servers that the way back joins and leaves
+ * @param options `servers` and `left`: the servers that the rollback joins and leaves
  */
 export async function readUsersConfig(
   host: HostAccess,

@@ -5,7 +5,7 @@
  * The quick questions come first, since each start of the shell takes a second. The first wrong answer ends the proof.
  */
 import { UserError } from "../../engine/errors";
-import type { Finding } from "../../engine/step";
+import type { Observation } from "../../engine/step";
 import type { World } from "../../transports/contract";
 import { askConfig } from "./ask-config";
 import { namesEnsemble, type JoinedEnsemble } from "./joined-ensemble";
@@ -47,7 +47,7 @@ export interface Expected extends JoinedEnsemble {
 }
 
 /** What was compared, for the report. */
-export type ClusterProof = {
+export type ClusterVerification = {
   readonly hostsList: string;
   readonly primary?: string;
   readonly level: MetaLevel;
@@ -63,11 +63,11 @@ export type ClusterProof = {
  * @param options `workedSince`: whether a meta was started after the cluster was recorded, so that there may be new
  * tables
  */
-export async function proveCluster(
+export async function verifyCluster(
   world: World,
   expected: Expected,
   { workedSince }: { readonly workedSince: boolean },
-): Promise<Finding<ClusterProof>> {
+): Promise<Observation<ClusterVerification>> {
   const wrong = await metasWrong(world, expected);
   if (wrong.length > 0) return { done: false, found: wrong.join("; ") };
   const cluster = await observeCluster(world, expected.shell, []);

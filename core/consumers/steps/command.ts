@@ -6,7 +6,7 @@
  */
 import { isTakenOut, UserError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { defineStep, onceDone } from "../../zookeeper/define-step";
+import { defineStep, runsOnce } from "../../zookeeper/define-step";
 import type { UserCommand } from "../../transports/contract";
 
 interface Args {
@@ -30,7 +30,7 @@ export function commandSteps(
 ): Step[] {
   const { undo = [], proves } = options;
   return commands.map((command, index) => {
-    // Steps are taken back in reverse order. So the undo commands of the first step run last, and resume everything.
+    // Steps are undone in reverse order. So the undo commands of the first step run last, and resume everything.
     const back = index === 0 ? undo : [];
     return userCommand.step({
       id: `${purpose} ${index + 1}`,
@@ -45,11 +45,11 @@ export function commandSteps(
 
 export const userCommand = defineStep<Args, Outcome>({
   kind: "user.command",
-  look: onceDone("it succeeded", "not run by this process"),
+  observe: runsOnce("it succeeded", "not run by this process"),
   async apply({ world, args: { command } }) {
     const { code, stdout } = await world.command(command);
     const { expect } = command;
-    return { exitCode: code, ...(expect === undefined ? {} : sayMatch(expect, stdout)) };
+    return { exitCode: code, ...(expect === undefined ? {} : formatMatch(expect, stdout)) };
   },
   // If one command fails, run the others too: a host that is gone must not keep the writers of other hosts paused.
   async undo({ world, args, say }) {
@@ -69,6 +69,6 @@ export const userCommand = defineStep<Args, Outcome>({
 });
 
 /** Keeps only the part of the output that matched. The rest is the user's own. */
-function sayMatch(expect: string, stdout: string): Pick<Outcome, "expected" | "matched"> {
+function formatMatch(expect: string, stdout: string): Pick<Outcome, "expected" | "matched"> {
   return { expected: `/${expect}/`, matched: (new RegExp(expect).exec(stdout)?.[0] ?? "").slice(0, 200) };
 }

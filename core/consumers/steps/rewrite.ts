@@ -4,7 +4,7 @@
  */
 import type { Step } from "../../engine/step";
 import { readEdited, rewrite } from "../../journal/originals";
-import { defineStep, onceDone } from "../../zookeeper/define-step";
+import { defineStep, runsOnce } from "../../zookeeper/define-step";
 
 interface Args {
   readonly path: string;
@@ -21,7 +21,7 @@ export function rewriteStep(host: string, path: string): Step {
 
 export const rewriteFile = defineStep<Args>({
   kind: "file.rewrite",
-  look: onceDone("it was written", "not tried yet"),
+  observe: runsOnce("it was written", "not tried yet"),
   async apply({ host, world, args: { path } }) {
     const file = { host, migration: world.migration, path };
     await rewrite(file, await readEdited(file, "the consumer's configuration"));

@@ -7,7 +7,7 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import { type Edit, applyEdits } from "../edit";
-import { EditNotProven, NotExpressible, SectionNotFound } from "../errors";
+import { EditNotVerified, NotExpressible, SectionNotFound } from "../errors";
 import { lineEnding } from "../text";
 import { crossCheckWithIni } from "./cross-check";
 import { type IniChange, type IniEntry, type IniSection, evaluateIni, parseIni, trimIni } from "./parse-ini";
@@ -23,7 +23,7 @@ export interface IniEdits {
  *
  * The result has been read back by our own reader and by npm's `ini`.
  * @param options.createSections adds a missing section at the end of the file. Default: refuse.
- * @throws MalformedIni, SectionNotFound, NotExpressible, EditNotProven
+ * @throws MalformedIni, SectionNotFound, NotExpressible, EditNotVerified
  */
 export function setIniValues(
   text: string,
@@ -46,7 +46,7 @@ export function setIniValues(
     else throw new SectionNotFound(name);
   }
   if (appended.length > 0) edits.push(atEnd(text, appended));
-  if (edits.length > 0) prove(text, applyEdits(text, edits), changes);
+  if (edits.length > 0) verifyTree(text, applyEdits(text, edits), changes);
   return { edits, warnings };
 }
 
@@ -144,11 +144,12 @@ function bySection(changes: readonly IniChange[]): Map<string, IniChange[]> {
   return grouped;
 }
 
-function prove(before: string, after: string, changes: readonly IniChange[]): void {
+function verifyTree(before: string, after: string, changes: readonly IniChange[]): void {
   const expected = read(before);
   for (const { section, key, value } of changes)
     expected.set(section, (expected.get(section) ?? new Map<string, string>()).set(key, value));
-  if (!isDeepStrictEqual(read(after), expected)) throw new EditNotProven("our own reader", "something else");
+  if (!isDeepStrictEqual(read(after), expected))
+    throw new EditNotVerified("our own reader", "something else");
   crossCheckWithIni(before, after, changes);
 }
 

@@ -21,7 +21,7 @@ import { attributeRange, isElement } from "./tree";
  * The result has been read back by our own reader and by `xml2js`. It has exactly the wanted nodes, and nothing else
  * has changed.
  * @param element as for `readZooKeeperNodes`.
- * @throws what `readZooKeeperNodes` throws; NotExpressible for an invalid host or port; EditNotProven.
+ * @throws what `readZooKeeperNodes` throws; NotExpressible for an invalid host or port; EditNotVerified.
  */
 export function setZooKeeperNodes(text: string, element: string, wanted: readonly WantedNode[]): Edit[] {
   wanted.forEach(refuseUnfit);

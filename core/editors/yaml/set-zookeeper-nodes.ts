@@ -7,7 +7,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { isMap, type Scalar } from "yaml";
 import { applyEdits, type TextChange, type Edit } from "../edit";
-import { EditNotProven, NotExpressible } from "../errors";
+import { EditNotVerified, NotExpressible } from "../errors";
 import { findYamlEnsemble, readYaml, type FoundYamlNode } from "./find-ensemble";
 
 interface Node {
@@ -18,7 +18,7 @@ interface Node {
 /**
  * The edits that make `wanted` the nodes of `element`; none when they already are. The result has been read back: it
  * has exactly the wanted nodes, and nothing else has changed.
- * @throws what {@link findYamlEnsemble} throws; NotExpressible, EditNotProven
+ * @throws what {@link findYamlEnsemble} throws; NotExpressible, EditNotVerified
  */
 export function setYamlNodes(text: string, element: string, wanted: readonly Node[]): Edit[] {
   if (wanted.some(({ host }) => !/^[^\s\p{C}"'\\]+$/u.test(host)))
@@ -40,7 +40,7 @@ export function setYamlNodes(text: string, element: string, wanted: readonly Nod
   });
   const missing = wanted.slice(nodes.length).map((next) => copy(text, last, next));
   if (missing.length > 0) edits.push({ offset: endOf(text, last), length: 0, content: missing.join("") });
-  if (edits.length > 0) prove({ before: text, after: applyEdits(text, edits) }, element, wanted);
+  if (edits.length > 0) verifyTree({ before: text, after: applyEdits(text, edits) }, element, wanted);
   return edits;
 }
 
@@ -90,7 +90,7 @@ function placeOf({ range }: { readonly range?: readonly [number, number, number]
   return [range[0], range[1]];
 }
 
-function prove({ before, after }: TextChange, element: string, wanted: readonly Node[]): void {
+function verifyTree({ before, after }: TextChange, element: string, wanted: readonly Node[]): void {
   const is = findYamlEnsemble(after, element).map(({ host, port }) => ({ host, port }));
   if (
     !isDeepStrictEqual(
@@ -98,9 +98,9 @@ function prove({ before, after }: TextChange, element: string, wanted: readonly 
       wanted.map(({ host, port }) => ({ host, port })),
     )
   )
-    throw new EditNotProven("the yaml package", "other nodes");
+    throw new EditNotVerified("the yaml package", "other nodes");
   if (!isDeepStrictEqual(besideNodes(before, element), besideNodes(after, element)))
-    throw new EditNotProven("the yaml package", "a change outside the nodes");
+    throw new EditNotVerified("the yaml package", "a change outside the nodes");
 }
 
 /** The whole file without the ensemble's nodes. */

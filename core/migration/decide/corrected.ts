@@ -1,9 +1,9 @@
 /**
  * Applies what the user has changed since a run was planned. Pure.
  *
- * Steps that are still to be done or taken back use the user's current commands and time limits, because a command that
+ * Steps that are still to be done or undone use the user's current commands and time limits, because a command that
  * failed once would fail again. Everything else in a step stays as planned, because it says what was done, and where.
- * If the arguments now ask for something else, the run is not continued. It is taken back and planned again.
+ * If the arguments now ask for something else, the run is not continued. It is undone and planned again.
  *
  * To find the changes, we plan again from the arguments alone. So every argument that reaches a step counts.
  * `trust.ts` checks what is left before a step runs.
@@ -14,9 +14,9 @@ import { withSteps } from "../../engine/journal";
 import type { Operation } from "../../engine/operation";
 import { fingerprint } from "../../engine/plan-text";
 import type { Json, JsonObject, Step } from "../../engine/step";
-import type { MigrationDesired } from "../desired";
+import type { MigrationArgs } from "../args";
 import { possibleSteps, stepsBeside } from "../plan/possible-steps";
-import { sketchOperation } from "../plan/sketch";
+import { planOperationOffline } from "../plan/offline";
 
 /** Names of step arguments that say how something is done, in the user's own words. */
 const HOW = ["start", "stop", "restart", "command", "undo", "shell", "user", "timeoutSeconds"];
@@ -24,8 +24,8 @@ const HOW = ["start", "stop", "restart", "command", "undo", "shell", "user", "ti
 const FOUND = "metas";
 
 /** The fingerprint of what the arguments ask for, without how it is done. */
-export function fingerprintOf(desired: MigrationDesired, operation: Operation): string {
-  const asked = sketchOperation(desired, operation).stages.flatMap(({ phase, steps }) =>
+export function fingerprintOf(desired: MigrationArgs, operation: Operation): string {
+  const asked = planOperationOffline(desired, operation).stages.flatMap(({ phase, steps }) =>
     steps.map(({ id, host, kind, args }) => {
       // If a command should have stopped the writers and did not, the corrected one must run.
       const isPause = phase === "fence" && kind === userCommand.kind;
@@ -38,8 +38,8 @@ export function fingerprintOf(desired: MigrationDesired, operation: Operation): 
   return fingerprint(asked);
 }
 
-/** The run with its steps as they would be carried out, or taken back, with the current arguments. */
-export function corrected(run: Run, desired: MigrationDesired): Run {
+/** The run with its steps as they would be carried out, or undone, with the current arguments. */
+export function corrected(run: Run, desired: MigrationArgs): Run {
   const possible = possibleSteps(desired, run.plan.operation);
   return withSteps(run, (step) => {
     const today = possible.find(({ id, kind }) => id === step.id && kind === step.kind);

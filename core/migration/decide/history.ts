@@ -9,29 +9,29 @@ import type { ActiveSide, Move, Operation, Repointing } from "../../engine/opera
 import type { Phase, Plan, Step } from "../../engine/step";
 import { closePort } from "../../zookeeper/live/close-port";
 import { start } from "../../zookeeper/service/start";
-import { setAside } from "../../zookeeper/snapshot/set-aside";
+import { backUpData } from "../../zookeeper/snapshot/back-up-data";
 
 export interface History {
   /** The side whose data counts. This is the source until a move forward has finished. */
   readonly active: ActiveSide;
-  /** A move that has neither ended nor been taken back. */
+  /** A move that has neither ended nor been undone. */
   readonly pendingMove?: RunOf<Move>;
-  /** A way back that was prepared by `../standby.ts`. It waits until somebody wants to go back. */
+  /** A rollback that was prepared by `../standby.ts`. It waits until somebody wants to roll back. */
   readonly standby?: RunOf<Move>;
-  /** The move that made the target active, if it can still be taken back as if it had never happened. */
+  /** The move that made the target active, if it can still be undone as if it had never happened. */
   readonly undoable?: Run;
   /**
-   * Whether this side is active and no move is half done. A move that was taken back except for some folders does not
+   * Whether this side is active and no move is half done. A move that was undone except for some folders does not
    * count.
    */
   readonly isSettledOn: (side: ActiveSide) => boolean;
   /** Repointings to the target that stopped before the consumer's servers were started there, latest first. */
   readonly halfRepointed: readonly Run[];
   readonly workedOf: (consumer: string) => Worked;
-  /** Whether a finished way back left the consumer fenced. A repointing then releases it. */
+  /** Whether a finished rollback left the consumer fenced. A repointing then releases it. */
   readonly awaitsRelease: (consumer: string) => boolean;
   /**
-   * All consumers that a finished way back left fenced, if they were ever repointed. They may still name the target.
+   * All consumers that a finished rollback left fenced, if they were ever repointed. They may still name the target.
    */
   readonly unreleased: readonly string[];
   /** Id of the last finished move, if the consumer was not repointed after it. */
@@ -39,7 +39,7 @@ export interface History {
   /** Whether the consumer is still fenced: it was not repointed after the last finished move, in either direction. */
   readonly awaitsRepointing: (consumer: string) => boolean;
   readonly finalized: boolean;
-  /** The consumer's last repointing. One that was taken back does not count, since it changed nothing. */
+  /** The consumer's last repointing. One that was undone does not count, since it changed nothing. */
   readonly lastRepointing: (consumer: string) => RunOf<Repointing> | undefined;
   /** Whether the consumer already writes on the active side, although its repointing there is not finished. */
   readonly isReleased: (consumer: string) => boolean;
@@ -68,7 +68,7 @@ export function readHistory(runs: readonly Run[]): History {
     repointedSince.some((run) => isDone(run) && consumerOf(run) === consumer) ? undefined : moved?.id;
   const awaitsRepointing = (consumer: string) => fencedBy(consumer) !== undefined;
   const awaitsRelease = (consumer: string) => active === "source" && awaitsRepointing(consumer);
-  // A way back only begins if somebody has worked with the target. So even one that was taken back counts here.
+  // A rollback only begins if somebody has worked with the target. So even one that was undone counts here.
   const isUndoable =
     active === "target" &&
     moves.at(-1) === moved &&
@@ -80,7 +80,7 @@ export function readHistory(runs: readonly Run[]): History {
     standby,
     undoable: isUndoable ? moved : undefined,
     isSettledOn: (side) =>
-      active === side && (pendingMove === undefined || isTakenBackButForFolders(pendingMove)),
+      active === side && (pendingMove === undefined || isUndoneButForFolders(pendingMove)),
     halfRepointed: repointedSince
       .filter((run) => isToTarget(run) && run.outcome === undefined && !isPastReturn(run))
       .reverse(),
@@ -104,7 +104,7 @@ export function readHistory(runs: readonly Run[]): History {
 
 /** Whether an unfinished move was only prepared, and nobody has asked for it yet. */
 export function isStandby(run: RunOf<Move>): boolean {
-  return run.plan.operation.standby === true && !run.takingBack && !hasFenced(run);
+  return run.plan.operation.standby === true && !run.isUndoing && !hasFenced(run);
 }
 
 function isMove(run: Run): run is RunOf<Move> {
@@ -148,14 +148,14 @@ function lastDone(runs: readonly Run[], step: string): LastDone | undefined {
 /** Steps on hosts of the side that was to be joined. Nobody uses that side yet. */
 function isJoining({ kind, args }: Step): boolean {
   // A silent rule holds the clients of the side that is left.
-  return kind === setAside.kind || kind === start.kind || (kind === closePort.kind && !args["silent"]);
+  return kind === backUpData.kind || kind === start.kind || (kind === closePort.kind && !args["silent"]);
 }
 
 /**
- * Whether a move was taken back except on hosts that could not be reached. The next move begins with cleaning up there.
+ * Whether a move was undone except on hosts that could not be reached. The next move begins with cleaning up there.
  */
-export function isTakenBackButForFolders({ takingBack, begunSteps }: Run): boolean {
-  return takingBack && begunSteps.every((step) => step.undo === undefined || isJoining(step));
+export function isUndoneButForFolders({ isUndoing, begunSteps }: Run): boolean {
+  return isUndoing && begunSteps.every((step) => step.undo === undefined || isJoining(step));
 }
 
 function hasReleased({ plan, results }: Run): boolean {
@@ -163,10 +163,10 @@ function hasReleased({ plan, results }: Run): boolean {
   return release.length > 0 && release.every(({ id }) => results.has(id));
 }
 
-/** Whether the run has begun to stop writes, and this was not taken back since. */
-export function hasFenced({ plan, begunSteps, takingBack }: Run): boolean {
-  // A step without an undo stays begun when the others are taken back.
-  const fence = stepsIn(plan, "fence").filter(({ undo }) => !takingBack || undo !== undefined);
+/** Whether the run has begun to stop writes, and this was not undone since. */
+export function hasFenced({ plan, begunSteps, isUndoing }: Run): boolean {
+  // A step without an undo stays begun when the others are undone.
+  const fence = stepsIn(plan, "fence").filter(({ undo }) => !isUndoing || undo !== undefined);
   return begunSteps.some(({ id }) => fence.some((step) => step.id === id));
 }
 

@@ -4,31 +4,31 @@
  *
  * Nothing here looks at a host: the callers do that.
  */
-import type { Complaint } from "../../engine/errors";
+import type { Problem } from "../../engine/errors";
 import { Refusal } from "../../engine/errors";
 import { isPastReturn } from "../../engine/execute";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide, Move, Repointing } from "../../engine/operation";
-import { sayOperation } from "../../engine/operation";
+import { formatOperation } from "../../engine/operation";
 import type { History, RunOf } from "./history";
-import { isTakenBackButForFolders, readHistory } from "./history";
+import { isUndoneButForFolders, readHistory } from "./history";
 
-export interface Wish {
+export interface Goal {
   readonly active: ActiveSide;
   readonly finalized: boolean;
   /** @default false */
   readonly acceptDataLoss?: boolean;
   /** Names of the consumers. */
   readonly consumers: readonly string[];
-  /** Whether the user still asks for a run that was begun. If not, it is taken back and planned again. */
+  /** Whether the user still asks for a run that was begun. If not, it is undone and planned again. */
   readonly isStillWanted: (run: Run) => boolean;
 }
 
-export type Act =
+export type Action =
   /** Continues a move that was begun, to its end. */
   | { readonly kind: "resume"; readonly run: RunOf<Move> }
-  | { readonly kind: "take back"; readonly run: RunOf<Move> }
-  /** Takes back what could not be reached when the move was taken back. Nobody waits for it. */
+  | { readonly kind: "undo"; readonly run: RunOf<Move> }
+  /** Undoes what could not be reached when the move was undone. Nobody waits for it. */
   | { readonly kind: "tidy"; readonly run: RunOf<Move> }
   /** {@link howToMove} says how, when its turn has come. */
   | { readonly kind: "move"; readonly to: ActiveSide }
@@ -38,26 +38,26 @@ export type Act =
  * What to do, in this order. Empty if everything is as wanted.
  * @throws Refusal for what can never be done, or not yet
  */
-export function next(history: History, wish: Wish): readonly Act[] {
-  const complaint = complainFinalized(history, wish);
-  if (complaint) throw new Refusal([complaint]);
-  // As long as the target is to serve, a prepared way back only waits.
-  const isAwaited = wish.active === "target" && !wish.finalized;
+export function next(history: History, goal: Goal): readonly Action[] {
+  const problem = checkFinalized(history, goal);
+  if (problem) throw new Refusal([problem]);
+  // As long as the target is to serve, a prepared rollback only waits.
+  const isAwaited = goal.active === "target" && !goal.finalized;
   const unfinished = history.pendingMove ?? (isAwaited ? undefined : history.standby);
   if (unfinished) {
-    const act = settle(unfinished, wish);
-    return [act, ...next(afterwards(history, act), wish)];
+    const act = settle(unfinished, goal);
+    return [act, ...next(afterwards(history, act), goal)];
   }
-  if (history.active !== wish.active) return [{ kind: "move", to: wish.active }];
-  return wish.finalized && !history.finalized ? [{ kind: "finalize" }] : [];
+  if (history.active !== goal.active) return [{ kind: "move", to: goal.active }];
+  return goal.finalized && !history.finalized ? [{ kind: "finalize" }] : [];
 }
 
 export type HowToMove =
-  /** Takes back the move that made the target active. The source goes on with its own files. */
-  { readonly kind: "take back"; readonly run: Run } | { readonly kind: "plan" };
+  /** Undoes the move that made the target active. The source goes on with its own files. */
+  { readonly kind: "undo"; readonly run: Run } | { readonly kind: "plan" };
 
 /**
- * A way back needs no plan if nobody has used the target. That can change at any moment, so ask right before the move.
+ * A rollback needs no plan if nobody has used the target. That can change at any moment, so ask right before the move.
  * @param isUnused looks at the hosts. It is called only if the journal leaves the question open.
  */
 export async function howToMove(
@@ -65,12 +65,12 @@ export async function howToMove(
   to: ActiveSide,
   isUnused: () => Promise<boolean>,
 ): Promise<HowToMove> {
-  if (to === "source" && undoable && (await isUnused())) return { kind: "take back", run: undoable };
+  if (to === "source" && undoable && (await isUnused())) return { kind: "undo", run: undoable };
   return { kind: "plan" };
 }
 
 /** What a consumer's own resource does once the data is on that side. */
-export type RepointAct =
+export type RepointAction =
   | { readonly kind: "nothing" }
   | { readonly kind: "resume"; readonly run: RunOf<Repointing> }
   | { readonly kind: "repoint" };
@@ -79,8 +79,8 @@ export type RepointAct =
 export function nextOfConsumer(
   history: History,
   { consumer, to }: Pick<Repointing, "consumer" | "to">,
-  isStillWanted: Wish["isStillWanted"],
-): RepointAct {
+  isStillWanted: Goal["isStillWanted"],
+): RepointAction {
   const last = history.lastRepointing(consumer);
   const isLastTo = (last?.plan.operation.to ?? "source") === to;
   if (last && last.outcome === undefined) {
@@ -90,20 +90,20 @@ export function nextOfConsumer(
 }
 
 /** Whether nothing is left to do that somebody waits for. */
-export function isSettled(acts: readonly Act[]): boolean {
+export function isSettled(acts: readonly Action[]): boolean {
   return acts.every(({ kind }) => kind === "tidy");
 }
 
-type Settling = Extract<Act, { readonly run: RunOf<Move> }>;
+type Settling = Extract<Action, { readonly run: RunOf<Move> }>;
 
 /** What to do with a move that was left half done. */
-function settle(run: RunOf<Move>, wish: Wish): Settling {
-  const isWanted = run.plan.operation.to === wish.active && !run.takingBack && wish.isStillWanted(run);
-  // After its point of no return, a move can only be finished. The way back is then a separate move.
+function settle(run: RunOf<Move>, goal: Goal): Settling {
+  const isWanted = run.plan.operation.to === goal.active && !run.isUndoing && goal.isStillWanted(run);
+  // After its point of no return, a move can only be finished. The rollback is then a separate move.
   // If only the writes of clients keep it from being undone, the user may give them up.
-  if (isWanted || isPastReturn(wish.acceptDataLoss ? { ...run, kept: false } : run))
+  if (isWanted || isPastReturn(goal.acceptDataLoss ? { ...run, kept: false } : run))
     return { kind: "resume", run };
-  return { kind: isTakenBackButForFolders(run) ? "tidy" : "take back", run };
+  return { kind: isUndoneButForFolders(run) ? "tidy" : "undo", run };
 }
 
 /** The history as it will be once the act is carried out. */
@@ -115,8 +115,8 @@ function afterwards({ runs }: History, { kind, run }: Settling): History {
   return readHistory(runs.map((one) => (one === run ? settled : one)));
 }
 
-function complainFinalized(history: History, { active, finalized, consumers }: Wish): Complaint | undefined {
-  if (history.finalized) return active === "target" ? undefined : WAY_BACK_CLOSED;
+function checkFinalized(history: History, { active, finalized, consumers }: Goal): Problem | undefined {
+  if (history.finalized) return active === "target" ? undefined : ROLLBACK_CLOSED;
   if (!finalized) return undefined;
   const found = whyNotYet(history, active, consumers);
   if (found === undefined) return undefined;
@@ -131,7 +131,7 @@ function complainFinalized(history: History, { active, finalized, consumers }: W
 function whyNotYet(history: History, active: ActiveSide, consumers: readonly string[]): string | undefined {
   if (active === "source") return "active: source is asked for";
   if (history.pendingMove && !history.isSettledOn("target")) {
-    return `a ${sayOperation(history.pendingMove.plan.operation)} is half done`;
+    return `a ${formatOperation(history.pendingMove.plan.operation)} is half done`;
   }
   if (history.active === "source") return "the data is still on the source";
   const behind = consumers.filter(
@@ -140,9 +140,9 @@ function whyNotYet(history: History, active: ActiveSide, consumers: readonly str
   return behind.length > 0 ? `${behind.join(", ")} not repointed yet` : undefined;
 }
 
-const WAY_BACK_CLOSED: Complaint = {
+const ROLLBACK_CLOSED: Problem = {
   where: "active",
   found: "source, in a migration that is finalized",
-  expected: "target: finalizing closed the way back for good",
+  expected: "target: finalizing closed the rollback for good",
   next: "Set active: target and finalized: true again; destroy then removes the resources and touches no host.",
 };

@@ -6,11 +6,11 @@
  * Only the steps that would run are checked. So an argument that has changed does not keep a finished run from being read.
  */
 import { userCommand } from "../../consumers/steps/command";
-import type { Complaint } from "../../engine/errors";
+import type { Problem } from "../../engine/errors";
 import { Refusal } from "../../engine/errors";
 import { stepsAhead } from "../../engine/execute";
 import type { Entry, Run } from "../../engine/journal";
-import { sayRun, withSteps } from "../../engine/journal";
+import { formatRun, withSteps } from "../../engine/journal";
 import type { Operation } from "../../engine/operation";
 import { moveTo } from "../../engine/operation";
 import type { Step } from "../../engine/step";
@@ -18,14 +18,14 @@ import { stepsOf } from "../../engine/step";
 import { folderOf } from "../../journal/folder";
 import { kindOf } from "../../consumers/drivers";
 import { movingHandlers } from "../session/handlers";
-import type { MigrationDesired } from "../desired";
-import { hostMapsOf, migrationId } from "../desired";
+import type { MigrationArgs } from "../args";
+import { hostMapsOf, migrationId } from "../args";
 import { possibleSteps, stepsBeside } from "../plan/possible-steps";
 import type { Value } from "./foreign-values";
 import { foreignArguments, foreignResults } from "./foreign-values";
 
 /** @throws Refusal if a step that is still to run has anything that the arguments do not account for */
-export function checkResume(run: Run, desired: MigrationDesired): void {
+export function checkResume(run: Run, desired: MigrationArgs): void {
   check(run, desired, stepsAhead(run));
 }
 
@@ -33,7 +33,7 @@ export function checkResume(run: Run, desired: MigrationDesired): void {
  * @returns the run without the undo of steps whose host was removed from the arguments together with their commands
  * @throws Refusal if a step that is to be undone has anything else that the arguments do not account for
  */
-export function checkUndo(run: Run, desired: MigrationDesired): { run: Run; skipped: readonly Step[] } {
+export function checkUndo(run: Run, desired: MigrationArgs): { run: Run; skipped: readonly Step[] } {
   const declared = new Set(["ops", ...hostMapsOf(desired).flatMap((hosts) => Object.keys(hosts))]);
   const undone = run.begunSteps.filter(({ undo }) => undo !== undefined);
   const skipped = undone.filter(
@@ -51,7 +51,7 @@ export function checkUndo(run: Run, desired: MigrationDesired): { run: Run; skip
 }
 
 /** Whether the arguments account for everything in the entry, as it is written. */
-export function isTrusted(entry: Entry, desired: MigrationDesired): boolean {
+export function isTrusted(entry: Entry, desired: MigrationArgs): boolean {
   if (entry.event === "done") return foreignResults(entry.result ?? {}, bothWays(desired)).length === 0;
   if (entry.event !== "begin") return true;
   return stepsOf(entry.plan).every((step) => foreignIn(step, entry.plan.operation, desired).length === 0);
@@ -61,7 +61,7 @@ export function isTrusted(entry: Entry, desired: MigrationDesired): boolean {
  * For the preview. The journal's own words for a step may be forged, too. So where the arguments do not lead to the same
  * words, the kind of the step is added.
  */
-export function withKinds(run: Run, desired: MigrationDesired): Run {
+export function withKinds(run: Run, desired: MigrationArgs): Run {
   const possible = possibleSteps(desired, run.plan.operation);
   return withSteps(run, (step) => {
     const shown = (text: string, field: "says" | "undo") =>
@@ -73,15 +73,15 @@ export function withKinds(run: Run, desired: MigrationDesired): Run {
   });
 }
 
-function check(run: Run, desired: MigrationDesired, steps: readonly Step[]): void {
+function check(run: Run, desired: MigrationArgs, steps: readonly Step[]): void {
   const found = steps.flatMap((step) => foreignIn(step, run.plan.operation, desired));
   const results = steps.length === 0 ? [] : [...run.found.values()];
   const files = results.flatMap((result) => foreignResults(result, bothWays(desired)));
-  const all = [...new Set([...found, ...files].map(sayValue))];
+  const all = [...new Set([...found, ...files].map(formatValue))];
   if (all.length > 0) throw new Refusal([foreignRun(run, desired, all)]);
 }
 
-function foreignIn(step: Step, operation: Operation, desired: MigrationDesired): Value[] {
+function foreignIn(step: Step, operation: Operation, desired: MigrationArgs): Value[] {
   if (!Object.hasOwn(movingHandlers, step.kind)) return [{ name: "a step of the kind", value: step.kind }];
   const all = possibleSteps(desired, operation);
   // Its id says which of the user's commands it is, and so where that one runs.
@@ -92,21 +92,21 @@ function foreignIn(step: Step, operation: Operation, desired: MigrationDesired):
   return foreignArguments(step, { all, beside, facts: kinds.flatMap(({ facts = [] }) => facts) });
 }
 
-function bothWays(desired: MigrationDesired): Step[] {
+function bothWays(desired: MigrationArgs): Step[] {
   return [...possibleSteps(desired, moveTo("target")), ...possibleSteps(desired, moveTo("source"))];
 }
 
-function sayValue({ name, value }: Value): string {
+function formatValue({ name, value }: Value): string {
   return `${name} ${JSON.stringify(value)}`.replace(/\p{C}/gu, " ");
 }
 
 const SHOWN = 10;
 
-function foreignRun(run: Run, desired: MigrationDesired, values: readonly string[]): Complaint {
+function foreignRun(run: Run, desired: MigrationArgs, values: readonly string[]): Problem {
   const more = values.length > SHOWN ? `, and ${values.length - SHOWN} more` : "";
   return {
     where: `${folderOf(migrationId(desired))}/journal.jsonl`,
-    found: `${values.slice(0, SHOWN).join(", ")}${more}, in the run ${run.id} (${sayRun(run)})`,
+    found: `${values.slice(0, SHOWN).join(", ")}${more}, in the run ${run.id} (${formatRun(run)})`,
     expected: "only commands and paths that the current arguments have",
     next:
       "None of it was run. If these were your arguments, put them back and run pulumi up; change them again once this run is " +

@@ -1,5 +1,5 @@
 /** The one thing that `next.ts` needs to know from the hosts. */
-import { setAside } from "../../zookeeper/snapshot/set-aside";
+import { backUpData } from "../../zookeeper/snapshot/back-up-data";
 import { touchedSince } from "../../zookeeper/snapshot/untouched";
 import { worksOn } from "../repoint/consumers";
 import type { Context } from "../context";
@@ -15,6 +15,6 @@ export async function isUnused(context: Context): Promise<boolean> {
   const work = await Promise.all(desired.consumers.map((consumer) => worksOn(context, consumer, target)));
   if (work.includes(true)) return false;
   const seen = await touchedSince(history.undoable, world, target);
-  const gotAll = history.undoable && setAside.argsIn(history.undoable.plan) !== undefined;
+  const gotAll = history.undoable && backUpData.argsIn(history.undoable.plan) !== undefined;
   return gotAll ? seen === "untouched" : desired.consumers.length > 0;
 }

@@ -20,7 +20,7 @@ export function cleanSourceStep({ dataDir, dataLogDir, clientPort }: Side, host:
 
 export const cleanSource = defineStep<Args>({
   kind: "zk.cleanSource",
-  async look({ host, args }) {
+  async observe({ host, args }) {
     const { stdout } = await host.script(`${DATA}\ndata -print`, [args.dataDir, args.dataLogDir]);
     return { done: stdout.trim() === "", found: stdout.trim() || "no data" };
   },

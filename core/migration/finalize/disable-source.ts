@@ -1,12 +1,12 @@
 /** Makes sure that every old server is stopped and disabled. After finalizing, nothing looks at them again. */
 import { ifReachable, UserError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { defineStep, onceDone } from "../../zookeeper/define-step";
-import { isKeptDown } from "../../zookeeper/keep-down";
+import { defineStep, runsOnce } from "../../zookeeper/define-step";
+import { isKeptDown } from "../../zookeeper/disable";
 import { serviceOf, type Service } from "../../zookeeper/service/service";
 import { disableAndStop } from "../../zookeeper/service/start";
 import { observeStopped } from "../../zookeeper/service/stopped";
-import { quorumOf, sayServers, type Server, type Side } from "../../zookeeper/side";
+import { quorumOf, formatServers, type Server, type Side } from "../../zookeeper/side";
 
 interface Args extends Service {
   readonly servers: readonly Server[];
@@ -17,14 +17,14 @@ export function disableSourceStep(source: Side, via: Server): Step {
   return disableSource.step({
     host: via.name,
     args: { ...serviceOf(source), servers: source.servers },
-    says: `make sure that ${sayServers(source)} are stopped and disabled`,
+    says: `make sure that ${formatServers(source)} are stopped and disabled`,
   });
 }
 
 export const disableSource = defineStep<Args>({
   kind: "zk.disableSource",
   id: "disable source",
-  look: onceDone("stopped and disabled", "not checked yet"),
+  observe: runsOnce("stopped and disabled", "not checked yet"),
   async apply({ world, args, say }) {
     const server = { ...args, alone: args.servers.length === 1 };
     const disable = async ({ name }: Server) => {
@@ -40,7 +40,7 @@ export const disableSource = defineStep<Args>({
     const disabled = await Promise.all(args.servers.map((one) => ifReachable(disable(one))));
     const gone = args.servers.filter((_, at) => !disabled[at]);
     if (gone.length === 0) return;
-    const names = sayServers({ servers: gone });
+    const names = formatServers({ servers: gone });
     if (gone.length < quorumOf(args)) return say(`${names} cannot be reached, but are too few for a quorum`);
     // The fence has disabled them. A host that was retired since must not keep the migration open for ever.
     say(`${names} cannot be reached, and stay as the last move has left them`);

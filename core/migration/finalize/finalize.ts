@@ -1,9 +1,9 @@
 /**
- * Closes the way back: proves that the target is active and whole, makes sure that the old servers stay down, removes
+ * Closes the rollback: proves that the target is active and whole, makes sure that the old servers stay down, removes
  * their data if the user asked for it, and marks the hosts of the target.
  */
 import { namesOf } from "../../arguments/hosts";
-import type { Complaint } from "../../engine/errors";
+import type { Problem } from "../../engine/errors";
 import { describeSteps } from "../../engine/plan-text";
 import type { Plan, Stage } from "../../engine/step";
 import { joinedStep } from "../../zookeeper/service/joined";
@@ -11,7 +11,7 @@ import { sideOfManaged } from "../../zookeeper/side";
 import { formatWrites, stopsOrigin, writesSinceLeft } from "../preflight/left-behind";
 import type { Context } from "../context";
 import type { History } from "../decide/history";
-import { migrationId, type MigrationDesired } from "../desired";
+import { migrationId, type MigrationArgs } from "../args";
 import { sideOf } from "../sides";
 import { leavesRunning } from "../strategies/kinds";
 import { cleanSourceStep } from "./clean-source";
@@ -21,13 +21,13 @@ import { markFinalizedStep } from "./mark-finalized";
 /** What a preview shows of finalizing. */
 export function reviewFinalize({ desired, history }: Context): { closes: string; steps: string[] } {
   return {
-    closes: "the way back, for good: destroy then removes the resources and touches no host",
-    steps: describeSteps(planFinalize(desired, history), "-- from here on there is no way back --"),
+    closes: "the rollback, for good: destroy then removes the resources and touches no host",
+    steps: describeSteps(planFinalize(desired, history), "-- from here on there is no rollback --"),
   };
 }
 
 /** The reasons against `cleanUpSource`. No argument overrides them, since no copy would be left. */
-export async function checkFinalize(context: Context): Promise<Complaint[]> {
+export async function checkFinalize(context: Context): Promise<Problem[]> {
   const { desired, history } = context;
   if (!desired.cleanUpSource) return [];
   const changes = await writesSinceLeft(context, "source");
@@ -48,7 +48,7 @@ export async function checkFinalize(context: Context): Promise<Complaint[]> {
 }
 
 /** @param history absent for a plan that is only shown */
-export function planFinalize(desired: MigrationDesired, history?: History): Plan {
+export function planFinalize(desired: MigrationArgs, history?: History): Plan {
   const isStopped = !leavesRunning(desired) && (!history || stopsOrigin(history.lastMoveTo("target")));
   const target = sideOfManaged(desired.target);
   const source = sideOf(desired.source);

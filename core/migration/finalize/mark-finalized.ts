@@ -1,5 +1,5 @@
 /**
- * Marks a host of the target: the way back is closed. `pulumi destroy` then removes the resources and touches no host,
+ * Marks a host of the target: the rollback is closed. `pulumi destroy` then removes the resources and touches no host,
  * even if Pulumi's state was lost.
  */
 import type { Step } from "../../engine/step";
@@ -15,14 +15,14 @@ export function markFinalizedStep(migration: string, host: string): Step {
     id: `mark ${host}`,
     host,
     args: { migration },
-    says: "mark the way back as closed",
+    says: "mark the rollback as closed",
     pointOfNoReturn: true,
   });
 }
 
 export const markFinalized = defineStep<Args>({
   kind: "zk.finalize",
-  async look({ host }) {
+  async observe({ host }) {
     const done = (await host.readFile(FINALIZED_MARK)) !== undefined;
     return { done, found: done ? "marked" : "not marked" };
   },

@@ -9,11 +9,11 @@ export function upperBound(value: number): number {
   return [1, 2, 5, 10].map((factor) => factor * power).find((bound) => bound > value) ?? 10 * power;
 }
 
-export function sayCount(value: number): string {
+export function formatCount(value: number): string {
   return upperBound(value).toLocaleString("en").replaceAll(",", " ");
 }
 
-export function sayBytes(value: number): string {
+export function formatBytes(value: number): string {
   const bound = upperBound(value);
   if (bound >= 1e9) return `${bound / 1e9} GB`;
   if (bound >= 1e6) return `${bound / 1e6} MB`;

@@ -2,9 +2,9 @@
 import type { FenceStages, ObservedConsumer, RepointDirection } from "../../consumers/driver";
 import type { ActiveSide } from "../../engine/operation";
 import type { Stage } from "../../engine/step";
-import type { GoOver } from "../../zookeeper/live/redirect";
+import type { Redirection } from "../../zookeeper/live/redirect";
 import { stayedFencedStep } from "../../zookeeper/snapshot/stayed-fenced";
-import type { MigrationDesired } from "../desired";
+import type { MigrationArgs } from "../args";
 import { sidesOf } from "../sides";
 import { leavesRunning, strategyOf } from "../strategies/kinds";
 import type { DataMove } from "../strategies/strategy";
@@ -14,7 +14,7 @@ import type { DataMove } from "../strategies/strategy";
  * @param fenced consumers that the last move left fenced. Their servers may be down, so they cannot be asked anything.
  */
 export function withConsumers(
-  move: Omit<DataMove, "consumerFence" | "consumersGoOver" | "excluded">,
+  move: Omit<DataMove, "consumerFence" | "redirections" | "excluded">,
   consumers: readonly ObservedConsumer[],
   fenced: ReadonlySet<string> = new Set(),
 ): DataMove {
@@ -36,13 +36,13 @@ export function withConsumers(
       check: fences.flatMap(({ check }) => check),
       stop: fences.flatMap(({ stop }) => stop),
     },
-    consumersGoOver: letsGoOver(desired) ? alone(consumers.flatMap((one) => one.goOver() ?? [])) : [],
+    redirections: allowsRedirect(desired) ? alone(consumers.flatMap((one) => one.redirection() ?? [])) : [],
     excluded: consumers.flatMap((one) => one.excluded),
   };
 }
 
 /** Only those that share no host. The rules for a host's connections are the same for every program there. */
-function alone(all: readonly GoOver[]): GoOver[] {
+function alone(all: readonly Redirection[]): Redirection[] {
   return all.filter(({ hosts }) =>
     all.every((one) => one.hosts === hosts || !one.hosts.some((host) => hosts.includes(host))),
   );
@@ -52,12 +52,12 @@ function alone(all: readonly GoOver[]): GoOver[] {
  * Whether consumers that can do so go over by themselves. For this, the new ensemble must have followed live, and the
  * old one must be stopped.
  */
-export function letsGoOver(desired: MigrationDesired): boolean {
+export function allowsRedirect(desired: MigrationArgs): boolean {
   return strategyOf(desired).keepsSessions === true && !leavesRunning(desired);
 }
 
 /**
- * For a consumer that was fenced before the move. If the move is taken back, the consumer stays fenced, because its
+ * For a consumer that was fenced before the move. If the move is undone, the consumer stays fenced, because its
  * half-edited files name two ensembles.
  */
 function withoutUndo({ check, stop }: FenceStages): FenceStages {
@@ -67,11 +67,7 @@ function withoutUndo({ check, stop }: FenceStages): FenceStages {
 }
 
 /** The stages that make a fenced consumer work with that side. */
-export function repointStages(
-  desired: MigrationDesired,
-  consumer: ObservedConsumer,
-  to: ActiveSide,
-): Stage[] {
+export function repointStages(desired: MigrationArgs, consumer: ObservedConsumer, to: ActiveSide): Stage[] {
   const direction = directionOf(desired, to);
   const stages = consumer.repoint(direction);
   const joined = stages.flatMap(({ steps }) => steps).find((step) => step.pointOfNoReturn === true);
@@ -81,13 +77,13 @@ export function repointStages(
   return [...guarded, ...stages].filter(({ steps }) => steps.length > 0);
 }
 
-function directionOf(desired: MigrationDesired, to: ActiveSide): RepointDirection {
-  // On the way back, the ensemble of a whole migration is stopped, since nobody else uses it.
+function directionOf(desired: MigrationArgs, to: ActiveSide): RepointDirection {
+  // In a rollback, the ensemble of a whole migration is stopped, since nobody else uses it.
   const leftServes = to === "target" ? leavesRunning(desired) : !strategyOf(desired).movesAll;
   return {
     ...sidesOf(desired, to),
     restore: to === "source",
     leftServes,
-    mayHaveGoneOver: letsGoOver(desired),
+    mayBeRedirected: allowsRedirect(desired),
   };
 }

@@ -1,6 +1,6 @@
-/** Plans the move to the target: observes both sides and the consumers, collects every complaint, and plans. */
+/** Plans the move to the target: observes both sides and the consumers, collects every problem, and plans. */
 import type { ObservedConsumer } from "../../consumers/driver";
-import type { Complaint } from "../../engine/errors";
+import type { Problem } from "../../engine/errors";
 import { Refusal } from "../../engine/errors";
 import { moveTo } from "../../engine/operation";
 import type { Plan } from "../../engine/step";
@@ -9,15 +9,15 @@ import { observeEnsemble } from "../../zookeeper/observe";
 import { sideOfManaged } from "../../zookeeper/side";
 import { findCrossReferences } from "../../zookeeper/snapshot/cross-references";
 import { foreignClients } from "../../zookeeper/snapshot/observe";
-import { complainSupervisors } from "../../zookeeper/supervisor";
+import { checkSupervisors } from "../../zookeeper/supervisor";
 import { observeClients, observeConsumers } from "../repoint/consumers";
 import { checkBeforeMove } from "../preflight/check-ensembles";
-import { complainCommands } from "../preflight/complain-commands";
-import { complainForeign, complainNewer } from "../preflight/complain-move";
-import { observeWays } from "../preflight/ways";
+import { checkCommands } from "../preflight/check-commands";
+import { checkForeign, checkNewer } from "../preflight/check-move";
+import { observeReachability } from "../preflight/reachability";
 import type { Context } from "../context";
 import { stillFenced } from "../context";
-import type { MigrationDesired } from "../desired";
+import type { MigrationArgs } from "../args";
 import { sideOf, withFlags } from "../sides";
 import { leavesRunning, strategyOf } from "../strategies/kinds";
 import type { ForwardFacts } from "../strategies/strategy";
@@ -41,7 +41,7 @@ export async function observeForward(context: Context): Promise<ForwardFacts> {
   ]);
   const [clients, ways, crossReferences] = await Promise.all([
     observeClients(world, desired, source),
-    observeWays(world, desired),
+    observeReachability(world, desired),
     findCrossReferences(world, ensemble, target),
   ]);
   const claims = await checkBeforeMove(context, { source: ensemble, target: onTarget }, clients);
@@ -55,12 +55,12 @@ export async function observeForward(context: Context): Promise<ForwardFacts> {
     fenced,
     clients,
     foreign: foreignClients(ensemble, clients),
-    commands: await complainCommands(world, desired),
+    commands: await checkCommands(world, desired),
   };
 }
 
 /**
- * Observes every consumer. If a move was just taken back, the ensemble was started again. Then we wait until the
+ * Observes every consumer. If a move was just undone, the ensemble was started again. Then we wait until the
  * consumers work with it.
  */
 async function observeWorking(context: Context, fenced: ReadonlySet<string>): Promise<ObservedConsumer[]> {
@@ -68,8 +68,8 @@ async function observeWorking(context: Context, fenced: ReadonlySet<string>): Pr
   const { carries } = strategyOf(desired);
   const isWell = (one: ObservedConsumer) =>
     fenced.has(one.consumer.name) ||
-    one.complain({ healthMatters: true, carries }).length ===
-      one.complain({ healthMatters: false, carries }).length;
+    one.check({ healthMatters: true, carries }).length ===
+      one.check({ healthMatters: false, carries }).length;
   let consumers: ObservedConsumer[] = [];
   await waitFor(
     async () => {
@@ -87,29 +87,29 @@ async function observeWorking(context: Context, fenced: ReadonlySet<string>): Pr
 }
 
 /** All reasons against moving forward. */
-export function complainForward(desired: MigrationDesired, facts: ForwardFacts): Complaint[] {
+export function checkForward(desired: MigrationArgs, facts: ForwardFacts): Problem[] {
   const { ensemble, source, foreign, consumers } = facts;
   const strategy = strategyOf(desired);
   const { carries } = strategy;
   return [
-    ...strategy.complain(desired, facts),
+    ...strategy.check(desired, facts),
     ...facts.ensembleProblems,
-    ...complainNewer(desired, ensemble),
-    ...facts.ways.complaints,
-    ...(leavesRunning(desired) ? [] : complainSupervisors(ensemble, source)),
-    ...(leavesRunning(desired) ? [] : complainForeign(desired, foreign)),
+    ...checkNewer(desired, ensemble),
+    ...facts.ways.problems,
+    ...(leavesRunning(desired) ? [] : checkSupervisors(ensemble, source)),
+    ...(leavesRunning(desired) ? [] : checkForeign(desired, foreign)),
     ...consumers.flatMap((one) =>
-      one.complain({ healthMatters: !facts.fenced.has(one.consumer.name), carries }),
+      one.check({ healthMatters: !facts.fenced.has(one.consumer.name), carries }),
     ),
     ...facts.commands,
   ];
 }
 
-/** @throws Refusal with every complaint */
-export function planForward(desired: MigrationDesired, facts: ForwardFacts): Plan {
+/** @throws Refusal with every problem */
+export function planForward(desired: MigrationArgs, facts: ForwardFacts): Plan {
   const { source, target, consumers, fenced } = facts;
-  const complaints = complainForward(desired, facts);
-  if (complaints.length > 0) throw new Refusal(complaints);
+  const problems = checkForward(desired, facts);
+  if (problems.length > 0) throw new Refusal(problems);
   const sides = { operation: moveTo("target"), origin: source, destination: target };
   const plan = strategyOf(desired).plan(withConsumers({ desired, ...sides }, consumers, fenced), facts);
   const working = consumers.filter((one) => !fenced.has(one.consumer.name));

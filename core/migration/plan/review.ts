@@ -12,7 +12,7 @@ import type { Side } from "../../zookeeper/side";
 import { addressesOf } from "../../zookeeper/side";
 import { warnOfManaged } from "../preflight/managed";
 import type { Context } from "../context";
-import type { MigrationDesired } from "../desired";
+import type { MigrationArgs } from "../args";
 import type { Chosen } from "../strategies/choose-strategy";
 import { leavesRunning, strategyOf } from "../strategies/kinds";
 import type { DataReview, ForwardFacts } from "../strategies/strategy";
@@ -43,12 +43,12 @@ export async function reviewForward(
   const goesOn = strategy.movesAll ? "" : "; the source goes on";
   return {
     moves:
-      `${ensemble.version ?? "?"} ${sayWithLeader(source, ensemble.leader?.name)} → ` +
-      `${desired.target.version} ${sayWithLeader(target)}${goesOn}`,
+      `${ensemble.version ?? "?"} ${formatWithLeader(source, ensemble.leader?.name)} → ` +
+      `${desired.target.version} ${formatWithLeader(target)}${goesOn}`,
     from: addressesOf(source).join(","),
     to: addressesOf(target).join(","),
     ...data,
-    clients: sayClients(facts, desired),
+    clients: formatClients(facts, desired),
     warnings: [
       ...(instead === undefined ? [] : [`by snapshot, with a longer pause than live, because of ${instead}`]),
       ...warnOfClientLimit(facts, desired),
@@ -66,7 +66,7 @@ const NEEDS_TARGET =
   "a rollback needs hosts of the target too: the single old host is no majority for the journal";
 
 /** What other arguments cannot do if the whole ensemble is copied, and the source goes on serving others. */
-function warnOfSharedSource(desired: MigrationDesired): string[] {
+function warnOfSharedSource(desired: MigrationArgs): string[] {
   if (!strategyOf(desired).movesAll || !leavesRunning(desired)) return [];
   const rollBack =
     "onFailure: rollBack stops the source to copy the data back. It does not while other clients are connected or have " +
@@ -80,7 +80,7 @@ function warnOfSharedSource(desired: MigrationDesired): string[] {
 }
 
 /** If the new limit is lower, clients that share an address and had enough connections before would be refused. */
-function warnOfClientLimit({ ensemble }: ForwardFacts, { target }: MigrationDesired): string[] {
+function warnOfClientLimit({ ensemble }: ForwardFacts, { target }: MigrationArgs): string[] {
   const before = Math.max(
     ...ensemble.servers.flatMap(({ seen }) =>
       seen?.configPath === undefined ? [] : [readClientLimit(seen.config.get("maxClientCnxns"))],
@@ -95,9 +95,9 @@ function warnOfClientLimit({ ensemble }: ForwardFacts, { target }: MigrationDesi
 }
 
 /** What a move forward was planned from, for its report. */
-export function foundOf(desired: MigrationDesired, facts: ForwardFacts): Record<string, string> {
+export function foundOf(desired: MigrationArgs, facts: ForwardFacts): Record<string, string> {
   const { ensemble } = facts;
-  const clients = sayClients(facts, desired);
+  const clients = formatClients(facts, desired);
   return {
     source: `ZooKeeper ${ensemble.version ?? "?"}, leader ${ensemble.leader?.name ?? "none"}`,
     znodes: `${countZnodes(ensemble)}, as the leader counted them`,
@@ -111,11 +111,11 @@ export function foundOf(desired: MigrationDesired, facts: ForwardFacts): Record<
 }
 
 /** `zk-old1 zk-old2 (leader) zk-old3` */
-function sayWithLeader({ servers }: Side, leader?: string): string {
+function formatWithLeader({ servers }: Side, leader?: string): string {
   return servers.map(({ name }) => (name === leader ? `${name} (leader)` : name)).join(" ");
 }
 
-function sayClients(facts: ForwardFacts, desired: MigrationDesired): string[] {
+function formatClients(facts: ForwardFacts, desired: MigrationArgs): string[] {
   const connected = new Set(facts.ensemble.servers.flatMap(({ seen }) => seen?.clients ?? []));
   // Writers come and go between the review and the run, so they are left out.
   const known = [...facts.clients].flatMap(([address, host]) =>

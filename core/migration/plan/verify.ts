@@ -8,7 +8,7 @@ import { commandSteps } from "../../consumers/steps/command";
 import type { ObservedConsumer } from "../../consumers/driver";
 import type { Phase, Stage } from "../../engine/step";
 import type { UserCommand } from "../../transports/contract";
-import type { MigrationDesired } from "../desired";
+import type { MigrationArgs } from "../args";
 import { sidesOf } from "../sides";
 
 /** One check after the other, in the user's order. */
@@ -18,10 +18,10 @@ function verifyStages(purpose: string, commands: readonly UserCommand[], phase: 
 }
 
 /** Each consumer's built-in check, then the user's own. */
-export function checksBefore(desired: MigrationDesired, consumers: readonly ObservedConsumer[]): Stage[] {
+export function checksBefore(desired: MigrationArgs, consumers: readonly ObservedConsumer[]): Stage[] {
   const { verify } = desired;
   return consumers.flatMap((one) => [
-    ...one.check({ ...sidesOf(desired, "target"), restore: false }),
+    ...one.preflight({ ...sidesOf(desired, "target"), restore: false }),
     ...verifyStages(
       `verify ${one.consumer.name} before the move`,
       verify[one.consumer.name] ?? [],
@@ -33,7 +33,7 @@ export function checksBefore(desired: MigrationDesired, consumers: readonly Obse
 /** Adds the user's checks to a repointing, right before the writers continue. */
 export function withVerify(
   stages: readonly Stage[],
-  { verify }: Pick<MigrationDesired, "verify">,
+  { verify }: Pick<MigrationArgs, "verify">,
   consumer: string,
 ): readonly Stage[] {
   const checks = verifyStages(`verify ${consumer}`, verify[consumer] ?? [], "repoint");

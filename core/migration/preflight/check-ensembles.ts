@@ -1,12 +1,12 @@
 /** Compares what the arguments claim about both ensembles with what their servers show. */
-import type { Complaint } from "../../engine/errors";
+import type { Problem } from "../../engine/errors";
 import { checkMembers } from "../../zookeeper/check-members";
 import { checkConfigsKnown, checkVisible } from "../../zookeeper/check-visible";
 import { parseFileName } from "../../zookeeper/files/file-name";
 import type { EnsembleFacts } from "../../zookeeper/observe";
 import { sideOfManaged } from "../../zookeeper/side";
 import { checkNoClients, checkNoZnodes } from "../../zookeeper/snapshot/check-unused";
-import { handOver } from "../../zookeeper/snapshot/hand-over";
+import { distribute } from "../../zookeeper/snapshot/distribute";
 import type { Context } from "../context";
 import type { History } from "../decide/history";
 import { strategyOf } from "../strategies/kinds";
@@ -18,13 +18,13 @@ export async function checkBeforeMove(
   context: Context,
   ensembles: Ensembles,
   clients: ForwardFacts["clients"],
-): Promise<Complaint[]> {
+): Promise<Problem[]> {
   const { world, desired, history } = context;
   const { clientPort } = desired.source;
   const target = sideOfManaged(desired.target);
   const replaces = strategyOf(desired).movesAll;
   const isOurs = holdsOurCopy(history, ensembles.target);
-  const complaints = await Promise.all([
+  const problems = await Promise.all([
     checkVisible(world, ensembles.source, clientPort),
     checkMembers(world, ensembles.source, { side: "source", clientPort }),
     checkStoppable({ world, desired }, ensembles, "target"),
@@ -32,11 +32,11 @@ export async function checkBeforeMove(
     replaces && !isOurs ? checkNoZnodes(world, target, ensembles.target) : [],
     replaces && isOurs ? checkReplaced(context, "target") : [],
   ]);
-  return [...checkConfigsKnown(ensembles.source), ...complaints.flat()];
+  return [...checkConfigsKnown(ensembles.source), ...problems.flat()];
 }
 
 /** A rollback must work on broken ensembles. So it is only refused for a server that it would leave running. */
-export async function checkBeforeRollback(context: Context, ensembles: Ensembles): Promise<Complaint[]> {
+export async function checkBeforeRollback(context: Context, ensembles: Ensembles): Promise<Problem[]> {
   if (!strategyOf(context.desired).movesAll) return [];
   const sides = ["source", "target"] as const;
   return (await Promise.all(sides.map((side) => checkStoppable(context, ensembles, side)))).flat();
@@ -46,13 +46,13 @@ async function checkStoppable(
   { world, desired }: Pick<Context, "world" | "desired">,
   ensembles: Ensembles,
   side: keyof Ensembles,
-): Promise<Complaint[]> {
+): Promise<Problem[]> {
   const { clientPort } = desired[side];
-  const complaints = await Promise.all([
+  const problems = await Promise.all([
     checkVisible(world, ensembles[side], clientPort),
     checkMembers(world, ensembles[side], { side, clientPort, onlyUndeclared: true }),
   ]);
-  return complaints.flat();
+  return problems.flat();
 }
 
 /**
@@ -61,7 +61,7 @@ async function checkStoppable(
  */
 function holdsOurCopy({ pendingMove, lastMoveTo }: History, { servers }: EnsembleFacts): boolean {
   if (pendingMove) return true;
-  const copied = handOver.resultIn(lastMoveTo("target"))?.zxid;
+  const copied = distribute.resultIn(lastMoveTo("target"))?.zxid;
   const snapshots = servers.flatMap(({ seen }) => seen?.snapshots ?? []);
   return (
     copied !== undefined && snapshots.some(({ name }) => (parseFileName(name)?.zxid ?? -1n) >= BigInt(copied))

@@ -2,7 +2,7 @@
  * Keeps the data of the ensemble that the last move has left from being replaced or deleted while it has writes that the
  * other side lacks. How it was left is read from the journal, not from the arguments, which may have been changed since.
  */
-import type { Complaint } from "../../engine/errors";
+import type { Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
 import { stepsOf } from "../../engine/step";
@@ -10,7 +10,7 @@ import type { HostAccess } from "../../transports/contract";
 import { epochOf } from "../../zookeeper/files/zxid-order";
 import { followOrigin } from "../../zookeeper/live/follow-step";
 import { stop } from "../../zookeeper/service/stop";
-import { quorumOf, sayServers } from "../../zookeeper/side";
+import { quorumOf, formatServers } from "../../zookeeper/side";
 import { hasBackup } from "../../zookeeper/snapshot/backup";
 import type { Since } from "../../zookeeper/snapshot/changes-after";
 import { changesAfter } from "../../zookeeper/snapshot/changes-after";
@@ -71,13 +71,13 @@ function seedOf({ plan, found }: Run): Since | undefined {
 }
 
 /** The reason against replacing the data of that side by a move. */
-export async function checkReplaced(context: Context, side: ActiveSide): Promise<Complaint[]> {
+export async function checkReplaced(context: Context, side: ActiveSide): Promise<Problem[]> {
   if (context.desired.acceptDataLoss) return [];
   const changes = await writesSinceLeft(context, side);
   if (changes?.length === 0) return [];
   return [
     {
-      where: sayServers(sideOf(context.desired[side])),
+      where: formatServers(sideOf(context.desired[side])),
       found: formatWrites(changes, side),
       expected: `a ${side} as it was left: the move replaces its data`,
       next:

@@ -1,17 +1,17 @@
 /** Checks in every preview after a move that nobody has enabled the old ensemble again. */
-import { ifReachable, type Complaint } from "../../engine/errors";
+import { ifReachable, type Problem } from "../../engine/errors";
 import { isPastReturn } from "../../engine/execute";
 import { askEach, askPatiently, isLed } from "../../zookeeper/ask";
 import { isPortClosed } from "../../zookeeper/live/port-rule";
 import { stopAgainByHand } from "../../zookeeper/snapshot/stayed-fenced";
-import { saySupervisors } from "../../zookeeper/supervisor";
+import { formatSupervisors } from "../../zookeeper/supervisor";
 import type { Context } from "../context";
 import { sideOf } from "../sides";
 import { leavesRunning } from "../strategies/kinds";
 import { formatWrites, stopsOrigin, writesSinceLeft } from "./left-behind";
 
 /** Refuses a source that lets clients in again, although the target has taken over. */
-export async function checkSourceStopped(context: Context): Promise<Complaint[]> {
+export async function checkSourceStopped(context: Context): Promise<Problem[]> {
   const { world, desired, history } = context;
   const { pendingMove, standby } = history;
   const move = pendingMove ?? (history.active === "target" ? history.lastMoveTo("target") : undefined);
@@ -26,7 +26,7 @@ export async function checkSourceStopped(context: Context): Promise<Complaint[]>
   if (open.length === 0) return [];
   const changes = pendingMove ? undefined : await writesSinceLeft(context, "source");
   const written = changes?.length === 0 ? "No client has written there yet." : WRITES_STAY;
-  const stopIt = `${await saySupervisors(world, source)}${stopAgainByHand(source)}`;
+  const stopIt = `${await formatSupervisors(world, source)}${stopAgainByHand(source)}`;
   return [
     {
       where: open.join(", "),

@@ -28,16 +28,18 @@ export async function readDrift(
 ): Promise<Drift> {
   // A consumer that was never repointed is as its owners want it.
   if (!history.lastRepointing(consumer.name)) return { changed: [], unseen: [] };
-  const sketched = kindOf(consumer).sketch(consumer);
-  const edits = sketched.edits(repointStages(migration, sketched, to));
+  const unobserved = kindOf(consumer).offline(consumer);
+  const edits = unobserved.edits(repointStages(migration, unobserved, to));
   const looked = await Promise.all(
     edits.map(async (step): Promise<Partial<Record<keyof Drift, string>>> => {
       const { path }: Partial<EditArgs> = step.args;
       const where = path === undefined ? step.host : `${step.host}:${path}`;
       try {
-        const finding = await handlers[step.kind]?.look({ ...ALONE, step, world });
-        return finding?.done === false
-          ? { changed: `${finding.where ?? where} was changed since it was repointed: ${finding.found}` }
+        const observation = await handlers[step.kind]?.observe({ ...ALONE, step, world });
+        return observation?.done === false
+          ? {
+              changed: `${observation.where ?? where} was changed since it was repointed: ${observation.found}`,
+            }
           : {};
       } catch (error) {
         if (error instanceof UserError) return { unseen: `${where} could not be checked: ${error.message}` };

@@ -4,11 +4,11 @@ import type { ObservedConsumer, Past } from "../../consumers/driver";
 import { ifReachable } from "../../engine/errors";
 import type { ActiveSide, Move, Repointing } from "../../engine/operation";
 import type { World } from "../../transports/contract";
-import { addressOf } from "../../zookeeper/desired";
+import { addressOf } from "../../zookeeper/args";
 import { connectsFrom } from "../../zookeeper/observe";
 import type { Side } from "../../zookeeper/side";
 import type { Context } from "../context";
-import type { MigrationDesired } from "../desired";
+import type { MigrationArgs } from "../args";
 import type { History } from "../decide/history";
 import { sidesOf } from "../sides";
 import type { Consumer } from "../../consumers/drivers";
@@ -37,11 +37,11 @@ export function observeConsumer(
 }
 
 /** The consumers as they would be found, for a plan that is only shown. @param history if it is known */
-export function sketchConsumers(
-  { consumers }: Pick<MigrationDesired, "consumers">,
+export function offlineConsumers(
+  { consumers }: Pick<MigrationArgs, "consumers">,
   history?: History,
 ): ObservedConsumer[] {
-  return consumers.map((one) => kindOf(one).sketch(one, history && pastOf(history, one)));
+  return consumers.map((one) => kindOf(one).offline(one, history && pastOf(history, one)));
 }
 
 /** See {@link ConsumerKind.worksOn}. */
@@ -69,7 +69,7 @@ export function clientsOf(consumer: Consumer): { name: string; address: string }
  */
 export async function observeClients(
   world: World,
-  { consumers }: MigrationDesired,
+  { consumers }: MigrationArgs,
   { clientPort }: Side,
 ): Promise<ReadonlyMap<string, string | undefined>> {
   const ofHosts = await Promise.all(

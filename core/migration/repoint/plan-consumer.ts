@@ -2,11 +2,11 @@
 import type { ObservedConsumer } from "../../consumers/driver";
 import { Refusal } from "../../engine/errors";
 import type { ActiveSide, Repointing } from "../../engine/operation";
-import { sayOperation } from "../../engine/operation";
+import { formatOperation } from "../../engine/operation";
 import type { Plan } from "../../engine/step";
 import type { World } from "../../transports/contract";
 import { fingerprintOf } from "../decide/corrected";
-import type { MigrationDesired } from "../desired";
+import type { MigrationArgs } from "../args";
 import type { History } from "../decide/history";
 import { repointStages } from "../plan/consumer-stages";
 import { strategyOf } from "../strategies/kinds";
@@ -16,7 +16,7 @@ import { observeConsumer } from "./consumers";
 
 export interface Wanted {
   readonly consumer: Consumer;
-  readonly migration: MigrationDesired;
+  readonly migration: MigrationArgs;
   readonly to: ActiveSide;
 }
 
@@ -27,10 +27,10 @@ export async function planRepoint(
 ): Promise<{ plan: Plan; observed: ObservedConsumer }> {
   const operation: Repointing = { kind: "repoint", consumer: consumer.name, to };
   const observed = await observeConsumer({ world, desired: migration, history }, consumer, operation);
-  const complaints = observed.complain({ healthMatters: false, carries: strategyOf(migration).carries });
-  if (complaints.length > 0) throw new Refusal(complaints);
+  const problems = observed.check({ healthMatters: false, carries: strategyOf(migration).carries });
+  if (problems.length > 0) throw new Refusal(problems);
   const plan: Plan = {
-    title: sayOperation(operation),
+    title: formatOperation(operation),
     operation,
     choices: fingerprintOf(migration, operation),
     stages: withVerify(repointStages(migration, observed, to), migration, consumer.name),

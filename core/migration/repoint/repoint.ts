@@ -8,18 +8,18 @@ import { UserError } from "../../engine/errors";
 import { show } from "../../engine/execute";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
-import { sayOperation } from "../../engine/operation";
+import { formatOperation } from "../../engine/operation";
 import { describeSteps } from "../../engine/plan-text";
 import type { Plan } from "../../engine/step";
 import type { Span } from "../../engine/timeline";
-import { sayTimeline, timelineOf, writesResumedAt } from "../../engine/timeline";
+import { formatTimeline, timelineOf, writesResumedAt } from "../../engine/timeline";
 import type { Fact } from "../../report/model";
 import type { World } from "../../transports/contract";
 import { fingerprintOf } from "../decide/corrected";
-import type { MigrationDesired, RepointDesired } from "../desired";
+import type { MigrationArgs, RepointArgs } from "../args";
 import type { History } from "../decide/history";
 import { readHistory } from "../decide/history";
-import type { RepointAct } from "../decide/next";
+import type { RepointAction } from "../decide/next";
 import { nextOfConsumer } from "../decide/next";
 import { sidesOf } from "../sides";
 import { readMigration, withMigrationWorld } from "../session/open";
@@ -46,7 +46,7 @@ export interface RepointReview {
 }
 
 /** What a preview shows. */
-export async function reviewRepoint(desired: RepointDesired): Promise<RepointReview> {
+export async function reviewRepoint(desired: RepointArgs): Promise<RepointReview> {
   const wanted = wantedOf(desired);
   return withMigrationWorld(wanted.migration, async (world) => {
     const { history, act, drift } = await standing(world, wanted);
@@ -71,7 +71,7 @@ export interface RepointStatus {
 }
 
 /** Whether the consumer works with the migration's active side, according to the journal and its files. */
-export async function standingOf(desired: RepointDesired): Promise<RepointStatus> {
+export async function statusOf(desired: RepointArgs): Promise<RepointStatus> {
   const wanted = wantedOf(desired);
   return withMigrationWorld(wanted.migration, async (world) => {
     const { history, act, drift } = await standing(world, wanted);
@@ -89,13 +89,13 @@ async function standing(world: World, wanted: Wanted) {
 
 const NO_DRIFT: Drift = { changed: [], unseen: [] };
 
-export function wantedOf(desired: RepointDesired): Wanted {
+export function wantedOf(desired: RepointArgs): Wanted {
   const migration = withOwnChecks(desired);
   return { consumer: desired.consumer, migration, to: migration.active };
 }
 
 /** The consumer's own checks replace those of the migration. */
-function withOwnChecks({ consumer, migration, verify }: RepointDesired): MigrationDesired {
+function withOwnChecks({ consumer, migration, verify }: RepointArgs): MigrationArgs {
   if (!verify) return migration;
   return { ...migration, verify: { ...migration.verify, [consumer.name]: verify } };
 }
@@ -115,7 +115,7 @@ export async function repointConsumer(session: Session, wanted: Wanted): Promise
         : await session.run((await planRepoint(world, wanted, history)).plan);
     const timeline = timelineOf(run);
     const pause = pauseOf(history, run);
-    show(progress, sayTimeline(timeline));
+    show(progress, formatTimeline(timeline));
     if (pause) {
       const { until, seconds } = pause;
       progress.say(`${timeOfDay(until)}  WRITES RESUMED: ${consumer.name}, after ${seconds.toFixed(1)} s`);
@@ -146,7 +146,7 @@ function repairOf(plan: Plan, observed: ObservedConsumer): Plan {
   return { ...plan, title, stages: observed.repair(plan.stages) };
 }
 
-function nextOf({ consumer, migration, to }: Wanted, history: History): RepointAct {
+function nextOf({ consumer, migration, to }: Wanted, history: History): RepointAction {
   const isStillWanted = (run: Run) =>
     run.plan.choices === fingerprintOf(migration, run.plan.operation) && !kindOf(consumer).beginsAgain(run);
   return nextOfConsumer(history, { consumer: consumer.name, to }, isStillWanted);
@@ -156,7 +156,7 @@ function nextOf({ consumer, migration, to }: Wanted, history: History): RepointA
 export class MigrationNotThere extends UserError {
   constructor(to: string, history: History) {
     super(
-      `the migration's active side is ${history.active}${history.pendingMove ? `, with a ${sayOperation(history.pendingMove.plan.operation)} left half done` : ""}; ` +
+      `the migration's active side is ${history.active}${history.pendingMove ? `, with a ${formatOperation(history.pendingMove.plan.operation)} left half done` : ""}; ` +
         `expected ${to}. Run pulumi up to finish the move first. No consumer was touched.`,
     );
   }
@@ -182,11 +182,11 @@ class NotRestarted extends Ending {
   }
 }
 
-/** Which commands the user can run next. `pulumi destroy` cannot undo a way back. */
+/** Which commands the user can run next. `pulumi destroy` cannot undo a rollback. */
 const OPEN: Readonly<Record<ActiveSide, string>> = {
-  target: "Go on: fix the cause and run pulumi up again. Go back: pulumi destroy.",
+  target: "Go on: fix the cause and run pulumi up again. Roll back: pulumi destroy.",
   source:
-    "Continue going back: fix the cause and run the same command again. To cancel it: set active: target and run pulumi up.",
+    "Continue rolling back: fix the cause and run the same command again. To cancel it: set active: target and run pulumi up.",
 };
 
 function pauseOf(history: History, repointing: Run): { until: Date; seconds: number } | undefined {

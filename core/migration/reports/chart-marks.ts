@@ -10,12 +10,12 @@ import type { Run } from "../../engine/journal";
 import { timelineOf } from "../../engine/timeline";
 import { annotationOf, MOMENTS, type AnnotationBody, type Moment } from "../../monitoring/annotation";
 import { moveOf } from "../../report/switchovers";
-import type { MigrationDesired } from "../desired";
+import type { MigrationArgs } from "../args";
 
 const ANSWER_WITHIN_MS = 5_000;
 
 export async function markCharts(
-  { grafana }: Pick<MigrationDesired, "grafana">,
+  { grafana }: Pick<MigrationArgs, "grafana">,
   switchover: readonly Run[],
   progress: Progress,
 ): Promise<void> {
@@ -47,7 +47,7 @@ export function marksOf(switchover: readonly Run[]): AnnotationBody[] {
   });
 }
 
-type Grafana = NonNullable<MigrationDesired["grafana"]>;
+type Grafana = NonNullable<MigrationArgs["grafana"]>;
 
 async function isMarked(grafana: Grafana, { time, tags }: AnnotationBody): Promise<boolean> {
   const query = new URLSearchParams([["from", String(time)], ["to", String(time)], ...tagged(tags)]);

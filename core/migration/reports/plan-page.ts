@@ -3,7 +3,7 @@
  * every diff. Changes no host.
  */
 import type { ObservedConsumer } from "../../consumers/driver";
-import type { Complaint } from "../../engine/errors";
+import type { Problem } from "../../engine/errors";
 import type { Progress } from "../../engine/execute";
 import { rowsOfPlan } from "../../engine/plan-text";
 import type { Plan } from "../../engine/step";
@@ -11,24 +11,24 @@ import { conceal, secretsIn } from "../../report/conceal";
 import type { Diff, Fact } from "../../report/model";
 import type { PlanReview } from "../../report/page/plan-page";
 import { planPage } from "../../report/page/plan-page";
-import { sketchConsumers } from "../repoint/consumers";
+import { offlineConsumers } from "../repoint/consumers";
 import { reviewEnsemble } from "../install";
 import { repointStages } from "../plan/consumer-stages";
-import type { MigrationDesired } from "../desired";
-import { migrationId } from "../desired";
+import type { MigrationArgs } from "../args";
+import { migrationId } from "../args";
 import type { Review } from "../plan/review";
 import { sidesOf } from "../sides";
-import { acceptedBy, factsOf, onCallOf, wayBackOf } from "./report-facts";
+import { acceptedBy, factsOf, onCallOf, rollbackOf } from "./report-facts";
 import { writePage } from "./report-files";
 import { pauseIn, summaryOf, warningsOf } from "./summary";
 
 export interface PlanToShow {
-  readonly desired: MigrationDesired;
+  readonly desired: MigrationArgs;
   /** Absent when the plan is refused. */
   readonly plan?: Plan;
   /** Only for a move forward. */
   readonly review?: Review;
-  readonly complaints?: readonly Complaint[];
+  readonly problems?: readonly Problem[];
   readonly consumers: readonly ObservedConsumer[];
 }
 
@@ -53,7 +53,7 @@ export async function writePlanPage(shown: PlanToShow, progress: Progress): Prom
   }
 }
 
-async function reviewOf({ desired, plan, review, complaints, consumers }: PlanToShow): Promise<PlanReview> {
+async function reviewOf({ desired, plan, review, problems, consumers }: PlanToShow): Promise<PlanReview> {
   const install = desired.active === "target" ? await reviewEnsemble(desired.target) : undefined;
   const { to } = sidesOf(desired, desired.active);
   const chapters = [
@@ -71,16 +71,16 @@ async function reviewOf({ desired, plan, review, complaints, consumers }: PlanTo
     title: plan?.title ?? `move to the ${desired.active}`,
     summary: plan ? summaryOf({ desired, plan, review, consumers }, chapters) : [],
     facts: [...factsOf(desired, desired.active), ...foundIn(review), ...consumers.flatMap(foundAt)],
-    refused: [...(complaints ?? []), ...(install?.complaints ?? [])],
+    refused: [...(problems ?? []), ...(install?.problems ?? [])],
     accepted: acceptedBy(desired),
     chapters,
     pause: pauseIn(chapters),
     warnings: install ? warningsOf(desired.target) : [],
     diffs: [...consumers.flatMap((one) => diffsIn(one.diffs(to))), ...diffsIn(install?.diffs ?? {})],
-    ...wayBackOf(
+    ...rollbackOf(
       desired,
       desired,
-      consumers.length > 0 ? consumers.map((one) => one.afterwards()) : sketchConsumers(desired),
+      consumers.length > 0 ? consumers.map((one) => one.afterwards()) : offlineConsumers(desired),
     ),
     onCall: onCallOf(desired),
     written: new Date().toISOString(),

@@ -5,19 +5,19 @@ import type { ActiveSide } from "../../engine/operation";
 import { describeSteps } from "../../engine/plan-text";
 import type { Fact } from "../../report/model";
 import type { Hosts } from "../../transports/contract";
-import { addressOf } from "../../zookeeper/desired";
+import { addressOf } from "../../zookeeper/args";
 import { kindOf } from "../../consumers/drivers";
 import { clientsOf } from "../repoint/consumers";
-import type { EitherEnsemble, MigrationDesired } from "../desired";
-import { gatherHosts, isManaged } from "../desired";
-import { sketchBack } from "../plan/sketch";
+import type { EitherEnsemble, MigrationArgs } from "../args";
+import { gatherHosts, isManaged } from "../args";
+import { planRollbackOffline } from "../plan/offline";
 import { strategyOf } from "../strategies/kinds";
-import { hostMapsOf } from "../desired";
+import { hostMapsOf } from "../args";
 
 /** @param to the side that becomes active */
-export function factsOf(desired: MigrationDesired, to: ActiveSide): Fact[] {
-  const source = sayEnsemble(desired.source);
-  const target = sayEnsemble(desired.target);
+export function factsOf(desired: MigrationArgs, to: ActiveSide): Fact[] {
+  const source = formatEnsemble(desired.source);
+  const target = formatEnsemble(desired.target);
   return [
     ["from", to === "target" ? source : target],
     ["to", to === "target" ? target : source],
@@ -36,7 +36,7 @@ export function factsOf(desired: MigrationDesired, to: ActiveSide): Fact[] {
 }
 
 /** The risks that the user has accepted in the arguments. */
-export function acceptedBy(desired: MigrationDesired): string[] {
+export function acceptedBy(desired: MigrationArgs): string[] {
   const { hosts } = gatherHosts(hostMapsOf(desired));
   const careless = namesOf(hosts).filter((name) => hosts[name]?.connection.insecureIgnoreHostKey);
   return [
@@ -60,37 +60,37 @@ export function acceptedBy(desired: MigrationDesired): string[] {
   ];
 }
 
-/** @param consumers as they will be when the way back begins */
-export function wayBackOf(
-  desired: MigrationDesired,
+/** @param consumers as they will be when the rollback begins */
+export function rollbackOf(
+  desired: MigrationArgs,
   { active, finalized }: { readonly active: ActiveSide; readonly finalized: boolean },
   consumers: readonly ObservedConsumer[],
-): { readonly wayBack: readonly string[]; readonly wayBackUntil: string } {
-  if (finalized) return { wayBack: [], wayBackUntil: "Closed: the migration is finalized." };
+): { readonly rollback: readonly string[]; readonly rollbackUntil: string } {
+  if (finalized) return { rollback: [], rollbackUntil: "Closed: the migration is finalized." };
   if (active === "source") {
     return {
-      wayBack: [],
-      wayBackUntil:
-        "The source is active, so there is no way back. pulumi up with active: target moves to the target.",
+      rollback: [],
+      rollbackUntil:
+        "The source is active, so there is no rollback. pulumi up with active: target moves to the target.",
     };
   }
   return {
-    wayBack: describeSteps(sketchBack(desired, consumers)),
-    wayBackUntil:
-      "You can go back until you set finalized: true. Run pulumi destroy, or set active: source and run pulumi up. Both keep the data that was written since the move, and do this:",
+    rollback: describeSteps(planRollbackOffline(desired, consumers)),
+    rollbackUntil:
+      "You can roll back until you set finalized: true. Run pulumi destroy, or set active: source and run pulumi up. Both keep the data that was written since the move, and do this:",
   };
 }
 
-export function onCallOf({ onCall }: MigrationDesired): Fact[] {
+export function onCallOf({ onCall }: MigrationArgs): Fact[] {
   return onCall.map(({ name, contact }) => [name, contact ?? ""]);
 }
 
-function sayEnsemble(ensemble: EitherEnsemble): string {
-  const servers = sayHosts(ensemble.hosts, ensemble.clientPort);
+function formatEnsemble(ensemble: EitherEnsemble): string {
+  const servers = formatHosts(ensemble.hosts, ensemble.clientPort);
   return isManaged(ensemble) ? `ZooKeeper ${ensemble.version}\n${servers}` : servers;
 }
 
-function sayHosts(hosts: Hosts, port: number): string {
+function formatHosts(hosts: Hosts, port: number): string {
   return namesOf(hosts)
     .map((name) => `${name} (${addressOf(hosts, name)}:${port})`)
     .join(", ");

@@ -2,7 +2,7 @@
 import { existsSync } from "node:fs";
 import { mkdir, rename, writeFile } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
-import type { MigrationDesired } from "../desired";
+import type { MigrationArgs } from "../args";
 
 /**
  * Writes both files. Neither is ever half written.
@@ -10,7 +10,7 @@ import type { MigrationDesired } from "../desired";
  * @returns absolute path of the page
  */
 export async function writePage(
-  { reports }: Pick<MigrationDesired, "reports">,
+  { reports }: Pick<MigrationArgs, "reports">,
   name: string,
   page: { readonly html: string; readonly data: unknown },
 ): Promise<string> {

@@ -14,20 +14,20 @@ import { switchoversOf, moveOf } from "../../report/switchovers";
 import type { Report } from "../../report/model";
 import { reportOf } from "../../report/model";
 import { reportPage } from "../../report/page/report-page";
-import { sketchConsumers } from "../repoint/consumers";
+import { offlineConsumers } from "../repoint/consumers";
 import { likeBefore } from "../strategies/choose-strategy";
-import type { MigrationDesired } from "../desired";
-import { migrationId } from "../desired";
+import type { MigrationArgs } from "../args";
+import { migrationId } from "../args";
 import { readHistory } from "../decide/history";
 import { readMigration, withMigrationWorld } from "../session/open";
 import { markCharts } from "./chart-marks";
-import { acceptedBy, factsOf, onCallOf, wayBackOf } from "./report-facts";
+import { acceptedBy, factsOf, onCallOf, rollbackOf } from "./report-facts";
 import { writePage } from "./report-files";
 import { outcomeFacts } from "./summary";
-import { sayFacts } from "../../report/plan-text";
+import { formatFacts } from "../../report/plan-text";
 
 export interface Reporting {
-  readonly desired: MigrationDesired;
+  readonly desired: MigrationArgs;
   readonly progress: Progress;
 }
 
@@ -66,7 +66,7 @@ async function fileReport(
     const name = `${stampOf(report)}-${nameOf(switchover[0])}`;
     const page = await writePage(desired, name, { html: reportPage(report), data: report });
     progress.say(
-      sayFacts(failure ? [["Report", page]] : outcomeFacts(desired, switchover, { report, page })),
+      formatFacts(failure ? [["Report", page]] : outcomeFacts(desired, switchover, { report, page })),
     );
     await markCharts(desired, switchover, progress);
     return page;
@@ -79,18 +79,18 @@ async function fileReport(
 }
 
 /** The report about the latest switchover. */
-function makeReport(desired: MigrationDesired, runs: readonly Run[], error: string | undefined): Report {
+function makeReport(desired: MigrationArgs, runs: readonly Run[], error: string | undefined): Report {
   const switchover = latestSwitchover(runs);
   const history = readHistory(runs);
   const { operation } = moveOf(switchover).plan;
   const to = operation.kind === "move" ? operation.to : "target";
   const report = reportOf(switchover, runs.slice(0, runs.length - switchover.length), {
     migration: migrationId(desired),
-    facts: [...factsOf(likeBefore(desired, moveOf(switchover)), to), ["versions", sayVersions()]],
+    facts: [...factsOf(likeBefore(desired, moveOf(switchover)), to), ["versions", formatVersions()]],
     accepted: acceptedBy(desired),
     onCall: onCallOf(desired),
     error,
-    ...wayBackOf(desired, history, sketchConsumers(desired, history)),
+    ...rollbackOf(desired, history, offlineConsumers(desired, history)),
     written: new Date().toISOString(),
   });
   return conceal(report, secretsIn(desired));
@@ -118,7 +118,7 @@ function lastEntry({ entries, begun }: Run): string {
   return entries[entries.length - 1]?.at ?? begun;
 }
 
-function sayVersions(): string {
+function formatVersions(): string {
   return `pulumi-zookeeper ${ownVersion()}, Node.js ${process.versions.node}`;
 }
 

@@ -6,11 +6,11 @@
 import { mkdir, readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { UserError } from "../../engine/errors";
-import { migrationId, type MigrationDesired } from "../desired";
+import { migrationId, type MigrationArgs } from "../args";
 import { reportsFolder } from "./report-files";
 
 /** @returns undefined if no preview has chosen since the last move */
-export async function readReviewed(desired: MigrationDesired): Promise<string | undefined> {
+export async function readReviewed(desired: MigrationArgs): Promise<string | undefined> {
   const text = await readFile(pathOf(desired), "utf8").catch((error: NodeJS.ErrnoException) => {
     if (error.code === "ENOENT") return undefined;
     throw unusable(desired, error);
@@ -19,7 +19,7 @@ export async function readReviewed(desired: MigrationDesired): Promise<string | 
 }
 
 /** @param strategy undefined to forget the last choice */
-export async function writeReviewed(desired: MigrationDesired, strategy: string | undefined): Promise<void> {
+export async function writeReviewed(desired: MigrationArgs, strategy: string | undefined): Promise<void> {
   // Nothing depends on forgetting: the next preview chooses again.
   if (strategy === undefined) return rm(pathOf(desired), { force: true }).catch(() => undefined);
   try {
@@ -30,11 +30,11 @@ export async function writeReviewed(desired: MigrationDesired, strategy: string 
   }
 }
 
-function pathOf(desired: MigrationDesired): string {
+function pathOf(desired: MigrationArgs): string {
   return join(reportsFolder(desired.reports), `plan-${migrationId(desired)}.strategy`);
 }
 
-function unusable(desired: MigrationDesired, { message }: Error): UserError {
+function unusable(desired: MigrationArgs, { message }: Error): UserError {
   return new UserError(
     `${pathOf(desired)}: found ${message}; expected a file that keeps the choice of strategy auto from the preview until ` +
       "pulumi up. Set reports to a folder that you can write, or set strategy to live or snapshot.",

@@ -1,6 +1,6 @@
 /**
  * What a reviewer reads first, in the terminal and on the plan's page, in the order in which a reviewer asks: what
- * moves, who is affected, how long writes pause, what is changed, and how to go back. Pure.
+ * moves, who is affected, how long writes pause, what is changed, and how to roll back. Pure.
  */
 import { userCommand } from "../../consumers/steps/command";
 import type { ObservedConsumer } from "../../consumers/driver";
@@ -12,15 +12,15 @@ import type { Plan, Stage, Step } from "../../engine/step";
 import { stepsOf } from "../../engine/step";
 import { WRITES_PAUSE, type Fact, type Report } from "../../report/model";
 import type { PlanReview } from "../../report/page/plan-page";
-import type { EnsembleDesired } from "../../zookeeper/desired";
+import type { EnsembleArgs } from "../../zookeeper/args";
 import { warnOfVersion } from "../../zookeeper/vulnerabilities";
-import { letsGoOver, repointStages } from "../plan/consumer-stages";
-import type { MigrationDesired } from "../desired";
+import { allowsRedirect, repointStages } from "../plan/consumer-stages";
+import type { MigrationArgs } from "../args";
 import type { Review } from "../plan/review";
 import { leavesRunning, strategyOf } from "../strategies/kinds";
 
 export interface Reviewed {
-  readonly desired: MigrationDesired;
+  readonly desired: MigrationArgs;
   readonly plan: Plan;
   readonly consumers: readonly ObservedConsumer[];
   /** For a move forward: what was found on the hosts. */
@@ -45,20 +45,22 @@ export function summaryOf(reviewed: Reviewed, chapters: readonly Chapter[]): Fac
     ["Move", review?.moves ?? plan.title.replace(/^move /, "")],
     ["Data", review?.size ?? ""],
     ["Clients", review ? clientsOf(review) : ""],
-    [WRITES_PAUSE, sayPause(chapters, review)],
+    [WRITES_PAUSE, formatPause(chapters, review)],
     ...consumers.flatMap((one): Fact[] =>
       one
-        .feels({ goesOver: letsGoOver(desired), stopServers: leavesRunning(desired) })
+        .impact({ isRedirected: allowsRedirect(desired), stopServers: leavesRunning(desired) })
         .map((line) => [one.consumer.name, line]),
     ),
     [
       "Edits",
-      join(repointings.map(({ one, stages }) => sayRows([{ phase: "repoint", steps: one.edits(stages) }]))),
+      join(
+        repointings.map(({ one, stages }) => formatRows([{ phase: "repoint", steps: one.edits(stages) }])),
+      ),
     ],
     ["Restarts", join(repointings.map(({ stages }) => restartsIn(stages)))],
     ["Checks", join([...new Set(repointings.flatMap(({ one, stages }) => checksOf(desired, one, stages)))])],
     ...warnings.map((warning): Fact => ["Warning", warning]),
-    ["Way back", wayBackFrom(active)],
+    ["Rollback", rollbackFrom(active)],
   ];
   return facts.filter(([, value]) => value !== "");
 }
@@ -79,7 +81,7 @@ export function pauseIn(chapters: readonly Chapter[]): PlanReview["pause"] {
 }
 
 /** `about 14 s, from step 9 to step 22` */
-function sayPause(chapters: readonly Chapter[], review: Review | undefined): string {
+function formatPause(chapters: readonly Chapter[], review: Review | undefined): string {
   const pause = pauseIn(chapters);
   const steps = pause ? [`from step ${pause.from} to step ${pause.to}`] : [];
   return [...(review ? [firstPart(review.pause, ": ")] : []), ...steps].join(", ");
@@ -95,12 +97,12 @@ function clientsOf({ clients }: Review): string {
 
 /** `ck1, ck2 restart (/usr/local/sbin/ck restart)`: what makes the servers use the other ensemble. */
 function restartsIn(stages: readonly Stage[]): string {
-  return sayRows(
+  return formatRows(
     stages.map(({ phase, steps }) => ({ phase, steps: steps.filter(({ restarts }) => restarts) })),
   );
 }
 
-function checksOf({ verify }: MigrationDesired, one: ObservedConsumer, stages: readonly Stage[]): string[] {
+function checksOf({ verify }: MigrationArgs, one: ObservedConsumer, stages: readonly Stage[]): string[] {
   const own = (verify[one.consumer.name] ?? []).map(({ run }) => run);
   const builtIn = stepsOf({ stages }).flatMap(({ kind, proves, says, brief = says }) =>
     proves !== undefined && kind !== userCommand.kind ? [brief] : [],
@@ -108,7 +110,7 @@ function checksOf({ verify }: MigrationDesired, one: ObservedConsumer, stages: r
   return [...builtIn, ...own];
 }
 
-function sayRows(stages: readonly Stage[]): string {
+function formatRows(stages: readonly Stage[]): string {
   const steps = stepsOf({ stages }).map((step): Step => ({ ...step, says: step.brief ?? step.says }));
   return join(
     rowsOfPlan({ stages: [{ phase: "repoint", steps }] }).map(({ hosts, says }) => `${hosts} ${says}`),
@@ -134,11 +136,11 @@ export function previewFacts(summary: readonly Fact[], page: string | undefined)
 }
 
 /** The same if there is nothing to do. @param takesOver from which resource the migration is taken over */
-export function settledFacts({ active, finalized }: MigrationDesired, takesOver?: string): Fact[] {
+export function settledFacts({ active, finalized }: MigrationArgs, takesOver?: string): Fact[] {
   return [
     ["PREVIEW", `nothing to do: the ${active} is active`],
     ...(takesOver === undefined ? [] : [["Takes over", takesOver] as const]),
-    ...(finalized ? [] : [["Way back", wayBackFrom(active)] as const]),
+    ...(finalized ? [] : [["Rollback", rollbackFrom(active)] as const]),
   ];
 }
 
@@ -147,7 +149,7 @@ export function settledFacts({ active, finalized }: MigrationDesired, takesOver?
  * @param switchover the runs that the report is about
  */
 export function outcomeFacts(
-  desired: MigrationDesired,
+  desired: MigrationArgs,
   switchover: readonly Run[],
   { report, page }: { readonly report: Report; readonly page: string },
 ): Fact[] {
@@ -157,22 +159,22 @@ export function outcomeFacts(
   const pause = report.writePause ? `; writes were paused for ${report.writePause.seconds.toFixed(1)} s` : "";
   return [
     ["DONE", `the ${active} is active${pause}`],
-    ...(finalized ? [] : [["Way back", wayBackFrom(active)] as const]),
+    ...(finalized ? [] : [["Rollback", rollbackFrom(active)] as const]),
     ["Report", page],
     ...(active === "target" && !finalized ? [["Next", NEXT] as const] : []),
   ];
 }
 
-const NEXT = "once you need no way back: pulumi config set finalized true && pulumi up";
+const NEXT = "once you need no rollback: pulumi config set finalized true && pulumi up";
 
-function wayBackFrom(active: ActiveSide): string {
+function rollbackFrom(active: ActiveSide): string {
   const other = active === "target" ? "source" : "target";
   return `pulumi config set active ${other} && pulumi up`;
 }
 
 /** The review of an installation, or of a change to a running ensemble. */
 export function installFacts(
-  desired: EnsembleDesired,
+  desired: EnsembleArgs,
   { title, stages }: Plan,
   diffs: Readonly<Record<string, readonly string[]>>,
 ): Fact[] {
@@ -197,7 +199,7 @@ function changesIn(diffs: Readonly<Record<string, readonly string[]>>): [string,
   return [...changes.values()].map(({ hosts, path, lines }) => [`${hosts.join(", ")} ${path}`, lines]);
 }
 
-export function warningsOf({ version }: EnsembleDesired): string[] {
+export function warningsOf({ version }: EnsembleArgs): string[] {
   const warning = warnOfVersion(version);
   return warning === undefined ? [] : [warning];
 }

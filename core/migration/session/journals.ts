@@ -3,20 +3,20 @@
  * does not know what was begun there before. Then only the journals on the hosts say where the data is.
  */
 import { namesOf } from "../../arguments/hosts";
-import type { Complaint } from "../../engine/errors";
+import type { Problem } from "../../engine/errors";
 import { gather, ifReachable, Refusal } from "../../engine/errors";
 import { runsOf } from "../../engine/journal";
 import { folderOf, STATE_FOLDER } from "../../journal/folder";
 import { parseJournals } from "../../journal/remote-journal";
 import type { World } from "../../transports/contract";
-import type { EnsembleDesired } from "../../zookeeper/desired";
-import { addressOf } from "../../zookeeper/desired";
+import type { EnsembleArgs } from "../../zookeeper/args";
+import { addressOf } from "../../zookeeper/args";
 import { joined } from "../../zookeeper/service/joined";
 import { start } from "../../zookeeper/service/start";
 import { stop } from "../../zookeeper/service/stop";
-import type { MigrationDesired } from "../desired";
+import type { MigrationArgs } from "../args";
 import type { History } from "../decide/history";
-import { isTakenBackButForFolders, readHistory } from "../decide/history";
+import { isUndoneButForFolders, readHistory } from "../decide/history";
 import { journalHostsOf } from "./open";
 
 export interface FoundMigration {
@@ -26,7 +26,7 @@ export interface FoundMigration {
   readonly history: History;
 }
 
-/** Hosts that do not answer are left out, since a way back must work without them. */
+/** Hosts that do not answer are left out, since a rollback must work without them. */
 export async function migrationsOn(world: World, names: readonly string[]): Promise<FoundMigration[]> {
   const parts = (await gather(names.map((name) => journalsOn(world, name)))).flat();
   return [...new Set(parts.map(({ folder }) => folder))].map((folder) => {
@@ -42,19 +42,19 @@ export function isOver({ history }: FoundMigration): boolean {
 }
 
 /** Whether a move, or a standby, has stopped servers of that ensemble and is not over. */
-export function isMoving(ensemble: EnsembleDesired, { history }: FoundMigration): boolean {
+export function isMoving(ensemble: EnsembleArgs, { history }: FoundMigration): boolean {
   const unfinished = history.pendingMove ?? history.standby;
-  if (!unfinished || isTakenBackButForFolders(unfinished)) return false;
+  if (!unfinished || isUndoneButForFolders(unfinished)) return false;
   return unfinished.begunSteps.some(({ kind, host }) => kind === stop.kind && host in ensemble.hosts);
 }
 
 /**
- * Consumers that may still use the ensemble after the data has gone back to the source. If the ensemble were started
+ * Consumers that may still use the ensemble after the data has rolled back to the source. If the ensemble were started
  * before they are repointed, they would write to it, and the source would never get that data.
  */
-export function namedStill(ensemble: EnsembleDesired, { history }: FoundMigration): readonly string[] {
+export function namedStill(ensemble: EnsembleArgs, { history }: FoundMigration): readonly string[] {
   const back = history.lastMoveTo("source");
-  // Only a way back by snapshot starts the source and leaves the target stopped. With the other strategies both keep
+  // Only a rollback by snapshot starts the source and leaves the target stopped. With the other strategies both keep
   // running.
   if (!back || !start.argsIn(back.plan)) return [];
   const source = joined.argsIn(back.plan)?.servers;
@@ -65,15 +65,11 @@ export function namedStill(ensemble: EnsembleDesired, { history }: FoundMigratio
 /**
  * The name of a migration is made from its addresses. So with another list of hosts it is a new migration, with an
  * empty journal. It would overwrite the data that consumers have written on the target with old data from the source.
- * Or it would find nothing to do when it should go back.
+ * Or it would find nothing to do when it should roll back.
  * @throws Refusal when the target belongs to another migration that is not over
  */
-export async function refuseAnother(
-  world: World,
-  desired: MigrationDesired,
-  history: History,
-): Promise<void> {
-  // It has a move of its own, so nothing may stop it from going back.
+export async function refuseAnother(world: World, desired: MigrationArgs, history: History): Promise<void> {
+  // It has a move of its own, so nothing may stop it from rolling back.
   if (!history.isSettledOn("source")) return;
   const others = (await migrationsOn(world, journalHostsOf(desired))).filter(
     (one) =>
@@ -81,10 +77,10 @@ export async function refuseAnother(
       one.hosts.some((name) => name in desired.target.hosts) &&
       !isOver(one),
   );
-  if (others.length > 0) throw new Refusal(others.map(complainAnother));
+  if (others.length > 0) throw new Refusal(others.map(checkAnother));
 }
 
-function complainAnother({ folder, hosts, history: { pendingMove, runs } }: FoundMigration): Complaint {
+function checkAnother({ folder, hosts, history: { pendingMove, runs } }: FoundMigration): Problem {
   const move = runs.findLast(
     ({ plan, outcome }) => plan.operation.kind === "move" && outcome !== "taken back",
   );
@@ -96,7 +92,7 @@ function complainAnother({ folder, hosts, history: { pendingMove, runs } }: Foun
     expected: "the source and target of that migration, or one that is back on its source or finalized",
     next:
       "Nothing was changed. Set the hosts and ports of source and target back to what they were, and run the same command " +
-      "again. Or, if you no longer need the way back, first finalize that migration: set finalized: true with its hosts.",
+      "again. Or, if you no longer need the rollback, first finalize that migration: set finalized: true with its hosts.",
   };
 }
 

@@ -6,8 +6,8 @@ import { secretsIn } from "../../report/conceal";
 import type { World } from "../../transports/contract";
 import { kindOf } from "../../consumers/drivers";
 import { corrected } from "../decide/corrected";
-import type { MigrationDesired } from "../desired";
-import { hostMapsOf, migrationId } from "../desired";
+import type { MigrationArgs } from "../args";
+import { hostMapsOf, migrationId } from "../args";
 import type { History } from "../decide/history";
 import { readHistory } from "../decide/history";
 import { checkResume, checkUndo, isTrusted } from "../decide/trust";
@@ -15,13 +15,10 @@ import { strategyOf } from "../strategies/kinds";
 import type { Caller } from "./progress";
 import type { Session, Trust } from "./session";
 import { readJournal, withSession } from "./session";
-import { remembered } from "./standing";
+import { remembered } from "./status";
 import { withWorld } from "./world";
 
-export function withMigrationWorld<T>(
-  desired: MigrationDesired,
-  act: (world: World) => Promise<T>,
-): Promise<T> {
+export function withMigrationWorld<T>(desired: MigrationArgs, act: (world: World) => Promise<T>): Promise<T> {
   const secrets = Object.fromEntries(
     [
       strategyOf(desired).secrets ?? {},
@@ -35,27 +32,27 @@ export function withMigrationWorld<T>(
 }
 
 /** The servers of both sides have the journal and the lock. Those of the source come first, see `journal/quorum.ts`. */
-export function journalHostsOf(desired: MigrationDesired): string[] {
+export function journalHostsOf(desired: MigrationArgs): string[] {
   return [...new Set([...namesOf(desired.source.hosts), ...namesOf(desired.target.hosts)])];
 }
 
 /** Reads the migration's journal without the lock. */
-export function readEntries(world: World, desired: MigrationDesired): Promise<readonly Entry[]> {
+export function readEntries(world: World, desired: MigrationArgs): Promise<readonly Entry[]> {
   return readJournal(world, journalHostsOf(desired), namesOf(desired.source.hosts).length);
 }
 
 /** What has happened to the migration so far. Takes no lock: this is for previews, which change nothing. */
-export async function readMigration(world: World, desired: MigrationDesired): Promise<History> {
+export async function readMigration(world: World, desired: MigrationArgs): Promise<History> {
   return historyOf(await readEntries(world, desired), desired);
 }
 
-export function historyOf(entries: readonly Entry[], desired: MigrationDesired): History {
+export function historyOf(entries: readonly Entry[], desired: MigrationArgs): History {
   return readHistory(runsOf(entries).map((run) => corrected(run, desired)));
 }
 
 /** Opens a session with the lock, see {@link withSession}. */
 export function withMigrationSession<T>(
-  desired: MigrationDesired,
+  desired: MigrationArgs,
   caller: Caller,
   act: (session: Session) => Promise<T>,
 ): Promise<T> {

@@ -27,7 +27,7 @@ function withCurrentType(urn: string): string {
 }
 
 /** The message when an earlier owner is deleted. */
-export function sayTakenOver(what: string, owner: string): string {
+export function formatTakenOver(what: string, owner: string): string {
   return (
     `no host is touched: this ${what} now belongs to ${owner}, probably because the resource was renamed without aliases. ` +
     "To remove it, destroy that resource. Or run pulumi up here first: then it belongs to this one again."
@@ -35,6 +35,6 @@ export function sayTakenOver(what: string, owner: string): string {
 }
 
 /** For the preview of the new owner. */
-export function sayTakesOver(owner: string): string {
+export function formatTakesOver(owner: string): string {
   return `it from ${owner}; deleting that resource then changes no host`;
 }

@@ -7,10 +7,10 @@
 import { randomBytes } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
 import type { Execution, Progress } from "../../engine/execute";
-import { execute, takeBack } from "../../engine/execute";
+import { execute, undoRun } from "../../engine/execute";
 import { inOrder } from "../../engine/in-order";
 import type { Entry, JournalStore, Run } from "../../engine/journal";
-import { Journal, ownedBy, ownerOf, runsOf, sayRun } from "../../engine/journal";
+import { Journal, ownedBy, ownerOf, runsOf, formatRun } from "../../engine/journal";
 import { fingerprint } from "../../engine/plan-text";
 import type { Plan, Step } from "../../engine/step";
 import type { IsTrusted } from "../../journal/copied";
@@ -37,8 +37,8 @@ export interface Session {
   run(plan: Plan, part?: Part): Promise<Run>;
   /** Continues an interrupted run. @throws Refusal if it is not trusted */
   resume(run: Run, part?: Part): Promise<Run>;
-  /** Takes a run back, finished or not. @throws Refusal if it is not trusted */
-  takeBack(run: Run): Promise<void>;
+  /** Undoes a run, finished or not. @throws Refusal if it is not trusted */
+  undoRun(run: Run): Promise<void>;
   /** Makes the calling resource the owner, see owner.ts. */
   own(what: string): Promise<void>;
   /** URN of the owner, if it is not the calling resource. */
@@ -192,7 +192,7 @@ function openSession({
     },
     async resume(run, part) {
       if (!isOwn(run)) trust.checkResume(run);
-      progress.say(`going on with: ${sayRun(run)}`);
+      progress.say(`going on with: ${formatRun(run)}`);
       const journal = Journal.resume(store, run, clock);
       await execute({
         plan: run.plan,
@@ -206,14 +206,14 @@ function openSession({
       });
       return reread(run.id);
     },
-    async takeBack(read) {
+    async undoRun(read) {
       const { run, skipped } = isOwn(read) ? { run: read, skipped: [] } : trust.checkUndo(read);
       for (const { host, id } of skipped)
         progress.say(
           `${host}  ${JSON.stringify(id)} is not undone: this host was removed from the arguments`,
         );
       const journal = Journal.resume(store, run, clock);
-      await takeBack(run, { journal, handlers, world, progress, acceptDataLoss });
+      await undoRun(run, { journal, handlers, world, progress, acceptDataLoss });
     },
     async own(what) {
       const entries = await store.read();

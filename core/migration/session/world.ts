@@ -7,7 +7,7 @@ import { secretsIn } from "../../report/conceal";
 import type { HostAccess, Hosts, RunResult, UserCommand, World } from "../../transports/contract";
 import { runLocally } from "../../transports/local";
 import { openHost } from "../../transports/ssh";
-import { gatherHosts } from "../desired";
+import { gatherHosts } from "../args";
 import { concealError } from "./concealed";
 
 export interface WorldOptions {
@@ -19,10 +19,10 @@ export interface WorldOptions {
   readonly concealed?: readonly string[];
 }
 
-/** @throws Refusal with all complaints about the arguments of the connections */
+/** @throws Refusal with all problems about the arguments of the connections */
 export async function withWorld<T>(options: WorldOptions, act: (world: World) => Promise<T>): Promise<T> {
-  const { hosts, complaints } = gatherHosts(options.hosts);
-  if (complaints.length > 0) throw new Refusal(complaints);
+  const { hosts, problems } = gatherHosts(options.hosts);
+  if (problems.length > 0) throw new Refusal(problems);
   const opened = await gather(Object.entries(hosts).map(([name, host]) => openHost(name, host)));
   const byName = new Map(opened.map((host) => [host.name, host]));
 

@@ -10,9 +10,9 @@ import { StepFailed } from "../../engine/execute";
 import { closePort } from "../../zookeeper/live/close-port";
 import { followOrigin } from "../../zookeeper/live/follow-step";
 import { keepSessions } from "../../zookeeper/live/kept-sessions";
-import { handOver } from "../../zookeeper/snapshot/hand-over";
-import { isRefusal, WayBackRefused } from "../guard";
-import { complainFollowing, isFollowing, live } from "./live";
+import { distribute } from "../../zookeeper/snapshot/distribute";
+import { isRefusal, RollbackRefused } from "../guard";
+import { checkFollowing, isFollowing, live } from "./live";
 import { snapshot } from "./snapshot";
 import type { Choose, StrategyKind } from "./strategy";
 
@@ -28,7 +28,7 @@ const choose: Choose = {
   async forward(context, facts, reviewed) {
     if (context.desired.fence !== "stopSource") return { strategy: snapshot.name };
     if (reviewed === live.name) return { strategy: live.name };
-    const [reason] = await complainFollowing(context, facts);
+    const [reason] = await checkFollowing(context, facts);
     if (!reason) return { strategy: reviewed === snapshot.name ? snapshot.name : live.name };
     return { strategy: snapshot.name, instead: `${reason.where}: ${reason.found}` };
   },
@@ -50,10 +50,10 @@ const choose: Choose = {
 
 /** Whether a rollback cannot follow live, and nobody has noticed. A lost host or a full disk is no such reason. */
 function onlyFollowingFailed(error: unknown): boolean {
-  if (!(error instanceof WayBackRefused) || error.hadFenced) return false;
+  if (!(error instanceof RollbackRefused) || error.hadFenced) return false;
   const { cause } = error;
   return cause instanceof StepFailed && isRefusal(cause) && ONLY_TO_FOLLOW.includes(cause.step.kind);
 }
 
 /** Handing over refuses container and TTL znodes if the new ensemble is to follow. */
-const ONLY_TO_FOLLOW = [closePort, keepSessions, followOrigin, handOver].map(({ kind }) => kind);
+const ONLY_TO_FOLLOW = [closePort, keepSessions, followOrigin, distribute].map(({ kind }) => kind);

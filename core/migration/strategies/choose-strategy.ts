@@ -1,13 +1,13 @@
 /** Lets a strategy such as `auto` choose the one that makes the move. Every other strategy stays as it is. */
 import type { Run } from "../../engine/journal";
 import type { Context } from "../context";
-import type { MigrationDesired } from "../desired";
+import type { MigrationArgs } from "../args";
 import { strategyOf } from "./kinds";
 import type { ForwardFacts } from "./strategy";
 
 export interface Chosen {
   /** The arguments, with the strategy that was chosen. */
-  readonly desired: MigrationDesired;
+  readonly desired: MigrationArgs;
   /** Why the new ensemble cannot follow. */
   readonly instead?: string;
 }
@@ -22,8 +22,8 @@ export async function chooseForward(
   return { desired: { ...desired, strategy }, instead };
 }
 
-/** The way back goes like the way there, and a report names what was done. */
-export function likeBefore(desired: MigrationDesired, move: Run | undefined): MigrationDesired {
+/** The rollback goes like the way there, and a report names what was done. */
+export function likeBefore(desired: MigrationArgs, move: Run | undefined): MigrationArgs {
   const { choose } = strategyOf(desired);
   return choose && move ? { ...desired, strategy: choose.asIn(move.plan) } : desired;
 }

@@ -1,7 +1,7 @@
 /** All strategies. To add one, write a file that exports a `StrategyKind`, and add it to this list. */
 import { z } from "zod";
-import { sayList } from "../../arguments/describe";
-import type { MigrationDesired } from "../desired";
+import { formatList } from "../../arguments/describe";
+import type { MigrationArgs } from "../args";
 import { auto } from "./auto";
 import { live } from "./live";
 import { none } from "./none";
@@ -14,11 +14,11 @@ const KINDS = [auto, live, snapshot, tree, none];
 export const strategySchema = z
   .union(KINDS.map(({ schema }) => schema))
   .default("auto")
-  .describe(sayList(KINDS.map(({ description }) => description)));
+  .describe(formatList(KINDS.map(({ description }) => description)));
 
 const BY_NAME: ReadonlyMap<string, StrategyKind> = new Map(KINDS.map((kind) => [kind.name, kind]));
 
-export function strategyOf({ strategy, fence }: Pick<MigrationDesired, "strategy" | "fence">): Strategy {
+export function strategyOf({ strategy, fence }: Pick<MigrationArgs, "strategy" | "fence">): Strategy {
   const name = typeof strategy === "string" ? strategy : strategy.kind;
   const kind = BY_NAME.get(name);
   if (!kind) throw new Error(`no strategy of the name ${name}`);
@@ -32,6 +32,6 @@ export function targetStartsWithData(written: unknown): boolean | undefined {
 }
 
 /** Whether the source goes on serving after a move forward, because others use it. */
-export function leavesRunning(desired: Pick<MigrationDesired, "strategy" | "fence">): boolean {
+export function leavesRunning(desired: Pick<MigrationArgs, "strategy" | "fence">): boolean {
   return !strategyOf(desired).movesAll || desired.fence === "consumersOnly";
 }

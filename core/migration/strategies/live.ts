@@ -2,26 +2,21 @@
  * Moves the whole ensemble, like `snapshot`, but the target follows the source live (`core/zookeeper/live/`). We start
  * and check the target while the source serves, so no part of the pause grows with the data.
  *
- * The way back is the same in the other direction. If the side that is left has no leader any more, or a host cannot
- * be reached, the way back is by snapshot.
+ * The rollback is the same in the other direction. If the side that is left has no leader any more, or a host cannot
+ * be reached, the rollback is by snapshot.
  */
 import { z } from "zod";
-import type { Complaint } from "../../engine/errors";
+import type { Problem } from "../../engine/errors";
 import { Refusal } from "../../engine/errors";
 import type { Plan } from "../../engine/step";
 import { checkReservedAddress } from "../../zookeeper/live/check-reserved-address";
-import { complainFirewalls } from "../../zookeeper/live/port-rule";
-import {
-  checkSecurePorts,
-  complainDoors,
-  complainQuotas,
-  complainTree,
-} from "../../zookeeper/live/complain-live";
+import { checkFirewalls } from "../../zookeeper/live/port-rule";
+import { checkSecurePorts, checkQuorumPorts, checkQuotas, checkTree } from "../../zookeeper/live/check-live";
 import { followOrigin } from "../../zookeeper/live/follow-step";
-import { sayEndingSessions } from "../../zookeeper/live/kept-sessions";
-import { sayServers } from "../../zookeeper/side";
+import { formatEndingSessions } from "../../zookeeper/live/kept-sessions";
+import { formatServers } from "../../zookeeper/side";
 import type { Context } from "../context";
-import type { MigrationDesired } from "../desired";
+import type { MigrationArgs } from "../args";
 import { describeNewest, moveAll, oncePerObservation, reviewTree } from "./snapshot";
 import type { ForwardFacts, Strategy, StrategyKind } from "./strategy";
 
@@ -44,13 +39,13 @@ const moveLive: Strategy = {
     fence === "stopSource"
       ? undefined
       : "snapshot where the fence is consumersOnly: live ends with the source's last transaction",
-  complain: (desired, facts) => [...base.complain(desired, facts), ...complainSettings(desired, facts)],
+  check: (desired, facts) => [...base.check(desired, facts), ...checkSettings(desired, facts)],
   async review(context, facts) {
     const { world, desired } = context;
-    const complaints = await complainHosts(context, facts);
-    if (complaints.length > 0) throw new Refusal(complaints);
+    const problems = await checkHosts(context, facts);
+    if (problems.length > 0) throw new Refusal(problems);
     const review = reviewTree(context, facts, await describeNewest(world, facts));
-    const ending = desired.acceptForeignClients ? await sayEndingSessions(world, facts.source) : [];
+    const ending = desired.acceptForeignClients ? await formatEndingSessions(world, facts.source) : [];
     return {
       ...review,
       cannotMove: ["sessions and ephemerals of the consumers", ...review.cannotMove, ...ending],
@@ -65,35 +60,35 @@ export function isFollowing(plan: Plan): boolean {
 }
 
 /** Everything that speaks against following live, and not against moving by snapshot. */
-export async function complainFollowing(
+export async function checkFollowing(
   context: Pick<Context, "world" | "desired">,
   facts: ForwardFacts,
-): Promise<Complaint[]> {
-  const complaints = complainSettings(context.desired, facts);
-  return complaints.length > 0 ? complaints : complainHosts(context, facts);
+): Promise<Problem[]> {
+  const problems = checkSettings(context.desired, facts);
+  return problems.length > 0 ? problems : checkHosts(context, facts);
 }
 
-function complainSettings({ target }: MigrationDesired, { ensemble }: ForwardFacts): Complaint[] {
+function checkSettings({ target }: MigrationArgs, { ensemble }: ForwardFacts): Problem[] {
   return [
-    ...complainDoors(ensemble, target),
+    ...checkQuorumPorts(ensemble, target),
     ...checkSecurePorts(ensemble, target),
-    ...complainQuotas(ensemble, target),
+    ...checkQuotas(ensemble, target),
   ];
 }
 
-const complainHosts = oncePerObservation(lookAtHosts);
+const checkHosts = oncePerObservation(lookAtHosts);
 
 async function lookAtHosts(
   { world, desired }: Pick<Context, "world" | "desired">,
   facts: ForwardFacts,
-): Promise<Complaint[]> {
+): Promise<Problem[]> {
   const { source, target } = facts;
   const tree = await describeNewest(world, facts);
-  // We check both sides, because the way back needs the same.
+  // We check both sides, because the rollback needs the same.
   const hosts = [...source.servers, ...target.servers].map(({ name }) => world.host(name));
   return [
-    ...(tree ? complainTree(sayServers(source), tree, desired.target) : []),
-    ...(await complainFirewalls(hosts)),
+    ...(tree ? checkTree(formatServers(source), tree, desired.target) : []),
+    ...(await checkFirewalls(hosts)),
     ...(await checkReservedAddress(world, facts.source, desired.target)),
   ];
 }

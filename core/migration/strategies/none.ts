@@ -1,6 +1,6 @@
 /** Moves no data: the consumer rebuilds its own. The ensemble that it leaves need not serve any more. */
 import { z } from "zod";
-import { complainQuorumServes } from "../../zookeeper/snapshot/observe";
+import { checkQuorumServes } from "../../zookeeper/snapshot/observe";
 import { silentIn, withFlags } from "../sides";
 import type { Strategy, StrategyKind } from "./strategy";
 import { planPart } from "./tree";
@@ -18,12 +18,12 @@ const moveNothing: Strategy = {
   says: "none",
   carries: "nothing",
   movesAll: false,
-  complain: () => [],
+  check: () => [],
   plan: (move, { ensemble }) => planPart(move, [], silentIn(ensemble)),
-  sketch: (move) => planPart(move, []),
-  async observeBack({ desired }, { source, target }) {
+  offline: (move) => planPart(move, []),
+  async observeRollback({ desired }, { source, target }) {
     return {
-      complaints: complainQuorumServes(source),
+      problems: checkQuorumServes(source),
       source: withFlags(desired.source, source),
       plan: (move) => planPart(move, [], silentIn(source, target)),
     };

@@ -12,16 +12,16 @@ import type { TreeSummary } from "../../zookeeper/files/tree-summary";
 import { unpacked } from "../../zookeeper/files/unpack";
 import type { SeenServer } from "../../zookeeper/observe";
 import { countZnodes } from "../../zookeeper/observe";
-import { sayServers, sideOfManaged } from "../../zookeeper/side";
+import { formatServers, sideOfManaged } from "../../zookeeper/side";
 import { checkLogins } from "../../zookeeper/snapshot/check-logins";
 import type { Origin } from "../../zookeeper/snapshot/observe";
-import { chooseServing, complainFolders } from "../../zookeeper/snapshot/observe";
+import { chooseServing, checkFolders } from "../../zookeeper/snapshot/observe";
 import { planMove } from "../../zookeeper/snapshot/plan";
-import { complainUnfit, kindsDeletedBy, limitsOfSide } from "../../zookeeper/snapshot/unfit";
-import { complainSessions } from "../preflight/complain-move";
+import { checkUnfit, kindsDeletedBy, limitsOfSide } from "../../zookeeper/snapshot/unfit";
+import { checkSessions } from "../preflight/check-move";
 import type { Context } from "../context";
-import { sayBytes, sayCount, upperBound } from "../plan/bounds";
-import { moveDesiredOf, observeSnapshotBack } from "./snapshot-back";
+import { formatBytes, formatCount, upperBound } from "../plan/bounds";
+import { moveDesiredOf, observeSnapshotRollback } from "./snapshot-rollback";
 import type { DataMove, DataReview, ForwardFacts, Strategy, StrategyKind } from "./strategy";
 
 export const snapshot = {
@@ -37,10 +37,10 @@ export function moveAll({ follows }: { readonly follows: boolean }): Strategy {
     says: "snapshot",
     carries: "everything",
     movesAll: true,
-    complain: (desired, { ensemble, source }) => [
-      ...chooseServing(ensemble).complaints,
-      ...complainFolders(ensemble, source),
-      ...complainSessions(desired, ensemble),
+    check: (desired, { ensemble, source }) => [
+      ...chooseServing(ensemble).problems,
+      ...checkFolders(ensemble, source),
+      ...checkSessions(desired, ensemble),
       ...(follows ? [] : checkLogins(ensemble, desired.target)),
     ],
     plan(move, { ensemble, clients }) {
@@ -48,12 +48,12 @@ export function moveAll({ follows }: { readonly follows: boolean }): Strategy {
       if (!origin) throw new Error("a source without a leader should have been refused");
       return planHealthy({ ...move, clients }, origin, follows);
     },
-    sketch(move) {
+    offline(move) {
       const from = move.origin.servers[0];
       if (!from) throw new Error("an ensemble without servers");
       return planHealthy(move, { from, fromIs: "or whichever leads then", fromLeads: true }, follows);
     },
-    observeBack: (context, ensembles) => observeSnapshotBack(context, ensembles, follows),
+    observeRollback: (context, ensembles) => observeSnapshotRollback(context, ensembles, follows),
     async review(context, facts) {
       const review = reviewTree(context, facts, await describeNewest(context.world, facts));
       return { ...review, cannotMove: ["sessions and ephemerals", ...review.cannotMove] };
@@ -86,28 +86,28 @@ export function reviewTree(
   tree: TreeSummary | undefined,
 ): DataReview {
   const limits = limitsOfSide(facts.target, desired.acceptDataLoss);
-  const unfit = tree ? complainUnfit(sayServers(facts.target), limits, tree) : [];
+  const unfit = tree ? checkUnfit(formatServers(facts.target), limits, tree) : [];
   if (unfit.length > 0) throw new Refusal(unfit);
   // The leader's current count. Its newest snapshot may be days old.
   const znodes = Math.max(countZnodes(facts.ensemble), tree?.znodes ?? 0);
-  const bytes = tree ? `, under ${sayBytes(tree.dataBytes)} in the newest snapshot` : "";
+  const bytes = tree ? `, under ${formatBytes(tree.dataBytes)} in the newest snapshot` : "";
   return {
-    size: `under ${sayCount(znodes)} znodes${bytes}`,
-    data: sayData(znodes, tree),
-    cannotMove: tree && kindsDeletedBy(limits).has("ttl") ? sayTtls(tree) : [],
-    pause: sayPause(znodes),
+    size: `under ${formatCount(znodes)} znodes${bytes}`,
+    data: formatData(znodes, tree),
+    cannotMove: tree && kindsDeletedBy(limits).has("ttl") ? formatTtls(tree) : [],
+    pause: formatPause(znodes),
   };
 }
 
-function sayData(znodes: number, tree: TreeSummary | undefined): string {
+function formatData(znodes: number, tree: TreeSummary | undefined): string {
   const inSnapshot = tree
-    ? `in the newest snapshot under ${sayBytes(tree.dataBytes)}, largest under ${sayBytes(tree.largest.bytes)} ${tree.largest.path}`
+    ? `in the newest snapshot under ${formatBytes(tree.dataBytes)}, largest under ${formatBytes(tree.largest.bytes)} ${tree.largest.path}`
     : "no whole snapshot yet, all of it in logs";
-  return `under ${sayCount(znodes)} znodes; ${inSnapshot}`;
+  return `under ${formatCount(znodes)} znodes; ${inSnapshot}`;
 }
 
 /** If TTL znodes were not refused, the user has accepted that they become persistent. */
-function sayTtls({ ttls }: TreeSummary): string[] {
+function formatTtls({ ttls }: TreeSummary): string[] {
   if (ttls.count === 0) return [];
   return [`the expiry of TTL znodes, for example ${ttls.paths[0]}: they become persistent, as accepted`];
 }
@@ -117,7 +117,7 @@ function sayTtls({ ttls }: TreeSummary): string[] {
  * up. It is a constant for stopping, electing and reconnecting, plus the time in which the servers load the tree. What
  * was written since staging is copied at the speed of the network. Its size is not known beforehand.
  */
-function sayPause(znodes: number): string {
+function formatPause(znodes: number): string {
   const start = Math.ceil(4 + upperBound(znodes) / 150_000);
   const total = 2 + 1 + start + 6;
   return `about ${total} s: stop 2 s, bring the log's tail 1 s, start ${start} s, repoint 6 s (from the bound on znodes)`;
@@ -128,11 +128,11 @@ export const describeNewest = oncePerObservation(readNewest);
 
 /** A preview asks twice: to choose the strategy, and to review it. The hosts are asked once for each observation. */
 export function oncePerObservation<Where, Found>(
-  look: (where: Where, facts: ForwardFacts) => Promise<Found>,
-): typeof look {
+  observe: (where: Where, facts: ForwardFacts) => Promise<Found>,
+): typeof observe {
   const known = new WeakMap<ForwardFacts["ensemble"], Promise<Found>>();
   return (where, facts) => {
-    const found = known.get(facts.ensemble) ?? look(where, facts);
+    const found = known.get(facts.ensemble) ?? observe(where, facts);
     known.set(facts.ensemble, found);
     return found;
   };

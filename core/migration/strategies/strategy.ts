@@ -3,16 +3,16 @@
  * strategy is a file in this folder, and `kinds.ts` lists them. No other file needs to know them.
  */
 import type { z } from "zod";
-import type { ComplainOptions, FenceStages, ObservedConsumer } from "../../consumers/driver";
-import type { Complaint } from "../../engine/errors";
+import type { CheckOptions, FenceStages, ObservedConsumer } from "../../consumers/driver";
+import type { Problem } from "../../engine/errors";
 import type { Move } from "../../engine/operation";
 import type { Plan } from "../../engine/step";
-import type { GoOver } from "../../zookeeper/live/redirect";
+import type { Redirection } from "../../zookeeper/live/redirect";
 import type { EnsembleFacts } from "../../zookeeper/observe";
 import type { Side } from "../../zookeeper/side";
-import type { Ways } from "../preflight/ways";
+import type { Reachability } from "../preflight/reachability";
 import type { Context } from "../context";
-import type { MigrationDesired, StrategyArgument } from "../desired";
+import type { MigrationArgs, StrategyArgument } from "../args";
 
 /** A strategy as the user asks for it. @typeParam Argument the value of `strategy`, as `schema` reads it */
 export interface StrategyKind<Argument extends StrategyArgument = StrategyArgument> {
@@ -22,16 +22,16 @@ export interface StrategyKind<Argument extends StrategyArgument = StrategyArgume
   readonly description: string;
   /** Whether a new ensemble must not start before it has the data. @default false */
   readonly startsWithData?: boolean;
-  create(argument: Argument, fence: MigrationDesired["fence"]): Strategy;
+  create(argument: Argument, fence: MigrationArgs["fence"]): Strategy;
 }
 
 export interface Strategy {
   /** Its name in the reports: `tree /pegasus/onebox`. */
   readonly says: string;
   /** Which part of the ensemble it copies to the other side. */
-  readonly carries: ComplainOptions["carries"];
+  readonly carries: CheckOptions["carries"];
   /**
-   * Whether it moves the whole ensemble. Then the side that is joined gets the data before it starts, and a way back
+   * Whether it moves the whole ensemble. Then the side that is joined gets the data before it starts, and a rollback
    * stops the side that is left. Otherwise both sides serve others all the time.
    */
   readonly movesAll: boolean;
@@ -42,15 +42,15 @@ export interface Strategy {
   /** Only for a strategy that leaves the move to one of the others. */
   readonly choose?: Choose;
   /** What to ask for instead, if it does not fit the other arguments. Pure. */
-  expectedInstead?(desired: MigrationDesired): string | undefined;
+  expectedInstead?(desired: MigrationArgs): string | undefined;
   /** The reasons against going forward from the source as it was found. Pure. */
-  complain(desired: MigrationDesired, facts: ForwardFacts): Complaint[];
+  check(desired: MigrationArgs, facts: ForwardFacts): Problem[];
   /** Plans the move to the target. Pure. */
   plan(move: DataMove, facts: ForwardFacts): Plan;
   /** Plans a move between two healthy ensembles, from the arguments alone. Pure. */
-  sketch(move: DataMove): Plan;
+  offline(move: DataMove): Plan;
   /** Looks at what is left of both sides. */
-  observeBack(context: Context, ensembles: Ensembles): Promise<WayBack>;
+  observeRollback(context: Context, ensembles: Ensembles): Promise<Rollback>;
   /**
    * Reads from the source what the data contains. This is the only slow part of a preview.
    * @throws Refusal if the target could not load it
@@ -86,12 +86,12 @@ export interface DataMove {
   /** What stops the consumers' writes before the data moves. */
   readonly consumerFence: FenceStages;
   /** Consumers that go over by themselves to a destination that has followed live. */
-  readonly consumersGoOver: readonly GoOver[];
+  readonly redirections: readonly Redirection[];
   /** Znodes of the consumers that are never copied. */
   readonly excluded: readonly string[];
   /** See {@link ForwardFacts.clients}. Missing for a plan that is only shown. */
   readonly clients?: ForwardFacts["clients"];
-  readonly desired: MigrationDesired;
+  readonly desired: MigrationArgs;
 }
 
 /** Everything that a move forward is planned from. The review prints it. */
@@ -100,27 +100,27 @@ export interface ForwardFacts {
   readonly target: Side;
   readonly ensemble: EnsembleFacts;
   /** Where the two ensembles are not what the arguments claim: their members, their processes, an unused target. */
-  readonly ensembleProblems: readonly Complaint[];
+  readonly ensembleProblems: readonly Problem[];
   readonly consumers: readonly ObservedConsumer[];
   /** Addresses of the consumers, with the names of their hosts, and addresses of their writers. */
   readonly clients: ReadonlyMap<string, string | undefined>;
   /** All other clients that are connected, with their number of connections. */
   readonly foreign: ReadonlyMap<string, number>;
-  readonly ways: Ways;
-  /** Consumers that a way back left fenced. They cannot be healthy, and need not be. */
+  readonly ways: Reachability;
+  /** Consumers that a rollback left fenced. They cannot be healthy, and need not be. */
   readonly fenced: ReadonlySet<string>;
-  /** Complaints about the user's own commands. */
-  readonly commands: readonly Complaint[];
+  /** Problems about the user's own commands. */
+  readonly commands: readonly Problem[];
 }
 
-/** Both sides as they were found before a way back. */
+/** Both sides as they were found before a rollback. */
 export interface Ensembles {
   readonly source: EnsembleFacts;
   readonly target: EnsembleFacts;
 }
 
-export interface WayBack {
-  readonly complaints: readonly Complaint[];
+export interface Rollback {
+  readonly problems: readonly Problem[];
   /** The side that is joined, with the version and the limits that its servers have. */
   readonly source: Side;
   plan(move: DataMove): Plan;

@@ -1,14 +1,14 @@
 /** Copies a part of the tree over the network (`core/zookeeper/tree/`), while both ensembles keep serving others. */
 import { z } from "zod";
 import { secretText } from "../../arguments/fields";
-import type { Complaint } from "../../engine/errors";
+import type { Problem } from "../../engine/errors";
 import { Refusal } from "../../engine/errors";
 import type { Plan } from "../../engine/step";
 import { endpointsOf } from "../../zookeeper/side";
-import { complainQuorumServes } from "../../zookeeper/snapshot/observe";
+import { checkQuorumServes } from "../../zookeeper/snapshot/observe";
 import { DIGESTS, digestsIn, endpointOn, refuseMasked, surveyTree } from "../../zookeeper/tree";
 import { planTreeMove } from "../../zookeeper/tree/plan";
-import { sayBytes, sayCount, upperBound } from "../plan/bounds";
+import { formatBytes, formatCount, upperBound } from "../plan/bounds";
 import { silentIn, withFlags } from "../sides";
 import type { DataMove, Strategy, StrategyKind } from "./strategy";
 
@@ -41,12 +41,12 @@ function movePart(roots: readonly string[]): Strategy {
     says: ["tree", ...roots].join(" "),
     carries: roots,
     movesAll: false,
-    complain: (_desired, { ensemble }) => complainQuorumServes(ensemble),
+    check: (_desired, { ensemble }) => checkQuorumServes(ensemble),
     plan: (move, { ensemble }) => planPart(move, roots, silentIn(ensemble)),
-    sketch: (move) => planPart(move, roots),
-    async observeBack({ desired }, { source, target }) {
+    offline: (move) => planPart(move, roots),
+    async observeRollback({ desired }, { source, target }) {
       return {
-        complaints: [...complainQuorumServes(source), ...complainQuorumServes(target).map(orRecover)],
+        problems: [...checkQuorumServes(source), ...checkQuorumServes(target).map(orRecover)],
         source: withFlags(desired.source, source),
         plan: (move) => planPart(move, roots, silentIn(source, target)),
       };
@@ -57,9 +57,9 @@ function movePart(roots: readonly string[]): Strategy {
       const left = new Set(consumers.flatMap(({ excluded }) => excluded));
       const survey = await surveyTree(endpoint, roots, { excluded: (path) => left.has(path) });
       if (survey.masked.length > 0)
-        throw new Refusal(survey.masked.map((path) => refuseMasked(endpoint, path).complaint));
+        throw new Refusal(survey.masked.map((path) => refuseMasked(endpoint, path).problem));
       const copy = Math.ceil(8 + upperBound(survey.znodes) / 20_000);
-      const size = `under ${sayCount(survey.znodes)} znodes, under ${sayBytes(survey.bytes)}`;
+      const size = `under ${formatCount(survey.znodes)} znodes, under ${formatBytes(survey.bytes)}`;
       return {
         size: `${roots.join(", ")}: ${size}`,
         data: `below ${roots.join(", ")}: ${size}; ephemerals stay behind`,
@@ -80,9 +80,9 @@ export function planPart(
 }
 
 /** Pegasus's replica servers hold newer data than the source's old metadata, and enough to rebuild it. */
-function orRecover(complaint: Complaint): Complaint {
+function orRecover(problem: Problem): Problem {
   const recovery =
     "If it is lost for good, set strategy { kind: none }, method recover and active: source. That rebuilds the " +
     "metadata on the source from the replica servers.";
-  return { ...complaint, next: `${complaint.next} ${recovery}` };
+  return { ...problem, next: `${problem.next} ${recovery}` };
 }

@@ -3,7 +3,7 @@
  * are watched too, since a rollback needs them.
  */
 import type { Alert } from "../alert";
-import type { Monitoring } from "../desired";
+import type { Monitoring } from "../args";
 
 /** Only real file systems: the data is never on a tmpfs or a mounted image. */
 const DISKS = 'fstype!~"tmpfs|devtmpfs|squashfs|iso9660|ramfs|fuse.*"';

@@ -5,7 +5,7 @@
  * after one bad minute they would stay high for days.
  */
 import type { Alert } from "../alert";
-import type { Monitoring } from "../desired";
+import type { Monitoring } from "../args";
 
 export function loadAlerts(monitoring: Monitoring): Alert[] {
   const { thresholds } = monitoring;

@@ -5,7 +5,7 @@
  * rules apply to the old side after the switchover, and to the new side before it and after a rollback.
  */
 import type { Alert } from "../alert";
-import { sidesOf, type Monitoring } from "../desired";
+import { sidesOf, type Monitoring } from "../args";
 
 export function migrationAlerts(monitoring: Monitoring): Alert[] {
   const kinds = new Set(sidesOf(monitoring).map((side) => side.metrics.kind));

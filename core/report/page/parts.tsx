@@ -50,10 +50,10 @@ export function Lines({ lines, numbered = false }: { lines: readonly string[]; n
   );
 }
 
-/** @param until says how long you can go back, and how */
-export function WayBack({ until, steps }: { until: string; steps: readonly string[] }) {
+/** @param until says how long you can roll back, and how */
+export function Rollback({ until, steps }: { until: string; steps: readonly string[] }) {
   return (
-    <Section title="The way back">
+    <Section title="The rollback">
       <p>{until}</p>
       {steps.length > 0 && <Lines lines={steps} numbered />}
     </Section>
@@ -95,7 +95,7 @@ function classOf(line: string): string {
 }
 
 /** `1.4 s`, `2 min 5 s`, `1 h 3 min`. */
-export function sayDuration(seconds: number): string {
+export function formatDuration(seconds: number): string {
   if (seconds < 60) return `${seconds.toFixed(1)} s`;
   const whole = Math.round(seconds);
   if (whole < 3600) return `${Math.floor(whole / 60)} min ${whole % 60} s`;
@@ -103,6 +103,6 @@ export function sayDuration(seconds: number): string {
 }
 
 /** `2026-11-28 01:10:22 UTC`. */
-export function sayTime(iso: string): string {
+export function formatTime(iso: string): string {
   return iso.replace("T", " ").replace(/(\.\d+)?Z$/, " UTC");
 }

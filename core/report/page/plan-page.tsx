@@ -1,9 +1,9 @@
 /** A plan as an HTML page for reviewers: first the reasons why it cannot be carried out, then its steps. */
-import type { Complaint } from "../../engine/errors";
+import type { Problem } from "../../engine/errors";
 import type { PlanRow } from "../../engine/plan-text";
 import { WRITES_PAUSE, type Diff, type Fact } from "../model";
 import { documentOf } from "./document";
-import { Diffs, Facts, Lines, OnCall, sayTime, Section, WayBack } from "./parts";
+import { Diffs, Facts, Lines, OnCall, formatTime, Section, Rollback } from "./parts";
 
 /** Also written as JSON next to the page. */
 export interface PlanReview {
@@ -15,7 +15,7 @@ export interface PlanReview {
   /** The source, the target, the strategy, and what was found on the hosts. */
   readonly facts: readonly Fact[];
   /** Reasons against the plan. While there is one, nothing is carried out. */
-  readonly refused: readonly Complaint[];
+  readonly refused: readonly Problem[];
   readonly accepted: readonly string[];
   /** The steps, grouped by resource, in their order. */
   readonly chapters: readonly { readonly title: string; readonly rows: readonly PlanRow[] }[];
@@ -23,8 +23,8 @@ export interface PlanReview {
   readonly pause?: { readonly from: number; readonly to: number };
   readonly warnings: readonly string[];
   readonly diffs: readonly Diff[];
-  readonly wayBack: readonly string[];
-  readonly wayBackUntil: string;
+  readonly rollback: readonly string[];
+  readonly rollbackUntil: string;
   readonly onCall: readonly Fact[];
   /** ISO 8601. */
   readonly written: string;
@@ -35,7 +35,7 @@ export function planPage(review: PlanReview): string {
     `Plan: ${review.title}`,
     <>
       <p class="kicker">
-        pulumi-zookeeper · {review.migration} · planned {sayTime(review.written)}
+        pulumi-zookeeper · {review.migration} · planned {formatTime(review.written)}
       </p>
       <h1>{review.title}</h1>
       <p>
@@ -46,17 +46,17 @@ export function planPage(review: PlanReview): string {
         )}{" "}
         <span class="soft">Nothing was changed. pulumi up checks the hosts again before it begins.</span>
       </p>
-      {review.refused.map((complaint) => (
+      {review.refused.map((problem) => (
         <div class="card note bad">
           <dl>
             <dt>where</dt>
-            <dd>{complaint.where}</dd>
+            <dd>{problem.where}</dd>
             <dt>found</dt>
-            <dd>{complaint.found}</dd>
+            <dd>{problem.found}</dd>
             <dt>expected</dt>
-            <dd>{complaint.expected}</dd>
+            <dd>{problem.expected}</dd>
             <dt>next</dt>
-            <dd>{complaint.next}</dd>
+            <dd>{problem.next}</dd>
           </dl>
         </div>
       ))}
@@ -98,9 +98,9 @@ export function planPage(review: PlanReview): string {
       <Section title="Details">
         <Facts facts={review.facts} />
       </Section>
-      <WayBack until={review.wayBackUntil} steps={review.wayBack} />
+      <Rollback until={review.rollbackUntil} steps={review.rollback} />
       <OnCall people={review.onCall} />
-      <footer>Planned {sayTime(review.written)} from what was found on the hosts.</footer>
+      <footer>Planned {formatTime(review.written)} from what was found on the hosts.</footer>
     </>,
   );
 }

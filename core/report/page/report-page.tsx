@@ -1,7 +1,7 @@
 /** The report as an HTML page: first the outcome, then the proofs, then every step. */
 import type { Report, ReportedRun, StepState } from "../model";
 import { documentOf } from "./document";
-import { Diffs, Facts, Figures, Lines, OnCall, sayDuration, sayTime, Section, WayBack } from "./parts";
+import { Diffs, Facts, Figures, Lines, OnCall, formatDuration, formatTime, Section, Rollback } from "./parts";
 import { Timeline } from "./timeline";
 
 export function reportPage(report: Report): string {
@@ -9,7 +9,7 @@ export function reportPage(report: Report): string {
     `${report.title} — ${report.outcome}`,
     <>
       <p class="kicker">
-        pulumi-zookeeper · {report.migration} · {sayTime(report.whole.from)}
+        pulumi-zookeeper · {report.migration} · {formatTime(report.whole.from)}
       </p>
       <h1>{report.title}</h1>
       <p>
@@ -17,10 +17,12 @@ export function reportPage(report: Report): string {
       </p>
       <Figures
         figures={[
-          ...(report.writePause ? [["writes paused", sayDuration(report.writePause.seconds)] as const] : []),
-          ["from the first step to the last", sayDuration(report.whole.seconds)],
+          ...(report.writePause
+            ? [["writes paused", formatDuration(report.writePause.seconds)] as const]
+            : []),
+          ["from the first step to the last", formatDuration(report.whole.seconds)],
           ["steps done", `${count(report, "done")}`],
-          ["proofs", `${report.proofs.length}`],
+          ["proofs", `${report.verifications.length}`],
         ]}
       />
       {report.error !== undefined && (
@@ -29,18 +31,18 @@ export function reportPage(report: Report): string {
         </div>
       )}
       <Section title="What was moved">
-        <Facts facts={[...report.facts, ["by", owners(report)], ["ended", sayTime(report.whole.to)]]} />
+        <Facts facts={[...report.facts, ["by", owners(report)], ["ended", formatTime(report.whole.to)]]} />
       </Section>
       <Section title="Timeline">
         <Timeline report={report} />
         {report.runs
-          .flatMap(({ rewound }) => rewound)
+          .flatMap(({ restarted }) => restarted)
           .map((because) => (
             <p class="warn">Started over: {because}</p>
           ))}
       </Section>
       <Section title="Proofs">
-        <Proofs report={report} />
+        <Verifications report={report} />
       </Section>
       {report.diffs.length > 0 && (
         <Section title="Edited files">
@@ -51,7 +53,7 @@ export function reportPage(report: Report): string {
         <Lines lines={report.accepted.length > 0 ? report.accepted : ["No risks were accepted."]} />
         {report.found.length > 0 && <Facts facts={report.found} />}
       </Section>
-      <WayBack until={report.wayBackUntil} steps={report.wayBack} />
+      <Rollback until={report.rollbackUntil} steps={report.rollback} />
       <Section title="Every step">
         {report.runs.map((run) => (
           <Run run={run} />
@@ -64,7 +66,7 @@ export function reportPage(report: Report): string {
         </Section>
       )}
       <footer>
-        Written {sayTime(report.written)} from the journal on the servers. Times are the operator's clock.
+        Written {formatTime(report.written)} from the journal on the servers. Times are the operator's clock.
       </footer>
     </>,
   );
@@ -74,7 +76,7 @@ function Outcome({ report }: { report: Report }) {
   const { outcome } = report;
   const says = {
     done: "done",
-    "taken back": "taken back: nothing was moved",
+    "taken back": "undone: nothing was moved",
     "not finished": "not finished",
   }[outcome];
   return (
@@ -84,16 +86,16 @@ function Outcome({ report }: { report: Report }) {
   );
 }
 
-function Proofs({ report }: { report: Report }) {
-  if (report.proofs.length === 0) return <p class="soft">None yet.</p>;
+function Verifications({ report }: { report: Report }) {
+  if (report.verifications.length === 0) return <p class="soft">None yet.</p>;
   return (
     <>
-      {report.proofs.map((proof) => (
+      {report.verifications.map((proof) => (
         <div class="card">
           <p>
             <b class="good">✓ {proof.shows}</b>{" "}
             <span class="soft">
-              · {proof.host} · {sayTime(proof.at)}
+              · {proof.host} · {formatTime(proof.at)}
             </span>
           </p>
           <p class="soft">{proof.says}</p>
@@ -101,7 +103,7 @@ function Proofs({ report }: { report: Report }) {
             <dt>found</dt>
             <dd>{proof.found}</dd>
             {Object.entries(proof.compared)
-              .map(sayCompared)
+              .map(formatCompared)
               .map(([name, value]) => (
                 <>
                   <dt>{name}</dt>
@@ -116,7 +118,7 @@ function Proofs({ report }: { report: Report }) {
 }
 
 /** `aclDigest` is called "acl digest", and a zxid is written as in ZooKeeper's own logs. */
-function sayCompared([key, value]: readonly [string, string]): readonly [string, string] {
+function formatCompared([key, value]: readonly [string, string]): readonly [string, string] {
   const name = key.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
   return [name, name === "zxid" && /^\d+$/.test(value) ? `0x${BigInt(value).toString(16)}` : value];
 }
@@ -127,7 +129,7 @@ function Run({ run }: { run: ReportedRun }) {
       <h3>
         {run.title}{" "}
         <span class="soft">
-          · {run.outcome} · begun {sayTime(run.begun)}
+          · {run.outcome} · begun {formatTime(run.begun)}
         </span>
       </h3>
       <div class="card">
@@ -152,7 +154,7 @@ function Run({ run }: { run: ReportedRun }) {
                     ": ",
                   )}
                 </td>
-                <td class="number">{step.took ? sayDuration(step.took.seconds) : ""}</td>
+                <td class="number">{step.took ? formatDuration(step.took.seconds) : ""}</td>
               </tr>
             ))}
           </tbody>

@@ -5,7 +5,7 @@ export const STYLE = `
   --paper: #fbfbf9; --card: #ffffff; --ink: #1c1f23; --soft: #5b6470; --line: #dfe2e6;
   --good: #17714a; --bad: #b3261e; --warn: #8a5a00; --accent: #2457a6;
   --bar: #5f8fd3; --pause: #f3b13c; --added: #e4f5ea; --removed: #fdeaea;
-  --noreturn: "from here on, going back means copying the data back";
+  --noreturn: "from here on, rolling back means copying the data back";
 }
 @media (prefers-color-scheme: dark) {
   :root {

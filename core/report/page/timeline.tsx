@@ -5,7 +5,7 @@
  */
 import type { Interval } from "../../engine/interval";
 import type { NamedInterval, Report } from "../model";
-import { sayDuration } from "./parts";
+import { formatDuration } from "./parts";
 
 const TOP = 26;
 const ROW = 38;
@@ -43,7 +43,7 @@ function Bar({ row, scale, top }: { row: NamedInterval; scale: Scale; top: numbe
   const width = Math.max(scale(row.to) - left, 0.3);
   return (
     <>
-      <Label at={left} y={top + 12} text={`${row.name}  ${sayDuration(row.seconds)}`} />
+      <Label at={left} y={top + 12} text={`${row.name}  ${formatDuration(row.seconds)}`} />
       <rect class="bar" x={percent(left)} y={top + 17} width={percent(width)} height={14} rx={3} />
     </>
   );
@@ -61,7 +61,7 @@ function Pause({ pause, scale, height }: { pause: Interval; scale: Scale; height
       <Label
         at={(left + right) / 2}
         y={15}
-        text={`writes paused ${sayDuration(pause.seconds)}`}
+        text={`writes paused ${formatDuration(pause.seconds)}`}
         className="pausetext"
         middle
       />
@@ -92,7 +92,7 @@ function Tick({ seconds, whole, height }: { seconds: number; whole: number; heig
         y={height - 6}
         text-anchor={at === 0 ? "start" : at > 95 ? "end" : "middle"}
       >
-        {seconds === 0 ? "0" : sayTick(seconds)}
+        {seconds === 0 ? "0" : formatTick(seconds)}
       </text>
     </>
   );
@@ -105,7 +105,7 @@ function ticksOf(whole: number): number[] {
   return Array.from({ length: Math.floor(whole / step) + 1 }, (_, index) => index * step);
 }
 
-function sayTick(seconds: number): string {
+function formatTick(seconds: number): string {
   if (seconds < 120) return `${seconds} s`;
   return seconds % 3600 === 0 ? `${seconds / 3600} h` : `${seconds / 60} min`;
 }
@@ -115,6 +115,6 @@ function percent(value: number): string {
 }
 
 function sayAloud({ writePause }: Report, rows: readonly NamedInterval[]): string {
-  const phases = rows.map(({ name, seconds }) => `${name} ${sayDuration(seconds)}`).join(", ");
-  return writePause ? `${phases}; writes paused ${sayDuration(writePause.seconds)}` : phases;
+  const phases = rows.map(({ name, seconds }) => `${name} ${formatDuration(seconds)}`).join(", ");
+  return writePause ? `${phases}; writes paused ${formatDuration(writePause.seconds)}` : phases;
 }

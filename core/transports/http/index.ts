@@ -9,8 +9,8 @@ import { isIP } from "node:net";
 import type { Duplex } from "node:stream";
 import { checkServerIdentity, connect } from "node:tls";
 import { HostUnreachable, UserError } from "../../engine/errors";
-import { sayEndpoint, type Endpoint } from "../contract";
-import { Deadline, sayMs } from "../deadline";
+import { formatEndpoint, type Endpoint } from "../contract";
+import { Deadline, formatMs } from "../deadline";
 import { dialWithin } from "../dial-within";
 
 export interface HttpOptions {
@@ -41,7 +41,7 @@ export class TlsFailed extends UserError {
     endpoint: Endpoint,
     readonly reason: string,
   ) {
-    super(`${endpoint.host.name}: https://${sayEndpoint(endpoint)}: ${reason}`);
+    super(`${endpoint.host.name}: https://${formatEndpoint(endpoint)}: ${reason}`);
   }
 }
 
@@ -62,7 +62,7 @@ export async function getText(
   options: HttpOptions = {},
 ): Promise<HttpAnswer<string>> {
   const deadline = new Deadline(options.timeoutMs ?? 10_000);
-  const late = () => broken(endpoint, path, `no complete answer within ${sayMs(deadline.ms)}`);
+  const late = () => broken(endpoint, path, `no complete answer within ${formatMs(deadline.ms)}`);
   const socket = await dialWithin(endpoint, deadline, late);
   try {
     const { host, port, address = host.address } = endpoint;
@@ -137,6 +137,6 @@ async function read(incoming: IncomingMessage, maxBytes: number): Promise<string
 
 /** Without the query, which may hold credentials. */
 function broken(endpoint: Endpoint, path: string, reason: string): HostUnreachable {
-  const url = `http://${sayEndpoint(endpoint)}${path.split("?")[0]}`;
+  const url = `http://${formatEndpoint(endpoint)}${path.split("?")[0]}`;
   return new HostUnreachable(endpoint.host.name, `${url}: ${reason}`, `Try \`curl -v ${url}\` on the host.`);
 }

@@ -9,7 +9,7 @@ import type { Duplex } from "node:stream";
 import { Client } from "ssh2";
 import { HostUnreachable, Refusal } from "../../engine/errors";
 import type { Connection } from "../contract";
-import { complainMismatch, parseHostKey } from "./host-key";
+import { checkMismatch, parseHostKey } from "./host-key";
 import { loginConfig } from "./login";
 import { agentOf, waysIn } from "./ways-in";
 
@@ -102,7 +102,7 @@ function login(connection: Connection, context: DialContext, socket: Duplex | un
         resolve(client);
       })
       .on("error", (error: Error & { level?: string }) => {
-        if (shown) fail(new Refusal([complainMismatch(connection, context.where, shown)]));
+        if (shown) fail(new Refusal([checkMismatch(connection, context.where, shown)]));
         else if (error.level === "handshake") fail(disagreed(connection, context, error));
         // ssh2 tries the next login method by itself.
         else if (error.level === "agent") agentError = error;

@@ -4,7 +4,7 @@
  */
 import { createHash } from "node:crypto";
 import type { ServerHostKeyAlgorithm } from "ssh2";
-import type { Complaint } from "../../engine/errors";
+import type { Problem } from "../../engine/errors";
 import type { Connection } from "../contract";
 
 export interface HostKey {
@@ -23,7 +23,7 @@ export function parseHostKey(text: string): HostKey | undefined {
 }
 
 /** Writes a key as {@link parseHostKey} reads it. */
-export function sayHostKey(blob: Buffer): string {
+export function formatHostKey(blob: Buffer): string {
   return `${keyType(blob)} ${blob.toString("base64")}`;
 }
 
@@ -31,7 +31,7 @@ export function sayHostKey(blob: Buffer): string {
  * What is wrong with `connection.hostKey`, without connecting.
  * @param where the path of the connection in the arguments
  */
-export function complainHostKey(connection: Connection, where: string): Complaint[] {
+export function checkHostKey(connection: Connection, where: string): Problem[] {
   if (connection.insecureIgnoreHostKey) return [];
   if (connection.hostKey !== undefined && parseHostKey(connection.hostKey)) return [];
   return [
@@ -44,8 +44,8 @@ export function complainHostKey(connection: Connection, where: string): Complain
   ];
 }
 
-/** The complaint about a host that has another key than expected. */
-export function complainMismatch(connection: Connection, where: string, shown: Buffer): Complaint {
+/** The problem about a host that has another key than expected. */
+export function checkMismatch(connection: Connection, where: string, shown: Buffer): Problem {
   const expected = parseHostKey(connection.hostKey ?? "");
   return {
     where: `${where}.hostKey`,

@@ -12,7 +12,7 @@ import { Deadline } from "../deadline";
 import { Appender } from "./append";
 import { ChannelSocket } from "./channel-socket";
 import { HostConnection } from "./connection";
-import { complainConnection } from "./login";
+import { checkConnection } from "./login";
 import type { Starter } from "./program";
 import { readFile, readStream } from "./read";
 import { hold, run, runUserCommand } from "./run";
@@ -30,12 +30,12 @@ export interface OpenHostOptions {
   readonly stallMs?: number;
 }
 
-/** Rejects with a {@link Refusal} with all complaints about `host.connection`. Does not connect yet. */
+/** Rejects with a {@link Refusal} with all problems about `host.connection`. Does not connect yet. */
 export async function openHost(name: string, host: Host, options: OpenHostOptions = {}): Promise<HostAccess> {
   const { deadAfterMs = 10_000, dialTimeoutMs = 10_000, stallMs = 60_000 } = options;
   const where = `${options.where ?? `hosts.${name}`}.connection`;
-  const complaints = complainConnection(host.connection, where);
-  if (complaints.length > 0) throw new Refusal(complaints);
+  const problems = checkConnection(host.connection, where);
+  if (problems.length > 0) throw new Refusal(problems);
 
   const connection = new HostConnection(name, host.connection, { where, deadAfterMs });
   const reader: Starter = { connection, sudo: host.sudo ?? false };

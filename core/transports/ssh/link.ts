@@ -15,7 +15,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import type { ClientChannel } from "ssh2";
 import { HostUnreachable } from "../../engine/errors";
 import { DialFailed, type DialFailure } from "../contract";
-import { sayMs, type Deadline } from "../deadline";
+import { formatMs, type Deadline } from "../deadline";
 import type { Dialled } from "./dial";
 
 const PROGRAMS_AT_A_TIME = 8;
@@ -98,7 +98,7 @@ export class Link {
     const opening = this.open<ClientChannel>((done) =>
       client.forwardOut("127.0.0.1", 0, address, port, done),
     );
-    const late = () => this.dialFailed("unanswered", target, `no answer within ${sayMs(deadline.ms)}`);
+    const late = () => this.dialFailed("unanswered", target, `no answer within ${formatMs(deadline.ms)}`);
     try {
       return await deadline.race(opening, late);
     } catch (error) {
@@ -183,7 +183,7 @@ export class Link {
   private late(what: string, deadline: Deadline): HostUnreachable {
     return new HostUnreachable(
       this.name,
-      `${what} within ${sayMs(deadline.ms)}`,
+      `${what} within ${formatMs(deadline.ms)}`,
       "Check the load on the host, and the programs that run there.",
     );
   }

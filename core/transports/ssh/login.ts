@@ -1,22 +1,22 @@
 /**
  * Turns a `Connection` into ssh2's configuration, and checks it before anything is sent.
  *
- * All complaints that need no network are collected here, so that the user can correct the arguments of ten hosts at
+ * All problems that need no network are collected here, so that the user can correct the arguments of ten hosts at
  * once. No message contains a part of a key.
  */
 import type { AuthenticationType, ConnectConfig } from "ssh2";
-import type { Complaint } from "../../engine/errors";
+import type { Problem } from "../../engine/errors";
 import type { Connection } from "../contract";
 import { localPath } from "../local-path";
-import { complainHostKey, hostKeyAlgorithms } from "./host-key";
-import { agentOf, complainKey, readKey, waysIn } from "./ways-in";
+import { checkHostKey, hostKeyAlgorithms } from "./host-key";
+import { agentOf, checkKey, readKey, waysIn } from "./ways-in";
 
-/** All complaints about a connection and its jump hosts; `where` is for example `hosts.zk1.connection`. */
-export function complainConnection(connection: Connection, where: string): Complaint[] {
+/** All problems about a connection and its jump hosts; `where` is for example `hosts.zk1.connection`. */
+export function checkConnection(connection: Connection, where: string): Problem[] {
   return [
-    ...complainHostKey(connection, where),
-    ...complainCredentials(connection, where),
-    ...(connection.proxy ? complainConnection(connection.proxy, `${where}.proxy`) : []),
+    ...checkHostKey(connection, where),
+    ...checkCredentials(connection, where),
+    ...(connection.proxy ? checkConnection(connection.proxy, `${where}.proxy`) : []),
   ];
 }
 
@@ -54,15 +54,15 @@ export function loginConfig(connection: Connection, deadAfterMs: number): Connec
   };
 }
 
-function complainCredentials(connection: Connection, where: string): Complaint[] {
+function checkCredentials(connection: Connection, where: string): Problem[] {
   const { privateKey, privateKeyFile, privateKeyPassword } = connection;
   if (privateKey !== undefined) {
-    const found = complainKey(privateKey, privateKeyPassword);
+    const found = checkKey(privateKey, privateKeyPassword);
     const expected = "the text of a private key in PEM or OpenSSH form (not a path)";
     const next = "Set the key's text, and privateKeyPassword if it has one.";
     return found === undefined ? [] : [{ where: `${where}.privateKey`, found, expected, next }];
   }
-  if (privateKeyFile !== undefined) return complainKeyFile(privateKeyFile, connection, where);
+  if (privateKeyFile !== undefined) return checkKeyFile(privateKeyFile, connection, where);
   if (waysIn(connection).length > 0) return [];
   return [
     {
@@ -74,12 +74,12 @@ function complainCredentials(connection: Connection, where: string): Complaint[]
   ];
 }
 
-function complainKeyFile(file: string, connection: Connection, where: string): Complaint[] {
+function checkKeyFile(file: string, connection: Connection, where: string): Problem[] {
   const key = readKey(file);
   const found =
     key === undefined
       ? `no file ${localPath(file)} that can be read`
-      : complainKey(key, connection.privateKeyPassword);
+      : checkKey(key, connection.privateKeyPassword);
   // A key with a passphrase may also be in the agent.
   const isForAgent = key !== undefined && connection.privateKeyPassword === undefined;
   if (found === undefined || (isForAgent && agentOf(connection) !== undefined)) return [];

@@ -1,5 +1,5 @@
 /** Explains why a host did not start a program, from what sudo or the login shell has printed. */
-import { Refusal, type Complaint } from "../../engine/errors";
+import { Refusal, type Problem } from "../../engine/errors";
 
 export interface Login {
   /** The host's short name. */
@@ -7,7 +7,7 @@ export interface Login {
   readonly user: string;
 }
 
-type Reason = Omit<Complaint, "where">;
+type Reason = Omit<Problem, "where">;
 
 export function neverRan(login: Login, code: number, said: string): Refusal {
   const sudo = SUDO.find(({ says }) => says.test(said));

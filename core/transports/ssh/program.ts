@@ -7,7 +7,7 @@
 import { StringDecoder } from "node:string_decoder";
 import type { ClientChannel } from "ssh2";
 import { CommandFailed, HostUnreachable } from "../../engine/errors";
-import { Deadline, sayMs } from "../deadline";
+import { Deadline, formatMs } from "../deadline";
 import { MarkedStream } from "../output";
 import type { HostConnection } from "./connection";
 import { frame, type Framed } from "./frame";
@@ -126,7 +126,7 @@ export async function launch(
     late: ({ ms }) =>
       new HostUnreachable(
         connection.name,
-        `\`${said}\` did not end within ${sayMs(ms)}`,
+        `\`${said}\` did not end within ${formatMs(ms)}`,
         "It may still run there: check with ps before you run it again.",
       ),
   };
@@ -149,7 +149,7 @@ function ending({ started, link, streams: { out, err }, login, said }: Running):
   const { channel } = started;
   return new Promise((resolve, reject) => {
     // A server that the program started may keep the channel open. So we only wait for the program itself to end.
-    const look = () => {
+    const observe = () => {
       const code = started.exitCode();
       if (code === undefined || !out.ended || !err.ended) return;
       channel.close();
@@ -158,9 +158,9 @@ function ending({ started, link, streams: { out, err }, login, said }: Running):
       started.free();
       resolve(code);
     };
-    channel.on("exit", look);
-    out.atEnd = look;
-    err.atEnd = look;
+    channel.on("exit", observe);
+    out.atEnd = observe;
+    err.atEnd = observe;
     channel.on("close", () => {
       const code = started.exitCode();
       out.finish();

@@ -47,12 +47,12 @@ export async function readStream(
   const { program, deadline } = await start(host, argv, () => new Deadline(stallMs));
   program.channel.end();
   const announced = new Promise<number>((resolve) => {
-    const look = () => {
+    const observe = () => {
       const length = announcement(program.stderr());
       if (length !== undefined) resolve(length);
     };
-    program.channel.stderr.on("data", look);
-    look();
+    program.channel.stderr.on("data", observe);
+    observe();
   });
   const stream = new RemoteReadable(program, stallMs, async (received) => {
     const length = await announced;
@@ -113,7 +113,7 @@ class RemoteReadable extends Readable {
   constructor(
     private readonly program: Program,
     private readonly stallMs: number,
-    complain: (received: number) => Promise<Error | undefined>,
+    check: (received: number) => Promise<Error | undefined>,
   ) {
     super({ highWaterMark: MIB });
     program.read((chunk) => {
@@ -124,7 +124,7 @@ class RemoteReadable extends Readable {
     program.ended.then(
       async (code) => {
         clearTimeout(this.stalled);
-        const error = code === 0 ? await complain(this.received) : program.failure(code);
+        const error = code === 0 ? await check(this.received) : program.failure(code);
         if (error) this.destroy(error);
         else this.push(null);
       },

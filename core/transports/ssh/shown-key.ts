@@ -7,7 +7,7 @@ import { Client } from "ssh2";
 import type { Connection } from "../contract";
 import type { DialContext } from "./dial";
 import { dial, tunnel } from "./dial";
-import { hostKeyAlgorithms, sayHostKey } from "./host-key";
+import { hostKeyAlgorithms, formatHostKey } from "./host-key";
 
 /** @returns the key in the form of `connection.hostKey`: `ssh-ed25519 AAAA…` */
 export async function shownKey(connection: Connection, context: DialContext): Promise<string> {
@@ -34,7 +34,7 @@ function firstKey(
         ...{ host, port, sock, username: "nobody", readyTimeout: perDialTimeout * 1000 },
         algorithms: { serverHostKey: hostKeyAlgorithms(undefined) },
         hostVerifier: (key: Buffer) => {
-          resolve(sayHostKey(key));
+          resolve(formatHostKey(key));
           return false;
         },
       });

@@ -42,8 +42,8 @@ export function oneLogin(
   const privateKey = [
     connection.privateKey,
     ...(leavesToAgent ? [] : keyFilesOf(connection).map(readKey)),
-  ].find((text) => text !== undefined && complainKey(text, privateKeyPassword) === undefined);
-  const isLocked = privateKey !== undefined && complainKey(privateKey, undefined) !== undefined;
+  ].find((text) => text !== undefined && checkKey(text, privateKeyPassword) === undefined);
+  const isLocked = privateKey !== undefined && checkKey(privateKey, undefined) !== undefined;
   return {
     password,
     privateKey,
@@ -88,7 +88,7 @@ export function readKey(file: string): string | undefined {
 }
 
 /** Returns undefined for a private key. For any other text, says what it is, without quoting any of it. */
-export function complainKey(text: string, passphrase: string | undefined): string | undefined {
+export function checkKey(text: string, passphrase: string | undefined): string | undefined {
   const key = openKey(text, passphrase);
   if (key instanceof Error) return `text that cannot be read: ${key.message}`;
   return key?.isPrivateKey() ? undefined : "a public key";

@@ -6,7 +6,7 @@
  * not matter. A torn or empty log is normal only at the very end, where a power cut leaves it. In the middle we accept
  * it only if the next log continues with exactly the next zxid, because then nothing can be missing.
  */
-import type { Complaint } from "../../engine/errors";
+import type { Problem } from "../../engine/errors";
 import { breaksIn } from "./breaks";
 import { parseFileName, showZxid } from "./file-name";
 import type { LogVerdict } from "./log";
@@ -37,7 +37,7 @@ export interface Chain {
   readonly torn: TornTail | undefined;
   readonly types: readonly number[];
   readonly notes: readonly string[];
-  readonly complaints: readonly Complaint[];
+  readonly problems: readonly Problem[];
 }
 
 const NEXT =
@@ -59,7 +59,7 @@ export function chainLogs(
 class Chaining {
   private readonly logs: ChainedLog[] = [];
   private readonly notes: string[] = [];
-  private readonly complaints: Complaint[] = [];
+  private readonly problems: Problem[] = [];
   private readonly types = new Set<number>();
   /** Set if the last log with transactions is torn. Cleared when another log follows. */
   private torn: TornTail | undefined;
@@ -82,7 +82,7 @@ class Chaining {
   add({ name, verdict }: LogFacts): void {
     const { firstZxid, lastZxid, end } = verdict;
     if (end.kind === "corrupt") {
-      this.complain(name, end.broken.message, "a log without damage");
+      this.check(name, end.broken.message, "a log without damage");
       return;
     }
     if (firstZxid === undefined || lastZxid === undefined) {
@@ -91,7 +91,7 @@ class Chaining {
       return;
     }
     if (firstZxid !== zxidOf({ name })) {
-      this.complain(name, `${showZxid(firstZxid)} as its first transaction`, "the one in its name");
+      this.check(name, `${showZxid(firstZxid)} as its first transaction`, "the one in its name");
       return;
     }
     this.join(name, firstZxid, lastZxid);
@@ -99,7 +99,7 @@ class Chaining {
       const harmless = (step.after > step.found ? step.after : step.found) <= this.start.zxid + 1n;
       if (harmless) continue;
       const found = `${showZxid(step.found)} directly after ${showZxid(step.after)} at byte ${step.offset}`;
-      this.complain(name, found, "zxids without a gap");
+      this.check(name, found, "zxids without a gap");
     }
     this.logs.push({ name, firstZxid, lastZxid, usedBytes: verdict.usedBytes });
     for (const type of verdict.types) this.types.add(type);
@@ -114,15 +114,15 @@ class Chaining {
   }
 
   end(hasEarlierLog: boolean): Chain {
-    const { logs, notes, complaints, torn, reached, start } = this;
+    const { logs, notes, problems, torn, reached, start } = this;
     if (hasEarlierLog && logs.length > 0 && this.logged < start.zxid && counterOf(start.zxid) !== 0n) {
-      this.complain(
+      this.check(
         start.name,
         `logs that end at ${showZxid(this.logged)}, before the snapshot`,
         "a log that holds its zxid",
       );
     }
-    return { logs, notes, complaints, torn, lastZxid: reached, types: [...this.types].sort((a, b) => a - b) };
+    return { logs, notes, problems, torn, lastZxid: reached, types: [...this.types].sort((a, b) => a - b) };
   }
 
   /** Checks that a log which starts at `first` continues what is covered so far. */
@@ -143,11 +143,11 @@ class Chaining {
     }
     const found = `${showZxid(first)} as the next transaction after ${showZxid(this.reached)} in ${this.reachedIn}`;
     const why = doubtful === undefined ? "" : `; ${doubtful} between them is torn or empty`;
-    this.complain(name, found + why, showZxid(this.reached + 1n));
+    this.check(name, found + why, showZxid(this.reached + 1n));
   }
 
-  private complain(name: string, found: string, expected: string): void {
-    this.complaints.push({ where: `${this.where}/${name}`, found, expected, next: NEXT });
+  private check(name: string, found: string, expected: string): void {
+    this.problems.push({ where: `${this.where}/${name}`, found, expected, next: NEXT });
   }
 }
 

@@ -10,7 +10,7 @@
  * cannot prove everything, for example that an epoch is complete. We accept such cases only in the forms that ZooKeeper
  * itself produces, and report them in `notes`.
  */
-import type { Complaint } from "../../engine/errors";
+import type { Problem } from "../../engine/errors";
 import type { BrokenFile } from "./broken-file";
 import { chainLogs, type ChainedLog, type LogFacts, type TornTail } from "./chain-logs";
 import { parseFileName, showZxid } from "./file-name";
@@ -28,7 +28,7 @@ export type SnapshotFacts =
 
 /** The files in both version-2 folders of one server, or in the one folder that serves as both. */
 export interface Listing {
-  /** Named in complaints, for example `zk-old2:/var/lib/zookeeper`. */
+  /** Named in problems, for example `zk-old2:/var/lib/zookeeper`. */
   readonly where: string;
   /** The snapshots that were judged, from the newest back to the first whole one. */
   readonly snapshots: readonly SnapshotFacts[];
@@ -54,7 +54,7 @@ export interface FileSet {
 
 export type FileSetChoice =
   | { readonly ok: true; readonly set: FileSet }
-  | { readonly ok: false; readonly complaints: readonly Complaint[] };
+  | { readonly ok: false; readonly problems: readonly Problem[] };
 
 /**
  * @param atLeast the highest zxid that the server is known to have reached (`srvr`), or undefined if nobody knows;
@@ -62,7 +62,7 @@ export type FileSetChoice =
  */
 export function chooseSet(listing: Listing, atLeast: bigint | undefined): FileSetChoice {
   const unknown = badNames(listing);
-  if (unknown.length > 0) return { ok: false, complaints: unknown };
+  if (unknown.length > 0) return { ok: false, problems: unknown };
   const snapshots = byZxid(listing.snapshots).reverse();
   const logs = byZxid(listing.logs);
   const best = snapshots.findIndex((snapshot) => snapshot.whole);
@@ -73,13 +73,13 @@ export function chooseSet(listing: Listing, atLeast: bigint | undefined): FileSe
 
   const zxid = zxidOf(snapshot);
   const chain = chainLogs(listing.where, { name: snapshot.name, zxid }, logs);
-  const complaints = [
-    ...chain.complaints,
+  const problems = [
+    ...chain.problems,
     ...reachesTree(listing.where, snapshot, chain.lastZxid),
     ...reachesServer(listing.where, chain.lastZxid, atLeast),
   ];
-  if (complaints.length > 0)
-    return { ok: false, complaints: [...complaints, ...complainOf(listing.where, broken)] };
+  if (problems.length > 0)
+    return { ok: false, problems: [...problems, ...problemFor(listing.where, broken)] };
   if (atLeast === undefined && chain.logs.length === 0) {
     notes.push(
       `no log belongs to ${snapshot.name}: the files do not show whether anything was written after it`,
@@ -117,12 +117,12 @@ function fromNothing(listing: Listing, notes: readonly string[], atLeast: bigint
     const expected = "a whole snapshot, or logs from 0x1 or 0x100000001 on";
     return {
       ok: false,
-      complaints: [{ where, found, expected, next }, ...complainOf(where, listing.snapshots)],
+      problems: [{ where, found, expected, next }, ...problemFor(where, listing.snapshots)],
     };
   }
   const chain = chainLogs(where, { name: "an empty tree", zxid: first - 1n }, logs);
-  const complaints = [...chain.complaints, ...reachesServer(where, chain.lastZxid, atLeast)];
-  if (complaints.length > 0) return { ok: false, complaints };
+  const problems = [...chain.problems, ...reachesServer(where, chain.lastZxid, atLeast)];
+  if (problems.length > 0) return { ok: false, problems };
   const { logs: chained, lastZxid, torn, types } = chain;
   const set = { snapshot: undefined, logs: chained, lastZxid, trustEmpty: true, torn, types };
   return { ok: true, set: { ...set, notes: [...notes, ...chain.notes] } };
@@ -136,7 +136,7 @@ function reachesTree(
   where: string,
   { name, maxZxid }: { readonly name: string; readonly maxZxid: bigint },
   lastZxid: bigint,
-): readonly Complaint[] {
+): readonly Problem[] {
   if (maxZxid <= lastZxid) return [];
   return [
     {
@@ -148,12 +148,12 @@ function reachesTree(
   ];
 }
 
-/** Complains if the logs end before the last zxid that the server has reached. */
+/** Checks if the logs end before the last zxid that the server has reached. */
 export function reachesServer(
   where: string,
   lastZxid: bigint,
   atLeast: bigint | undefined,
-): readonly Complaint[] {
+): readonly Problem[] {
   if (atLeast === undefined || atLeast <= lastZxid) return [];
   if ((atLeast & 0xffff_ffffn) === 0n && atLeast >> 32n > lastZxid >> 32n) return [];
   return [
@@ -166,26 +166,26 @@ export function reachesServer(
   ];
 }
 
-function badNames(listing: Listing): readonly Complaint[] {
+function badNames(listing: Listing): readonly Problem[] {
   const seen = new Set<string>();
-  const complaints: Complaint[] = [];
+  const problems: Problem[] = [];
   const check = (name: string, kind: "snapshot" | "log"): void => {
     const where = `${listing.where}/${name}`;
     if (parseFileName(name)?.kind !== kind) {
       const next = "Leave other files out of the listing.";
-      complaints.push({ where, found: `a ${kind} by that name`, expected: `${kind}.<zxid in hex>`, next });
+      problems.push({ where, found: `a ${kind} by that name`, expected: `${kind}.<zxid in hex>`, next });
     } else if (seen.has(name)) {
       const next = "Find out which one the server writes to (dataDir, dataLogDir) and move the other away.";
-      complaints.push({ where, found: "two files by that name", expected: "one", next });
+      problems.push({ where, found: "two files by that name", expected: "one", next });
     }
     seen.add(name);
   };
   for (const { name } of listing.snapshots) check(name, "snapshot");
   for (const { name } of listing.logs) check(name, "log");
-  return complaints;
+  return problems;
 }
 
-function complainOf(where: string, snapshots: readonly SnapshotFacts[]): readonly Complaint[] {
+function problemFor(where: string, snapshots: readonly SnapshotFacts[]): readonly Problem[] {
   return snapshots.flatMap((file) =>
     file.whole
       ? []

@@ -1,10 +1,10 @@
 /** The preflight of an ensemble's folders: where their links lead, and whether they hold files of others. */
 import { posix } from "node:path";
-import type { Complaint } from "../../engine/errors";
+import type { Problem } from "../../engine/errors";
 import type { HostAccess } from "../../transports/contract";
 import { quote } from "../../transports/quote";
-import type { EnsembleDesired } from "../desired";
-import { homeOf } from "../desired";
+import type { EnsembleArgs } from "../args";
+import { homeOf } from "../args";
 import type { FolderArgument } from "./own-folders";
 import { FOLDER_ARGUMENTS, isIn, isSystemFolder, OWN_NAMES } from "./own-folders";
 
@@ -13,7 +13,7 @@ import { FOLDER_ARGUMENTS, isIn, isSystemFolder, OWN_NAMES } from "./own-folders
  * only keep the ensemble from being repaired.
  * @param host must be root there
  */
-export async function checkFolders(host: HostAccess, desired: EnsembleDesired): Promise<Complaint[]> {
+export async function checkFolders(host: HostAccess, desired: EnsembleArgs): Promise<Problem[]> {
   const given = [homeOf(desired), ...FOLDER_ARGUMENTS.map((argument) => desired[argument])];
   const lines = [
     `dataDir=${desired.dataDir}`,
@@ -25,7 +25,7 @@ export async function checkFolders(host: HostAccess, desired: EnsembleDesired): 
   const folders = FOLDER_ARGUMENTS.map((argument, at) => ({ argument, real: real[at] ?? desired[argument] }));
   const fresh = folders.filter((_, at) => !said.includes(lines[at] ?? ""));
   const found = await Promise.all(
-    fresh.map(async (folder): Promise<Complaint[]> => {
+    fresh.map(async (folder): Promise<Problem[]> => {
       const reason = whyMisplaced(folder, home, folders) ?? (await othersIn(host, folder, { home, folders }));
       if (reason === undefined) return [];
       const { argument } = folder;

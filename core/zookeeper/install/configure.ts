@@ -2,7 +2,7 @@
 import type { Step } from "../../engine/step";
 import { defineStep } from "../define-step";
 import { UNIT_PATH, type ConfigFile } from "../config-files";
-import type { EnsembleDesired } from "../desired";
+import type { EnsembleArgs } from "../args";
 
 interface Args {
   readonly files: readonly ConfigFile[];
@@ -12,7 +12,7 @@ interface Args {
 }
 
 /** @param files those that are missing or different on the host */
-export function configureStep(desired: EnsembleDesired, name: string, files: readonly ConfigFile[]): Step {
+export function configureStep(desired: EnsembleArgs, name: string, files: readonly ConfigFile[]): Step {
   const { runAs, dataDir, dataLogDir, logDir } = desired;
   return configure.step({
     id: `configure ${name}`,
@@ -24,7 +24,7 @@ export function configureStep(desired: EnsembleDesired, name: string, files: rea
 
 export const configure = defineStep<Args>({
   kind: "zk.configure",
-  async look({ host, args }) {
+  async observe({ host, args }) {
     for (const { path, content } of args.files) {
       const found = await host.readFile(path);
       if (found?.toString("utf8") !== content) return { done: false, found: `${path} is different` };

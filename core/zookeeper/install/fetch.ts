@@ -1,11 +1,11 @@
 /** Copies a release's archive to a host and checks its SHA-512 there. Nothing is unpacked before that. */
 import { createReadStream } from "node:fs";
 import { Refusal } from "../../engine/errors";
-import type { Finding, Step } from "../../engine/step";
+import type { Observation, Step } from "../../engine/step";
 import { defineStep } from "../define-step";
 import type { HostAccess } from "../../transports/contract";
 import { localPath } from "../../transports/local-path";
-import { homeOf, type EnsembleDesired } from "../desired";
+import { homeOf, type EnsembleArgs } from "../args";
 import { archiveOf, isUnpacked } from "./release";
 
 interface Args {
@@ -22,7 +22,7 @@ interface Args {
 
 const FETCH_TIMEOUT_MS = 600_000;
 
-export function fetchStep(desired: EnsembleDesired, name: string): Step {
+export function fetchStep(desired: EnsembleArgs, name: string): Step {
   const { url, path, sha512 } = desired.distribution;
   return fetchRelease.step({
     id: `fetch ${name}`,
@@ -41,7 +41,7 @@ export function fetchStep(desired: EnsembleDesired, name: string): Step {
 
 export const fetchRelease = defineStep<Args>({
   kind: "zk.fetch",
-  async look({ host, args }) {
+  async observe({ host, args }) {
     if (await isUnpacked(host, args.home)) return { done: true, found: `${args.home} is there` };
     return archiveIs(host, args);
   },
@@ -50,13 +50,13 @@ export const fetchRelease = defineStep<Args>({
     await host.run(["mkdir", "-p", args.installDir]);
     if (url !== undefined) await download(host, url, archive);
     else await host.writeStream(archive, createReadStream(localPath(path)), { mode: "0600" });
-    const finding = await archiveIs(host, args);
-    if (finding.done) return;
+    const observation = await archiveIs(host, args);
+    if (observation.done) return;
     await host.run(["rm", "-f", archive]);
     throw new Refusal([
       {
         where: `${host.name}: ${url ?? path}`,
-        found: finding.found,
+        found: observation.found,
         expected: `SHA-512 ${sha512}`,
         next: "Compare distribution.sha512 with the .sha512 file published beside the release. Nothing was installed.",
       },
@@ -72,7 +72,7 @@ async function download(host: HostAccess, url: string, archive: string): Promise
   await host.script(text, [url, archive], { timeoutMs: FETCH_TIMEOUT_MS });
 }
 
-async function archiveIs(host: HostAccess, { archive, sha512 }: Args): Promise<Finding<never>> {
+async function archiveIs(host: HostAccess, { archive, sha512 }: Args): Promise<Observation<never>> {
   const { code, stdout } = await host.run(["sha512sum", archive], { accept: "any", timeoutMs: 120_000 });
   if (code !== 0) return { done: false, found: "no archive" };
   const found = stdout.trim().split(/\s+/)[0] ?? "";

@@ -5,7 +5,7 @@
  * A host that only we cannot reach is not gone. The others still see its server, which may have clients that nobody has
  * counted.
  */
-import type { Complaint } from "../../engine/errors";
+import type { Problem } from "../../engine/errors";
 import { ifReachable, Refusal } from "../../engine/errors";
 import type { HostAccess, World } from "../../transports/contract";
 import { askSrvr, runs } from "../ask";
@@ -18,14 +18,14 @@ export async function findGone(world: World, side: Side): Promise<readonly Serve
   );
   const gone = side.servers.filter((_, index) => answers[index] === undefined);
   const others = side.servers.filter((server) => !gone.includes(server));
-  const complaints = await Promise.all(
+  const problems = await Promise.all(
     gone.map(async (server) => {
       const seenBy = await Promise.all(others.map(({ name }) => sees(world.host(name), side, server)));
       const names = others.filter((_, index) => seenBy[index]).map(({ name }) => name);
-      return names.length > 0 ? [complainRunning(server, names)] : [];
+      return names.length > 0 ? [checkRunning(server, names)] : [];
     }),
   );
-  if (complaints.flat().length > 0) throw new Refusal(complaints.flat());
+  if (problems.flat().length > 0) throw new Refusal(problems.flat());
   return gone;
 }
 
@@ -34,7 +34,7 @@ async function sees(host: HostAccess, { clientPort }: Side, { name, address }: S
   return runs({ name, answer: await ifReachable(askSrvr({ host, port: clientPort, address })) });
 }
 
-function complainRunning({ name }: Server, seenBy: readonly string[]): Complaint {
+function checkRunning({ name }: Server, seenBy: readonly string[]): Problem {
   return {
     where: name,
     found: `cannot connect over SSH, though its server runs, as ${seenBy.join(" and ")} can see`,

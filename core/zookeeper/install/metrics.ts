@@ -2,7 +2,7 @@
  * Waits until a started server serves its metrics. Otherwise dashboards and alerts would miss it, and nobody would
  * notice.
  */
-import type { Finding, Step } from "../../engine/step";
+import type { Observation, Step } from "../../engine/step";
 import { orNotYet, waitFor } from "../../engine/wait";
 import { defineStep } from "../define-step";
 import type { Endpoint } from "../../transports/contract";
@@ -23,13 +23,13 @@ export function metricsStep(name: string, port: number): Step {
 
 export const metrics = defineStep<Args>({
   kind: "zk.metrics",
-  look: ({ host, args }) => metricsAnswer({ host, port: args.port }),
+  observe: ({ host, args }) => metricsAnswer({ host, port: args.port }),
   async apply({ host, args }) {
     await waitFor(() => metricsAnswer({ host, port: args.port }), { timeoutMs: 30_000 });
   },
 });
 
-function metricsAnswer(metrics: Endpoint): Promise<Finding<never>> {
+function metricsAnswer(metrics: Endpoint): Promise<Observation<never>> {
   return orNotYet(async () => {
     const { status } = await getText(metrics, "/metrics");
     return { done: status === 200, found: `HTTP ${status} from port ${metrics.port}` };

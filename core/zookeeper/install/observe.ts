@@ -2,8 +2,8 @@
 import type { World } from "../../transports/contract";
 import { askPatiently } from "../ask";
 import { configFiles } from "../config-files";
-import type { EnsembleDesired } from "../desired";
-import { RENAMED_MYID } from "../keep-down";
+import type { EnsembleArgs } from "../args";
+import { RENAMED_MYID } from "../disable";
 import type { HostFacts } from "./preflight";
 
 export interface ServerState {
@@ -21,10 +21,10 @@ export interface EnsembleObserved {
   readonly servers: readonly ServerState[];
 }
 
-/** @param hosts from a preflight without complaints: every host was reached and has Java */
+/** @param hosts from a preflight without problems: every host was reached and has Java */
 export async function observeServers(
   world: World,
-  desired: EnsembleDesired,
+  desired: EnsembleArgs,
   hosts: readonly HostFacts[],
 ): Promise<EnsembleObserved> {
   return { servers: await Promise.all(hosts.map((facts) => observeServer(world, desired, facts))) };
@@ -32,7 +32,7 @@ export async function observeServers(
 
 async function observeServer(
   world: World,
-  desired: EnsembleDesired,
+  desired: EnsembleArgs,
   { name, seen }: HostFacts,
 ): Promise<ServerState> {
   const javaMajor = seen?.java?.major ?? 0;

@@ -1,15 +1,15 @@
 /** Plans the removal of an ensemble: stop the followers, then the leader, then remove what was installed. Pure. */
 import type { Plan, Stage } from "../../engine/step";
 import { UNIT_PATH } from "../config-files";
-import type { EnsembleDesired } from "../desired";
-import { homeOf } from "../desired";
+import type { EnsembleArgs } from "../args";
+import { homeOf } from "../args";
 import type { EnsembleFacts } from "../observe";
 import { stopStep } from "../service/stop";
-import { sayServers, type Side } from "../side";
+import { formatServers, type Side } from "../side";
 import { FOLDER_ARGUMENTS, OWN_NAMES } from "./own-folders";
 import { removeStep } from "./remove";
 
-export function planRemoval(desired: EnsembleDesired, side: Side, facts: EnsembleFacts): Plan {
+export function planRemoval(desired: EnsembleArgs, side: Side, facts: EnsembleFacts): Plan {
   const isLeader = (name: string) => facts.leader?.name === name;
   const stops = (leader: boolean): Stage => ({
     phase: "clean up",
@@ -33,7 +33,7 @@ export function planRemoval(desired: EnsembleDesired, side: Side, facts: Ensembl
     },
   ];
   return {
-    title: `remove ZooKeeper ${desired.version} from ${sayServers(side)}`,
+    title: `remove ZooKeeper ${desired.version} from ${formatServers(side)}`,
     operation: { kind: "remove" },
     stages: stages.filter((stage) => stage.steps.length > 0),
   };

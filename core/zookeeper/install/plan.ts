@@ -14,8 +14,8 @@ import { namesOf } from "../../arguments/hosts";
 import type { Plan, Stage, Step } from "../../engine/step";
 import type { ConfigFile } from "../config-files";
 import { configFiles } from "../config-files";
-import type { EnsembleDesired } from "../desired";
-import { connectStringOf, homeOf } from "../desired";
+import type { EnsembleArgs } from "../args";
+import { connectStringOf, homeOf } from "../args";
 import { joinedStep } from "../service/joined";
 import { startStep } from "../service/start";
 import { stopStep } from "../service/stop";
@@ -28,7 +28,7 @@ import type { EnsembleObserved, ServerState } from "./observe";
 import { unpackStep } from "./unpack";
 
 /** @param leaveDown whether servers that are down are only prepared, and not started */
-export function planEnsemble(desired: EnsembleDesired, observed: EnsembleObserved, leaveDown = false): Plan {
+export function planEnsemble(desired: EnsembleArgs, observed: EnsembleObserved, leaveDown = false): Plan {
   const side = sideOfManaged(desired);
   const { metrics } = desired;
   const left = leaveDown ? observed.servers.filter(({ mode }) => mode === "down") : [];
@@ -63,7 +63,7 @@ export function planEnsemble(desired: EnsembleDesired, observed: EnsembleObserve
  * Says how the servers differ from what is wanted. Empty if they do not.
  * @param leaveDown whether servers may be down
  */
-export function driftOf(desired: EnsembleDesired, observed: EnsembleObserved, leaveDown = false): string[] {
+export function driftOf(desired: EnsembleArgs, observed: EnsembleObserved, leaveDown = false): string[] {
   return observed.servers.flatMap((state) => [
     ...(state.mode === "down" && !leaveDown ? [`${state.name}: not running`] : []),
     ...(state.mode === "no quorum" ? [`${state.name}: runs without a quorum`] : []),
@@ -79,12 +79,12 @@ function serves({ mode }: ServerState): boolean {
   return mode !== "down" && mode !== "no quorum";
 }
 
-function differs(desired: EnsembleDesired, state: ServerState): boolean {
+function differs(desired: EnsembleArgs, state: ServerState): boolean {
   return !state.unpacked || differing(desired, state).length > 0;
 }
 
 /** Installs and configures the servers side by side. Afterwards none of them runs. */
-function prepare(desired: EnsembleDesired, side: Side, states: readonly ServerState[]): Stage[] {
+function prepare(desired: EnsembleArgs, side: Side, states: readonly ServerState[]): Stage[] {
   const toUnpack = states.filter((state) => !state.unpacked);
   const toStop = states.filter(({ mode }) => mode !== "down");
   const toConfigure = states.filter((state) => differing(desired, state).length > 0);
@@ -107,14 +107,14 @@ function startSteps(side: Side, states: readonly ServerState[]): Step[] {
 }
 
 /** Files that are missing or different on the host. */
-export function differing(desired: EnsembleDesired, state: ServerState): ConfigFile[] {
+export function differing(desired: EnsembleArgs, state: ServerState): ConfigFile[] {
   return configFiles(desired, state.name, state.javaMajor).filter(
     (file) => state.files.get(file.path) !== file.content,
   );
 }
 
 /** Long enough for an election and a full sync, with the ensemble's own limits. */
-function joinTimeoutMs(desired: EnsembleDesired): number {
+function joinTimeoutMs(desired: EnsembleArgs): number {
   return 30_000 + desired.tickTime * (desired.initLimit + desired.syncLimit);
 }
 

@@ -1,12 +1,12 @@
-/** Looks at every host before ZooKeeper is installed on any. `complain-preflight.ts` judges what was found. */
+/** Looks at every host before ZooKeeper is installed on any. `check-preflight.ts` judges what was found. */
 import { namesOf } from "../../arguments/hosts";
-import type { Complaint } from "../../engine/errors";
+import type { Problem } from "../../engine/errors";
 import { CommandFailed, HostUnreachable, Refusal } from "../../engine/errors";
 import type { HostAccess, World } from "../../transports/contract";
 import { listenersOnPorts, type Listener } from "../../transports/sockets";
 import { askSrvr } from "../ask";
-import type { EnsembleDesired } from "../desired";
-import { homeOf } from "../desired";
+import type { EnsembleArgs } from "../args";
+import { homeOf } from "../args";
 import { NO_LOG } from "../files/file-name";
 import { checkFolders } from "./check-folders";
 import { lookAtJava, type JavaFacts } from "./java";
@@ -36,7 +36,7 @@ export interface SeenHost extends JavaFacts {
   /** Older data that does not belong to the user that the servers run as, each with its owner. */
   readonly foreignFiles: ReadonlyMap<string, string>;
   /** Reasons not to give the folders to the servers' user. */
-  readonly folders?: readonly Complaint[];
+  readonly folders?: readonly Problem[];
   /** Another ZooKeeper that listens on our client port, and how many znodes it serves. */
   readonly otherServer?: { readonly pid: number; readonly znodes?: number };
 }
@@ -68,11 +68,11 @@ for dir in "$@"; do
 done
 true`;
 
-export async function preflight(world: World, desired: EnsembleDesired): Promise<HostFacts[]> {
+export async function preflight(world: World, desired: EnsembleArgs): Promise<HostFacts[]> {
   return Promise.all(namesOf(desired.hosts).map((name) => lookAtHost(world, desired, name)));
 }
 
-async function lookAtHost(world: World, desired: EnsembleDesired, name: string): Promise<HostFacts> {
+async function lookAtHost(world: World, desired: EnsembleArgs, name: string): Promise<HostFacts> {
   try {
     const folders = [desired.installDir, desired.dataDir, desired.dataLogDir, desired.logDir];
     const host = world.host(name);
@@ -81,7 +81,7 @@ async function lookAtHost(world: World, desired: EnsembleDesired, name: string):
     const { stdout } = await host.script(LOOK, given, { timeoutMs: 20_000 });
     const seen = readLook(stdout, asked.getTime(), new Date().getTime());
     const [listeners, java, unfit] = await Promise.all([
-      // Without root, we may not see which process uses a port. That complaint comes first.
+      // Without root, we may not see which process uses a port. That problem comes first.
       seen.isRoot ? portsTaken(host, desired) : new Map<number, Listener>(),
       lookAtJava(host, desired.jvm.flags),
       seen.isRoot ? checkFolders(host, desired) : [],
@@ -97,7 +97,7 @@ async function lookAtHost(world: World, desired: EnsembleDesired, name: string):
 }
 
 /** Those of the ensemble's ports that somebody listens on. */
-async function portsTaken(host: HostAccess, desired: EnsembleDesired): Promise<Map<number, Listener>> {
+async function portsTaken(host: HostAccess, desired: EnsembleArgs): Promise<Map<number, Listener>> {
   const taken = await listenersOnPorts(
     host,
     portsOf(desired).map(([, port]) => port),
@@ -108,7 +108,7 @@ async function portsTaken(host: HostAccess, desired: EnsembleDesired): Promise<M
 
 async function lookAtOther(
   host: HostAccess,
-  desired: EnsembleDesired,
+  desired: EnsembleArgs,
   listener: Listener | undefined,
 ): Promise<SeenHost["otherServer"]> {
   const isServer = listener?.args.some((arg) => /^org\.apache\.zookeeper\.server\./.test(arg));
@@ -140,13 +140,13 @@ function readLook(text: string, asked: number, answered: number): Omit<SeenHost,
 }
 
 /** Whether this is the server that we manage: it runs with the configuration in our own folder. */
-export function isOurs(desired: EnsembleDesired, { args }: Listener): boolean {
+export function isOurs(desired: EnsembleArgs, { args }: Listener): boolean {
   const home = homeOf(desired);
   return args.some((arg) => arg === `${home}/bin/../conf/zoo.cfg` || arg === `${home}/conf/zoo.cfg`);
 }
 
 /** The ports that the ensemble needs, each with the argument that sets it. */
-export function portsOf(desired: EnsembleDesired): [string, number][] {
+export function portsOf(desired: EnsembleArgs): [string, number][] {
   const ports: [string, number][] = [
     ["clientPort", desired.clientPort],
     ["peerPort", desired.peerPort],

@@ -4,11 +4,11 @@
  */
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
-import type { Complaint } from "../../engine/errors";
+import type { Problem } from "../../engine/errors";
 import { localPath } from "../../transports/local-path";
-import type { EnsembleDesired } from "../desired";
+import type { EnsembleArgs } from "../args";
 
-export function complainReleaseFile({ distribution }: Pick<EnsembleDesired, "distribution">): Complaint[] {
+export function checkReleaseFile({ distribution }: Pick<EnsembleArgs, "distribution">): Problem[] {
   if (distribution.path === undefined) return [];
   const path = localPath(distribution.path);
   const wanted = distribution.sha512.toLowerCase();

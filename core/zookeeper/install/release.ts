@@ -1,8 +1,8 @@
 /** Where a release is on a host: its archive until it is unpacked, then its folder. */
 import type { HostAccess } from "../../transports/contract";
-import type { EnsembleDesired } from "../desired";
+import type { EnsembleArgs } from "../args";
 
-export function archiveOf({ installDir, version }: EnsembleDesired): string {
+export function archiveOf({ installDir, version }: EnsembleArgs): string {
   return `${installDir}/.apache-zookeeper-${version}-bin.tar.gz`;
 }
 

@@ -25,7 +25,7 @@ export function removeStep({ name }: Server, args: Required<Args>): Step {
 
 export const remove = defineStep<Args>({
   kind: "zk.remove",
-  async look({ host, args }) {
+  async observe({ host, args }) {
     const { stdout } = await host.script(LEFT, await pathsOf(host, args));
     const left = stdout.trim().replaceAll("\n", ", ");
     return { done: left === "", found: left === "" ? "nothing is left" : `${left} left` };

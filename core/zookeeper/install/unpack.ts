@@ -4,7 +4,7 @@
  */
 import type { Step } from "../../engine/step";
 import { defineStep } from "../define-step";
-import { homeOf, type EnsembleDesired } from "../desired";
+import { homeOf, type EnsembleArgs } from "../args";
 import { archiveOf, isUnpacked } from "./release";
 
 interface Args {
@@ -16,7 +16,7 @@ interface Args {
   readonly runAs: string;
 }
 
-export function unpackStep(desired: EnsembleDesired, name: string): Step {
+export function unpackStep(desired: EnsembleArgs, name: string): Step {
   const { version, runAs } = desired;
   const home = homeOf(desired);
   return unpack.step({
@@ -29,7 +29,7 @@ export function unpackStep(desired: EnsembleDesired, name: string): Step {
 
 export const unpack = defineStep<Args>({
   kind: "zk.unpack",
-  async look({ host, args: { home } }) {
+  async observe({ host, args: { home } }) {
     const done = await isUnpacked(host, home);
     return { done, found: done ? `${home} is there` : `no ${home}` };
   },

@@ -2,17 +2,17 @@
  * A following server is only reached at {@link RESERVED_ADDRESS}, so it must listen on all addresses of its host. The
  * source is checked too: it follows in a rollback.
  */
-import { ifReachable, type Complaint } from "../../engine/errors";
+import { ifReachable, type Problem } from "../../engine/errors";
 import type { World } from "../../transports/contract";
 import { askPatiently, RESERVED_ADDRESS } from "../ask";
-import type { EnsembleDesired } from "../desired";
+import type { EnsembleArgs } from "../args";
 import { endpointsOf, type Ensemble } from "../side";
 
 export async function checkReservedAddress(
   world: World,
   source: Ensemble,
-  { zooCfg }: Pick<EnsembleDesired, "zooCfg">,
-): Promise<Complaint[]> {
+  { zooCfg }: Pick<EnsembleArgs, "zooCfg">,
+): Promise<Problem[]> {
   const unreached = await Promise.all(
     endpointsOf(world, source).map(async (server) => {
       const [usual, reserved] = await Promise.all([

@@ -2,10 +2,10 @@
 import { HostUnreachable, UserError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { defineStep } from "../define-step";
-import { isMarkedClosed, markClosed, unmarkClosed } from "../keep-down";
+import { isMarkedClosed, markClosed, unmarkClosed } from "../disable";
 import { observeStopped } from "../service/stopped";
 import type { Server, Side } from "../side";
-import { close, endConnections, findingOf, isPortClosed, letIn, type PortRule } from "./port-rule";
+import { close, endConnections, observationOf, isPortClosed, letIn, type PortRule } from "./port-rule";
 
 export function closePortStep({ clientPort: port }: Side, server: Server): Step {
   return closePort.step({
@@ -30,10 +30,10 @@ export function holdClientsStep({ clientPort: port }: Side, server: Server): Ste
 
 export const closePort = defineStep<PortRule>({
   kind: "zk.closePort",
-  async look({ host, args }) {
+  async observe({ host, args }) {
     const server = { host, port: args.port };
     const isMarked = args.silent ?? isMarkedClosed(server);
-    return findingOf((await Promise.all([isPortClosed(server), isMarked])).every(Boolean), true);
+    return observationOf((await Promise.all([isPortClosed(server), isMarked])).every(Boolean), true);
   },
   async apply({ host, args }) {
     await close(host, args);
@@ -48,5 +48,5 @@ export const closePort = defineStep<PortRule>({
     if (args.silent) await endConnections({ host, port: args.port }, "fin-wait-1");
   },
   // The host may be gone for good, and a reboot removes the rule. Whether the others serve is for `stop.ts` to say.
-  canStayAsItIs: async ({ args }, failure) => args.silent === true && failure instanceof HostUnreachable,
+  canSkipUndo: async ({ args }, failure) => args.silent === true && failure instanceof HostUnreachable,
 });

@@ -8,13 +8,13 @@ import type { Step } from "../../engine/step";
 import { defineStep } from "../define-step";
 import { isQuorumDown } from "../service/quorum";
 import type { Side } from "../side";
-import { targetsOf, type MoveDesired, type MoveFacts } from "../snapshot/move";
+import { targetsOf, type MoveArgs, type MoveFacts } from "../snapshot/move";
 import { stage } from "../snapshot/stage";
 import { tail } from "../snapshot/tail";
 import type { RelayProgress } from "./relay";
 import { endRelay, leaderFollowed, runningRelay, startRelay, type Joinable, type Relaying } from "./running";
 
-export function followStep(desired: MoveDesired, facts: MoveFacts): Step {
+export function followStep(desired: MoveArgs, facts: MoveFacts): Step {
   return followOrigin.step({
     host: targetsOf(facts)[0] ?? "ops",
     args: relayingOf(desired, facts),
@@ -28,7 +28,7 @@ export function followStep(desired: MoveDesired, facts: MoveFacts): Step {
  * Runs right before the origin stops. The writers may have taken long to pause, and the relay may have failed
  * meanwhile. Then it is started again, or refused, while the origin still serves.
  */
-export function stillFollowsStep(desired: MoveDesired, facts: MoveFacts): Step {
+export function stillFollowsStep(desired: MoveArgs, facts: MoveFacts): Step {
   return followOrigin.step({
     id: "still follows",
     host: targetsOf(facts)[0] ?? "ops",
@@ -38,7 +38,7 @@ export function stillFollowsStep(desired: MoveDesired, facts: MoveFacts): Step {
 }
 
 /** What all steps of the relay need. */
-export function relayingOf({ origin, destination }: MoveDesired, { from }: MoveFacts): Relaying {
+export function relayingOf({ origin, destination }: MoveArgs, { from }: MoveFacts): Relaying {
   return {
     origin: joinableOf(origin),
     destination: joinableOf(destination),
@@ -71,7 +71,7 @@ const PATIENCE_MS = 120_000;
 export const followOrigin = defineStep<Relaying>({
   kind: "zk.follow",
   id: "follow",
-  async look({ world, resultIfAny }) {
+  async observe({ world, resultIfAny }) {
     // Clients may have written there since the switch. Following is no longer possible, and no longer needed.
     if (resultIfAny(tail)) return { done: true, found: "switched over" };
     const progress = runningRelay(world)?.progress();
@@ -99,7 +99,7 @@ export const followOrigin = defineStep<Relaying>({
       if (progress.behind < nearest.behind) nearest = { behind: progress.behind, at: now };
       if (now > nearest.at + PATIENCE_MS) throw tooSlow(progress);
       if (now < said.at + SAY_EVERY_MS) continue;
-      say(sayProgress(said, { ...progress, at: now }));
+      say(formatProgress(said, { ...progress, at: now }));
       said = { ...progress, at: now };
     }
   },
@@ -112,7 +112,7 @@ type Seen = Pick<RelayProgress, "behind" | "proven"> & { /** In milliseconds. */
  * `18592 transactions behind, 8000 a second, about 3 s left`. The writers continue, so the relay catches up more slowly
  * than it relays.
  */
-export function sayProgress(before: Seen, now: Seen): string {
+export function formatProgress(before: Seen, now: Seen): string {
   const seconds = (now.at - before.at) / 1000;
   const nearer = (before.behind - now.behind) / seconds;
   const rate = Math.round((now.proven - before.proven) / seconds);

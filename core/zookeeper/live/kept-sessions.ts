@@ -10,11 +10,11 @@
  */
 import { ifReachable } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { defineStep, onceDone, type Work } from "../define-step";
+import { defineStep, runsOnce, type Work } from "../define-step";
 import type { World } from "../../transports/contract";
 import { ask, parseCons } from "../client/fourlw";
 import { endpointsOf, type Ensemble } from "../side";
-import type { MoveDesired, MoveFacts } from "../snapshot/move";
+import type { MoveArgs, MoveFacts } from "../snapshot/move";
 
 interface Args extends Ensemble {
   /** Addresses of the consumers, and of their writers. */
@@ -34,7 +34,7 @@ const SAYS: Readonly<Record<Asked, string>> = {
 };
 
 export function keepSessionsStep(
-  { origin, consumersAt = [] }: MoveDesired,
+  { origin, consumersAt = [] }: MoveArgs,
   { from }: MoveFacts,
   asked: Asked,
 ): Step {
@@ -51,7 +51,7 @@ const idOf = (asked: Asked) => `sessions ${asked}`;
 
 export const keepSessions = defineStep<Args, KeptSessions>({
   kind: "zk.keepSessions",
-  look: onceDone("found", "not looked for yet"),
+  observe: runsOnce("found", "not looked for yet"),
   async apply({ world, args, say }) {
     const { clients, silent } = await askClients(world, args);
     if (silent.length > 0)
@@ -69,7 +69,7 @@ export function keptIn({ resultIfAny }: Pick<Work<unknown>, "resultIfAny">): Rea
 }
 
 /** For a preview: servers whose clients would lose their sessions. */
-export async function sayEndingSessions(world: World, ensemble: Ensemble): Promise<string[]> {
+export async function formatEndingSessions(world: World, ensemble: Ensemble): Promise<string[]> {
   const { silent } = await askClients(world, ensemble);
   return silent.map(
     (server) => `sessions of the clients of ${server}: it does not answer cons (4lw.commands.whitelist)`,

@@ -2,15 +2,15 @@
 import { ifReachable } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { defineStep } from "../define-step";
-import { noLogIn, startsOnlyWhileClosed, unmarkClosed } from "../keep-down";
+import { noLogIn, startsOnlyWhileClosed, unmarkClosed } from "../disable";
 import type { Server, Side } from "../side";
-import type { MoveDesired } from "../snapshot/move";
-import { findingOf, isPortClosed, letIn, type PortRule } from "./port-rule";
+import type { MoveArgs } from "../snapshot/move";
+import { observationOf, isPortClosed, letIn, type PortRule } from "./port-rule";
 
 /**
  * From then on, clients that go over by themselves write there. So the source's own files no longer have everything.
  */
-export function openPortStep({ destination, consumersAt }: MoveDesired, server: Server): Step {
+export function openPortStep({ destination, consumersAt }: MoveArgs, server: Server): Step {
   const { clientPort: port, dataLogDir } = destination;
   return openPort.step({
     id: `open ${server.name}`,
@@ -38,10 +38,10 @@ interface Args extends PortRule {
 
 export const openPort = defineStep<Args>({
   kind: "zk.openPort",
-  async look({ host, args: { port, dataLogDir }, say }) {
+  async observe({ host, args: { port, dataLogDir }, say }) {
     const isLinked = dataLogDir !== undefined && startsOnlyWhileClosed(host, dataLogDir);
     const closed = await ifReachable(Promise.all([isPortClosed({ host, port }), isLinked]));
-    if (closed) return findingOf(closed.includes(true), false);
+    if (closed) return observationOf(closed.includes(true), false);
     // The other servers serve without this host, and no later run comes back to it.
     if (dataLogDir !== undefined) {
       say(

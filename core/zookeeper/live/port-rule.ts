@@ -13,8 +13,8 @@
  *
  * The rule is separate from the host's own rules, and is gone after a reboot.
  */
-import { ifReachable, Refusal, type Complaint } from "../../engine/errors";
-import type { Finding } from "../../engine/step";
+import { ifReachable, Refusal, type Problem } from "../../engine/errors";
+import type { Observation } from "../../engine/step";
 import type { Endpoint, HostAccess } from "../../transports/contract";
 import { RESERVED_ADDRESS } from "../ask";
 import { FIREWALL } from "./firewall";
@@ -38,12 +38,12 @@ export async function close(host: HostAccess, rule: PortRule): Promise<void> {
   if (stdout.trim() !== "") throw new Refusal([withoutFirewall(host.name, stdout.trim())]);
 }
 
-export function findingOf(isClosed: boolean, wanted: boolean): Finding<never> {
+export function observationOf(isClosed: boolean, wanted: boolean): Observation<never> {
   return { done: isClosed === wanted, found: isClosed ? "refuses clients" : "open to clients" };
 }
 
 /** For a preview: complains about hosts that have no firewall tool, or whose firewall does not work. */
-export async function complainFirewalls(hosts: readonly HostAccess[]): Promise<Complaint[]> {
+export async function checkFirewalls(hosts: readonly HostAccess[]): Promise<Problem[]> {
   const looked = await Promise.all(
     hosts.map(async (host) => {
       const why = (await ifReachable(host.script(TRY, argsOf({ port: 0 }))))?.stdout.trim() ?? "";
@@ -53,7 +53,7 @@ export async function complainFirewalls(hosts: readonly HostAccess[]): Promise<C
   return looked.flat();
 }
 
-function withoutFirewall(where: string, why: string): Complaint {
+function withoutFirewall(where: string, why: string): Problem {
   return {
     where,
     found: why,

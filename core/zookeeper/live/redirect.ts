@@ -11,15 +11,15 @@
 import { isIPv4 } from "node:net";
 import type { Step } from "../../engine/step";
 import { UserError } from "../../engine/errors";
-import { defineStep, onceDone } from "../define-step";
+import { defineStep, runsOnce } from "../define-step";
 import type { HostAccess } from "../../transports/contract";
 import { connectionsOf } from "../../transports/sockets";
 import { readOwnAddresses, resolveServers } from "../named-servers";
-import { addressesOf, sayServers, type Side } from "../side";
+import { addressesOf, formatServers, type Side } from "../side";
 import { FIREWALL } from "./firewall";
 
 /** How a consumer goes over by itself. Its servers keep the old addresses until they are repointed. */
-export interface GoOver {
+export interface Redirection {
   /** Names of the hosts that send its connections on. */
   readonly hosts: readonly string[];
   /** Steps that wait until its servers work there, or say that they have to be restarted. */
@@ -43,7 +43,7 @@ export function redirectStep(
     id: redirectId(host),
     host,
     args: { left: addressesOf(origin), joined: addressesOf(destination) },
-    says: `send its connections on to ${sayServers(destination)} (firewall)`,
+    says: `send its connections on to ${formatServers(destination)} (firewall)`,
     pointOfNoReturn: true,
   });
 }
@@ -54,9 +54,9 @@ export function redirectId(host: string): string {
 
 export const redirect = defineStep<Args, { readonly isSentOn: boolean }>({
   kind: "zk.redirect",
-  look: onceDone("redirected", "not redirected yet"),
+  observe: runsOnce("redirected", "not redirected yet"),
   async apply({ host, args, say }) {
-    const why = await sendOn(host, args).catch((error: Error) => {
+    const why = await addRedirect(host, args).catch((error: Error) => {
       if (error instanceof UserError) return error.message;
       throw error;
     });
@@ -75,7 +75,7 @@ export async function endRedirect(host: HostAccess): Promise<void> {
  * are no such rules.
  * @param servers `host:port` each
  */
-export async function sentElsewhere(
+export async function redirectedAway(
   host: HostAccess,
   servers: readonly string[],
 ): Promise<readonly string[] | undefined> {
@@ -92,7 +92,7 @@ export async function sentElsewhere(
 }
 
 /** @returns why it was not done, or an empty string if it was */
-async function sendOn(host: HostAccess, args: Args): Promise<string> {
+async function addRedirect(host: HostAccess, args: Args): Promise<string> {
   const pairs = await pairsOf(host, args);
   if (pairs.length === 0) return "no IPv4 address";
   const left = new Set(pairs.map(([address, port]) => `${address}:${port}`));

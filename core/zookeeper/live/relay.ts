@@ -11,7 +11,7 @@ import type { LiveEnsemble, LiveServer } from "./ensemble";
 import { follow } from "./follow";
 import { placeOf, readMissing } from "./gap";
 import type { SpoolOptions } from "./spool";
-import { standingOf } from "./standing";
+import { statusOf } from "./status";
 import { Submission } from "./submission";
 
 export interface RelayOptions {
@@ -69,7 +69,7 @@ export class Relay {
 
   /** Resolves once we know where to continue. @throws Refusal if the new ensemble has transactions that are not ours */
   static async start(options: RelayOptions): Promise<Relay> {
-    const standing = await standingOf(options.to, options.seed);
+    const standing = await statusOf(options.to, options.seed);
     return new Relay(options, new Submission(options.to, standing, options.knowsContainers));
   }
 

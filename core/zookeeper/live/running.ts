@@ -6,7 +6,7 @@
 import { gte } from "semver";
 import { Refusal, UserError } from "../../engine/errors";
 import type { World } from "../../transports/contract";
-import { readMyid } from "../keep-down";
+import { readMyid } from "../disable";
 import { observeEnsemble } from "../observe";
 import type { Side } from "../side";
 import { doorOf } from "../snapshot/served-tree";

@@ -35,7 +35,7 @@ import { requestOf } from "./request";
 import { inTermsOf, isFailed, SESSION_MS } from "./transaction";
 
 /** Where the new ensemble stands when the relay begins or continues. */
-export interface Standing {
+export interface Status {
   /** The new ensemble's own last transaction that `sessions` and `position` include. */
   readonly zxid: bigint;
   /** Sessions that are open there. */
@@ -81,7 +81,7 @@ export class Submission {
   /** @param knowsContainers whether its servers run 3.5 or later */
   constructor(
     private readonly ensemble: LiveEnsemble,
-    private readonly standing: Standing,
+    private readonly standing: Status,
     private readonly knowsContainers: boolean,
   ) {
     this.sessions = new Set(standing.sessions);

@@ -4,7 +4,7 @@
  */
 import { ifReachable } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { defineStep, onceDone } from "../define-step";
+import { defineStep, runsOnce } from "../define-step";
 import type { Server, Side } from "../side";
 import { endConnections } from "./port-rule";
 
@@ -23,7 +23,7 @@ export function tellClientsStep({ clientPort: port }: Side, server: Server): Ste
 
 export const tellClients = defineStep<Args>({
   kind: "zk.tellClients",
-  look: onceDone("told", "not told yet"),
+  observe: runsOnce("told", "not told yet"),
   async apply({ host, args }) {
     // The server was killed. Its connections may still be there while the kernel frees its memory.
     await ifReachable(endConnections({ host, port: args.port }, "connected"));

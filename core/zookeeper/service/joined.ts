@@ -1,6 +1,6 @@
 /** Waits until servers that were started form one ensemble: one leader, and every other server synced. */
 import { UserError } from "../../engine/errors";
-import type { Finding, Step } from "../../engine/step";
+import type { Observation, Step } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import { defineStep } from "../define-step";
 import type { World } from "../../transports/contract";
@@ -24,15 +24,16 @@ export function joinedStep({ servers, clientPort }: Ensemble, via: Server, timeo
 
 export const joined = defineStep<Args>({
   kind: "zk.joined",
-  look: ({ world, args }) => haveJoined(world, args),
+  observe: ({ world, args }) => haveJoined(world, args),
   async apply({ world, args }) {
-    const finding = await waitFor(() => haveJoined(world, args), { timeoutMs: args.timeoutMs });
-    if (!finding.done) throw new UserError(`${finding.found}. Check the servers' logs for the reason.`);
+    const observation = await waitFor(() => haveJoined(world, args), { timeoutMs: args.timeoutMs });
+    if (!observation.done)
+      throw new UserError(`${observation.found}. Check the servers' logs for the reason.`);
   },
 });
 
 /** Observers count as joined. The leader does not count them as synced. */
-async function haveJoined(world: World, ensemble: Ensemble): Promise<Finding<never>> {
+async function haveJoined(world: World, ensemble: Ensemble): Promise<Observation<never>> {
   const servers = endpointsOf(world, ensemble);
   const answers = await Promise.all(servers.map(askPatiently));
   const modes = answers.map((answer) => (answer.kind === "serving" ? answer.mode : answer.kind));

@@ -1,9 +1,9 @@
 /** Checks whether enough servers of an ensemble work together to accept writes, and waits until they do. */
 import { UserError } from "../../engine/errors";
-import type { Finding } from "../../engine/step";
+import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import type { World } from "../../transports/contract";
-import { askEach, isLed, runs, sayEach, type Answered } from "../ask";
+import { askEach, isLed, runs, formatEach, type Answered } from "../ask";
 import { quorumOf, votersOf, type Ensemble } from "../side";
 
 /** Two servers of 3.4.14 were seen to take 42 s when the third was dead. That is more than one initLimit. */
@@ -21,10 +21,12 @@ export async function servesWithQuorum(world: World, ensemble: Ensemble): Promis
 
 /** Only waits for servers that are known to run, because this wait is long and a dead host looks like a slow server. */
 export async function waitForLeader(world: World, ensemble: Ensemble): Promise<void> {
-  const finding = await waitFor(() => findQuorum(world, ensemble, runs), { timeoutMs: LEADER_TIMEOUT_MS });
-  if (!finding.done) {
+  const observation = await waitFor(() => findQuorum(world, ensemble, runs), {
+    timeoutMs: LEADER_TIMEOUT_MS,
+  });
+  if (!observation.done) {
     throw new UserError(
-      `${finding.found} ${LEADER_TIMEOUT_MS / 1000} s after the start, expected a leader. Check the servers' logs for the reason.`,
+      `${observation.found} ${LEADER_TIMEOUT_MS / 1000} s after the start, expected a leader. Check the servers' logs for the reason.`,
     );
   }
 }
@@ -44,12 +46,12 @@ async function findQuorum(
   world: World,
   ensemble: Ensemble,
   isStarted: (one: Answered) => boolean,
-): Promise<Finding & { readonly serves: boolean }> {
+): Promise<Observation & { readonly serves: boolean }> {
   const answers = await askEach(world, votersOf(ensemble));
   const quorum = quorumOf(ensemble);
   const serves = answers.filter(isLed).length >= quorum;
   const done = serves || answers.filter(isStarted).length < quorum;
-  return { done, found: sayEach(answers), serves };
+  return { done, found: formatEach(answers), serves };
 }
 
 /** Includes servers that are slow to answer. */

@@ -12,8 +12,8 @@ import { lt } from "semver";
 import { UserError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
-import { defineStep, onceDone, type Work } from "../define-step";
-import { askEach, askPatiently, isLead, isLed, runs, sayAnswer, sayEach, type Answered } from "../ask";
+import { defineStep, runsOnce, type Work } from "../define-step";
+import { askEach, askPatiently, isLead, isLed, runs, formatAnswer, formatEach, type Answered } from "../ask";
 import { probeSessionId } from "../probe";
 import type { Server, Side } from "../side";
 import { servesWithQuorum } from "./quorum";
@@ -36,7 +36,7 @@ export function sessionIdsSteps(side: Side, follows?: boolean): Step[] {
   return plannedFor(side, follows).map((planned) => sessionIds.step({ ...planned, says }));
 }
 
-/** For servers that a plan is about to stop. If it is taken back, this runs after they were started again. */
+/** For servers that a plan is about to stop. If it is undone, this runs after they were started again. */
 export function sessionIdsOnUndoSteps(side: Side): Step[] {
   const says = `nothing to do now: if ${side.version} is started again, its session ids are checked`;
   return plannedFor(side).map((planned) => sessionIdsOnUndo.step({ ...planned, says, undo: RESTART }));
@@ -54,8 +54,8 @@ function plannedFor(side: Side, follows?: boolean): { host: string; args: Args }
 export const sessionIds = defineStep<Args>({
   kind: "zk.sessionIds",
   id: "session ids",
-  async look(work) {
-    if (work.args.follows) return onceDone("restarted", "not restarted yet")(work);
+  async observe(work) {
+    if (work.args.follows) return runsOnce("restarted", "not restarted yet")(work);
     const names = await toRestart(work);
     return names.length === 0
       ? { done: true, found: "no two serving servers give out the same session ids" }
@@ -67,10 +67,10 @@ export const sessionIds = defineStep<Args>({
 export const sessionIdsOnUndo = defineStep<Args>({
   kind: "zk.sessionIdsOnUndo",
   id: "session ids on undo",
-  look: async () => ({ done: true, found: "nothing to do" }),
+  observe: async () => ({ done: true, found: "nothing to do" }),
   apply: async () => undefined,
   undo: restartFollowers,
-  canStayAsItIs: ({ world, args }) => servesWithQuorum(world, args),
+  canSkipUndo: ({ world, args }) => servesWithQuorum(world, args),
 });
 
 const JOIN_TIMEOUT_MS = 120_000;
@@ -81,11 +81,11 @@ async function restartFollowers(work: Work<Args>): Promise<void> {
     const host = world.host(name);
     await stopServer(host, args);
     await startServer(host, args);
-    const look = async () => {
+    const observe = async () => {
       const answer = await askPatiently({ host, port: args.clientPort });
-      return { done: isLed({ name, answer }), found: sayAnswer(answer) };
+      return { done: isLed({ name, answer }), found: formatAnswer(answer) };
     };
-    const { done, found } = await waitFor(look, { timeoutMs: JOIN_TIMEOUT_MS });
+    const { done, found } = await waitFor(observe, { timeoutMs: JOIN_TIMEOUT_MS });
     if (!done)
       throw new UserError(`${name}: ${found} ${JOIN_TIMEOUT_MS / 1000} s after its restart. Check its log.`);
   }
@@ -115,14 +115,14 @@ const SYNCS_WITHIN_MS = 10_000;
 
 /** Waits for servers that run but do not serve yet. A server that is down gets new ids when it comes back. */
 async function findServing({ world, args, say }: Work<Args>): Promise<Answered[]> {
-  const look = async () => {
+  const observe = async () => {
     const answers = await askEach(world, args, askPatiently);
-    return { done: answers.filter(runs).every(isLed), found: sayEach(answers), answers };
+    return { done: answers.filter(runs).every(isLed), found: formatEach(answers), answers };
   };
-  const { answers } = await waitFor(look, { timeoutMs: SYNCS_WITHIN_MS });
+  const { answers } = await waitFor(observe, { timeoutMs: SYNCS_WITHIN_MS });
   const others = answers.filter((one) => !isLed(one));
   if (others.length > 0)
-    say(`${sayEach(others)}: session ids not checked there. Start or restart ZooKeeper there.`);
+    say(`${formatEach(others)}: session ids not checked there. Start or restart ZooKeeper there.`);
   return answers.filter(isLed);
 }
 

@@ -3,19 +3,19 @@
  * time.
  */
 import { CommandFailed, UserError } from "../../engine/errors";
-import type { Finding } from "../../engine/step";
+import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import type { HostAccess } from "../../transports/contract";
 import { isListening } from "../../transports/sockets";
-import { askPatiently, sayAnswer } from "../ask";
-import { letStart, letStartWhileClosed } from "../keep-down";
+import { askPatiently, formatAnswer } from "../ask";
+import { enableServer, enableWhileClosed } from "../disable";
 import type { Service } from "./service";
 import { AWAIT_PORT } from "./stop-server";
 
 const START_TIMEOUT_MS = 60_000;
 
 export async function startServer(host: HostAccess, service: Service): Promise<void> {
-  await (service.follows ? letStartWhileClosed : letStart)(host, service);
+  await (service.follows ? enableWhileClosed : enableServer)(host, service);
   if ((await isStarted(host, service)).done) return;
   // A daemon must not keep our channel open. Its output goes to its own logs.
   const start = `${FORGET_DEAD}\n${AWAIT_PORT}\nawait_port "$2"\n{\n${service.start}\n} >/dev/null 2>&1 </dev/null`;
@@ -25,7 +25,7 @@ export async function startServer(host: HostAccess, service: Service): Promise<v
     .catch((failure: Error) => unlessStarted(host, service, failure))
     .catch((failure: Error) => void (failed = failure));
   // We check while the command still runs, because zkServer.sh sleeps for a second. If it fails, we stop waiting.
-  const finding = await waitFor(
+  const observation = await waitFor(
     () => {
       if (failed) throw failed;
       return isStarted(host, service);
@@ -33,9 +33,9 @@ export async function startServer(host: HostAccess, service: Service): Promise<v
     { timeoutMs: START_TIMEOUT_MS },
   );
   await command;
-  if (!finding.done) {
+  if (!observation.done) {
     throw new UserError(
-      `${host.name}: ${finding.found} ${START_TIMEOUT_MS / 1000} s after "${service.start}". Check the server's log.`,
+      `${host.name}: ${observation.found} ${START_TIMEOUT_MS / 1000} s after "${service.start}". Check the server's log.`,
     );
   }
 }
@@ -71,7 +71,7 @@ const FORGET_DEAD = `
 ${RUNS}
 [ ! -s "$1/zookeeper_server.pid" ] || runs "$1" || rm -f "$1/zookeeper_server.pid"`;
 
-export async function isStarted(host: HostAccess, { clientPort }: Service): Promise<Finding<never>> {
+export async function isStarted(host: HostAccess, { clientPort }: Service): Promise<Observation<never>> {
   const answer = await askPatiently({ host, port: clientPort });
-  return { done: answer.kind === "serving" || answer.kind === "notServing", found: sayAnswer(answer) };
+  return { done: answer.kind === "serving" || answer.kind === "notServing", found: formatAnswer(answer) };
 }

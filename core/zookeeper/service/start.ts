@@ -2,7 +2,7 @@
 import type { Step } from "../../engine/step";
 import { defineStep } from "../define-step";
 import type { HostAccess } from "../../transports/contract";
-import { keepDown } from "../keep-down";
+import { disableServer } from "../disable";
 import type { Server, Side } from "../side";
 import { serviceOf, type Service } from "./service";
 import { isStarted, startServer } from "./start-server";
@@ -26,13 +26,13 @@ export function startStep(side: Side & Pick<Service, "follows">, server: Server,
 
 export const start = defineStep<Args>({
   kind: "zk.start",
-  look: ({ host, args }) => isStarted(host, args),
+  observe: ({ host, args }) => isStarted(host, args),
   apply: ({ host, args }) => startServer(host, args),
   undo: ({ host, args }) => disableAndStop(host, args),
 });
 
 /** In this order, so that no supervisor starts the server again. */
 export async function disableAndStop(host: HostAccess, server: Args): Promise<void> {
-  await keepDown(host, { ...server, alone: server.alone ?? false });
+  await disableServer(host, { ...server, alone: server.alone ?? false });
   await stopServer(host, server);
 }

@@ -3,7 +3,7 @@
  * script sends a signal, waits for a second and prints without looking.
  */
 import { UserError } from "../../engine/errors";
-import type { Finding } from "../../engine/step";
+import type { Observation } from "../../engine/step";
 import type { Endpoint, HostAccess } from "../../transports/contract";
 import { listenersOn, SOCKETS } from "../../transports/sockets";
 import type { Service } from "./service";
@@ -74,7 +74,7 @@ await_port() {
 }`;
 
 /** Only whether a process of the host listens. For a ZooKeeper server, ask `observeStopped`. */
-export async function isFree(server: Endpoint<HostAccess>): Promise<Finding<never>> {
+export async function isFree(server: Endpoint<HostAccess>): Promise<Observation<never>> {
   const listeners = await listenersOn(server);
   if (listeners.length === 0) return { done: true, found: `nobody listens on ${server.port}` };
   return {

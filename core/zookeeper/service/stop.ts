@@ -3,11 +3,11 @@
  * its files were copied would be lost.
  */
 import { HostUnreachable, ifReachable, UserError } from "../../engine/errors";
-import type { Finding, Step } from "../../engine/step";
+import type { Observation, Step } from "../../engine/step";
 import type { Work } from "../define-step";
 import { defineStep } from "../define-step";
 import { askSrvr } from "../ask";
-import { isKeptDown, keepDown, letStartByHand, type StoppedServer } from "../keep-down";
+import { isKeptDown, disableServer, enableByHand, type StoppedServer } from "../disable";
 import type { Server, Side } from "../side";
 import { hasBackup } from "../snapshot/backup";
 import { isQuorumDown, servesWithQuorum, waitForLeader } from "./quorum";
@@ -51,7 +51,7 @@ export function stopStep(side: Side, server: Server, { says, ...how }: Stop): St
 }
 
 /**
- * Stops one server of the ensemble that is left, and keeps it from starting again. Taking this back starts it, and
+ * Stops one server of the ensemble that is left, and keeps it from starting again. Undoing this starts it, and
  * waits for a leader once a majority is started.
  */
 export function fenceStep(side: Side, server: Server, how: Stop): Step {
@@ -65,11 +65,11 @@ export function stopId({ name }: Server): string {
 
 export const stop = defineStep<Args, Stopped>({
   kind: "zk.stop",
-  look: stayedStopped,
+  observe: stayedStopped,
   async apply({ step, host, args }) {
     const [answer] = await Promise.all([
       askSrvr({ host, port: args.clientPort }),
-      step.lasting && keepDown(host, stoppedOf(args)),
+      step.lasting && disableServer(host, stoppedOf(args)),
     ]);
     await stopServer(host, args, { atOnce: args.atOnce });
     return answer.kind === "serving" ? { zxid: answer.zxid.toString() } : {};
@@ -81,7 +81,7 @@ export const stop = defineStep<Args, Stopped>({
       await startServer(host, args);
     } catch (error) {
       if (!step.lasting || !(error instanceof HostUnreachable)) throw error;
-      const byHand = `${letStartByHand(stoppedOf(args))} && ${args.start}`;
+      const byHand = `${enableByHand(stoppedOf(args))} && ${args.start}`;
       throw new HostUnreachable(
         error.host,
         error.reason,
@@ -91,7 +91,7 @@ export const stop = defineStep<Args, Stopped>({
     await waitForLeader(world, args);
   },
   // One server may be missing if the others serve. Its host may be gone for good.
-  canStayAsItIs: ({ world, args }) => servesWithQuorum(world, args),
+  canSkipUndo: ({ world, args }) => servesWithQuorum(world, args),
 });
 
 async function stayedStopped({
@@ -102,7 +102,7 @@ async function stayedStopped({
   has,
   applied,
   say,
-}: Work<Args>): Promise<Finding<never>> {
+}: Work<Args>): Promise<Observation<never>> {
   const patienceMs = args.atOnce ? PATIENCE_MS.cutover : PATIENCE_MS.step;
   const looked = observeStopped(world, { host, port: args.clientPort }, patienceMs);
   const now = await ifReachable(looked);
@@ -112,7 +112,7 @@ async function stayedStopped({
     return { done: true, found: "out of reach, and the others are down", outOfReach: true };
   if (!now?.done || !step.lasting || (await isKeptDown(host, stoppedOf(args)))) return looked;
   if (!applied) return { done: false, found: "stopped, but free to start: it may have run since" };
-  // For example because its disk cannot be written. That must not keep anybody from going back.
+  // For example because its disk cannot be written. That must not keep anybody from rolling back.
   say("stopped, but it could not be kept from starting again: make sure that nobody starts it");
   return now;
 }

@@ -6,13 +6,13 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { ifReachable, UserError } from "../../engine/errors";
-import type { Finding } from "../../engine/step";
+import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import type { Endpoint, HostAccess, World } from "../../transports/contract";
-import { sayEndpoint } from "../../transports/contract";
+import { formatEndpoint } from "../../transports/contract";
 import { ask, parseSrvr } from "../client/fourlw";
 import { listenersOn } from "../../transports/sockets";
-import { sentElsewhere } from "../live/redirect";
+import { redirectedAway } from "../live/redirect";
 import { isLoopback } from "../named-servers";
 
 /**
@@ -49,8 +49,8 @@ export async function observeStopped(
   world: World,
   server: Endpoint<HostAccess>,
   patienceMs: number = PATIENCE_MS.step,
-): Promise<Finding<never>> {
-  const look = async () => {
+): Promise<Observation<never>> {
+  const observe = async () => {
     const listeners = listenersOn(server);
     const asked = askEverywhere(world, server, Promise.allSettled([listeners, after(patienceMs)]));
     asked.catch(() => undefined);
@@ -64,7 +64,7 @@ export async function observeStopped(
     if (accepted) return { done: false, stopped: false, found: `an open port at ${accepted.at}, ${unseen}` };
     return { done: true, stopped: true, found: `nobody listens or answers on ${server.port}` };
   };
-  const { stopped, found } = await waitFor(look, { timeoutMs: PORT_FREED_WITHIN_MS });
+  const { stopped, found } = await waitFor(observe, { timeoutMs: PORT_FREED_WITHIN_MS });
   return { done: stopped, found };
 }
 
@@ -89,7 +89,7 @@ export async function askEverywhere(
         const from = { host: other, port, address };
         const reply = await askOnce(from, timeUp);
         // On a consumer's host, our own rule may lead this address to the other ensemble.
-        const redirected = reply && (await ifReachable(sentElsewhere(other, [sayEndpoint(from)])));
+        const redirected = reply && (await ifReachable(redirectedAway(other, [formatEndpoint(from)])));
         return redirected?.length ? undefined : reply;
       }),
   );
@@ -112,7 +112,7 @@ function neighboursOf(world: World, name: string): HostAccess[] {
 /** @returns undefined if no connection was made */
 async function askOnce(server: Endpoint, timeUp: Promise<unknown>): Promise<Reply | undefined> {
   const { host } = server;
-  const at = `${sayEndpoint(server)}, asked from ${host.name}`;
+  const at = `${formatEndpoint(server)}, asked from ${host.name}`;
   let connected = false;
   const dial: typeof host.dial = async (port, address) => {
     const socket = await host.dial(port, address);

@@ -15,7 +15,7 @@ import { TailWriter, type WrittenTail, type TailOptions } from "../files/tail-wr
 import { zxidIn } from "../files/txn";
 import type { CopiedSet } from "./copy-set";
 import { type Folders, listFiles, logsFrom } from "./judge-files";
-import { complainTail, type ServerLimits } from "./unfit";
+import { checkTail, type ServerLimits } from "./unfit";
 import { writeToEach } from "./write-to-each";
 
 export interface TailSource {
@@ -49,11 +49,7 @@ export async function bringTail(
   let chain: Chain | undefined;
   const bytes = (async function* () {
     chain = yield* copyTail(source, writer, options.after);
-    const unfit = complainTail(
-      target.hosts.map(({ name }) => name).join(","),
-      target.limits,
-      writer.result(),
-    );
+    const unfit = checkTail(target.hosts.map(({ name }) => name).join(","), target.limits, writer.result());
     if (unfit.length > 0) throw new Refusal(unfit);
   })();
   await Promise.all(
@@ -102,8 +98,8 @@ async function* copyTail(
   }
   if (last && logs[0]?.name !== last.log) throw cutBack(`${where}/${last.log}`, after, undefined);
   const chain = chainLogs(where, { name: "what was staged", zxid: after }, logs);
-  const complaints = [...chain.complaints, ...reachesServer(where, chain.lastZxid, atLeast)];
-  if (complaints.length > 0) throw new Refusal(complaints);
+  const problems = [...chain.problems, ...reachesServer(where, chain.lastZxid, atLeast)];
+  if (problems.length > 0) throw new Refusal(problems);
   writer.finish();
   yield* writer.take();
   return chain;

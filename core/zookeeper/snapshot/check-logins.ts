@@ -1,18 +1,15 @@
 /** A move by snapshot ends with a test write, which has no login. A server that requires one would refuse it in the pause. */
-import type { Complaint } from "../../engine/errors";
-import type { EnsembleDesired } from "../desired";
-import { settingOf } from "../live/complain-live";
+import type { Problem } from "../../engine/errors";
+import type { EnsembleArgs } from "../args";
+import { settingOf } from "../live/check-live";
 import type { EnsembleFacts } from "../observe";
 
 /** `AuthenticationHelper` reads both. The second came with 3.7. */
 const KEYS = ["sessionRequireClientSASLAuth", "enforce.auth.enabled"];
 
 /** The source is checked too: it gets the test write of a rollback. */
-export function checkLogins(
-  source: EnsembleFacts,
-  target: Pick<EnsembleDesired, "zooCfg" | "jvm">,
-): Complaint[] {
-  const check = (where: string, setting: (key: string) => string | undefined): Complaint[] =>
+export function checkLogins(source: EnsembleFacts, target: Pick<EnsembleArgs, "zooCfg" | "jvm">): Problem[] {
+  const check = (where: string, setting: (key: string) => string | undefined): Problem[] =>
     KEYS.filter((key) => setting(key) === "true").map((key) => ({
       where,
       found: `${key}=true`,

@@ -3,7 +3,7 @@
  * on them, and works whether the servers run or not.
  */
 import { setTimeout as pause } from "node:timers/promises";
-import { ifReachable, type Complaint } from "../../engine/errors";
+import { ifReachable, type Problem } from "../../engine/errors";
 import type { Endpoint, HostAccess, World } from "../../transports/contract";
 import { connectionsOf } from "../../transports/sockets";
 import { drain } from "../files/drain";
@@ -14,7 +14,7 @@ import { changesOf, txnOf } from "../files/txn";
 import { OpCode } from "../files/txn-types";
 import { unpacked } from "../files/unpack";
 import type { EnsembleFacts } from "../observe";
-import { quorumOf, sayServers, type Side } from "../side";
+import { quorumOf, formatServers, type Side } from "../side";
 import { listFiles, logsFrom, type Folders } from "./judge-files";
 
 const EXPECTED = "a target that nobody uses: this strategy replaces all its data";
@@ -25,7 +25,7 @@ export async function checkNoClients(
   world: World,
   { servers, clientPort: port }: EnsembleFacts & Pick<Side, "clientPort">,
   mayConnect: Pick<ReadonlySet<string>, "has">,
-): Promise<Complaint[]> {
+): Promise<Problem[]> {
   const used = servers.filter(({ seen }) => (seen?.clients.length ?? 0) > 0);
   const lists = await Promise.all(
     used.map(({ server }) => ifReachable(lastingClients({ host: world.host(server.name), port }))),
@@ -64,7 +64,7 @@ export async function checkNoZnodes(
   world: World,
   target: Side,
   { servers }: EnsembleFacts,
-): Promise<Complaint[]> {
+): Promise<Problem[]> {
   const read = await Promise.all(
     servers.map(async ({ server, seen }) => {
       if (!seen) return undefined;
@@ -83,7 +83,7 @@ export async function checkNoZnodes(
   const folders = [...new Set([target.dataDir, target.dataLogDir])].map((one) => `${one}/version-2`);
   return [
     {
-      where: sayServers({ servers: holders.map(({ server }) => server) }),
+      where: formatServers({ servers: holders.map(({ server }) => server) }),
       found: `znodes that this migration did not put there: ${formatList(paths) || `${holders[0]?.more} by its own count`}`,
       expected: EXPECTED,
       next: `${USE_TREE} If nobody needs them, stop the target's servers and rename ${folders.join(" and ")} on each.`,
@@ -91,9 +91,9 @@ export async function checkNoZnodes(
   ];
 }
 
-function unknownData(target: Side, reached: number): Complaint {
+function unknownData(target: Side, reached: number): Problem {
   return {
-    where: sayServers(target),
+    where: formatServers(target),
     found: `${reached} of ${target.servers.length} hosts reachable, too few to tell whether the target has data`,
     expected: EXPECTED,
     next: "Bring the hosts back, and run the same command again.",

@@ -21,9 +21,9 @@ export function cleanStagingStep(facts: MoveFacts): Step {
 export const cleanStaging = defineStep<Args>({
   kind: "zk.cleanStaging",
   id: "clean staging",
-  async look({ host, args }) {
+  async observe({ host, args }) {
     const isThere = await ifReachable(exists(host, args.staging));
-    // On the way back, this host may be gone for good. That does no harm, because everything is proven by now.
+    // In a rollback, this host may be gone for good. That does no harm, because everything is proven by now.
     if (isThere === undefined)
       return { done: true, found: "out of reach; the next one that stages there empties it" };
     return { done: !isThere, found: isThere ? "staged files" : "nothing staged" };

@@ -12,7 +12,7 @@ import { END_FOLD } from "./offline-start";
 import type { Folders, JudgedFiles } from "./judge-files";
 import { judgeServer, requireSet } from "./judge-files";
 import type { ServerLimits } from "./unfit";
-import { complainUnfit } from "./unfit";
+import { checkUnfit } from "./unfit";
 
 export interface Staging {
   /** Where the files come from. */
@@ -42,7 +42,7 @@ export async function copySet(
 ): Promise<CopiedSet> {
   const listing = await copyJudged(staging);
   const set = requireSet(listing);
-  const unfit = listing.tree ? complainUnfit(destination.where, destination.limits, listing.tree) : [];
+  const unfit = listing.tree ? checkUnfit(destination.where, destination.limits, listing.tree) : [];
   if (unfit.length > 0) throw new Refusal(unfit);
   await leaveTheSet(staging, set, listing);
   const log = set.logs[set.logs.length - 1]?.name;

@@ -2,7 +2,7 @@
  * Finds servers of one ensemble in the configuration of the other, for example left over from an attempt to grow it.
  * The protocol does not tell ensembles apart: servers that can elect each other become one ensemble.
  */
-import type { Complaint } from "../../engine/errors";
+import type { Problem } from "../../engine/errors";
 import type { World } from "../../transports/contract";
 import { membersIn } from "../members";
 import { resolveNames } from "../named-servers";
@@ -14,11 +14,11 @@ export async function findCrossReferences(
   world: World,
   { servers }: EnsembleFacts,
   other: Side,
-): Promise<Complaint[]> {
+): Promise<Problem[]> {
   return (await Promise.all(servers.map((one) => referencesOf(world, one, other)))).flat();
 }
 
-async function referencesOf(world: World, { server, seen }: ServerFacts, other: Side): Promise<Complaint[]> {
+async function referencesOf(world: World, { server, seen }: ServerFacts, other: Side): Promise<Problem[]> {
   const members = membersIn(seen?.config ?? new Map());
   if (members.length === 0) return [];
   const named = members.flatMap(({ hosts }) => hosts);

@@ -3,12 +3,12 @@
  * load those files, so the proof does not make the pause longer.
  */
 import type { Step } from "../../engine/step";
-import { defineStep, onceDone } from "../define-step";
+import { defineStep, runsOnce } from "../define-step";
 import { computeTree } from "../files/expected-tree";
 import type { TreeSums } from "../files/replayed-tree";
-import { handOver } from "./hand-over";
+import { distribute } from "./distribute";
 import type { Folders } from "./judge-files";
-import { targetsOf, type MoveDesired, type MoveFacts } from "./move";
+import { targetsOf, type MoveArgs, type MoveFacts } from "./move";
 import { tail } from "./tail";
 
 interface Args extends Folders {
@@ -20,7 +20,7 @@ export interface ExpectedTree extends TreeSums {
   readonly zxid: string;
 }
 
-export function expectedTreeStep({ destination }: MoveDesired, facts: MoveFacts): Step {
+export function expectedTreeStep({ destination }: MoveArgs, facts: MoveFacts): Step {
   const { dataDir, dataLogDir } = destination;
   const to = targetsOf(facts);
   return expectedTree.step({
@@ -33,9 +33,9 @@ export function expectedTreeStep({ destination }: MoveDesired, facts: MoveFacts)
 export const expectedTree = defineStep<Args, ExpectedTree>({
   kind: "zk.expectedTree",
   id: "expected tree",
-  look: onceDone("computed", "not computed yet"),
+  observe: runsOnce("computed", "not computed yet"),
   async apply({ host, args, result, resultIfAny }) {
-    const { name, zxid, znodes, digest, aclDigest } = result(handOver);
+    const { name, zxid, znodes, digest, aclDigest } = result(distribute);
     // Servers that follow the origin live start before there is a tail.
     const { log, zxid: end } = resultIfAny(tail) ?? {};
     if (log === undefined || end === undefined) return { znodes, digest, aclDigest, zxid };

@@ -112,7 +112,7 @@ export async function judgeFiles(
   if (chosen.ok) return { kind: "usable", lastZxid: chosen.set.lastZxid, set: chosen.set };
   return {
     kind: "unusable",
-    why: chosen.complaints.map(({ where, found }) => `${where}: ${found}`).join("; "),
+    why: chosen.problems.map(({ where, found }) => `${where}: ${found}`).join("; "),
   };
 }
 
@@ -164,7 +164,7 @@ async function readLog({ host, folder, name }: ServerFile, tap: Tap | undefined)
 export function requireSet(listing: Listing): FileSet {
   const chosen = chooseSet(listing, undefined);
   if (chosen.ok) return chosen.set;
-  throw new Refusal(chosen.complaints);
+  throw new Refusal(chosen.problems);
 }
 
 function zxidOf(name: string): bigint {

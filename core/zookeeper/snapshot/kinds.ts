@@ -5,17 +5,17 @@ import { followOrigin } from "../live/follow-step";
 import { keepSessions } from "../live/kept-sessions";
 import { openPort } from "../live/open-port";
 import { redirect } from "../live/redirect";
-import { switchOver } from "../live/switch-over";
+import { cutover } from "../live/cutover";
 import { tellClients } from "../live/tell-clients";
 import { cleanStaging } from "./clean-staging";
 import { writersGone } from "./writers-gone";
 import { expectedTree } from "./expected-tree";
-import { fold } from "./fold";
-import { handOver } from "./hand-over";
+import { compact } from "./compact";
+import { distribute } from "./distribute";
 import { noWrites } from "./no-writes";
 import { noWritesSince } from "./no-writes-since";
-import { prove } from "./prove";
-import { setAside } from "./set-aside";
+import { verifyTree } from "./verify-tree";
+import { backUpData } from "./back-up-data";
 import { stage } from "./stage";
 import { stayedFenced } from "./stayed-fenced";
 import { stillLeads } from "./still-leads";
@@ -23,10 +23,10 @@ import { tail } from "./tail";
 import { undoGuard } from "./undo-guard";
 
 export const snapshotHandlers = handlersOf([
-  setAside,
+  backUpData,
   stage,
-  fold,
-  handOver,
+  compact,
+  distribute,
   writersGone,
   stillLeads,
   noWrites,
@@ -34,13 +34,13 @@ export const snapshotHandlers = handlersOf([
   closePort,
   keepSessions,
   followOrigin,
-  switchOver,
+  cutover,
   openPort,
   undoGuard,
   tellClients,
   redirect,
   expectedTree,
-  prove,
+  verifyTree,
   noWritesSince,
   cleanStaging,
   stayedFenced,

@@ -7,7 +7,7 @@
  * - If there is neither, as with 3.4.14, we read the tree from the leader (`served-tree.ts`). The other servers have
  *   exactly the same files, so for them we only compare the number of znodes.
  */
-import type { Complaint } from "../../engine/errors";
+import type { Problem } from "../../engine/errors";
 import type { Endpoint, HostAccess, World } from "../../transports/contract";
 import { askPatiently } from "../ask";
 import { parseFileName, showZxid } from "../files/file-name";
@@ -30,22 +30,22 @@ export interface Expected extends ExpectedTree {
 export async function compareAnswer(
   server: Endpoint,
   expected: Expected,
-): Promise<{ readonly isServing: boolean; readonly complaints: readonly Complaint[] }> {
+): Promise<{ readonly isServing: boolean; readonly problems: readonly Problem[] }> {
   const answer = await askPatiently(server);
-  const differs = (found: string, wanted: string) => complain(server.host.name, found, wanted);
+  const differs = (found: string, wanted: string) => check(server.host.name, found, wanted);
   if (answer.kind !== "serving") {
-    return { isServing: false, complaints: [differs(`no answer (${answer.kind})`, "a serving server")] };
+    return { isServing: false, problems: [differs(`no answer (${answer.kind})`, "a serving server")] };
   }
   const more = answer.nodeCount - expected.znodes;
   // A new leader begins a new epoch, so the zxid is never lower than the one handed over.
   const zxid = BigInt(expected.zxid);
-  const complaints = [
+  const problems = [
     ...(!expected.hasChanged && (more < 0 || more > OWN_NODES)
       ? [differs(`${answer.nodeCount} znodes`, `${expected.znodes} as handed over`)]
       : []),
     ...(answer.zxid < zxid ? [differs(`zxid ${showZxid(answer.zxid)}`, `at least ${showZxid(zxid)}`)] : []),
   ];
-  return { isServing: true, complaints };
+  return { isServing: true, problems };
 }
 
 interface LoadedFrom {
@@ -61,7 +61,7 @@ export async function compareLoaded(
   host: HostAccess,
   { dataDir, logFile, handedOver }: LoadedFrom,
   expected: Expected,
-): Promise<readonly Complaint[] | undefined> {
+): Promise<readonly Problem[] | undefined> {
   if (logFile !== undefined) return compareLogged(host, logFile, expected);
   const { snapshots } = await listFiles(host, { dataDir, dataLogDir: dataDir });
   const zxid = BigInt(expected.zxid);
@@ -69,7 +69,7 @@ export async function compareLoaded(
   return written && compareWritten(host, `${dataDir}/version-2/${written.name}`, expected);
 }
 
-async function compareLogged(host: HostAccess, logFile: string, expected: Expected): Promise<Complaint[]> {
+async function compareLogged(host: HostAccess, logFile: string, expected: Expected): Promise<Problem[]> {
   const zxid = BigInt(expected.zxid).toString(16);
   // A server that was restarted since has loaded the clients' writes too.
   const line = `Snapshot loaded in${expected.hasChanged ? `.* zxid is 0x${zxid},` : ""}`;
@@ -77,7 +77,7 @@ async function compareLogged(host: HostAccess, logFile: string, expected: Expect
   const found = /highest zxid is 0x([0-9a-f]+), digest is (-?\d+)/.exec(stdout);
   if (found?.[1] === zxid && found[2] === expected.digest) return [];
   return [
-    complain(
+    check(
       `${host.name}:${logFile}`,
       found ? `a tree of zxid 0x${found[1]} with digest ${found[2]}` : "no line that tells what was loaded",
       `zxid 0x${zxid} with digest ${expected.digest}`,
@@ -85,7 +85,7 @@ async function compareLogged(host: HostAccess, logFile: string, expected: Expect
   ];
 }
 
-async function compareWritten(host: HostAccess, path: string, expected: TreeSums): Promise<Complaint[]> {
+async function compareWritten(host: HostAccess, path: string, expected: TreeSums): Promise<Problem[]> {
   const plain = unpacked(path, (await host.readStream(path)) as AsyncIterable<Buffer>);
   const { summary } = await describeSnapshot(path, plain);
   return compareSums(`${host.name}:${path}`, summary, expected);
@@ -96,19 +96,19 @@ export async function compareServed(
   world: World,
   ensemble: Leading,
   expected: TreeSums,
-): Promise<{ readonly leader: string; readonly isRead: boolean; readonly complaints: readonly Complaint[] }> {
+): Promise<{ readonly leader: string; readonly isRead: boolean; readonly problems: readonly Problem[] }> {
   const { leader, tree } = await readLeader(world, ensemble);
-  if (!tree) return { leader: leader.name, isRead: false, complaints: [] };
-  const complaints = compareSums(`${leader.name}, in memory`, tree, expected);
-  return { leader: leader.name, isRead: true, complaints };
+  if (!tree) return { leader: leader.name, isRead: false, problems: [] };
+  const problems = compareSums(`${leader.name}, in memory`, tree, expected);
+  return { leader: leader.name, isRead: true, problems };
 }
 
-function compareSums(where: string, tree: TreeSums, sums: TreeSums): Complaint[] {
+function compareSums(where: string, tree: TreeSums, sums: TreeSums): Problem[] {
   const expected = `digest ${sums.digest}, of the ACLs ${sums.aclDigest}`;
   const found = `digest ${tree.digest}, of the ACLs ${tree.aclDigest}`;
-  return found === expected ? [] : [complain(where, found, expected)];
+  return found === expected ? [] : [check(where, found, expected)];
 }
 
-function complain(where: string, found: string, expected: string): Complaint {
+function check(where: string, found: string, expected: string): Problem {
   return { where, found, expected, next: "The copy is not what was handed over: nothing may go on from it." };
 }

@@ -1,13 +1,13 @@
 /** The input for planning a move of a whole ensemble's data: what is wanted, and what was found. */
 import type { Move } from "../../engine/operation";
 import type { Stage } from "../../engine/step";
-import type { GoOver } from "../live/redirect";
+import type { Redirection } from "../live/redirect";
 import type { ManagedSide, Server, Side } from "../side";
 import type { Since } from "./changes-after";
 
 export type Fence = "stopSource" | "consumersOnly";
 
-export interface MoveDesired {
+export interface MoveArgs {
   readonly operation: Move;
   readonly origin: Side;
   readonly destination: Side;
@@ -15,7 +15,7 @@ export interface MoveDesired {
   /** What the consumers do to stop writing, and to continue if nothing was moved. */
   readonly consumerFence: readonly Stage[];
   /** Consumers that switch by themselves to a destination that has followed live. */
-  readonly consumersGoOver?: readonly GoOver[];
+  readonly redirections?: readonly Redirection[];
   readonly acceptDataLoss: boolean;
   /** Whether the destination follows the origin live, with its sessions, before the fence. @default false */
   readonly follows?: boolean;

@@ -5,12 +5,12 @@
 import { showZxid } from "../files/file-name";
 import { UserError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { defineStep, onceDone } from "../define-step";
+import { defineStep, runsOnce } from "../define-step";
 import { askPatiently } from "../ask";
 import { changesAfter } from "./changes-after";
 import { formatChanges } from "./ensemble-changes";
 import type { Folders } from "./judge-files";
-import type { MoveDesired, MoveFacts } from "./move";
+import type { MoveArgs, MoveFacts } from "./move";
 import { noWrites } from "./no-writes";
 import { tail } from "./tail";
 
@@ -18,7 +18,7 @@ interface Args extends Folders {
   readonly clientPort: number;
 }
 
-export function noWritesSinceStep({ origin }: MoveDesired, { from }: MoveFacts): Step {
+export function noWritesSinceStep({ origin }: MoveArgs, { from }: MoveFacts): Step {
   const { clientPort, dataDir, dataLogDir } = origin;
   return noWritesSince.step({
     host: from.name,
@@ -30,7 +30,7 @@ export function noWritesSinceStep({ origin }: MoveDesired, { from }: MoveFacts):
 export const noWritesSince = defineStep<Args>({
   kind: "zk.noWritesSince",
   id: "origin stood still",
-  look: onceDone("the zxid stood still", "not looked yet"),
+  observe: runsOnce("the zxid stood still", "not looked yet"),
   async apply({ host, args, result }) {
     const before = BigInt(result(noWrites).zxid);
     const answer = await askPatiently({ host, port: args.clientPort });

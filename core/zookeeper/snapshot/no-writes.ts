@@ -6,9 +6,9 @@ import { showZxid } from "../files/file-name";
 import { UserError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
-import { defineStep, onceDone } from "../define-step";
-import { askPatiently, sayAnswer } from "../ask";
-import type { MoveDesired, MoveFacts } from "./move";
+import { defineStep, runsOnce } from "../define-step";
+import { askPatiently, formatAnswer } from "../ask";
+import type { MoveArgs, MoveFacts } from "./move";
 
 interface Args {
   readonly clientPort: number;
@@ -22,7 +22,7 @@ export interface NoWrites {
   readonly zxid: string;
 }
 
-export function noWritesStep({ origin }: MoveDesired, { from }: MoveFacts): Step {
+export function noWritesStep({ origin }: MoveArgs, { from }: MoveFacts): Step {
   return noWrites.step({
     host: from.name,
     args: { clientPort: origin.clientPort, unchangedMs: 2000, timeoutMs: 60_000 },
@@ -33,16 +33,16 @@ export function noWritesStep({ origin }: MoveDesired, { from }: MoveFacts): Step
 export const noWrites = defineStep<Args, NoWrites>({
   kind: "zk.noWrites",
   id: "origin stands still",
-  look: onceDone("the zxid stood still", "not watched yet"),
+  observe: runsOnce("the zxid stood still", "not watched yet"),
   async apply({ host, args }) {
     let last: { zxid: bigint; since: number } | undefined;
-    const finding = await waitFor(
+    const observation = await waitFor(
       async () => {
         const answer = await askPatiently({ host, port: args.clientPort });
         if (answer.kind !== "serving") {
           // The other servers may take writes meanwhile. So the wait begins again when this one is back.
           last = undefined;
-          return { done: false, found: sayAnswer(answer) };
+          return { done: false, found: formatAnswer(answer) };
         }
         const { zxid } = answer;
         if (last?.zxid !== zxid) last = { zxid, since: performance.now() };
@@ -53,12 +53,12 @@ export const noWrites = defineStep<Args, NoWrites>({
     );
     if (!last)
       throw new UserError(
-        `${host.name}: the server does not serve (${finding.found}), so it cannot show whether somebody still writes. ` +
+        `${host.name}: the server does not serve (${observation.found}), so it cannot show whether somebody still writes. ` +
           "Check its log, and run the same command again.",
       );
-    if (finding.done) return { zxid: last.zxid.toString() };
+    if (observation.done) return { zxid: last.zxid.toString() };
     throw new UserError(
-      `${host.name}: the zxid keeps changing (${finding.found}): somebody still writes. ` +
+      `${host.name}: the zxid keeps changing (${observation.found}): somebody still writes. ` +
         "Either a pause command had no effect, or the client is not a consumer. ZooKeeper's `cons` command lists the clients.",
     );
   },

@@ -1,13 +1,13 @@
 /**
  * Chooses the server whose files are copied, or says why there is none.
  *
- * While an ensemble serves, its leader has every acknowledged write. If it does not serve (on the way back from a
+ * While an ensemble serves, its leader has every acknowledged write. If it does not serve (in a rollback from a
  * broken ensemble), we take the most advanced usable set of files. Every acknowledged write was synced by a quorum. So
  * if the disks of a quorum can be read, this set has all of them.
  */
 import { posix } from "node:path";
 import { showZxid } from "../files/file-name";
-import type { Complaint } from "../../engine/errors";
+import type { Problem } from "../../engine/errors";
 import type { World } from "../../transports/contract";
 import { judgeFiles } from "./judge-files";
 import type { EnsembleFacts, ServerFacts } from "../observe";
@@ -23,7 +23,7 @@ export interface Origin {
 
 export interface OriginChoice {
   readonly origin?: Origin;
-  readonly complaints: readonly Complaint[];
+  readonly problems: readonly Problem[];
 }
 
 /**
@@ -32,21 +32,21 @@ export interface OriginChoice {
  * leader for up to syncLimit ticks (ZooKeeper's `Leader.lead`), but can no longer acknowledge anything.
  */
 export function chooseServing(facts: EnsembleFacts): OriginChoice {
-  const unreachable = complainUnreachable(facts);
-  if (unreachable.length > 0) return { complaints: unreachable };
+  const unreachable = checkUnreachable(facts);
+  if (unreachable.length > 0) return { problems: unreachable };
   const leader = leaderWithQuorum(facts);
-  if (leader) return { origin: leading(leader), complaints: [] };
-  return { complaints: complainQuorumServes(facts) };
+  if (leader) return { origin: leading(leader), problems: [] };
+  return { problems: checkQuorumServes(facts) };
 }
 
 /** For an ensemble that keeps serving. Nothing is stopped or staged on its hosts, so a quorum is enough. */
-export function complainQuorumServes(facts: EnsembleFacts): Complaint[] {
+export function checkQuorumServes(facts: EnsembleFacts): Problem[] {
   if (leaderWithQuorum(facts)) return [];
   return [
-    ...complainUnreachable(facts),
+    ...checkUnreachable(facts),
     {
       where: facts.servers.map(({ server }) => server.name).join(", "),
-      found: `${facts.leader ? "no quorum" : "no single leader"}: ${facts.servers.map(sayMode).join(", ")}`,
+      found: `${facts.leader ? "no quorum" : "no single leader"}: ${facts.servers.map(formatMode).join(", ")}`,
       expected: "one leader and its followers",
       next: "Fix that ensemble first. A move would not fix it.",
     },
@@ -69,7 +69,7 @@ function leading({ server }: ServerFacts): Origin {
   return { from: server, fromIs: "leader", fromLeads: true };
 }
 
-/** For the way back. Works without a quorum. If too few disks can be read, it says what could be lost. */
+/** For the rollback. Works without a quorum. If too few disks can be read, it says what could be lost. */
 export async function chooseAnyhow(
   world: World,
   side: Side,
@@ -82,7 +82,7 @@ export async function chooseAnyhow(
   const leader = leaderWithQuorum(facts);
   // A leader serves from its memory, so the files on its disk may still be missing or broken.
   if (leader && (await judge(leader)).files.kind === "usable") {
-    return { origin: leading(leader), complaints: [] };
+    return { origin: leading(leader), problems: [] };
   }
   const judged = await Promise.all(facts.servers.filter((one) => one.seen).map(judge));
   const usable = judged.flatMap(({ server, files }) =>
@@ -93,27 +93,27 @@ export async function chooseAnyhow(
     undefined,
   );
   const unusable = judged.flatMap(({ server, files }) =>
-    files.kind === "usable" ? [] : [complainUnusable(server, files.why, leader?.server)],
+    files.kind === "usable" ? [] : [checkUnusable(server, files.why, leader?.server)],
   );
-  if (!best) return { complaints: [...unusable, ...complainUnreachable(facts)] };
+  if (!best) return { problems: [...unusable, ...checkUnreachable(facts)] };
   const origin = {
     from: best.server,
     fromIs: `last zxid ${showZxid(best.lastZxid)}`,
     fromLeads: false,
   };
   const needed = side.servers.length - quorumOf(side) + 1;
-  if (usable.length >= needed || acceptDataLoss) return { origin, complaints: [] };
+  if (usable.length >= needed || acceptDataLoss) return { origin, problems: [] };
   const missing = side.servers.filter(({ name }) => !usable.some((one) => one.server.name === name));
   return {
     origin,
-    complaints: [
+    problems: [
       ...unusable,
       {
         where: missing.map((server) => server.name).join(", "),
         found: `${usable.length} usable disk${usable.length === 1 ? "" : "s"} of ${side.servers.length} (${best.server.name}, ${origin.fromIs})`,
         expected: `at least ${needed}: acknowledged writes may be on the others alone`,
         next:
-          `Bring one of them back. Or set acceptDataLoss: true to go back with ${best.server.name}: ` +
+          `Bring one of them back. Or set acceptDataLoss: true to roll back with ${best.server.name}: ` +
           `every write acknowledged after zxid ${showZxid(best.lastZxid)} would be lost, and none up to it.`,
       },
     ],
@@ -125,7 +125,7 @@ export async function chooseAnyhow(
  * (`ZooKeeperServer.loadData`).
  * @param leader if the ensemble serves
  */
-function complainUnusable(server: Server, why: string, leader: Server | undefined): Complaint {
+function checkUnusable(server: Server, why: string, leader: Server | undefined): Problem {
   return {
     where: server.name,
     found: why,
@@ -150,8 +150,8 @@ export function foreignClients(
   return foreign;
 }
 
-/** Complains if the dataDir or dataLogDir argument is not where the running server keeps its data. */
-export function complainFolders(facts: EnsembleFacts, side: Side): Complaint[] {
+/** Checks if the dataDir or dataLogDir argument is not where the running server keeps its data. */
+export function checkFolders(facts: EnsembleFacts, side: Side): Problem[] {
   return facts.servers.flatMap(({ server, seen }) => {
     if (!seen || seen.config.size === 0) return [];
     const dataDir = seen.config.get("dataDir") ?? side.dataDir;
@@ -171,7 +171,7 @@ function trimSlash(path: string): string {
   return posix.normalize(path).replace(/(?<=.)\/+$/, "");
 }
 
-function complainUnreachable({ servers }: EnsembleFacts): Complaint[] {
+function checkUnreachable({ servers }: EnsembleFacts): Problem[] {
   return servers
     .filter(({ seen }) => !seen)
     .map(({ server, unreachable }) => ({
@@ -182,7 +182,7 @@ function complainUnreachable({ servers }: EnsembleFacts): Complaint[] {
     }));
 }
 
-function sayMode({ server, seen }: ServerFacts): string {
+function formatMode({ server, seen }: ServerFacts): string {
   const answer = seen?.answer;
   return `${server.name} ${answer?.kind === "serving" ? answer.mode : (answer?.kind ?? "unreachable")}`;
 }

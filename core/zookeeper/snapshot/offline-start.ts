@@ -3,7 +3,7 @@
  * snapshot, replays the logs and writes the result as a new snapshot before it serves anybody. We do this while the
  * origin serves. So if the newer version cannot load the set, we find out before the fence.
  *
- * On the way back, this server runs beside one that serves. So it gets the lowest priority, and the kernel kills it
+ * In a rollback, this server runs beside one that serves. So it gets the lowest priority, and the kernel kills it
  * first if memory runs short. It listens only on loopback, at an address that nothing connects from, because a port
  * cannot be bound at an address where a connection uses it. We end it as soon as it serves. A minute later it would
  * begin to expire the sessions that it read, and delete their ephemerals.

@@ -14,7 +14,7 @@
  * If the destination follows the origin live, it is started and proven before the fence, and gets all writes until
  * after it. Then no part of the pause grows. No client can connect to the destination before the switch.
  *
- * The way back is the same plan with the sides swapped. It works from files and needs no quorum on the origin.
+ * The rollback is the same plan with the sides swapped. It works from files and needs no quorum on the origin.
  *
  * Pure: facts come from `observe.ts`, steps are run by `engine/execute.ts`.
  */
@@ -24,28 +24,28 @@ import { followStep, stillFollowsStep } from "../live/follow-step";
 import { keepSessionsStep } from "../live/kept-sessions";
 import { openPortStep, releaseClientsStep } from "../live/open-port";
 import { redirectStep } from "../live/redirect";
-import { switchOverStep } from "../live/switch-over";
+import { cutoverStep } from "../live/cutover";
 import { tellClientsStep } from "../live/tell-clients";
 import { joinedStep } from "../service/joined";
 import { sessionIdsOnUndoSteps, sessionIdsSteps } from "../service/session-ids";
 import { startStep } from "../service/start";
 import { fenceStep, stopStep } from "../service/stop";
-import { sayServers, type Server, type Side } from "../side";
+import { formatServers, type Server, type Side } from "../side";
 import { cleanStagingStep } from "./clean-staging";
 import { expectedTreeStep } from "./expected-tree";
-import { foldStep } from "./fold";
-import { handOverStep } from "./hand-over";
-import type { MoveDesired, MoveFacts, ReachableHosts } from "./move";
+import { compactStep } from "./compact";
+import { distributeStep } from "./distribute";
+import type { MoveArgs, MoveFacts, ReachableHosts } from "./move";
 import { noWritesStep } from "./no-writes";
 import { noWritesSinceStep } from "./no-writes-since";
-import { proveStep } from "./prove";
-import { setAsideStep } from "./set-aside";
+import { verifyTreeStep } from "./verify-tree";
+import { backUpDataStep } from "./back-up-data";
 import { stageStep } from "./stage";
 import { stillLeadsStep } from "./still-leads";
 import { tail, tailStep } from "./tail";
 import { undoGuardStep } from "./undo-guard";
 
-export function planMove(wanted: MoveDesired, facts: MoveFacts): Plan {
+export function planMove(wanted: MoveArgs, facts: MoveFacts): Plan {
   // Nobody can follow an ensemble that has no leader. And the relay needs every host, since any of them may come to lead.
   const isWhole =
     facts.reachableOrigin.length === wanted.origin.servers.length &&
@@ -60,25 +60,21 @@ export function planMove(wanted: MoveDesired, facts: MoveFacts): Plan {
   const since = (server: Server) => (runs(facts, server) ? facts.destinationUnchangedSince : undefined);
   const stages: Stage[] = [
     { phase: "prepare", steps: targets.map(stop) },
-    { phase: "prepare", steps: targets.map((server) => setAsideStep(desired, server, since(server))) },
+    { phase: "prepare", steps: targets.map((server) => backUpDataStep(desired, server, since(server))) },
     { phase: "prepare", steps: [stageStep(desired, facts)] },
-    { phase: "fold", steps: [foldStep(desired, facts)] },
-    { phase: "fold", steps: [handOverStep(desired, facts)] },
+    { phase: "fold", steps: [compactStep(desired, facts)] },
+    { phase: "fold", steps: [distributeStep(desired, facts)] },
     ...(desired.follows ? liveStages(desired, facts) : tailStages(desired, facts)),
   ];
   return {
-    title: `move ${sayServers(origin)} to ${sayServers(destination)}`,
+    title: `move ${formatServers(origin)} to ${formatServers(destination)}`,
     operation: desired.operation,
     stages: stages.filter((stage) => stage.steps.length > 0),
   };
 }
 
 /** Whether a server of the destination runs for other clients. Then an undo leaves it running. */
-function servesOthers(
-  { destinationServesOthers }: MoveDesired,
-  hosts: ReachableHosts,
-  server: Server,
-): boolean {
+function servesOthers({ destinationServesOthers }: MoveArgs, hosts: ReachableHosts, server: Server): boolean {
   return destinationServesOthers === true && (runs(hosts, server) ?? true);
 }
 
@@ -88,7 +84,7 @@ function runs({ runningDestination }: ReachableHosts, server: Server): boolean |
 }
 
 /** Fence, copy the rest, start. */
-function tailStages(desired: MoveDesired, facts: MoveFacts): Stage[] {
+function tailStages(desired: MoveArgs, facts: MoveFacts): Stage[] {
   const fence: Stage[] =
     desired.fence === "consumersOnly"
       ? [{ phase: "fence", steps: [noWritesStep(desired, facts)] }]
@@ -107,13 +103,13 @@ function tailStages(desired: MoveDesired, facts: MoveFacts): Stage[] {
 }
 
 /** Start, follow, fence, switch. */
-function liveStages(desired: MoveDesired, facts: MoveFacts): Stage[] {
-  const { origin, destination, fence, consumersGoOver: goOver = [] } = desired;
+function liveStages(desired: MoveArgs, facts: MoveFacts): Stage[] {
+  const { origin, destination, fence, redirections: redirection = [] } = desired;
   if (fence !== "stopSource")
     throw new Error("a live move that leaves its origin running should have been refused");
-  const othersGoOver = desired.consumersAt !== undefined;
+  const othersReconnect = desired.consumersAt !== undefined;
   // Consumers that switch by themselves have nowhere to go until the destination is open.
-  const held = othersGoOver || goOver.length > 0 ? facts.reachableOrigin : [];
+  const held = othersReconnect || redirection.length > 0 ? facts.reachableOrigin : [];
   return [
     ...followStages(desired, facts),
     ...desired.consumerFence,
@@ -122,37 +118,39 @@ function liveStages(desired: MoveDesired, facts: MoveFacts): Stage[] {
     {
       phase: "fence",
       steps: [
-        ...(othersGoOver ? [keepSessionsStep(desired, facts, "before it stops")] : []),
+        ...(othersReconnect ? [keepSessionsStep(desired, facts, "before it stops")] : []),
         ...held.map((server) => holdClientsStep(origin, server)),
       ],
     },
     ...stopStages(desired, facts),
-    { phase: "switch", steps: [switchOverStep(desired, facts)] },
+    { phase: "switch", steps: [cutoverStep(desired, facts)] },
     // These stages come last, because nothing may fail any more once other clients write there.
     {
       phase: "switch",
       steps: [
         ...facts.reachableDestination.map((server) => openPortStep(desired, server)),
         // With other clients, this stage is the point of no return.
-        ...(othersGoOver ? [] : [undoGuardStep(desired, facts)]),
+        ...(othersReconnect ? [] : [undoGuardStep(desired, facts)]),
       ],
     },
     {
       phase: "switch",
-      steps: goOver.flatMap(({ hosts }) => hosts.map((host) => redirectStep(host, { origin, destination }))),
+      steps: redirection.flatMap(({ hosts }) =>
+        hosts.map((host) => redirectStep(host, { origin, destination })),
+      ),
     },
     { phase: "switch", steps: held.map((server) => releaseClientsStep(origin, server)) },
     {
       phase: "switch",
       steps: [
         ...held.map((server) => tellClientsStep(origin, server)),
-        ...goOver.flatMap(({ settle }) => settle),
+        ...redirection.flatMap(({ settle }) => settle),
       ],
     },
   ];
 }
 
-function followStages(desired: MoveDesired, facts: MoveFacts): Stage[] {
+function followStages(desired: MoveArgs, facts: MoveFacts): Stage[] {
   const { destination } = desired;
   return [
     {
@@ -172,7 +170,7 @@ function followStages(desired: MoveDesired, facts: MoveFacts): Stage[] {
   ];
 }
 
-function startStages(desired: MoveDesired, facts: MoveFacts): Stage[] {
+function startStages(desired: MoveArgs, facts: MoveFacts): Stage[] {
   const { destination, follows } = desired;
   const targets = facts.reachableDestination;
   return [
@@ -186,7 +184,7 @@ function startStages(desired: MoveDesired, facts: MoveFacts): Stage[] {
       ],
     },
     ...joinStages({ ...destination, servers: targets }, follows),
-    { phase: "start", steps: [proveStep(desired, facts)] },
+    { phase: "start", steps: [verifyTreeStep(desired, facts)] },
   ];
 }
 
@@ -199,7 +197,7 @@ function joinStages(started: Side, follows?: boolean): Stage[] {
 }
 
 /** Lets the destination continue with its own files. Everything written on the origin is lost. */
-export function planOwnFiles(desired: MoveDesired, hosts: ReachableHosts): Plan {
+export function planOwnFiles(desired: MoveArgs, hosts: ReachableHosts): Plan {
   const { origin, destination } = desired;
   const { reachableOrigin, reachableDestination } = hosts;
   const start = (server: Server): Step => {
@@ -216,13 +214,13 @@ export function planOwnFiles(desired: MoveDesired, hosts: ReachableHosts): Plan 
     ...joinStages({ ...destination, servers: reachableDestination }),
   ];
   return {
-    title: `let ${sayServers(destination)} continue with their own files; what ${sayServers(origin)} took is lost`,
+    title: `let ${formatServers(destination)} continue with their own files; what ${formatServers(origin)} took is lost`,
     operation: desired.operation,
     stages: stages.filter((stage) => stage.steps.length > 0),
   };
 }
 
-function stopStages({ origin, follows }: MoveDesired, facts: MoveFacts): Stage[] {
+function stopStages({ origin, follows }: MoveArgs, facts: MoveFacts): Stage[] {
   const others = facts.reachableOrigin.filter((server) => server.name !== facts.from.name);
   // Clients that keep their sessions are waiting, so we stop the servers at once.
   const stop = (server: Server, says: string) =>

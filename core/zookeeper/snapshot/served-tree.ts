@@ -15,7 +15,7 @@ import { walkTree, type SnapshotVisitor } from "../files/snapshot";
 import { Summariser, type TreeSummary } from "../files/tree-summary";
 import { enter } from "../live/observer";
 import { PacketType } from "../live/quorum-packet";
-import { readMyid } from "../keep-down";
+import { readMyid } from "../disable";
 import { membersIn, normalId } from "../members";
 import { observeEnsemble, type ServerFacts } from "../observe";
 import type { Ensemble, Server } from "../side";

@@ -4,11 +4,11 @@
  */
 import { HostUnreachable } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { defineStep, onceDone } from "../define-step";
+import { defineStep, runsOnce } from "../define-step";
 import type { Side } from "../side";
 import type { CopiedSet } from "./copy-set";
 import { copySet, removeStaged } from "./copy-set";
-import { stagingOf, targetsOf, type MoveDesired, type MoveFacts } from "./move";
+import { stagingOf, targetsOf, type MoveArgs, type MoveFacts } from "./move";
 import { limitsOfSide, type ServerLimits } from "./unfit";
 
 interface Args extends ServerLimits {
@@ -20,7 +20,7 @@ interface Args extends ServerLimits {
   readonly staging: string;
   /** Servers that will load them. */
   readonly to: readonly string[];
-  /** Kept in the plan for the way back, because the origin's version and flags cannot be seen once it is stopped. */
+  /** Kept in the plan for the rollback, because the origin's version and flags cannot be seen once it is stopped. */
   readonly originLimits: Pick<Side, "version" | "juteMaxBuffer" | "extendedTypes">;
 }
 
@@ -31,7 +31,7 @@ export interface Staged extends Pick<CopiedSet, "last" | "settings"> {
   readonly trustEmpty: boolean;
 }
 
-export function stageStep(desired: MoveDesired, facts: MoveFacts): Step {
+export function stageStep(desired: MoveArgs, facts: MoveFacts): Step {
   const { origin, destination, acceptDataLoss } = desired;
   const { dataDir, dataLogDir, version, juteMaxBuffer, extendedTypes } = origin;
   return stage.step({
@@ -53,7 +53,7 @@ export function stageStep(desired: MoveDesired, facts: MoveFacts): Step {
 export const stage = defineStep<Args, Staged>({
   kind: "zk.stage",
   id: "stage",
-  look: onceDone("staged", "not staged yet"),
+  observe: runsOnce("staged", "not staged yet"),
   async apply({ world, host, args, say }) {
     const staging = { from: world.host(args.from), folders: args, on: host, folder: args.staging };
     const { set, last, settings } = await copySet(staging, { where: args.to.join(","), limits: args });
@@ -62,5 +62,5 @@ export const stage = defineStep<Args, Staged>({
   },
   undo: ({ host, args }) => removeStaged(host, args.staging),
   // Only a folder is left behind. The next run that stages there empties it.
-  canStayAsItIs: async (_work, failure) => failure instanceof HostUnreachable,
+  canSkipUndo: async (_work, failure) => failure instanceof HostUnreachable,
 });

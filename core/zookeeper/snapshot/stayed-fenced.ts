@@ -8,10 +8,10 @@ import type { ActiveSide } from "../../engine/operation";
 import type { Step } from "../../engine/step";
 import { defineStep } from "../define-step";
 import { highestZxid } from "../ask";
-import { keepDownByHand } from "../keep-down";
+import { disableByHand } from "../disable";
 import { askEverywhere } from "../service/stopped";
-import { endpointsOf, sayServers, type Ensemble, type Side } from "../side";
-import { saySupervisors } from "../supervisor";
+import { endpointsOf, formatServers, type Ensemble, type Side } from "../side";
+import { formatSupervisors } from "../supervisor";
 
 interface Args extends Ensemble {
   /** The side that we move to. Absent in journals of earlier releases, like the rest. */
@@ -38,7 +38,7 @@ export function stayedFencedStep(left: Side, to: ActiveSide, until: string | und
 export const stayedFenced = defineStep<Args>({
   kind: "zk.stayedFenced",
   id: "what is left stayed fenced",
-  async look({ world, args }) {
+  async observe({ world, args }) {
     // A host that we cannot reach, or that does not reach its own server, may still serve others.
     const [own, ...replies] = await Promise.all([
       highestZxid(world, args),
@@ -49,12 +49,12 @@ export const stayedFenced = defineStep<Args>({
     return { done: zxid === undefined, found };
   },
   async apply({ world, args }) {
-    const supervisors = await saySupervisors(world, args);
+    const supervisors = await formatSupervisors(world, args);
     const undo =
       "If no consumer was repointed yet and nobody has used the target, set active: source and run pulumi up instead: " +
       "the source then goes on with all of it.";
     throw new NeedsDecision(
-      `${sayServers(args)}: found the ensemble serving, expected it stopped since the fence: somebody has enabled its ` +
+      `${formatServers(args)}: found the ensemble serving, expected it stopped since the fence: somebody has enabled its ` +
         `servers again. ${supervisors}${stopAgainByHand(args)} What clients have written there since is not on the ` +
         `${args.to ?? "other side"}. It stays in the files on those hosts.${args.to === "target" ? ` ${undo}` : ""}`,
     );
@@ -63,6 +63,6 @@ export const stayedFenced = defineStep<Args>({
 
 /** What to do about an ensemble that was left, and serves again. */
 export function stopAgainByHand({ stop, dataLogDir }: Pick<Args, "stop" | "dataLogDir">): string {
-  const how = stop && dataLogDir ? `: ${keepDownByHand(dataLogDir)}; ${stop}` : "";
+  const how = stop && dataLogDir ? `: ${disableByHand(dataLogDir)}; ${stop}` : "";
   return `Stop it again, on each of its hosts${how}; then run the same command again.`;
 }

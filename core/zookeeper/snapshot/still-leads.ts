@@ -6,22 +6,22 @@
  * acknowledged either. That is the case when a run starts over after it has stopped them.
  */
 import { Refusal } from "../../engine/errors";
-import type { Finding, Step } from "../../engine/step";
+import type { Observation, Step } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import type { Work } from "../define-step";
 import { defineStep } from "../define-step";
 import type { Answered } from "../ask";
-import { askEach, askPatiently, isLead, isLed, runs, sayEach } from "../ask";
+import { askEach, askPatiently, isLead, isLed, runs, formatEach } from "../ask";
 import { stopId } from "../service/stop";
 import { votersOf, type Ensemble } from "../side";
-import type { MoveDesired, MoveFacts } from "./move";
+import type { MoveArgs, MoveFacts } from "./move";
 
 interface Args extends Ensemble {
   /** Number of voters in the ensemble, including those that cannot be reached. */
   readonly of: number;
 }
 
-export function stillLeadsStep({ origin }: MoveDesired, { from, reachableOrigin }: MoveFacts): Step {
+export function stillLeadsStep({ origin }: MoveArgs, { from, reachableOrigin }: MoveFacts): Step {
   return stillLeads.step({
     id: `${from.name} still leads`,
     host: from.name,
@@ -36,7 +36,7 @@ const PATIENCE_MS = 10_000;
 
 export const stillLeads = defineStep<Args>({
   kind: "zk.leads",
-  async look(work) {
+  async observe(work) {
     const { held, found } = await leadOf(work);
     return { done: held, found };
   },
@@ -56,7 +56,7 @@ export const stillLeads = defineStep<Args>({
 });
 
 /** `done` once the leader is known, so not during an election. `held` if this server leads, or no server can. */
-async function leadOf({ step, world, args }: Work<Args>): Promise<Finding & { readonly held: boolean }> {
+async function leadOf({ step, world, args }: Work<Args>): Promise<Observation & { readonly held: boolean }> {
   const answers = await askEach(world, votersOf(args), askPatiently);
   const isMost = (some: readonly Answered[]) => some.length > args.of / 2;
   const leads = ({ answer }: Answered) => answer?.kind === "serving" && isLead(answer.mode);
@@ -65,5 +65,5 @@ async function leadOf({ step, world, args }: Work<Args>): Promise<Finding & { re
   // A leader that has just lost its followers still answers as leader. Without a quorum it does not count.
   const leadsMost = serving.some(leads) && isMost(serving);
   const held = !moved && (leadsMost || !isMost(answers.filter(runs)));
-  return { done: moved || held, held, found: sayEach(answers) };
+  return { done: moved || held, held, found: formatEach(answers) };
 }

@@ -5,13 +5,13 @@
  */
 import type { Step } from "../../engine/step";
 import type { Work } from "../define-step";
-import { defineStep, onceDone } from "../define-step";
+import { defineStep, runsOnce } from "../define-step";
 import { sessionsIn } from "../files/snapshot";
 import { stop, stopId } from "../service/stop";
 import { bringTail } from "./bring-tail";
 import type { LogPosition } from "./changes-after";
-import { fold } from "./fold";
-import { targetsOf, type MoveDesired, type MoveFacts } from "./move";
+import { compact } from "./compact";
+import { targetsOf, type MoveArgs, type MoveFacts } from "./move";
 import { noWrites } from "./no-writes";
 import { stage } from "./stage";
 import { limitsOfSide, unknownTypes, type ServerLimits } from "./unfit";
@@ -39,7 +39,7 @@ export interface Tail {
   readonly end?: LogPosition;
 }
 
-export function tailStep(desired: MoveDesired, facts: MoveFacts): Step {
+export function tailStep(desired: MoveArgs, facts: MoveFacts): Step {
   const { origin, destination, acceptDataLoss, fence } = desired;
   const to = targetsOf(facts);
   return tail.step({
@@ -60,11 +60,11 @@ export function tailStep(desired: MoveDesired, facts: MoveFacts): Step {
 export const tail = defineStep<Args, Tail>({
   kind: "zk.tail",
   id: "tail",
-  look: onceDone("the log is whole", "not brought yet"),
+  observe: runsOnce("the log is whole", "not brought yet"),
   async apply(work) {
     const { world, host, args, result, say } = work;
     const { last, lastZxid } = result(stage);
-    const { path } = result(fold);
+    const { path } = result(compact);
     const brought = await bringTail(
       { from: world.host(args.from), folders: args, last, atLeast: reachedBefore(args.fencedBy, work) },
       { hosts: args.to.map((name) => world.host(name)), dataLogDir: args.targetLogDir, limits: args },

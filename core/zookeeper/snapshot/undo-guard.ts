@@ -17,10 +17,10 @@ import { serviceOf, type Service } from "../service/service";
 import { disableAndStop } from "../service/start";
 import { startServer } from "../service/start-server";
 import { observeStopped } from "../service/stopped";
-import { quorumOf, sayServers, type Server } from "../side";
+import { quorumOf, formatServers, type Server } from "../side";
 import { changesAfter } from "./changes-after";
 import { changesInEnsemble, formatChanges } from "./ensemble-changes";
-import type { MoveDesired, MoveFacts } from "./move";
+import type { MoveArgs, MoveFacts } from "./move";
 import { tail } from "./tail";
 
 interface Args extends Service {
@@ -33,7 +33,7 @@ interface Args extends Service {
 
 /** Belongs into the stage that lets clients in. */
 export function undoGuardStep(
-  { destination, operation }: MoveDesired,
+  { destination, operation }: MoveArgs,
   { reachableDestination }: MoveFacts,
 ): Step {
   return undoGuard.step({
@@ -45,7 +45,7 @@ export function undoGuardStep(
       started: reachableDestination,
     },
     says: "from now on, an undo first checks for writes of clients",
-    undo: `stop ${sayServers({ servers: reachableDestination })}; go on only if no client has written there`,
+    undo: `stop ${formatServers({ servers: reachableDestination })}; go on only if no client has written there`,
     guardsUndo: true,
   });
 }
@@ -53,7 +53,7 @@ export function undoGuardStep(
 export const undoGuard = defineStep<Args>({
   kind: "zk.undoGuard",
   id: "undo guard",
-  look: async () => ({ done: true, found: "nothing to do" }),
+  observe: async () => ({ done: true, found: "nothing to do" }),
   apply: async () => undefined,
   async undo(work) {
     const { args } = work;
@@ -61,7 +61,7 @@ export const undoGuard = defineStep<Args>({
     const zxid = work.resultIfAny(tail)?.zxid;
     const changes = zxid === undefined ? [] : await stopAndRead(work, zxid);
     if (changes?.length === 0) return;
-    const where = sayServers({ servers: args.started });
+    const where = formatServers({ servers: args.started });
     if (!changes) {
       throw new NeedsDecision(
         `${where}: found too few servers that can be stopped and whose logs can be read; expected enough to know that no ` +

@@ -4,7 +4,7 @@
  * We check the newest snapshot and the folded tree while the origin still serves, so such a refusal causes no pause.
  * After the fence, we only check the little that was written since.
  */
-import type { Complaint } from "../../engine/errors";
+import type { Problem } from "../../engine/errors";
 import type { WrittenTail } from "../files/tail-writer";
 import type { Sample, TreeSummary } from "../files/tree-summary";
 import { OpCode, UNKNOWN_TO_34 } from "../files/txn-types";
@@ -49,10 +49,10 @@ export function unknownTypes(limits: ServerLimits): ReadonlySet<number> {
 }
 
 /** @param where the servers that are to load the tree, for the message */
-export function complainUnfit(where: string, limits: ServerLimits, tree: TreeSummary): Complaint[] {
+export function checkUnfit(where: string, limits: ServerLimits, tree: TreeSummary): Problem[] {
   return [
-    ...complainLargest(where, limits, { what: "a znode", ...tree.largest }),
-    ...complainDeleted(where, limits, [
+    ...checkLargest(where, limits, { what: "a znode", ...tree.largest }),
+    ...checkDeleted(where, limits, [
       ["container", "container", tree.containers],
       ["ttl", "TTL", tree.ttls],
       ["ttl353", "TTL (of 3.5.3)", tree.ttls353],
@@ -60,26 +60,22 @@ export function complainUnfit(where: string, limits: ServerLimits, tree: TreeSum
   ];
 }
 
-/** Like {@link complainUnfit}, for what was written since. */
-export function complainTail(
-  where: string,
-  limits: ServerLimits,
-  { largest, created }: WrittenTail,
-): Complaint[] {
+/** Like {@link checkUnfit}, for what was written since. */
+export function checkTail(where: string, limits: ServerLimits, { largest, created }: WrittenTail): Problem[] {
   return [
-    ...complainLargest(where, limits, { what: "a transaction", ...largest }),
-    ...complainDeleted(where, limits, [
+    ...checkLargest(where, limits, { what: "a transaction", ...largest }),
+    ...checkDeleted(where, limits, [
       ["container", "container", created.container],
       ["ttl", "TTL", created.ttl],
     ]),
   ];
 }
 
-function complainLargest(
+function checkLargest(
   where: string,
   limits: ServerLimits,
   { what, path, bytes }: { readonly what: string; readonly path: string; readonly bytes: number },
-): Complaint[] {
+): Problem[] {
   // A znode is in one record with its path and stat (DataTree.serializeNode), so we leave some room for them.
   const needed = bytes + 1024;
   if (needed <= limits.juteMaxBuffer) return [];
@@ -95,11 +91,11 @@ function complainLargest(
   ];
 }
 
-function complainDeleted(
+function checkDeleted(
   where: string,
   limits: ServerLimits,
   found: readonly (readonly [kind: ZnodeKind, name: string, sample: Sample])[],
-): Complaint[] {
+): Problem[] {
   if (limits.acceptDataLoss) return [];
   const deleted = kindsDeletedBy(limits);
   return found

@@ -1,7 +1,7 @@
 /**
  * Tells whether an ensemble is unchanged since it was proven: nobody has opened a session or written.
  *
- * Only then may a move be taken back by letting the other side continue with its own files. Otherwise a client that
+ * Only then may a move be undone by letting the other side continue with its own files. Otherwise a client that
  * nobody declared may have written, and its acknowledged writes must be moved back too.
  */
 import type { Run } from "../../engine/journal";
@@ -10,8 +10,8 @@ import { highestZxid } from "../ask";
 import type { Ensemble } from "../side";
 import { keepSessions } from "../live/kept-sessions";
 import { redirect } from "../live/redirect";
-import { switchOver } from "../live/switch-over";
-import { prove } from "./prove";
+import { cutover } from "../live/cutover";
+import { verifyTree } from "./verify-tree";
 
 /** @param move the one that brought the data there */
 export async function touchedSince(
@@ -23,7 +23,7 @@ export async function touchedSince(
   if (move && (keepSessions.argsIn(move.plan) || redirect.argsIn(move.plan))) return "touched";
   // An ensemble that followed live was proven while the relay still wrote there. So we compare with its zxid at the
   // switch.
-  const before = prove.resultIn(move)?.zxidAfterProof ?? switchedAt(move);
+  const before = verifyTree.resultIn(move)?.zxidAfterProof ?? switchedAt(move);
   if (before === undefined) return "unknown";
   const zxid = await highestZxid(world, ensemble);
   if (zxid === undefined) return "unknown";
@@ -31,5 +31,5 @@ export async function touchedSince(
 }
 
 function switchedAt(move: Run | undefined): string | undefined {
-  return move && switchOver.argsIn(move.plan) && switchOver.resultIn(move)?.zxid;
+  return move && cutover.argsIn(move.plan) && cutover.resultIn(move)?.zxid;
 }

@@ -3,7 +3,7 @@
  * their `pause` has ended them, and a writer that stays connected may still write.
  */
 import { ifReachable } from "../../engine/errors";
-import type { Finding, Step } from "../../engine/step";
+import type { Observation, Step } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import type { Work } from "../define-step";
 import { defineStep } from "../define-step";
@@ -34,13 +34,13 @@ export function writersGoneStep({ name, writers: { addresses } }: Consumer, from
 
 export const writersGone = defineStep<Args>({
   kind: "zk.clientsGone",
-  look: areGone,
+  observe: areGone,
   async apply(work) {
     await waitFor(() => areGone(work), { timeoutMs: 30_000 });
   },
 });
 
-async function areGone({ world, args }: Work<Args>): Promise<Finding<never>> {
+async function areGone({ world, args }: Work<Args>): Promise<Observation<never>> {
   const { servers, clientPort: port, addresses } = args;
   // A host that is gone serves nobody. If it must not be gone, other steps find out.
   const lists = await Promise.all(

@@ -43,7 +43,7 @@ export function sameAcl(one: readonly Acl[], other: readonly Acl[]): boolean {
 }
 
 /** For messages. Leaves out the hash of a digest, because anyone with enough time can get the password from it. */
-export function sayAcl(acl: readonly Acl[]): string {
+export function formatAcl(acl: readonly Acl[]): string {
   return acl.map(({ perms, scheme, id }) => `${scheme}:${shown(scheme, id)}:${letters(perms)}`).join(", ");
 }
 

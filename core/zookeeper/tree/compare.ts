@@ -5,7 +5,7 @@
  * difference, and we do not look below it. Ephemerals are ignored on both sides. A sequence counter that is ahead on
  * the target does not count as a difference: it cannot be set back, and never gives a number twice.
  */
-import { isMasked, sameAcl, sayAcl } from "./acl";
+import { isMasked, sameAcl, formatAcl } from "./acl";
 import { childPath, type TreeEndpoint } from "./endpoint";
 import { Frontier, type Directory, type Group, type Visitor } from "./frontier";
 import { addRoots, checkRoots, READERS, visited, WALK, type TreeOptions } from "./options";
@@ -148,7 +148,7 @@ class Comparison implements Visitor<CompareDirectory> {
     const [source, target] = await Promise.all([this.from.contents(paths), this.to.contents(paths)]);
     const equal = new Set(paths.filter((_, index) => sameData(source[index], target[index])));
     for (const { path, share, here, there } of pairs) {
-      const [expected, found] = [sayLength(here), sayLength(there)];
+      const [expected, found] = [formatLength(here), formatLength(there)];
       if (!equal.has(path))
         this.differ({ kind: "data", path, expected, found: found === expected ? "others" : found });
       this.compareAcl(path, here, there);
@@ -172,7 +172,7 @@ class Comparison implements Visitor<CompareDirectory> {
     if (isMasked(here.acl)) throw refuseMasked(this.from.endpoint, path);
     if (isMasked(there.acl)) throw refuseMasked(this.to.endpoint, path);
     if (!sameAcl(here.acl, there.acl))
-      this.differ({ kind: "acl", path, expected: sayAcl(here.acl), found: sayAcl(there.acl) });
+      this.differ({ kind: "acl", path, expected: formatAcl(here.acl), found: formatAcl(there.acl) });
   }
 
   private differ(difference: TreeDifference): void {
@@ -190,6 +190,6 @@ function sameData(one: Buffer | null | undefined, other: Buffer | null | undefin
   return one && other ? one.equals(other) : one === other;
 }
 
-function sayLength({ stat }: ZnodeMetadata): string {
+function formatLength({ stat }: ZnodeMetadata): string {
   return `${stat.dataLength} bytes`;
 }

@@ -1,9 +1,9 @@
 /** Copies everything once while the clients still work, so that little is left to copy once they are stopped. */
 import type { Step } from "../../engine/step";
-import { defineStep, onceDone } from "../define-step";
+import { defineStep, runsOnce } from "../define-step";
 import { copyTree } from "./copy";
 import { StoppedByAcl, TreeStopped } from "./errors";
-import { sayProgress } from "./progress";
+import { formatProgress } from "./progress";
 import { refuseMasked } from "./refuse";
 import { surveyTree } from "./survey";
 import { treeOf, type TreeArgs } from "./tree-args";
@@ -19,7 +19,7 @@ export function copyBulkStep(host: string, args: TreeArgs): Step {
 export const copyBulk = defineStep<TreeArgs>({
   kind: "tree.copy",
   id: "copy the bulk",
-  look: onceDone("copied", "not copied by this process"),
+  observe: runsOnce("copied", "not copied by this process"),
   async apply({ world, args, say }) {
     const { origin, destination, roots, excluded } = treeOf(world, args);
     try {
@@ -27,7 +27,7 @@ export const copyBulk = defineStep<TreeArgs>({
         source: origin,
         target: destination,
         roots,
-        options: { excluded, progress: (now) => say(sayProgress(now)) },
+        options: { excluded, progress: (now) => say(formatProgress(now)) },
       });
       return { ...counts, seconds };
     } catch (error) {

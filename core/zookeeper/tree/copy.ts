@@ -77,7 +77,7 @@ export async function copyTree({
 
 async function refuseMissingRoots(from: TreeReader, roots: readonly string[]): Promise<void> {
   const described = await from.describe(roots);
-  const complaints = roots.flatMap((root, index) => {
+  const problems = roots.flatMap((root, index) => {
     const stat = described[index]?.stat;
     if (stat && stat.ephemeralOwner === 0n) return [];
     return {
@@ -87,7 +87,7 @@ async function refuseMissingRoots(from: TreeReader, roots: readonly string[]): P
       next: "Look for the right path with `ls` in zkCli.sh, and mind the chroot.",
     };
   });
-  if (complaints.length > 0) throw new Refusal(complaints);
+  if (problems.length > 0) throw new Refusal(problems);
 }
 
 async function refuseSequences(
@@ -98,7 +98,7 @@ async function refuseSequences(
   const { sequences } = await surveyTree(source, roots, { ...options, progress: undefined });
   if (sequences.parents === 0) return;
   const others = sequences.parents - sequences.examples.length;
-  const complaints = sequences.examples.map((path, index) => ({
+  const problems = sequences.examples.map((path, index) => ({
     where: `${source.name}: ${path}`,
     found:
       "sequential children, or children that have been deleted and may have been" +
@@ -106,5 +106,5 @@ async function refuseSequences(
     expected: "none, because carrying sequence counters is turned off",
     next: "Turn it on (sequences: carry), or a client's next sequential znode gets a number that was given before.",
   }));
-  throw new Refusal(complaints);
+  throw new Refusal(problems);
 }

@@ -1,17 +1,17 @@
 /**
  * Errors that end the work on a tree. The work can always be run again: it compares what is already there and keeps it.
  */
-import { sayComplaint, UserError, type Complaint } from "../../engine/errors";
+import { formatProblem, UserError, type Problem } from "../../engine/errors";
 import { Code, KeeperError, RequestTooLarge } from "../client/zkwire";
 import type { TreeEndpoint } from "./endpoint";
 
 /** The work stopped part way. What was written stays, and a second run continues from there. */
 export class TreeStopped extends UserError {
   constructor(
-    readonly complaint: Complaint,
+    readonly problem: Problem,
     cause?: Error,
   ) {
-    super(sayComplaint(complaint), { cause });
+    super(formatProblem(problem), { cause });
   }
 }
 
@@ -32,7 +32,7 @@ export function explain(endpoint: TreeEndpoint, error: unknown): unknown {
   return new Stopped({ where, found: `${error.codeName} to ${error.operation}`, ...advice }, error);
 }
 
-type Advice = Pick<Complaint, "expected" | "next">;
+type Advice = Pick<Problem, "expected" | "next">;
 
 const ADVICE: Readonly<Record<number, Advice>> = {
   [Code.noAuth]: {

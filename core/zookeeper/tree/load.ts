@@ -152,7 +152,7 @@ class Load {
 async function presentRoots(writer: TreeWriter, roots: readonly string[]): Promise<Map<string, number>> {
   const stats = await Promise.all(roots.map((root) => writer.stat(root)));
   const present = new Map<string, number>();
-  const complaints = roots.flatMap((root, index) => {
+  const problems = roots.flatMap((root, index) => {
     const stat = stats[index];
     if (!stat) return [];
     const top = at(writer.endpoint, root) === "/";
@@ -166,7 +166,7 @@ async function presentRoots(writer: TreeWriter, roots: readonly string[]): Promi
       next: "Set what is there aside with a dump of its own, remove it, and load again.",
     };
   });
-  if (complaints.length > 0) throw new Refusal(complaints);
+  if (problems.length > 0) throw new Refusal(problems);
   return present;
 }
 

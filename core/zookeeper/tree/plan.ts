@@ -6,18 +6,18 @@
  * → copy the difference, read both sides again and prove them equal. The bulk copy makes the pause short. Only what is
  * copied after the stop counts.
  *
- * The way back is the same plan with the sides swapped. Pure.
+ * The rollback is the same plan with the sides swapped. Pure.
  */
 import type { Move } from "../../engine/operation";
 import type { Plan, Stage, Step } from "../../engine/step";
 import { joinedStep } from "../service/joined";
-import { sayServers, type Server, type Side } from "../side";
+import { formatServers, type Server, type Side } from "../side";
 import { copyBulkStep } from "./copy-bulk";
-import { proveCopyStep } from "./prove-copy";
-import { setAsideStep } from "./set-aside";
+import { verifyCopyStep } from "./verify-copy";
+import { backUpDataStep } from "./back-up-data";
 import { treeArgs } from "./tree-args";
 
-export interface TreeMoveDesired {
+export interface TreeMoveArgs {
   readonly operation: Move;
   readonly origin: Side;
   readonly destination: Side;
@@ -31,7 +31,7 @@ export interface TreeMoveDesired {
   readonly fence: { readonly check: readonly Stage[]; readonly stop: readonly Stage[] };
 }
 
-export function planTreeMove(whole: TreeMoveDesired): Plan {
+export function planTreeMove(whole: TreeMoveArgs): Plan {
   const serves = ({ name }: Server) => !whole.silent?.has(name);
   const serving = (side: Side) => ({ ...side, servers: side.servers.filter(serves) });
   const { roots, excluded, fence, operation } = whole;
@@ -44,17 +44,17 @@ export function planTreeMove(whole: TreeMoveDesired): Plan {
   const stages: Stage[] = [
     { phase: "prepare", steps: [joinedStep(destination, via, 60_000)] },
     ...fence.check,
-    { phase: "prepare", steps: when([setAsideStep(via.name, args)]) },
+    { phase: "prepare", steps: when([backUpDataStep(via.name, args)]) },
     { phase: "prepare", steps: when([copyBulkStep(via.name, args)]) },
     ...fence.stop,
-    { phase: "copy", steps: when([proveCopyStep(via.name, args)]) },
+    { phase: "copy", steps: when([verifyCopyStep(via.name, args)]) },
   ];
   const asked = [...(copies ? whole.origin.servers : []), ...whole.destination.servers];
   const servers = asked.filter((server) => !serves(server));
-  const without = servers.length === 0 ? "" : `, without ${sayServers({ servers })}, not serving`;
+  const without = servers.length === 0 ? "" : `, without ${formatServers({ servers })}, not serving`;
   const what = copies ? `copy ${roots.join(", ")}` : "move no data";
   return {
-    title: `${what} from ${sayServers(copies ? origin : whole.origin)} to ${sayServers(destination)}${without}`,
+    title: `${what} from ${formatServers(copies ? origin : whole.origin)} to ${formatServers(destination)}${without}`,
     operation,
     stages: stages.filter(({ steps }) => steps.length > 0),
   };

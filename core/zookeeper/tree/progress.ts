@@ -62,7 +62,7 @@ export class Meter {
 }
 
 /** `41 200 znodes (38 %), 12 900/s, about 5 s left` */
-export function sayProgress({ znodes, fraction, znodesPerSecond, secondsLeft }: TreeProgress): string {
+export function formatProgress({ znodes, fraction, znodesPerSecond, secondsLeft }: TreeProgress): string {
   const left = secondsLeft === undefined ? "" : `, about ${secondsLeft} s left`;
   return `${spaced(znodes)} znodes (${Math.floor(fraction * 100)} %), ${spaced(znodesPerSecond)}/s${left}`;
 }

@@ -1,6 +1,6 @@
 /** Runs this package's own switchover on the lab, with the functions that its Pulumi resources call. */
 import { readFileSync } from "node:fs";
-import type { MigrationDesired } from "../../../core/migration/desired";
+import type { MigrationArgs } from "../../../core/migration/args";
 import { migrationSchema } from "../../../core/migration/schema";
 import { moveData, repointOrRollBack } from "../../../core/migration/migration";
 import type { Inventory } from "../../lab/inventory";
@@ -20,7 +20,7 @@ export function desiredOf(
   inventory: Inventory,
   active: "target" | "source",
   { fence, strategy }: Choices,
-): MigrationDesired {
+): MigrationArgs {
   const config = stackConfig(inventory, { withLoad: true }) as Record<string, Plain>;
   const { ssh = {}, source = {}, target = {}, consumers = {} } = config;
   const login = { user: ssh["user"], privateKey: readFileSync(String(ssh["privateKeyFile"]), "utf8") };
@@ -35,7 +35,7 @@ export function desiredOf(
 }
 
 /** Moves the data, repoints ClickHouse and resumes its writers, as `pulumi up` does. */
-export async function runOurs(desired: MigrationDesired, say: (line: string) => void): Promise<Phases> {
+export async function runOurs(desired: MigrationArgs, say: (line: string) => void): Promise<Phases> {
   const { active, consumers } = desired;
   const [consumer] = consumers;
   if (!consumer) throw new Error("no consumer to repoint");

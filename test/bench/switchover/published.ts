@@ -5,13 +5,13 @@ import { createInterface } from "node:readline";
 import { METRIKA_XML } from "../../lab/clickhouse";
 import type { Inventory } from "../../lab/inventory";
 import * as layout from "../../lab/layout";
-import type { MigrationDesired } from "../../../core/migration/desired";
+import type { MigrationArgs } from "../../../core/migration/args";
 import { sidesOf } from "../../../core/migration/sides";
 import type { Phases } from "./table";
 
 /** @throws Error with the script's output if one of its commands fails */
 export async function runPublished(
-  desired: MigrationDesired,
+  desired: MigrationArgs,
   inventory: Inventory,
   to: "target" | "source",
 ): Promise<Phases> {
@@ -38,15 +38,15 @@ export async function runPublished(
       RESTART: clickhouse?.kind === "clickhouse" ? clickhouse.restart : undefined,
     },
   });
-  let complaint = "";
-  child.stderr.on("data", (text) => (complaint += String(text)));
+  let problem = "";
+  child.stderr.on("data", (text) => (problem += String(text)));
   const ended = new Promise<number | null>((resolve) => child.on("close", resolve));
   const phases: Phases = [];
   for await (const line of createInterface({ input: child.stdout })) {
     const [, name, seconds] = /^phase (\S+) ([\d.]+)$/.exec(line) ?? [];
-    if (name === undefined) complaint += `${line}\n`;
+    if (name === undefined) problem += `${line}\n`;
     else phases.push({ name: name.replaceAll("-", " "), seconds: Number(seconds) });
   }
   if ((await ended) === 0) return phases;
-  throw new Error(`the published procedure failed after ${phases.at(-1)?.name ?? "no phase"}: ${complaint}`);
+  throw new Error(`the published procedure failed after ${phases.at(-1)?.name ?? "no phase"}: ${problem}`);
 }

@@ -13,7 +13,7 @@ export interface Row extends Trip {
 
 const PAGE = join(__dirname, "../../../docs/versions.md");
 const HEAD = [
-  "| from → to | write pause: move | going back | moving again | result | tested |",
+  "| from → to | write pause: move | rolling back | moving again | result | tested |",
   "|---|--:|--:|--:|---|---|",
 ];
 

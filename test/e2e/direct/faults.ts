@@ -40,9 +40,9 @@ export async function betweenSteps(command: Command, line: RegExp, happen: Fault
     jest.replaceProperty(handlers, kind, {
       ...handler,
       // Every step begins with a look.
-      async look(context) {
+      async observe(context) {
         if (isDue && !context.applied) await (happened ??= happen());
-        return handler.look(context);
+        return handler.observe(context);
       },
     }),
   );

@@ -1,6 +1,6 @@
 /** Faults for hosts of Pegasus, or of its ensembles, during a switchover. */
 import type { ActiveSide } from "../../../core/engine/operation";
-import type { MigrationDesired } from "../../../core/migration/desired";
+import type { MigrationArgs } from "../../../core/migration/args";
 import { untilQuorum } from "../../lab/old-zookeeper";
 import { cutOffFromOperator, reconnectToOperator } from "./faults";
 import type { Method, PegasusScene } from "./pegasus";
@@ -41,6 +41,6 @@ export function faultsOf(scene: () => PegasusScene) {
 }
 
 /** Uses a shorter time limit than the default, because waiting for a dead host to become healthy tests nothing. */
-export function impatient(pegasus: PegasusScene, method: Method, active: ActiveSide): MigrationDesired {
+export function impatient(pegasus: PegasusScene, method: Method, active: ActiveSide): MigrationArgs {
   return { ...pegasus.desired(method, (consumer) => (consumer["healthTimeoutSeconds"] = 30)), active };
 }

@@ -6,7 +6,7 @@
  */
 import { get } from "node:http";
 import { text } from "node:stream/consumers";
-import type { MigrationDesired } from "../../../core/migration/desired";
+import type { MigrationArgs } from "../../../core/migration/args";
 import { connectString, PEGASUS_META_PORT, withRole, type HostSpec, type Scenario } from "../../lab/layout";
 import {
   metaList,
@@ -47,7 +47,7 @@ export class PegasusCluster {
   }
 
   /** Waits until every partition is healthy, and returns the state of the cluster. */
-  async look(): Promise<ClusterLook> {
+  async observe(): Promise<ClusterLook> {
     await untilHealthy(this.metas);
     const { view: seen } = await view(this.metas);
     if (!seen) throw new Error("no meta leads");
@@ -130,7 +130,7 @@ export class PegasusCluster {
 
   /** Expects a cluster that works on that side, is the same as `before`, and whose metas all use that side's list. */
   async expectOn(side: "old" | "new", before: ClusterLook): Promise<void> {
-    expect(await this.look()).toEqual(before);
+    expect(await this.observe()).toEqual(before);
     const wanted = this.ensemble(side);
     expect(await this.hostsLists()).toEqual([wanted, wanted]);
   }
@@ -165,7 +165,7 @@ export class PegasusScene extends PegasusCluster {
   desired(
     method: Method,
     change: (consumer: Consumer, args: Arguments) => void = () => undefined,
-  ): MigrationDesired {
+  ): MigrationArgs {
     return this.scene.desired((args) => {
       const consumer = (args["lab consumers"] as Arguments["consumers"])["pegasus"] ?? {};
       consumer["method"] = method;

@@ -7,8 +7,8 @@ import { copyFileSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { readArguments } from "../../../core/arguments/read";
 import { ensureMonitoring } from "../../../core/resources/deliver-monitoring";
-import { monitoringSchema } from "../../../core/resources/monitoring-desired";
-import { sayComplaint } from "../../../core/engine/errors";
+import { monitoringSchema } from "../../../core/resources/monitoring-args";
+import { formatProblem } from "../../../core/engine/errors";
 import { TEXTFILE_FOLDER } from "../../../core/monitoring/textfile";
 import type { Arguments } from "../../lab/arguments";
 import { findAssets } from "../../lab/assets";
@@ -60,7 +60,7 @@ export class Prometheus {
     );
   }
 
-  /** Delivers the files that are right while `active` serves. @throws Error with the product's complaints */
+  /** Delivers the files that are right while `active` serves. @throws Error with the product's problems */
   async deliver(
     active: Side,
     change: (args: Record<string, unknown>) => void = () => undefined,
@@ -87,7 +87,7 @@ export class Prometheus {
     };
     change(args);
     const read = readArguments(monitoringSchema, args);
-    if ("complaints" in read) throw new Error(read.complaints.map(sayComplaint).join("\n"));
+    if ("problems" in read) throw new Error(read.problems.map(formatProblem).join("\n"));
     await ensureMonitoring(read.desired, { say: () => undefined });
     await this.scene.on(PROMETHEUS_HOST, HURRY, FOLDER);
     await until("Prometheus answers", async () => {

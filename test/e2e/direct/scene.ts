@@ -2,12 +2,12 @@
  * A lab, and a migration that runs without Pulumi. It calls the same functions as the resources do, in this process.
  * That takes seconds, while a run of the Pulumi CLI takes half a minute. So every trap can have its own test.
  */
-import type { EnsembleDesired } from "../../../core/zookeeper/desired";
-import { ensembleSchema } from "../../../core/zookeeper/desired";
-import { letStartByHand } from "../../../core/zookeeper/keep-down";
+import type { EnsembleArgs } from "../../../core/zookeeper/args";
+import { ensembleSchema } from "../../../core/zookeeper/args";
+import { enableByHand } from "../../../core/zookeeper/disable";
 import { serviceCommand } from "../../../core/zookeeper/side";
-import { sayComplaint } from "../../../core/engine/errors";
-import type { MigrationDesired } from "../../../core/migration/desired";
+import { formatProblem } from "../../../core/engine/errors";
+import type { MigrationArgs } from "../../../core/migration/args";
 import { readArguments } from "../../../core/arguments/read";
 import { migrationSchema } from "../../../core/migration/schema";
 import { ensureEnsemble } from "../../../core/migration/install";
@@ -88,20 +88,20 @@ export class Scene {
     return args;
   }
 
-  /** @throws Error with the complaints, if the arguments are refused */
-  desired(change?: (args: Arguments) => void): MigrationDesired {
+  /** @throws Error with the problems, if the arguments are refused */
+  desired(change?: (args: Arguments) => void): MigrationArgs {
     const read = readArguments(migrationSchema, this.arguments(change));
     if ("desired" in read) return read.desired;
-    throw new Error(read.complaints.map(sayComplaint).join("\n"));
+    throw new Error(read.problems.map(formatProblem).join("\n"));
   }
 
-  target(change?: (args: Ensemble) => void): EnsembleDesired {
+  target(change?: (args: Ensemble) => void): EnsembleArgs {
     const read = readArguments(ensembleSchema, this.arguments((args) => change?.(args.target)).target);
     if ("desired" in read) return read.desired;
-    throw new Error(read.complaints.map(sayComplaint).join("\n"));
+    throw new Error(read.problems.map(formatProblem).join("\n"));
   }
 
-  async install(desired: EnsembleDesired): Promise<void> {
+  async install(desired: EnsembleArgs): Promise<void> {
     await ensureEnsemble(desired, { say: () => undefined });
   }
 
@@ -114,7 +114,7 @@ export class Scene {
   }
 
   /** What `pulumi up` does with the migration and its consumers: the move, and every repointing. */
-  up(desired: MigrationDesired, onLine?: (line: string) => void): Promise<Told> {
+  up(desired: MigrationArgs, onLine?: (line: string) => void): Promise<Told> {
     const { active } = desired;
     return tell(async (say) => {
       await moveData(desired, active, { say });
@@ -127,7 +127,7 @@ export class Scene {
   }
 
   /** What `pulumi destroy` does with them. */
-  destroy(desired: MigrationDesired, onLine?: (line: string) => void): Promise<Told> {
+  destroy(desired: MigrationArgs, onLine?: (line: string) => void): Promise<Told> {
     return tell((say) => rollBack(desired, { say }), onLine);
   }
 
@@ -155,7 +155,7 @@ export class Scene {
   startAllTheSame(name: string, start: string): Promise<string> {
     const alone = withRole(this.lab.specs, this.lab.host(name).spec.role).length === 1;
     const folders = { dataDir: ZK_DATA_DIR, dataLogDir: ZK_DATA_LOG_DIR, alone };
-    return this.on(name, `${letStartByHand(folders)} && ${start}`);
+    return this.on(name, `${enableByHand(folders)} && ${start}`);
   }
 
   private async startTargetAtBoot(): Promise<void> {
@@ -164,7 +164,7 @@ export class Scene {
     await Promise.all(this.newEnsemble.map(({ name }) => this.on(name, put, script)));
   }
 
-  protected move(desired: MigrationDesired, to: ActiveSide, onLine?: (line: string) => void): Promise<Told> {
+  protected move(desired: MigrationArgs, to: ActiveSide, onLine?: (line: string) => void): Promise<Told> {
     return tell((say) => moveData(desired, to, { say }), onLine);
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Goes back while the new ensemble is broken. Every acknowledged write that is still on a disk comes back. If we cannot
+ * Rolls back while the new ensemble is broken. Every acknowledged write that is still on a disk comes back. If we cannot
  * tell whether that is everything, nothing moves until the user accepts the loss. The message says exactly what would
  * be lost.
  */
@@ -20,7 +20,7 @@ export const BROKEN_TARGET: Faults = {
     expect(refused.failed).toMatch(new RegExp(`1 usable disk of 3 \\(${alive}, last zxid 0x[0-9a-f]+\\)`));
     expect(refused.failed).toContain("at least 2: acknowledged writes may be on the others alone");
     expect(refused.failed).toMatch(
-      /acceptDataLoss: true to go back with \S+: every write acknowledged after zxid 0x[0-9a-f]+ would be lost/,
+      /acceptDataLoss: true to roll back with \S+: every write acknowledged after zxid 0x[0-9a-f]+ would be lost/,
     );
     await scene.lab.host(dead).start();
     await scene.thenAgain("source");

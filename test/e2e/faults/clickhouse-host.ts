@@ -1,6 +1,6 @@
 /** A ClickHouse host loses its power, or the operator cannot reach it, at every phase of a move. */
 import type { ActiveSide } from "../../../core/engine/operation";
-import type { MigrationDesired } from "../../../core/migration/desired";
+import type { MigrationArgs } from "../../../core/migration/args";
 import { cutOffFromOperator, expectSaid, happening, reconnectToOperator, within } from "../direct/faults";
 import type { Scene } from "../direct/scene";
 
@@ -29,7 +29,7 @@ export const CLICKHOUSE_LOSSES: [string, Fault, ActiveSide, RegExp][] = [
  */
 export async function moveLosing(
   scene: Scene,
-  desired: MigrationDesired,
+  desired: MigrationArgs,
   { name, fault, line }: { readonly name: string; readonly fault: Fault; readonly line: RegExp },
 ): Promise<string> {
   const { begin, end } = FAULTS[fault];

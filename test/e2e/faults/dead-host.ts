@@ -6,7 +6,7 @@ import { OLD_SERVER } from "../direct/scene";
 import { LAST_WRITES, type FaultScene, type Faults } from "./scene";
 
 export const DEAD_ON_THE_WAY_FORWARD: Faults = {
-  async "an old server dies for good after the fence: the move is taken back without it, and nothing is left to settle"(
+  async "an old server dies for good after the fence: the move is undone without it, and nothing is left to settle"(
     scene,
   ) {
     const leader = await scene.oldLeader();
@@ -36,7 +36,7 @@ export const DEAD_ON_THE_WAY_FORWARD: Faults = {
 };
 
 export const DEAD_ON_THE_WAY_BACK: Faults = {
-  async "the leader dies for good before the fence: the way back is planned without it"(scene) {
+  async "the leader dies for good before the fence: the rollback is planned without it"(scene) {
     const name = await scene.newLeader();
     const told = await scene.moveWaitingFor("source", /stage the newest/, () => scene.lab.host(name).kill());
     expect(told.failed).toContain(name);
@@ -44,20 +44,20 @@ export const DEAD_ON_THE_WAY_BACK: Faults = {
     await scene.thenAgain("source");
   },
 
-  async "a follower dies for good in the fence: the target serves again without it, and then the way back works"(
+  async "a follower dies for good in the fence: the target serves again without it, and then the rollback works"(
     scene,
   ) {
     const [follower] = await scene.newFollowers();
     await diesInTheFence(scene, follower, scene.places.beforeFence);
   },
 
-  async "the leader dies for good in the fence: the target serves again without it, and then the way back works"(
+  async "the leader dies for good in the fence: the target serves again without it, and then the rollback works"(
     scene,
   ) {
     await diesInTheFence(scene, await scene.newLeader(), /stop \(follower\)/);
   },
 
-  async "two of three die for good in the fence: the way back is planned from what is left, for anyone who accepts that"(
+  async "two of three die for good in the fence: the rollback is planned from what is left, for anyone who accepts that"(
     scene,
   ) {
     const dead = await scene.newFollowers();
@@ -112,7 +112,7 @@ async function diesInTheFence(scene: FaultScene, name: string, line: RegExp): Pr
   await scene.thenAgain("source");
 }
 
-/** Goes back until the source has all data. Then the operator's process dies. */
+/** Rolls back until the source has all data. Then the operator's process dies. */
 async function bringEverything(scene: FaultScene): Promise<void> {
   const dies = diesAt(scene.places.afterLastWrites);
   expect((await within(scene.back(scene.desired(), dies))).failed).toContain("dies here");

@@ -146,7 +146,7 @@ export const ON_THE_WAY_FORWARD: Faults = {
     );
     expect(told).toMatchObject({ failed: "" });
     await scene.expectWhole("target");
-    // The way back starts the old server with its changed clock.
+    // The rollback starts the old server with its changed clock.
     expect(await within(scene.back())).toMatchObject({ failed: "" });
     await scene.thenAgain("target");
     // The clocks did jump: the servers' own logs show the other dates, in local time.

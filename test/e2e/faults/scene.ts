@@ -3,7 +3,7 @@
  * move starts with whatever a fault has left behind.
  */
 import type { ActiveSide } from "../../../core/engine/operation";
-import type { MigrationDesired } from "../../../core/migration/desired";
+import type { MigrationArgs } from "../../../core/migration/args";
 import type { Lab } from "../../lab/lab";
 import { betweenSteps, happening, within } from "../direct/faults";
 import { Scene, type SceneStrategy, type Told } from "../direct/scene";
@@ -121,7 +121,7 @@ export class FaultScene extends Scene {
   }
 
   protected override async move(
-    desired: MigrationDesired,
+    desired: MigrationArgs,
     to: ActiveSide,
     onLine?: (line: string) => void,
   ): Promise<Told> {

@@ -1,5 +1,5 @@
 /**
- * A fault on the way forward and a fault on the way back take turns. So hardly any move is made only to get to the next
+ * A fault on the way forward and a fault in a rollback take turns. So hardly any move is made only to get to the next
  * test, and each way has to cope with what the fault before has left.
  */
 import { untilQuorum } from "../../lab/old-zookeeper";

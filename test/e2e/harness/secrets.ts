@@ -125,15 +125,15 @@ function foundBelow(root: string, plants: readonly string[]): string[] {
 /** Reads the arguments of every process on this machine again and again, including those of the hosts. */
 function watchCommandLines(plants: readonly string[]) {
   const watch = { looks: 0, found: new Set<string>(), end: () => clearTimeout(timer) };
-  const look = () => {
+  const observe = () => {
     watch.looks++;
     for (const pid of everyPid()) {
       const line = commandLineOf(pid);
       if (plants.some((plant) => line.includes(plant))) watch.found.add(line);
     }
     // Waits between two looks, because other journeys need the machine too.
-    timer = setTimeout(look, 50).unref();
+    timer = setTimeout(observe, 50).unref();
   };
-  let timer = setTimeout(look).unref();
+  let timer = setTimeout(observe).unref();
   return watch;
 }

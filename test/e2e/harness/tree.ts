@@ -136,7 +136,7 @@ async function readZnode(client: ZooKeeperClient, path: string): Promise<Read<Zn
     client.getChildren(path),
   ]);
   const sha256 = data === null ? "null" : createHash("sha256").update(data).digest("hex");
-  return { found: { path, sha256, acl: acl.map(sayAcl).sort().join(" "), stat }, children };
+  return { found: { path, sha256, acl: acl.map(formatAcl).sort().join(" "), stat }, children };
 }
 
-const sayAcl = ({ scheme, id, perms }: Acl) => `${scheme}:${id}:${perms}`;
+const formatAcl = ({ scheme, id, perms }: Acl) => `${scheme}:${id}:${perms}`;

@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { aboutOf, meantFor } from "../../../core/arguments/place";
 import { repointSchema } from "../../../core/migration/schema";
-import { monitoringSchema } from "../../../core/resources/monitoring-desired";
+import { monitoringSchema } from "../../../core/resources/monitoring-args";
 
 /** All fields below a schema, by their path. Skips those of a jump host, which has the type of the connection. */
 function fieldsOf(schema: unknown, path = ""): [string, unknown][] {

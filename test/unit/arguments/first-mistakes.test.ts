@@ -3,7 +3,7 @@
  * is, what was found, what was expected, what to do.
  */
 import { readArguments } from "../../../core/arguments/read";
-import { sayComplaint } from "../../../core/engine/errors";
+import { formatProblem } from "../../../core/engine/errors";
 import { migrationSchema } from "../../../core/migration/schema";
 import { ensembleInput, existing, hosts, SHA512 } from "../zookeeper/samples";
 
@@ -193,5 +193,5 @@ const MISTAKES: readonly [string, unknown, string][] = [
 
 test.each(MISTAKES)("%s", (_, value, text) => {
   const read = readArguments(migrationSchema, value);
-  expect("complaints" in read ? read.complaints.map(sayComplaint).join("\n") : "accepted").toBe(text);
+  expect("problems" in read ? read.problems.map(formatProblem).join("\n") : "accepted").toBe(text);
 });

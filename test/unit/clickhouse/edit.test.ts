@@ -43,7 +43,7 @@ test("the first edit keeps the file", async () => {
   expect(await after("apply", OLD)).toEqual({ config: NEW, original: OLD });
 });
 
-test("killed before the original was kept: nothing was edited, and nothing is when it is taken back", async () => {
+test("killed before the original was kept: nothing was edited, and nothing is when it is undone", async () => {
   expect(await after("undo", OLD)).toEqual({ config: OLD });
 });
 

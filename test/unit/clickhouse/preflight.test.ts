@@ -1,7 +1,7 @@
 /** What a preview finds out about a fake server, and what it refuses. */
-import { complainClickHouse } from "../../../core/consumers/clickhouse/complain";
+import { checkClickHouse } from "../../../core/consumers/clickhouse/check";
 import { observeClickHouse } from "../../../core/consumers/clickhouse/observe";
-import { sayComplaint } from "../../../core/engine/errors";
+import { formatProblem } from "../../../core/engine/errors";
 import { World, type FakeHost } from "../world";
 import { desired, ensemble, FORWARD, play, xml, type FakeServer } from "./scene";
 
@@ -26,7 +26,7 @@ async function preview({ files = { [FILE]: xml(MAIN) }, args, prepare, ...server
   prepare?.(world);
   const consumer = desired({ hosts: { ck1: { connection: { host: "10.0.0.31" } } }, ...args });
   const facts = await observeClickHouse(world, consumer, { ...FORWARD, operation: "move", isFenced: false });
-  const refused = complainClickHouse(consumer, facts, { ...FORWARD, healthMatters: true }).map(sayComplaint);
+  const refused = checkClickHouse(consumer, facts, { ...FORWARD, healthMatters: true }).map(formatProblem);
   const [found] = facts.servers;
   const edited = found?.configuration?.edited.map(({ path, elements }) => `${path} ${elements.join(" ")}`);
   return { ...found, refused, edited };

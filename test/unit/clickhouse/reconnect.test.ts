@@ -17,7 +17,7 @@ function scene(given: Partial<FakeServer>, direction = FORWARD) {
   return {
     host,
     server,
-    look: () => reconnect.handler.look(context),
+    observe: () => reconnect.handler.observe(context),
     apply: () => reconnect.handler.apply(context),
   };
 }
@@ -42,14 +42,14 @@ test.each([
 });
 
 test("only sessions prove it: a configuration that was read is not enough", async () => {
-  const { server, look } = scene({ ...ON_SOURCE });
-  expect(await look()).toEqual({ done: false, found: "it has loaded 10.0.0.11:2181 as zookeeper" });
+  const { server, observe } = scene({ ...ON_SOURCE });
+  expect(await observe()).toEqual({ done: false, found: "it has loaded 10.0.0.11:2181 as zookeeper" });
   server.loaded = ON_TARGET.loaded;
-  expect(await look()).toEqual({ done: false, found: "connected to 10.0.0.11:2181" });
+  expect(await observe()).toEqual({ done: false, found: "connected to 10.0.0.11:2181" });
   server.sessions = { default: "10.0.0.21", second: "10.0.0.11" };
-  expect(await look()).toMatchObject({ done: false });
+  expect(await observe()).toMatchObject({ done: false });
   server.sessions = { default: "10.0.0.21", cold: "10.9.9.9" };
-  expect(await look()).toEqual({ done: true, found: "connected to 10.0.0.21:2181" });
+  expect(await observe()).toEqual({ done: true, found: "connected to 10.0.0.21:2181" });
 });
 
 test("18.16 is judged by its host's sockets, with names as that host resolves them", async () => {
@@ -60,7 +60,7 @@ test("18.16 is judged by its host's sockets, with names as that host resolves th
   };
   const resolves = ["10.0.0.11 old.example", "fe80::21 new.example", "10.0.0.21 new.example"];
   const sees = (peers: string[]) =>
-    scene({ ...ON_TARGET, version: "18.16.1", resolves, peers }, direction).look();
+    scene({ ...ON_TARGET, version: "18.16.1", resolves, peers }, direction).observe();
   expect(await sees(["[::ffff:10.0.0.21]:2181"])).toEqual({
     done: true,
     found: "connected to new.example:2181",

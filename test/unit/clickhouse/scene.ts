@@ -1,15 +1,15 @@
 /** A fake ClickHouse server, made of a FakeHost. Its answers have the form that 25.8 and 18.16 give. */
 import { Duplex } from "node:stream";
-import { clickhouseSchema, type ClickHouseDesired } from "../../../core/consumers/clickhouse/desired";
+import { clickhouseSchema, type ClickHouseArgs } from "../../../core/consumers/clickhouse/args";
 import type { Side } from "../../../core/zookeeper/side";
 import { DialFailed } from "../../../core/transports/contract";
-import { saySockets } from "../sockets";
+import { formatSockets } from "../sockets";
 import type { FakeHost } from "../world";
 
 export const RESTART = "restart it";
 
 /** Arguments with two hosts and the given options, as a user writes them. */
-export function desired(options: Record<string, unknown> = {}): ClickHouseDesired {
+export function desired(options: Record<string, unknown> = {}): ClickHouseArgs {
   const host = (name: string) => ({ connection: { host: name } });
   return clickhouseSchema.parse({
     kind: "clickhouse",
@@ -100,7 +100,7 @@ export function play(
     if (text.includes("cp -p")) host.files.set(copy, host.files.get(path)!);
     if (text.includes("--version")) return `ClickHouse server version ${server.version} (official build).\n`;
     const resolved = text.includes("getent") ? server.resolves : [];
-    return saySockets(text, { peers: server.peers }) ?? resolved.map((line) => `${line}\n`).join("");
+    return formatSockets(text, { peers: server.peers }) ?? resolved.map((line) => `${line}\n`).join("");
   };
   return server;
 }

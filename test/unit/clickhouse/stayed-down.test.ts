@@ -19,7 +19,7 @@ test("all were down: carried out without a look, as by a run that starts over, i
   await expect(apply({})).resolves.toBeUndefined();
 });
 
-test("one ran on what is left: it is named, with what it was connected to and the way back", async () => {
+test("one ran on what is left: it is named, with what it was connected to and the rollback", async () => {
   const refused = expect(apply({ ck2: "connected to 10.0.0.11:2181" })).rejects;
   await refused.toThrow("ck2 (connected to 10.0.0.11:2181) was started after it was fenced");
 });

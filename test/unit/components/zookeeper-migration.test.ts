@@ -4,7 +4,7 @@
  */
 import * as pulumi from "@pulumi/pulumi";
 import { ZooKeeperMigration, type ZooKeeperMigrationArgs } from "../../../components/zookeeper-migration";
-import { complainUnknown } from "../../../core/migration/repoint/complain-consumers";
+import { checkUnknown } from "../../../core/migration/repoint/check-consumers";
 import { readArguments } from "../../../core/arguments/read";
 import { repointSchema } from "../../../core/migration/schema";
 import { argumentsOf } from "../../../core/resources/lifecycle";
@@ -39,7 +39,7 @@ test("two ClickHouse consumers: each is repointed by its name in the map, and th
     .filter(({ type }) => type.endsWith(":ConsumerRepoint"))
     .map(({ inputs }) => readArguments(repointSchema, argumentsOf(inputs as Record<string, unknown>)));
   expect(repointed).toHaveLength(2);
-  for (const read of repointed) expect("desired" in read && complainUnknown(read.desired)).toEqual([]);
+  for (const read of repointed) expect("desired" in read && checkUnknown(read.desired)).toEqual([]);
   expect(repointed.map((read) => "desired" in read && read.desired.consumer.name).sort()).toEqual([
     "billing",
     "events",

@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { applyEdits } from "../../../core/editors/edit";
-import { EditNotProven, MalformedIni, NotExpressible, SectionNotFound } from "../../../core/editors/errors";
+import { EditNotVerified, MalformedIni, NotExpressible, SectionNotFound } from "../../../core/editors/errors";
 import { crossCheckWithIni } from "../../../core/editors/ini/cross-check";
 import { getIniValue, parseIni } from "../../../core/editors/ini/parse-ini";
 import { setIniValues } from "../../../core/editors/ini/set-ini-values";
@@ -133,7 +133,7 @@ test("refuses a missing section unless asked, and two values for one key", () =>
 test("the other reader sees a change that was not asked for", () => {
   const change = { section: "a", key: "k", value: "2" };
   expect(() => crossCheckWithIni("[a]\nk=1\nj=1\n", "[a]\nk=2\nj=1\n", [change])).not.toThrow();
-  expect(() => crossCheckWithIni("[a]\nk=1\nj=1\n", "[a]\nk=2\nj=3\n", [change])).toThrow(EditNotProven);
-  expect(() => crossCheckWithIni("[a]\nk=1\nj=1\n", "[a]\nk=2\n", [change])).toThrow(EditNotProven);
-  expect(() => crossCheckWithIni("[a]\nk=1\nj=1\n", "[a]\nk=3\nj=1\n", [change])).toThrow(EditNotProven);
+  expect(() => crossCheckWithIni("[a]\nk=1\nj=1\n", "[a]\nk=2\nj=3\n", [change])).toThrow(EditNotVerified);
+  expect(() => crossCheckWithIni("[a]\nk=1\nj=1\n", "[a]\nk=2\n", [change])).toThrow(EditNotVerified);
+  expect(() => crossCheckWithIni("[a]\nk=1\nj=1\n", "[a]\nk=3\nj=1\n", [change])).toThrow(EditNotVerified);
 });

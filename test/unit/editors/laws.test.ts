@@ -68,7 +68,7 @@ const document = fc
     return { text: before + region + after, before, after, nodes };
   });
 
-test("nodes: only their region changes, they are the wanted ones, and the way back leads back", () => {
+test("nodes: only their region changes, they are the wanted ones, and the rollback leads back", () => {
   fc.assert(
     fc.property(
       document,

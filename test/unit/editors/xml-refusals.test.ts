@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { applyEdits } from "../../../core/editors/edit";
 import {
   EditError,
-  EditNotProven,
+  EditNotVerified,
   ElementFoundTwice,
   ElementNotFound,
   MalformedNode,
@@ -59,7 +59,7 @@ test.each<[string, string, new (...args: never[]) => EditError]>([
 
 test("refuses what xml2js cannot read, though we could", () => {
   const text = wrap("<node><host>a</host></node><root>&zk;</root>");
-  expect(() => setZooKeeperNodes(text, "zookeeper", [{ host: "b", port: 2181 }])).toThrow(EditNotProven);
+  expect(() => setZooKeeperNodes(text, "zookeeper", [{ host: "b", port: 2181 }])).toThrow(EditNotVerified);
 });
 
 test("a refusal names the line, the ensembles that are there, and no secret", () => {
@@ -105,7 +105,7 @@ test("the other reader sees an edit that went elsewhere", () => {
   ];
   for (const text of wrong)
     expect(() => crossCheckNodes({ before: metrika, after: text }, "zookeeper-servers", fresh)).toThrow(
-      EditNotProven,
+      EditNotVerified,
     );
 });
 

@@ -35,7 +35,7 @@ test("what is already so is not done, and its result is what the look found", as
   const execution = await begin(planOf([step("a")]), world, store);
   const results = await execute(execution);
   expect(world.notes).toEqual(["look a"]);
-  expect(results.get("a")).toEqual({ from: "look" });
+  expect(results.get("a")).toEqual({ from: "observe" });
   expect(execution.said).toEqual(["zk1  set a  already done"]);
 });
 
@@ -110,7 +110,7 @@ describe("going on after a kill", () => {
       await execute(another(world, store));
       expect([...world.values.keys()].sort()).toEqual(["a", "b1", "b2", "c"]);
       expect(world.only("apply").filter((id) => done.has(id))).toEqual([]);
-      expect(store.runs[0]).toMatchObject({ outcome: "done", rewound: false });
+      expect(store.runs[0]).toMatchObject({ outcome: "done", restarted: false });
       expect([...store.runs[0]!.results.keys()].sort()).toEqual(["a", "b1", "b2", "c"]);
     },
   );
@@ -142,18 +142,18 @@ describe("going on after a kill", () => {
     world.values.delete("stop");
     world.notes.length = 0;
     const set = handlers["set"]!;
-    const look: typeof set.look = async (context) => {
-      const finding = await set.look(context);
-      return context.step.host === "zk2" ? { ...finding, outOfReach: true } : finding;
+    const observe: typeof set.observe = async (context) => {
+      const observation = await set.observe(context);
+      return context.step.host === "zk2" ? { ...observation, outOfReach: true } : observation;
     };
-    const again = { ...another(world, store), handlers: { set: { ...set, look } } };
+    const again = { ...another(world, store), handlers: { set: { ...set, observe } } };
     await expect(execute(again)).rejects.toThrow(
       'zk1: "set stop" is no longer in effect: nothing. The run would have to start over, but cannot reach zk2. ' +
         "Bring the host back and run the same command again. Or run pulumi up with the other side active: that keeps " +
         "what was written there.",
     );
     expect(world.only("apply")).toEqual([]);
-    expect(store.runs[0]?.rewound).toBe(false);
+    expect(store.runs[0]?.restarted).toBe(false);
   });
 
   test("what had to last and no longer does: the run starts over and does not trust its own marks", async () => {
@@ -163,7 +163,7 @@ describe("going on after a kill", () => {
     await execute(execution);
     expect(execution.said[0]).toBe('zk1: "set stop" is no longer in effect: nothing; starting over');
     expect(world.only("apply")).toEqual(["stop", "copy", "start"]);
-    expect(store.runs[0]).toMatchObject({ outcome: "done", rewound: true });
+    expect(store.runs[0]).toMatchObject({ outcome: "done", restarted: true });
   });
 
   test.each([
@@ -190,7 +190,7 @@ describe("going on after a kill", () => {
       const plan = planOf(
         [step("copy")],
         [step("start", { startsAgain: true })],
-        [step("look")],
+        [step("observe")],
         [step("ask")],
       );
       const [world, store] = [new Settings(), new MemoryStore()];
@@ -201,7 +201,7 @@ describe("going on after a kill", () => {
       world.values.delete(gone);
       await execute(another(world, store));
       expect(world.only("apply")).toEqual(applied);
-      expect(store.runs[0]).toMatchObject({ outcome: "done", rewound: false });
+      expect(store.runs[0]).toMatchObject({ outcome: "done", restarted: false });
     },
   );
 

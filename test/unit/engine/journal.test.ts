@@ -1,4 +1,4 @@
-/** Reads runs from journal entries of several hosts, in any order. Some runs started over or were taken back. */
+/** Reads runs from journal entries of several hosts, in any order. Some runs started over or were undone. */
 import type { Entry, Event } from "../../../core/engine/journal";
 import { runsOf } from "../../../core/engine/journal";
 import { planOf, step } from "./scene";
@@ -49,31 +49,31 @@ test("a run whose beginning nobody holds is no run: nothing was done before it w
 
 test("a run without an end is unfinished", () => {
   const [run] = runsOf(entries("x", [begin, intent("a"), done("a"), intent("b")]));
-  expect(run).toMatchObject({ outcome: undefined, rewound: false });
+  expect(run).toMatchObject({ outcome: undefined, restarted: false });
   expect(run?.begunSteps.map(({ id }) => id)).toEqual(["a", "b"]);
   expect([...run!.results.keys()]).toEqual(["a"]);
 });
 
-test("half taken back counts as unfinished, with nothing to trust", () => {
+test("half undone counts as unfinished, with nothing to trust", () => {
   const forward = [begin, intent("a"), done("a"), intent("b"), done("b"), finished];
   const [run] = runsOf(entries("x", [...forward, undoing("b"), undone("b"), undoing("a")]));
-  expect(run).toMatchObject({ outcome: undefined, rewound: true });
+  expect(run).toMatchObject({ outcome: undefined, restarted: true });
   expect(run?.begunSteps.map(({ id }) => id)).toEqual(["a"]);
   expect(run?.results.size).toBe(0);
 });
 
-test("taken back whole", () => {
+test("undone whole", () => {
   const all = [begin, intent("a"), done("a"), undoing("a"), undone("a")];
   const [run] = runsOf(entries("x", [...all, { event: "end", outcome: "taken back" }]));
   expect(run).toMatchObject({ outcome: "taken back", begunSteps: [] });
 });
 
 test("a step begun again counts from its latest beginning, without its old result", () => {
-  const rewound: Event = { event: "rewound", because: "a server was started" };
+  const restarted: Event = { event: "rewound", because: "a server was started" };
   const [run] = runsOf(
-    entries("x", [begin, intent("a"), done("a"), intent("b"), done("b"), rewound, intent("a"), done("a")]),
+    entries("x", [begin, intent("a"), done("a"), intent("b"), done("b"), restarted, intent("a"), done("a")]),
   );
   expect(run?.begunSteps.map(({ id }) => id)).toEqual(["b", "a"]);
   expect([...run!.results.keys()]).toEqual(["a"]);
-  expect(run?.rewound).toBe(true);
+  expect(run?.restarted).toBe(true);
 });

@@ -4,7 +4,7 @@ import type { Run } from "../../../core/engine/journal";
 import { runsOf } from "../../../core/engine/journal";
 import { describeSteps, fingerprint } from "../../../core/engine/plan-text";
 import type { Plan } from "../../../core/engine/step";
-import { sayTimeline, timelineOf } from "../../../core/engine/timeline";
+import { formatTimeline, timelineOf } from "../../../core/engine/timeline";
 import { planOf, step } from "./scene";
 
 test("numbered; what is the same on several hosts of a stage is one line; hosts are one column", () => {
@@ -25,10 +25,10 @@ test("the point of no return is a line before its step", () => {
   const plan = planOf([step("1")], [step("2", { says: "restart", undo: undefined, pointOfNoReturn: true })]);
   expect(describeSteps(plan)).toEqual([
     "01 zk1  set 1   undo: unset 1",
-    "-- from here on, going back means copying the data back --",
+    "-- from here on, rolling back means copying the data back --",
     "02 zk1  restart",
   ]);
-  expect(describeSteps(plan, "-- no way back --")[1]).toBe("-- no way back --");
+  expect(describeSteps(plan, "-- no rollback --")[1]).toBe("-- no rollback --");
 });
 
 test("the line stands once, however many hosts and stages come after it", () => {
@@ -82,5 +82,5 @@ test("phases span from their first entry to their last, in the order in which th
     ["copy", 1],
   ]);
   expect(spans[0]).toMatchObject({ from: at(1), to: at(6) });
-  expect(sayTimeline(spans)).toBe("fence 5.0 s, copy 1.0 s");
+  expect(formatTimeline(spans)).toBe("fence 5.0 s, copy 1.0 s");
 });

@@ -35,25 +35,25 @@ export class Settings {
   /** Steps whose apply, or undo, fails. */
   readonly failing = new Set<string>();
 
-  note(what: "look" | "apply" | "undo", step: string): void {
+  note(what: "observe" | "apply" | "undo", step: string): void {
     this.notes.push(`${what} ${step}`);
     if (this.failing.has(`${what} ${step}`)) throw new Error(`${what} ${step} failed`);
   }
 
-  only(what: "look" | "apply" | "undo"): string[] {
+  only(what: "observe" | "apply" | "undo"): string[] {
     return this.notes.filter((note) => note.startsWith(what)).map((note) => note.slice(what.length + 1));
   }
 }
 
 export const handlers: Handlers<Settings> = {
   set: {
-    async look({ step: { id }, world, applied }) {
-      world.note("look", id);
+    async observe({ step: { id }, world, applied }) {
+      world.note("observe", id);
       const value = world.values.get(id);
       return {
         done: value === "set",
         found: value ?? "nothing",
-        result: { from: applied ? "apply" : "look" },
+        result: { from: applied ? "apply" : "observe" },
       };
     },
     async apply({ step: { id }, world }) {
@@ -91,8 +91,8 @@ export function runWith(told: Partial<Run> = {}): Run {
     begunSteps: [],
     results: new Map(),
     found: new Map(),
-    rewound: false,
-    takingBack: false,
+    restarted: false,
+    isUndoing: false,
     ...told,
   };
 }

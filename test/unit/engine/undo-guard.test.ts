@@ -1,7 +1,7 @@
 /** A step whose undo decides whether anything may be undone. */
 import { UserError } from "../../../core/engine/errors";
-import { CannotUndo, execute, isPastReturn, takeBack } from "../../../core/engine/execute";
-import { describeTakingBack } from "../../../core/engine/plan-text";
+import { CannotUndo, execute, isPastReturn, undoRun } from "../../../core/engine/execute";
+import { describeUndo } from "../../../core/engine/plan-text";
 import type { Handlers } from "../../../core/engine/step";
 import { another, begin, handlers, MemoryStore, planOf, Settings, step } from "./scene";
 
@@ -25,7 +25,7 @@ const guarded: Handlers<Settings> = {
   },
 };
 const next = (more = {}) => ({ ...another(world, store), handlers: guarded, ...more });
-const undo = (more = {}) => takeBack(store.runs[0]!, next(more));
+const undo = (more = {}) => undoRun(store.runs[0]!, next(more));
 
 async function run(): Promise<void> {
   await execute({ ...(await begin(plan, world, store)), handlers: guarded });
@@ -37,11 +37,7 @@ beforeEach(() => {
 
 test("is undone first, as the preview says", async () => {
   await run();
-  expect(describeTakingBack(store.runs[0]!).map((line) => line.split(" ").at(-1))).toEqual([
-    "guard",
-    "b",
-    "a",
-  ]);
+  expect(describeUndo(store.runs[0]!).map((line) => line.split(" ").at(-1))).toEqual(["guard", "b", "a"]);
   await undo();
   expect(world.only("undo")).toEqual(["guard", "b", "a"]);
 });
@@ -51,13 +47,13 @@ test("that finds something to lose leaves the run as it was, and past its point 
   const { results } = store.runs[0]!;
   verdict = new UserError("cannot tell");
   await expect(undo()).rejects.toThrow("cannot tell");
-  expect(store.runs[0]).toMatchObject({ takingBack: true, kept: false });
+  expect(store.runs[0]).toMatchObject({ isUndoing: true, kept: false });
 
   verdict = new CannotUndo("written");
   await expect(undo()).rejects.toThrow("written");
 
   expect(world.only("undo")).toEqual(["guard", "guard"]);
-  expect(store.runs[0]).toMatchObject({ outcome: "done", takingBack: false, rewound: false, results });
+  expect(store.runs[0]).toMatchObject({ outcome: "done", isUndoing: false, restarted: false, results });
   expect(isPastReturn(store.runs[0]!)).toBe(true);
 });
 
@@ -78,7 +74,7 @@ test("gives way if the loss is accepted, and says what it has found", async () =
   await run();
   verdict = new CannotUndo("written");
   const execution = next({ acceptDataLoss: true });
-  await takeBack(store.runs[0]!, execution);
+  await undoRun(store.runs[0]!, execution);
   expect(store.runs[0]?.outcome).toBe("taken back");
   expect(execution.said.join("\n")).toMatch(/acceptDataLoss.*written/);
 });

@@ -8,18 +8,18 @@ afterEach(() => jest.useRealTimers());
 
 test("the clock jumps ahead: what takes a few looks is still waited for", async () => {
   let looks = 0;
-  const look = async () => {
+  const observe = async () => {
     setOperatorClock(HOUR_MS * looks++);
     return { done: looks === 4, found: `look ${looks}` };
   };
-  expect(await waitFor(look, { timeoutMs: 60_000, everyMs: 1 })).toEqual({ done: true, found: "look 4" });
+  expect(await waitFor(observe, { timeoutMs: 60_000, everyMs: 1 })).toEqual({ done: true, found: "look 4" });
 });
 
 test("the clock jumps back: the bound stays as it was", async () => {
   let looks = 0;
-  const look = async () => {
+  const observe = async () => {
     setOperatorClock(-HOUR_MS * looks++);
     return { done: false, found: looks > 1 ? "some looks" : "one look" };
   };
-  expect(await waitFor(look, { timeoutMs: 50, everyMs: 1 })).toEqual({ done: false, found: "some looks" });
+  expect(await waitFor(observe, { timeoutMs: 50, everyMs: 1 })).toEqual({ done: false, found: "some looks" });
 });

@@ -1,8 +1,8 @@
-/** A stack's configuration that is wrong in every way. We get complaints that name the argument, and no exception. */
+/** A stack's configuration that is wrong in every way. We get problems that name the argument, and no exception. */
 import fc from "fast-check";
 import { readArguments } from "../../../core/arguments/read";
 import { migrationSchema, repointSchema } from "../../../core/migration/schema";
-import { ensembleSchema } from "../../../core/zookeeper/desired";
+import { ensembleSchema } from "../../../core/zookeeper/args";
 import { ensembleInput, existing, hosts } from "../zookeeper/samples";
 import { SCRAPS, survives } from "./fuzz";
 
@@ -76,8 +76,8 @@ test.each([
   survives(fc.oneof({ weight: 9, arbitrary: spoilt(sample) }, anything), (value) => {
     const read = readArguments(schema, value);
     if ("desired" in read) return;
-    expect(read.complaints.length).toBeGreaterThan(0);
-    for (const { where, found, expected, next } of read.complaints) {
+    expect(read.problems.length).toBeGreaterThan(0);
+    for (const { where, found, expected, next } of read.problems) {
       expect([typeof where, found, expected, next].every((part) => part !== "")).toBe(true);
       expect(`${found} ${expected} ${next}`).not.toMatch(/\[object Object\]|undefined$/);
       // The schema library's own messages.

@@ -140,7 +140,7 @@ test("a lock on a majority is held, and let go on every host", async () => {
   expect(hosts.map(({ released }) => released)).toEqual([1, 0, 1]);
 });
 
-test("the source alone is enough to go back from a target that is gone, as long as it is held there", async () => {
+test("the source alone is enough to roll back from a target that is gone, as long as it is held there", async () => {
   const hosts = journalHosts(4);
   hosts[2]!.down = hosts[3]!.down = "no route";
   const lock = await lockHosts(hosts, "ana");

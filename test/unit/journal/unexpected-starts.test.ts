@@ -6,7 +6,7 @@ import {
   recordUnexpectedStart,
   settleUnexpectedStarts,
 } from "../../../core/journal/unexpected-starts";
-import { saySockets } from "../sockets";
+import { formatSockets } from "../sockets";
 import { contextOf, World } from "../world";
 
 const SERVER = { host: "ck1", consumer: "ck", since: "move-1" };
@@ -55,11 +55,11 @@ test("stopped, and cut off before anybody heard of it: the next look still tells
       runs = false;
       throw new Error("the connection is gone");
     }
-    return saySockets(text, { listener: runs ? 7 : undefined, peers: ["10.0.0.1:2181"] }) ?? "";
+    return formatSockets(text, { listener: runs ? 7 : undefined, peers: ["10.0.0.1:2181"] }) ?? "";
   };
   const down = clickhouseHandlers["ck.down"]!;
   await expect(down.apply(contextOf(STEP, world))).rejects.toThrow("the connection is gone");
-  expect(await down.look(contextOf(STEP, world))).toMatchObject({
+  expect(await down.observe(contextOf(STEP, world))).toMatchObject({
     done: true,
     result: { ranOn: "connected to 10.0.0.1:2181" },
   });

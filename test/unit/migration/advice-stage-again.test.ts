@@ -7,7 +7,7 @@ import { otherSide } from "../../../core/engine/advice";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { moveData } from "../../../core/migration/migration";
 import { handlers } from "../../../core/migration/session/handlers";
-import { onceDone } from "../../../core/zookeeper/define-step";
+import { runsOnce } from "../../../core/zookeeper/define-step";
 import { expired } from "../../../core/zookeeper/live/diverged";
 import { bringTail } from "../../../core/zookeeper/snapshot/bring-tail";
 import { Disk } from "../zookeeper/snapshot/disk";
@@ -21,7 +21,7 @@ beforeEach(() => {
   [applied, failing] = [[], {}];
   for (const kind of Object.keys(handlers)) {
     jest.replaceProperty(handlers, kind, {
-      look: onceDone("done", "not done yet"),
+      observe: runsOnce("done", "not done yet"),
       async apply({ step: { id } }) {
         await failing[id]?.();
         applied.push(id);

@@ -41,10 +41,10 @@ beforeEach(() => {
     phase,
     steps: [play.step({ id, host: "toy1", args: {}, says: id, undo })],
   });
-  const { sketch } = toy;
+  const { offline } = toy;
   jest.spyOn(toy, "worksOn").mockResolvedValue(true);
-  jest.spyOn(toy, "sketch").mockImplementation((...args) => ({
-    ...sketch(...args),
+  jest.spyOn(toy, "offline").mockImplementation((...args) => ({
+    ...offline(...args),
     fence: () => ({ check: [], stop: [stage("fence", "pause", "resume")] }),
     repoint: ({ restore }) => [
       stage("repoint", restore ? "source" : "target"),
@@ -126,7 +126,7 @@ test("after an automatic rollback, up moves again", async () => {
 });
 
 test("a step that needs a decision is the only one to give advice", async () => {
-  failing = { target: new NeedsDecision("Only going back keeps it.") };
+  failing = { target: new NeedsDecision("Only rolling back keeps it.") };
   expect(await up("target")).toMatch(/keeps it.\ntoy stays fenced.\nWRITES ARE PAUSED: [^\n]*$/);
   await follow("source");
 });
@@ -137,34 +137,34 @@ describe.each(SIDES)("up with active: %s", (side) => {
     Object.defineProperty(failing, "target", { get: pauseFailsNow });
     const failed = await up("target", ROLL_BACK);
     expect(failed).toMatch(/failed too.*Go on to the source: pulumi config set active source/s);
-    expect(failed).not.toContain("same command again goes on with the way back");
+    expect(failed).not.toContain("same command again goes on with the rollback");
     await follow(side, ROLL_BACK);
   });
 
   test("after a repointing to the source that failed", async () => {
     await follow("target");
     failing = { source: BROKEN };
-    expect(await up("source")).toMatch(/Continue going back.*To cancel it: set active: target/);
+    expect(await up("source")).toMatch(/Continue rolling back.*To cancel it: set active: target/);
     await follow(side);
   });
 
-  test("after a way back that stopped behind its fence", async () => {
+  test("after a rollback that stopped behind its fence", async () => {
     await follow("target");
     failing = { pause: BROKEN };
-    expect(await up("source")).toContain("The same command again goes on with the way back");
+    expect(await up("source")).toContain("The same command again goes on with the rollback");
     await follow(side);
   });
 
-  test("after a move that was undone, while an earlier way back still fences the consumer", async () => {
+  test("after a move that was undone, while an earlier rollback still fences the consumer", async () => {
     await follow("target");
     failing = { source: BROKEN };
     await up("source");
     failing = { pause: BROKEN };
-    expect(await up("target")).toContain("toy fenced by a way back that did not end");
+    expect(await up("target")).toContain("toy fenced by a rollback that did not end");
     await follow(side);
   });
 
-  test("after a way back that was refused, while the move forward still fences the consumer", async () => {
+  test("after a rollback that was refused, while the move forward still fences the consumer", async () => {
     failing = { target: BROKEN };
     await up("target");
     failing = { pause: refusal() };

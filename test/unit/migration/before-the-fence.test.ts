@@ -1,15 +1,15 @@
-/** For every step that runs while writers wait, docs/cut-over.md says what has shown before that it can succeed. */
+/** For every step that runs while writers wait, docs/cutover.md says what has shown before that it can succeed. */
 import { readFileSync } from "node:fs";
 import { blockServer } from "../../../core/consumers/clickhouse/steps/block-server";
 import type { Phase } from "../../../core/engine/step";
-import { sketchConsumers } from "../../../core/migration/repoint/consumers";
+import { offlineConsumers } from "../../../core/migration/repoint/consumers";
 import { migrationSchema } from "../../../core/migration/schema";
-import { sketchBack, sketchMove } from "../../../core/migration/plan/sketch";
+import { planRollbackOffline, planMoveOffline } from "../../../core/migration/plan/offline";
 import { repointStages } from "../../../core/migration/plan/consumer-stages";
 import { sessionIds, sessionIdsOnUndo } from "../../../core/zookeeper/service/session-ids";
 import { ensembleInput, existing } from "../zookeeper/samples";
 
-const ROWS = readFileSync("docs/cut-over.md", "utf8")
+const ROWS = readFileSync("docs/cutover.md", "utf8")
   .split("\n")
   .flatMap((line) => {
     const [, kind, ...texts] = /^\| `(\w+\.\w+)` +\| (.*?) +\| (.*?) +\|$/.exec(line) ?? [];
@@ -46,12 +46,12 @@ const CASES = [
 function kindsBehindTheFence(): Set<string> {
   const stages = CASES.flatMap((one) => {
     const desired = migrationSchema.parse({ source: existing, target: ensembleInput(), ...one });
-    const consumers = sketchConsumers(desired);
+    const consumers = offlineConsumers(desired);
     const repointings = consumers.flatMap((consumer) => repointStages(desired, consumer, "target"));
     return [
-      ...sketchMove(desired, "target").stages,
+      ...planMoveOffline(desired, "target").stages,
       ...repointings,
-      ...sketchBack(desired, consumers).stages,
+      ...planRollbackOffline(desired, consumers).stages,
     ];
   });
   const behind = stages.filter(({ phase }) => BEHIND.includes(phase));

@@ -1,7 +1,7 @@
 /** What the arguments claim about both ensembles is compared with what the servers show. The hosts are fakes. */
 import { fake, migration, moved, NEW, OLD, preview, runs } from "./fake-migration";
 import { Readable } from "node:stream";
-import { planBack } from "../../../core/migration/plan/way-back";
+import { planRollback } from "../../../core/migration/plan/rollback";
 import { RESERVED_ADDRESS } from "../../../core/zookeeper/ask";
 import { endOf } from "../sockets";
 import { answering, type State } from "../zookeeper/answering";
@@ -99,7 +99,7 @@ describe("members", () => {
     runs(OLD, "stopped");
     runs(NEW, "serving", { cfg: "server.4=10.0.0.24:2888:3888" });
     const desired = migration();
-    await expect(planBack({ world: fake.world, desired, history: moved(desired) })).rejects.toThrow(
+    await expect(planRollback({ world: fake.world, desired, history: moved(desired) })).rejects.toThrow(
       "server.4=10.0.0.24:2888:3888, a member that is not in target.hosts",
     );
   });

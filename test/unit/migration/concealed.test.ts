@@ -7,12 +7,12 @@ import { commandSteps } from "../../../core/consumers/steps/command";
 import { moveTo } from "../../../core/engine/operation";
 import { stepsOf, type Plan, type Step } from "../../../core/engine/step";
 import { folderOf } from "../../../core/journal/folder";
-import { migrationId, type MigrationDesired } from "../../../core/migration/desired";
+import { migrationId, type MigrationArgs } from "../../../core/migration/args";
 import { moveData } from "../../../core/migration/migration";
-import { sketchMove } from "../../../core/migration/plan/sketch";
+import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { logged } from "../../../core/migration/reports/progress-log";
 import { withMigrationSession } from "../../../core/migration/session/open";
-import { ensembleSchema } from "../../../core/zookeeper/desired";
+import { ensembleSchema } from "../../../core/zookeeper/args";
 import { ensembleInput } from "../zookeeper/samples";
 
 const withPassword = (password: string, more: object = {}) =>
@@ -23,7 +23,7 @@ const planOf = (steps: readonly Step[]): Plan => ({
   stages: [{ phase: "prepare", steps }],
 });
 
-function journalsWith(desired: MigrationDesired, text: string): string[] {
+function journalsWith(desired: MigrationArgs, text: string): string[] {
   const journal = `${folderOf(migrationId(desired))}/journal.jsonl`;
   return [...OLD, ...NEW].filter((name) => fake.world.host(name).files.get(journal)?.includes(text));
 }
@@ -64,7 +64,7 @@ test("nor in what a command has matched, in a quoted output, in the progress, or
 test("a run is undone from its journal, though its commands and paths have the password in them", async () => {
   const proof = join(fake.folder, "zookeeper");
   const desired = withPassword("zookeeper", { writers: { pause: ["false"], resume: [`touch ${proof}`] } });
-  const move = sketchMove(desired, "target");
+  const move = planMoveOffline(desired, "target");
   const pause = stepsOf(move).filter(({ kind }) => kind === "user.command");
   const plan = { ...move, stages: [...planOf(pause).stages, ...move.stages.slice(0, 3)] };
   await expect(withMigrationSession(desired, caller, (session) => session.run(plan))).rejects.toThrow(

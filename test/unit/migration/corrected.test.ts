@@ -4,9 +4,9 @@ import type { Operation } from "../../../core/engine/operation";
 import { moveTo } from "../../../core/engine/operation";
 import { stepsOf, type Step } from "../../../core/engine/step";
 import { corrected, fingerprintOf } from "../../../core/migration/decide/corrected";
-import type { MigrationDesired } from "../../../core/migration/desired";
+import type { MigrationArgs } from "../../../core/migration/args";
 import { migrationSchema } from "../../../core/migration/schema";
-import { sketchMove } from "../../../core/migration/plan/sketch";
+import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { withConsumers } from "../../../core/migration/plan/consumer-stages";
 import { sidesOf } from "../../../core/migration/sides";
 import { strategyOf } from "../../../core/migration/strategies/kinds";
@@ -22,7 +22,7 @@ const clickhouse = {
   writers: { pause: ["stop-jobs"], resume: ["start-jobs"] },
 };
 type Change = { readonly source?: object; readonly consumer?: object; readonly migration?: object };
-const desired = ({ source, consumer, migration }: Change = {}): MigrationDesired =>
+const desired = ({ source, consumer, migration }: Change = {}): MigrationArgs =>
   migrationSchema.parse({
     source: { ...existing, ...source },
     target: ensembleInput(),
@@ -67,7 +67,7 @@ test("a repointing is planned again for another file, and for one more check", (
   expect(fingerprintOf(desired({ migration: { verify: { ck: ["true"] } } }), REPOINT)).not.toBe(before);
 });
 
-test("what is left of a run, and what is taken back, uses the commands of today; the rest stays as it was done", () => {
+test("what is left of a run, and what is undone, uses the commands of today; the rest stays as it was done", () => {
   const { plan, begunSteps } = corrected(
     begun(desired()),
     desired({
@@ -94,7 +94,7 @@ test("a corrected command reaches every step", () => {
   const before = desired({ source: { start: "typo" }, migration: alone });
   const { from, to } = sidesOf(before, "source");
   const move = { desired: before, operation: BACK, origin: from, destination: { ...to, version: "3.4.5" } };
-  const plan = strategyOf(before).sketch(withConsumers(move, []));
+  const plan = strategyOf(before).offline(withConsumers(move, []));
   const now = corrected(runWith({ plan }), desired({ migration: alone }));
   expect(
     stepsOf(now.plan)
@@ -144,7 +144,7 @@ test("a cluster of Pegasus is compared as well, though its files are not read fo
   expect(fingerprintOf(by("copy"), BACK)).not.toBe(fingerprintOf(by("recover"), BACK));
 });
 
-function begun(asked: MigrationDesired): Run {
-  const plan = sketchMove(asked, "source");
+function begun(asked: MigrationArgs): Run {
+  const plan = planMoveOffline(asked, "source");
   return runWith({ plan, begunSteps: stepsOf(plan) });
 }

@@ -7,8 +7,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { stepsOf, type Step } from "../../../core/engine/step";
 import { readHistory } from "../../../core/migration/decide/history";
-import type { MigrationDesired } from "../../../core/migration/desired";
-import { sketchMove } from "../../../core/migration/plan/sketch";
+import type { MigrationArgs } from "../../../core/migration/args";
+import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { previewMigration } from "../../../core/migration/preview";
 import { migrationSchema } from "../../../core/migration/schema";
 import { handlers } from "../../../core/migration/session/handlers";
@@ -35,9 +35,9 @@ export const fake = {
 jest.mock("../../../core/transports/ssh", () => ({
   openHost: async (name: string) => fake.world.host(name),
 }));
-jest.mock("../../../core/migration/preflight/rehearse", () => ({ rehearse: async () => undefined }));
-jest.mock("../../../core/migration/preflight/complain-commands", () => ({
-  complainCommands: async () => [],
+jest.mock("../../../core/migration/preflight/try-hosts", () => ({ tryHosts: async () => undefined }));
+jest.mock("../../../core/migration/preflight/check-commands", () => ({
+  checkCommands: async () => [],
 }));
 jest.mock("../../../core/zookeeper/snapshot/judge-files", () => ({
   ...jest.requireActual<object>("../../../core/zookeeper/snapshot/judge-files"),
@@ -56,7 +56,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(fake.folder, { recursive: true }));
 
-export function migration(change: object = {}): MigrationDesired {
+export function migration(change: object = {}): MigrationArgs {
   return migrationSchema.parse({
     source: existing,
     target: ensembleInput(),
@@ -94,17 +94,17 @@ export function runs(
 }
 
 /** What `pulumi preview` answers: the reasons against, or the word `accepted`. */
-export async function preview(desired: MigrationDesired): Promise<string> {
+export async function preview(desired: MigrationArgs): Promise<string> {
   const shown = await previewMigration(desired, caller).catch((error: Error) => {
-    if (error.name === "Refusal") return { complaints: [error.message] };
+    if (error.name === "Refusal") return { problems: [error.message] };
     throw error;
   });
-  return "complaints" in shown ? JSON.stringify(shown.complaints) : "accepted";
+  return "problems" in shown ? JSON.stringify(shown.problems) : "accepted";
 }
 
 /** The history after a move to the target. */
-export function moved(desired: MigrationDesired, results = new Map()) {
-  const plan = sketchMove(desired, "target");
+export function moved(desired: MigrationArgs, results = new Map()) {
+  const plan = planMoveOffline(desired, "target");
   return readHistory([runWith({ plan, outcome: "done", begunSteps: stepsOf(plan), results })]);
 }
 

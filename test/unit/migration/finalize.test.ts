@@ -6,12 +6,12 @@ import { moveTo } from "../../../core/engine/operation";
 import { stepsOf } from "../../../core/engine/step";
 import { readHistory } from "../../../core/migration/decide/history";
 import { next } from "../../../core/migration/decide/next";
-import { wishOf } from "../../../core/migration/decide/wish";
+import { goalOf } from "../../../core/migration/decide/goal";
 import { cleanSourceStep } from "../../../core/migration/finalize/clean-source";
 import { checkFinalize, planFinalize } from "../../../core/migration/finalize/finalize";
-import { sketchMove } from "../../../core/migration/plan/sketch";
+import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { NO_LOG } from "../../../core/zookeeper/files/file-name";
-import { isKeptDown, keepDown } from "../../../core/zookeeper/keep-down";
+import { isKeptDown, disableServer } from "../../../core/zookeeper/disable";
 import { sideOfExisting } from "../../../core/zookeeper/side";
 import { runWith } from "../engine/scene";
 import { existing } from "../zookeeper/samples";
@@ -23,11 +23,11 @@ const cleaning = (dataDir: string) =>
 test("it undoes a standby, and disables the old servers unless the move has left them running", () => {
   const desired = migration({ finalized: true });
   const plan = {
-    ...sketchMove(desired, "source"),
+    ...planMoveOffline(desired, "source"),
     operation: { ...moveTo("source"), standby: true as const },
   };
   const history = readHistory([...moved(desired).runs, runWith({ id: "run-2", plan })]);
-  expect(next(history, wishOf(desired)).map(({ kind }) => kind)).toEqual(["take back", "finalize"]);
+  expect(next(history, goalOf(desired)).map(({ kind }) => kind)).toEqual(["undo", "finalize"]);
   const kinds = (after = history) => stepsOf(planFinalize(desired, after)).map(({ kind }) => kind);
   expect(kinds()).toContain("zk.disableSource");
   expect(kinds(moved(migration({ fence: "consumersOnly" })))).not.toContain("zk.disableSource");
@@ -37,8 +37,8 @@ test("it undoes a standby, and disables the old servers unless the move has left
 test("cleanUpSource is refused where the source serves others, also if the arguments no longer say so", async () => {
   expect(() => migration({ ...CLEANING, fence: "consumersOnly" })).toThrow("would be deleted");
   const history = moved(migration({ fence: "consumersOnly" }));
-  const [complaint] = await checkFinalize({ world: fake.world, desired: migration(CLEANING), history });
-  expect(complaint?.found).toContain("left running for other clients");
+  const [problem] = await checkFinalize({ world: fake.world, desired: migration(CLEANING), history });
+  expect(problem?.found).toContain("left running for other clients");
 });
 
 test("cleanUpSource is refused where the source has taken writes, whatever is accepted", async () => {
@@ -53,7 +53,7 @@ test("cleanUpSource follows a dataDir that is a link", async () => {
   const [dataDir, link] = [dataFolder(), join(fake.folder, "link")];
   symlinkSync(dataDir, link);
   const { handler, context } = cleaning(link);
-  expect(await handler.look(context)).toMatchObject({ done: false });
+  expect(await handler.observe(context)).toMatchObject({ done: false });
   await handler.apply(context);
   expect(readdirSync(dataDir)).toEqual(["myid"]);
 });
@@ -63,9 +63,9 @@ test("a standalone server still cannot start after cleanUpSource", async () => {
   writeFileSync(join(dataDir, "version-2", "snapshot.1"), "");
   const server = { dataDir, dataLogDir: dataDir, alone: true };
   const { host, handler, context } = cleaning(dataDir);
-  await keepDown(host, server);
+  await disableServer(host, server);
   await handler.apply(context);
   expect(await isKeptDown(host, server)).toBe(true);
   expect(readdirSync(join(dataDir, "version-2"))).toEqual([NO_LOG]);
-  expect(await handler.look(context)).toMatchObject({ done: true });
+  expect(await handler.observe(context)).toMatchObject({ done: true });
 });

@@ -6,22 +6,22 @@ import { moveTo } from "../../../core/engine/operation";
 import { stepsOf, type Plan } from "../../../core/engine/step";
 import { folderOf } from "../../../core/journal/folder";
 import { fingerprintOf } from "../../../core/migration/decide/corrected";
-import { migrationId, type MigrationDesired } from "../../../core/migration/desired";
+import { migrationId, type MigrationArgs } from "../../../core/migration/args";
 import { moveData } from "../../../core/migration/migration";
-import { sketchMove } from "../../../core/migration/plan/sketch";
+import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { previewMigration } from "../../../core/migration/preview";
 import { sideOf, withLimitsThen } from "../../../core/migration/sides";
 import { withMigrationSession } from "../../../core/migration/session/open";
 import { runWith } from "../engine/scene";
 import { FakeHost } from "../world";
 
-const journalOf = (desired: MigrationDesired) => `${folderOf(migrationId(desired))}/journal.jsonl`;
-const holders = (desired: MigrationDesired, text: string) =>
+const journalOf = (desired: MigrationArgs) => `${folderOf(migrationId(desired))}/journal.jsonl`;
+const holders = (desired: MigrationArgs, text: string) =>
   [...OLD, ...NEW].filter((name) => fake.world.host(name).files.get(journalOf(desired))?.includes(text));
-const readLocked = (desired: MigrationDesired) =>
+const readLocked = (desired: MigrationArgs) =>
   withMigrationSession(desired, caller, (session) => session.runs());
 
-function write(desired: MigrationDesired, lines: readonly unknown[], hosts = ["zk-old3"]): void {
+function write(desired: MigrationArgs, lines: readonly unknown[], hosts = ["zk-old3"]): void {
   const text = lines.map((one) => JSON.stringify(one)).join("\n");
   for (const name of hosts) fake.world.host(name).files.set(journalOf(desired), Buffer.from(text));
 }
@@ -85,7 +85,7 @@ test("the preview refuses, and shows the command instead of the step's own words
 
 test("harmless words for one of our own steps are shown with its kind", async () => {
   const desired = migration({ active: "source" });
-  const start = stepsOf(sketchMove(desired, "target")).find(({ kind }) => kind === "zk.start");
+  const start = stepsOf(planMoveOffline(desired, "target")).find(({ kind }) => kind === "zk.start");
   write(desired, interrupted({ ...start, undo: "look\u001b[8m" }));
   expect(await previewMigration(desired, caller)).toMatchObject({
     plan: { steps: ["01 zk-new1  look [8m [undo of zk.start]"] },
@@ -94,7 +94,10 @@ test("harmless words for one of our own steps are shown with its kind", async ()
 
 test("lines that are not entries count as not written, and are not copied", async () => {
   const desired = migration();
-  const climbing = interrupted({ host: "zk-new1", kind: "zk.setAside", args: {} }, { run: "x/../../../etc" });
+  const climbing = interrupted(
+    { host: "zk-new1", kind: "zk.backUpData", args: {} },
+    { run: "x/../../../etc" },
+  );
   write(desired, [null, 7, {}, { ...climbing[0], run: "r", plan: { stages: 1 } }, ...climbing]);
   expect(await readLocked(desired)).toEqual([]);
   expect(holders(desired, "null")).toEqual(["zk-old3"]);
@@ -102,7 +105,7 @@ test("lines that are not entries count as not written, and are not copied", asyn
 
 test("the user's own run is copied to hosts that lack it, but not a forged result in it", async () => {
   const desired = migration();
-  const lines = interrupted({}, sketchMove(desired, "target"));
+  const lines = interrupted({}, planMoveOffline(desired, "target"));
   const result = { path: "/etc/shadow" };
   write(desired, [...lines, { ...lines[1], seq: 2, event: "done", step: "fold", found: "", result }]);
   await readLocked(desired);
@@ -113,7 +116,7 @@ test("the user's own run is copied to hosts that lack it, but not a forged resul
 test("a run that has ended on a quorum is copied, though a command was corrected since", async () => {
   const desired = migration();
   const before = migration({ source: { ...desired.source, start: "typo" } });
-  const lines = interrupted({}, sketchMove(before, "target"));
+  const lines = interrupted({}, planMoveOffline(before, "target"));
   write(desired, [...lines, { ...lines[1], seq: 2, event: "end", outcome: "taken back" }], OLD);
   await readLocked(desired);
   expect(holders(desired, '"begin"')).toEqual([...OLD, ...NEW]);

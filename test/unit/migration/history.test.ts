@@ -29,7 +29,7 @@ test("a move that was interrupted leaves the source active, and is to be settled
   expect(readHistory([pending])).toMatchObject({ active: "source", pendingMove: pending });
 });
 
-test("a move that is done can be taken back as long as no consumer worked with the target", () => {
+test("a move that is done can be undone as long as no consumer worked with the target", () => {
   const moved = forward("done");
   expect(readHistory([moved])).toMatchObject({ active: "target", undoable: moved, pendingMove: undefined });
   expect(readHistory([moved, repoint("target")]).undoable).toBe(moved);
@@ -38,18 +38,18 @@ test("a move that is done can be taken back as long as no consumer worked with t
   expect(readHistory([moved, repoint("target", "done")]).undoable).toBeUndefined();
 });
 
-test("taken back, it is as if it had never been; a second one may follow", () => {
+test("undone, it is as if it had never been; a second one may follow", () => {
   const second = forward("done");
   expect(readHistory([forward("taken back")])).toMatchObject({ active: "source", undoable: undefined });
   expect(readHistory([forward("taken back"), second])).toMatchObject({ active: "target", undoable: second });
 });
 
-test("half taken back (its outcome is gone again) it is to be settled", () => {
+test("half undone (its outcome is gone again) it is to be settled", () => {
   const half = forward();
   expect(readHistory([forward("taken back"), half])).toMatchObject({ active: "source", pendingMove: half });
 });
 
-test("there and back: the source is active, nothing can be taken back, consumers wait for their release", () => {
+test("there and back: the source is active, nothing can be undone, consumers wait for their release", () => {
   const history = readHistory([forward("done"), repoint("target", "done"), back("done")]);
   expect(history).toMatchObject({ active: "source", undoable: undefined, pendingMove: undefined });
   expect(history.workedOf("ck").on).toBe("target");
@@ -61,7 +61,7 @@ test("there and back: the source is active, nothing can be taken back, consumers
   expect(released.unreleased).toEqual([]);
 });
 
-test("a way back that was interrupted leaves the target active", () => {
+test("a rollback that was interrupted leaves the target active", () => {
   const pending = back();
   const history = readHistory([forward("done"), repoint("target", "done"), pending]);
   expect(history).toMatchObject({ active: "target", pendingMove: pending });
@@ -100,7 +100,7 @@ test("where the servers have worked is where they were last released; a repointi
   });
 });
 
-test("a repointing that stopped before a start is to be taken back with its move", () => {
+test("a repointing that stopped before a start is to be undone with its move", () => {
   const stopped = repoint("target");
   const again = repoint("target");
   expect(readHistory([forward("done"), stopped, again]).halfRepointed).toEqual([again, stopped]);
@@ -124,7 +124,7 @@ test("moved there and back and there again, a consumer waits for its repointing,
   expect(readHistory([]).awaitsRepointing("ck")).toBe(false);
 });
 
-test("a repointing that was taken back changed nothing: the one before it is the last", () => {
+test("a repointing that was undone changed nothing: the one before it is the last", () => {
   const released = repoint("source", "done");
   const before = [forward("done"), repoint("target", "done"), back("done"), released];
   const taken = readHistory([...before, forward("taken back"), repoint("target", "taken back")]);
@@ -138,7 +138,7 @@ test("a repointing that was taken back changed nothing: the one before it is the
   expect(readHistory(before).lastRepointing("another")).toBeUndefined();
 });
 
-test("what a step last came to is told also when it was taken back since, and that it no longer stands", () => {
+test("what a step last came to is told also when it was undone since, and that it no longer stands", () => {
   const first = recorded("done", { tables: 3 });
   const taken = { ...recorded("taken back", { tables: 4 }), results: new Map() };
   expect(readHistory([]).lastDone("record ck")).toBeUndefined();
@@ -156,21 +156,21 @@ function recorded(outcome: Outcome, result: JsonObject): Run {
   return { ...forward(outcome), results, found: results };
 }
 
-test("taken back but for folders of the side that was to be joined, it is settled; with anything else left it is not", () => {
+test("undone but for folders of the side that was to be joined, it is settled; with anything else left it is not", () => {
   const rest = (...begun: readonly Step[]) =>
-    readHistory([{ ...run(moveTo("target"), undefined, begun), takingBack: true }]);
-  const setAside = step("set aside", { kind: "zk.setAside" });
+    readHistory([{ ...run(moveTo("target"), undefined, begun), isUndoing: true }]);
+  const backUpData = step("set aside", { kind: "zk.backUpData" });
   const start = step("start", { kind: "zk.start" });
   const proof = step("prove", { kind: "zk.prove", undo: undefined });
-  expect(rest(setAside, start, proof).isSettledOn("source")).toBe(true);
+  expect(rest(backUpData, start, proof).isSettledOn("source")).toBe(true);
   const rule = (args: JsonObject) => step("close", { kind: "zk.closePort", args });
   expect(rest(rule({ port: 2181 })).isSettledOn("source")).toBe(true);
   expect(rest(rule({ port: 2181, silent: true })).isSettledOn("source")).toBe(false);
-  expect(rest(setAside, step("stop", { kind: "zk.stop" })).isSettledOn("source")).toBe(false);
-  expect(readHistory([run(moveTo("target"), undefined, [setAside])]).isSettledOn("source")).toBe(false);
+  expect(rest(backUpData, step("stop", { kind: "zk.stop" })).isSettledOn("source")).toBe(false);
+  expect(readHistory([run(moveTo("target"), undefined, [backUpData])]).isSettledOn("source")).toBe(false);
 });
 
-test("once a way back was begun that copies, the move forward is never taken back as if nobody had worked there", () => {
+test("once a rollback was begun that copies, the move forward is never undone as if nobody had worked there", () => {
   const moved = forward("done");
   expect(readHistory([moved, back()]).undoable).toBeUndefined();
   expect(readHistory([moved, back("taken back")])).toMatchObject({ active: "target", undoable: undefined });

@@ -1,7 +1,7 @@
 /** What the journals on hosts say about other migrations, and about an ensemble that consumers have not left yet. */
 import type { Entry, Outcome } from "../../../core/engine/journal";
 import type { ActiveSide, Operation } from "../../../core/engine/operation";
-import { moveTo, sayOperation } from "../../../core/engine/operation";
+import { moveTo, formatOperation } from "../../../core/engine/operation";
 import type { Plan, Step } from "../../../core/engine/step";
 import { migrationSchema } from "../../../core/migration/schema";
 import { readHistory } from "../../../core/migration/decide/history";
@@ -26,7 +26,7 @@ type Told = readonly [operation: Operation, outcome?: Outcome, steps?: readonly 
 /** The journal of these runs, one after the other. */
 function journal(...runs: readonly Told[]): Entry[] {
   return runs.flatMap(([operation, outcome, steps = []], number) => {
-    const plan: Plan = { ...planOf(steps), title: sayOperation(operation), operation };
+    const plan: Plan = { ...planOf(steps), title: formatOperation(operation), operation };
     const place = { run: `run-${number}`, at: "2026-01-02T03:04:05Z" };
     const begin: Entry = { ...place, seq: 0, event: "begin", owner: "ana", plan, number };
     return outcome ? [begin, { ...place, seq: 1, event: "end", outcome }] : [begin];
@@ -57,7 +57,7 @@ test("another migration's data on the target is a refusal: where its journal lie
     `${FOLDER}/migration-2 on zk-new1, zk-new2, zk-new3: found another migration of these hosts, whose data is on its target: ` +
       "move to the target, begun 2026-01-02T03:04:05Z; expected the source and target of that migration, or one that is back on " +
       "its source or finalized. Nothing was changed. Set the hosts and ports of source and target back to what they were, and run " +
-      "the same command again. Or, if you no longer need the way back, first finalize that migration: set finalized: true " +
+      "the same command again. Or, if you no longer need the rollback, first finalize that migration: set finalized: true " +
       "with its hosts.",
   );
 });
@@ -67,7 +67,7 @@ test("also for one that has been there and back itself since", async () => {
   expect(await refusal(worldWith("migration-2", THERE), own)).toContain("another migration of these hosts");
 });
 
-test("so is one that is half done, in either direction; a way back that was taken back is not its last move", async () => {
+test("so is one that is half done, in either direction; a rollback that was undone is not its last move", async () => {
   expect(await refusal(worldWith("migration-2", journal([FORWARD])))).toContain(
     "half done: move to the target",
   );
@@ -94,19 +94,19 @@ test.each<[string, string, readonly Entry[], readonly string[]]>([
     journal([FORWARD, "done"], [{ kind: "finalize" }, "done"]),
     EVERYWHERE,
   ],
-  ["one that went back", "migration-2", journal([FORWARD, "done"], [BACK, "done"]), EVERYWHERE],
-  ["one that was taken back", "migration-2", journal([FORWARD, "taken back"]), EVERYWHERE],
+  ["one that rolled back", "migration-2", journal([FORWARD, "done"], [BACK, "done"]), EVERYWHERE],
+  ["one that was undone", "migration-2", journal([FORWARD, "taken back"]), EVERYWHERE],
   ["one that brought the data to what is the source now", "migration-2", THERE, OLD],
 ])("nothing is said about %s", async (_what, migration, entries, hosts) => {
   expect(await refusal(worldWith(migration, entries, hosts))).toBe("");
 });
 
-test("a migration whose own data is on the target, or half way, is never kept from going back", async () => {
+test("a migration whose own data is on the target, or half way, is never kept from rolling back", async () => {
   expect(await refusal(worldWith("migration-2", THERE), THERE)).toBe("");
   expect(await refusal(worldWith("migration-2", THERE), journal([FORWARD]))).toBe("");
 });
 
-describe("an ensemble whose data went back", () => {
+describe("an ensemble whose data rolled back", () => {
   const servers = Object.entries(OLD_HOSTS).map(([name, { connection }]) => ({
     name,
     address: connection.host,
@@ -133,9 +133,9 @@ describe("an ensemble whose data went back", () => {
     expect(await named(undefined, ...back, [FORWARD, "done"])).toEqual([]);
   });
 
-  test("is not the one that they went back to, nor one that serves on beside it", async () => {
+  test("is not the one that they rolled back to, nor one that serves on beside it", async () => {
     expect(await named(OLD_HOSTS, ...there, [BACK, "done", started])).toEqual([]);
-    // A way back over the wire waits until the source serves, and starts none of its servers.
+    // A rollback over the wire waits until the source serves, and starts none of its servers.
     expect(await named(undefined, ...there, [BACK, "done", joined])).toEqual([]);
   });
 });

@@ -7,19 +7,19 @@ import type { ActiveSide, Operation } from "../../../core/engine/operation";
 import { moveTo } from "../../../core/engine/operation";
 import type { Step } from "../../../core/engine/step";
 import { readHistory } from "../../../core/migration/decide/history";
-import type { Act, Wish } from "../../../core/migration/decide/next";
+import type { Action, Goal } from "../../../core/migration/decide/next";
 import { howToMove, isSettled, next, nextOfConsumer } from "../../../core/migration/decide/next";
 import { planOf, runWith, step } from "../engine/scene";
 
 interface Told {
   readonly operation: Operation;
   readonly outcome?: Outcome;
-  readonly takingBack?: boolean;
+  readonly isUndoing?: boolean;
   readonly begun?: readonly Step[];
 }
 
 const STOPPED = step("stop zk-old1", { kind: "zk.stop" });
-const FOLDERS = step("set aside zk-new1", { kind: "zk.setAside" });
+const FOLDERS = step("set aside zk-new1", { kind: "zk.backUpData" });
 const RESTARTED = step("restart ck", { pointOfNoReturn: true });
 
 const there: Told = { operation: moveTo("target"), outcome: "done" };
@@ -36,8 +36,8 @@ const closed: Told = { operation: { kind: "finalize" }, outcome: "done" };
 const STATES: Readonly<Record<string, readonly Told[]>> = {
   "nothing was moved yet": [],
   "half way to the target": [halfThere],
-  "half taken back from there": [{ ...halfThere, takingBack: true }],
-  "taken back but for folders out of reach": [{ ...halfThere, takingBack: true, begun: [FOLDERS] }],
+  "half undone from there": [{ ...halfThere, isUndoing: true }],
+  "undone but for folders out of reach": [{ ...halfThere, isUndoing: true, begun: [FOLDERS] }],
   "taken back": [{ ...halfThere, outcome: "taken back", begun: [] }],
   "on the target, ck still fenced": [there],
   "on the target, ck half repointed": [
@@ -45,14 +45,14 @@ const STATES: Readonly<Record<string, readonly Told[]>> = {
     { ...repointed("target"), outcome: undefined, begun: [RESTARTED] },
   ],
   "on the target": [there, repointed("target")],
-  "on the target, the way back prepared": [there, repointed("target"), prepared],
+  "on the target, the rollback prepared": [there, repointed("target"), prepared],
   "half way to the source": [there, repointed("target"), halfBack],
   "on the source again, ck still fenced": [there, repointed("target"), back],
   "on the source again": [there, repointed("target"), back, repointed("source")],
   finalized: [there, repointed("target"), closed],
 };
 
-const WISHES: Readonly<Record<string, Partial<Wish>>> = {
+const WISHES: Readonly<Record<string, Partial<Goal>>> = {
   target: { active: "target" },
   source: { active: "source" },
   "target, other arguments": { active: "target", isStillWanted: () => false },
@@ -64,7 +64,7 @@ const WISHES: Readonly<Record<string, Partial<Wish>>> = {
 test("every state and every wish", () => {
   const rows = Object.entries(STATES).flatMap(([state, told]) => [
     `${state}:`,
-    ...Object.entries(WISHES).map(([name, wish]) => `  ${name.padEnd(24)} ${decide(told, wish)}`),
+    ...Object.entries(WISHES).map(([name, goal]) => `  ${name.padEnd(24)} ${decide(told, goal)}`),
   ]);
   expect(`\n${rows.join("\n")}\n`).toMatchInlineSnapshot(`
    "
@@ -77,26 +77,26 @@ test("every state and every wish", () => {
      source, finalized        refuse: finalized: found true, while active: source is asked for
    half way to the target:
      target                   resume the move to the target
-     source                   take back the move to the target
-     target, other arguments  take back the move to the target, then move to the target
-     source, other arguments  take back the move to the target
+     source                   undo the move to the target
+     target, other arguments  undo the move to the target, then move to the target
+     source, other arguments  undo the move to the target
      target, finalized        refuse: finalized: found true, while a move to the target is half done
      source, finalized        refuse: finalized: found true, while active: source is asked for
-   half taken back from there:
-     target                   take back the move to the target, then move to the target
-     source                   take back the move to the target
-     target, other arguments  take back the move to the target, then move to the target
-     source, other arguments  take back the move to the target
+   half undone from there:
+     target                   undo the move to the target, then move to the target
+     source                   undo the move to the target
+     target, other arguments  undo the move to the target, then move to the target
+     source, other arguments  undo the move to the target
      target, finalized        refuse: finalized: found true, while a move to the target is half done
      source, finalized        refuse: finalized: found true, while active: source is asked for
-   taken back but for folders out of reach:
+   undone but for folders out of reach:
      target                   tidy the move to the target, then move to the target
      source                   tidy the move to the target
      target, other arguments  tidy the move to the target, then move to the target
      source, other arguments  tidy the move to the target
      target, finalized        refuse: finalized: found true, while a move to the target is half done
      source, finalized        refuse: finalized: found true, while active: source is asked for
-   taken back:
+   undone:
      target                   move to the target
      source                   nothing
      target, other arguments  move to the target
@@ -124,18 +124,18 @@ test("every state and every wish", () => {
      source, other arguments  move to the source
      target, finalized        finalize
      source, finalized        refuse: finalized: found true, while active: source is asked for
-   on the target, the way back prepared:
+   on the target, the rollback prepared:
      target                   nothing
      source                   resume the move to the source
      target, other arguments  nothing
-     source, other arguments  take back the move to the source, then move to the source
-     target, finalized        take back the move to the source, then finalize
+     source, other arguments  undo the move to the source, then move to the source
+     target, finalized        undo the move to the source, then finalize
      source, finalized        refuse: finalized: found true, while active: source is asked for
    half way to the source:
-     target                   take back the move to the source
+     target                   undo the move to the source
      source                   resume the move to the source
-     target, other arguments  take back the move to the source
-     source, other arguments  take back the move to the source, then move to the source
+     target, other arguments  undo the move to the source
+     source, other arguments  undo the move to the source, then move to the source
      target, finalized        refuse: finalized: found true, while a move to the source is half done
      source, finalized        refuse: finalized: found true, while active: source is asked for
    on the source again, ck still fenced:
@@ -163,21 +163,21 @@ test("every state and every wish", () => {
   `);
 });
 
-test("a move is taken back instead only if journal and hosts agree that nobody has used the target", async () => {
+test("a move is undone instead only if journal and hosts agree that nobody has used the target", async () => {
   const rows: string[] = [];
   for (const [state, told] of Object.entries(STATES)) {
     for (const to of ["target", "source"] as const) {
       for (const isUnused of [true, false]) {
-        const look = jest.fn(async () => isUnused);
-        const how = await howToMove(readHistory(runsOf(told)), to, look);
-        const says = how.kind === "plan" ? "plan" : `take back ${how.run.id}`;
-        if (look.mock.calls.length === 0) expect(says).toBe("plan");
+        const observe = jest.fn(async () => isUnused);
+        const how = await howToMove(readHistory(runsOf(told)), to, observe);
+        const says = how.kind === "plan" ? "plan" : `undo ${how.run.id}`;
+        if (observe.mock.calls.length === 0) expect(says).toBe("plan");
         else rows.push(`${state}; to the ${to}; ${isUnused ? "unused" : "used"}: ${says}`);
       }
     }
   }
   expect(rows).toEqual([
-    "on the target, ck still fenced; to the source; unused: take back run-0",
+    "on the target, ck still fenced; to the source; unused: undo run-0",
     "on the target, ck still fenced; to the source; used: plan",
   ]);
 });
@@ -192,13 +192,13 @@ test("a consumer is repointed once the data is there, and gone on with as long a
    "
    nothing was moved yet: repoint, nothing; with other arguments repoint
    half way to the target: repoint, nothing; with other arguments repoint
-   half taken back from there: repoint, nothing; with other arguments repoint
-   taken back but for folders out of reach: repoint, nothing; with other arguments repoint
-   taken back: repoint, nothing; with other arguments repoint
+   half undone from there: repoint, nothing; with other arguments repoint
+   undone but for folders out of reach: repoint, nothing; with other arguments repoint
+   undone: repoint, nothing; with other arguments repoint
    on the target, ck still fenced: repoint, repoint; with other arguments repoint
    on the target, ck half repointed: resume, repoint; with other arguments repoint
    on the target: nothing, repoint; with other arguments nothing
-   on the target, the way back prepared: nothing, repoint; with other arguments nothing
+   on the target, the rollback prepared: nothing, repoint; with other arguments nothing
    half way to the source: nothing, repoint; with other arguments nothing
    on the source again, ck still fenced: repoint, repoint; with other arguments repoint
    on the source again: repoint, nothing; with other arguments repoint
@@ -208,15 +208,15 @@ test("a consumer is repointed once the data is there, and gone on with as long a
 });
 
 test("what could not be reached is tidied, and nobody waits for that", () => {
-  const rest = readHistory(runsOf(STATES["taken back but for folders out of reach"] ?? []));
-  const acts = (active: ActiveSide) => next(rest, wishOf({ active }));
+  const rest = readHistory(runsOf(STATES["undone but for folders out of reach"] ?? []));
+  const acts = (active: ActiveSide) => next(rest, goalOf({ active }));
   expect([isSettled(acts("source")), isSettled(acts("target")), isSettled([])]).toEqual([true, false, true]);
 });
 
-function decide(told: readonly Told[], wish: Partial<Wish>): string {
+function decide(told: readonly Told[], goal: Partial<Goal>): string {
   try {
     return (
-      next(readHistory(runsOf(told)), wishOf(wish))
+      next(readHistory(runsOf(told)), goalOf(goal))
         .map(say)
         .join(", then ") || "nothing"
     );
@@ -225,7 +225,7 @@ function decide(told: readonly Told[], wish: Partial<Wish>): string {
   }
 }
 
-function say(act: Act): string {
+function say(act: Action): string {
   switch (act.kind) {
     case "move":
       return `move to the ${act.to}`;
@@ -236,12 +236,12 @@ function say(act: Act): string {
   }
 }
 
-function wishOf(wish: Partial<Wish>): Wish {
-  return { active: "target", finalized: false, consumers: ["ck"], isStillWanted: () => true, ...wish };
+function goalOf(goal: Partial<Goal>): Goal {
+  return { active: "target", finalized: false, consumers: ["ck"], isStillWanted: () => true, ...goal };
 }
 
 function runsOf(told: readonly Told[]): Run[] {
-  return told.map(({ operation, outcome, takingBack = false, begun = [] }, index) =>
-    runWith({ id: `run-${index}`, plan: { ...planOf(), operation }, outcome, takingBack, begunSteps: begun }),
+  return told.map(({ operation, outcome, isUndoing = false, begun = [] }, index) =>
+    runWith({ id: `run-${index}`, plan: { ...planOf(), operation }, outcome, isUndoing, begunSteps: begun }),
   );
 }

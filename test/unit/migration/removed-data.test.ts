@@ -1,14 +1,14 @@
 /** What `removeData` refuses, on fake hosts. */
 import { fake, migration, moved } from "./fake-migration";
 import { readHistory } from "../../../core/migration/decide/history";
-import { sketchMove } from "../../../core/migration/plan/sketch";
+import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { checkRemovedData } from "../../../core/migration/removed-data";
 import { sideOfManaged } from "../../../core/zookeeper/side";
 import { runWith } from "../engine/scene";
 
 test("writes on a target since its rollback are not deleted", async () => {
   const desired = migration();
-  const rollback = runWith({ id: "run-2", plan: sketchMove(desired, "source"), outcome: "done" });
+  const rollback = runWith({ id: "run-2", plan: planMoveOffline(desired, "source"), outcome: "done" });
   const rolledBack = readHistory([...moved(desired).runs, rollback]);
   const check = (...histories: (typeof rolledBack)[]) =>
     checkRemovedData(fake.world, sideOfManaged(desired.target), histories);

@@ -3,9 +3,9 @@ import type { Stage } from "../../../core/engine/step";
 import type { ObservedConsumer } from "../../../core/consumers/driver";
 import { migrationSchema } from "../../../core/migration/schema";
 import type { ActiveSide } from "../../../core/engine/operation";
-import { sketchConsumers } from "../../../core/migration/repoint/consumers";
+import { offlineConsumers } from "../../../core/migration/repoint/consumers";
 import { repointStages } from "../../../core/migration/plan/consumer-stages";
-import { sketchMove } from "../../../core/migration/plan/sketch";
+import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { step } from "../engine/scene";
 import { ensembleInput, existing, hosts } from "../zookeeper/samples";
 
@@ -59,8 +59,8 @@ test.each([
         target: ensembleInput(),
         consumers: { [kind]: { ...input, canary } },
       });
-      const stages = [...sketchMove(desired, "target").stages];
-      for (const one of sketchConsumers(desired)) stages.push(...repointStages(desired, one, "target"));
+      const stages = [...planMoveOffline(desired, "target").stages];
+      for (const one of offlineConsumers(desired)) stages.push(...repointStages(desired, one, "target"));
       return stages.flatMap(({ phase, steps }) =>
         steps.filter(({ says }) => /canary/.test(says)).map(({ id }) => `${phase}: ${id}`),
       );

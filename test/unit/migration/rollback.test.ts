@@ -1,12 +1,12 @@
 /** What a rollback or an undo refuses, and what it leaves behind, on fake hosts. */
 import { CLICKHOUSE, dataFolder, fake, migration, moved, NEW, OLD, onShell, runs } from "./fake-migration";
-import { describeTakingBack } from "../../../core/engine/plan-text";
+import { describeUndo } from "../../../core/engine/plan-text";
 import { stepsOf, type Plan } from "../../../core/engine/step";
 import { isUnused } from "../../../core/migration/decide/unused";
-import { sketchMove } from "../../../core/migration/plan/sketch";
-import { planBack } from "../../../core/migration/plan/way-back";
+import { planMoveOffline } from "../../../core/migration/plan/offline";
+import { planRollback } from "../../../core/migration/plan/rollback";
 import { handlers } from "../../../core/migration/session/handlers";
-import { isKeptDown, keepDown } from "../../../core/zookeeper/keep-down";
+import { isKeptDown, disableServer } from "../../../core/zookeeper/disable";
 import { contextOf } from "../world";
 import { existing } from "../zookeeper/samples";
 
@@ -15,12 +15,11 @@ const SHARED = { strategy: "snapshot", fence: "consumersOnly" };
 /** @param then the arguments at the time of the move */
 async function plan(now: object, then = now): Promise<Plan> {
   runs(NEW, "serving");
-  return (await planBack({ world: fake.world, desired: migration(now), history: moved(migration(then)) }))
+  return (await planRollback({ world: fake.world, desired: migration(now), history: moved(migration(then)) }))
     .plan;
 }
 
-const undone = (of: Plan, begunSteps = stepsOf(of)) =>
-  describeTakingBack({ plan: of, begunSteps }).join("\n");
+const undone = (of: Plan, begunSteps = stepsOf(of)) => describeUndo({ plan: of, begunSteps }).join("\n");
 
 test.each(["serving", "stopped"] as const)(
   "a %s source that has taken writes is not replaced",
@@ -42,7 +41,7 @@ test("accepting other clients of the target does not stop a source that others s
 
 test("a rollback that fails early starts a shared source again, as the journal says, and no other", async () => {
   const early = (of: Plan) => undone(of, stepsOf({ stages: of.stages.slice(0, 3) }));
-  expect(early(sketchMove(migration(SHARED), "source"))).toMatch(/zk-old1.* start/);
+  expect(early(planMoveOffline(migration(SHARED), "source"))).toMatch(/zk-old1.* start/);
   expect(early(await plan({ strategy: "snapshot" }, SHARED))).toMatch(/zk-old1.* start/);
   expect(early(await plan(SHARED, { strategy: "snapshot" }))).not.toMatch(/zk-old1.* start/);
 });
@@ -50,13 +49,13 @@ test("a rollback that fails early starts a shared source again, as the journal s
 test("after a rollback or standby is undone, the old servers still cannot start", async () => {
   const dataDir = dataFolder();
   const desired = migration({ source: { ...existing, dataDir, clientPort: 1 } });
-  const steps = stepsOf(sketchMove(desired, "source")).filter(({ host }) => host === "zk-old1");
+  const steps = stepsOf(planMoveOffline(desired, "source")).filter(({ host }) => host === "zk-old1");
   const server = { dataDir, dataLogDir: dataDir, alone: false };
   const start = onShell(
     steps.find(({ kind }) => kind === "zk.start")!,
     "follower",
   );
-  await keepDown(start.host, server);
+  await disableServer(start.host, server);
   await start.handler.apply(start.context);
   expect(await isKeptDown(start.host, server)).toBe(false);
   const toUndo = steps.filter(({ undo, kind }) => undo && kind !== "zk.closePort");
@@ -67,7 +66,7 @@ test("after a rollback or standby is undone, the old servers still cannot start"
 test.each(["live", "snapshot"])(
   "undoing a move by %s stops the target before it starts the source",
   (strategy) => {
-    expect(undone(sketchMove(migration({ strategy }), "target"))).toMatch(
+    expect(undone(planMoveOffline(migration({ strategy }), "target"))).toMatch(
       /^01 zk-new1 +stop zk-new1, zk-new2, zk-new3;/,
     );
   },

@@ -2,7 +2,7 @@
 import type { Run } from "../../../core/engine/journal";
 import { moveTo } from "../../../core/engine/operation";
 import { withFlags, withLimitsThen } from "../../../core/migration/sides";
-import { existingEnsembleSchema } from "../../../core/zookeeper/desired";
+import { existingEnsembleSchema } from "../../../core/zookeeper/args";
 import type { ServerFacts } from "../../../core/zookeeper/observe";
 import { sideOfExisting, sideOfManaged } from "../../../core/zookeeper/side";
 import { planMove } from "../../../core/zookeeper/snapshot/plan";

@@ -2,9 +2,9 @@
 import { HostUnreachable, Refusal } from "../../../core/engine/errors";
 import { StepFailed } from "../../../core/engine/execute";
 import { likeBefore } from "../../../core/migration/strategies/choose-strategy";
-import { TakenBack, WayBackRefused } from "../../../core/migration/guard";
+import { MoveUndone, RollbackRefused } from "../../../core/migration/guard";
 import { migrationSchema } from "../../../core/migration/schema";
-import { sketchMove } from "../../../core/migration/plan/sketch";
+import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { strategyOf, targetStartsWithData } from "../../../core/migration/strategies/kinds";
 import { followOrigin } from "../../../core/zookeeper/live/follow-step";
 import { runWith, step } from "../engine/scene";
@@ -12,7 +12,7 @@ import { ensembleInput, existing } from "../zookeeper/samples";
 
 const asking = (strategy: unknown, more = {}) =>
   migrationSchema.parse({ source: existing, target: ensembleInput(), strategy, ...more });
-const planBy = (strategy: string) => sketchMove(asking(strategy), "target");
+const planBy = (strategy: string) => planMoveOffline(asking(strategy), "target");
 
 test("live needs a stopped source, and auto knows that", () => {
   const fence = "consumersOnly";
@@ -30,7 +30,7 @@ test.each([
   ["auto", "live", "live"],
   ["auto", "snapshot", "snapshot"],
   ["snapshot", "live", "snapshot"],
-])("with %s, a move by %s goes back by %s", (asked, there, back) => {
+])("with %s, a move by %s rolls back by %s", (asked, there, back) => {
   expect(likeBefore(asking(asked), runWith({ plan: planBy(there) })).strategy).toBe(back);
 });
 
@@ -43,7 +43,7 @@ describe("auto after a failure", () => {
     kind = followOrigin.kind,
     hadFenced = false,
     reason = impossible as Error,
-    Failed = WayBackRefused as typeof TakenBack,
+    Failed = RollbackRefused as typeof MoveUndone,
   }) => {
     const cause = new StepFailed(step("one", { kind }), "failed", { cause: reason });
     const error = new Failed({ cause, leftOvers: [], fenced: [], hadFenced });
@@ -51,7 +51,7 @@ describe("auto after a failure", () => {
   };
 
   test.each([lost, impossible])("never turns a live move forward into one by snapshot: %s", (reason) => {
-    expect(retry({ Failed: TakenBack, kind: "zk.handOver", reason })).toBeUndefined();
+    expect(retry({ Failed: MoveUndone, kind: "zk.distribute", reason })).toBeUndefined();
   });
 
   test("goes on with a rollback by snapshot only if following is impossible, before the fence", () => {
@@ -62,7 +62,7 @@ describe("auto after a failure", () => {
 
   test("says so in the preview of a live rollback", () => {
     const { choose } = strategyOf(asking("auto"));
-    expect(choose?.warnOf(sketchMove(asking("live"), "source"))).toEqual([
+    expect(choose?.warnOf(planMoveOffline(asking("live"), "source"))).toEqual([
       expect.stringContaining("by snapshot"),
     ]);
     expect(choose?.warnOf(planBy("live"))).toEqual([]);

@@ -1,10 +1,10 @@
 /** What a reviewer reads in the terminal: short, in one order, and the same as on the page. */
 import { migrationSchema } from "../../../core/migration/schema";
 import { rowsOfPlan } from "../../../core/engine/plan-text";
-import { sayFacts } from "../../../core/report/plan-text";
-import { sketchConsumers } from "../../../core/migration/repoint/consumers";
+import { formatFacts } from "../../../core/report/plan-text";
+import { offlineConsumers } from "../../../core/migration/repoint/consumers";
 import { repointStages } from "../../../core/migration/plan/consumer-stages";
-import { sketchMove } from "../../../core/migration/plan/sketch";
+import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { installFacts, previewFacts, summaryOf, warningsOf } from "../../../core/migration/reports/summary";
 import { ensemble, ensembleInput, existing, hosts } from "../zookeeper/samples";
 
@@ -20,13 +20,14 @@ test("a preview of two consumers fits on a screen, and tells who waits from whic
     consumers,
     verify: { clickhouse: [{ run: "/usr/local/bin/check-orders" }] },
   });
-  const plan = sketchMove(desired, "target");
-  const sketched = sketchConsumers(desired);
-  const chapters = [plan, ...sketched.map((one) => ({ stages: repointStages(desired, one, "target") }))].map(
-    ({ stages }) => ({ title: "", rows: rowsOfPlan({ stages }) }),
-  );
-  const text = sayFacts(
-    previewFacts(summaryOf({ desired, plan, consumers: sketched }, chapters), "/reports/plan.html"),
+  const plan = planMoveOffline(desired, "target");
+  const unobserved = offlineConsumers(desired);
+  const chapters = [
+    plan,
+    ...unobserved.map((one) => ({ stages: repointStages(desired, one, "target") })),
+  ].map(({ stages }) => ({ title: "", rows: rowsOfPlan({ stages }) }));
+  const text = formatFacts(
+    previewFacts(summaryOf({ desired, plan, consumers: unobserved }, chapters), "/reports/plan.html"),
   );
   expect(text).toMatchInlineSnapshot(`
     "PREVIEW       can be carried out; nothing was changed
@@ -37,7 +38,7 @@ test("a preview of two consumers fits on a screen, and tells who waits from whic
     Edits         ck1, ck2 the ZooKeeper configuration; ck3 the ZooKeeper configuration
     Restarts      ck1, ck2 reload the configuration, or before 20.10 restart (ck restart); ck3 reload the configuration, or before 20.10 restart (ck restart)
     Checks        every replicated table writable, all replicas active; canary; /usr/local/bin/check-orders
-    Way back      pulumi config set active source && pulumi up
+    Rollback      pulumi config set active source && pulumi up
     Page          /reports/plan.html
     Next          pulumi up (with --plan=FILE, if you have saved the plan)"
   `);
@@ -64,7 +65,10 @@ test("a change to running servers is shown once for all hosts that it is the sam
 function summaryWith(consumer: object) {
   const desired = migrationSchema.parse({ source: existing, target: ensembleInput(), consumers: [consumer] });
   return new Map(
-    summaryOf({ desired, plan: sketchMove(desired, "target"), consumers: sketchConsumers(desired) }, []),
+    summaryOf(
+      { desired, plan: planMoveOffline(desired, "target"), consumers: offlineConsumers(desired) },
+      [],
+    ),
   );
 }
 

@@ -1,10 +1,10 @@
 /** A new kind of consumer needs nothing but its own object, and a place in the list of kinds. */
 import type { Stage } from "../../../core/engine/step";
 import { stepsOf } from "../../../core/engine/step";
-import { sketchConsumers } from "../../../core/migration/repoint/consumers";
+import { offlineConsumers } from "../../../core/migration/repoint/consumers";
 import { repointStages } from "../../../core/migration/plan/consumer-stages";
 import { migrationSchema } from "../../../core/migration/schema";
-import { sketchBack, sketchMove } from "../../../core/migration/plan/sketch";
+import { planRollbackOffline, planMoveOffline } from "../../../core/migration/plan/offline";
 import { handlers } from "../../../core/migration/session/handlers";
 import { readConfiguration } from "../../../stacks/configuration";
 import { ensembleInput, existing } from "../zookeeper/samples";
@@ -18,16 +18,20 @@ jest.mock("../../../core/consumers/pegasus/consumer", () => ({
 const players = { toy1: { connection: { host: "10.0.0.61" } } };
 const consumers = [{ kind: "toy", name: "toy", players }];
 const desired = migrationSchema.parse({ source: existing, target: ensembleInput(), consumers });
-const consumer = sketchConsumers(desired)[0]!;
+const consumer = offlineConsumers(desired)[0]!;
 const toyStepsOf = (stages: readonly Stage[]) =>
   stepsOf({ stages })
     .map(({ id }) => id)
     .filter((id) => id.includes("toy"));
 
-test("it is tried and fenced by the move, repointed and released after it, and all that once more on the way back", () => {
-  expect(toyStepsOf(sketchMove(desired, "target", [consumer]).stages)).toEqual(["try toy", "stop toy"]);
+test("it is tried and fenced by the move, repointed and released after it, and all that once more in a rollback", () => {
+  expect(toyStepsOf(planMoveOffline(desired, "target", [consumer]).stages)).toEqual(["try toy", "stop toy"]);
   expect(toyStepsOf(repointStages(desired, consumer, "target"))).toEqual(["edit toy", "resume toy"]);
-  expect(toyStepsOf(sketchBack(desired, [consumer]).stages)).toEqual(["stop toy", "edit toy", "resume toy"]);
+  expect(toyStepsOf(planRollbackOffline(desired, [consumer]).stages)).toEqual([
+    "stop toy",
+    "edit toy",
+    "resume toy",
+  ]);
 });
 
 test("its hosts get the stack's SSH settings, whatever it calls them", () => {

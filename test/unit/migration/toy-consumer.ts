@@ -3,13 +3,13 @@ import { z } from "zod";
 import { hostsSchema } from "../../../core/arguments/hosts";
 import type { ConsumerKind, ObservedConsumer } from "../../../core/consumers/driver";
 import type { Phase, Stage } from "../../../core/engine/step";
-import { defineStep, handlersOf, onceDone } from "../../../core/zookeeper/define-step";
+import { defineStep, handlersOf, runsOnce } from "../../../core/zookeeper/define-step";
 
 const schema = z.strictObject({ kind: z.literal("toy"), name: z.string(), players: hostsSchema });
 
 export const play = defineStep<object>({
   kind: "toy.play",
-  look: onceDone("played", "not played yet"),
+  observe: runsOnce("played", "not played yet"),
   apply: async () => undefined,
 });
 
@@ -26,23 +26,23 @@ export const toy: ConsumerKind<z.output<typeof schema>> & { readonly schema: typ
   commandsOf: () => ({}),
   secretsOf: () => ({}),
   acceptedBy: () => [],
-  observe: async (_world, desired) => toy.sketch(desired),
-  sketch: (desired): ObservedConsumer => ({
+  observe: async (_world, desired) => toy.offline(desired),
+  offline: (desired): ObservedConsumer => ({
     consumer: desired,
-    complain: () => [],
+    check: () => [],
     mayRecover: true,
-    goOver: () => undefined,
+    redirection: () => undefined,
     fence: () => ({ check: [], stop: [one("fence", "stop toy")] }),
-    check: () => [one("prepare", "try toy")],
+    preflight: () => [one("prepare", "try toy")],
     repoint: () => [one("repoint", "edit toy"), one("release", "resume toy")],
     repair: () => [],
     edits: () => [],
     diffs: () => ({}),
     files: {},
     found: [],
-    feels: () => [],
+    impact: () => [],
     excluded: [],
-    afterwards: () => toy.sketch(desired),
+    afterwards: () => toy.offline(desired),
   }),
   worksOn: async () => false,
   beginsAgain: () => false,

@@ -3,7 +3,7 @@ import { fake, migration, preview } from "./fake-migration";
 import { readArguments } from "../../../core/arguments/read";
 import { stepsOf } from "../../../core/engine/step";
 import { secretsIn } from "../../../core/report/conceal";
-import { sketchMove } from "../../../core/migration/plan/sketch";
+import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { migrationSchema } from "../../../core/migration/schema";
 import { handlers } from "../../../core/migration/session/handlers";
 import { withMigrationWorld } from "../../../core/migration/session/open";
@@ -27,9 +27,9 @@ test("tree refuses a znode whose ACL it cannot read", async () => {
   expect(await preview(tree())).toMatch(/\/app\/locked.*strategy\.digests/);
 });
 
-test("it is accepted with the owner's digest, which is in no plan and no complaint", async () => {
+test("it is accepted with the owner's digest, which is in no plan and no problem", async () => {
   expect(await preview(tree(OWNER))).toBe("accepted");
-  expect(JSON.stringify(sketchMove(tree(OWNER), "target"))).not.toContain("hunter2");
+  expect(JSON.stringify(planMoveOffline(tree(OWNER), "target"))).not.toContain("hunter2");
   expect(secretsIn(tree(OWNER))).toContain("hunter2");
   const wrong = { ...tree(), strategy: { kind: "tree", roots: ["/app"], digests: ["hunter2"] } };
   expect(JSON.stringify(readArguments(migrationSchema, wrong))).toMatch(/^(?!.*hunter2).*user:password/);
@@ -41,7 +41,7 @@ test.each([
   ["a client", refuseEphemeral, OWNER, "goes on"],
 ])("the first copy is stopped by %s", async (_what, refuse, digests, outcome) => {
   jest.mocked(copyTree).mockImplementation(({ source }) => Promise.reject(refuse(source, "/app/a")));
-  const step = stepsOf(sketchMove(tree(digests), "source")).find(({ kind }) => kind === "tree.copy")!;
+  const step = stepsOf(planMoveOffline(tree(digests), "source")).find(({ kind }) => kind === "tree.copy")!;
   const copied = withMigrationWorld(tree(digests), (world) =>
     handlers[step.kind]!.apply({ ...contextOf(step, fake.world), world }),
   );

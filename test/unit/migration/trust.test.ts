@@ -6,9 +6,9 @@ import { moveTo } from "../../../core/engine/operation";
 import { stepsOf, type JsonObject, type Step } from "../../../core/engine/step";
 import { corrected } from "../../../core/migration/decide/corrected";
 import { checkResume, checkUndo, isTrusted } from "../../../core/migration/decide/trust";
-import type { MigrationDesired } from "../../../core/migration/desired";
+import type { MigrationArgs } from "../../../core/migration/args";
 import { withConsumers } from "../../../core/migration/plan/consumer-stages";
-import { sketchOperation } from "../../../core/migration/plan/sketch";
+import { planOperationOffline } from "../../../core/migration/plan/offline";
 import { migrationSchema } from "../../../core/migration/schema";
 import { sidesOf } from "../../../core/migration/sides";
 import { strategyOf } from "../../../core/migration/strategies/kinds";
@@ -27,7 +27,7 @@ const pg = {
   ...{ kind: "pegasus", name: "pg", metas: hosts(["meta1"], "10.0.0.41"), configPath: "/pegasus/config.ini" },
   ...{ method: "recover", start: "start-meta", stop: "stop-meta", shell: "run.sh shell" },
 };
-const asked = (change: object = {}): MigrationDesired =>
+const asked = (change: object = {}): MigrationArgs =>
   migrationSchema.parse({ source: existing, target: ensembleInput(), consumers: [ck, pg], ...change });
 
 const FORWARD = moveTo("target");
@@ -38,13 +38,13 @@ const OPERATIONS = (["target", "source"] as const).flatMap((to): Operation[] => 
 ]);
 
 /** Every step is begun, and none is done. */
-function begun(desired: MigrationDesired, operation: Operation = FORWARD): Run {
-  const plan = { ...sketchOperation(desired, operation), title: "", operation };
+function begun(desired: MigrationArgs, operation: Operation = FORWARD): Run {
+  const plan = { ...planOperationOffline(desired, operation), title: "", operation };
   return runWith({ plan, begunSteps: stepsOf(plan) });
 }
 
 /** What is said against resuming and against undoing the run, as it is read with these arguments. */
-function refusals(run: Run, desired: MigrationDesired): string[] {
+function refusals(run: Run, desired: MigrationArgs): string[] {
   return [checkResume, checkUndo].map((check) => {
     try {
       check(corrected(run, desired), desired);
@@ -86,7 +86,7 @@ test("so is a run with steps and values that only the hosts could tell", () => {
     destination,
     clients,
   };
-  const plan = strategyOf(desired).sketch(withConsumers(move, []));
+  const plan = strategyOf(desired).offline(withConsumers(move, []));
   expect(stepsOf(plan).map(({ kind }) => kind)).toContain("zk.sessionIds");
   expect(refusals(runWith({ plan, begunSteps: stepsOf(plan) }), desired)).toEqual(["", ""]);
   const found = { port: 34602, earlier: { root: "/pegasus/a b" } };
@@ -102,8 +102,8 @@ test.each<[kind: string, args: JsonObject, operation?: Operation]>([
   ["zk.cleanStaging", { staging: "/" }],
   ["zk.cleanStaging", { staging: "/opt/zookeeper/data" }],
   ["zk.cleanStaging", { staging: ["etc"] }],
-  ["zk.setAside", { dataDir: existing.dataDir }],
-  ["zk.handOver", { dataDir: ".ssh" }],
+  ["zk.backUpData", { dataDir: existing.dataDir }],
+  ["zk.distribute", { dataDir: ".ssh" }],
   ["zk.closePort", { port: 22 }],
   ["zk.stop", { clientPort: 22 }],
   ["zk.prove", { somethingNew: "/etc/shadow" }],

@@ -60,7 +60,7 @@ test("a configuration that was broken before is refused and nothing is written",
   expect(host.log).toEqual([CHECK]);
 });
 
-test("files that promtool refuses are taken back, new ones removed, and Prometheus is not reloaded", async () => {
+test("files that promtool refuses are undone, new ones removed, and Prometheus is not reloaded", async () => {
   const host = new HostOfAMap(
     { [CONFIG]: "c", [RULES]: "old rules" },
     { [CHECK]: [OK, { code: 1, stdout: "", stderr: "FAILED: parse error" }] },
@@ -88,7 +88,7 @@ test("a reload that fails takes the files back and reloads once more", async () 
   expect(host.log.filter((entry) => entry === RELOAD)).toHaveLength(2);
 });
 
-test("when the way back fails too, both causes and the paths are said", async () => {
+test("when the rollback fails too, both causes and the paths are said", async () => {
   const host = new HostOfAMap(
     { [CONFIG]: "c" },
     {

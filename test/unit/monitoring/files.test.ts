@@ -1,8 +1,8 @@
 import { parse } from "yaml";
 import { Refusal } from "../../../core/engine/errors";
-import { unwatched, type MonitoringDesired } from "../../../core/monitoring/desired";
+import { unwatched, type MonitoringArgs } from "../../../core/monitoring/args";
 import { monitoringFiles } from "../../../core/monitoring/files";
-import { both } from "./desired";
+import { both } from "./args";
 
 interface Rules {
   groups: {
@@ -24,7 +24,7 @@ test("servers with a metrics port and all hosts are targets, with the labels tha
 });
 
 test("a switchover changes the targets and nothing else", () => {
-  const after: MonitoringDesired = {
+  const after: MonitoringArgs = {
     ...both,
     old: { ...both.old!, role: "stopped" },
     new: { ...both.new, role: "serving" },
@@ -54,7 +54,7 @@ test("every alert has a severity, a summary, a link, and who is on call", () => 
 });
 
 test("a side that nothing watches is said, and brings no rules that could never fire", () => {
-  const blind: MonitoringDesired = {
+  const blind: MonitoringArgs = {
     ...both,
     new: { ...both.new, metrics: { kind: "none" }, nodeExporter: false },
     old: undefined,
@@ -65,8 +65,8 @@ test("a side that nothing watches is said, and brings no rules that could never 
 });
 
 test("rules about the JVM need its numbers, those about text files a text file", () => {
-  const names = (desired: MonitoringDesired) => alertRules(desired).map(({ alert }) => alert);
-  const without: MonitoringDesired = {
+  const names = (desired: MonitoringArgs) => alertRules(desired).map(({ alert }) => alert);
+  const without: MonitoringArgs = {
     ...both,
     old: undefined,
     new: { ...both.new, metrics: { kind: "prometheus", exportJvmInfo: false } },
@@ -86,17 +86,17 @@ test("the hosts of a textfile side get the script and their own line for cron", 
   ]);
 });
 
-describe("refused, all complaints at once", () => {
-  const place = (desired: MonitoringDesired): string[] => {
+describe("refused, all problems at once", () => {
+  const place = (desired: MonitoringArgs): string[] => {
     try {
       monitoringFiles(desired);
     } catch (error) {
-      if (error instanceof Refusal) return error.complaints.map(({ where }) => where);
+      if (error instanceof Refusal) return error.problems.map(({ where }) => where);
       throw error;
     }
     return [];
   };
-  test.each<[string, MonitoringDesired, string[]]>([
+  test.each<[string, MonitoringArgs, string[]]>([
     ["no server", { ...both, new: { ...both.new, servers: {} } }, ["monitoring.new.servers"]],
     [
       "an address that a shell or Prometheus would read otherwise",
@@ -124,13 +124,13 @@ describe("refused, all complaints at once", () => {
   });
 });
 
-function yaml(desired: MonitoringDesired, path: string): unknown {
+function yaml(desired: MonitoringArgs, path: string): unknown {
   const file = monitoringFiles(desired).find((one) => one.path === path);
   if (!file) throw new Error(`no ${path}`);
   return parse(file.content);
 }
 
-function alertRules(desired: MonitoringDesired) {
+function alertRules(desired: MonitoringArgs) {
   return (yaml(desired, "rules/zookeeper.yml") as Rules).groups
     .flatMap(({ rules }) => rules)
     .filter(({ alert }) => alert);

@@ -1,7 +1,7 @@
 /** No rule or panel may name a metric that no server has, because it would be silent forever. */
 import { RECORDINGS } from "../../../core/monitoring/recording";
 import { textfileScript } from "../../../core/monitoring/textfile";
-import { both } from "./desired";
+import { both } from "./args";
 import { everyQuery, namesIn, recordedNames } from "./names";
 
 const HOSTS = "node-exporter-1.5.0.prom";

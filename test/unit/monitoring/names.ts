@@ -8,14 +8,14 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { dashboard } from "../../../core/monitoring/dashboard/dashboard";
 import { ROWS } from "../../../core/monitoring/dashboard/panels";
-import type { MonitoringDesired } from "../../../core/monitoring/desired";
-import { completeMonitoring } from "../../../core/monitoring/desired";
+import type { MonitoringArgs } from "../../../core/monitoring/args";
+import { completeMonitoring } from "../../../core/monitoring/args";
 import { alertGroups } from "../../../core/monitoring/files";
 import { RECORDINGS } from "../../../core/monitoring/recording";
 import { parser } from "@prometheus-io/lezer-promql";
 
 /** Every query of the product, with the name of the place it is in. */
-export function everyQuery(desired: MonitoringDesired): [string, string][] {
+export function everyQuery(desired: MonitoringArgs): [string, string][] {
   const alerts = Object.values(alertGroups(completeMonitoring(desired))).flat();
   return [
     ...RECORDINGS.map(({ record, expr }): [string, string] => [record, expr]),

@@ -2,9 +2,9 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { alertRule } from "../../../core/monitoring/alert";
-import { completeMonitoring } from "../../../core/monitoring/desired";
+import { completeMonitoring } from "../../../core/monitoring/args";
 import { alertGroups } from "../../../core/monitoring/files";
-import { both } from "./desired";
+import { both } from "./args";
 
 const text = readFileSync(join(__dirname, "../../../docs/runbook.md"), "utf8");
 const monitoring = completeMonitoring(both);

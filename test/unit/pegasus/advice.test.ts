@@ -7,11 +7,11 @@ import { observeConsumers } from "../../../core/migration/repoint/consumers";
 import { readHistory } from "../../../core/migration/decide/history";
 import { isUnused } from "../../../core/migration/decide/unused";
 import { repointStages } from "../../../core/migration/plan/consumer-stages";
-import { sketchOperation } from "../../../core/migration/plan/sketch";
-import { planBack } from "../../../core/migration/plan/way-back";
-import { proveCopy } from "../../../core/zookeeper/tree/prove-copy";
+import { planOperationOffline } from "../../../core/migration/plan/offline";
+import { planRollback } from "../../../core/migration/plan/rollback";
+import { verifyCopy } from "../../../core/zookeeper/tree/verify-copy";
 import { runWith } from "../engine/scene";
-import { saySockets } from "../sockets";
+import { formatSockets } from "../sockets";
 import { contextOf, FakeHost } from "../world";
 import { hosts } from "../zookeeper/samples";
 import { recordedRun } from "./recorded";
@@ -46,15 +46,15 @@ test("once a meta has run on the target, acceptLost and active: source copy over
   await recordUnexpectedStart(fake.world, { host: "m1", consumer: "pegasus", since }, TARGET);
 
   expect(await isUnused(context)).toBe(false);
-  const { plan } = await planBack(context);
-  expect(proveCopy.argsIn(plan)?.origin.servers).toEqual(NEW);
+  const { plan } = await planRollback(context);
+  expect(verifyCopy.argsIn(plan)?.origin.servers).toEqual(NEW);
   expect(stepsOf(plan).map(({ kind }) => kind)).not.toContain("pg.notThere");
 });
 
-test("after a recovery with losses, the way back recovers too, and the error says so", async () => {
+test("after a recovery with losses, the rollback recovers too, and the error says so", async () => {
   const desired = migration({ consumers: [{ ...PEGASUS, method: "recover" }], strategy: { kind: "none" } });
   const operation = { kind: "repoint", consumer: "pegasus", to: "target" } as const;
-  const plan = { title: "repoint", operation, ...sketchOperation(desired, operation) };
+  const plan = { title: "repoint", operation, ...planOperationOffline(desired, operation) };
   const recover = stepsOf(plan).find(({ kind }) => kind === "pg.recover")!;
   const history = readHistory([...moved(desired).runs, runWith({ plan, begunSteps: [recover] })]);
 
@@ -67,7 +67,7 @@ test("after a recovery with losses, the way back recovers too, and the error say
     "ERR_SERVICE_ALREADY_RUNNING",
     "ERR_OK\n=============================\nWARNING: partition(1.0) only collects 2/3 of replicas, may lost data\n=============================",
   );
-  fake.world.host("m1").answer = (text) => saySockets(text, { listener: 7 }) ?? answer;
+  fake.world.host("m1").answer = (text) => formatSockets(text, { listener: 7 }) ?? answer;
   const step = { ...recover, args: { ...recover.args, record: { nodes: [], apps: [] } } };
   await expect(pegasus.handlers["pg.recover"]!.apply(contextOf(step, fake.world))).rejects.toThrow(
     /only 2 of 3 replicas.*acceptLost: true and run pulumi up. The other side would not have it either/,

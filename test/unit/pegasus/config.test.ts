@@ -20,7 +20,7 @@ test.each(["pegasus-config.ini", "pegasus-config.min.ini"])("the shipped %s", (n
   expect(back.equals(original)).toBe(true);
 });
 
-test("any file: the new list is loaded, nothing else is another, and the way back leads back", () => {
+test("any file: the new list is loaded, nothing else is another, and the rollback leads back", () => {
   const blank = fc.constantFrom("", " ", "\t", "   ");
   const filler = fc.constantFrom(
     "",

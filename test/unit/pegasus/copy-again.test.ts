@@ -29,14 +29,14 @@ test.each([
   ["one was, on the side that is left", { m1: `${LEFT}/chroot` }, false],
   ["one was, and did not tell on which", { m2: "unknown" }, false],
 ])("%s", async (_, ranOn, done) => {
-  expect(await handler.look(contextAfter(ranOn))).toMatchObject({ done });
+  expect(await handler.observe(contextAfter(ranOn))).toMatchObject({ done });
   // A run that has started over applies without a look. It must copy nothing then: this test's world cannot copy.
   if (done) expect(await handler.apply(contextAfter(ranOn))).toEqual({});
 });
 
 test("two metas on two ensembles: nothing is copied, and both are named", async () => {
   const context = contextAfter({ m1: LEFT, m2: JOINED });
-  expect(await handler.look(context)).toMatchObject({ done: false });
+  expect(await handler.observe(context)).toMatchObject({ done: false });
   await expect(handler.apply(context)).rejects.toThrow(
     `m1 ran on ${LEFT} and m2 on ${JOINED} at the same time`,
   );
@@ -47,7 +47,7 @@ test("two metas on two ensembles: nothing is copied, and both are named", async 
   for (const [host, on] of Object.entries({ m1: LEFT, m2: JOINED }))
     await recordUnexpectedStart(world, { host, consumer: "pegasus", since: "move-1" }, on);
   expect(await handler.apply(accepting)).toEqual({ leftBehind: ["m1"] });
-  // If we are killed before a meta server leads there, going back must still know that one did.
+  // If we are killed before a meta server leads there, rolling back must still know that one did.
   const metas = ["m1", "m2"].map((name) => ({ name, port: 34601 }));
   const onEnsemble = (servers: string) =>
     ({ consumer: "pegasus", since: "move-1", servers, restore: false }) as const;

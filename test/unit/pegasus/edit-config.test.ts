@@ -46,7 +46,7 @@ const toTarget = (recover?: string) => ({
 });
 const { "pg.edit": edit } = pegasus.handlers;
 
-test("the first edit keeps the file; taking it back gives the very bytes", async () => {
+test("the first edit keeps the file; undoing it gives the very bytes", async () => {
   const host = hostWith(configOf(SOURCE));
   await edit?.apply(contextOf(toTarget(), host.world));
   expect(host.config()).toBe(configOf(TARGET));
@@ -55,13 +55,13 @@ test("the first edit keeps the file; taking it back gives the very bytes", async
   expect(host.config()).toBe(configOf(SOURCE));
 });
 
-test("killed before the original was kept: nothing was edited, and nothing is when it is taken back", async () => {
+test("killed before the original was kept: nothing was edited, and nothing is when it is undone", async () => {
   const host = hostWith(configOf(SOURCE));
   await edit?.undo?.(contextOf(toTarget(), host.world));
   expect(host.config()).toBe(configOf(SOURCE));
 });
 
-test("what an interrupted way back left, with the recovery's switch on, is not taken for an original", async () => {
+test("what an interrupted rollback left, with the recovery's switch on, is not taken for an original", async () => {
   const host = hostWith(configOf(SOURCE, "recover_from_replica_server = true\n"), configOf(SOURCE));
   await edit?.apply(contextOf(toTarget("true"), host.world));
   expect(host.config()).toBe(configOf(TARGET, "recover_from_replica_server = true\n"));
@@ -102,7 +102,7 @@ describe("put back where no original was kept", () => {
   test("a file that was never edited is the user's, whichever way it names the source", async () => {
     const host = hostWith(configOf(SOURCE));
     for (const step of [toSource(), toSource("false")]) {
-      expect(await edit?.look(contextOf(step, host.world))).toMatchObject({ done: true });
+      expect(await edit?.observe(contextOf(step, host.world))).toMatchObject({ done: true });
       await edit?.apply(contextOf(step, host.world));
       expect(host.config()).toBe(configOf(SOURCE));
     }
@@ -135,7 +135,7 @@ describe("put back where no original was kept", () => {
     const host = hostWith(configOf(TARGET));
     await edit?.apply(contextOf(toSource("true"), host.world));
     expect(host.config()).toBe(configOf(ADDRESSES, "recover_from_replica_server = true\n"));
-    expect(await edit?.look(contextOf(toSource("false"), host.world))).toMatchObject({ done: false });
+    expect(await edit?.observe(contextOf(toSource("false"), host.world))).toMatchObject({ done: false });
     await edit?.apply(contextOf(toSource("false"), host.world));
     expect(host.config()).toBe(configOf(ADDRESSES, "recover_from_replica_server = false\n"));
   });

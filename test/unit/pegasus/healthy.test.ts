@@ -1,12 +1,12 @@
 /** The health check of a freezed cluster. A cluster is freezed while too few replica servers are ALIVE. */
 import type { JsonObject } from "../../../core/engine/step";
 import { pegasus } from "../../../core/consumers/pegasus/consumer";
-import { pegasusSchema } from "../../../core/consumers/pegasus/desired";
-import { sketchPegasus } from "../../../core/consumers/pegasus/observe";
-import { proveHealthyStep } from "../../../core/consumers/pegasus/steps/prove-healthy";
+import { pegasusSchema } from "../../../core/consumers/pegasus/args";
+import { offlinePegasus } from "../../../core/consumers/pegasus/observe";
+import { verifyHealthyStep } from "../../../core/consumers/pegasus/steps/verify-healthy";
 import { sideOfManaged } from "../../../core/zookeeper/side";
 import { httpSaying } from "../clickhouse/scene";
-import { saySockets } from "../sockets";
+import { formatSockets } from "../sockets";
 import { contextOf, World } from "../world";
 import { ensemble, hosts } from "../zookeeper/samples";
 import { recordedCluster } from "./recorded";
@@ -21,7 +21,8 @@ function clusterAt(level: string): World {
     ": steady",
     `: ${level}`,
   );
-  host.answer = (text) => saySockets(text, { listener: 7 }) ?? (text.includes("cluster_info") ? cluster : "");
+  host.answer = (text) =>
+    formatSockets(text, { listener: 7 }) ?? (text.includes("cluster_info") ? cluster : "");
   const option = { name: "hosts_list", section: "zookeeper", type: "FV_STRING", tags: "", description: "" };
   host.dial = async () => httpSaying(JSON.stringify({ ...option, value: SERVERS }));
   return world;
@@ -62,9 +63,9 @@ test.each([
   ["steady", true, true],
   ["freezed", true, true],
 ])("reads as %s, recorded as freezed: %s, so its level is as before: %s", async (level, freezed, done) => {
-  const finding = await pegasus.handlers["pg.healthy"]!.look(contextAt(level, freezed));
-  expect(finding.done).toBe(done);
-  if (!done) expect(finding.found).toBe("meta_function_level is freezed, expected steady");
+  const observation = await pegasus.handlers["pg.healthy"]!.observe(contextAt(level, freezed));
+  expect(observation.done).toBe(done);
+  if (!done) expect(observation.found).toBe("meta_function_level is freezed, expected steady");
 });
 
 test("after a recovery: the wait for the leases is told apart from what came after it", async () => {
@@ -98,8 +99,8 @@ test.each([
       skipBadNodes,
     });
     const side = sideOfManaged(ensemble());
-    const planned = proveHealthyStep(
-      { desired, facts: sketchPegasus(desired) },
+    const planned = verifyHealthyStep(
+      { desired, facts: offlinePegasus(desired) },
       { from: side, to: side, restore: false },
     );
     const context = contextAt("steady", false);
@@ -109,11 +110,11 @@ test.each([
     };
     const args = { ...planned.args, ...context.step.args, record };
 
-    const finding = await pegasus.handlers["pg.healthy"]!.look({
+    const observation = await pegasus.handlers["pg.healthy"]!.observe({
       ...context,
       step: { ...context.step, args },
     });
 
-    expect(finding).toMatchObject({ done: skipBadNodes, found: expect.stringContaining(found) });
+    expect(observation).toMatchObject({ done: skipBadNodes, found: expect.stringContaining(found) });
   },
 );

@@ -1,7 +1,7 @@
 /** The level that a cluster gets back once its metas lead again. */
 import { pegasus } from "../../../core/consumers/pegasus/consumer";
 import { httpSaying } from "../clickhouse/scene";
-import { saySockets } from "../sockets";
+import { formatSockets } from "../sockets";
 import { contextOf, World } from "../world";
 import { PREAMBLE } from "./recorded";
 
@@ -20,7 +20,7 @@ async function bringOn(levels: string[]): Promise<string[]> {
   const world = new World(["pg-meta1", "pg-meta2"]);
   const told: string[] = [];
   world.host("pg-meta1").answer = (text) => {
-    const sockets = saySockets(text, { listener: 7 });
+    const sockets = formatSockets(text, { listener: 7 });
     if (sockets !== undefined) return sockets;
     const set = /set_meta_level (\w+)/.exec(text)?.[1];
     if (set !== undefined) told.push(set);
@@ -29,7 +29,7 @@ async function bringOn(levels: string[]): Promise<string[]> {
     return `${PREAMBLE}${says} is fl_${level}\ndsn exit with code 0\n`;
   };
   await pegasus.handlers["pg.level"]?.apply(contextOf(LEVEL, world));
-  expect(await pegasus.handlers["pg.level"]?.look(contextOf(LEVEL, world))).toMatchObject({ done: true });
+  expect(await pegasus.handlers["pg.level"]?.observe(contextOf(LEVEL, world))).toMatchObject({ done: true });
   return told;
 }
 
@@ -44,7 +44,7 @@ const BLIND = { ...LEVEL, id: "blind pegasus", kind: "pg.blind", undo: "set_meta
 function downEverywhere() {
   const world = new World(["pg-meta1", "pg-meta2"]);
   world.host("pg-meta1").answer = (text) => {
-    if (saySockets(text, {}) === "" || text === "true") return "";
+    if (formatSockets(text, {}) === "" || text === "true") return "";
     throw new Error(`asked: ${text}`);
   };
   const step = { ...BLIND, args: { ...BLIND.args, consumer: "pegasus", metas: METAS } };
@@ -76,7 +76,7 @@ describe("the host that the shell was planned on does not come back", () => {
     const args = { ...BLIND.args, shell, consumer: "pegasus", metas: METAS };
     const told: string[] = [];
     world.host("pg-meta2").answer = (text) => {
-      const sockets = saySockets(text, { listener: 7 });
+      const sockets = formatSockets(text, { listener: 7 });
       if (sockets !== undefined) return sockets;
       const set = /set_meta_level (\w+)/.exec(text)?.[1];
       if (set !== undefined) told.push(set);
@@ -104,7 +104,7 @@ describe("the host that the shell was planned on does not come back", () => {
   test("one that was taken out counts as down: where no other runs, nobody is asked", async () => {
     const { world, told, undo } = ledBy2(["pg-meta2"]);
     world.host("pg-meta2").answer = (text) => {
-      if (saySockets(text, {}) === "") return "";
+      if (formatSockets(text, {}) === "") return "";
       throw new Error(`asked: ${text}`);
     };
     await undo();

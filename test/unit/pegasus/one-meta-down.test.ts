@@ -1,5 +1,5 @@
 /** What a real cluster printed after it had dropped a table, got another leader, or lost one of its two metas. */
-import { sayShellFailure } from "../../../core/consumers/pegasus/read/answer";
+import { formatShellFailure } from "../../../core/consumers/pegasus/read/answer";
 import { readApps } from "../../../core/consumers/pegasus/read/apps";
 import { readClusterInfo } from "../../../core/consumers/pegasus/read/cluster-info";
 import { findUnhealthy } from "../../../core/consumers/pegasus/read/judge";
@@ -13,7 +13,7 @@ const after = (name: string) => excerptRun(name, recordedText(name).split("\n")[
 
 test("ls -a lists a dropped table and does not count it", () => {
   const answer = readShell(after("ls_a_d_with_dropped_table.txt"), readApps);
-  if (!answer.ok) throw new Error(sayShellFailure(answer.failure));
+  if (!answer.ok) throw new Error(formatShellFailure(answer.failure));
   expect(answer.value.map(({ status }) => status)).toEqual([...Array(8).fill("AVAILABLE"), "DROPPED"]);
   expect(findUnhealthy(answer.value)).toEqual([]);
 });

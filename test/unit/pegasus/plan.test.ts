@@ -1,10 +1,10 @@
-/** The order of both methods, and when a way back needs no recovery. */
+/** The order of both methods, and when a rollback needs no recovery. */
 import type { Entry } from "../../../core/engine/journal";
 import { stepsOf, type Stage } from "../../../core/engine/step";
-import { complainPegasus, sayRecovered } from "../../../core/consumers/pegasus/complain";
-import { pegasusSchema } from "../../../core/consumers/pegasus/desired";
+import { checkPegasus, formatRecovered } from "../../../core/consumers/pegasus/check";
+import { pegasusSchema } from "../../../core/consumers/pegasus/args";
 import { leaseIn, withoutMeta } from "../../../core/consumers/pegasus/leases";
-import { sketchPegasus, type PegasusFacts } from "../../../core/consumers/pegasus/observe";
+import { offlinePegasus, type PegasusFacts } from "../../../core/consumers/pegasus/observe";
 import { fencePegasus, repointPegasus } from "../../../core/consumers/pegasus/plan";
 import { pegasus } from "../../../core/consumers/pegasus/consumer";
 import type { Side } from "../../../core/zookeeper/side";
@@ -41,7 +41,7 @@ const CONFIG = Buffer.from(
 
 /** The facts of a cluster in which m2 leads. */
 function factsOf(method: "copy" | "recover", leftHasNewest = true): PegasusFacts {
-  const sketch = sketchPegasus(desiredBy(method));
+  const offline = offlinePegasus(desiredBy(method));
   const record = {
     primary: "m2",
     level: "steady",
@@ -53,8 +53,8 @@ function factsOf(method: "copy" | "recover", leftHasNewest = true): PegasusFacts
     recovers: method === "recover",
     leaseSeconds: 30,
   } as const;
-  const metas = sketch.metas.map((meta) => ({ ...meta, config: CONFIG }));
-  return { ...sketch, metas, record, leftHasNewest };
+  const metas = offline.metas.map((meta) => ({ ...meta, config: CONFIG }));
+  return { ...offline, metas, record, leftHasNewest };
 }
 
 const MOVE = { from: old, to: fresh, restore: false, stopServers: true, toServes: true, strict: true };
@@ -86,7 +86,7 @@ test("copy: blind while every meta runs, then they stop; the primary stops last 
 });
 
 test.each(["copy", "recover"] as const)("%s: a plan that is only shown needs no configuration", (method) => {
-  const { stop } = fencePegasus(desiredBy(method), sketchPegasus(desiredBy(method)), MOVE);
+  const { stop } = fencePegasus(desiredBy(method), offlinePegasus(desiredBy(method)), MOVE);
   const record = stop.flatMap(({ steps }) => steps).find(({ kind }) => kind === "pg.record");
   expect(record?.args["lease"]).toMatchObject({ fd_lease_seconds: 20 });
 });
@@ -103,7 +103,7 @@ test("the wait is as long as the leases that were recorded, or found, or shipped
   const found = withoutMeta([leaseIn(Buffer.from("[replication]\nfd_lease_seconds = 40\n"))]);
   expect(found).toEqual({ servesFor: 35, stoppedAfter: 43 });
   expect(waitBy({ ...facts, record: undefined, withoutMeta: found })).toBe(43);
-  expect(waitBy({ ...sketchPegasus(desiredBy("recover"), 9), metas: facts.metas })).toBe(9);
+  expect(waitBy({ ...offlinePegasus(desiredBy("recover"), 9), metas: facts.metas })).toBe(9);
 });
 
 test.each([
@@ -175,7 +175,7 @@ test("what a host that reboots may undo is looked at again for as long as it mat
   ]);
 });
 
-test("where the metas never led on the side that is left, the configuration alone goes back", () => {
+test("where the metas never led on the side that is left, the configuration alone rolls back", () => {
   const facts = factsOf("recover", false);
   const direction = { from: fresh, to: old, restore: true, leftServes: true };
   const steps = repointPegasus(desiredBy("recover"), facts, direction).flatMap((stage) => stage.steps);
@@ -212,14 +212,14 @@ test("a recovery whose answer nobody has heard is planned again", () => {
 test("while a recovery is half done, the root that is joined is empty, so a copy is refused", () => {
   const options = { healthMatters: false, carries: "everything" } as const;
   const found = (by: "copy" | "recover", fencedBy?: string) =>
-    complainPegasus(desiredBy("copy"), { ...factsOf(by), fencedBy }, options).map((one) => one.found);
+    checkPegasus(desiredBy("copy"), { ...factsOf(by), fencedBy }, options).map((one) => one.found);
   expect(found("recover", "move-1")).toEqual(["copy, while a recovery is half done"]);
   expect(found("copy", "move-1")).toEqual([]);
   expect(found("recover")).toEqual([]);
 });
 
 test.each([false, true])("recover: the summary's edit names hosts_list, restore %s", (restore) => {
-  const observed = pegasus.sketch(desiredBy("recover"), undefined);
+  const observed = pegasus.offline(desiredBy("recover"), undefined);
   const edits = observed.edits(observed.repoint({ from: old, to: fresh, restore, leftServes: true }));
   expect(edits.map(({ brief }) => brief?.includes("/config.ini: hosts_list"))).toEqual([true, true]);
 });
@@ -227,7 +227,7 @@ test.each([false, true])("recover: the summary's edit names hosts_list, restore 
 test("a shell that does not tell the envs is refused before the fence", () => {
   const cluster = { primary: "m1", info: { metaServers: ["m1", "m2"] }, nodes: [], apps: [] } as never;
   const found = (envsUnread?: string) =>
-    complainPegasus(
+    checkPegasus(
       desiredBy("copy"),
       { ...factsOf("copy"), cluster, envsUnread },
       { healthMatters: true, carries: "everything" },
@@ -239,15 +239,15 @@ test("a shell that does not tell the envs is refused before the fence", () => {
 describe("what a recovery would lose", () => {
   const lossy = { uncarried: ["1 bulk loads: 3"], returning: ["the dropped table gone"] };
   const found = (facts: Partial<PegasusFacts>, acceptLost = false) => {
-    const all = { ...sketchPegasus(desiredBy("recover")), metas: [], ...facts };
-    const wayBack = { healthMatters: false, carries: "nothing" } as const;
-    return complainPegasus({ ...desiredBy("recover"), acceptLost }, all, wayBack).map((one) => one.found);
+    const all = { ...offlinePegasus(desiredBy("recover")), metas: [], ...facts };
+    const rollback = { healthMatters: false, carries: "nothing" } as const;
+    return checkPegasus({ ...desiredBy("recover"), acceptLost }, all, rollback).map((one) => one.found);
   };
 
-  test("needs acceptLost on the way back too, and the summary then names it", () => {
+  test("needs acceptLost in a rollback too, and the summary then names it", () => {
     expect(found(lossy)).toEqual(["1 bulk loads: 3", "the dropped table gone"]);
     expect(found(lossy, true)).toEqual([]);
-    const said = sayRecovered(
+    const said = formatRecovered(
       { ...desiredBy("recover"), acceptLost: true },
       { ...factsOf("recover"), ...lossy },
     );
@@ -260,7 +260,7 @@ describe("what a recovery would lose", () => {
     expect(found({ returning: [], fencedBy: "move-1", record: factsOf("copy").record })).toEqual(unknown);
   });
 
-  test("does not block a way back that recovers nothing, or a recovery that is under way", () => {
+  test("does not block a rollback that recovers nothing, or a recovery that is under way", () => {
     expect(found({ ...lossy, leftHasNewest: false })).toEqual([]);
     expect(found({ returning: [], fencedBy: "move-1", record: factsOf("recover").record })).toEqual([]);
   });

@@ -5,7 +5,7 @@ import { Refusal } from "../../../core/engine/errors";
 import type { JsonObject } from "../../../core/engine/step";
 import { recordUnexpectedStart, settleUnexpectedStarts } from "../../../core/journal/unexpected-starts";
 import { httpSaying } from "../clickhouse/scene";
-import { saySockets } from "../sockets";
+import { formatSockets } from "../sockets";
 import { contextOf, World } from "../world";
 import { recordedCluster, recordedRun } from "./recorded";
 
@@ -43,7 +43,7 @@ function clusterAt(level: string, hostsList = SOURCE): World {
   host.answer = (text) => {
     if (text.includes("cluster_info")) return cluster.replace(": blind", `: ${level}`);
     if (text.includes("get_meta_level")) return recordedRun("shell_get_meta_level.txt").stdout;
-    return saySockets(text, { listener: 7 }) ?? "";
+    return formatSockets(text, { listener: 7 }) ?? "";
   };
   const option = { section: "zookeeper", type: "FV_STRING", tags: "", description: "" };
   host.dial = async () => httpSaying(JSON.stringify({ name: "hosts_list", ...option, value: hostsList }));

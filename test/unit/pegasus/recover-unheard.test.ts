@@ -1,6 +1,6 @@
 /** Only the meta server that waits for `recover` gets it. If it is gone, the shell would need minutes to give up. */
 import { pegasus } from "../../../core/consumers/pegasus/consumer";
-import { saySockets } from "../sockets";
+import { formatSockets } from "../sockets";
 import { contextOf, World } from "../world";
 
 const STEP = {
@@ -21,7 +21,7 @@ function silent(): World {
   const world = new World(["pg-meta1", "pg-meta2"]);
   for (const [, host] of world.hosts) {
     host.answer = (text) => {
-      const sockets = saySockets(text, {});
+      const sockets = formatSockets(text, {});
       if (sockets !== undefined) return sockets;
       throw new Error(`asked: ${text}`);
     };

@@ -3,7 +3,7 @@ import { GET_META_LEVEL } from "../../../core/consumers/pegasus/read/meta-level"
 import { askShell, withoutMetas, type ShellPlace } from "../../../core/consumers/pegasus/shell";
 import { DialFailed } from "../../../core/transports/contract";
 import { httpSaying } from "../clickhouse/scene";
-import { saySockets } from "../sockets";
+import { formatSockets } from "../sockets";
 import { World } from "../world";
 import { PREAMBLE } from "./recorded";
 
@@ -24,7 +24,7 @@ function cluster(running: readonly string[], ...says: string[]) {
   const asked: string[] = [];
   for (const [name, host] of world.hosts) {
     host.answer = (text) => {
-      const sockets = saySockets(text, { listener: running.includes(name) ? 7 : undefined });
+      const sockets = formatSockets(text, { listener: running.includes(name) ? 7 : undefined });
       if (sockets !== undefined) return sockets;
       if (!text.includes("get_meta_level")) return "";
       asked.push(/--cluster (\S+)/.exec(text)?.[1] ?? "");

@@ -3,11 +3,11 @@
  * login. If the user names a host, we use only that one.
  */
 import { HostUnreachable } from "../../../core/engine/errors";
-import { pegasusSchema } from "../../../core/consumers/pegasus/desired";
-import { sketchPegasus } from "../../../core/consumers/pegasus/observe";
+import { pegasusSchema } from "../../../core/consumers/pegasus/args";
+import { offlinePegasus } from "../../../core/consumers/pegasus/observe";
 import { CLUSTER_INFO } from "../../../core/consumers/pegasus/read/cluster-info";
 import { askShell, askShellOnce, type ShellPlace } from "../../../core/consumers/pegasus/shell";
-import { saySockets } from "../sockets";
+import { formatSockets } from "../sockets";
 import { World } from "../world";
 import { recordedRun } from "./recorded";
 
@@ -22,7 +22,7 @@ function hostsOf(...names: string[]): World {
   const { stdout } = recordedRun("shell_cluster_info.txt");
   for (const name of names)
     world.host(name).answer = (text) =>
-      saySockets(text, { listener: 7 }) ?? (text.includes("run.sh shell") ? stdout : "");
+      formatSockets(text, { listener: 7 }) ?? (text.includes("run.sh shell") ? stdout : "");
   return world;
 }
 
@@ -34,7 +34,7 @@ test("a text is frozen with every meta's host, a place of the user's own as it i
   const host = (name: string) => ({ connection: { host: name } });
   const metas = { "pg-meta1": host("10.0.2.1"), "pg-meta2": host("10.0.2.2"), "pg-meta3": host("10.0.2.3") };
   const of = (shell: unknown) =>
-    sketchPegasus(
+    offlinePegasus(
       pegasusSchema.parse({
         kind: "pegasus",
         metas,
@@ -62,7 +62,7 @@ test("it is asked on the next host where one is out of reach, or was removed fro
 
 test("on one host alone where that lets us in, whatever the shell says", async () => {
   const world = hostsOf("pg-meta1", "pg-meta2", "pg-meta3");
-  world.host("pg-meta1").answer = (text) => saySockets(text, { listener: 7 }) ?? "no such shell";
+  world.host("pg-meta1").answer = (text) => formatSockets(text, { listener: 7 }) ?? "no such shell";
   expect(await ask(world, ANYWHERE)).toMatchObject({ ok: false });
   expect(askedOn(world).map(({ name }) => name)).toEqual(["pg-meta1"]);
 });
@@ -70,7 +70,7 @@ test("on one host alone where that lets us in, whatever the shell says", async (
 test("what was under way when its host was lost is not asked again on another", async () => {
   const world = hostsOf("pg-meta1", "pg-meta2", "pg-meta3");
   world.host("pg-meta1").answer = (text) => {
-    const sockets = saySockets(text, { listener: 7 });
+    const sockets = formatSockets(text, { listener: 7 });
     if (sockets !== undefined || text === "true") return sockets ?? "";
     throw new HostUnreachable("pg-meta1", "the connection was lost", "Try again.");
   };

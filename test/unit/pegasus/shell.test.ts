@@ -2,7 +2,7 @@
  * Every recorded run of the shell: answers are read with their values, errors are told apart.
  * A recording that no case names fails the last test, so that none is left unread.
  */
-import { sayShellFailure, type ShellFailure } from "../../../core/consumers/pegasus/read/answer";
+import { formatShellFailure, type ShellFailure } from "../../../core/consumers/pegasus/read/answer";
 import { readApp } from "./read-app";
 import { readApps, type App } from "../../../core/consumers/pegasus/read/apps";
 import { readClusterInfo, type ClusterInfo } from "../../../core/consumers/pegasus/read/cluster-info";
@@ -207,7 +207,7 @@ test.each(Object.entries(failures))("%s is recognised as a failure", (name, fail
   for (const read of readers) {
     expect(readShell<unknown>(recordedRun(name), read)).toEqual({ ok: false, failure });
   }
-  expect(sayShellFailure(failure)).not.toContain("\n");
+  expect(formatShellFailure(failure)).not.toContain("\n");
 });
 
 test("an answer to one command is not taken for the answer to another", () => {

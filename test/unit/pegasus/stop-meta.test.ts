@@ -2,7 +2,7 @@
 import { HostUnreachable } from "../../../core/engine/errors";
 import type { JsonObject } from "../../../core/engine/step";
 import { pegasus } from "../../../core/consumers/pegasus/consumer";
-import { saySockets } from "../sockets";
+import { formatSockets } from "../sockets";
 import { contextOf, World } from "../world";
 import { PREAMBLE, recordedRun } from "./recorded";
 
@@ -14,10 +14,10 @@ const SHELL: JsonObject = { run: "run.sh shell", on: "pg-meta1", metas: METAS };
 function canStayStopped(says: string, failure: Error = GONE, shell = SHELL): Promise<boolean> {
   const world = new World(["pg-meta1", "pg-meta2"]);
   world.host("pg-meta1").answer = (text) =>
-    saySockets(text, { listener: 7 }) ?? (text.includes("cluster_info") ? says : "");
+    formatSockets(text, { listener: 7 }) ?? (text.includes("cluster_info") ? says : "");
   world.host("pg-meta2").down = "no route";
   const step = { id: "stop meta pg-meta2", host: "pg-meta2", kind: "pg.stop", args: { shell }, says: "stop" };
-  return pegasus.handlers["pg.stop"]!.canStayAsItIs!(contextOf(step, world), failure);
+  return pegasus.handlers["pg.stop"]!.canSkipUndo!(contextOf(step, world), failure);
 }
 
 test("a meta may stay stopped where its host is out of reach and another leads", async () => {

@@ -10,7 +10,7 @@ import {
   observeSettings,
   saveSettings,
 } from "../../../core/consumers/pegasus/table-settings";
-import { saySockets } from "../sockets";
+import { formatSockets } from "../sockets";
 import { contextOf, World } from "../world";
 import { PREAMBLE, recordedCluster, recordedRun } from "./recorded";
 
@@ -29,7 +29,7 @@ function worldWith(answer: (script: string) => string): World {
   const world = new World(METAS.map(({ name }) => name));
   for (const host of world.hosts.values())
     host.answer = (text) =>
-      saySockets(text, { listener: 7 }) ?? (text.includes(SHELL.run) ? answer(text) : "");
+      formatSockets(text, { listener: 7 }) ?? (text.includes(SHELL.run) ? answer(text) : "");
   return world;
 }
 

@@ -1,5 +1,5 @@
 import type { ActiveSide, Operation } from "../../../core/engine/operation";
-import { moveTo, sayOperation } from "../../../core/engine/operation";
+import { moveTo, formatOperation } from "../../../core/engine/operation";
 import { conceal, secretsIn } from "../../../core/report/conceal";
 import { switchoversOf } from "../../../core/report/switchovers";
 import { reportOf } from "../../../core/report/model";
@@ -7,7 +7,7 @@ import { reportPage } from "../../../core/report/page/report-page";
 import { context, forward, repointed, sampleRun, takenBack } from "./sample";
 
 const run = (operation: Operation, at: string) =>
-  sampleRun({ title: sayOperation(operation), operation }, [], `2026-11-28T0${at}:00.000Z`);
+  sampleRun({ title: formatOperation(operation), operation }, [], `2026-11-28T0${at}:00.000Z`);
 
 test("a move with its repointings is one report; so is a destroy", () => {
   const repoint = (consumer: string, to: ActiveSide): Operation => ({ kind: "repoint", consumer, to });
@@ -36,7 +36,7 @@ test("the write pause runs from the first fence to the last step of the last run
 test("proofs, diffs and every step's own duration come from the journal", () => {
   const report = reportOf([forward, repointed], [takenBack], context);
   expect(report.outcome).toBe("done");
-  expect(report.proofs.map(({ shows, compared }) => [shows, compared])).toEqual([
+  expect(report.verifications.map(({ shows, compared }) => [shows, compared])).toEqual([
     ["ClickHouse's own work goes through", {}],
     [
       "the tree is whole on every server",
@@ -46,7 +46,7 @@ test("proofs, diffs and every step's own duration come from the journal", () => 
   ]);
   expect(report.diffs).toMatchObject([{ where: "ck1:/etc/metrika.xml" }]);
   expect(report.runs[0]?.steps[1]).toMatchObject({ state: "done", took: { seconds: 3.4 } });
-  expect(report.before).toEqual([expect.stringMatching(/taken back \(ops@bastion/)]);
+  expect(report.before).toEqual([expect.stringMatching(/undone \(ops@bastion/)]);
 });
 
 test("the page writes what was compared in words, and a zxid as ZooKeeper's logs do", () => {
@@ -55,12 +55,12 @@ test("the page writes what was compared in words, and a zxid as ZooKeeper's logs
   expect(page).toContain(">0x100000bba<");
 });
 
-test("a move that was taken back: what failed, what was undone, and nothing proven", () => {
+test("a move that was undone: what failed, what was undone, and nothing proven", () => {
   const report = reportOf([takenBack], [], { ...context, error: "no space left" });
   expect(report.outcome).toBe("taken back");
   expect(report.runs[0]?.steps.map(({ state }) => state)).toEqual(["taken back", "taken back", "failed"]);
-  expect(report.runs[0]?.phases.at(-1)).toMatchObject({ name: "take back", seconds: 1.4 });
-  expect(report.proofs).toEqual([]);
+  expect(report.runs[0]?.phases.at(-1)).toMatchObject({ name: "undo", seconds: 1.4 });
+  expect(report.verifications).toEqual([]);
 });
 
 test("secret arguments are struck out of every text, a key line by line", () => {

@@ -4,7 +4,7 @@ import { refusal, review } from "./sample";
 
 const titles = (text: string) => text.split("\n").filter((line) => /^\S/.test(line));
 
-test("everything that a reviewer must know, then the steps, the diffs and the way back", () => {
+test("everything that a reviewer must know, then the steps, the diffs and the rollback", () => {
   const text = planText({ ...review, accepted: ["acceptForeignClients: clients are cut off"] });
   const [move, repointing] = review.chapters;
   expect(titles(text)).toEqual([
@@ -16,7 +16,7 @@ test("everything that a reviewer must know, then the steps, the diffs and the wa
     repointing?.title,
     "About these steps",
     ...review.diffs.map(({ where }) => where),
-    "The way back",
+    "The rollback",
   ]);
   expect(text).toContain("  acceptForeignClients: clients are cut off\n");
   expect(text).toContain("  writes are paused from step 3 to step 13\n");
@@ -25,6 +25,6 @@ test("everything that a reviewer must know, then the steps, the diffs and the wa
 
 test("what was refused comes first, and nothing is said of steps that there are not", () => {
   const text = planText({ ...review, refused: [refusal], chapters: [], diffs: [], pause: undefined });
-  expect(titles(text)).toEqual([review.title, "Refused", "Warnings", "Details", "The way back"]);
+  expect(titles(text)).toEqual([review.title, "Refused", "Warnings", "Details", "The rollback"]);
   expect(text).toContain(`${refusal.where}: found ${refusal.found}; expected ${refusal.expected}.`);
 });

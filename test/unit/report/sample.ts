@@ -1,4 +1,4 @@
-/** Runs as a journal has them: a move, its repointing, and a move that was taken back. Written by hand. */
+/** Runs as a journal has them: a move, its repointing, and a move that was undone. Written by hand. */
 import type { Entry, Event, Run } from "../../../core/engine/journal";
 import { runsOf } from "../../../core/engine/journal";
 import { moveTo } from "../../../core/engine/operation";
@@ -20,7 +20,7 @@ interface Planned extends Partial<Step> {
   readonly result?: JsonObject;
 }
 
-/** @param ends `failed` if its last step fails, `taken back` if all steps are undone after that */
+/** @param ends `failed` if its last step fails, `undone` if all steps are undone after that */
 export function sampleRun(
   plan: Pick<Plan, "title" | "operation" | "found">,
   planned: readonly Planned[],
@@ -191,7 +191,7 @@ export const repointed = sampleRun(
   "2026-11-28T01:10:37.500Z",
 );
 
-/** A move whose fold failed, with everything taken back. */
+/** A move whose fold failed, with everything undone. */
 export const takenBack = sampleRun(
   { title: forward.plan.title, operation: moveTo("target") },
   [
@@ -228,11 +228,11 @@ export const context: ReportContext = {
   ],
   accepted: [],
   onCall: [["Li Wei", "+86 10 5555 0100"]],
-  wayBack: [
+  rollback: [
     "01 ops       pause writers of clickhouse 1: flink stop 2948   undo: flink run 2948",
     "02 zk-new1   stop (leader)   undo: start",
   ],
-  wayBackUntil: "Open until finalized: true is set. pulumi destroy does this:",
+  rollbackUntil: "Open until finalized: true is set. pulumi destroy does this:",
   written: "2026-11-28T01:10:43.000Z",
 };
 
@@ -243,7 +243,7 @@ export const review: PlanReview = {
   summary: [
     ["Move", forward.plan.title],
     ["WRITES PAUSE", "about 14 s, from step 3 to step 13"],
-    ["Way back", "pulumi config set active source && pulumi up; or pulumi destroy"],
+    ["Rollback", "pulumi config set active source && pulumi up; or pulumi destroy"],
   ],
   chapters: [forward, repointed].map((run) => ({ title: run.plan.title, rows: rowsOfPlan(run.plan) })),
   pause: { from: 3, to: 13 },

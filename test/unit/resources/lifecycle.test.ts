@@ -12,11 +12,11 @@ test("the engine has no value for undefined", () => {
 test("what a preview has nothing to show of is left out, at any depth", () => {
   const { inputs, failures } = accepted(
     { active: "target", planPage: "old" },
-    { plan: { closes: "the way back", steps: ["01"], undo: undefined }, planPage: undefined },
+    { plan: { closes: "the rollback", steps: ["01"], undo: undefined }, planPage: undefined },
   );
   expect(toEngine(inputs)).toEqual({
     active: "target",
-    plan: { closes: "the way back", steps: ["01"] },
+    plan: { closes: "the rollback", steps: ["01"] },
   });
   expect(failures).toEqual([]);
 });
@@ -25,9 +25,9 @@ test("outputs leave it out too, and carry the schema's number", () => {
   expect(toEngine(outputs({ report: undefined, timeline: [] }))).toEqual({ schemaVersion: 1, timeline: [] });
 });
 
-test("a refusal says every complaint and keeps the arguments", () => {
-  const complaint = { where: "zk-new1", found: "no Java", expected: "Java 8", next: "Install it." };
-  const { inputs, failures } = refused({ active: "target" }, [complaint, complaint]);
+test("a refusal says every problem and keeps the arguments", () => {
+  const problem = { where: "zk-new1", found: "no Java", expected: "Java 8", next: "Install it." };
+  const { inputs, failures } = refused({ active: "target" }, [problem, problem]);
   expect(inputs).toEqual({ active: "target" });
   expect(failures.map(({ reason }) => reason)).toEqual([
     expect.stringContaining("zk-new1: found no Java"),

@@ -7,12 +7,12 @@
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { readDesired, refuseNewerState, type Properties } from "../../../core/resources/lifecycle";
+import { readArgs, refuseNewerState, type Properties } from "../../../core/resources/lifecycle";
 import { migration } from "../../../core/resources/migration";
 import { repoint } from "../../../core/resources/repoint";
-import { ensembleId, migrationId } from "../../../core/migration/desired";
+import { ensembleId, migrationId } from "../../../core/migration/args";
 import { migrationSchema, repointSchema } from "../../../core/migration/schema";
-import { ensembleSchema } from "../../../core/zookeeper/desired";
+import { ensembleSchema } from "../../../core/zookeeper/args";
 
 interface Recorded {
   readonly type: string;
@@ -33,15 +33,15 @@ test("every resource is of a schema that this version knows", () => {
 test("ensemble and migration are found on the hosts under the names that they were given", () => {
   const [installed] = find("ZooKeeperEnsemble");
   const [moved] = find("ZkDataMigration");
-  expect(ensembleId(readDesired(ensembleSchema, installed?.outputs ?? {}))).toBe(installed?.id);
-  expect(migrationId(readDesired(migrationSchema, moved?.outputs ?? {}))).toBe(moved?.id);
+  expect(ensembleId(readArgs(ensembleSchema, installed?.outputs ?? {}))).toBe(installed?.id);
+  expect(migrationId(readArgs(migrationSchema, moved?.outputs ?? {}))).toBe(moved?.id);
   for (const { id, outputs } of find("ConsumerRepoint")) {
-    const { consumer, migration } = readDesired(repointSchema, outputs);
+    const { consumer, migration } = readArgs(repointSchema, outputs);
     expect(`${migrationId(migration)}-${consumer.name}`).toBe(id);
   }
 });
 
-test("it is deleted: repointings touch no host, and nor does a migration whose way back is closed", async () => {
+test("it is deleted: repointings touch no host, and nor does a migration whose rollback is closed", async () => {
   for (const { id, outputs } of find("ConsumerRepoint")) await repoint.delete(id, outputs);
   for (const { id, outputs } of find("ZkDataMigration"))
     await migration.delete(id, { ...outputs, finalized: true });

@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir, userInfo } from "node:os";
 import { join } from "node:path";
-import { sayComplaint } from "../../../core/engine/errors";
+import { formatProblem } from "../../../core/engine/errors";
 import { readConfiguration } from "../../../stacks/configuration";
 import type { SshEntry } from "../../../stacks/openssh";
 import { makeKey } from "../../contract/sshd";
@@ -29,14 +29,14 @@ function read(config: object, entries: Readonly<Record<string, Partial<SshEntry>
     typeof value === "string" ? value : JSON.stringify(value),
   ]);
   const open = () => (asked: { host: string }) => ({ ...plain(asked.host), ...entries[asked.host] });
-  const { args, complaints } = readConfiguration(Object.fromEntries(texts) as Record<string, string>, open);
-  return { args: args as unknown as typeof base, complaints: complaints.map(sayComplaint) };
+  const { args, problems } = readConfiguration(Object.fromEntries(texts) as Record<string, string>, open);
+  return { args: args as unknown as typeof base, problems: problems.map(formatProblem) };
 }
 const connectionOf = (entries: Readonly<Record<string, Partial<SshEntry>>>, config: object = {}) =>
   read({ ...base, ...config }, entries).args.source.hosts.zk1.connection;
 
 test("nothing more than the host has to be written where OpenSSH knows the rest", () => {
-  expect(read(base).complaints).toEqual([]);
+  expect(read(base).problems).toEqual([]);
   const entry = { host: "10.0.0.11", port: 2222, user: "ops", keyFiles: ["~/.ssh/id_rsa", privateKeyFile] };
   expect(connectionOf({ zk1: entry }, { ssh: {} })).toEqual({
     host: "10.0.0.11",
@@ -104,7 +104,7 @@ test("secrets of the stack reach their places, and one that is set by its path w
     consumers: { ck: { query: { password: "two" } } },
     grafana: { ...grafana, token: "three" },
   });
-  expect(read({ ...base, grafana }).complaints.join()).toMatch(
+  expect(read({ ...base, grafana }).problems.join()).toMatch(
     /^grafana.token: .* config set --secret grafanaToken/,
   );
   const consumers = { ck: { ...base.consumers.ck, query: { password: "by its path" } } };
@@ -112,7 +112,7 @@ test("secrets of the stack reach their places, and one that is set by its path w
 });
 
 test("everything that is wrong is told at once, and what many hosts share once", () => {
-  const { complaints } = read(
+  const { problems } = read(
     {
       ...{ opttions: { onFailure: "rollBack" }, options: { onFailure: "rollback" }, actve: "source" },
       ...{ ...base, ssh: { privateKeyFile: "/nowhere" }, target: undefined },
@@ -121,7 +121,7 @@ test("everything that is wrong is told at once, and what many hosts share once",
   );
   const keys =
     "name, active, finalized, ssh, source, target, consumers, verify, monitoring, grafana, reports, onCall, options, sshPrivateKey, sshPrivateKeyPassword, sshPassword, clickhousePassword, grafanaToken";
-  expect(complaints).toEqual([
+  expect(problems).toEqual([
     'options.onFailure: found "rollback"; expected stop or rollBack. Did you mean rollBack?',
     `opttions: found an argument that does not exist; expected one of ${keys}. Did you mean options?`,
     `actve: found an argument that does not exist; expected one of ${keys}. Did you mean active?`,
@@ -132,6 +132,6 @@ test("everything that is wrong is told at once, and what many hosts share once",
 });
 
 test("a ProxyCommand cannot be followed", () => {
-  const { complaints } = read(base, { zk1: { proxyCommand: "corkscrew proxy 8080 %h %p" } });
-  expect(complaints.join()).toContain("source.hosts.zk1.connection.proxy: found a ProxyCommand");
+  const { problems } = read(base, { zk1: { proxyCommand: "corkscrew proxy 8080 %h %p" } });
+  expect(problems.join()).toContain("source.hosts.zk1.connection.proxy: found a ProxyCommand");
 });

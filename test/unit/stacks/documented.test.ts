@@ -4,14 +4,14 @@ import { parse } from "yaml";
 import { z } from "zod";
 import { loginSchema } from "../../../core/arguments/hosts";
 import { aboutOf, meantFor } from "../../../core/arguments/place";
-import { sayComplaint } from "../../../core/engine/errors";
-import { componentSchema } from "../../../core/resources/monitoring-desired";
+import { formatProblem } from "../../../core/engine/errors";
+import { componentSchema } from "../../../core/resources/monitoring-args";
 import { readConfiguration } from "../../../stacks/configuration";
 
 const KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIIxk3uZ3H3J0eYk5oIhsfq0V2m7q5nE7Y1m4CFCvXcYa";
 
-/** The complaints about a file, except those about the SSH keys of the machine that runs this test. */
-function complaintsOf(file: string): string[] {
+/** The problems about a file, except those about the SSH keys of the machine that runs this test. */
+function problemsOf(file: string): string[] {
   const { config } = parse(readFileSync(file, "utf8")) as { config: Record<string, unknown> };
   const texts = Object.entries(config).map(([key, value]) => [
     key.replace("pulumi-zookeeper:", ""),
@@ -19,22 +19,22 @@ function complaintsOf(file: string): string[] {
   ]);
   const ask = ({ host }: { host: string }) => ({ host, port: 22, keyFiles: [], jumps: [], hostKey: KEY });
   const secrets = { grafanaToken: "planted" };
-  const { complaints } = readConfiguration(
+  const { problems } = readConfiguration(
     { ...(Object.fromEntries(texts) as Record<string, string>), ...secrets },
     () => ask,
   );
-  return complaints.filter(({ where }) => !where.startsWith("ssh")).map(sayComplaint);
+  return problems.filter(({ where }) => !where.startsWith("ssh")).map(formatProblem);
 }
 
 test("the example wants nothing but the checksum", () => {
-  expect(complaintsOf("Pulumi.example.yaml")).toEqual([
+  expect(problemsOf("Pulumi.example.yaml")).toEqual([
     "target.distribution.sha512: found an empty text; expected 128 hexadecimal digits (SHA-512). Correct target.distribution.sha512.",
   ]);
 });
 
 test("every key stands in docs/configuration.yaml", () => {
   const file = "docs/configuration.yaml";
-  expect(complaintsOf(file)).toEqual([]);
+  expect(problemsOf(file)).toEqual([]);
   const text = readFileSync(file, "utf8");
   const keys = [...keysOf(componentSchema), ...keysOf(loginSchema)];
   expect(keys.length).toBeGreaterThan(80);

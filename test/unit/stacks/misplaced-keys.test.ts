@@ -2,15 +2,15 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { sayComplaint } from "../../../core/engine/errors";
-import { complainMisplaced } from "../../../stacks/misplaced-keys";
+import { formatProblem } from "../../../core/engine/errors";
+import { checkMisplaced } from "../../../stacks/misplaced-keys";
 
 const folder = mkdtempSync(join(tmpdir(), "misplaced-"));
 afterAll(() => rmSync(folder, { recursive: true }));
 
 const found = (text: string) => {
   writeFileSync(join(folder, "Pulumi.production.yaml"), text);
-  return complainMisplaced(folder, "production", "pulumi-zookeeper").map(sayComplaint);
+  return checkMisplaced(folder, "production", "pulumi-zookeeper").map(formatProblem);
 };
 
 test("pasted at the end of the file, at the beginning of a line", () => {
@@ -24,5 +24,5 @@ test("pasted at the end of the file, at the beginning of a line", () => {
 
 test("no file of that name, or an empty one", () => {
   expect(found("")).toEqual([]);
-  expect(complainMisplaced(folder, "another", "pulumi-zookeeper")).toEqual([]);
+  expect(checkMisplaced(folder, "another", "pulumi-zookeeper")).toEqual([]);
 });

@@ -2,7 +2,7 @@
 import { execFileSync } from "node:child_process";
 import fc from "fast-check";
 import { frame } from "../../../core/transports/ssh/frame";
-import { commandLine, quote, sayCommand } from "../../../core/transports/quote";
+import { commandLine, quote, formatCommand } from "../../../core/transports/quote";
 
 test("a shell gives any argument back unchanged", () => {
   const argument = fc.string({ unit: "binary" }).filter((text) => !text.includes("\0") && isWellFormed(text));
@@ -42,9 +42,9 @@ test("what no argument can hold, and what is no program, is a bug and is said", 
 });
 
 test("messages show one line of it", () => {
-  expect(sayCommand(["ls", "-l", "/a b"])).toBe("ls -l '/a b'");
-  expect(sayCommand(["sh", "-c", "set -e\necho x"])).toBe("sh -c 'set -e…");
-  expect(sayCommand(["echo", "x".repeat(500)]).length).toBeLessThan(170);
+  expect(formatCommand(["ls", "-l", "/a b"])).toBe("ls -l '/a b'");
+  expect(formatCommand(["sh", "-c", "set -e\necho x"])).toBe("sh -c 'set -e…");
+  expect(formatCommand(["echo", "x".repeat(500)]).length).toBeLessThan(170);
 });
 
 /** Lone surrogates have no UTF-8 form, so they cannot be in an argument. */

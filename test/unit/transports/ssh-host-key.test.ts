@@ -1,7 +1,7 @@
 /** Host keys: which texts we accept, and what the user reads when the key is missing or another one. */
 import {
-  complainHostKey,
-  complainMismatch,
+  checkHostKey,
+  checkMismatch,
   fingerprint,
   hostKeyAlgorithms,
   parseHostKey,
@@ -28,27 +28,24 @@ test.each([
   [FINGERPRINT, "a fingerprint"],
 ])("%j is none (%s)", (text) => {
   expect(parseHostKey(text)).toBeUndefined();
-  const [complaint] = complainHostKey(
-    { host: "10.0.0.1", port: 2222, hostKey: text },
-    "hosts.zk1.connection",
-  );
-  expect(complaint?.where).toBe("hosts.zk1.connection.hostKey");
-  expect(complaint?.next).toContain("ssh-keyscan -t ed25519 -p 2222 10.0.0.1");
+  const [problem] = checkHostKey({ host: "10.0.0.1", port: 2222, hostKey: text }, "hosts.zk1.connection");
+  expect(problem?.where).toBe("hosts.zk1.connection.hostKey");
+  expect(problem?.next).toContain("ssh-keyscan -t ed25519 -p 2222 10.0.0.1");
 });
 
-test("no complaint about a good key, or where none is wanted", () => {
-  expect(complainHostKey({ host: "h", hostKey: KEY }, "x")).toEqual([]);
-  expect(complainHostKey({ host: "h", insecureIgnoreHostKey: true }, "x")).toEqual([]);
+test("no problem about a good key, or where none is wanted", () => {
+  expect(checkHostKey({ host: "h", hostKey: KEY }, "x")).toEqual([]);
+  expect(checkHostKey({ host: "h", insecureIgnoreHostKey: true }, "x")).toEqual([]);
 });
 
 test("another key than expected: both fingerprints", () => {
-  const complaint = complainMismatch(
+  const problem = checkMismatch(
     { host: "10.0.0.1", hostKey: KEY },
     "x",
     Buffer.from("\0\0\0\x07ssh-rsa…", "utf8"),
   );
-  expect(complaint.found).toMatch(/^10.0.0.1 shows ssh-rsa SHA256:/);
-  expect(complaint.expected).toBe(`ssh-ed25519 ${FINGERPRINT}`);
+  expect(problem.found).toMatch(/^10.0.0.1 shows ssh-rsa SHA256:/);
+  expect(problem.expected).toBe(`ssh-ed25519 ${FINGERPRINT}`);
 });
 
 test("the expected key's algorithm is asked for first, an RSA key by its modern names", () => {

@@ -1,8 +1,8 @@
 /** Ensembles and hosts as a user would write them, for tests that change one thing at a time. */
-import type { EnsembleDesired } from "../../../core/zookeeper/desired";
+import type { EnsembleArgs } from "../../../core/zookeeper/args";
 import type { EnsembleInput } from "../inputs";
 import type { Mode } from "../../../core/zookeeper/client/fourlw";
-import { ensembleSchema } from "../../../core/zookeeper/desired";
+import { ensembleSchema } from "../../../core/zookeeper/args";
 import type { SeenServer, ServerFacts } from "../../../core/zookeeper/observe";
 import type { Side } from "../../../core/zookeeper/side";
 
@@ -27,7 +27,7 @@ export function ensembleInput(change: Partial<EnsembleInput> = {}): EnsembleInpu
   };
 }
 
-export function ensemble(change: Partial<EnsembleInput> = {}): EnsembleDesired {
+export function ensemble(change: Partial<EnsembleInput> = {}): EnsembleArgs {
   return ensembleSchema.parse(ensembleInput(change));
 }
 

@@ -5,7 +5,7 @@ import { joined } from "../../../core/zookeeper/service/joined";
 import { sessionIds } from "../../../core/zookeeper/service/session-ids";
 import { start } from "../../../core/zookeeper/service/start";
 import { stop } from "../../../core/zookeeper/service/stop";
-import { saySockets } from "../sockets";
+import { formatSockets } from "../sockets";
 import { contextOf, World } from "../world";
 import { answering, type State } from "./answering";
 
@@ -13,7 +13,7 @@ import { answering, type State } from "./answering";
 function lookAt(modes: readonly State[], synced?: number) {
   const { world, args } = ensembleOf(modes, synced);
   const step = { id: "joined", host: "zk1", kind: "zk.joined", args, says: "wait" };
-  return joined.handler.look(contextOf(step, world));
+  return joined.handler.observe(contextOf(step, world));
 }
 
 function ensembleOf(modes: readonly State[], synced?: number) {
@@ -71,7 +71,7 @@ test.each([
   host.dial = async () => answering(begun && comesUp ? "standalone" : "stopped");
   host.answer = (text) => {
     if (!text.includes("zkServer.sh start"))
-      return saySockets(text, { listener }) ?? (isStarting && text.includes("echo yes") ? "yes\n" : "");
+      return formatSockets(text, { listener }) ?? (isStarting && text.includes("echo yes") ? "yes\n" : "");
     begun = true;
     throw new CommandFailed("zk1", "zkServer.sh start", { code: 1, output: "already running" });
   };
@@ -110,7 +110,7 @@ test.each<[readonly State[], readonly string[], RegExp]>([
 });
 
 function canStayStopped(world: World, args: JsonObject): Promise<boolean> {
-  return stop.handler.canStayAsItIs!(contextOf(stopOf(args), world), new Error("no route"));
+  return stop.handler.canSkipUndo!(contextOf(stopOf(args), world), new Error("no route"));
 }
 
 function stopOf(args: JsonObject): Step {
@@ -125,7 +125,7 @@ test.each<[string, boolean, readonly State[], boolean]>([
   const { world, args } = ensembleOf(modes);
   world.host("zk1").down = "no route";
   const step = stopOf({ ...args, mayBeLostAfter: "tail" });
-  const looked = stop.handler.look({ ...contextOf(step, world), has: (id) => brought && id === "tail" });
+  const looked = stop.handler.observe({ ...contextOf(step, world), has: (id) => brought && id === "tail" });
   if (holds) expect(await looked).toMatchObject({ done: true });
   else await expect(looked).rejects.toThrow("zk1: no route");
 });
@@ -146,8 +146,8 @@ describe("a server that is left", () => {
   function lookAtLeft(isKept: boolean, applied: boolean) {
     const world = new World(["zk1"]);
     world.host("zk1").answer = (text) =>
-      saySockets(text, {}) ?? (text.includes("is_kept_down") && isKept ? "yes\n" : "");
-    return stop.handler.look({ ...contextOf(left, world), applied });
+      formatSockets(text, {}) ?? (text.includes("is_kept_down") && isKept ? "yes\n" : "");
+    return stop.handler.observe({ ...contextOf(left, world), applied });
   }
 
   test("is down, and cannot start by itself", async () => {

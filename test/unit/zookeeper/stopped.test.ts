@@ -2,14 +2,14 @@
 import { PassThrough } from "node:stream";
 import { HostUnreachable } from "../../../core/engine/errors";
 import { observeStopped, PATIENCE_MS } from "../../../core/zookeeper/service/stopped";
-import { saySockets } from "../sockets";
+import { formatSockets } from "../sockets";
 import { World } from "../world";
 import { answering } from "./answering";
 
 let world: World;
 beforeEach(() => (world = new World(["zk1", "zk2", "zk3"])));
 
-const look = (patienceMs?: number) =>
+const observe = (patienceMs?: number) =>
   observeStopped(world, { host: world.host("zk1"), port: 2181 }, patienceMs);
 
 /** Lets zk2 reach another server at zk1's address than zk1 itself does. */
@@ -18,39 +18,42 @@ function onlyFromZk2(dial: () => Promise<ReturnType<typeof answering>>): void {
 }
 
 test("nobody listens, and every address refuses", async () => {
-  expect(await look()).toMatchObject({ done: true });
+  expect(await observe()).toMatchObject({ done: true });
 });
 
 test("a process that listens is not stopped, however silent it is", async () => {
-  world.host("zk1").answer = (text) => saySockets(text, { listener: 7 }) ?? "";
-  expect(await look()).toEqual({ done: false, found: "pid 7 listens on 2181" });
+  world.host("zk1").answer = (text) => formatSockets(text, { listener: 7 }) ?? "";
+  expect(await observe()).toEqual({ done: false, found: "pid 7 listens on 2181" });
 });
 
 test.each(["zk1", "127.0.0.1", "::1"])("no process listens, but it answers at %s", async (at) => {
   world.host("zk1").dial = async (_, address) => answering(address === at ? "no quorum" : "stopped");
-  expect(await look()).toEqual({ done: false, found: expect.stringContaining(`an answer at ${at}:2181`) });
+  expect(await observe()).toEqual({ done: false, found: expect.stringContaining(`an answer at ${at}:2181`) });
 });
 
 test("it answers only to another host", async () => {
   onlyFromZk2(async () => answering("follower"));
-  expect(await look()).toEqual({ done: false, found: expect.stringContaining("asked from zk2") });
+  expect(await observe()).toEqual({ done: false, found: expect.stringContaining("asked from zk2") });
 });
 
 test("an answer from where our own rule leads another host does not count", async () => {
   onlyFromZk2(async () => answering("follower"));
   world.host("zk2").answer = (text) => (text.includes("with_either show") ? "ip daddr zk1 tcp dport" : "");
-  expect(await look()).toMatchObject({ done: true });
+  expect(await observe()).toMatchObject({ done: true });
 });
 
 test("another host that never connects is not waited for", async () => {
   let giveUp = (_: Error): void => undefined;
   onlyFromZk2(() => new Promise((_, reject) => (giveUp = reject)));
-  expect(await look(PATIENCE_MS.cutover)).toMatchObject({ done: true });
+  expect(await observe(PATIENCE_MS.cutover)).toMatchObject({ done: true });
   giveUp(new HostUnreachable("zk2", "no answer", ""));
 });
 
 test("a port that accepts and says nothing runs, unless its server was just killed", async () => {
   onlyFromZk2(async () => Object.assign(new PassThrough(), { write: () => true }));
-  expect(await look()).toEqual({ done: false, found: expect.stringContaining("an open port at zk1:2181") });
-  expect(await look(PATIENCE_MS.cutover)).toMatchObject({ done: true });
+  expect(await observe()).toEqual({
+    done: false,
+    found: expect.stringContaining("an open port at zk1:2181"),
+  });
+  expect(await observe(PATIENCE_MS.cutover)).toMatchObject({ done: true });
 });

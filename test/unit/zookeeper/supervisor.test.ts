@@ -4,9 +4,9 @@ import { once } from "node:events";
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { sayComplaint } from "../../../core/engine/errors";
+import { formatProblem } from "../../../core/engine/errors";
 import { sideOfExisting } from "../../../core/zookeeper/side";
-import { complainSupervisors, supervisorOf } from "../../../core/zookeeper/supervisor";
+import { checkSupervisors, supervisorOf } from "../../../core/zookeeper/supervisor";
 import { shellHost } from "../shell";
 import { existing, serving } from "./samples";
 
@@ -68,9 +68,9 @@ test("a stop command that the supervisor does not know of is refused, with those
   const facts = {
     servers: [serving(side, "zk-old1", "leader", { supervisor }), serving(side, "zk-old2", "follower")],
   };
-  expect(complainSupervisors(facts, side).map(sayComplaint)).toEqual([
+  expect(checkSupervisors(facts, side).map(formatProblem)).toEqual([
     'zk-old1: found a server that systemd (zk.service, Restart=always) starts again after "zkServer.sh stop"; expected ' +
       "the supervisor's own commands. Set source.stop: systemctl stop zk; and source.start: systemctl start zk.",
   ]);
-  expect(complainSupervisors(facts, { ...side, stop: "systemctl stop zk" })).toEqual([]);
+  expect(checkSupervisors(facts, { ...side, stop: "systemctl stop zk" })).toEqual([]);
 });

@@ -1,14 +1,14 @@
 /** Keeps a running server from an ensemble that serves. Its inserts wait, and its SELECTs go on. */
 import { isTakenOut, UserError } from "../../../engine/errors";
 import type { ActiveSide } from "../../../engine/operation";
-import type { Finding, Step } from "../../../engine/step";
+import type { Observation, Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import { defineStep, type Work } from "../../../zookeeper/define-step";
 import { addressesOf, type Side } from "../../../zookeeper/side";
 import { loginArgs, serverOf, type LoginArgs } from "../asked-server";
 import { addBlock, isBlocked, removeBlock, type Block } from "../block";
 import { connected } from "../connected";
-import type { ClickHouseDesired } from "../desired";
+import type { ClickHouseArgs } from "../args";
 import type { ReplicaServerFacts } from "../observe";
 import { query } from "../query";
 import { isStopped, SERVICE_TIMEOUT_MS } from "./stop-server";
@@ -25,7 +25,7 @@ interface Args extends LoginArgs {
 }
 
 export function blockServerStep(
-  desired: ClickHouseDesired,
+  desired: ClickHouseArgs,
   { name }: ReplicaServerFacts,
   { side, ensemble, uid }: Pick<Args, "side" | "uid"> & { readonly ensemble: Side },
 ): Step {
@@ -52,7 +52,7 @@ const DISCONNECT_TIMEOUT_MS = 30_000;
 
 export const blockServer = defineStep<Args>({
   kind: "ck.block",
-  async look(work) {
+  async observe(work) {
     return (await isBlocked(blockOf(work)))
       ? disconnected(work)
       : { done: false, found: "no firewall rules" };
@@ -74,10 +74,10 @@ export const blockServer = defineStep<Args>({
     if ((await isStopped({ host, port: args.port })).done)
       await host.command(args.restart, [], { timeoutMs: SERVICE_TIMEOUT_MS });
   },
-  canStayAsItIs: async ({ step }, failure) => isTakenOut(failure, step.host),
+  canSkipUndo: async ({ step }, failure) => isTakenOut(failure, step.host),
 });
 
-async function disconnected({ host, args }: Work<Args>): Promise<Finding> {
+async function disconnected({ host, args }: Work<Args>): Promise<Observation> {
   const { left, found } = await connected(host, { from: args.servers, to: [] }, args.uid);
   return { done: !left, found: left ? `still ${found}` : "blocked" };
 }

@@ -1,12 +1,12 @@
 /**
- * Stops the repointing if a fenced server has run on the ensemble that is left, since only going back keeps what it
+ * Stops the repointing if a fenced server has run on the ensemble that is left, since only rolling back keeps what it
  * wrote there. This step uses what {@link ensureServerIsDown} found on every server, because the hosts themselves no
  * longer show it.
  */
 import { NeedsDecision } from "../../../engine/advice";
 import type { Step } from "../../../engine/step";
-import { defineStep, onceDone } from "../../../zookeeper/define-step";
-import type { ClickHouseDesired } from "../desired";
+import { defineStep, runsOnce } from "../../../zookeeper/define-step";
+import type { ClickHouseArgs } from "../args";
 import type { ReplicaServerFacts } from "../observe";
 import { ensureServerIsDown, downId } from "./ensure-server-is-down";
 
@@ -15,7 +15,7 @@ interface Args {
 }
 
 export function checkNoneWasStartedStep(
-  desired: ClickHouseDesired,
+  desired: ClickHouseArgs,
   servers: readonly ReplicaServerFacts[],
 ): Step {
   return checkNoneWasStarted.step({
@@ -28,7 +28,7 @@ export function checkNoneWasStartedStep(
 
 export const checkNoneWasStarted = defineStep<Args>({
   kind: "ck.stayedDown",
-  look: onceDone("all were down", "not looked at yet"),
+  observe: runsOnce("all were down", "not looked at yet"),
   async apply({ args, result }) {
     const started = args.servers.flatMap((name) => {
       const { ranOn } = result(ensureServerIsDown, downId(name));
@@ -38,7 +38,7 @@ export const checkNoneWasStarted = defineStep<Args>({
     throw new NeedsDecision(
       `${started.join(", ")} was started after it was fenced, as by its host's boot: found it running on the ` +
         "ensemble that is left, which goes on serving; expected it down. What it wrote there since is not on the side that is " +
-        "joined. It is stopped again. Go back with active: source and pulumi up, which keeps all of it; then move again.",
+        "joined. It is stopped again. Roll back with active: source and pulumi up, which keeps all of it; then move again.",
     );
   },
 });

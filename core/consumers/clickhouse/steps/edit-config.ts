@@ -10,16 +10,16 @@ import { EditError } from "../../../editors/errors";
 import { decodeText } from "../../../editors/text";
 import { isTakenOut, Refusal } from "../../../engine/errors";
 import type { EditResults } from "../../../engine/file-edit";
-import type { Finding, Step } from "../../../engine/step";
+import type { Observation, Step } from "../../../engine/step";
 import { readCutOff, type EditedFile } from "../../../journal/in-place";
 import { isToBeKept, keepOriginal, readOriginal, replaceContent } from "../../../journal/originals";
 import { defineStep, type Work } from "../../../zookeeper/define-step";
 import { loginArgs, serverOf, type LoginArgs } from "../asked-server";
 import { checkEditable, noPlace } from "../check-configuration";
-import { listNodes, nodesOf, readNodes, sayNodes, secretsIn, writeEach, type Node } from "../config-file";
+import { listNodes, nodesOf, readNodes, formatNodes, secretsIn, writeEach, type Node } from "../config-file";
 import { readConfiguration, searchArgs, type Configuration, type SearchArgs } from "../configuration";
 import { sidesOn } from "../connected";
-import type { ClickHouseDesired } from "../desired";
+import type { ClickHouseArgs } from "../args";
 import type { ReplicaServerFacts } from "../observe";
 import { reloadsZooKeeper } from "../version";
 
@@ -32,13 +32,13 @@ interface Args extends LoginArgs, SearchArgs {
 }
 
 export function editConfigStep(
-  desired: ClickHouseDesired,
+  desired: ClickHouseArgs,
   server: ReplicaServerFacts,
   direction: Direction,
 ): Step {
   const { name, version } = server;
   const { from, to, restore } = direction;
-  const files = sayEdited(desired, server);
+  const files = formatEdited(desired, server);
   const edit = restore ? `put ${files} back` : `edit ${files}`;
   const reloads = reloadsZooKeeper(version);
   const mayReload = reloads || version === undefined;
@@ -61,7 +61,7 @@ export function editConfigStep(
   });
 }
 
-export function sayEdited({ configPath }: ClickHouseDesired, { configuration }: ReplicaServerFacts): string {
+export function formatEdited({ configPath }: ClickHouseArgs, { configuration }: ReplicaServerFacts): string {
   return (
     configuration?.edited.map(({ path }) => path).join(", ") || (configPath ?? "the ZooKeeper configuration")
   );
@@ -69,8 +69,8 @@ export function sayEdited({ configPath }: ClickHouseDesired, { configuration }: 
 
 export const editConfig = defineStep<Args, EditResults>({
   kind: "ck.edit",
-  async look(work) {
-    const findings = await Promise.all((await readChanges(work, work.args)).map(findingOf));
+  async observe(work) {
+    const findings = await Promise.all((await readChanges(work, work.args)).map(observationOf));
     return findings.find(({ done }) => !done) ?? { done: true, found: findings[0]?.found ?? "" };
   },
   apply: async (work) => write(await readChanges(work, work.args)),
@@ -80,7 +80,7 @@ export const editConfig = defineStep<Args, EditResults>({
     // The original is kept before the first edit. If there is none, nothing was edited.
     await write(changes.filter(({ hasOriginal }) => hasOriginal));
   },
-  canStayAsItIs: async ({ step }, failure) => isTakenOut(failure, step.host),
+  canSkipUndo: async ({ step }, failure) => isTakenOut(failure, step.host),
 });
 
 /** What one file has, and what it should have. */
@@ -98,7 +98,7 @@ interface Change {
 /** By element. */
 type Nodes = ReadonlyMap<string, readonly Node[]>;
 
-async function findingOf({ file, nodes, wanted }: Change): Promise<Finding<never>> {
+async function observationOf({ file, nodes, wanted }: Change): Promise<Observation<never>> {
   const where = whereOf(file);
   if (await readCutOff(file)) return { done: false, where, found: "an interrupted write" };
   const [element = ""] = [...nodes.keys()].filter(
@@ -106,8 +106,8 @@ async function findingOf({ file, nodes, wanted }: Change): Promise<Finding<never
   );
   const [has, should] = [nodes.get(element), wanted.get(element)];
   if (has && should)
-    return { done: false, where, found: `it names ${sayNodes(has)}, not ${sayNodes(should)}` };
-  return { done: true, where, found: `it names ${sayNodes([...nodes.values()][0] ?? [])}` };
+    return { done: false, where, found: `it names ${formatNodes(has)}, not ${formatNodes(should)}` };
+  return { done: true, where, found: `it names ${formatNodes([...nodes.values()][0] ?? [])}` };
 }
 
 async function write(changes: readonly Change[]): Promise<EditResults> {
@@ -141,7 +141,7 @@ async function readChanges(work: Work<Args>, args: Args): Promise<Change[]> {
           ? restoring(current, args, configuration)
           : editing(current, args, configuration));
       } catch (error) {
-        if (error instanceof EditError) throw new Refusal([{ where: whereOf(file), ...error.complaint }]);
+        if (error instanceof EditError) throw new Refusal([{ where: whereOf(file), ...error.problem }]);
         throw error;
       }
     }),

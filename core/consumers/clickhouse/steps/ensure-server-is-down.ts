@@ -5,7 +5,7 @@
  */
 import type { Direction } from "../../driver";
 import type { ActiveSide } from "../../../engine/operation";
-import type { Finding, Step } from "../../../engine/step";
+import type { Observation, Step } from "../../../engine/step";
 import {
   readUnexpectedStarts,
   recordUnexpectedStart,
@@ -15,7 +15,7 @@ import { defineStep, type Work } from "../../../zookeeper/define-step";
 import { loginArgs } from "../asked-server";
 import { isBlocked, sideNames } from "../block";
 import { connected, sidesArgs, type SidesArgs } from "../connected";
-import type { ClickHouseDesired } from "../desired";
+import type { ClickHouseArgs } from "../args";
 import type { ReplicaServerFacts } from "../observe";
 import { reloadsZooKeeper } from "../version";
 import { reconnectId } from "./reconnect";
@@ -39,7 +39,7 @@ interface Result {
 }
 
 export function ensureServerIsDownStep(
-  desired: ClickHouseDesired,
+  desired: ClickHouseArgs,
   { name, version }: ReplicaServerFacts,
   direction: Direction & { readonly fencedBy?: string },
 ): Step {
@@ -61,9 +61,9 @@ export function downId(server: string): string {
 
 export const ensureServerIsDown = defineStep<Args, Result>({
   kind: "ck.down",
-  async look(work) {
-    const finding = await isFenced(work);
-    return finding.done ? { ...finding, result: await resultOf(work) } : finding;
+  async observe(work) {
+    const observation = await isFenced(work);
+    return observation.done ? { ...observation, result: await resultOf(work) } : observation;
   },
   async apply(work) {
     const { host, args, world } = work;
@@ -74,7 +74,7 @@ export const ensureServerIsDown = defineStep<Args, Result>({
   },
 });
 
-async function isFenced({ host, world: { migration }, args }: Work<Args>): Promise<Finding> {
+async function isFenced({ host, world: { migration }, args }: Work<Args>): Promise<Observation> {
   const { consumer, blocked: side, port } = args;
   const stopped = await isStopped({ host, port });
   if (stopped.done || side === undefined) return stopped;

@@ -4,8 +4,8 @@ import { blockServer } from "./block-server";
 import { checkNoneWasStarted } from "./check-none-was-started";
 import { editConfig } from "./edit-config";
 import { ensureServerIsDown } from "./ensure-server-is-down";
-import { goOver } from "./go-over";
-import { proveHealthy } from "./prove-healthy";
+import { redirection } from "./await-redirect";
+import { verifyHealthy } from "./verify-healthy";
 import { reconnect } from "./reconnect";
 import { stopServer } from "./stop-server";
 import { tryCanary } from "./try-canary";
@@ -17,11 +17,11 @@ export const clickhouseHandlers = handlersOf([
   tryReload,
   stopServer,
   blockServer,
-  goOver,
+  redirection,
   ensureServerIsDown,
   checkNoneWasStarted,
   editConfig,
   reconnect,
-  proveHealthy,
+  verifyHealthy,
   tryCanary,
 ]);

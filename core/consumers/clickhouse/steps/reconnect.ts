@@ -5,15 +5,15 @@
  */
 import type { Direction } from "../../driver";
 import { Refusal, UserError } from "../../../engine/errors";
-import type { Finding, Step } from "../../../engine/step";
+import type { Observation, Step } from "../../../engine/step";
 import { orNotYet, waitFor } from "../../../engine/wait";
 import { defineStep, type Work } from "../../../zookeeper/define-step";
-import { endRedirect, sentElsewhere } from "../../../zookeeper/live/redirect";
+import { endRedirect, redirectedAway } from "../../../zookeeper/live/redirect";
 import { loginArgs, serverOf, type LoginArgs } from "../asked-server";
 import { isBlocked, removeBlock, sideNames, type Block } from "../block";
-import { sayNodes } from "../config-file";
+import { formatNodes } from "../config-file";
 import { connected, sidesArgs, sidesOn, type SidesArgs } from "../connected";
-import type { ClickHouseDesired } from "../desired";
+import type { ClickHouseArgs } from "../args";
 import { elementOf, readLoaded, readSessions, type Loaded } from "../loaded";
 import type { ReplicaServerFacts } from "../observe";
 import { query, type ClickHouseServer } from "../query";
@@ -28,7 +28,7 @@ interface Args extends LoginArgs, SidesArgs, Pick<Direction, "restore"> {
 }
 
 export function reconnectStep(
-  desired: ClickHouseDesired,
+  desired: ClickHouseArgs,
   { name, version }: ReplicaServerFacts,
   direction: Direction,
 ): Step {
@@ -60,21 +60,21 @@ const RELOAD_TIMEOUT_MS = 30_000;
 
 export const reconnect = defineStep<Args>({
   kind: "ck.reconnect",
-  async look(work) {
-    const [finding, elsewhere, ...blocked] = await Promise.all([
+  async observe(work) {
+    const [observation, elsewhere, ...blocked] = await Promise.all([
       works(work),
-      sentElsewhere(work.host, work.args.to),
+      redirectedAway(work.host, work.args.to),
       ...Object.values(blocksOf(work)).map(isBlocked),
     ]);
-    if (!finding.done || (elsewhere === undefined && !blocked.includes(true))) return finding;
-    return { done: false, found: `${finding.found}; its host still has our firewall rules` };
+    if (!observation.done || (elsewhere === undefined && !blocked.includes(true))) return observation;
+    return { done: false, found: `${observation.found}; its host still has our firewall rules` };
   },
   async apply(work) {
     const { host, args } = work;
     const server = serverOf(work);
     const { joined, left } = blocksOf(work);
     const [elsewhere, version, { done: runs }] = await Promise.all([
-      sentElsewhere(host, args.to),
+      redirectedAway(host, args.to),
       readVersion(server),
       answers(server),
       removeBlock(joined),
@@ -125,7 +125,7 @@ async function mustAnswer(work: Work<Args>): Promise<void> {
 }
 
 /** A session shows only the server that is used now. The loaded configuration shows which ones may be used next. */
-function works(work: Work<Args>): Promise<Finding> {
+function works(work: Work<Args>): Promise<Observation> {
   const { host, args } = work;
   return orNotYet(async () => {
     const server = serverOf(work);
@@ -138,7 +138,7 @@ function works(work: Work<Args>): Promise<Finding> {
     // This comes first. Asking for the sessions would wait for the ensemble that is left.
     const [stale, nodes = []] = ensembles.find(([, some]) => sidesOf(some).left) ?? [];
     if (stale !== undefined)
-      return { done: false, found: `it has loaded ${sayNodes(nodes)} as ${elementOf(stale)}` };
+      return { done: false, found: `it has loaded ${formatNodes(nodes)} as ${elementOf(stale)}` };
     const sessions = await readSessions(server);
     if (!sessions) return connected(host, args).then(({ done, found }) => ({ done, found }));
     const moved = ensembles.flatMap(([name, some]) => (sidesOf(some).joined ? [name] : []));
@@ -152,7 +152,7 @@ function works(work: Work<Args>): Promise<Finding> {
     );
     return {
       done: moved.length + ours.length > 0 && ours.every(({ node }) => sideOf([node]).joined),
-      found: `connected to ${sayNodes(ours.map(({ node }) => node)) || "no server of the migration"}`,
+      found: `connected to ${formatNodes(ours.map(({ node }) => node)) || "no server of the migration"}`,
     };
   });
 }
@@ -173,7 +173,7 @@ function blocksOf({ host, world: { migration }, args }: Work<Args>): Record<"lef
   return { left: { ...block, side: left }, joined: { ...block, side: joined } };
 }
 
-function answers(server: ClickHouseServer): Promise<Finding> {
+function answers(server: ClickHouseServer): Promise<Observation> {
   return orNotYet(async () => {
     await query(server, "SELECT 1");
     return { done: true, found: "ClickHouse answers" };

@@ -3,12 +3,12 @@
  * server's writes.
  */
 import { isTakenOut } from "../../../engine/errors";
-import type { Finding, Step } from "../../../engine/step";
+import type { Observation, Step } from "../../../engine/step";
 import { defineStep } from "../../../zookeeper/define-step";
 import type { Endpoint, HostAccess } from "../../../transports/contract";
 import { isListening } from "../../../transports/sockets";
 import { loginArgs } from "../asked-server";
-import type { ClickHouseDesired } from "../desired";
+import type { ClickHouseArgs } from "../args";
 import type { ReplicaServerFacts } from "../observe";
 
 interface Args {
@@ -19,7 +19,7 @@ interface Args {
   readonly port: number;
 }
 
-export function stopServerStep(desired: ClickHouseDesired, { name }: ReplicaServerFacts): Step {
+export function stopServerStep(desired: ClickHouseArgs, { name }: ReplicaServerFacts): Step {
   return stopServer.step({
     id: `stop ${desired.name} ${name}`,
     host: name,
@@ -32,20 +32,20 @@ export function stopServerStep(desired: ClickHouseDesired, { name }: ReplicaServ
 
 export const stopServer = defineStep<Args>({
   kind: "ck.stop",
-  look: ({ host, args }) => isStopped({ host, port: args.port }),
+  observe: ({ host, args }) => isStopped({ host, port: args.port }),
   async apply({ host, args }) {
     await host.command(args.stop, [], { timeoutMs: SERVICE_TIMEOUT_MS });
   },
   async undo({ host, args }) {
     await host.command(args.restart, [], { timeoutMs: SERVICE_TIMEOUT_MS });
   },
-  canStayAsItIs: async ({ step }, failure) => isTakenOut(failure, step.host),
+  canSkipUndo: async ({ step }, failure) => isTakenOut(failure, step.host),
 });
 
 /** For a command that stops or restarts a server. */
 export const SERVICE_TIMEOUT_MS = 120_000;
 
-export async function isStopped(server: Endpoint<HostAccess>): Promise<Finding> {
+export async function isStopped(server: Endpoint<HostAccess>): Promise<Observation> {
   const done = !(await isListening(server));
   return { done, found: done ? "not running" : `listens on port ${server.port}` };
 }

@@ -1,9 +1,9 @@
 /** Creates, fills, reads and drops a replicated table: before the fence, and again after the repointing. */
 import type { Step } from "../../../engine/step";
-import { defineStep, onceDone } from "../../../zookeeper/define-step";
+import { defineStep, runsOnce } from "../../../zookeeper/define-step";
 import { loginArgs, serverOf, type LoginArgs } from "../asked-server";
 import { runCanary } from "../canary";
-import type { ClickHouseDesired } from "../desired";
+import type { ClickHouseArgs } from "../args";
 import { MAIN } from "../loaded";
 import type { ReplicaServerFacts } from "../observe";
 
@@ -18,7 +18,7 @@ interface Args extends LoginArgs {
 
 /** Empty if the user wants no canary. */
 export function tryCanarySteps(
-  desired: ClickHouseDesired,
+  desired: ClickHouseArgs,
   servers: readonly ReplicaServerFacts[],
   id: string,
 ): Step[] {
@@ -39,7 +39,7 @@ export function tryCanarySteps(
 
 export const tryCanary = defineStep<Args>({
   kind: "ck.canary",
-  look: onceDone("the canary worked", "not tried yet"),
+  observe: runsOnce("the canary worked", "not tried yet"),
   async apply(work) {
     const { servers, database, cluster, ensemble } = work.args;
     const asked = servers.map((name) => serverOf(work, name));

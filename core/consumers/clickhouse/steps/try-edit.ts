@@ -6,31 +6,31 @@ import type { Direction } from "../../driver";
 import { Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { readEdited, rewrite } from "../../../journal/originals";
-import { defineStep, onceDone } from "../../../zookeeper/define-step";
+import { defineStep, runsOnce } from "../../../zookeeper/define-step";
 import { loginArgs, serverOf, type LoginArgs } from "../asked-server";
 import { noPlace } from "../check-configuration";
 import { readConfiguration, searchArgs, writeRecord, type SearchArgs } from "../configuration";
-import type { ClickHouseDesired } from "../desired";
+import type { ClickHouseArgs } from "../args";
 import type { ReplicaServerFacts } from "../observe";
-import { sayEdited } from "./edit-config";
+import { formatEdited } from "./edit-config";
 
 export interface Trial extends Direction {
   /** `again` is right before the fence. */
   readonly when: "first" | "again";
 }
 
-export function tryEditStep(desired: ClickHouseDesired, server: ReplicaServerFacts, trial: Trial): Step {
+export function tryEditStep(desired: ClickHouseArgs, server: ReplicaServerFacts, trial: Trial): Step {
   return tryEdit.step({
     id: `try to edit ${desired.name} ${server.name} ${trial.when}`,
     host: server.name,
     args: { ...loginArgs(desired), ...searchArgs(desired, trial) },
-    says: `write ${sayEdited(desired, server)} as it is: whether it can be replaced`,
+    says: `write ${formatEdited(desired, server)} as it is: whether it can be replaced`,
   });
 }
 
 export const tryEdit = defineStep<LoginArgs & SearchArgs>({
   kind: "ck.tryEdit",
-  look: onceDone("it was written", "not tried yet"),
+  observe: runsOnce("it was written", "not tried yet"),
   async apply(work) {
     const { host, world } = work;
     const search = { ...work.args, migration: world.migration };

@@ -3,10 +3,10 @@
  * file is broken: a server with a broken file goes on with what it had, so nobody may have noticed.
  */
 import { Refusal, UserError } from "../../../engine/errors";
-import type { Finding, Step } from "../../../engine/step";
+import type { Observation, Step } from "../../../engine/step";
 import { defineStep, type Work } from "../../../zookeeper/define-step";
 import { loginArgs, serverOf, type LoginArgs } from "../asked-server";
-import type { ClickHouseDesired } from "../desired";
+import type { ClickHouseArgs } from "../args";
 import type { ReplicaServerFacts } from "../observe";
 import { query, QueryFailed, type ClickHouseServer } from "../query";
 import type { Trial } from "./try-edit";
@@ -16,7 +16,7 @@ interface Args extends LoginArgs {
   readonly needsGrant: boolean;
 }
 
-export function tryReloadStep(desired: ClickHouseDesired, { name }: ReplicaServerFacts, trial: Trial): Step {
+export function tryReloadStep(desired: ClickHouseArgs, { name }: ReplicaServerFacts, trial: Trial): Step {
   return tryReload.step({
     id: `try to reload ${desired.name} ${name} ${trial.when}`,
     host: name,
@@ -29,7 +29,7 @@ export function tryReloadStep(desired: ClickHouseDesired, { name }: ReplicaServe
 
 export const tryReload = defineStep<Args>({
   kind: "ck.tryReload",
-  async look(work): Promise<Finding> {
+  async observe(work): Promise<Observation> {
     if (work.applied || !work.has(work.step.id))
       return { done: work.applied, found: work.applied ? "it has reloaded" : "not tried yet" };
     // A run is resumed. Its fence may have stopped the server since, so only a refusal counts.

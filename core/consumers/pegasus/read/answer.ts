@@ -50,7 +50,7 @@ export class UnreadableAnswer extends UserError {
 }
 
 /** Describes the failure in one line. */
-export function sayShellFailure(failure: ShellFailure): string {
+export function formatShellFailure(failure: ShellFailure): string {
   switch (failure.kind) {
     case "server-error":
       return failure.says.includes(failure.code) ? failure.says : `${failure.code}: ${failure.says}`;

@@ -4,7 +4,7 @@
  */
 import type { FenceDirection } from "../../driver";
 import type { Step } from "../../../engine/step";
-import { defineStep, onceDone } from "../../../zookeeper/define-step";
+import { defineStep, runsOnce } from "../../../zookeeper/define-step";
 import { hostsListOf } from "../config";
 import { portsOf, type Pegasus } from "../observe";
 import { overwritingOf, refuseOverwriting, type Overwriting } from "../overwriting";
@@ -31,6 +31,6 @@ export function checkNoMetaThereSteps(pegasus: Pegasus, direction: FenceDirectio
 
 export const checkNoMetaThere = defineStep<Args>({
   kind: "pg.notThere",
-  look: onceDone("no meta is there", "not looked at yet"),
+  observe: runsOnce("no meta is there", "not looked at yet"),
   apply: ({ args, world }) => refuseOverwriting(world, args, args.metas),
 });

@@ -16,7 +16,7 @@ import {
   surveyTree,
   type TreeEndpoint,
 } from "../../../zookeeper/tree";
-import { rootOf } from "../complain";
+import { rootOf } from "../check";
 import { chrootOf, lockPathOf, readSettings } from "../config";
 import { RECOVERING, serversOf, withEnsemble, type Servers } from "../metadata";
 import type { Pegasus } from "../observe";
@@ -53,7 +53,7 @@ export function clearRootStep({ desired, facts }: Pegasus, { to }: Direction): S
 
 export const clearRoot = defineStep<Args>({
   kind: "pg.clearRoot",
-  async look(work) {
+  async observe(work) {
     const { endpoint, roots } = await rootsOf(work);
     const { znodes } = await surveyTree(endpoint, roots);
     const isMarked = await withEnsemble(work.world, work.args, (client) => client.exists(markOf(work.args)));
@@ -64,7 +64,7 @@ export const clearRoot = defineStep<Args>({
   async apply(work) {
     const { args, host, world, run, say } = work;
     const { endpoint, roots } = await rootsOf(work);
-    const finding = await waitFor(
+    const observation = await waitFor(
       async () => {
         const { ephemerals, znodes } = await surveyTree(endpoint, roots);
         return {
@@ -75,8 +75,8 @@ export const clearRoot = defineStep<Args>({
       },
       { timeoutMs: SESSIONS_GONE_MS, everyMs: 500 },
     );
-    if (!finding.done) throw usedRoot(endpoint.name, finding.found);
-    if (finding.znodes === 0) return mark(work);
+    if (!observation.done) throw usedRoot(endpoint.name, observation.found);
+    if (observation.znodes === 0) return mark(work);
     const name = `${args.consumer}-root-${run}`;
     const { path, bytes, sha256 } = await keepDump(world, { host, name }, dumpTree(endpoint, roots));
     const removed = await removeTree(endpoint, roots);

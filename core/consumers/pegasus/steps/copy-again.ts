@@ -7,7 +7,7 @@ import { NeedsDecision } from "../../../engine/advice";
 import type { Step } from "../../../engine/step";
 import { settleUnexpectedStarts } from "../../../journal/unexpected-starts";
 import { defineStep, type Work } from "../../../zookeeper/define-step";
-import { copyAndProve, treeArgs, type TreeArgs } from "../../../zookeeper/tree";
+import { copyAndVerify, treeArgs, type TreeArgs } from "../../../zookeeper/tree";
 import { hostsListOf } from "../config";
 import type { Pegasus } from "../observe";
 import { namesServers } from "../read/judge";
@@ -48,7 +48,7 @@ export function copyAgainStep(
 
 export const copyAgain = defineStep<Args>({
   kind: "pg.copyAgain",
-  async look(work) {
+  async observe(work) {
     if (work.applied) return { done: true, found: "copied again" };
     const { elsewhere } = startedSince(work);
     return elsewhere.length === 0
@@ -62,7 +62,7 @@ export const copyAgain = defineStep<Args>({
     if (elsewhere.length === 0) return {};
     if (joined.length === 0) {
       say(`${elsewhere.join(", ")} was started since the copy: copying what it may have written`);
-      const copied = await copyAndProve(world, args, say);
+      const copied = await copyAndVerify(world, args, say);
       await settle(work);
       return copied;
     }
@@ -95,7 +95,7 @@ function startedSince({ args, result }: Work<Args>): {
   };
 }
 
-/** That a meta ran on the joined ensemble stays recorded until it is repointed. It is needed for going back. */
+/** That a meta ran on the joined ensemble stays recorded until it is repointed. It is needed for rolling back. */
 async function settle({ args, world }: Work<Args>): Promise<void> {
   const { consumer, since, joined } = args;
   const isSettled = (on: string) => !namesServers(on, joined);

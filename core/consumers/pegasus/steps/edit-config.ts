@@ -64,7 +64,7 @@ export function endRecoverySteps({ desired, facts }: Pegasus, direction: Directi
 
 export const editConfig = defineStep<Args, EditResult>({
   kind: "pg.edit",
-  async look(work) {
+  async observe(work) {
     const current = await readConfig(work);
     const edited = await editedConfig(editOf(work), current);
     const done = edited.equals(current) && !(await readCutOff(editOf(work)));
@@ -86,7 +86,7 @@ export const editConfig = defineStep<Args, EditResult>({
     const back = { ...edit, restore: true, recover: undefined };
     await replaceContent(edit, await editedConfig(back, await readConfig(work)));
   },
-  canStayAsItIs: async ({ step }, failure) => isTakenOut(failure, step.host),
+  canSkipUndo: async ({ step }, failure) => isTakenOut(failure, step.host),
 });
 
 function editOf({ args, host, world }: Work<Args>): ConfigEdit {

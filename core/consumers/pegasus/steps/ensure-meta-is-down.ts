@@ -58,7 +58,7 @@ export function downId(meta: string): string {
 
 export const ensureMetaIsDown = defineStep<Args, FoundDown>({
   kind: "pg.down",
-  async look(work) {
+  async observe(work) {
     const down = await isFree({ host: work.host, port: work.args.port });
     return down.done ? { ...down, result: await startsOf(work) } : { done: false, found: down.found };
   },

@@ -5,7 +5,7 @@ import { clearRoot } from "./clear-root";
 import { copyAgain } from "./copy-again";
 import { editConfig } from "./edit-config";
 import { ensureMetaIsDown } from "./ensure-meta-is-down";
-import { proveHealthy } from "./prove-healthy";
+import { verifyHealthy } from "./verify-healthy";
 import { recordCluster } from "./record-cluster";
 import { recoverMetadata } from "./recover-metadata";
 import { restoreLevel } from "./restore-level";
@@ -32,6 +32,6 @@ export const pegasusHandlers = handlersOf([
   recoverMetadata,
   restoreTableSettings,
   restoreLevel,
-  proveHealthy,
+  verifyHealthy,
   tryCanary,
 ]);

@@ -8,13 +8,13 @@ import { UserError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import { folderOf, makeFolder } from "../../../journal/folder";
-import { defineStep, onceDone } from "../../../zookeeper/define-step";
+import { defineStep, runsOnce } from "../../../zookeeper/define-step";
 import type { HostAccess, World } from "../../../transports/contract";
-import { findTroubles } from "../complain";
+import { findTroubles } from "../check";
 import { leaseIn, observeLeases, withoutMeta, type Lease } from "../leases";
 import { observeCluster, type ClusterState, type Pegasus } from "../observe";
 import { overwritingOf, refuseOverwriting, type Overwriting } from "../overwriting";
-import { sayShellFailure } from "../read/answer";
+import { formatShellFailure } from "../read/answer";
 import { findMissingNodes, sameZooKeeperHosts } from "../read/judge";
 import { GET_META_LEVEL, type MetaLevel } from "../read/meta-level";
 import { aliveIn } from "../read/nodes";
@@ -68,7 +68,7 @@ export function recordId(consumer: string): string {
 
 export const recordCluster = defineStep<Args, ClusterRecord>({
   kind: "pg.record",
-  look: onceDone("recorded", "not recorded by this process"),
+  observe: runsOnce("recorded", "not recorded by this process"),
   async apply({ args, world, run, step }) {
     const { earlier, metas, strict } = args;
     const file = `${folderOf(world.migration)}/${args.consumer}-record.json`;
@@ -192,6 +192,6 @@ async function makeRecord(
 async function levelSet(world: World, shell: ShellPlace, inForce: MetaLevel): Promise<MetaLevel> {
   if (inForce !== "freezed") return inForce;
   const answer = await askShell(world, shell, GET_META_LEVEL);
-  if (!answer.ok) throw new UserError(`get_meta_level: ${sayShellFailure(answer.failure)}`);
+  if (!answer.ok) throw new UserError(`get_meta_level: ${formatShellFailure(answer.failure)}`);
   return answer.value;
 }

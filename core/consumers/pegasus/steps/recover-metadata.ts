@@ -5,10 +5,10 @@
 import { NeedsDecision } from "../../../engine/advice";
 import { UserError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { defineStep, onceDone, type Work } from "../../../zookeeper/define-step";
+import { defineStep, runsOnce, type Work } from "../../../zookeeper/define-step";
 import { isFree } from "../../../zookeeper/service/stop-server";
 import type { MetaFacts, Pegasus } from "../observe";
-import { sayShellFailure } from "../read/answer";
+import { formatShellFailure } from "../read/answer";
 import { CLUSTER_INFO } from "../read/cluster-info";
 import { CANARY_PREFIX, isCanary, judgeRecovery, type RecoveryVerdict } from "../read/judge";
 import { recoverNodeList } from "../read/nodes";
@@ -50,7 +50,7 @@ export function recoverMetadataStep({ desired, facts }: Pegasus, meta: MetaFacts
 
 export const recoverMetadata = defineStep<Args>({
   kind: "pg.recover",
-  look: onceDone("recovered", "not asked by this process"),
+  observe: runsOnce("recovered", "not asked by this process"),
   async apply(work) {
     const { args, say } = work;
     const nodes = recordIn(args).nodes.map((node) => node.address);
@@ -59,14 +59,14 @@ export const recoverMetadata = defineStep<Args>({
     if (verdict.kind === "complete-with-losses") {
       const hints = verdict.hints.filter((hint) => !isAboutCanary(hint, recordIn(args)));
       if (hints.length === 0) return { nodes };
-      for (const hint of hints) say(sayHint(hint));
+      for (const hint of hints) say(formatHint(hint));
       if (args.flags === "" && !args.acceptLost) throw new RecoveredWithLosses(hints);
-      return { nodes, hints: hints.map(sayHint) };
+      return { nodes, hints: hints.map(formatHint) };
     }
     // An earlier run has already asked, and its answer was not accepted. The hints are gone.
     if (verdict.kind === "not-waiting" && args.acceptLost) return { already: true };
     const Failed = verdict.kind === "not-waiting" ? NeedsDecision : UserError;
-    throw new Failed(`recover: ${sayFailure(verdict)}`);
+    throw new Failed(`recover: ${formatFailure(verdict)}`);
   },
 });
 
@@ -80,13 +80,13 @@ function isAboutCanary(hint: RecoveryHint, { apps }: ClusterRecord): boolean {
 
 const ACCEPT = "set acceptLost: true and run pulumi up.";
 
-function sayFailure(
+function formatFailure(
   verdict: Exclude<RecoveryVerdict, { readonly kind: "complete" | "complete-with-losses" }>,
 ): string {
   switch (verdict.kind) {
     case "may-be-tried-again":
       return (
-        `ERR_TRY_AGAIN, nothing was written: ${verdict.hints.map(sayHint).join("; ")}. Fix it and run the same command again; ` +
+        `ERR_TRY_AGAIN, nothing was written: ${verdict.hints.map(formatHint).join("; ")}. Fix it and run the same command again; ` +
         "or allow it with skipBadNodes: true (-b) or skipLostPartitions: true (-l), which gives up what those hold."
       );
     case "not-waiting":
@@ -98,7 +98,7 @@ function sayFailure(
     case "unknown":
       return `no answer: the meta has ended, or took longer than ${RECOVER_WAIT_SECONDS} s. Check its log, then run the same command again.`;
     case "failed":
-      return `${verdict.code}: ${verdict.hints.map(sayHint).join("; ")}. Check the meta's log; the next run empties a half-written root.`;
+      return `${verdict.code}: ${verdict.hints.map(formatHint).join("; ")}. Check the meta's log; the next run empties a half-written root.`;
   }
 }
 
@@ -126,7 +126,7 @@ async function recover({ args, world }: Work<Args>): Promise<RecoveryVerdict> {
     timeoutSeconds: RECOVER_WAIT_SECONDS + 30,
   });
   if (answer.ok) return judgeRecovery(answer.value);
-  throw new UserError(`recover: ${sayShellFailure(answer.failure)}`);
+  throw new UserError(`recover: ${formatShellFailure(answer.failure)}`);
 }
 
 async function runsOrFail({ args, host }: Work<Args>): Promise<void> {
@@ -145,13 +145,13 @@ async function stillWaits({ args, world }: Work<Args>): Promise<boolean> {
 class RecoveredWithLosses extends NeedsDecision {
   constructor(hints: readonly RecoveryHint[]) {
     super(
-      `recover: ERR_OK, but ${hints.map(sayHint).join("; ")}. The tables are there, but what was not collected is missing. ` +
+      `recover: ERR_OK, but ${hints.map(formatHint).join("; ")}. The tables are there, but what was not collected is missing. ` +
         `To go on without it, ${ACCEPT} The other side would not have it either: going there recovers from the same replica servers.`,
     );
   }
 }
 
-function sayHint(hint: RecoveryHint): string {
+function formatHint(hint: RecoveryHint): string {
   switch (hint.kind) {
     case "bad-node":
       return `node ${hint.node} answered ${hint.code}${hint.skipped ? ", skipped" : ""}`;

@@ -23,7 +23,7 @@ export function restoreLevelStep({ desired, facts }: Pegasus): Step {
 
 export const restoreLevel = defineStep<Args>({
   kind: "pg.level",
-  async look({ args, world, applied }) {
+  async observe({ args, world, applied }) {
     const { level } = recordIn(args);
     return applied ? { done: true, found: `level ${level}` } : isLevel(world, args.shell, level);
   },

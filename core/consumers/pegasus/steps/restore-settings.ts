@@ -50,7 +50,7 @@ export function restoreTableSettingsStep({ desired, facts }: Pegasus, { to }: Di
 
 export const restoreTableSettings = defineStep<Args>({
   kind: "pg.restoreSettings",
-  async look({ args, world }) {
+  async observe({ args, world }) {
     const isMarked = await withEnsemble(world, args, (client) =>
       client.exists(`${rootIn(args)}/${RECOVERING}`),
     );

@@ -7,7 +7,7 @@ import type { Direction } from "../../driver";
 import { NeedsDecision } from "../../../engine/advice";
 import type { Step } from "../../../engine/step";
 import { readEdited } from "../../../journal/originals";
-import { defineStep, onceDone } from "../../../zookeeper/define-step";
+import { defineStep, runsOnce } from "../../../zookeeper/define-step";
 import { lockPathOf } from "../config";
 import { findReturning, observeMetadata, serversOf, type Servers } from "../metadata";
 import type { Pegasus } from "../observe";
@@ -48,7 +48,7 @@ export function saveTableSettingsStep({ desired, facts }: Pegasus, { from }: Dir
 
 export const saveTableSettings = defineStep<Args>({
   kind: "pg.saveSettings",
-  look: onceDone("saved", "not saved by this process"),
+  observe: runsOnce("saved", "not saved by this process"),
   async apply({ args, host, world, say }) {
     const root = args.root ?? recordIn(args).root;
     const config = await readEdited(
@@ -69,7 +69,7 @@ export const saveTableSettings = defineStep<Args>({
           "To go on without it, set acceptLost: true and run pulumi up. Or run pulumi up with the other side active.",
       );
     }
-    if (read.length === 0) say(sayFallback(saved));
+    if (read.length === 0) say(formatFallback(saved));
     const tables = new Map([...stillUsable(saved), ...read].map((table) => [table.id, table]));
     await saveSettings(world, args, { isCurrent: true, tables: [...tables.values()] });
     return { tables: tables.size, fromEnsemble: read.length, lost };
@@ -84,7 +84,7 @@ function stillUsable(saved: SavedSettings | undefined): TableSettings[] {
     .map(({ id, isDropped, envs }) => ({ id, isDropped, envs }));
 }
 
-function sayFallback(saved: SavedSettings | undefined): string {
+function formatFallback(saved: SavedSettings | undefined): string {
   const begin = "the ensemble that is left does not tell the envs";
   if (!saved) return `${begin}: tables get those with which their replicas were created`;
   return `${begin}: tables get those ${saved.isCurrent ? "from before the metas stopped" : "of the last move"}`;

@@ -37,7 +37,7 @@ export function setBlindStep(pegasus: Pegasus, direction: FenceDirection): Step 
 
 export const setBlind = defineStep<Args>({
   kind: "pg.blind",
-  async look({ args, world, applied }) {
+  async observe({ args, world, applied }) {
     // The leading meta has confirmed it, and no table can be created until the metas are back.
     if (applied) return { done: true, found: "level blind" };
     if (await allDown(world, args.metas)) return { done: true, found: "no meta runs" };

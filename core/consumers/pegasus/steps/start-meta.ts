@@ -10,17 +10,17 @@
  */
 import type { Direction } from "../../driver";
 import { UserError } from "../../../engine/errors";
-import type { Finding, Step } from "../../../engine/step";
+import type { Observation, Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import { defineStep, type Work } from "../../../zookeeper/define-step";
 import type { Endpoint, World } from "../../../transports/contract";
-import { askSrvr, sayAnswer } from "../../../zookeeper/ask";
+import { askSrvr, formatAnswer } from "../../../zookeeper/ask";
 import { isFree } from "../../../zookeeper/service/stop-server";
 import { askConfig } from "../ask-config";
 import { joinedEnsemble, namesEnsemble, type JoinedEnsemble } from "../joined-ensemble";
 import { LEAD_TIMEOUT_MS, serviceOf, startService, stopService, type MetaService } from "../meta-service";
 import type { MetaFacts, Pegasus } from "../observe";
-import { sayShellFailure } from "../read/answer";
+import { formatShellFailure } from "../read/answer";
 import { CLUSTER_INFO } from "../read/cluster-info";
 import { askShell, type ShellPlace } from "../shell";
 
@@ -107,7 +107,7 @@ function argsOf(
 
 export const startMeta = defineStep<Args>({
   kind: "pg.start",
-  look: isUp,
+  observe: isUp,
   async apply(work) {
     const { args, host, world, say } = work;
     const loaded = await loadedBy({ host, port: args.port });
@@ -115,19 +115,19 @@ export const startMeta = defineStep<Args>({
     if (loaded && (await findDifference(loaded, work))) await stopService(host, args);
     if ((await isFree({ host, port: args.port })).done) await startService(host, args);
     let last = "";
-    const finding = await waitFor(
+    const observation = await waitFor(
       async () => {
         const state = await isUp(work);
         if (!state.done && (await isFree({ host, port: args.port })).done)
-          throw new MetaEnded(host.name, state.found, await sayEnsemble(world, args.ensemble));
+          throw new MetaEnded(host.name, state.found, await formatEnsemble(world, args.ensemble));
         if (state.found !== last && !state.done) say((last = state.found));
         return state;
       },
       { timeoutMs: LEAD_TIMEOUT_MS, everyMs: 500 },
     );
-    if (finding.done) return;
+    if (observation.done) return;
     throw new UserError(
-      `${host.name}: ${finding.found} ${LEAD_TIMEOUT_MS / 1000} s after its start. Check its log.`,
+      `${host.name}: ${observation.found} ${LEAD_TIMEOUT_MS / 1000} s after its start. Check its log.`,
     );
   },
   async undo({ args, host }) {
@@ -135,7 +135,7 @@ export const startMeta = defineStep<Args>({
   },
 });
 
-async function isUp(work: Work<Args>): Promise<Finding> {
+async function isUp(work: Work<Args>): Promise<Observation> {
   const { args, host, world } = work;
   const loaded = await loadedBy({ host, port: args.port });
   if (!loaded) return { done: false, found: "no answer" };
@@ -148,7 +148,7 @@ async function isUp(work: Work<Args>): Promise<Finding> {
     return { done: args.until !== "waits" && leads, found: `${primary ?? "nobody"} leads` };
   }
   const waits = answer.failure.kind === "server-error" && answer.failure.code === "ERR_UNDER_RECOVERY";
-  return { done: args.until === "waits" && waits, found: sayShellFailure(answer.failure) };
+  return { done: args.until === "waits" && waits, found: formatShellFailure(answer.failure) };
 }
 
 /** What the process of a meta has in its memory. */
@@ -176,16 +176,16 @@ class MetaEnded extends UserError {
     super(
       `${host}: the meta server ended by itself after it was started (last seen: ${found}). The last lines of its log say why: ` +
         `ERR_TIMEOUT means an ensemble that it cannot reach${ensemble}; \`find apps from remote storage\` means a root that ` +
-        "somebody filled after it was emptied. The way back and another run empty it again.",
+        "somebody filled after it was emptied. The rollback and another run empty it again.",
     );
   }
 }
 
 /** ` (now: zk-new1 follower 3.7.1, zk-new2 unreachable, …)`. */
-async function sayEnsemble(world: World, { hosts, clientPort }: Args["ensemble"]): Promise<string> {
+async function formatEnsemble(world: World, { hosts, clientPort }: Args["ensemble"]): Promise<string> {
   const answers = hosts.map(async (name) => {
     try {
-      return `${name} ${sayAnswer(await askSrvr({ host: world.host(name), port: clientPort }))}`;
+      return `${name} ${formatAnswer(await askSrvr({ host: world.host(name), port: clientPort }))}`;
     } catch (error) {
       if (error instanceof UserError) return `${name} unreachable`;
       throw error;

@@ -14,7 +14,7 @@ import { hostsListOf } from "../config";
 import { LEAD_TIMEOUT_MS, serviceOf, startService, stopService, type MetaService } from "../meta-service";
 import type { MetaFacts, Pegasus } from "../observe";
 import { overwritingOf, refuseOverwriting, type Overwriting } from "../overwriting";
-import { sayShellFailure } from "../read/answer";
+import { formatShellFailure } from "../read/answer";
 import { CLUSTER_INFO } from "../read/cluster-info";
 import { namesServers } from "../read/judge";
 import { askShell, type ShellPlace } from "../shell";
@@ -66,7 +66,7 @@ function argsOf({ desired, facts }: Pegasus, meta: MetaFacts, { from, to }: Dire
 
 export const stopMeta = defineStep<Args>({
   kind: "pg.stop",
-  look: ({ args, host }) => isFree({ host, port: args.port }),
+  observe: ({ args, host }) => isFree({ host, port: args.port }),
   async apply({ args, host, world }) {
     // Its host may have booted since the cluster was recorded.
     await refuseOverwriting(world, args, [{ name: host.name, port: args.port }]);
@@ -80,7 +80,7 @@ export const stopMeta = defineStep<Args>({
     await waitForLeader(world, host, args.shell);
   },
   /** One meta may be missing if another one leads. */
-  async canStayAsItIs({ args, step, world }, failure) {
+  async canSkipUndo({ args, step, world }, failure) {
     if (isTakenOut(failure, step.host)) return true;
     if (!(failure instanceof HostUnreachable)) return false;
     return (await ifReachable(askShell(world, args.shell, CLUSTER_INFO)))?.ok === true;
@@ -91,15 +91,15 @@ export const stopMeta = defineStep<Args>({
 async function waitForLeader(world: World, host: HostAccess, shell: ShellPlace): Promise<void> {
   // Ask on this host, too. The shell's own host may be the reason for this undo.
   const place = shell.on === undefined ? shell : { ...shell, others: [...(shell.others ?? []), host.name] };
-  const finding = await waitFor(
+  const observation = await waitFor(
     async () => {
       const answer = await askShell(world, place, CLUSTER_INFO);
-      return { done: answer.ok, found: answer.ok ? "one leads" : sayShellFailure(answer.failure) };
+      return { done: answer.ok, found: answer.ok ? "one leads" : formatShellFailure(answer.failure) };
     },
     { timeoutMs: LEAD_TIMEOUT_MS, everyMs: 500 },
   );
-  if (finding.done) return;
+  if (observation.done) return;
   throw new UserError(
-    `${host.name}: ${finding.found} ${LEAD_TIMEOUT_MS / 1000} s after its start, expected a meta that leads. Check its log.`,
+    `${host.name}: ${observation.found} ${LEAD_TIMEOUT_MS / 1000} s after its start, expected a meta that leads. Check its log.`,
   );
 }

@@ -1,6 +1,6 @@
 /** Tests the cluster with a table of our own: before the move, to know that this works, and after it. */
 import type { Step } from "../../../engine/step";
-import { defineStep, onceDone } from "../../../zookeeper/define-step";
+import { defineStep, runsOnce } from "../../../zookeeper/define-step";
 import { runCanary } from "../canary";
 import type { Pegasus } from "../observe";
 import type { ShellPlace } from "../shell";
@@ -26,6 +26,6 @@ export function tryCanarySteps({ desired, facts }: Pegasus, id: string): Step[] 
 
 export const tryCanary = defineStep<Args>({
   kind: "pg.canary",
-  look: onceDone("the canary worked", "not tried yet"),
+  observe: runsOnce("the canary worked", "not tried yet"),
   apply: ({ args, world, run }) => runCanary(world, args.shell, run),
 });

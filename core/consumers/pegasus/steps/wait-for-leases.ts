@@ -5,7 +5,7 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { UserError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { defineStep, onceDone } from "../../../zookeeper/define-step";
+import { defineStep, runsOnce } from "../../../zookeeper/define-step";
 import type { World } from "../../../transports/contract";
 import { isFree } from "../../../zookeeper/service/stop-server";
 import { portsOf, type Pegasus } from "../observe";
@@ -38,7 +38,7 @@ export function leasesId(consumer: string): string {
 
 export const waitForLeases = defineStep<Args, Waited>({
   kind: "pg.lease",
-  look: onceDone("every lease has run out", "not waited for"),
+  observe: runsOnce("every lease has run out", "not waited for"),
   async apply({ args: { metas, seconds }, world }) {
     const until = performance.now() + seconds * 1000;
     for (;;) {
@@ -52,10 +52,10 @@ export const waitForLeases = defineStep<Args, Waited>({
 
 async function allDownOrFail(world: World, metas: readonly MetaPort[]): Promise<void> {
   for (const { name, port } of metas) {
-    const finding = await isFree({ host: world.host(name), port });
-    if (!finding.done)
+    const observation = await isFree({ host: world.host(name), port });
+    if (!observation.done)
       throw new UserError(
-        `${name}: ${finding.found}: somebody started a meta server while the leases had to run out. Stop it, and run the same command again.`,
+        `${name}: ${observation.found}: somebody started a meta server while the leases had to run out. Stop it, and run the same command again.`,
       );
   }
 }

@@ -7,8 +7,8 @@
 import { once } from "node:events";
 import type { Duplex } from "node:stream";
 import { HostUnreachable, UserError } from "../../../engine/errors";
-import { DialFailed, sayEndpoint, type Endpoint } from "../../../transports/contract";
-import { Deadline, sayMs } from "../../../transports/deadline";
+import { DialFailed, formatEndpoint, type Endpoint } from "../../../transports/contract";
+import { Deadline, formatMs } from "../../../transports/deadline";
 import { dialWithin } from "../../../transports/dial-within";
 
 export type Word = "srvr" | "mntr" | "cons" | "conf" | "ruok" | "isro" | "hash" | "dump" | "stat" | "envi";
@@ -50,11 +50,11 @@ const LIMIT = 64 * 1024 * 1024;
 export async function ask(endpoint: Endpoint, word: Word, options: AskOptions = {}): Promise<Answer> {
   const { name } = endpoint.host;
   const deadline = new Deadline(options.timeoutMs ?? 10_000);
-  const place = `${name}: ${sayEndpoint(endpoint)}`;
+  const place = `${name}: ${formatEndpoint(endpoint)}`;
   const late = () =>
     new HostUnreachable(
       name,
-      `no answer to \`${word}\` from ${place} within ${sayMs(deadline.ms)}`,
+      `no answer to \`${word}\` from ${place} within ${formatMs(deadline.ms)}`,
       "The server may be stuck (long GC, full disk). Check its log and its load.",
     );
   let socket: Duplex;

@@ -5,7 +5,7 @@
  * its zxid is lower than the client's. The error names them.
  */
 import type { Duplex } from "node:stream";
-import { Deadline, sayMs } from "../../../transports/deadline";
+import { Deadline, formatMs } from "../../../transports/deadline";
 import { ConnectionLost, RequestTimedOut, SessionExpired } from "./errors";
 import { Framer } from "./framer";
 import { JuteReader, JuteWriter } from "./jute";
@@ -69,7 +69,8 @@ export async function shakeHands(
     socket.write(request(options));
   });
   try {
-    const late = () => new RequestTimedOut(host, `no session within ${sayMs(requestTimeoutMs)}`, NEXT_SLOW);
+    const late = () =>
+      new RequestTimedOut(host, `no session within ${formatMs(requestTimeoutMs)}`, NEXT_SLOW);
     return readGrant(await deadline.race(answered, late), host);
   } catch (error) {
     socket.destroy();

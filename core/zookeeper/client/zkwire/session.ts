@@ -9,7 +9,7 @@
  * sent. (A server with too many requests just stops reading, so encoded requests would fill our memory.)
  */
 import type { Duplex } from "node:stream";
-import { sayMs } from "../../../transports/deadline";
+import { formatMs } from "../../../transports/deadline";
 import { ConnectionLost, RequestTimedOut, RequestTooLarge } from "./errors";
 import { Framer } from "./framer";
 import { MAX_ANSWER, NEXT_SLOW, shakeHands, type Granted, type HandshakeOptions } from "./handshake";
@@ -258,7 +258,7 @@ export class ZooKeeperSession {
     this.expire(this.inFlight, now);
     const silence = now - this.heard;
     if (silence > (this.sessionTimeoutMs * 2) / 3)
-      this.lose(`nothing was heard for ${sayMs(Math.round(silence))}`);
+      this.lose(`nothing was heard for ${formatMs(Math.round(silence))}`);
     else if (now - this.sent > this.sessionTimeoutMs / 3) this.write(PING);
   }
 
@@ -269,7 +269,7 @@ export class ZooKeeperSession {
       if (waiting.due > now) return;
       if (waiting.settled) continue;
       waiting.settled = true;
-      const reason = `no answer to ${waiting.said} within ${sayMs(this.terms.requestTimeoutMs)}`;
+      const reason = `no answer to ${waiting.said} within ${formatMs(this.terms.requestTimeoutMs)}`;
       waiting.reject(new RequestTimedOut(this.host, reason, NEXT_SLOW));
     }
   }

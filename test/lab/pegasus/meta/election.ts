@@ -34,12 +34,12 @@ export class Election {
       "after_create_locknode()",
       `create seq/ephe node in dir(${folder}) ok, my_sequence_id(${sequence(mine)})`,
     );
-    await this.look(folder, mine, onLead);
+    await this.observe(folder, mine, onLead);
   }
 
-  private async look(folder: string, mine: string, onLead: () => void): Promise<void> {
+  private async observe(folder: string, mine: string, onLead: () => void): Promise<void> {
     const queue = await this.session.children(folder, () => {
-      if (this.leaderName !== this.self) void this.look(folder, mine, onLead);
+      if (this.leaderName !== this.self) void this.observe(folder, mine, onLead);
     });
     const first = [...queue].sort((a, b) => sequence(a) - sequence(b))[0];
     if (this.leaderName === this.self || first === undefined) return;

@@ -16,7 +16,7 @@ export type Options =
       readonly values: ReadonlyMap<string, string>;
       readonly rest: readonly string[];
     }
-  | { readonly ok: false; readonly complaint: string };
+  | { readonly ok: false; readonly problem: string };
 
 /** `"d:detailed o:output="`: short, long, and `=` for one that takes a value. */
 export function optionSpecs(text: string): readonly OptionSpec[] {
@@ -49,8 +49,8 @@ export function readOptions(
       : [word.slice(1, 2), word.slice(2) || undefined];
     const spec = specs.find((candidate) => (isLong ? candidate.long : candidate.short) === name);
     if (spec === undefined) {
-      const complaint = isLong ? `unrecognized option '--${name}'` : `invalid option -- '${name}'`;
-      return { ok: false, complaint: `${command}: ${complaint}` };
+      const problem = isLong ? `unrecognized option '--${name}'` : `invalid option -- '${name}'`;
+      return { ok: false, problem: `${command}: ${problem}` };
     }
     if (!spec.takesValue) {
       flags.add(spec.long);
@@ -59,7 +59,7 @@ export function readOptions(
     }
     const value = inline ?? queue.shift();
     if (value === undefined)
-      return { ok: false, complaint: `${command}: option requires an argument -- '${name}'` };
+      return { ok: false, problem: `${command}: option requires an argument -- '${name}'` };
     values.set(spec.long, value);
   }
   return { ok: true, flags, values, rest };

@@ -49,11 +49,11 @@ export function ask<K extends keyof Calls>(
 export async function view(
   context: ShellContext,
   task: string,
-  complain: (code: ErrorCode) => string,
+  check: (code: ErrorCode) => string,
 ): Promise<ClusterView | undefined> {
   const reply = await ask(context, "view", { task });
   if (reply.err === "ERR_OK" && reply.view !== undefined) return reply.view;
-  err(`${complain(reply.err)}\n`);
+  err(`${check(reply.err)}\n`);
   return undefined;
 }
 

@@ -13,7 +13,7 @@ import { type Outcome, type ShellContext, ask, err, noAppInUse, out, print, view
 
 export async function clusterInfoCommand(context: ShellContext, words: readonly string[]): Promise<Outcome> {
   const options = readOptions("cluster_info", words, optionSpecs("r:resolve_ip o:output= j:json"));
-  if (!options.ok) return complain(options.complaint);
+  if (!options.ok) return check(options.problem);
   const found = await view(
     context,
     "RPC_CM_CLUSTER_INFO",
@@ -27,7 +27,7 @@ export async function clusterInfoCommand(context: ShellContext, words: readonly 
 
 export async function getAppEnvsCommand(context: ShellContext, words: readonly string[]): Promise<Outcome> {
   const options = readOptions("get_app_envs", words, optionSpecs("j:json"));
-  if (!options.ok) return complain(options.complaint);
+  if (!options.ok) return check(options.problem);
   if (context.currentApp === undefined) return noAppInUse();
   const failed = (code: string) => `get app env failed with err = ${code}`;
   const found = await view(context, "RPC_CM_LIST_APPS", failed);
@@ -53,7 +53,7 @@ const NODES_OPTIONS =
 
 export async function nodesCommand(context: ShellContext, words: readonly string[]): Promise<Outcome> {
   const options = readOptions("nodes", words, optionSpecs(NODES_OPTIONS));
-  if (!options.ok) return complain(options.complaint);
+  if (!options.ok) return check(options.problem);
   const status = options.values.get("status") ?? "all";
   if (status !== "all" && status !== "alive" && status !== "unalive") return "usage";
   const found = await view(context, "RPC_CM_LIST_NODES", (code) => `list nodes failed, error=${code}`);
@@ -73,7 +73,7 @@ export async function nodesCommand(context: ShellContext, words: readonly string
 
 export async function lsCommand(context: ShellContext, words: readonly string[]): Promise<Outcome> {
   const options = readOptions("ls", words, optionSpecs("a:all d:detailed j:json o:output= s:status="));
-  if (!options.ok) return complain(options.complaint);
+  if (!options.ok) return check(options.problem);
   const found = await view(context, "RPC_CM_LIST_APPS", (code) => {
     const detail =
       code === "ERR_NETWORK_FAILURE" ? `: request meta failed: task=RPC_CM_LIST_APPS, error=${code}` : "";
@@ -88,17 +88,17 @@ export async function lsCommand(context: ShellContext, words: readonly string[])
 
 export async function appCommand(context: ShellContext, words: readonly string[]): Promise<Outcome> {
   const options = readOptions("app", words, optionSpecs("d:detailed r:resolve_ip j:json o:output="));
-  if (!options.ok) return complain(options.complaint);
+  if (!options.ok) return check(options.problem);
   const [name] = options.rest;
   if (name === undefined) return "usage";
-  const sayFailed = (code: string) => `query app ${name} failed, error=${code}`;
-  const found = await view(context, "RPC_CM_QUERY_PARTITION_CONFIG_BY_INDEX", sayFailed);
+  const formatFailed = (code: string) => `query app ${name} failed, error=${code}`;
+  const found = await view(context, "RPC_CM_QUERY_PARTITION_CONFIG_BY_INDEX", formatFailed);
   if (found === undefined) return "done";
   const table = found.apps.find(
     (candidate) => candidate.app_name === name && candidate.status === "AVAILABLE",
   );
   if (table === undefined) {
-    err(`${sayFailed("ERR_OBJECT_NOT_FOUND")}\n`);
+    err(`${formatFailed("ERR_OBJECT_NOT_FOUND")}\n`);
     return "done";
   }
   const detailed = options.flags.has("detailed");
@@ -127,7 +127,7 @@ export async function dddDiagnoseCommand(context: ShellContext, words: readonly 
     words,
     optionSpecs("g:gpid= d:diagnose a:auto_diagnose s:skip_prompt o:output="),
   );
-  if (!options.ok) return complain(options.complaint);
+  if (!options.ok) return check(options.problem);
   const found = await view(
     context,
     "RPC_CM_DDD_DIAGNOSE",
@@ -151,7 +151,7 @@ export async function dddDiagnoseCommand(context: ShellContext, words: readonly 
 
 export async function serverInfoCommand(context: ShellContext, words: readonly string[]): Promise<Outcome> {
   const options = readOptions("server_info", words, optionSpecs("t:type= l:list= r:resolve_ip"));
-  if (!options.ok) return complain(options.complaint);
+  if (!options.ok) return check(options.problem);
   const wanted = options.values.get("type") ?? "all";
   const reply = await ask(context, "view", { task: "RPC_CM_LIST_NODES" });
   const servers = [
@@ -228,7 +228,7 @@ function dddText(
   return `${lines.join("\n")}\n`;
 }
 
-function complain(text: string): Outcome {
+function check(text: string): Outcome {
   err(`${text}\n`);
   return "usage";
 }

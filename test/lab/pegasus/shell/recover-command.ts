@@ -14,7 +14,7 @@ export async function recoverCommand(context: ShellContext, words: readonly stri
     "f:node_list_file= s:node_list_str= w:wait_seconds= b:skip_bad_nodes l:skip_lost_partitions o:output=",
   );
   const options = readOptions("recover", words, specs);
-  if (!options.ok) return usage(options.complaint);
+  if (!options.ok) return usage(options.problem);
   const { flags, values } = options;
   const wait = Number(values.get("wait_seconds") ?? "100");
   if (!Number.isInteger(wait)) return usage(`parse ${values.get("wait_seconds")} as wait_seconds failed`);
@@ -106,7 +106,7 @@ function refuse(text: string): undefined {
   err(`${text}\n`);
 }
 
-function usage(complaint: string): Outcome {
-  err(`${complaint}\n`);
+function usage(problem: string): Outcome {
+  err(`${problem}\n`);
   return "usage";
 }

@@ -11,8 +11,8 @@ import {
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { stepsOf } from "../../../../core/engine/step";
-import { readDesired } from "../../../../core/resources/lifecycle";
-import { ensembleSchema } from "../../../../core/zookeeper/desired";
+import { readArgs } from "../../../../core/resources/lifecycle";
+import { ensembleSchema } from "../../../../core/zookeeper/args";
 import { checkFolders } from "../../../../core/zookeeper/install/check-folders";
 import { planRemoval } from "../../../../core/zookeeper/install/plan-removal";
 import { remove } from "../../../../core/zookeeper/install/remove";
@@ -39,8 +39,8 @@ function at(change: Record<string, string> = {}) {
 }
 
 async function found(change?: Record<string, string>): Promise<string[]> {
-  const complaints = await checkFolders(shellHost("zk1"), at(change));
-  return complaints.map((one) => one.found.replaceAll(`${top}/`, ""));
+  const problems = await checkFolders(shellHost("zk1"), at(change));
+  return problems.map((one) => one.found.replaceAll(`${top}/`, ""));
 }
 
 const OURS = [
@@ -76,7 +76,7 @@ test.each([
 });
 
 test("a state that has one can still be read, to roll back and to destroy", () => {
-  expect(readDesired(ensembleSchema, { ...ensembleInput({ logDir: "/var/log" }) }).logDir).toBe("/var/log");
+  expect(readArgs(ensembleSchema, { ...ensembleInput({ logDir: "/var/log" }) }).logDir).toBe("/var/log");
 });
 
 test("folders that are new, or hold only what an ensemble has left, are accepted", async () => {
@@ -130,9 +130,9 @@ test("removeData removes what ZooKeeper and we have made, and a folder only if n
   const world = new World([]);
   world.hosts.set(step.host, shellHost(step.host));
   const context = contextOf(step, world);
-  expect(await remove.handler.look(context)).toMatchObject({ done: false });
+  expect(await remove.handler.observe(context)).toMatchObject({ done: false });
   await remove.handler.apply(context);
-  expect(await remove.handler.look(context)).toMatchObject({ done: true });
+  expect(await remove.handler.observe(context)).toMatchObject({ done: true });
   const left = readdirSync(top, { recursive: true, encoding: "utf8" }).filter(
     (path) => !path.startsWith("data"),
   );

@@ -3,13 +3,13 @@ import { execFileSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir, userInfo } from "node:os";
 import { join } from "node:path";
-import { sayComplaint } from "../../../../core/engine/errors";
+import { formatProblem } from "../../../../core/engine/errors";
 import type { EnsembleInput } from "../../inputs";
-import { complainPreflight } from "../../../../core/zookeeper/install/complain-preflight";
+import { checkPreflight } from "../../../../core/zookeeper/install/check-preflight";
 import type { HostFacts, SeenHost } from "../../../../core/zookeeper/install/preflight";
 import { readJavaVersion } from "../../../../core/zookeeper/install/java";
 import { preflight } from "../../../../core/zookeeper/install/preflight";
-import { isKeptDown, keepDown } from "../../../../core/zookeeper/keep-down";
+import { isKeptDown, disableServer } from "../../../../core/zookeeper/disable";
 import { shellHost } from "../../shell";
 import { World } from "../../world";
 import { ensemble } from "../samples";
@@ -26,13 +26,13 @@ const GOOD: SeenHost = {
   foreignFiles: new Map(),
 };
 
-function complaints(change: Partial<SeenHost>): string[] {
+function problems(change: Partial<SeenHost>): string[] {
   const facts: HostFacts = { name: "zk1", seen: { ...GOOD, ...change } };
-  return complainPreflight(ensemble(), [facts]).map(sayComplaint);
+  return checkPreflight(ensemble(), [facts]).map(formatProblem);
 }
 
 test("nothing is said about a host that fits", () => {
-  expect(complaints({})).toEqual([]);
+  expect(problems({})).toEqual([]);
 });
 
 test.each<[readonly string[], Partial<EnsembleInput>]>([
@@ -41,13 +41,13 @@ test.each<[readonly string[], Partial<EnsembleInput>]>([
   [["logDir"], { logDir: "/opt/zookeeper//apache-zookeeper-3.7.1-bin/" }],
   [[], { dataDir: "/opt/zookeeper/apache-zookeeper-3.7.1-bin-data" }],
 ])("of the folders, %j lie in the release's", (expected, change) => {
-  const found = complainPreflight(ensemble(change), [{ name: "zk1", seen: GOOD }]);
+  const found = checkPreflight(ensemble(change), [{ name: "zk1", seen: GOOD }]);
   expect(found.map(({ where }) => where)).toEqual(expected);
 });
 
 test("a folder in the release's is named with the argument to change", () => {
   const logDir = "/opt/zookeeper/apache-zookeeper-3.7.1-bin/logs";
-  expect(complainPreflight(ensemble({ logDir }), []).map(sayComplaint)).toEqual([
+  expect(checkPreflight(ensemble({ logDir }), []).map(formatProblem)).toEqual([
     "logDir: found /opt/zookeeper/apache-zookeeper-3.7.1-bin/logs; expected a folder outside of " +
       "/opt/zookeeper/apache-zookeeper-3.7.1-bin, which is replaced and removed with its release. Choose another logDir.",
   ]);
@@ -89,16 +89,16 @@ test.each<[string, Partial<SeenHost>]>([
     { clockOffsetMs: -31_000 },
   ],
 ])("%s", (message, change) => {
-  expect(complaints(change)).toEqual([message]);
+  expect(problems(change)).toEqual([message]);
 });
 
-test("a host that cannot be reached, and every complaint of every host at once", () => {
+test("a host that cannot be reached, and every problem of every host at once", () => {
   const bad = { ...GOOD, missingTools: ["tar"], java: undefined };
-  const all = complainPreflight(ensemble(), [
+  const all = checkPreflight(ensemble(), [
     { name: "zk1", unreachable: "connection refused" },
     { name: "zk2", seen: bad },
     { name: "zk3", seen: bad },
-  ]).map(sayComplaint);
+  ]).map(formatProblem);
   expect(all[0]).toBe(
     "zk1: found no SSH connection: connection refused; expected every host of the ensemble reachable over SSH. " +
       "Check hosts.zk1.connection for a typo, and the host itself.",
@@ -109,8 +109,8 @@ test("a host that cannot be reached, and every complaint of every host at once",
 test("the ports of the server that we manage are not taken by another", () => {
   const running = (config: string) => ({ listeners: new Map([[2181, { pid: 77, args: ["java", config] }]]) });
   const home = "/opt/zookeeper/apache-zookeeper-3.7.1-bin";
-  expect(complaints(running(`${home}/bin/../conf/zoo.cfg`))).toEqual([]);
-  expect(complaints(running("/opt/zookeeper-3.4.14/bin/../conf/zoo.cfg"))).toHaveLength(1);
+  expect(problems(running(`${home}/bin/../conf/zoo.cfg`))).toEqual([]);
+  expect(problems(running("/opt/zookeeper-3.4.14/bin/../conf/zoo.cfg"))).toHaveLength(1);
 });
 
 test("source and target are swapped: nobody is told to stop the server that has the data", () => {
@@ -119,7 +119,7 @@ test("source and target are swapped: nobody is told to stop the server that has 
     args: ["java", "org.apache.zookeeper.server.quorum.QuorumPeerMain", "/etc/zoo.cfg"],
   };
   const listeners = new Map([2181, 7000].map((port) => [port, listener]));
-  expect(complaints({ listeners, otherServer: { pid: 9, znodes: 4711 } })).toEqual([
+  expect(problems({ listeners, otherServer: { pid: 9, znodes: 4711 } })).toEqual([
     "zk1: found another ZooKeeper on port 2181 (pid 9, 4711 znodes); expected a host for the new ensemble. This host serves " +
       "ZooKeeper with data: are the sides swapped? Then exchange source and target. Leave that server running: others may work with it.",
   ]);
@@ -131,7 +131,7 @@ test("a version-2 that belongs to somebody else, and flags that this machine's J
   writeFileSync(join(dataDir, "version-2/snapshot.0"), "");
   const world = new World(["zk1"]);
   world.hosts.set("zk1", shellHost("zk1"));
-  const look = async (runAs: string, flags: string[]) => {
+  const observe = async (runAs: string, flags: string[]) => {
     const wanted = ensemble({
       hosts: { zk1: { connection: { host: "10.0.0.21" } } },
       dataDir,
@@ -142,15 +142,15 @@ test("a version-2 that belongs to somebody else, and flags that this machine's J
   };
   const owner = userInfo().username;
   const [wrong, right] = await Promise.all([
-    look("daemon", ["-XX:+UseG1GC -XX:+PrintGCDateStampsOfJava8", "-Dsome=thing"]),
-    look(owner, ["-XX:+UseG1GC", "-javaagent:/nowhere.jar", "-Xmx900000g"]),
+    observe("daemon", ["-XX:+UseG1GC -XX:+PrintGCDateStampsOfJava8", "-Dsome=thing"]),
+    observe(owner, ["-XX:+UseG1GC", "-javaagent:/nowhere.jar", "-Xmx900000g"]),
   ]);
   rmSync(dataDir, { recursive: true });
   expect(wrong?.foreignFiles).toEqual(new Map([[join(dataDir, "version-2"), owner]]));
   expect(wrong?.refusedFlags).toContain("PrintGCDateStampsOfJava8");
   expect(right).toMatchObject({ foreignFiles: new Map(), refusedFlags: undefined });
   expect(
-    complaints({ ...GOOD, foreignFiles: wrong!.foreignFiles, refusedFlags: "Unrecognized VM option 'X'" }),
+    problems({ ...GOOD, foreignFiles: wrong!.foreignFiles, refusedFlags: "Unrecognized VM option 'X'" }),
   ).toEqual([
     expect.stringMatching(
       /^zk1: found jvm\.flags with which Java 17\.0\.15 does not start: Unrecognized VM option 'X'; /,
@@ -171,7 +171,7 @@ test("the file with which we keep a server down is not refused, although it belo
   const world = new World(["zk1"]);
   world.hosts.set("zk1", host);
   const server = { dataDir, dataLogDir: dataDir, alone: true };
-  await keepDown(host, server);
+  await disableServer(host, server);
   const wanted = ensemble({ hosts: { zk1: { connection: { host: "10.0.0.21" } } }, dataDir, runAs });
   const [kept, facts] = [await isKeptDown(host, server), await preflight(world, wanted)];
   rmSync(dataDir, { recursive: true });
@@ -180,7 +180,7 @@ test("the file with which we keep a server down is not refused, although it belo
 
 test("another version is refused, and nobody is told to stop the server that it replaces", () => {
   const listeners = new Map([[2181, { pid: 9, args: ["java"] }]]);
-  expect(complaints({ otherVersion: "3.6.4", listeners })).toEqual([
+  expect(problems({ otherVersion: "3.6.4", listeners })).toEqual([
     "zk1: found ZooKeeper 3.6.4 installed, with this dataDir; expected 3.7.1, or none: the version of an ensemble stays. " +
       "Keep version: 3.6.4; or make a second ZooKeeperEnsemble on other hosts, move to it with a ZkDataMigration, then remove this one.",
   ]);

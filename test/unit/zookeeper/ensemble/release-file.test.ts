@@ -3,8 +3,8 @@ import { createHash } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { sayComplaint } from "../../../../core/engine/errors";
-import { complainReleaseFile } from "../../../../core/zookeeper/install/release-file";
+import { formatProblem } from "../../../../core/engine/errors";
+import { checkReleaseFile } from "../../../../core/zookeeper/install/release-file";
 import { SHA512 } from "../samples";
 
 const folder = mkdtempSync(join(tmpdir(), "release-"));
@@ -12,15 +12,15 @@ afterAll(() => rmSync(folder, { recursive: true }));
 
 test("a file that is another, or is not there", () => {
   const path = join(folder, "zookeeper.tar.gz");
-  const complain = (sha512: string) =>
-    complainReleaseFile({ distribution: { path, sha512 } }).map(sayComplaint).join();
-  expect(complain(SHA512)).toContain(`distribution.path: found no file ${path} that can be read`);
+  const check = (sha512: string) =>
+    checkReleaseFile({ distribution: { path, sha512 } }).map(formatProblem).join();
+  expect(check(SHA512)).toContain(`distribution.path: found no file ${path} that can be read`);
   writeFileSync(path, "a release");
   const sum = createHash("sha512").update("a release").digest("hex");
-  expect(complain(SHA512)).toContain(`found SHA-512 ${sum} of ${path}; expected SHA-512 ${SHA512}`);
-  expect(complain(sum.toUpperCase())).toBe("");
+  expect(check(SHA512)).toContain(`found SHA-512 ${sum} of ${path}; expected SHA-512 ${SHA512}`);
+  expect(check(sum.toUpperCase())).toBe("");
 });
 
 test("what each host fetches is checked there", () => {
-  expect(complainReleaseFile({ distribution: { url: "https://example.com/a", sha512: SHA512 } })).toEqual([]);
+  expect(checkReleaseFile({ distribution: { url: "https://example.com/a", sha512: SHA512 } })).toEqual([]);
 });

@@ -49,18 +49,21 @@ const remove = ensembleHandlers["zk.remove"]!;
 
 test("what is removed is gone, and removing it again is no mistake", async () => {
   const context = contextFor("zk.remove", { paths: [folder("home"), folder("data")] });
-  expect(await remove.look(context)).toEqual({ done: false, found: `${path("home")}, ${path("data")} left` });
+  expect(await remove.observe(context)).toEqual({
+    done: false,
+    found: `${path("home")}, ${path("data")} left`,
+  });
   await remove.apply(context);
-  expect(await remove.look(context)).toEqual({ done: true, found: "nothing is left" });
+  expect(await remove.observe(context)).toEqual({ done: true, found: "nothing is left" });
   expect(existsSync(path("data"))).toBe(false);
   await expect(remove.apply(context)).resolves.toBeUndefined();
 });
 
 test("a mount point is emptied, and counts as gone; what comes after it goes too", async () => {
   const context = contextFor("zk.remove", { paths: [folder("mounted"), folder("log")] });
-  expect(await remove.look(context)).toMatchObject({ done: false });
+  expect(await remove.observe(context)).toMatchObject({ done: false });
   await remove.apply(context);
-  expect(await remove.look(context)).toMatchObject({ done: true });
+  expect(await remove.observe(context)).toMatchObject({ done: true });
   expect(existsSync(path("log"))).toBe(false);
 });
 
@@ -89,5 +92,5 @@ test("a folder that the configuration names is made before, for the server's use
   const context = contextFor("zk.configure", { files, runAs: userInfo().username, folders });
   await ensembleHandlers["zk.configure"]!.apply(context);
   expect(statSync(folders[0]!).mode & 0o777).toBe(0o750);
-  expect(await ensembleHandlers["zk.configure"]!.look(context)).toMatchObject({ done: true });
+  expect(await ensembleHandlers["zk.configure"]!.observe(context)).toMatchObject({ done: true });
 });

@@ -35,7 +35,7 @@ const range = (from: bigint, to: bigint): Buffer =>
 function choose(snapshots: SnapshotFacts[], logs: LogFacts[], atLeast?: bigint): FileSet | string {
   const chosen = chooseSet({ where: "zk1", snapshots, logs }, atLeast);
   if (chosen.ok) return chosen.set;
-  return chosen.complaints.map((complaint) => `${complaint.where}: ${complaint.found}`).join("\n");
+  return chosen.problems.map((problem) => `${problem.where}: ${problem.found}`).join("\n");
 }
 const names = (set: FileSet | string) => (typeof set === "string" ? set : set.logs.map(({ name }) => name));
 

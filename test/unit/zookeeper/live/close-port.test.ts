@@ -1,8 +1,8 @@
-/** When a move is taken back, we let the clients in again, but never to a server that still has a copy and runs. */
+/** When a move is undone, we let the clients in again, but never to a server that still has a copy and runs. */
 import type { Step } from "../../../../core/engine/step";
 import { closePort, closePortStep, holdClientsStep } from "../../../../core/zookeeper/live/close-port";
 import { sideOfManaged, type Server } from "../../../../core/zookeeper/side";
-import { saySockets } from "../../sockets";
+import { formatSockets } from "../../sockets";
 import { contextOf, World } from "../../world";
 import { ensemble } from "../samples";
 
@@ -13,7 +13,7 @@ const server = side.servers[0] as Server;
 async function letsIn(step: Step, listener?: number): Promise<boolean> {
   const world = new World([server.name]);
   const host = world.host(server.name);
-  host.answer = (text) => (listener === undefined ? "" : (saySockets(text, { listener }) ?? ""));
+  host.answer = (text) => (listener === undefined ? "" : (formatSockets(text, { listener }) ?? ""));
   await closePort.handler.undo?.(contextOf(step, world));
   return host.scripts.some(({ text }) => text.includes("nft delete table"));
 }

@@ -1,5 +1,5 @@
 /** Ensembles that list each other's servers would become one. We find addresses, names, and lists in another file. */
-import { sayComplaint } from "../../../../core/engine/errors";
+import { formatProblem } from "../../../../core/engine/errors";
 import { sideOfExisting, sideOfManaged } from "../../../../core/zookeeper/side";
 import { findCrossReferences } from "../../../../core/zookeeper/snapshot/cross-references";
 import { World } from "../../world";
@@ -19,7 +19,7 @@ async function find(members: Readonly<Record<string, string>>, other = target) {
     Object.entries({ "server.1": "zk-old1:2888:3888", "other.1": "10.0.0.21", ...members }),
   );
   const one = serving(source, "zk-old1", "leader", { config, configPath: "/etc/zookeeper/zoo.cfg" });
-  return (await findCrossReferences(world, { servers: [one] }, other)).map(sayComplaint);
+  return (await findCrossReferences(world, { servers: [one] }, other)).map(formatProblem);
 }
 
 test.each([

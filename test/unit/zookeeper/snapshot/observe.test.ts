@@ -1,13 +1,13 @@
 /** Which server's files we take, and when we refuse to take them. */
 import { Readable } from "node:stream";
-import { sayComplaint } from "../../../../core/engine/errors";
+import { formatProblem } from "../../../../core/engine/errors";
 import type { EnsembleFacts } from "../../../../core/zookeeper/observe";
 import { sideOfExisting } from "../../../../core/zookeeper/side";
 import {
   chooseAnyhow,
   chooseServing,
-  complainFolders,
-  complainQuorumServes,
+  checkFolders,
+  checkQuorumServes,
   foreignClients,
 } from "../../../../core/zookeeper/snapshot/observe";
 import { World } from "../../world";
@@ -25,12 +25,12 @@ function facts(change: Partial<EnsembleFacts> = {}): EnsembleFacts {
   return { servers, leader: servers[1]!.server, version: "3.4.14", ...change };
 }
 
-const said = (complaints: readonly Parameters<typeof sayComplaint>[0][]) => complaints.map(sayComplaint);
+const said = (problems: readonly Parameters<typeof formatProblem>[0][]) => problems.map(formatProblem);
 
 test("a serving ensemble: its leader", () => {
   expect(chooseServing(facts())).toEqual({
     origin: { from: source.servers[1], fromIs: "leader", fromLeads: true },
-    complaints: [],
+    problems: [],
   });
 });
 
@@ -39,7 +39,7 @@ const unreachable = { server: source.servers[0]!, unreachable: "connection refus
 test("no single leader, or a host that cannot be reached, is refused with what each server said", () => {
   const down = serving(source, "zk-old3", "follower", { answer: { kind: "unanswered" } as never });
   const headless = facts({ leader: undefined, servers: [...facts().servers.slice(0, 2), down] });
-  expect(said(chooseServing(headless).complaints)).toEqual([
+  expect(said(chooseServing(headless).problems)).toEqual([
     expect.stringMatching(
       /^zk-old1, zk-old2, zk-old3: found no single leader: zk-old1 follower, zk-old2 leader, zk-old3 unanswered; /,
     ),
@@ -50,38 +50,38 @@ test("no single leader, or a host that cannot be reached, is refused with what e
       ...[1, 3].map((n) => ({ ...down, server: source.servers[n - 1]! })),
     ],
   });
-  expect(said(chooseServing(alone).complaints)).toEqual([
+  expect(said(chooseServing(alone).problems)).toEqual([
     expect.stringMatching(
       /^zk-old2, zk-old1, zk-old3: found no quorum: zk-old2 leader, zk-old1 unanswered, /,
     ),
   ]);
   const choice = chooseServing(facts({ servers: [unreachable, ...facts().servers.slice(1)] }));
   expect(choice.origin).toBeUndefined();
-  expect(said(choice.complaints)).toEqual([
+  expect(said(choice.problems)).toEqual([
     expect.stringMatching(/^zk-old1: found no SSH connection: connection refused/),
   ]);
 });
 
 test("where an ensemble serves on, one host out of reach does not matter, and a quorum of them is told one by one", () => {
-  expect(complainQuorumServes(facts())).toEqual([]);
-  expect(complainQuorumServes(facts({ servers: [unreachable, ...facts().servers.slice(1)] }))).toEqual([]);
+  expect(checkQuorumServes(facts())).toEqual([]);
+  expect(checkQuorumServes(facts({ servers: [unreachable, ...facts().servers.slice(1)] }))).toEqual([]);
   const another = { server: source.servers[2]!, unreachable: "no route" };
   const minority = facts({ servers: [unreachable, ...facts().servers.slice(1, 2), another] });
-  expect(said(complainQuorumServes(minority))).toEqual([
+  expect(said(checkQuorumServes(minority))).toEqual([
     expect.stringMatching(/^zk-old1: found no SSH connection: connection refused/),
     expect.stringMatching(/^zk-old3: found no SSH connection: no route/),
     expect.stringMatching(/found no quorum: zk-old1 unreachable, zk-old2 leader, zk-old3 unreachable; /),
   ]);
 });
 
-describe("the way back", () => {
+describe("the rollback", () => {
   const gone = source.servers.map((server) => ({ server, unreachable: "no route" }));
 
   test("a leader that serves from memory, with nothing left on its disk, is no origin", async () => {
     const world = new World(source.servers.map(({ name }) => name));
     const choice = await chooseAnyhow(world, source, { ...facts(), acceptDataLoss: false });
     expect(choice.origin).toBeUndefined();
-    expect(said(choice.complaints)).toContainEqual(expect.stringContaining("found no snapshot and no log"));
+    expect(said(choice.problems)).toContainEqual(expect.stringContaining("found no snapshot and no log"));
   });
 
   test("a gap in the logs of the leader and a follower: both say so, and how to lose nothing", async () => {
@@ -97,7 +97,7 @@ describe("the way back", () => {
     });
     const choice = await chooseAnyhow(world, source, { ...facts({ servers }), acceptDataLoss: false });
     expect(choice.origin?.from.name).toBe("zk-old3");
-    expect(said(choice.complaints)).toEqual([
+    expect(said(choice.problems)).toEqual([
       expect.stringMatching(/^zk-old1: .*log\.1: 0x3 directly after 0x1 .*Restart ZooKeeper on zk-old2/),
       expect.stringMatching(/^zk-old2: .*log\.1: 0x3 directly after 0x1 .*Restart ZooKeeper on zk-old2/),
       expect.stringMatching(/^zk-old1, zk-old2: found 1 usable disk of 3 \(zk-old3, /),
@@ -110,7 +110,7 @@ describe("the way back", () => {
     const world = new World(["zk-old1"]);
     const choice = await chooseAnyhow(world, source, { servers, acceptDataLoss: true });
     expect(choice.origin).toBeUndefined();
-    expect(said(choice.complaints)).toEqual([
+    expect(said(choice.problems)).toEqual([
       expect.stringMatching(/^zk-old1: found no snapshot and no log; /),
       expect.stringMatching(/^zk-old2: found no SSH connection: no route/),
       expect.stringMatching(/^zk-old3: found no SSH connection: no route/),
@@ -128,10 +128,10 @@ test("folders that are not the running server's; a slash at the end is no differ
   const at = (config: Record<string, string>) => ({
     servers: [serving(source, "zk-old1", "leader", { config: new Map(Object.entries(config)) })],
   });
-  expect(complainFolders(at({ dataDir: "/var/lib/zookeeper/" }), source)).toEqual([]);
-  expect(said(complainFolders(at({ dataDir: "/data", dataLogDir: "/var/lib/zookeeper" }), source))).toEqual([
+  expect(checkFolders(at({ dataDir: "/var/lib/zookeeper/" }), source)).toEqual([]);
+  expect(said(checkFolders(at({ dataDir: "/data", dataLogDir: "/var/lib/zookeeper" }), source))).toEqual([
     expect.stringMatching(/^zk-old1:zoo\.cfg: found dataDir=\/data; expected dataDir=\/var\/lib\/zookeeper/),
   ]);
-  expect(said(complainFolders(at({ dataDir: "/data" }), source))).toHaveLength(2);
-  expect(complainFolders(facts(), source)).toEqual([]);
+  expect(said(checkFolders(at({ dataDir: "/data" }), source))).toHaveLength(2);
+  expect(checkFolders(facts(), source)).toEqual([]);
 });

@@ -3,7 +3,7 @@ import { moveTo } from "../../../../core/engine/operation";
 import { describeSteps } from "../../../../core/engine/plan-text";
 import type { Stage } from "../../../../core/engine/step";
 import { sideOfExisting, sideOfManaged } from "../../../../core/zookeeper/side";
-import type { MoveDesired, MoveFacts } from "../../../../core/zookeeper/snapshot/move";
+import type { MoveArgs, MoveFacts } from "../../../../core/zookeeper/snapshot/move";
 import { planMove } from "../../../../core/zookeeper/snapshot/plan";
 import { step } from "../../engine/scene";
 import { ensemble, existing } from "../samples";
@@ -12,7 +12,7 @@ const source = sideOfExisting({ ...existing, clientPort: 2181 });
 const target = sideOfManaged(ensemble());
 const pause: Stage = { phase: "fence", steps: [step("pause", { host: "ops", says: "pause writers" })] };
 
-function plan(desired: Partial<MoveDesired> = {}, facts: Partial<MoveFacts> = {}) {
+function plan(desired: Partial<MoveArgs> = {}, facts: Partial<MoveFacts> = {}) {
   return planMove(
     {
       operation: moveTo("target"),
@@ -100,7 +100,7 @@ test.each([
   },
 );
 
-test("what is fenced must last, and is taken back by starting it; what is set aside is put back", () => {
+test("what is fenced must last, and is undone by starting it; what is set aside is put back", () => {
   const steps = plan().stages.flatMap((stage) => stage.steps);
   for (const { name } of source.servers) {
     expect(steps.find(({ id }) => id === `stop ${name}`)).toMatchObject({ undo: "start", lasting: true });
@@ -145,8 +145,8 @@ test("the tail knows how far the fenced servers had come; without stopping them,
 
 test("folded with room for the largest znode of either side", () => {
   const huge = plan({ origin: { ...source, juteMaxBuffer: 128 << 20 } });
-  const fold = huge.stages.flatMap(({ steps }) => steps).find(({ id }) => id === "fold");
-  expect(fold?.args["juteMaxBuffer"]).toBe(128 << 20);
+  const compact = huge.stages.flatMap(({ steps }) => steps).find(({ id }) => id === "fold");
+  expect(compact?.args["juteMaxBuffer"]).toBe(128 << 20);
 });
 
 test("plans are plain JSON: they travel in the journal", () => {

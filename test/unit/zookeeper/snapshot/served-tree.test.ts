@@ -1,7 +1,7 @@
 /** Reads the tree that a leader serves, as its observers get it. The leader is fake: a recorded tree over a socket. */
 import { connect, createServer, type AddressInfo } from "node:net";
 import { JuteWriter } from "../../../../core/zookeeper/client/zkwire/jute";
-import { existingEnsembleSchema } from "../../../../core/zookeeper/desired";
+import { existingEnsembleSchema } from "../../../../core/zookeeper/args";
 import { BrokenFile } from "../../../../core/zookeeper/files/broken-file";
 import { describeSnapshot } from "../../../../core/zookeeper/files/refit-snapshot";
 import { Summariser } from "../../../../core/zookeeper/files/tree-summary";

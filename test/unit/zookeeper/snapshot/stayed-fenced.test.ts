@@ -3,7 +3,7 @@ import type { Step } from "../../../../core/engine/step";
 import { DialFailed } from "../../../../core/transports/contract";
 import { sideOfManaged } from "../../../../core/zookeeper/side";
 import { stayedFenced, stayedFencedStep } from "../../../../core/zookeeper/snapshot/stayed-fenced";
-import { saySockets } from "../../sockets";
+import { formatSockets } from "../../sockets";
 import { contextOf, World } from "../../world";
 import { ensemble } from "../samples";
 
@@ -32,10 +32,10 @@ test("a stopped server does not serve, and neither does one whose host is gone",
       .then(() => dial(port));
   hosts.host("zk-new2").down = "no route";
   const step = stayedFencedStep(left, "source", "repoint ck1");
-  expect(await handler.look(contextOf(step, hosts))).toEqual({ done: true, found: "does not serve" });
+  expect(await handler.observe(contextOf(step, hosts))).toEqual({ done: true, found: "does not serve" });
 });
 
-test("on the way to the target, it is stopped again; going back keeps all only while the target is unused", async () => {
+test("on the way to the target, it is stopped again; rolling back keeps all only while the target is unused", async () => {
   const forward = await message(stayedFencedStep(left, "target", undefined));
   expect(forward).toContain("zk-new1, zk-new2, zk-new3: found the ensemble serving");
   expect(forward).toContain("Stop it again");
@@ -45,7 +45,7 @@ test("on the way to the target, it is stopped again; going back keeps all only w
 test("a server that a supervisor runs is told with the command that stops it for good", async () => {
   const hosts = world();
   hosts.host("zk-new2").answer = (text) =>
-    saySockets(text, { listener: 7 }) ??
+    formatSockets(text, { listener: 7 }) ??
     "systemd (zk.service, Restart=always)\nsystemctl stop zk\nsystemctl start zk\n";
   const applied = handler.apply(contextOf(stayedFencedStep(left, "target", undefined), hosts));
   await expect(applied).rejects.toThrow(

@@ -5,7 +5,7 @@ import { contextOf, World } from "../../world";
 import { answering, type State } from "../answering";
 
 // These tests do not wait. The first look decides.
-jest.mock("../../../../core/engine/wait", () => ({ waitFor: (look: () => unknown) => look() }));
+jest.mock("../../../../core/engine/wait", () => ({ waitFor: (observe: () => unknown) => observe() }));
 
 const NAMES = ["zk1", "zk2", "zk3"];
 const step = {
@@ -33,7 +33,7 @@ test.each<[string, State[]]>([
   ["one whose host has booted looks for the others", ["stopped", "stopped", "no quorum"]],
 ])("%s: passed", async (_, states) => {
   const context = ensemble(...states);
-  expect(await leads.look(context)).toMatchObject({ done: true });
+  expect(await leads.observe(context)).toMatchObject({ done: true });
   await expect(leads.apply(context)).resolves.toBeUndefined();
 });
 
@@ -46,7 +46,7 @@ test.each<[string, State[]]>([
   ["it has lost its followers, who elect another", ["no quorum", "leader", "no quorum"]],
 ])("%s: refused", async (_, states) => {
   const context = ensemble(...states);
-  expect(await leads.look(context)).toMatchObject({ done: false });
+  expect(await leads.observe(context)).toMatchObject({ done: false });
   await expect(leads.apply(context)).rejects.toThrow(Refusal);
 });
 

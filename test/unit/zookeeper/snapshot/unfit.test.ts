@@ -1,8 +1,8 @@
 /** What a destination of some version could not load, or would delete as it starts. */
 import { describeSnapshot } from "../../../../core/zookeeper/files/refit-snapshot";
-import { existingEnsembleSchema } from "../../../../core/zookeeper/desired";
+import { existingEnsembleSchema } from "../../../../core/zookeeper/args";
 import { sideOfExisting } from "../../../../core/zookeeper/side";
-import { complainUnfit, limitsOfSide } from "../../../../core/zookeeper/snapshot/unfit";
+import { checkUnfit, limitsOfSide } from "../../../../core/zookeeper/snapshot/unfit";
 import { plain } from "../files/recorded";
 import { existing } from "../samples";
 
@@ -17,8 +17,11 @@ test.each([
   [undefined, ["2 container znodes to load, for example /app/container, /app/container2"]],
   ["3.5.9", []],
   ["3.10.0", []],
-])("containers go back to an ensemble of version %s that somebody else installed", async (version, found) => {
-  const { summary } = await describeSnapshot("s", plain("3.9.3-gz", "snapshot.2e.gz"));
-  const complaints = complainUnfit("zk-old1", limitsIn(version), summary);
-  expect(complaints.map((complaint) => complaint.found)).toEqual(found);
-});
+])(
+  "containers roll back to an ensemble of version %s that somebody else installed",
+  async (version, found) => {
+    const { summary } = await describeSnapshot("s", plain("3.9.3-gz", "snapshot.2e.gz"));
+    const problems = checkUnfit("zk-old1", limitsIn(version), summary);
+    expect(problems.map((problem) => problem.found)).toEqual(found);
+  },
+);

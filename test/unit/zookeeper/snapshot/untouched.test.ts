@@ -1,8 +1,8 @@
-/** Whether a move may be taken back by letting the source continue with its own files. */
+/** Whether a move may be undone by letting the source continue with its own files. */
 import type { Run } from "../../../../core/engine/journal";
 import type { World } from "../../../../core/transports/contract";
 import { parseSrvr } from "../../../../core/zookeeper/client/fourlw";
-import { switchOver } from "../../../../core/zookeeper/live/switch-over";
+import { cutover } from "../../../../core/zookeeper/live/cutover";
 import { touchedSince } from "../../../../core/zookeeper/snapshot/untouched";
 import { SRVR_3_4_14 } from "../../transports/fourlw-recorded";
 import { FakeHost } from "../../world";
@@ -18,7 +18,7 @@ const now = parseSrvr(SRVR_3_4_14).zxid ?? 0n;
 function followedTo(zxid: bigint): Run {
   const side = { servers: [], clientPort: 2181, dataDir: "/data", dataLogDir: "/data" };
   const args = { origin: side, destination: side, version: "3.7.1", from: "zk-old1", fencedBy: [] };
-  const step = switchOver.step({ host: "zk-new1", args, says: "" });
+  const step = cutover.step({ host: "zk-new1", args, says: "" });
   const plan: Run["plan"] = {
     title: "",
     operation: { kind: "move", to: "target" },
@@ -27,7 +27,7 @@ function followedTo(zxid: bigint): Run {
   return {
     ...{ id: "run-1", plan, owner: "", begun: "", entries: [], outcome: "done", begunSteps: [step] },
     ...{ results: new Map([[step.id, { zxid: String(zxid) }]]), found: new Map() },
-    ...{ rewound: false, takingBack: false },
+    ...{ restarted: false, isUndoing: false },
   };
 }
 

@@ -1,6 +1,6 @@
 /** Whether the paused writers have left the ensemble, even if some of its hosts are gone. */
 import { writersGone } from "../../../../core/zookeeper/snapshot/writers-gone";
-import { saySockets } from "../../sockets";
+import { formatSockets } from "../../sockets";
 import { contextOf, World } from "../../world";
 
 const step = {
@@ -13,12 +13,12 @@ const step = {
 
 test("a writer that is still connected is named; a host that is gone serves nobody", async () => {
   const world = new World(["zk1", "zk2"]);
-  const look = () => writersGone.handler.look(contextOf(step, world));
+  const observe = () => writersGone.handler.observe(contextOf(step, world));
   world.host("zk1").down = "no route";
   const connected = (peers: string[]) =>
-    (world.host("zk2").answer = (script) => saySockets(script, { peers }) ?? "");
+    (world.host("zk2").answer = (script) => formatSockets(script, { peers }) ?? "");
   connected(["10.0.0.60:4711"]);
-  expect(await look()).toEqual({ done: false, found: "still connected after the pause: 10.0.0.60" });
+  expect(await observe()).toEqual({ done: false, found: "still connected after the pause: 10.0.0.60" });
   connected([]);
-  expect(await look()).toMatchObject({ done: true });
+  expect(await observe()).toMatchObject({ done: true });
 });

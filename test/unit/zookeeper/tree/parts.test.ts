@@ -1,8 +1,8 @@
 /** The parts of a tree copy that need no server: limits, ACLs, counters, paths, progress, lines of a dump. */
-import { isMasked, letsIn, openedFor, sameAcl, sayAcl } from "../../../../core/zookeeper/tree/acl";
+import { isMasked, letsIn, openedFor, sameAcl, formatAcl } from "../../../../core/zookeeper/tree/acl";
 import { formatLine, parseLine } from "../../../../core/zookeeper/tree/dump-format";
 import { at, childPath, endpointOn, isReserved, splitPath } from "../../../../core/zookeeper/tree/endpoint";
-import { Meter, sayProgress, type TreeProgress } from "../../../../core/zookeeper/tree/progress";
+import { Meter, formatProgress, type TreeProgress } from "../../../../core/zookeeper/tree/progress";
 import { everCreated } from "../../../../core/zookeeper/tree/read";
 import { pieces } from "../../../../core/zookeeper/tree/write";
 import type { Stat } from "../../../../core/zookeeper/client/zkwire";
@@ -26,7 +26,7 @@ test("ACLs: masked digests, who may create, what opens, equality in any order", 
   expect(openedFor([world(1)], [{ scheme: "digest", id: "me:1" }])).toEqual([world(1), digest("me:1")]);
   expect(sameAcl([world(1), digest("a:1")], [digest("a:1"), world(1)])).toBe(true);
   expect(sameAcl([world(1)], [world(31)])).toBe(false);
-  expect(sayAcl([digest("owner:hash", 31), world(1)])).toBe("digest:owner:…:cdrwa, world:anyone:r");
+  expect(formatAcl([digest("owner:hash", 31), world(1)])).toBe("digest:owner:…:cdrwa, world:anyone:r");
 });
 
 test.each([
@@ -69,7 +69,7 @@ test("progress: the end is told, and what is left follows from what is done", ()
   meter.znodes = 3;
   meter.finish();
   expect(told).toMatchObject([{ znodes: 3, fraction: 1, secondsLeft: 0 }]);
-  const said = sayProgress({
+  const said = formatProgress({
     znodes: 41_200,
     bytes: 0,
     fraction: 0.389,

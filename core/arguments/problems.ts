@@ -1,0 +1,151 @@
+/**
+ * Writes the problem about a wrong argument: where it is, what was found, what was expected (with an example), and
+ * what to do. The schema library's own messages are made for programmers, so they are never shown.
+ */
+import { z } from "zod";
+import type { Problem } from "../engine/errors";
+import { formatExpected, formatFound, formatList } from "./describe";
+import { aboutOf, isMap, meantFor, nearestOption, schemaUnder } from "./place";
+import { nearestName } from "./suggest";
+
+type Issue = z.core.$ZodIssue;
+
+/** A place in the arguments. */
+interface Place {
+  readonly schema: unknown;
+  readonly value: unknown;
+  /** Its path in the arguments: `source.hosts.zk1`. */
+  readonly where: string;
+}
+
+/** The problem that one of our own rules gives, see {@link problemIn}. */
+export type OwnWords = Omit<Problem, "where">;
+
+/** For `addIssue`, when a rule writes its own problem. */
+export function problemIn(path: readonly PropertyKey[], words: OwnWords) {
+  return { code: "custom" as const, path: [...path], message: words.expected, params: { ...words } };
+}
+
+export function checkIssue(schema: z.ZodType, value: unknown, issue: Issue): Problem[] {
+  const place = issue.path.reduce(under, { schema, value, where: "" });
+  switch (issue.code) {
+    case "unrecognized_keys":
+      return issue.keys.map((key) => checkKey(place, key));
+    case "invalid_union":
+      return checkChoice(place, issue, (deeper) => checkIssue(schema, value, deeper));
+    case "invalid_value":
+      return [checkWord(place, wordsIn(issue))];
+    case "invalid_key":
+      return [checkName(place, issue)];
+    case "custom":
+      return [isOwn(issue.params) ? { where: place.where, ...issue.params } : check(place, issue.message)];
+    case "invalid_format":
+      return [check(place, issue.message)];
+    default:
+      return [check(place)];
+  }
+}
+
+function under({ schema, value, where }: Place, key: PropertyKey): Place {
+  // Some lists may be written as a map. Then the place is named by the key, and not by the number in the list.
+  const isListed = typeof key === "number" && isMap(value);
+  const name = isListed ? (Object.keys(value)[key] ?? String(key)) : String(key);
+  return {
+    schema: schemaUnder(schema, value, key),
+    value: isMap(value) || Array.isArray(value) ? (value as Record<string, unknown>)[name] : undefined,
+    where: where === "" ? name : `${where}.${name}`,
+  };
+}
+
+/** @param rule what the value must be, in the schema's own words */
+function check(place: Place, rule?: string): Problem {
+  const about = aboutOf(place.schema);
+  const at = meantFor(place.schema, place.value);
+  return {
+    where: place.where || "arguments",
+    found: formatFound(place.value, about),
+    expected: formatExpected(at, about, rule ?? (isNothing(place.value) ? about.description : undefined)),
+    next: adviceFor(place, at),
+  };
+}
+
+/** An empty value in YAML is null. */
+function isNothing(value: unknown): boolean {
+  return value === undefined || value === null;
+}
+
+/** What to do about a value of the wrong type. Often YAML has read it differently than the user meant. */
+function adviceFor({ value, where }: Place, wanted: unknown): string {
+  const key = where.split(".").at(-1) ?? "it";
+  const wantsMap = wanted instanceof z.ZodRecord || wanted instanceof z.ZodObject;
+  if (isNothing(value)) return `Add ${where || "them"}.`;
+  if (wanted instanceof z.ZodString && (typeof value === "number" || typeof value === "boolean"))
+    return "Put it in quotes.";
+  if (wanted instanceof z.ZodNumber && typeof value === "string" && /^\d+$/.test(value))
+    return `Write it without quotes: ${key}: ${value}.`;
+  if (wanted instanceof z.ZodBoolean) return `Write ${key}: true or ${key}: false, without quotes.`;
+  if (wantsMap && Array.isArray(value)) return "Write a name in place of each dash.";
+  if (wantsMap && !isMap(value)) return "Write it as in the example.";
+  if (wanted instanceof z.ZodArray && !Array.isArray(value)) return "Put it in brackets: [ … ].";
+  if (typeof value === "string" && value.startsWith("~"))
+    return "Write the whole path: ~ is not expanded on the hosts.";
+  return `Correct ${where || "them"}.`;
+}
+
+function checkKey(place: Place, key: string): Problem {
+  const at = meantFor(place.schema, place.value);
+  const known = at instanceof z.ZodObject ? Object.keys(at.shape) : [];
+  // The most common mistake is a key that is one level too high: `host` belongs into `connection`.
+  const deeper = known.find((one) => {
+    const inner = at instanceof z.ZodObject ? meantFor(at.shape[one], undefined) : undefined;
+    return inner instanceof z.ZodObject && Object.hasOwn(inner.shape, key);
+  });
+  const meant = nearestName(key, known) ?? (deeper === undefined ? undefined : `${deeper}.${key}`);
+  return {
+    where: place.where === "" ? key : `${place.where}.${key}`,
+    found: "an argument that does not exist",
+    expected: known.length > 0 ? `one of ${known.join(", ")}` : "no such argument",
+    next: meant === undefined ? "Remove it." : `Did you mean ${meant}?`,
+  };
+}
+
+/** Checks only about the option that the user most likely meant, not about all options. */
+function checkChoice(
+  place: Place,
+  issue: z.core.$ZodIssueInvalidUnion,
+  checkDeeper: (issue: Issue) => Problem[],
+): Problem[] {
+  // `kind` is missing, or none of the known ones.
+  if (issue.errors.length === 0) return [checkWord(place, wordsIn(issue))];
+  const errors = issue.errors[nearestOption(place.schema, place.value)] ?? [];
+  const isAllWrong = errors.some(({ path, code }) => path.length === 0 && code.startsWith("invalid"));
+  const words = issue.errors.flat().flatMap((one) => (one.path.length === 0 ? wordsIn(one) : []));
+  if (isAllWrong) return [checkWord(place, words, aboutOf(place.schema).description)];
+  return errors.flatMap((one) => checkDeeper({ ...one, path: [...issue.path, ...one.path] }));
+}
+
+function wordsIn(issue: object): string[] {
+  const words: unknown = "options" in issue ? issue.options : "values" in issue ? issue.values : [];
+  return Array.isArray(words) ? words.map(String) : [];
+}
+
+/** The value must be one of these words. */
+function checkWord(place: Place, words: readonly string[], rule = formatList(words)): Problem {
+  const meant = typeof place.value === "string" ? nearestName(place.value, words) : undefined;
+  const problem = check(place, rule);
+  return meant === undefined ? problem : { ...problem, next: `Did you mean ${meant}?` };
+}
+
+/** The user chooses this key, but this name has characters that are not allowed. */
+function checkName(place: Place, issue: z.core.$ZodIssueInvalidKey): Problem {
+  return {
+    where: place.where,
+    found: "a name that cannot be used",
+    expected: issue.issues[0]?.message ?? "another name",
+    next: "Choose another name.",
+  };
+}
+
+function isOwn(params: unknown): params is OwnWords {
+  return isMap(params) && typeof params["found"] === "string";
+}

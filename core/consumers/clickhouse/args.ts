@@ -1,0 +1,106 @@
+/** A ClickHouse replica set as a consumer of ZooKeeper: where its configuration is and how to query it. */
+import { z } from "zod";
+import { absolutePath, command, port, secretText, shortName } from "../../arguments/fields";
+import { hostsSchema, userCommandSchema } from "../../arguments/hosts";
+
+export const writersSchema = z.strictObject({
+  pause: z
+    .array(userCommandSchema)
+    .default([])
+    .describe("the commands that stop the jobs that write, in this order, before the write pause begins"),
+  resume: z
+    .array(userCommandSchema)
+    .default([])
+    .describe("the commands that start those jobs again, run from the last to the first"),
+  addresses: z
+    .array(z.string())
+    .default([])
+    .describe("the addresses from which writers themselves are connected to ZooKeeper"),
+});
+
+export const clickhouseSchema = z
+  .strictObject({
+    kind: z.literal("clickhouse").describe("what the consumer is"),
+    name: shortName.default("clickhouse").describe("the name of the consumer in plans and journals"),
+    hosts: hostsSchema,
+    configPath: absolutePath
+      .optional()
+      .describe(
+        "a file that names the ZooKeeper servers; it is only checked, since each server is asked which files it has loaded",
+      )
+      .meta({ examples: ["/etc/clickhouse-server/config.d/zookeeper.xml"] }),
+    element: z
+      .string()
+      .min(1)
+      .optional()
+      .describe("an element that holds the servers; it is only checked, like configPath")
+      .meta({ examples: ["auxiliary_zookeepers/cold"] }),
+    restart: command
+      .default("systemctl restart clickhouse-server")
+      .describe("the command that restarts a server on its own host"),
+    stop: command
+      .default("systemctl stop clickhouse-server")
+      .describe("the command that stops a server on its own host"),
+    /**
+     * What the servers do while no ensemble serves them. `readOnly`: they go on answering SELECTs. `stopped`: they are
+     * stopped before their ensemble is. A server that has lost its ensemble takes up to 5 s longer to stop, since its
+     * DDLWorker sleeps that long between two tries to reconnect. If the server must be restarted anyway, those seconds
+     * add to the write pause. With the migration's fence `consumersOnly`, the firewall keeps a server from its ensemble.
+     * Before version 20.10, or where that cannot be done, the server is stopped.
+     */
+    fence: z
+      .enum(["readOnly", "stopped"])
+      .default("readOnly")
+      .describe("what the servers do while no ensemble serves them"),
+    query: z
+      .strictObject({
+        port: port.optional().describe("the port of ClickHouse's HTTP interface: 8123, or 8443 with https"),
+        https: z.boolean().default(false).describe("whether that port speaks HTTPS"),
+        caFile: z
+          .string()
+          .min(1)
+          .optional()
+          .describe(
+            "for https, a PEM file on the machine that runs Pulumi, with the certificates to trust instead of Node's own",
+          ),
+        serverName: z
+          .string()
+          .min(1)
+          .optional()
+          .describe("for https, the name in the servers' certificates, if it is not each host's address"),
+        insecureSkipVerify: z
+          .boolean()
+          .default(false)
+          .describe("for https, whether any certificate is accepted"),
+        user: z.string().default("default").describe("the user that asks"),
+        password: secretText.optional().describe("that user's password"),
+        database: z
+          .string()
+          .regex(/^\w+$/, "the name of a database")
+          .default("default")
+          .describe("the database in which the canary makes and drops its tables"),
+        cluster: z
+          .string()
+          .regex(/^[\w.-]+$/, "the name of a cluster in remote_servers")
+          .optional()
+          .describe("the cluster on which the canary tries distributed DDL (if it is left out, it does not)"),
+      })
+      .refine(
+        ({ https, caFile, serverName, insecureSkipVerify }) =>
+          https || (caFile === undefined && serverName === undefined && !insecureSkipVerify),
+        { path: ["https"], error: "true, since caFile, serverName or insecureSkipVerify is set" },
+      )
+      .prefault({})
+      .describe("how ClickHouse is asked"),
+    canary: z
+      .boolean()
+      .default(true)
+      .describe(
+        "whether a replicated table is made, filled and dropped on all replicas before the fence and after the repointing; " +
+          "false if the user may not create tables",
+      ),
+    writers: writersSchema.prefault({}).describe("the jobs that write"),
+  })
+  .meta({ title: "ClickHouse" });
+
+export type ClickHouseArgs = z.output<typeof clickhouseSchema>;

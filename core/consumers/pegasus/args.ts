@@ -1,0 +1,86 @@
+/** A Pegasus cluster as a consumer of ZooKeeper: its meta servers, how its owners run them, and how it moves. */
+import { z } from "zod";
+import { absolutePath, command, shortName } from "../../arguments/fields";
+import { hostsSchema, userCommandSchema } from "../../arguments/hosts";
+
+export const pegasusSchema = z
+  .strictObject({
+    kind: z.literal("pegasus").describe("what the consumer is"),
+    name: shortName.default("pegasus").describe("the name of the consumer in plans and journals"),
+    /** Replica servers need no connection: they are never touched. */
+    metas: hostsSchema.describe("the hosts of the meta servers, each by a short name"),
+    configPath: absolutePath
+      .describe("the config.ini of the meta servers, the same path on every host")
+      .meta({ examples: ["/pegasus/bin/config.ini"] }),
+    start: command
+      .describe("the command that starts a meta server on its own host")
+      .meta({ examples: ["/usr/local/bin/start-meta"] }),
+    stop: command
+      .describe("the command that stops a meta server on its own host")
+      .meta({ examples: ["/usr/local/bin/stop-meta"] }),
+    /**
+     * The command includes `--cluster`, and reads what to do from standard input. A string runs on a meta's host, or on
+     * the next meta's host if that one cannot be reached. `{ run }` runs on the operator's machine, `{ run, on }` on
+     * that host.
+     */
+    shell: z
+      .union([
+        command,
+        z.strictObject({
+          run: command.describe("the command that runs Pegasus's shell"),
+          on: shortName
+            .optional()
+            .describe("the host to run it on (the machine that runs Pulumi if it is left out)"),
+        }),
+      ])
+      .describe("the command that runs Pegasus's shell")
+      .meta({ examples: ["/pegasus/run.sh shell --cluster meta1:34601,meta2:34601"] }),
+    method: z
+      .enum(["recover", "copy"])
+      .describe("recover rebuilds the metadata from the replica servers, copy takes it along"),
+    clusterRoot: absolutePath
+      .optional()
+      .describe("the znode of the metadata (Pegasus is asked for it if it is left out)")
+      .meta({ examples: ["/pegasus/onebox"] }),
+    /** `recover -b` */
+    skipBadNodes: z
+      .boolean()
+      .default(false)
+      .describe("whether a recovery goes on without replica servers that do not answer"),
+    /** `recover -l` */
+    skipLostPartitions: z
+      .boolean()
+      .default(false)
+      .describe("whether partitions of which no replica is left become empty"),
+    /**
+     * With `recover`, go on although duplications, backup policies and the like will not come back. With `copy`, go on
+     * although the tables differ from those that were recorded before the metas stopped.
+     */
+    acceptLost: z.boolean().default(false).describe("whether something of the metadata may be lost"),
+    /** Off by default: Pegasus keeps the record of a dropped table, and its replicas until the level is `lively`. */
+    canary: z
+      .boolean()
+      .default(false)
+      .describe("whether a table is made, configured and dropped before and after the move"),
+    healthTimeoutSeconds: z
+      .number()
+      .positive()
+      .default(300)
+      .describe("the seconds until every partition must be fully healthy again"),
+    writers: z
+      .strictObject({
+        pause: z
+          .array(userCommandSchema)
+          .default([])
+          .describe("the commands that stop the jobs that write, in this order"),
+        resume: z
+          .array(userCommandSchema)
+          .default([])
+          .describe("the commands that start those jobs again, run from the last to the first"),
+      })
+      .prefault({})
+      .describe("the jobs that write"),
+  })
+  .meta({ title: "Pegasus" });
+
+export type PegasusArgs = z.output<typeof pegasusSchema>;

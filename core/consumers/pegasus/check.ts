@@ -1,0 +1,252 @@
+/** The reasons not to move a Pegasus cluster, and what the reviewer reads about it. Pure. */
+import type { CheckOptions } from "../driver";
+import { diffsOf } from "../../editors/diffs";
+import { lineSecrets } from "../../editors/secrets";
+import { decodeText } from "../../editors/text";
+import type { Problem } from "../../engine/errors";
+import type { Side } from "../../zookeeper/side";
+import {
+  chrootOf,
+  checkConfig,
+  hostsListFor,
+  hostsListOf,
+  lockPathOf,
+  readSettings,
+  writeSettings,
+} from "./config";
+import type { PegasusArgs } from "./args";
+import type { ClusterState, PegasusFacts } from "./observe";
+import type { WithoutMeta } from "./leases";
+import { findUnhealthy } from "./read/judge";
+
+export function checkPegasus(desired: PegasusArgs, facts: PegasusFacts, options: CheckOptions): Problem[] {
+  return [
+    ...facts.metas.flatMap((meta) => checkMeta(desired, meta)),
+    // In a rollback, the file may already be as wanted.
+    ...(options.healthMatters ? facts.metas.flatMap(({ obstacles = [] }) => obstacles) : []),
+    ...checkStrategy(desired, facts, options.carries),
+    ...(options.healthMatters ? checkHealth(desired, facts) : []),
+    ...checkUncarried(desired, facts),
+  ];
+}
+
+/** One unified diff for each meta, with secrets masked. It is empty if the file already names the wanted servers. */
+export function diffsOfPegasus(
+  desired: PegasusArgs,
+  facts: PegasusFacts,
+  to: Side,
+): Record<string, string[]> {
+  // With method recover, this shows the file during the recovery. Afterwards `recover_from_replica_server` is false.
+  const recover = desired.method === "recover" ? "true" : undefined;
+  const edit = (config: Buffer) => {
+    const hostsList = hostsListFor(hostsListOf(to), readSettings(config).hostsList);
+    return decodeText(writeSettings(config, { hostsList, recover })).text;
+  };
+  return diffsOf(facts.metas, { path: desired.configPath, edit, findSecrets: lineSecrets });
+}
+
+/** Describes the cluster, one fact per line. */
+export function describePegasus(desired: PegasusArgs, facts: PegasusFacts): string[] {
+  const { cluster } = facts;
+  if (!cluster) return [`no meta server answers: ${facts.silent ?? "none was asked"}`];
+  const live = cluster.apps.filter((app) => app.status !== "DROPPED");
+  const partitions = live.reduce((sum, app) => sum + app.partitions, 0);
+  return [
+    `primary meta ${cluster.primary ?? cluster.info.primaryMetaServer}, level ${cluster.info.level}, root ${cluster.info.zookeeperRoot}`,
+    `${cluster.nodes.length} replica servers: ${cluster.nodes.map((node) => `${node.address} ${node.alive ? "ALIVE" : "UNALIVE"}`).join(", ")}`,
+    `${live.length} tables, ${partitions} partitions: ${live.map((app) => app.name).join(", ")}`,
+    ...describeImpact(desired, facts.withoutMeta),
+    ...(facts.uncarried ?? []).map((what) => `method recover does not bring back ${what}`),
+  ];
+}
+
+/** What clients will notice, computed from the leases that were found. */
+export function describeImpact({ method }: PegasusArgs, { servesFor, stoppedAfter }: WithoutMeta): string[] {
+  if (method === "copy")
+    return [
+      `reads and writes continue if a meta server leads again within ${servesFor} s: replica servers serve that long alone (leases)`,
+      "no table can be created from set_meta_level blind until then",
+    ];
+  return [
+    `reads and writes STOP, ${servesFor} s after the meta servers: for the leases to run out, ${stoppedAfter} s after them, and then`,
+    "until the replica servers have taken over every partition; no table can be created during this time",
+  ];
+}
+
+function checkMeta(desired: PegasusArgs, meta: PegasusFacts["metas"][number]): Problem[] {
+  const where = `${meta.name}:${desired.configPath}`;
+  if (meta.unreachable !== undefined) {
+    return [
+      {
+        where: meta.name,
+        found: `no SSH connection: ${meta.unreachable}`,
+        expected: "every meta server's host reachable over SSH",
+        next: "A meta that is left behind would lead on the old ensemble. Fix the host, or take it out of metas and server_list.",
+      },
+    ];
+  }
+  if (meta.config === undefined) {
+    return [
+      { where, found: "no such file", expected: "the meta server's config.ini", next: "Set configPath." },
+    ];
+  }
+  return checkConfig(meta.config, where);
+}
+
+function checkStrategy(
+  desired: PegasusArgs,
+  facts: PegasusFacts,
+  carries: CheckOptions["carries"],
+): Problem[] {
+  const where = `${desired.name}.method`;
+  const config = facts.metas.find((meta) => meta.config)?.config;
+  const chroot = config ? chrootOf(readSettings(config).hostsList) : "";
+  if (desired.method === "recover") {
+    if (chroot !== "") {
+      return [
+        {
+          where,
+          found: `recover, while hosts_list ends with the chroot ${chroot}`,
+          expected: "no chroot: nothing creates that znode on the other side",
+          next: "Use method copy.",
+        },
+      ];
+    }
+    if (carries === "nothing") return [];
+    return [
+      {
+        where,
+        found: "recover, but the strategy also copies the old metadata",
+        expected: "strategy { kind: none }: a recovery starts from an empty root",
+        next: "Use method copy with this strategy, or strategy { kind: none } with method recover.",
+      },
+    ];
+  }
+  if (facts.fencedBy !== undefined && facts.record?.recovers) return [halfRecovered(where)];
+  if (carries === "everything") return [];
+  const below = rootOf(desired, facts);
+  const root = below === undefined ? undefined : `${chroot}${below}`;
+  const covered = carries !== "nothing" && root !== undefined && carries.some((one) => isBelow(root, one));
+  if (covered || root === undefined) return [];
+  return [
+    {
+      where,
+      found:
+        carries === "nothing"
+          ? "copy, while the strategy copies nothing"
+          : `copy, while the strategy copies ${carries.join(", ")} alone`,
+      expected: `the cluster's root ${root} among what is copied`,
+      next: `Set strategy: { kind: tree, roots: [${root}] }, or use method recover with strategy { kind: none }.`,
+    },
+  ];
+}
+
+/** Until the recovery is finished, the root that the metas join is empty. A meta would write default tables there. */
+function halfRecovered(where: string): Problem {
+  return {
+    where,
+    found: "copy, while a recovery is half done",
+    expected: "recover, until the recovery is finished",
+    next:
+      "Set method: recover and strategy: { kind: none } again, and run pulumi up. It finishes the recovery, or rolls back if " +
+      "active says so. After that you can change the method.",
+  };
+}
+
+function checkHealth(desired: PegasusArgs, facts: PegasusFacts): Problem[] {
+  if (!facts.cluster || facts.envsUnread !== undefined) {
+    return [
+      {
+        where: desired.name,
+        found: facts.silent ?? facts.envsUnread ?? "no answer",
+        expected: "a meta server that leads, asked through the shell",
+        next: "Fix the cluster, or the argument shell: it is the command as you type it, --cluster included.",
+      },
+    ];
+  }
+  return findTroubles(facts.cluster, Object.keys(desired.metas)).map((found) => ({
+    where: desired.name,
+    found,
+    expected: "every node ALIVE and every partition fully healthy before the move begins",
+    next: "Fix it first: after the move nobody could tell what caused the problem, and a recovery would lose what only that node has.",
+  }));
+}
+
+/** Why a cluster cannot be moved, in words; empty when it is healthy. @param metas short names of their hosts */
+export function findTroubles(cluster: ClusterState, metas: readonly string[]): string[] {
+  return [
+    ...(cluster.primary === undefined
+      ? [
+          `the primary meta is ${cluster.info.primaryMetaServer ?? "not known"}, which is not in metas (${metas.join(", ")})`,
+        ]
+      : []),
+    ...(cluster.info.metaServers.length === metas.length
+      ? []
+      : [
+          `${cluster.info.metaServers.length} meta servers (${cluster.info.metaServers.join(", ")}), while metas names ${metas.length}`,
+        ]),
+    ...cluster.nodes.filter((node) => !node.alive).map((node) => `replica server ${node.address} is UNALIVE`),
+    ...findUnhealthy(cluster.apps),
+  ];
+}
+
+const UNKNOWN_LOSS =
+  "no metadata to read on the ensemble that is left, so it is unknown what a recovery would lose";
+
+/** What the next recovery would lose, in either direction. One that is under way has its own step for this. */
+function findLosses({ method }: PegasusArgs, facts: PegasusFacts): string[] {
+  const isUnderWay = facts.fencedBy !== undefined && facts.record?.recovers === true;
+  if (method !== "recover" || !facts.leftHasNewest || isUnderWay || facts.returning === undefined) return [];
+  return [...(facts.uncarried ?? [UNKNOWN_LOSS]), ...facts.returning];
+}
+
+/** What the reviewer must know about the metadata, if it is recovered. */
+export function formatRecovered(desired: PegasusArgs, facts: PegasusFacts): string[] {
+  if (desired.method !== "recover") return [];
+  return [
+    "tables keep their envs; a replica server may use older ones until its next config sync (config_sync_interval_ms)",
+    ...(desired.acceptLost ? findLosses(desired, facts) : []).map(
+      (what) => `accepted with acceptLost: ${what}`,
+    ),
+  ];
+}
+
+function checkUncarried(desired: PegasusArgs, facts: PegasusFacts): Problem[] {
+  const found = desired.acceptLost ? [] : findLosses(desired, facts);
+  return found.map((what) => ({
+    where: desired.name,
+    found: what,
+    expected: "nothing that a recovery does not bring back",
+    next: "Use method copy. Or note it down to set it up again, and set acceptLost: true.",
+  }));
+}
+
+/** Path of the metadata below the chroot. */
+export function rootOf(desired: PegasusArgs, facts: PegasusFacts): string | undefined {
+  return desired.clusterRoot ?? facts.cluster?.info.zookeeperRoot ?? facts.record?.root;
+}
+
+/** Paths of the metadata and of the queue for the metas' lock, with the chroot. Undefined if they are not known. */
+export function znodesOf(
+  desired: PegasusArgs,
+  facts: PegasusFacts,
+): { readonly root: string; readonly queue: string } | undefined {
+  const config = facts.metas.find((meta) => meta.config)?.config;
+  const root = rootOf(desired, facts);
+  if (!config || root === undefined) return undefined;
+  const chroot = chrootOf(readSettings(config).hostsList);
+  return {
+    root: `${chroot}${root}`,
+    queue: `${chroot}${lockPathOf(config, root).replace(/\/+$/, "")}/dsn.meta.server.leader`,
+  };
+}
+
+/** The queue for the metas' lock. It is never copied: a lock without an owner would keep every meta from leading. */
+export function excludedOf(desired: PegasusArgs, facts: PegasusFacts): string[] {
+  const znodes = znodesOf(desired, facts);
+  return znodes ? [znodes.queue] : [];
+}
+
+function isBelow(path: string, root: string): boolean {
+  return root === "/" || path === root || path.startsWith(`${root}/`);
+}

@@ -1,0 +1,46 @@
+/**
+ * Plans moves from the arguments alone, as between two healthy ensembles. This shows the rollback, and tells whether
+ * the user still asks for a run that was begun. Pure.
+ */
+import type { ObservedConsumer } from "../../consumers/driver";
+import type { ActiveSide, Operation } from "../../engine/operation";
+import { moveTo } from "../../engine/operation";
+import type { Plan } from "../../engine/step";
+import { offlineConsumers } from "../repoint/consumers";
+import type { MigrationArgs } from "../args";
+import { sidesOf } from "../sides";
+import { strategyOf } from "../strategies/kinds";
+import { repointStages, withConsumers } from "./consumer-stages";
+import { checksBefore, withVerify } from "./verify";
+
+/**
+ * What `pulumi destroy` prints before it begins.
+ * @param consumers as they would be found by then
+ */
+export function planRollbackOffline(desired: MigrationArgs, consumers: readonly ObservedConsumer[]): Plan {
+  const move = planMoveOffline(desired, "source", consumers);
+  const release = consumers.flatMap((one) => repointStages(desired, one, "source"));
+  return { ...move, stages: [...move.stages, ...release] };
+}
+
+export function planMoveOffline(
+  desired: MigrationArgs,
+  to: ActiveSide,
+  consumers: readonly ObservedConsumer[] = offlineConsumers(desired),
+): Plan {
+  const { from: origin, to: destination } = sidesOf(desired, to);
+  const move = withConsumers({ desired, operation: moveTo(to), origin, destination }, consumers);
+  const plan = strategyOf(desired).offline(move);
+  const checks = to === "target" ? checksBefore(desired, consumers) : [];
+  return { ...plan, stages: [...checks, ...plan.stages] };
+}
+
+/** A move or a repointing. Other operations, and consumers that are no longer declared, have no steps. */
+export function planOperationOffline(desired: MigrationArgs, operation: Operation): Pick<Plan, "stages"> {
+  if (operation.kind === "move") return planMoveOffline(desired, operation.to);
+  if (operation.kind !== "repoint") return { stages: [] };
+  const consumer = offlineConsumers(desired).find((one) => one.consumer.name === operation.consumer);
+  if (!consumer) return { stages: [] };
+  const stages = repointStages(desired, consumer, operation.to);
+  return { stages: withVerify(stages, desired, operation.consumer) };
+}

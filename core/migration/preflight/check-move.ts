@@ -1,0 +1,76 @@
+/** The reasons against a move as a whole. Ensembles and consumers have their own. Pure. */
+import { gt, lt } from "semver";
+import type { Problem } from "../../engine/errors";
+import type { EnsembleFacts } from "../../zookeeper/observe";
+import type { Server, Side } from "../../zookeeper/side";
+import { quorumOf, votersOf } from "../../zookeeper/side";
+import type { MigrationArgs } from "../args";
+
+/** @param left the side that is about to be stopped */
+export function checkForeign(
+  { acceptForeignClients, fence }: Pick<MigrationArgs, "acceptForeignClients" | "fence">,
+  foreign: ReadonlyMap<string, number>,
+  left: "source" | "target" = "source",
+): Problem[] {
+  const mayServeOn = left === "source";
+  if (acceptForeignClients || (mayServeOn && fence === "consumersOnly")) return [];
+  return [...foreign].map(([address, connections]) => ({
+    where: address,
+    found: `${connections} connection${connections === 1 ? "" : "s"} to the ${left}, and no consumer at that address`,
+    expected: `only the consumers' clients, since the ${left} will be stopped`,
+    next:
+      "Find out whose it is. Then add it to the consumers (or to their writers.addresses), end it, " +
+      `${mayServeOn ? "choose fence consumersOnly, " : ""}or set acceptForeignClients: true and run pulumi up, to cut it off.`,
+  }));
+}
+
+export function checkNewer(
+  desired: Pick<MigrationArgs, "target">,
+  ensemble: Pick<EnsembleFacts, "version">,
+): Problem[] {
+  const { version } = ensemble;
+  if (version === undefined || !gt(version, desired.target.version)) return [];
+  return [
+    {
+      where: "target.version",
+      found: `${desired.target.version}, while the source runs ${version}`,
+      expected: "the source's version or a newer one",
+      next: "An older server may not read a newer one's files. Choose a newer target version.",
+    },
+  ];
+}
+
+/**
+ * With extendedTypesEnabled, a server takes an ephemeral for a TTL znode if its session id begins with 0xff. Then the
+ * server does not start. Since 2022, servers before 3.4.6 give out such ids (ZOOKEEPER-1622). Other servers do so if
+ * their own id is 255.
+ */
+export function checkSessions({ target }: Pick<MigrationArgs, "target">, ensemble: EnsembleFacts): Problem[] {
+  const { version } = ensemble;
+  const isOld = version !== undefined && lt(version, "3.4.6");
+  const is255 = ensemble.servers.some(({ seen }) => seen?.config.has("server.255"));
+  if (target.zooCfg["extendedTypesEnabled"] !== "true" || !(isOld || is255)) return [];
+  return [
+    {
+      where: "target.zooCfg.extendedTypesEnabled",
+      found: `true, while ${isOld ? `the source runs ${version}` : "the source has a server of the id 255"}: the ids of its sessions begin with 0xff`,
+      expected:
+        "false: a server takes the ephemerals of such sessions for broken TTL znodes, and does not start",
+      next: "Take extendedTypesEnabled out of zooCfg. It can be set after the move, once finalized.",
+    },
+  ];
+}
+
+export function checkQuorum(side: Side, reachable: readonly Server[]): Problem[] {
+  const voters = votersOf(side).servers;
+  const reached = voters.filter(({ name }) => reachable.some((one) => one.name === name));
+  if (reached.length >= quorumOf(side)) return [];
+  return [
+    {
+      where: voters.map((server) => server.name).join(", "),
+      found: `${reached.length} of ${voters.length} hosts reachable`,
+      expected: `at least ${quorumOf(side)}, a quorum`,
+      next: "Bring hosts back: an ensemble without a quorum cannot take the data.",
+    },
+  ];
+}

@@ -1,0 +1,62 @@
+/**
+ * Tries on every host what a move does there right after the fence, with its own temporary files. So the preview
+ * already reports a login without root, or tools that are too old.
+ */
+import { CommandFailed, HostUnreachable, Refusal, type Problem } from "../../engine/errors";
+import type { HostAccess, World } from "../../transports/contract";
+import { hostMapsOf } from "../args";
+import type { MigrationArgs } from "../args";
+
+/**
+ * @throws Refusal with what was found on any host. Hosts that cannot be reached are reported where they are observed.
+ */
+export async function tryHosts(world: World, desired: MigrationArgs): Promise<void> {
+  const names = [...new Set(hostMapsOf(desired).flatMap(Object.keys))];
+  const found = await Promise.all(names.map((name) => problemFor(world.host(name))));
+  if (found.flat().length > 0) throw new Refusal(found.flat());
+}
+
+async function problemFor(host: HostAccess): Promise<readonly Problem[]> {
+  try {
+    const { stdout } = await host.script("id -u; id -un; mktemp -d");
+    const [id, user, folder = ""] = stdout.split("\n");
+    await useFiles(host, folder);
+    return id === "0" ? [] : [notRoot(host.name, String(user))];
+  } catch (error) {
+    if (error instanceof HostUnreachable) return [];
+    if (error instanceof Refusal) return error.problems;
+    if (error instanceof CommandFailed) return [toolFailed(error)];
+    throw error;
+  }
+}
+
+/** Uses the same scripts that move data and edit files, in a turn as in a run. */
+async function useFiles(host: HostAccess, folder: string): Promise<void> {
+  try {
+    const mine = host.inTurn({ file: `${folder}/turn`, owner: "rehearsal" });
+    await mine.writeFile(`${folder}/file`, `tried${"\0".repeat(100)}`);
+    const stream = await mine.readStream(`${folder}/file`, { start: 1, withoutPadding: true });
+    for await (const _ of stream);
+  } finally {
+    await host.run(["rm", "-rf", "--", folder]);
+  }
+}
+
+function notRoot(where: string, user: string): Problem {
+  return {
+    where,
+    found: `a login as ${user}, who is not root`,
+    expected: "root, or a user with sudo",
+    next: `Set hosts.${where}.sudo: true, or connection.user: root.`,
+  };
+}
+
+function toolFailed({ host, code, output }: CommandFailed): Problem {
+  const said = output.trim().split("\n").at(-1);
+  return {
+    where: host,
+    found: `writing and reading a small file failed: ${said || `exit code ${code}`}`,
+    expected: "GNU coreutils 8.20 or newer, diffutils, findutils, procps and util-linux",
+    next: "Install or update them.",
+  };
+}

@@ -1,0 +1,84 @@
+/**
+ * Says whether writes are paused, and which command to run next. It is the last line of every run, also of one that is
+ * stopped. Then there is no time to ask the hosts. So this process remembers what it has read from and written to each
+ * journal.
+ */
+import { commandFor, otherSide } from "../../engine/advice";
+import type { Entry, JournalStore } from "../../engine/journal";
+import { runsOf } from "../../engine/journal";
+import type { ActiveSide } from "../../engine/operation";
+import { formatOperation } from "../../engine/operation";
+import type { History } from "../decide/history";
+import { hasFenced, readHistory } from "../decide/history";
+
+/** What the command that runs now asks for. */
+interface Asked {
+  readonly consumers: readonly string[];
+  /** The side that the same command would go to again. It need not be the side that a half-done move goes to. */
+  readonly active: ActiveSide;
+}
+
+interface KnownJournal extends Asked {
+  entries: readonly Entry[];
+}
+
+/** By migration. */
+const journals = new Map<string, KnownJournal>();
+
+/** Remembers what is read from and written to the journal of a migration. */
+export function remembered(
+  store: JournalStore,
+  { migration, ...asked }: Asked & { readonly migration: string },
+): JournalStore {
+  const known: KnownJournal = { ...asked, entries: [] };
+  journals.set(migration, known);
+  return {
+    async read() {
+      known.entries = await store.read();
+      return known.entries;
+    },
+    // Remembered before it is written: if this process ends in between, the line may already be on the hosts.
+    async append(entries) {
+      known.entries = [...known.entries, ...entries];
+      await store.append(entries);
+    },
+  };
+}
+
+/** For all migrations that this process has worked on; undefined when there are none. */
+export function formatStatus(): string | undefined {
+  const standing = [...journals.values()].map(({ entries, ...asked }) =>
+    formatWrites(readHistory(runsOf(entries)), asked),
+  );
+  const paused = standing.filter((one) => one !== WRITES_GO_ON);
+  return standing.length === 0 ? undefined : paused.join("\n") || WRITES_GO_ON;
+}
+
+export const WRITES_GO_ON = "Writes are not paused.";
+
+export function formatWrites(history: History, asked: Asked): string {
+  const { consumers } = asked;
+  const { pendingMove, active } = history;
+  if (pendingMove && hasFenced(pendingMove)) {
+    const { operation } = pendingMove.plan;
+    const who = consumers.join(", ") || "everything that uses ZooKeeper";
+    return formatPaused(
+      `${who} cannot write, because the ${formatOperation(operation)} is half done`,
+      operation.to,
+      asked,
+    );
+  }
+  const behind = consumers.filter((name) => history.awaitsRepointing(name) && !history.isReleased(name));
+  if (behind.length === 0) return WRITES_GO_ON;
+  return formatPaused(
+    `the data is on the ${active}, and ${behind.join(", ")} is not repointed to it yet`,
+    active,
+    asked,
+  );
+}
+
+function formatPaused(why: string, to: ActiveSide, { active }: Asked): string {
+  const other = otherSide(to);
+  const how = (side: ActiveSide) => (side === active ? "run the same command again." : commandFor(side));
+  return `WRITES ARE PAUSED: ${why}.\n  Go on to the ${to}: ${how(to)}\n  Go to the ${other} instead: ${how(other)}`;
+}

@@ -1,0 +1,220 @@
+/**
+ * What is watched: two ensembles, their hosts, who is on call, and the thresholds of the alerts.
+ *
+ * Each side has a role, because the same number can be good or bad: no client at all is a problem on the ensemble that
+ * serves, and correct on the other one. The role is a label of the scraped targets. So a switchover changes only the
+ * file with the targets, and no rule.
+ */
+import { Refusal, type Problem } from "../engine/errors";
+
+/**
+ * - `serving`: clients use it, and everything is watched.
+ * - `idle`: it runs and must be healthy, but must have no clients (the new side before the switchover).
+ * - `stopped`: it must not run (the source after the switchover, with `fence: "stopSource"`).
+ */
+export type Role = "serving" | "idle" | "stopped";
+
+/** How an ensemble's numbers reach Prometheus. */
+export type MetricsSource =
+  /** ZooKeeper 3.6 and later with `PrometheusMetricsProvider`. */
+  | {
+      readonly kind: "prometheus";
+      /** @default 7000 */ readonly port?: number;
+      /** `metricsProvider.exportJvmInfo`. @default true */ readonly exportJvmInfo?: boolean;
+    }
+  /**
+   * Any version: every minute, a script on the host asks for `srvr` and writes the answer to a file for the node
+   * exporter.
+   */
+  | { readonly kind: "textfile" }
+  /** Nothing watches its clients and writes. {@link unwatched} tells the user. */
+  | { readonly kind: "none" };
+
+export interface MonitoredSide {
+  /** Name of the ensemble, for example `zk-old`; it becomes the label `ensemble`. */
+  readonly ensemble: string;
+  /** Short host name → the address that Prometheus dials. */
+  readonly servers: Readonly<Record<string, string>>;
+  readonly role: Role;
+  readonly metrics: MetricsSource;
+  /** @default 2181 */
+  readonly clientPort?: number;
+  /** Port of the hosts' node exporters, or false if there are none. @default 9100 */
+  readonly nodeExporter?: number | false;
+}
+
+export interface OnCall {
+  readonly name: string;
+  /** How to reach that person at night: a telephone number, an address, a channel. */
+  readonly contact?: string;
+}
+
+export interface Thresholds {
+  /** Share of the CPU's time. @default 0.9 */
+  readonly cpuBusy: number;
+  /** Share of the memory that is still available. @default 0.1 */
+  readonly memoryAvailable: number;
+  /** Share of a file system that is still available. @default 0.1 */
+  readonly diskAvailable: number;
+  /** Requests queued on one server. @default 100, a tenth of ZooKeeper's own globalOutstandingLimit */
+  readonly outstandingRequests: number;
+  /** 99th percentile in milliseconds. @default 500 */
+  readonly requestLatencyMs: number;
+  /** Mean in milliseconds; ZooKeeper itself warns of single ones above 1000. @default 100 */
+  readonly fsyncMs: number;
+  /** Growth within an hour, as a share. @default 0.2 */
+  readonly growthPerHour: number;
+  /** Watches of one server. @default 100000 */
+  readonly watches: number;
+  /** Ephemeral znodes of the ensemble. @default 50000 */
+  readonly ephemerals: number;
+  /** Share of a limit (connections, open files, heap). @default 0.8 */
+  readonly nearLimit: number;
+  /** Share of the time spent in garbage collection. @default 0.05 */
+  readonly gcTime: number;
+  /** Sessions that expire within five minutes. @default 20 */
+  readonly expiredSessions: number;
+}
+
+export interface MonitoringArgs {
+  readonly old?: MonitoredSide;
+  readonly new: MonitoredSide;
+  readonly onCall: readonly OnCall[];
+  /** Where docs/runbook.md can be read at night; alerts link to its sections. @default "docs/runbook.md" */
+  readonly runbook?: string;
+  /** Folder of the delivered files on the Prometheus host. @default "/etc/prometheus/zookeeper" */
+  readonly directory?: string;
+  /** @default "15s" */
+  readonly scrapeInterval?: string;
+  /** Connections that one client address may hold on one server (zoo.cfg). 0: no limit. @default 60 */
+  readonly maxClientCnxns?: number;
+  /** How many client addresses share a server; the limit above is per address. @default 1 */
+  readonly clientHosts?: number;
+  readonly thresholds?: Partial<Thresholds>;
+  /** Whether other clients still use the old side. If not, two serving sides are a mistake. @default false */
+  readonly bothServe?: boolean;
+}
+
+export type Monitoring = Required<Omit<MonitoringArgs, "old" | "thresholds">> & {
+  readonly old?: MonitoredSide;
+  readonly thresholds: Thresholds;
+};
+
+export const DEFAULT_THRESHOLDS: Thresholds = {
+  cpuBusy: 0.9,
+  memoryAvailable: 0.1,
+  diskAvailable: 0.1,
+  outstandingRequests: 100,
+  requestLatencyMs: 500,
+  fsyncMs: 100,
+  growthPerHour: 0.2,
+  watches: 100_000,
+  ephemerals: 50_000,
+  nearLimit: 0.8,
+  gcTime: 0.05,
+  expiredSessions: 20,
+};
+
+/** Fills in the defaults. @throws {@link Refusal} for arguments with which a rule would not work. */
+export function completeMonitoring(desired: MonitoringArgs): Monitoring {
+  const problems = [...sideProblems(desired), ...contactProblems(desired.onCall)];
+  if (problems.length > 0) throw new Refusal(problems);
+  return {
+    runbook: "docs/runbook.md",
+    directory: "/etc/prometheus/zookeeper",
+    scrapeInterval: "15s",
+    maxClientCnxns: 60,
+    clientHosts: 1,
+    bothServe: false,
+    ...defined(desired),
+    thresholds: { ...DEFAULT_THRESHOLDS, ...defined(desired.thresholds ?? {}) },
+  };
+}
+
+/** Without the arguments that are `undefined`, so that they do not replace a default. */
+function defined<T extends object>(value: T): T {
+  return Object.fromEntries(Object.entries(value).filter(([, one]) => one !== undefined)) as T;
+}
+
+/** The sides that exist, with the value of their label `side`. */
+export function sidesOf(
+  monitoring: Pick<Monitoring, "old" | "new">,
+): readonly (MonitoredSide & { side: "old" | "new" })[] {
+  const fresh = { ...monitoring.new, side: "new" as const };
+  return monitoring.old ? [{ ...monitoring.old, side: "old" as const }, fresh] : [fresh];
+}
+
+/** What the alerts cannot see with these arguments, as sentences for the preview and the report. */
+export function unwatched(desired: MonitoringArgs): string[] {
+  return sidesOf(desired).flatMap((side) => [
+    ...(side.metrics.kind === "none"
+      ? [
+          `${side.ensemble}: has no metrics, so no alert sees its clients and writes. Set metrics to { kind: "textfile" }, or look with srvr and cons.`,
+        ]
+      : []),
+    ...(side.nodeExporter === false
+      ? [`${side.ensemble}: has no node exporter, so no alert sees the CPU, memory and disks of its hosts.`]
+      : []),
+  ]);
+}
+
+function sideProblems(desired: MonitoringArgs): Problem[] {
+  const sides = sidesOf(desired);
+  const problems: Problem[] = [];
+  for (const side of sides) {
+    const where = `monitoring.${side.side}`;
+    if (Object.keys(side.servers).length === 0)
+      problems.push({
+        where: `${where}.servers`,
+        found: "no server",
+        expected: "at least one",
+        next: "Name the ensemble's servers.",
+      });
+    for (const [host, address] of Object.entries(side.servers))
+      if (!/^[\w.:-]+$/.test(address))
+        problems.push({
+          where: `${where}.servers.${host}`,
+          found: JSON.stringify(address),
+          expected: "a host name or an address, without a port",
+          next: "Correct the address.",
+        });
+    if (side.metrics.kind === "textfile" && side.nodeExporter === false)
+      problems.push({
+        where,
+        found: "metrics by textfile without a node exporter",
+        expected: "a node exporter, which serves the text file",
+        next: "Set nodeExporter to its port, or metrics to none.",
+      });
+  }
+  if (desired.old?.ensemble === desired.new.ensemble)
+    problems.push({
+      where: "monitoring.old.ensemble",
+      found: `${desired.new.ensemble} on both sides`,
+      expected: "two names",
+      next: "Give the ensembles different names. Otherwise their servers count as one quorum.",
+    });
+  if (desired.old?.role === "serving" && desired.new.role === "serving" && !desired.bothServe)
+    problems.push({
+      where: "monitoring",
+      found: "both sides serving",
+      expected: "one serving side",
+      next: "Set the role of the side that is out of use to idle or stopped.",
+    });
+  return problems;
+}
+
+/** Prometheus reads `{{` in a label as a template, so the alert would not show the contact. */
+function contactProblems(onCall: readonly OnCall[]): Problem[] {
+  return onCall.flatMap(({ name, contact = "" }, index) =>
+    name.trim() === "" || /\{\{|[\r\n]/.test(name + contact)
+      ? [
+          {
+            where: `monitoring.onCall[${index}]`,
+            found: JSON.stringify({ name, contact }),
+            expected: "a name, one line, without {{",
+            next: "Correct the contact.",
+          },
+        ]
+      : [],
+  );
+}

@@ -1,0 +1,117 @@
+/** The arguments of `ZooKeeperMonitoring`. */
+import { z } from "zod";
+import { absolutePath, port } from "../arguments/fields";
+import { hostsSchema } from "../arguments/hosts";
+import { DEFAULT_THRESHOLDS } from "../monitoring/args";
+import { migrationSchema } from "../migration/schema";
+
+const nodeExporter = z
+  .union([port, z.literal(false)])
+  .default(9100)
+  .describe("the port of the node exporter on every host, or false if there is none");
+/** What each threshold is compared with. */
+const THRESHOLDS: Readonly<Record<keyof typeof DEFAULT_THRESHOLDS, string>> = {
+  cpuBusy: "the busy share of a host's CPU time",
+  memoryAvailable: "the share of a host's memory that is still available",
+  diskAvailable: "the share of a file system that is still available",
+  outstandingRequests: "the requests that wait on one server",
+  requestLatencyMs: "the milliseconds that 99 of 100 requests stay below",
+  fsyncMs: "the mean milliseconds of a write to disk",
+  growthPerHour: "the share by which the data grows within an hour",
+  watches: "the watches of one server",
+  ephemerals: "the ephemeral znodes of the ensemble",
+  nearLimit: "the used share of a limit: connections, open files, heap",
+  gcTime: "the share of the time that garbage collection takes",
+  expiredSessions: "the sessions that expire within five minutes",
+};
+const thresholdOf = (name: keyof typeof DEFAULT_THRESHOLDS) =>
+  z
+    .number()
+    .positive()
+    .optional()
+    .describe(`${THRESHOLDS[name]} (${DEFAULT_THRESHOLDS[name]} if it is left out)`);
+const thresholds = Object.fromEntries(
+  (Object.keys(DEFAULT_THRESHOLDS) as (keyof typeof DEFAULT_THRESHOLDS)[]).map((name) => [
+    name,
+    thresholdOf(name),
+  ]),
+) as Record<keyof typeof DEFAULT_THRESHOLDS, ReturnType<typeof thresholdOf>>;
+
+/** The settings of monitoring that do not follow from the migration. */
+const choices = {
+  source: z
+    .strictObject({
+      ensemble: z.string().min(1).default("zk-old").describe("the name of the old ensemble in labels"),
+      /** `textfile` for 3.4 and 3.5, which have no metrics port: see docs/runbook.md. */
+      metrics: z
+        .union([
+          z.strictObject({
+            kind: z.literal("prometheus").describe("the servers have a port for Prometheus"),
+            port: port.optional().describe("the port that Prometheus reads"),
+            exportJvmInfo: z.boolean().optional().describe("whether metrics of the JVM are exported too"),
+          }),
+          z.strictObject({
+            kind: z
+              .literal("textfile")
+              .describe("a script writes them for the node exporter, as docs/runbook.md says"),
+          }),
+          z.strictObject({ kind: z.literal("none").describe("nothing watches its clients and writes") }),
+        ])
+        .optional()
+        .describe("where the metrics of the old ensemble come from")
+        .meta({ examples: ["{ kind: textfile }"] }),
+      nodeExporter,
+    })
+    .prefault({})
+    .describe("how the old ensemble is watched"),
+  target: z
+    .strictObject({
+      ensemble: z.string().min(1).default("zk-new").describe("the name of the new ensemble in labels"),
+      nodeExporter,
+    })
+    .prefault({})
+    .describe("how the new ensemble is watched"),
+  runbook: z.string().optional().describe("the address of docs/runbook.md, for anyone who is on call"),
+  scrapeInterval: z
+    .string()
+    .optional()
+    .describe("how often Prometheus scrapes")
+    .meta({ examples: ["15s"] }),
+  maxClientCnxns: z.int().min(0).optional().describe("the most connections that one client may have"),
+  clientHosts: z.int().min(1).optional().describe("how many hosts are clients"),
+  thresholds: z.strictObject(thresholds).optional().describe("the values at which alerts fire"),
+  files: z
+    .string()
+    .min(1)
+    .default("monitoring")
+    .describe("the folder of the files on the machine that runs Pulumi"),
+  directory: absolutePath
+    .default("/etc/prometheus/zookeeper")
+    .describe("the folder of the files on the Prometheus host"),
+  host: hostsSchema
+    .refine((hosts) => Object.keys(hosts).length === 1, "exactly one host")
+    .optional()
+    .describe("the Prometheus host, by a short name (if it is left out, the files are only written here)"),
+  config: absolutePath
+    .default("/etc/prometheus/prometheus.yml")
+    .describe("the main configuration on the Prometheus host"),
+  promtool: z.string().min(1).optional().describe("the path of promtool on the Prometheus host"),
+  reload: z
+    .array(z.string())
+    .min(1)
+    .optional()
+    .describe("the program that makes Prometheus read its configuration again, with its arguments")
+    .meta({ examples: ["[systemctl, reload, prometheus]"] }),
+};
+
+export const choicesSchema = z.strictObject(choices).describe("how both sides are watched");
+export const monitoringSchema = choicesSchema.extend({
+  migration: migrationSchema.describe("the migration whose sides are watched"),
+});
+
+/** The arguments of the component `ZooKeeperMigration`: those of a migration, and of its monitoring. */
+export const componentSchema = migrationSchema.safeExtend({
+  monitoring: choicesSchema.optional().describe("how both sides are watched"),
+});
+
+export type MonitoringArguments = z.output<typeof monitoringSchema>;

@@ -1,0 +1,315 @@
+/**
+ * The user's arguments for a ZooKeeper ensemble and for a migration, with their defaults (those of the published
+ * procedure) and the rules that can be checked without a host.
+ *
+ * Pulumi passes arguments as untyped JSON, so all of them go through the schema.
+ */
+import { isIP } from "node:net";
+import { z } from "zod";
+import type { OwnWords } from "../arguments/problems";
+import { problemIn } from "../arguments/problems";
+import { absolutePath, command, port, shortName } from "../arguments/fields";
+import { formatList } from "../arguments/describe";
+import { hostsSchema, namesOf } from "../arguments/hosts";
+import { isNewInput } from "../arguments/read";
+import type { Hosts } from "../transports/contract";
+import type { FolderArgument } from "./install/own-folders";
+import { FOLDER_ARGUMENTS, isIn, isSystemFolder } from "./install/own-folders";
+import { argumentOf } from "./zoo-cfg-keys";
+
+/**
+ * A path to install to. zkServer.sh, zoo.cfg (Latin-1, backslash escapes), log4j and systemd all parse it differently.
+ */
+const installedPath = absolutePath.regex(
+  /^[A-Za-z0-9._@+,:=/-]*$/,
+  "an absolute path of letters, digits and . _ @ + , : = / -, since ZooKeeper's own scripts read it too",
+);
+
+const heapSize = z.string().regex(/^\d+[kmgKMG]$/, "a size such as 4096m");
+
+/** The file holds text, so numbers and true or false need no quotes. */
+const zooCfgValue = z
+  .union([
+    z.string().regex(/^[\x20-\x5b\x5d-\x7e]*$/, "one line of ASCII without a backslash"),
+    z.number(),
+    z.boolean(),
+  ])
+  .transform(String);
+
+export const ensembleSchema = z
+  .strictObject({
+    hosts: hostsSchema,
+    version: z
+      .string()
+      .regex(/^\d+\.\d+\.\d+$/, "a release such as 3.7.1")
+      .default("3.7.1")
+      .describe("the release of ZooKeeper to install"),
+    myIds: z
+      .record(shortName, z.int().min(1).max(255))
+      .optional()
+      .describe(
+        "the id of each server by its short name (1, 2, 3 in the order of the names if it is left out)",
+      ),
+    distribution: z
+      .strictObject({
+        url: z
+          .url({
+            protocol: /^https?$/,
+            error: "an address such as https://archive.apache.org/dist/…-bin.tar.gz",
+          })
+          .optional()
+          .describe("where each host fetches the release"),
+        path: z.string().min(1).optional().describe("the release as a file on the machine that runs Pulumi"),
+        sha512: z
+          .string()
+          .regex(/^[0-9a-fA-F]{128}$/, "128 hexadecimal digits (SHA-512)")
+          .describe("the SHA-512 of the release, from the .sha512 file beside it"),
+      })
+      .superRefine(({ url, path }, context) => {
+        if ((url === undefined) !== (path === undefined)) return;
+        const found = url === undefined ? "neither url nor path" : "both url and path";
+        context.addIssue(
+          problemIn([], { found, expected: "one of them", next: "Say where the release comes from." }),
+        );
+      })
+      .describe("the release to install and its checksum")
+      .meta({ examples: ["{ url: https://…-bin.tar.gz, sha512: … }"] }),
+    clientPort: port.default(2181).describe("the port that clients dial"),
+    peerPort: port.default(3181).describe("the port that followers dial at the leader"),
+    electionPort: port.default(4181).describe("the port on which a leader is elected"),
+    installDir: installedPath
+      .default("/opt/zookeeper")
+      .describe("the folder that the release is unpacked in"),
+    dataDir: installedPath.default("/opt/zookeeper/data").describe("the folder of the snapshots"),
+    dataLogDir: installedPath.default("/opt/zookeeper/log").describe("the folder of the transaction logs"),
+    logDir: installedPath.default("/alidata1/log/zookeeper").describe("the folder of the servers' own logs"),
+    tickTime: z.int().min(100).default(2000).describe("the length of a tick in milliseconds"),
+    initLimit: z.int().min(1).default(10).describe("the ticks that a follower may take to join"),
+    syncLimit: z.int().min(1).default(5).describe("the ticks that a follower may lag behind"),
+    zooCfg: z
+      .record(z.string().regex(/^[\w.-]+$/, "a key of zoo.cfg"), zooCfgValue)
+      .default({})
+      .describe("further lines of zoo.cfg by their key"),
+    metrics: z
+      .union([
+        z.literal(false),
+        z.strictObject({
+          port: port.default(7000).describe("the port that Prometheus reads"),
+          exportJvmInfo: z.boolean().default(true).describe("whether metrics of the JVM are exported too"),
+        }),
+      ])
+      .prefault({})
+      .describe("where Prometheus reads the metrics of the servers, or false for none")
+      .meta({ examples: ["{ port: 7000 }"] }),
+    jvm: z
+      .strictObject({
+        initialHeap: heapSize.default("4096m").describe("the heap that the JVM starts with"),
+        maxHeap: heapSize.default("5120m").describe("the most heap that the JVM may take"),
+        flags: z
+          .array(z.string().regex(/^[^\0\r\n]+$/, "one line"))
+          .default([])
+          .describe("further flags of the JVM"),
+      })
+      .prefault({})
+      .describe("the memory and the flags of the JVM"),
+    log4j: z
+      .strictObject({
+        level: z
+          .enum(["TRACE", "DEBUG", "INFO", "WARN", "ERROR"])
+          .default("INFO")
+          .describe("the lowest level that is logged"),
+        maxFileSize: z
+          .string()
+          .regex(/^\d+(KB|MB|GB)?$/, "a size such as 256MB")
+          .default("256MB")
+          .describe("the size at which a new log file begins"),
+        maxBackupIndex: z.int().min(1).default(20).describe("how many full log files are kept"),
+      })
+      .prefault({})
+      .describe("what the servers log"),
+    runAs: z
+      .string()
+      .regex(/^[a-z_][a-z0-9_-]*$/, "a user name")
+      .default("zookeeper")
+      .describe("the user that runs the servers (made if it does not exist)"),
+    service: z
+      .enum(["zkServer", "systemd"])
+      .default("zkServer")
+      .describe("what starts and stops the servers"),
+    startsWithData: z
+      .boolean()
+      .default(false)
+      .describe("whether the servers are first started by the migration that brings their data"),
+    removeData: z.boolean().default(false).describe("whether removing the ensemble removes its data"),
+  })
+  .superRefine((desired, context) => {
+    const unsafe = isNewInput() ? [...secretsIn(desired), ...systemFoldersIn(desired)] : [];
+    for (const { path, ...words } of [...problemsOf(desired), ...unsafe])
+      context.addIssue(problemIn(path, words));
+  })
+  .describe("the ensemble to install");
+
+/** A `ZooKeeperEnsemble` as the user wants it, defaults filled in. */
+export type EnsembleArgs = z.output<typeof ensembleSchema>;
+
+export const existingEnsembleSchema = z
+  .strictObject({
+    hosts: hostsSchema,
+    clientPort: port.default(2181).describe("the port that clients dial"),
+    dataDir: absolutePath.describe("the folder that holds version-2 with the snapshots"),
+    dataLogDir: absolutePath
+      .optional()
+      .describe("the folder that holds version-2 with the transaction logs (dataDir if it is left out)"),
+    start: command
+      .describe("the command that starts a server on its own host")
+      .meta({ examples: ["/opt/zookeeper/bin/zkServer.sh start"] }),
+    stop: command
+      .describe("the command that stops a server on its own host")
+      .meta({ examples: ["/opt/zookeeper/bin/zkServer.sh stop"] }),
+  })
+  .describe("the ensemble that has the data");
+
+/** An ensemble that exists already. Its owners' own commands start and stop it. */
+export type ExistingArgs = z.output<typeof existingEnsembleSchema>;
+
+/** The id of every server: as given, or 1, 2, 3 … in the natural order of the host names. */
+export function serverIds(desired: Pick<EnsembleArgs, "hosts" | "myIds">): Map<string, number> {
+  const names = namesOf(desired.hosts);
+  return new Map(names.map((name, index) => [name, desired.myIds?.[name] ?? index + 1]));
+}
+
+/** What peers and clients dial. */
+export function addressOf(hosts: Hosts, name: string): string {
+  const host = hosts[name];
+  return host?.address ?? host?.connection.host ?? name;
+}
+
+/** `192.0.2.21:2181,192.0.2.22:2181,192.0.2.23:2181` */
+export function connectStringOf(desired: { hosts: Hosts; clientPort: number }): string {
+  return namesOf(desired.hosts)
+    .map((name) => `${addressOf(desired.hosts, name)}:${desired.clientPort}`)
+    .join(",");
+}
+
+/** The unpacked release, inside installDir, as the procedure lays it out. */
+export function homeOf(desired: Pick<EnsembleArgs, "installDir" | "version">): string {
+  return `${desired.installDir}/apache-zookeeper-${desired.version}-bin`;
+}
+
+/** Previews print the configuration files and journals keep them, so they must not contain secrets. */
+function secretsIn(desired: Pick<EnsembleArgs, "zooCfg" | "jvm">): Mistake[] {
+  const isSecret = (key: string) => /passw|secret|passphrase|superDigest/i.test(key);
+  const words = {
+    expected: "no secret, since this is printed in previews",
+    next: "Put it into a file that only the server reads.",
+  };
+  return [
+    ...Object.keys(desired.zooCfg)
+      .filter((key) => isSecret(key) && !/(path|file|location)$/i.test(key))
+      .map((key) => ({ path: ["zooCfg", key], found: "a secret in zoo.cfg", ...words })),
+    ...desired.jvm.flags.flatMap((flag, index) =>
+      flag.split(/\s+/).some((one) => isSecret(one.split("=")[0] ?? ""))
+        ? [{ path: ["jvm", "flags", String(index)], found: "a secret among the JVM's flags", ...words }]
+        : [],
+    ),
+  ];
+}
+
+function systemFoldersIn(desired: Pick<EnsembleArgs, FolderArgument>): Mistake[] {
+  // A path of the wrong form has its own problem.
+  const isRefused = (path: string) => installedPath.safeParse(path).success && isSystemFolder(path);
+  return FOLDER_ARGUMENTS.filter((argument) => isRefused(desired[argument])).map((argument) => ({
+    path: [argument],
+    found: `the system's folder ${desired[argument]}`,
+    expected:
+      "a folder for this ensemble alone: it is given to the servers' user, and closed to everybody else",
+    next: `Name a folder of its own, such as ${argument === "logDir" ? "/var/log" : "/var/lib"}/zookeeper.`,
+  }));
+}
+
+/**
+ * Arguments whose folder is inside the release's own folder. The preflight complains about them, not the schema: older
+ * Pulumi states may have such folders, and must stay readable so that they can be destroyed.
+ */
+export function foldersInHome(desired: EnsembleArgs): FolderArgument[] {
+  return FOLDER_ARGUMENTS.filter((key) => isIn(homeOf(desired), desired[key]));
+}
+
+interface Mistake extends OwnWords {
+  readonly path: string[];
+}
+
+function problemsOf(desired: EnsembleDesiredBase): Mistake[] {
+  const problems: Mistake[] = [];
+  const names = namesOf(desired.hosts);
+  const ids = serverIds(desired);
+  for (const name of Object.keys(desired.myIds ?? {})) {
+    if (names.includes(name)) continue;
+    const expected = `the short name of a host: ${formatList(names)}`;
+    problems.push({
+      path: ["myIds", name],
+      found: "no host of that name",
+      expected,
+      next: "Correct the name.",
+    });
+  }
+  for (const name of names) {
+    const twin = names.find((other) => other !== name && ids.get(other) === ids.get(name));
+    if (twin !== undefined && twin > name) {
+      problems.push({
+        path: ["myIds"],
+        found: `the id ${ids.get(name)} for both ${name} and ${twin}`,
+        expected: "a different id for every server",
+        next: "Change one of them.",
+      });
+    }
+    const address = addressOf(desired.hosts, name);
+    const double = names.find((other) => other !== name && addressOf(desired.hosts, other) === address);
+    if (double !== undefined && double > name) {
+      problems.push({
+        path: ["hosts", double],
+        found: `${address}, which is the address of ${name} too`,
+        expected: "a different address for every server",
+        next: "Correct one of them.",
+      });
+    }
+    if (names.length > 1 && isIP(address) !== 0 && isLoopback(address)) {
+      problems.push({
+        path: ["hosts", name],
+        found: `the address ${address}, which always means the machine itself`,
+        expected: "an address that the other servers can dial",
+        next: "Look for a typo, for example 127 in place of 172.",
+      });
+    }
+  }
+  const ports = [desired.clientPort, desired.peerPort, desired.electionPort];
+  if (desired.metrics !== false) ports.push(desired.metrics.port);
+  for (const key of Object.keys(desired.zooCfg)) {
+    const argument = argumentOf(key);
+    if (argument === undefined) continue;
+    problems.push({
+      path: ["zooCfg", key],
+      found: "a line that another argument writes",
+      expected: `${argument} alone, since more than zoo.cfg depends on it`,
+      next: `Set ${argument}, and remove ${key} here.`,
+    });
+  }
+  if (new Set(ports).size !== ports.length) {
+    problems.push({
+      path: ["clientPort"],
+      found: `${ports.join(", ")} for clientPort, peerPort, electionPort and metrics.port`,
+      expected: "four different ports",
+      next: "Change the one that is used twice.",
+    });
+  }
+  return problems;
+}
+
+type EnsembleDesiredBase = Pick<
+  EnsembleArgs,
+  "hosts" | "myIds" | "clientPort" | "peerPort" | "electionPort" | "metrics" | "zooCfg"
+>;
+
+function isLoopback(address: string): boolean {
+  return address.startsWith("127.") || address === "::1";
+}

@@ -1,0 +1,143 @@
+/**
+ * Disables a stopped server, so that no supervisor, reboot, configuration management or colleague starts it by mistake.
+ *
+ * A server reads its transaction logs when it starts, and exits if one of them is not a log (`FileTxnLog`, 3.4 to 3.9).
+ * So a disabled server gets such a file in `version-2`, which no agent manages. The text in it says what to do. The
+ * `myid` of a member is renamed as well: without it, a server exits at once, before it binds a port or loads any data.
+ *
+ * A server that follows live may run only while the firewall keeps clients out, and that rule is gone after a reboot.
+ * So its file is a link to an empty log in /run, which is gone then too.
+ *
+ * Each change is a single rename, so a kill leaves either the old state or the new one.
+ */
+import type { Endpoint, HostAccess } from "../transports/contract";
+import { NO_LOG } from "./files/file-name";
+
+export interface StoppedServer {
+  readonly dataDir: string;
+  readonly dataLogDir: string;
+  /** Whether it is the only one of its ensemble. */
+  readonly alone: boolean;
+}
+
+type Folders = Omit<StoppedServer, "alone">;
+
+/** The name of `myid` while the server is disabled. */
+export const RENAMED_MYID = "myid.stopped-by-pulumi-zookeeper.rename-to-myid-to-start";
+
+/** The id of a server, even if it is disabled. Undefined if it has none. */
+export async function readMyid(host: HostAccess, dataDir: string): Promise<string | undefined> {
+  const id = (await host.readFile(`${dataDir}/myid`)) ?? (await host.readFile(`${dataDir}/${RENAMED_MYID}`));
+  return id?.toString().trim();
+}
+
+/** Call this before you stop the server. Does nothing if the disk is not writable: check with {@link isKeptDown}. */
+export async function disableServer(host: HostAccess, server: StoppedServer): Promise<void> {
+  await host.script(KEEP_DOWN, argsOf(server));
+}
+
+/** True if {@link disableServer} is still in effect. */
+export async function isKeptDown(host: HostAccess, server: StoppedServer): Promise<boolean> {
+  const { stdout } = await host.script(`${IS_KEPT_DOWN}\n! is_kept_down || echo yes`, argsOf(server));
+  return stdout.trim() === "yes";
+}
+
+/** Call this before you start the server. Does nothing if the server was not disabled. */
+export async function enableServer(host: HostAccess, server: Folders): Promise<void> {
+  await host.script(LET_START, argsOf(server));
+}
+
+/** The same for a server that follows live: it can start only while {@link markClosed} is in effect. */
+export async function enableWhileClosed(
+  host: HostAccess,
+  server: Folders & { readonly clientPort: number },
+): Promise<void> {
+  await host.script(LET_START, [...argsOf(server), closedMarkOf(server.clientPort)]);
+}
+
+/** Whether {@link enableWhileClosed} is in effect. */
+export async function startsOnlyWhileClosed(host: HostAccess, dataLogDir: string): Promise<boolean> {
+  const { stdout } = await host.script('[ ! -L "$1" ] || echo yes', [noLogIn(dataLogDir)]);
+  return stdout.trim() === "yes";
+}
+
+/** Notes until the next reboot that the firewall keeps clients out of that port. */
+export async function markClosed({ host, port }: Endpoint<HostAccess>): Promise<void> {
+  await host.script(MARK_CLOSED, [closedMarkOf(port)]);
+}
+
+export async function isMarkedClosed({ host, port }: Endpoint<HostAccess>): Promise<boolean> {
+  return (await host.readFile(closedMarkOf(port))) !== undefined;
+}
+
+/** @param dataLogDir of a server that may start from now on, whatever the firewall does */
+export async function unmarkClosed({ host, port }: Endpoint<HostAccess>, dataLogDir?: string): Promise<void> {
+  await host.script(UNMARK_CLOSED, [closedMarkOf(port), dataLogDir === undefined ? "" : noLogIn(dataLogDir)]);
+}
+
+/** The shell command that enables a server, for someone on the host. */
+export function enableByHand({ dataDir, dataLogDir, alone }: StoppedServer): string {
+  return `rm -f ${noLogIn(dataLogDir)}${alone ? "" : ` && mv ${dataDir}/${RENAMED_MYID} ${dataDir}/myid`}`;
+}
+
+/** The shell command that disables a server, for someone on the host. */
+export function disableByHand(dataLogDir: string): string {
+  return `echo disabled-by-pulumi-zookeeper >${noLogIn(dataLogDir)}`;
+}
+
+/** The path of the file that disables a server. */
+export function noLogIn(dataLogDir: string): string {
+  return `${dataLogDir}/version-2/${NO_LOG}`;
+}
+
+function closedMarkOf(port: number): string {
+  return `/run/pulumi-zookeeper/port-${port}-is-closed`;
+}
+
+function argsOf({ dataDir, dataLogDir, alone }: Folders & Partial<StoppedServer>): string[] {
+  return [`${dataDir}/myid`, `${dataDir}/${RENAMED_MYID}`, noLogIn(dataLogDir), alone ? "alone" : "member"];
+}
+
+/** $1 myid $2 its other name $3 the log that no server can read $4 alone, or member. */
+const IS_KEPT_DOWN = `
+myid=$1 renamed=$2 log=$3 kind=$4
+has_no_log() { [ -e "$log" ] && ! [ -L "$log" ]; }
+is_kept_down() { has_no_log || { [ "$kind" = member ] && [ -e "$renamed" ] && ! [ -e "$myid" ]; }; }`;
+
+/** Same arguments. One of the two is enough: `myid` may be mounted, or the disk of the logs may be full. */
+const KEEP_DOWN = `
+${IS_KEPT_DOWN}
+logs=\${log%/*}
+[ "$kind" = alone ] || ! [ -e "$myid" ] || mv -f "$myid" "$renamed"
+[ -d "$logs" ] || { mkdir "$logs" && chown --reference="\${logs%/*}" "$logs"; }
+has_no_log || { cat > "$logs/.no-log" <<EOF && mv -f "$logs/.no-log" "$log"; }
+This ZooKeeper was stopped by pulumi-zookeeper, which moves its data to another ensemble.
+It does not start while this file is here. To start it anyway, remove this file:
+$log
+EOF
+sync "\${myid%/*}" "$logs"
+true`;
+
+/**
+ * Same arguments, and $5: what to link to instead. If somebody, such as configuration management, has written a new
+ * `myid` meanwhile, that one stays.
+ */
+const LET_START = `
+${IS_KEPT_DOWN}
+if [ -n "$5" ]; then ln -sfn "$5" "$log" || exit 1; else rm -f "$log"; fi
+[ ! -d "\${log%/*}" ] || sync "\${log%/*}"
+if [ -e "$myid" ]; then rm -f "$renamed"
+elif [ -e "$renamed" ]; then mv "$renamed" "$myid" && sync "\${myid%/*}"; fi`;
+
+/** $1 the mark. It is a log without records: "ZKLG" · int 2 · long 0. */
+const MARK_CLOSED = `
+set -e
+umask 022
+mkdir -p "\${1%/*}"
+[ -s "$1" ] || printf 'ZKLG\\0\\0\\0\\002\\0\\0\\0\\0\\0\\0\\0\\0' > "$1"`;
+
+/** $1 the mark $2 the link to it, or nothing. */
+const UNMARK_CLOSED = `
+set -e
+[ ! -L "$2" ] || { rm "$2"; sync "\${2%/*}"; }
+rm -f "$1"`;

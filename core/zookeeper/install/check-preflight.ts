@@ -1,0 +1,153 @@
+/** Checks what a host must offer before ZooKeeper is installed on it. Pure. */
+import type { Problem } from "../../engine/errors";
+import type { Listener } from "../../transports/sockets";
+import type { EnsembleArgs } from "../args";
+import { foldersInHome, homeOf } from "../args";
+import { isOurs, portsOf, type HostFacts, type SeenHost } from "./preflight";
+
+/** Room for the release, some snapshots and logs. With less, the installation would only fail later. */
+const NEEDED_KIB = 1024 * 1024;
+/** With a larger difference, times in the journal and in the servers' logs can no longer be compared. */
+const CLOCK_TOLERANCE_MS = 30_000;
+
+/** All reasons not to install, from every host. Empty if there are none. */
+export function checkPreflight(desired: EnsembleArgs, facts: readonly HostFacts[]): Problem[] {
+  const hosts = facts.flatMap(({ name, seen, unreachable }) =>
+    seen ? checkHost(desired, name, seen) : [unreachableHost(name, unreachable ?? "no answer")],
+  );
+  return [...foldersInHome(desired).map((argument) => checkFolder(desired, argument)), ...hosts];
+}
+
+function checkFolder(desired: EnsembleArgs, argument: "dataDir" | "dataLogDir" | "logDir"): Problem {
+  return {
+    where: argument,
+    found: desired[argument],
+    expected: `a folder outside of ${homeOf(desired)}, which is replaced and removed with its release`,
+    next: `Choose another ${argument}.`,
+  };
+}
+
+function unreachableHost(name: string, why: string): Problem {
+  return {
+    where: name,
+    found: `no SSH connection: ${why}`,
+    expected: "every host of the ensemble reachable over SSH",
+    next: `Check hosts.${name}.connection for a typo, and the host itself.`,
+  };
+}
+
+function checkHost(desired: EnsembleArgs, name: string, seen: SeenHost): Problem[] {
+  const problems: Problem[] = [];
+  const check = (problem: Omit<Problem, "where"> & { readonly where?: string }) =>
+    problems.push({ where: name, ...problem });
+  if (!seen.isRoot) {
+    // Other users would see less, because programs in sbin are not on their PATH. So the other checks are skipped.
+    check({
+      found: "a login that is not root",
+      expected: "root, or a user with sudo",
+      next: `Set hosts.${name}.sudo: true, or connection.user. In a stack's configuration, ssh: { sudo: true } is for all hosts.`,
+    });
+    return problems;
+  }
+  if (seen.missingTools.length > 0) {
+    check({
+      found: `no ${seen.missingTools.join(", ")}`,
+      expected: "coreutils, tar and util-linux installed",
+      next: "Install them.",
+    });
+  }
+  if (!seen.java) {
+    check({
+      found: "no java on the PATH",
+      expected: "a Java 8, 11 or 17 runtime",
+      next: "Install one, for example openjdk-17-jre-headless. The stack in stacks/prepare-hosts does that: see docs/getting-started.md.",
+    });
+  } else if (seen.java.major < 8) {
+    check({ found: `Java ${seen.java.version}`, expected: "Java 8 or newer", next: "Install one." });
+  }
+  if (seen.otherVersion !== undefined) {
+    check({
+      found: `ZooKeeper ${seen.otherVersion} installed, with this dataDir`,
+      expected: `${desired.version}, or none: the version of an ensemble stays`,
+      next:
+        `Keep version: ${seen.otherVersion}; or make a second ZooKeeperEnsemble on other hosts, move to it with a ` +
+        "ZkDataMigration, then remove this one.",
+    });
+  }
+  if (seen.java && seen.refusedFlags !== undefined) {
+    check({
+      found: `jvm.flags with which Java ${seen.java.version} does not start: ${seen.refusedFlags}`,
+      expected: "flags that it knows",
+      next: "Remove it from jvm.flags. You need no flags for a log of the garbage collection: there is one.",
+    });
+  }
+  for (const [path, owner] of seen.foreignFiles) {
+    check({
+      found: `older data that belongs to ${owner}`,
+      expected: `${desired.runAs}, as whom the server runs and reads it`,
+      next: `Remove it if nobody needs it; or: chown -R ${desired.runAs}: ${path.replace(/(\/version-2)\/.*/, "$1")}`,
+      where: `${name}:${path}`,
+    });
+  }
+  // A folder that is named inside the release, or that another version has, is refused for that reason already.
+  if (foldersInHome(desired).length === 0 && seen.otherVersion === undefined)
+    problems.push(...(seen.folders ?? []));
+  const { otherServer } = seen;
+  if (otherServer && seen.otherVersion === undefined) {
+    const { pid, znodes } = otherServer;
+    check({
+      found: `another ZooKeeper on port ${desired.clientPort} (pid ${pid}${znodes === undefined ? "" : `, ${znodes} znodes`})`,
+      expected: "a host for the new ensemble",
+      next:
+        "This host serves ZooKeeper with data: are the sides swapped? Then exchange source and target. " +
+        "Leave that server running: others may work with it.",
+    });
+  }
+  // If another version is installed, its own server may be the one that listens.
+  for (const [argument, port] of seen.otherVersion === undefined ? portsOf(desired) : []) {
+    const listener = seen.listeners.get(port);
+    if (listener && listener.pid !== otherServer?.pid && !isOurs(desired, listener)) {
+      check({
+        found: `port ${port} taken by ${formatListener(listener)}`,
+        expected: `${argument} free`,
+        next: `Stop that process or choose another ${argument}.`,
+      });
+    }
+  }
+  for (const [dir, free] of seen.freeKiB) {
+    if (free < NEEDED_KIB) {
+      check({
+        found: `${Math.floor(free / 1024)} MiB free`,
+        expected: `at least ${NEEDED_KIB / 1024} MiB`,
+        next: "Free some space, or choose another folder.",
+        where: `${name}:${dir}`,
+      });
+    }
+  }
+  if (seen.memoryKiB < kibibytesOf(desired.jvm.maxHeap)) {
+    check({
+      found: `${Math.floor(seen.memoryKiB / 1024)} MiB of memory`,
+      expected: `more than jvm.maxHeap, which is ${desired.jvm.maxHeap}`,
+      next: "Set jvm: { initialHeap: …, maxHeap: … } to less, or take a larger host.",
+    });
+  }
+  if (Math.abs(seen.clockOffsetMs) > CLOCK_TOLERANCE_MS) {
+    check({
+      found: `a clock ${Math.round(seen.clockOffsetMs / 1000)} s away from the operator's`,
+      expected: `within ${CLOCK_TOLERANCE_MS / 1000} s`,
+      next: "Set the clock (chrony, ntpd).",
+    });
+  }
+  return problems;
+}
+
+/** `5120m` → 5242880 */
+function kibibytesOf(heap: string): number {
+  const unit = { k: 1, m: 2 ** 10, g: 2 ** 20 }[heap.slice(-1).toLowerCase()] ?? NaN;
+  return parseInt(heap) * unit;
+}
+
+/** `pid 77 (java)` */
+function formatListener({ pid, args }: Listener): string {
+  return `pid ${pid} (${args[0]?.split("/").pop() ?? "?"})`;
+}

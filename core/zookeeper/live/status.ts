@@ -1,0 +1,103 @@
+/**
+ * Finds out where the new ensemble stands, from the ensemble alone. The relay may have been killed at any moment, and
+ * keeps no state.
+ *
+ * 1. Read its sessions. They come first in the tree that a leader sends to a server without data. We do not wait for
+ *    the rest.
+ * 2. Send a barrier. When it comes back, nothing of an earlier relay is on its way any more.
+ * 3. Read its log up to there. It says how far the relay got (`mark.ts`).
+ */
+import { Refusal } from "../../engine/errors";
+import { parseFileName } from "../files/file-name";
+import { walkTree } from "../files/snapshot";
+import { txnOf } from "../files/txn";
+import { OpCode } from "../files/txn-types";
+import { listFiles } from "../snapshot/judge-files";
+import { foreign } from "./diverged";
+import { leaderOf, type LiveEnsemble, type LiveServer } from "./ensemble";
+import { follow } from "./follow";
+import { readMissing } from "./gap";
+import { barrier, headerOf, isSame, Trail } from "./mark";
+import { enter } from "./observer";
+import { PacketType } from "./quorum-packet";
+import { failingPacket, type Status } from "./submission";
+
+/**
+ * @param seed the old ensemble's last transaction in the snapshot that the new one began with
+ * @throws Refusal if somebody else has written there
+ */
+export async function statusOf(ensemble: LiveEnsemble, seed: bigint): Promise<Status> {
+  const leader = await leaderOf(ensemble);
+  if (!leader) throw noLeader(ensemble);
+  const { zxid: since, sessions } = await sessionsOf(leader.server);
+  const zxid = await settle(ensemble, since, sessions);
+  return { zxid, sessions, position: await positionIn(leader.server, zxid, seed) };
+}
+
+interface Sessions {
+  /** The sessions are those of this moment, or a little later. */
+  readonly zxid: bigint;
+  readonly sessions: Set<bigint>;
+}
+
+async function sessionsOf(leader: LiveServer): Promise<Sessions> {
+  const { socket, reader, how } = await enter({ host: leader.host, ...leader.quorum }, 0n);
+  const sessions = new Set<bigint>();
+  try {
+    if (how.type !== PacketType.snap) throw new Error(`${reader.file}: no tree for an observer without data`);
+    await walkTree(reader, { onSession: (id) => void sessions.add(id) }).next();
+    return { zxid: how.zxid, sessions };
+  } finally {
+    socket.destroy();
+  }
+}
+
+/** Keeps the sessions up to date until a barrier comes back. @returns its zxid */
+async function settle(ensemble: LiveEnsemble, after: bigint, sessions: Set<bigint>): Promise<bigint> {
+  const end = barrier();
+  const enough = new AbortController();
+  const joined = follow(ensemble, {
+    after,
+    signal: enough.signal,
+    onReady: (observer) => observer.send(failingPacket(end)),
+  });
+  for await (const transactions of joined) {
+    for (const payload of transactions) {
+      const { clientId, type, zxid } = txnOf(payload);
+      if (type === OpCode.createSession) sessions.add(clientId);
+      if (type === OpCode.closeSession) sessions.delete(clientId);
+      if (!isSame(headerOf(payload), end)) continue;
+      enough.abort();
+      return zxid;
+    }
+  }
+  throw new Error("the barrier did not come back");
+}
+
+/** Reads back to the newest log that has a milestone. If there is none, no relay was there yet. */
+async function positionIn(leader: LiveServer, upTo: bigint, seed: bigint): Promise<bigint> {
+  const { dataLogDir } = leader;
+  const { logs } = await listFiles(leader.host, { dataDir: dataLogDir, dataLogDir });
+  let trail = new Trail();
+  for (const { name } of logs.reverse()) {
+    trail = new Trail();
+    const after = (parseFileName(name)?.zxid ?? 0n) - 1n;
+    for await (const transactions of readMissing(leader, { after, upTo }))
+      transactions.forEach(trail.add, trail);
+    if (trail.position !== undefined) break;
+  }
+  const [stray] = trail.foreign;
+  if (stray) throw foreign(txnOf(stray));
+  return trail.position ?? seed;
+}
+
+function noLeader({ servers }: LiveEnsemble): Refusal {
+  return new Refusal([
+    {
+      where: servers.map(({ host }) => host.name).join(", "),
+      found: "no server that leads",
+      expected: "the new ensemble, started and with a leader",
+      next: "Look at `srvr` and the log of each of its servers.",
+    },
+  ]);
+}

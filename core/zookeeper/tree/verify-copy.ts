@@ -1,0 +1,56 @@
+/**
+ * Copies what has changed since the first copy, once nobody writes any more, and proves that both sides are equal. This
+ * is one step: if the sides differ because somebody still wrote, the next run must copy that before it compares.
+ */
+import { UserError } from "../../engine/errors";
+import type { Step } from "../../engine/step";
+import { defineStep, runsOnce } from "../define-step";
+import type { World } from "../../transports/contract";
+import { compareTrees, type TreeComparison } from "./compare";
+import { copyTree } from "./copy";
+import { formatProgress } from "./progress";
+import { treeOf, type TreeArgs } from "./tree-args";
+
+export function verifyCopyStep(host: string, args: TreeArgs): Step {
+  return verifyCopy.step({
+    host,
+    proves: "the copy is the same",
+    args,
+    says:
+      "copy what has changed since, remove what is gone; read both sides again: same paths, data and ACLs, no sequence counter " +
+      "behind",
+  });
+}
+
+export const verifyCopy = defineStep<TreeArgs>({
+  kind: "tree.prove",
+  id: "prove the copy",
+  observe: runsOnce("equal", "not compared by this process"),
+  apply: ({ world, args, say }) => copyAndVerify(world, args, say),
+});
+
+/** Copies what differs, removes what is gone, and compares both sides. @throws UserError if they still differ */
+export async function copyAndVerify(
+  world: World,
+  args: TreeArgs,
+  say: (line: string) => void,
+): Promise<{ readonly znodes: number; readonly bytes: number }> {
+  const { origin, destination, roots, excluded } = treeOf(world, args);
+  const copied = { source: origin, target: destination, roots };
+  const progress = (now: Parameters<typeof formatProgress>[0]) => say(formatProgress(now));
+  await copyTree({ ...copied, options: { excluded, removeExtras: true, progress } });
+  const compared = await compareTrees({ ...copied, options: { excluded } });
+  if (!compared.equal) throw new UserError(formatDifferences(compared));
+  return { znodes: compared.znodes, bytes: compared.bytes };
+}
+
+function formatDifferences({ counts, differences }: TreeComparison): string {
+  const found = Object.entries(counts).filter(([, count]) => count > 0);
+  const first = differences
+    .slice(0, 5)
+    .map(({ kind, path, expected, found }) => `${path}: ${kind}, expected ${expected}, found ${found}`);
+  return (
+    `the two sides differ after the copy (${found.map(([kind, count]) => `${count} ${kind}`).join(", ")}): ` +
+    `${first.join("; ")}. Somebody still writes: find it with \`cons\`, stop it, and run the same command again.`
+  );
+}

@@ -1,0 +1,48 @@
+/** The problems that a preview finds by trying things out on a host, with a real sshd. */
+import { chmodSync, mkdirSync, writeFileSync } from "node:fs";
+import { migrationSchema } from "../../core/migration/schema";
+import { tryHosts } from "../../core/migration/preflight/try-hosts";
+import type { HostAccess } from "../../core/transports/contract";
+import { ensembleInput, existing } from "../unit/zookeeper/samples";
+import { World } from "../unit/world";
+import { rejection } from "./rejection";
+import { sshScene } from "./ssh-scene";
+import { PLAIN_USER } from "./sshd";
+
+const scene = sshScene();
+
+function rehearseOn(host: HostAccess): Promise<void> {
+  const world = new World([]);
+  world.host = () => host as ReturnType<World["host"]>;
+  return tryHosts(world, migrationSchema.parse({ source: existing, target: ensembleInput() }));
+}
+
+test("a host that has all that is needed", async () => {
+  await expect(rehearseOn(scene.zk1)).resolves.toBeUndefined();
+});
+
+test("a login without root", async () => {
+  const { message } = await rejection(rehearseOn(await scene.open({ user: PLAIN_USER })));
+  expect(message).toContain(
+    "zk1: found a login as ops, who is not root; expected root, or a user with sudo. Set hosts.zk1.sudo: true",
+  );
+});
+
+test("a user whom sudo asks for a password", async () => {
+  const { message } = await rejection(rehearseOn(await scene.open({ user: PLAIN_USER }, {}, true)));
+  expect(message).toContain("zk1: found that sudo asks ops for a password");
+});
+
+test("a tool that does not know an option", async () => {
+  mkdirSync(scene.path("bin"));
+  writeFileSync(
+    scene.path("bin/dd"),
+    `#!/bin/sh\ncase "$*" in *status=none*) echo "dd: invalid status flag: 'none'" >&2; exit 1 ;; esac\nexec /usr/bin/dd "$@"\n`,
+  );
+  chmodSync(scene.path("bin/dd"), 0o755);
+  writeFileSync(scene.path("home/.bashrc"), `PATH=${scene.path("bin")}:$PATH\n`);
+  const { message } = await rejection(rehearseOn(await scene.open()));
+  expect(message).toContain(
+    "zk1: found writing and reading a small file failed: dd: invalid status flag: 'none'; expected GNU coreutils 8.20",
+  );
+});

@@ -1,0 +1,76 @@
+/** A real shell finds commands that cannot run. A few stand-ins replace the programs of a host. */
+import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { formatProblem } from "../../../core/engine/errors";
+import { checkCommands } from "../../../core/migration/preflight/check-commands";
+import { migrationSchema } from "../../../core/migration/schema";
+import type { UserCommand } from "../../../core/transports/contract";
+import { runLocally } from "../../../core/transports/local";
+import { World } from "../world";
+import { ensembleInput, existing } from "../zookeeper/samples";
+
+let bin: string;
+beforeAll(() => {
+  bin = mkdtempSync(join(tmpdir(), "programs-"));
+  program(
+    "systemctl",
+    '[ "$2" != old ] || { echo "Failed to connect to bus: Host is down" >&2; exit 1; }\n' +
+      '[ "$2" = zookeeper ] || { echo "No files found for $2.service." >&2; exit 1; }',
+  );
+  program("sudo", '[ "$3" = systemctl ] || { echo "sudo: a password is required" >&2; exit 1; }');
+  program("zkServer.sh", "echo it was run >&2; exit 1");
+});
+afterAll(() => rmSync(bin, { recursive: true }));
+
+function program(name: string, text: string): void {
+  writeFileSync(join(bin, name), `#!/bin/sh\n${text}\n`);
+  chmodSync(join(bin, name), 0o755);
+}
+
+async function problems(commands: { start?: string; stop?: string; verify?: UserCommand }) {
+  const { verify, ...source } = commands;
+  const consumer = { kind: "clickhouse", hosts: { ck1: { connection: { host: "10.0.0.31" } } } };
+  const desired = migrationSchema.parse({
+    source: { ...existing, ...source },
+    target: ensembleInput(),
+    consumers: verify ? [{ ...consumer, stop: "true", restart: "true" }] : [],
+    verify: verify ? { clickhouse: [verify] } : {},
+  });
+  const here = Object.assign(new World([]), {
+    command: ({ run }: UserCommand) => runLocally(`PATH=${bin}:$PATH\n${run}`, 20),
+  });
+  return (await checkCommands(here, desired)).map(formatProblem);
+}
+
+test.each([
+  "zkServer.sh stop",
+  "systemctl --no-block stop zookeeper 2>&1",
+  "sudo -n systemctl stop zookeeper",
+  "sudo -u zk anything",
+  "cd /nowhere && bin/nothing",
+  "nothing || true",
+])("%s can run, or nobody can tell", async (stop) => {
+  await expect(problems({ stop })).resolves.toEqual([]);
+});
+
+test.each([
+  ["systemclt stop zookeeper", "no program systemclt"],
+  ["/opt/zk/bin/zkServer.sh stop", "no program /opt/zk/bin/zkServer.sh"],
+  ["sleep 1; pkil java", "no program pkil"],
+  ["systemctl stop zookeper", "No files found for zookeper.service."],
+  ["sudo systemctl stop zookeper", "No files found for zookeper.service."],
+  ["systemctl stop old", "systemd is not running"],
+  ["sudo service zookeeper stop", "sudo: a password is required"],
+])("%s: %s", async (stop, why) => {
+  await expect(problems({ stop })).resolves.toEqual([
+    `source.stop: found ${why} on zk-old1, zk-old2, zk-old3; expected that \`${stop}\` can run there. ` +
+      "Correct the command, or install what it needs.",
+  ]);
+});
+
+test("one of a check is looked for where it will run", async () => {
+  await expect(problems({ verify: { run: "chek" } })).resolves.toEqual([
+    expect.stringContaining("verify.clickhouse: found no program chek on this machine"),
+  ]);
+});

@@ -1,0 +1,52 @@
+/** Reasons against a whole move that follow from versions and settings alone. */
+import { checkForeign, checkNewer, checkSessions } from "../../../core/migration/preflight/check-move";
+import { formatProblem } from "../../../core/engine/errors";
+import { sideOfExisting } from "../../../core/zookeeper/side";
+import { ensemble, existing, serving } from "../zookeeper/samples";
+import { existingEnsembleSchema } from "../../../core/zookeeper/args";
+
+const source = sideOfExisting(existingEnsembleSchema.parse(existing));
+const extended = { target: ensemble({ zooCfg: { extendedTypesEnabled: "true" } }) };
+
+function facts(version: string, config: Record<string, string> = {}) {
+  const leader = serving(source, "zk-old1", "leader", { config: new Map(Object.entries(config)) });
+  return { servers: [leader], leader: leader.server, version };
+}
+
+test.each([
+  ["3.4.5", {}, /runs 3\.4\.5: the ids of its sessions begin with 0xff/],
+  ["3.4.14", { "server.255": "zk-old1:2888:3888" }, /a server of the id 255/],
+])("extendedTypesEnabled is refused where sessions look like TTLs: %s %j", (version, config, found) => {
+  expect(checkSessions(extended, facts(version, config))).toEqual([
+    expect.objectContaining({
+      where: "target.zooCfg.extendedTypesEnabled",
+      found: expect.stringMatching(found),
+    }),
+  ]);
+  expect(checkSessions({ target: ensemble() }, facts(version, config))).toEqual([]);
+});
+
+test.each([
+  ["3.5.4-beta", "3.5.9", false],
+  ["3.5.9", "3.5.4", true],
+  ["3.9.0-beta", "3.9.0", false],
+  ["3.10.0", "3.9.4", true],
+])("a source of %s and a target of %s: too new is %s", (source, version, tooNew) => {
+  expect(checkNewer({ target: ensemble({ version }) }, { version: source })).toHaveLength(tooNew ? 1 : 0);
+});
+
+test.each([
+  ["source", "stopSource", /to the source, .* choose fence consumersOnly/],
+  ["source", "consumersOnly", undefined],
+  ["target", "stopSource", /to the target, and no consumer at that address; .* the target will be stopped/],
+  ["target", "consumersOnly", /to the target, .* end it, or set acceptForeignClients: true/],
+] as const)("a client of the %s that is no consumer, with the fence %s", (left, fence, said) => {
+  const foreign = new Map([["10.0.0.60", 2]]);
+  const problems = checkForeign({ acceptForeignClients: false, fence }, foreign, left).map(formatProblem);
+  expect(problems).toEqual(said ? [expect.stringMatching(said)] : []);
+  expect(checkForeign({ acceptForeignClients: true, fence }, foreign, left)).toEqual([]);
+});
+
+test("it is fine with any other source", () => {
+  expect(checkSessions(extended, facts("3.4.6", { "server.1": "zk-old1:2888:3888" }))).toEqual([]);
+});

@@ -1,0 +1,78 @@
+/** What keeps a stopped server from starting, on real folders. The journeys test that ZooKeeper does not start then. */
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { NO_LOG, parseFileName } from "../../../core/zookeeper/files/file-name";
+import { isKeptDown, disableServer, enableServer, enableByHand } from "../../../core/zookeeper/disable";
+import { shellHost } from "../shell";
+
+const host = shellHost("zk1");
+let folders: { dataDir: string; dataLogDir: string; alone: boolean };
+let myid: string;
+beforeEach(() => {
+  const root = mkdtempSync(join(tmpdir(), "pulumi-zookeeper-keep-down-"));
+  folders = { dataDir: join(root, "data"), dataLogDir: join(root, "log"), alone: false };
+  for (const dir of [folders.dataDir, folders.dataLogDir])
+    mkdirSync(join(dir, "version-2"), { recursive: true });
+  myid = join(folders.dataDir, "myid");
+  writeFileSync(myid, "2\n");
+});
+afterEach(() => rmSync(join(folders.dataDir, ".."), { recursive: true }));
+
+const names = () => [...readdirSync(folders.dataDir), ...readdirSync(join(folders.dataLogDir, "version-2"))];
+
+test("a member's myid is renamed, says what to do, and comes back as it was", async () => {
+  expect(await isKeptDown(host, folders)).toBe(false);
+  await disableServer(host, folders);
+  await disableServer(host, folders);
+  expect(await isKeptDown(host, folders)).toBe(true);
+  expect(names()).toEqual(["myid.stopped-by-pulumi-zookeeper.rename-to-myid-to-start", "version-2", NO_LOG]);
+  await enableServer(host, folders);
+  await enableServer(host, folders);
+  expect(await isKeptDown(host, folders)).toBe(false);
+  expect(names()).toEqual(["myid", "version-2"]);
+  expect(readFileSync(myid, "utf8")).toBe("2\n");
+});
+
+test.each([
+  ["stands alone", true, host],
+  [
+    "has a myid that cannot be renamed",
+    false,
+    shellHost("zk1", 'mv() { [ "$2" != "$myid" ] && command mv "$@"; }'),
+  ],
+])("a server that %s gets a log that is none, with the way out in it", async (_, alone, on) => {
+  const server = { ...folders, alone };
+  expect(await isKeptDown(on, server)).toBe(false);
+  await disableServer(on, server);
+  expect(await isKeptDown(on, server)).toBe(true);
+  const [log = ""] = readdirSync(join(folders.dataLogDir, "version-2"));
+  const path = join(folders.dataLogDir, "version-2", log);
+  expect(readFileSync(path, "utf8")).toContain(`To start it anyway, remove this file:\n${path}\n`);
+  expect(parseFileName(log)).toBeUndefined();
+  await enableServer(on, folders);
+  expect(names()).toEqual(["myid", "version-2"]);
+});
+
+test("what a person on the host is told to do does the same", async () => {
+  for (const server of [folders, { ...folders, alone: true }]) {
+    await disableServer(host, server);
+    await host.script(enableByHand(server));
+    expect(names()).toEqual(["myid", "version-2"]);
+  }
+});
+
+test("a disk that takes no change is no error, and is told", async () => {
+  const full = shellHost("zk1", "mv() { return 1; }");
+  await disableServer(full, folders);
+  expect(await isKeptDown(full, folders)).toBe(false);
+});
+
+test("a myid that somebody has written since is kept, and does not enable the server", async () => {
+  await disableServer(host, folders);
+  writeFileSync(myid, "3\n");
+  expect(await isKeptDown(host, folders)).toBe(true);
+  await enableServer(host, folders);
+  expect(names()).toEqual(["myid", "version-2"]);
+  expect(readFileSync(myid, "utf8")).toBe("3\n");
+});
