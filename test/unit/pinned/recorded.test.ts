@@ -1,0 +1,113 @@
+/**
+ * A journal and a state that an earlier version has written (recorded/README.md) mean the same to this one. The hosts
+ * are fakes that have the journal. Nothing is carried out.
+ */
+import { caller, fake, NEW, OLD } from "../migration/fake-migration";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { formatOperation } from "../../../core/engine/operation";
+import { folderOf } from "../../../core/journal/folder";
+import { parseJournals } from "../../../core/journal/remote-journal";
+import { readArgs, type Properties } from "../../../core/resources/lifecycle";
+import { migration } from "../../../core/resources/migration";
+import { next } from "../../../core/migration/decide/next";
+import { checkResume, checkUndo } from "../../../core/migration/decide/trust";
+import { goalOf } from "../../../core/migration/decide/goal";
+import { previewMigration } from "../../../core/migration/preview";
+import { migrationSchema } from "../../../core/migration/schema";
+import { historyOf } from "../../../core/migration/session/open";
+import { FakeHost } from "../world";
+
+interface Stored {
+  readonly type: string;
+  readonly id: string;
+  readonly inputs: Properties;
+  readonly outputs: Properties;
+}
+
+const read = (name: string) => readFileSync(join(__dirname, "recorded", name), "utf8");
+const stored = (JSON.parse(read("state.json")) as Stored[]).find(({ type }) =>
+  type.endsWith(":ZkDataMigration"),
+)!;
+
+const LINES = { "half done": 98, finished: 248, standby: 330, "rolled back": 480 };
+type Moment = keyof typeof LINES;
+
+const journalAt = (moment: Moment) =>
+  `${read("journal-format-1.jsonl").split("\n").slice(0, LINES[moment]).join("\n")}\n`;
+const argsWith = (active: string) =>
+  readArgs(migrationSchema, { ...stored.inputs, active, reports: fake.folder });
+const historyAt = (moment: Moment) => historyOf(parseJournals([journalAt(moment)]), argsWith("target"));
+
+function putOnHosts(moment: Moment): void {
+  fake.world.hosts.set("ck2", new FakeHost("ck2"));
+  for (const name of [...OLD, ...NEW])
+    fake.world.host(name).files.set(`${folderOf(stored.id)}/journal.jsonl`, Buffer.from(journalAt(moment)));
+}
+
+test("every line is read as an entry", () => {
+  const journal = journalAt("rolled back");
+  expect(parseJournals([journal])).toHaveLength(new Set(journal.split("\n").filter(Boolean)).size);
+});
+
+test.each<[Moment, string, string[]]>([
+  ["half done", "source", ["move to the target: unfinished"]],
+  ["finished", "target", ["move to the target: done", "repoint clickhouse to the target: done"]],
+  [
+    "standby",
+    "target",
+    ["move to the target: done", "repoint clickhouse to the target: done", "move to the source: unfinished"],
+  ],
+  [
+    "rolled back",
+    "source",
+    [
+      "move to the target: done",
+      "repoint clickhouse to the target: done",
+      "move to the source: done",
+      "repoint clickhouse to the source: done",
+    ],
+  ],
+])("%s: the %s is active", (moment, active, runs) => {
+  const history = historyAt(moment);
+  expect(history.active).toBe(active);
+  expect(
+    history.runs.map(({ plan, outcome }) => `${formatOperation(plan.operation)}: ${outcome ?? "unfinished"}`),
+  ).toEqual(runs);
+  expect(history.standby !== undefined).toBe(moment === "standby");
+});
+
+test.each<[Moment, string, string[]]>([
+  ["half done", "target", ["resume"]],
+  ["half done", "source", ["undo"]],
+  ["finished", "target", []],
+  ["finished", "source", ["move"]],
+  ["standby", "target", []],
+  ["standby", "source", ["resume"]],
+  ["rolled back", "target", ["move"]],
+  ["rolled back", "source", []],
+])("%s, with active: %s, leads to %j", (moment, active, actions) => {
+  expect(next(historyAt(moment), goalOf(argsWith(active))).map(({ kind }) => kind)).toEqual(actions);
+});
+
+test.each<Moment>(["half done", "standby"])("%s: its steps are trusted, to resume and to undo", (moment) => {
+  const run = historyAt(moment).runs.at(-1)!;
+  expect(() => checkResume(run, argsWith("target"))).not.toThrow();
+  expect(() => checkUndo(run, argsWith("target"))).not.toThrow();
+});
+
+test("half done: the preview of a rollback resumes the writers", async () => {
+  putOnHosts("half done");
+  expect(await previewMigration(argsWith("source"), caller)).toMatchObject({
+    plan: { steps: expect.arrayContaining([expect.stringMatching(/ck1 +true$/)]) },
+  });
+});
+
+test.each<[Moment, boolean]>([
+  ["finished", false],
+  ["standby", false],
+  ["rolled back", true],
+])("%s: the stored migration has a change: %s", async (moment, changes) => {
+  putOnHosts(moment);
+  expect(await migration.diff(stored.id, stored.outputs, stored.inputs)).toEqual({ changes });
+});
