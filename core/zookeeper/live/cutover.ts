@@ -33,7 +33,7 @@ export function cutoverStep(desired: MoveArgs, facts: MoveFacts): Step {
 }
 
 export const cutover = defineStep<Args, Tail>({
-  kind: "zk.cutover",
+  kind: "zk.switchOver",
   id: tail.id,
   observe: runsOnce("nothing is missing", "not switched yet"),
   async apply(work) {

@@ -62,7 +62,7 @@ export function backUpDataStep(desired: MoveArgs, server: Server, unchangedSince
 }
 
 export const backUpData = defineStep<Args>({
-  kind: "zk.backUpData",
+  kind: "zk.setAside",
   async observe({ host, args, run }) {
     const found = await observeBackup(host, { ...args, run });
     return { done: found === "empty", found };

@@ -58,7 +58,7 @@ export function distributeStep({ destination, acceptDataLoss, follows }: MoveArg
 }
 
 export const distribute = defineStep<Args, HandedOver>({
-  kind: "zk.distribute",
+  kind: "zk.handOver",
   id: "hand over",
   observe: async (work) => (work.applied ? isHandedOver(work) : { done: false, found: "not handed over" }),
   async apply({ world, host, args, result, say }) {

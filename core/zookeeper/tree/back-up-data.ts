@@ -15,7 +15,7 @@ export function backUpDataStep(host: string, args: TreeArgs): Step {
 }
 
 export const backUpData = defineStep<TreeArgs>({
-  kind: "tree.backUpData",
+  kind: "tree.setAside",
   id: "set aside what is there",
   async observe({ world, host, args, run, applied }) {
     if (applied) return { done: true, found: "set aside" };

@@ -94,10 +94,7 @@ test("harmless words for one of our own steps are shown with its kind", async ()
 
 test("lines that are not entries count as not written, and are not copied", async () => {
   const desired = migration();
-  const climbing = interrupted(
-    { host: "zk-new1", kind: "zk.backUpData", args: {} },
-    { run: "x/../../../etc" },
-  );
+  const climbing = interrupted({ host: "zk-new1", kind: "zk.setAside", args: {} }, { run: "x/../../../etc" });
   write(desired, [null, 7, {}, { ...climbing[0], run: "r", plan: { stages: 1 } }, ...climbing]);
   expect(await readLocked(desired)).toEqual([]);
   expect(holders(desired, "null")).toEqual(["zk-old3"]);

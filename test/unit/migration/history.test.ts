@@ -159,7 +159,7 @@ function recorded(outcome: Outcome, result: JsonObject): Run {
 test("undone but for folders of the side that was to be joined, it is settled; with anything else left it is not", () => {
   const rest = (...begun: readonly Step[]) =>
     readHistory([{ ...run(moveTo("target"), undefined, begun), isUndoing: true }]);
-  const backUpData = step("set aside", { kind: "zk.backUpData" });
+  const backUpData = step("set aside", { kind: "zk.setAside" });
   const start = step("start", { kind: "zk.start" });
   const proof = step("prove", { kind: "zk.prove", undo: undefined });
   expect(rest(backUpData, start, proof).isSettledOn("source")).toBe(true);

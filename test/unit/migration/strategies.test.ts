@@ -51,7 +51,7 @@ describe("auto after a failure", () => {
   };
 
   test.each([lost, impossible])("never turns a live move forward into one by snapshot: %s", (reason) => {
-    expect(retry({ Failed: MoveUndone, kind: "zk.distribute", reason })).toBeUndefined();
+    expect(retry({ Failed: MoveUndone, kind: "zk.handOver", reason })).toBeUndefined();
   });
 
   test("goes on with a rollback by snapshot only if following is impossible, before the fence", () => {

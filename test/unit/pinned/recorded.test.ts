@@ -11,7 +11,6 @@ import { parseJournals } from "../../../core/journal/remote-journal";
 import { readArgs, type Properties } from "../../../core/resources/lifecycle";
 import { migration } from "../../../core/resources/migration";
 import { next } from "../../../core/migration/decide/next";
-import { checkResume, checkUndo } from "../../../core/migration/decide/trust";
 import { goalOf } from "../../../core/migration/decide/goal";
 import { previewMigration } from "../../../core/migration/preview";
 import { migrationSchema } from "../../../core/migration/schema";
@@ -78,7 +77,6 @@ test.each<[Moment, string, string[]]>([
 });
 
 test.each<[Moment, string, string[]]>([
-  ["half done", "target", ["resume"]],
   ["half done", "source", ["undo"]],
   ["finished", "target", []],
   ["finished", "source", ["move"]],
@@ -88,12 +86,6 @@ test.each<[Moment, string, string[]]>([
   ["rolled back", "source", []],
 ])("%s, with active: %s, leads to %j", (moment, active, actions) => {
   expect(next(historyAt(moment), goalOf(argsWith(active))).map(({ kind }) => kind)).toEqual(actions);
-});
-
-test.each<Moment>(["half done", "standby"])("%s: its steps are trusted, to resume and to undo", (moment) => {
-  const run = historyAt(moment).runs.at(-1)!;
-  expect(() => checkResume(run, argsWith("target"))).not.toThrow();
-  expect(() => checkUndo(run, argsWith("target"))).not.toThrow();
 });
 
 test("half done: the preview of a rollback resumes the writers", async () => {

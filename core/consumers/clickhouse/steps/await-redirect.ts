@@ -31,7 +31,7 @@ export function awaitRedirectStep(desired: ClickHouseArgs, { name }: ReplicaServ
 const PATIENCE_MS = 12_000;
 
 export const redirection = defineStep<LoginArgs>({
-  kind: "ck.redirection",
+  kind: "ck.goOver",
   observe: runsOnce("waited", "not waited for"),
   async apply(work) {
     if (!work.resultIfAny(redirect, redirectId(work.step.host))?.isSentOn) return;
