@@ -302,7 +302,8 @@ describe("the canary", () => {
         `CREATE DATABASE rdb ENGINE = Replicated('/clickhouse/rdb', '${shard}', '{replica}')`,
       );
     await expectUp(desired({ query: { database: "rdb", cluster: "lab_cluster" } }));
-    expect(await leftBehind()).toBe("");
+    // The other replica finishes its DROP a moment later.
+    await until("nothing is left", async () => (await leftBehind()) || undefined);
   });
 });
 
