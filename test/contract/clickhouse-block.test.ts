@@ -1,0 +1,56 @@
+/**
+ * Blocks one user from a server: with nftables, and with iptables alone. The host is a network namespace on this machine,
+ * with the tools that the set-up unpacked for the lab.
+ */
+import { spawn, spawnSync, type ChildProcess } from "node:child_process";
+import { once } from "node:events";
+import { addBlock, isBlocked, removeBlock, type Block } from "../../core/consumers/clickhouse/block";
+import { findAssets } from "../lab/assets";
+import { shellHost } from "../unit/shell";
+
+const FIREWALL = `${findAssets().labPackages}/firewall/usr`;
+const LIBRARIES = `${FIREWALL}/lib/x86_64-linux-gnu`;
+const CLICKHOUSE_UID = 4711;
+const SERVERS = `
+const serve = (port) => new Promise((ready) => require("node:net").createServer((one) => one.end()).listen(port, ready));
+Promise.all([2181, 2182].map(serve)).then(() => console.log("ready"));`;
+
+describe.each([
+  ["nft", "nft"],
+  ["iptables", "xtables-nft-multi iptables"],
+])("by %s", (tool, program) => {
+  let servers: ChildProcess;
+  beforeAll(async () => {
+    const script = 'ip link set lo up && exec "$0" -e "$1"';
+    servers = spawn("unshare", ["-n", "sh", "-c", script, process.execPath, SERVERS]);
+    await once(servers.stdout!, "data");
+  });
+  afterAll(async () => {
+    servers.kill("SIGKILL");
+    await once(servers, "exit");
+  });
+
+  function connects(uid: number, port: number): boolean {
+    const inside = ["-t", String(servers.pid), "-n", "-S", String(uid)];
+    return spawnSync("nsenter", [...inside, "bash", "-c", `: </dev/tcp/127.0.0.1/${port}`]).status === 0;
+  }
+
+  test("only that user, only that port, and only until the rules of that side are removed", async () => {
+    const found = `LD_LIBRARY_PATH=${LIBRARIES} XTABLES_LIBDIR=${LIBRARIES}/xtables`;
+    const before = [
+      // Behaves as if the other tools were not installed.
+      `command() { [ "$2" = ${tool} ]; }`,
+      `${tool}() { nsenter -t ${servers.pid} -n env ${found} ${FIREWALL}/sbin/${program} "$@"; }`,
+    ];
+    const host = shellHost("ck1", before.join("\n"));
+    const block: Block = { host, migration: "migration-1", consumer: "clickhouse", side: "source" };
+    const reached = () => [connects(CLICKHOUSE_UID, 2181), connects(CLICKHOUSE_UID, 2182), connects(0, 2181)];
+
+    for (const _again of [1, 2]) await addBlock(block, CLICKHOUSE_UID, ["127.0.0.1:2181"]);
+    await removeBlock({ ...block, side: "target" });
+    expect([await isBlocked(block), ...reached()]).toEqual([true, false, true, true]);
+
+    for (const _again of [1, 2]) await removeBlock(block);
+    expect([await isBlocked(block), ...reached()]).toEqual([false, true, true, true]);
+  });
+});
