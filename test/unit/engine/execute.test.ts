@@ -9,7 +9,7 @@ test("each step is looked at, applied, looked at again, and every act is announc
   const [world, store] = [new Settings(), new MemoryStore()];
   const execution = await begin(planOf([step("a")]), world, store);
   const results = await execute(execution);
-  expect(world.notes).toEqual(["look a", "apply a", "look a"]);
+  expect(world.notes).toEqual(["observe a", "apply a", "observe a"]);
   expect(store.entries.map((entry) => entry.event)).toEqual(["begin", "intent", "done", "end"]);
   expect(store.entries.map((entry) => entry.seq)).toEqual([0, 1, 2, 3]);
   expect(results.get("a")).toEqual({ made: "a" });
@@ -34,7 +34,7 @@ test("what is already so is not done, and its result is what the look found", as
   world.values.set("a", "set");
   const execution = await begin(planOf([step("a")]), world, store);
   const results = await execute(execution);
-  expect(world.notes).toEqual(["look a"]);
+  expect(world.notes).toEqual(["observe a"]);
   expect(results.get("a")).toEqual({ from: "observe" });
   expect(execution.said).toEqual(["zk1  set a  already done"]);
 });

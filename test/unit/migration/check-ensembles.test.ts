@@ -161,7 +161,7 @@ describe("the target", () => {
 
   test("that is stopped is refused if its files have znodes", async () => {
     prints("zk-new2", (text, [folder]) => {
-      if (text.includes("$where=")) return "logs=100 log.1\n";
+      if (text.includes("$1=%s")) return "logs=100 log.1\n";
       return text.includes('"%s %f') && folder?.endsWith("log") ? "100 log.1\n" : undefined;
     });
     Object.assign(fake.world.host("zk-new2"), {

@@ -46,7 +46,7 @@ test("proofs, diffs and every step's own duration come from the journal", () => 
   ]);
   expect(report.diffs).toMatchObject([{ where: "ck1:/etc/metrika.xml" }]);
   expect(report.runs[0]?.steps[1]).toMatchObject({ state: "done", took: { seconds: 3.4 } });
-  expect(report.before).toEqual([expect.stringMatching(/undone \(ops@bastion/)]);
+  expect(report.before).toEqual([expect.stringMatching(/taken back \(ops@bastion/)]);
 });
 
 test("the page writes what was compared in words, and a zxid as ZooKeeper's logs do", () => {
