@@ -1,20 +1,20 @@
 /** `npx pulumi-zookeeper load`, in its own file: the ZooKeeper client takes longer to load than all the rest. */
 import { createReadStream, existsSync } from "node:fs";
-import { UserError } from "../core/engine/errors";
+import { MigrationError } from "../core/engine/errors";
 import { directlyTo } from "../core/transports/direct";
 import { endpointOn, loadTree } from "../core/zookeeper/tree";
 
 /**
  * @param server as `zk1:2181`
  * @returns what was loaded, for the user
- * @throws UserError if nothing could be loaded
+ * @throws MigrationError if nothing could be loaded
  */
 export async function loadDump(dump: string, server: string): Promise<string> {
   const [, address, port] = /^\[?(.+?)\]?:(\d+)$/.exec(server) ?? [];
   if (address === undefined)
-    throw new UserError(`--server: found ${server}, expected an address and a port, as in zk1:2181.`);
+    throw new MigrationError(`--server: found ${server}, expected an address and a port, as in zk1:2181.`);
   if (!existsSync(dump))
-    throw new UserError(`${dump}: found no such file. Copy the dump to this machine first.`);
+    throw new MigrationError(`${dump}: found no such file. Copy the dump to this machine first.`);
   const target = endpointOn({ name: server, servers: [{ host: directlyTo(address), port: Number(port) }] });
   const { znodes, roots } = await loadTree(dump, () => createReadStream(dump), target);
   return `${server}: loaded ${znodes} znodes at ${roots.join(", ")}`;

@@ -7,7 +7,7 @@
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { Command } from "commander";
-import { UserError } from "../core/engine/errors";
+import { MigrationError } from "../core/engine/errors";
 import type { PlanReview } from "../core/report/page/plan-page";
 import { planText } from "../core/report/plan-text";
 import { reportsFolder } from "../core/migration/reports/report-files";
@@ -45,7 +45,7 @@ program
     await standByForStack(options);
   });
 program.parseAsync().catch((error: unknown) => {
-  if (error instanceof UserError) program.error(error.message);
+  if (error instanceof MigrationError) program.error(error.message);
   throw error;
 });
 

@@ -3,7 +3,7 @@
  * place, and secrets stay in memory.
  */
 import { spawnSync } from "node:child_process";
-import { UserError } from "../core/engine/errors";
+import { MigrationError } from "../core/engine/errors";
 import { readArgs } from "../core/resources/lifecycle";
 import { migrationSchema } from "../core/migration/schema";
 import { standBy } from "../core/migration/standby";
@@ -33,10 +33,10 @@ function exportStack(stack: string | undefined): string {
     maxBuffer: 2 ** 30,
   });
   if (error)
-    throw new UserError(
+    throw new MigrationError(
       `pulumi: ${error.message}. Install the Pulumi CLI, and run this in the project's folder.`,
     );
-  if (status !== 0) throw new UserError(`pulumi ${args.join(" ")}: ${stderr.trim()}`);
+  if (status !== 0) throw new MigrationError(`pulumi ${args.join(" ")}: ${stderr.trim()}`);
   return stdout;
 }
 
@@ -50,7 +50,7 @@ export function migrationIn(state: string): Readonly<Record<string, unknown>> {
   const [migration] = found;
   if (migration?.inputs && found.length === 1) return migration.inputs;
   const names = found.map(({ urn }) => urn).join(", ") || "none";
-  throw new UserError(
+  throw new MigrationError(
     `the stack: found ${found.length} migrations (${names}), expected one. Run pulumi up first, or name another stack with --stack.`,
   );
 }

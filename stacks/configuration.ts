@@ -108,7 +108,7 @@ export function readConfiguration(
 /** A secret should not be written into the file, so the advice is another command. */
 function withSecretWay(problem: Problem): Problem {
   if (problem.where !== "grafana.token" || problem.found !== "nothing") return problem;
-  return { ...problem, next: "Run `pulumi config set --secret grafanaToken`." };
+  return { ...problem, fix: "Run `pulumi config set --secret grafanaToken`." };
 }
 
 /** Pulumi stores `finalized: true` as text, and maps and lists as JSON. */

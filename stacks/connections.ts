@@ -121,6 +121,6 @@ function checkCommand(where: string, command: string): Problem {
     where: `${where}.proxy`,
     found: `a ProxyCommand in the configuration of SSH, which is not supported: ${command}`,
     expected: "a jump host",
-    next: "Use ProxyJump there, or set ssh.proxy here.",
+    fix: "Use ProxyJump there, or set ssh.proxy here.",
   };
 }

@@ -43,7 +43,7 @@ function checkRemote(connection: Connection, where: string): Problem[] {
       where: `${where}.proxy`,
       found: "a jump host behind another one",
       expected: "at most one jump host, which is the limit of @pulumi/command",
-      next: "Install Java on this host yourself. The migration has no such limit.",
+      fix: "Install Java on this host yourself. The migration has no such limit.",
     },
   ];
 }

@@ -45,7 +45,7 @@ function checkKeys(connections: readonly unknown[]): Problem[] {
       where: places.join(", "),
       found: "no host key",
       expected: "the public key of every host in ~/.ssh/known_hosts, or as its hostKey",
-      next: "Run `npm run host-keys`. It prints the keys, and says how to compare them.",
+      fix: "Run `npm run host-keys`. It prints the keys, and says how to compare them.",
     },
   ];
 }
@@ -58,7 +58,7 @@ function withoutKey(connection: unknown): string[] {
 }
 
 function once(problems: readonly Problem[]): Problem[] {
-  const said = (one: Problem) => `${one.found} ${one.next}`;
+  const said = (one: Problem) => `${one.found} ${one.fix}`;
   return [...new Set(problems.map(said))].flatMap((text) => {
     const same = problems.filter((one) => said(one) === text);
     const where = [...new Set(same.map((one) => one.where))].join(", ");

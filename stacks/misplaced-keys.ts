@@ -21,6 +21,6 @@ export function checkMisplaced(folder: string, stack: string, project: string): 
       where: `${file}: ${key}`,
       found: "this setting beside `config:`, where Pulumi ignores it",
       expected: "all settings below `config:`",
-      next: "Indent it by two spaces, and move it there.",
+      fix: "Indent it by two spaces, and move it there.",
     }));
 }

@@ -8,7 +8,7 @@ import { spawnSync } from "node:child_process";
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir, userInfo } from "node:os";
 import { join } from "node:path";
-import { UserError } from "../core/engine/errors";
+import { MigrationError } from "../core/engine/errors";
 import { localPath } from "../core/transports/local-path";
 
 export interface SshEntry {
@@ -42,7 +42,7 @@ export type AskSsh = (asked: AskedHost) => SshEntry | undefined;
 export function openSsh(configFile?: string): AskSsh {
   const files = configFile === undefined ? ["~/.ssh/config", "/etc/ssh/ssh_config"] : [localPath(configFile)];
   if (configFile !== undefined && configFile !== "none" && !existsSync(localPath(configFile)))
-    throw new UserError(`ssh.configFile: found no file ${localPath(configFile)}. Correct the path.`);
+    throw new MigrationError(`ssh.configFile: found no file ${localPath(configFile)}. Correct the path.`);
   const includes = configFile === "none" ? "" : files.map((file) => `Include "${file}"\n`).join("");
   const entries = new Map<string, SshEntry | undefined>();
   return (asked) => {
@@ -103,7 +103,7 @@ function settingsOf(
     });
     if (error) return undefined;
     if (status !== 0)
-      throw new UserError(
+      throw new MigrationError(
         `ssh cannot read its own configuration: ${stderr.trim()}. Correct it, or set ssh.configFile: none.`,
       );
     const lines = stdout.split("\n");

@@ -1,7 +1,7 @@
 /** Reads the configuration of the stack that Pulumi runs, and ends the program if it has mistakes. */
 import * as pulumi from "@pulumi/pulumi";
 import type { Problem } from "../core/engine/errors";
-import { formatProblem, UserError } from "../core/engine/errors";
+import { formatProblem, MigrationError } from "../core/engine/errors";
 import type { Configured } from "./configuration";
 import { readConfiguration } from "./configuration";
 import { checkMisplaced } from "./misplaced-keys";
@@ -30,6 +30,6 @@ function configured(namespace: string): Configured {
   try {
     return readConfiguration(Object.fromEntries(texts) as Record<string, string>);
   } catch (error) {
-    throw error instanceof UserError ? new pulumi.RunError(error.message) : error;
+    throw error instanceof MigrationError ? new pulumi.RunError(error.message) : error;
   }
 }

@@ -4,7 +4,7 @@
  */
 import type { Provider } from "@pulumi/pulumi/provider";
 import type { Lifecycle, Properties } from "../../core/resources/lifecycle";
-import { UserError } from "../../core/engine/errors";
+import { MigrationError } from "../../core/engine/errors";
 import { plainError, REVIEWING } from "../../core/resources/lifecycle";
 import { migrationSchema, repointSchema } from "../../core/migration/schema";
 import { monitoringSchema } from "../../core/resources/monitoring-args";
@@ -75,7 +75,7 @@ export function providerOf(lifecycles: Lifecycles, { version, schema }: Package)
 
     async read(id, urn, kept: Properties = {}) {
       const { lifecycle, schema } = find(urn);
-      if (Object.keys(kept).length === 0) throw plainError(new UserError(NO_IMPORT));
+      if (Object.keys(kept).length === 0) throw plainError(new MigrationError(NO_IMPORT));
       const { props } = await lifecycle.read(id, plain(kept));
       return { id, props: wrap(props, { schema, came: kept }) };
     },

@@ -65,7 +65,7 @@ function check(place: Place, rule?: string): Problem {
     where: place.where || "arguments",
     found: formatFound(place.value, about),
     expected: formatExpected(at, about, rule ?? (isNothing(place.value) ? about.description : undefined)),
-    next: adviceFor(place, at),
+    fix: adviceFor(place, at),
   };
 }
 
@@ -105,7 +105,7 @@ function checkKey(place: Place, key: string): Problem {
     where: place.where === "" ? key : `${place.where}.${key}`,
     found: "an argument that does not exist",
     expected: known.length > 0 ? `one of ${known.join(", ")}` : "no such argument",
-    next: meant === undefined ? "Remove it." : `Did you mean ${meant}?`,
+    fix: meant === undefined ? "Remove it." : `Did you mean ${meant}?`,
   };
 }
 
@@ -133,7 +133,7 @@ function wordsIn(issue: object): string[] {
 function checkWord(place: Place, words: readonly string[], rule = formatList(words)): Problem {
   const meant = typeof place.value === "string" ? nearestName(place.value, words) : undefined;
   const problem = check(place, rule);
-  return meant === undefined ? problem : { ...problem, next: `Did you mean ${meant}?` };
+  return meant === undefined ? problem : { ...problem, fix: `Did you mean ${meant}?` };
 }
 
 /** The user chooses this key, but this name has characters that are not allowed. */
@@ -142,7 +142,7 @@ function checkName(place: Place, issue: z.core.$ZodIssueInvalidKey): Problem {
     where: place.where,
     found: "a name that cannot be used",
     expected: issue.issues[0]?.message ?? "another name",
-    next: "Choose another name.",
+    fix: "Choose another name.",
   };
 }
 

@@ -11,15 +11,15 @@ export abstract class EditError extends Error {
   constructor(
     readonly found: string,
     readonly expected: string,
-    readonly next: string,
+    readonly fix: string,
   ) {
-    super(`found ${found}; expected ${expected}. ${next}`);
+    super(`found ${found}; expected ${expected}. ${fix}`);
     this.name = new.target.name;
   }
 
   /** A problem without its place. */
-  get problem(): { readonly found: string; readonly expected: string; readonly next: string } {
-    return { found: this.found, expected: this.expected, next: this.next };
+  get problem(): { readonly found: string; readonly expected: string; readonly fix: string } {
+    return { found: this.found, expected: this.expected, fix: this.fix };
   }
 }
 

@@ -2,11 +2,11 @@
  * Keeps the advice of nested errors from contradicting each other. Usually a step says what is wrong, and the ending
  * around it says which command to run. docs/advice.md lists the advice, with the tests that follow it.
  */
-import { UserError } from "./errors";
+import { MigrationError } from "./errors";
 import type { ActiveSide } from "./operation";
 
 /** The last error of a run that has failed: the cause, how things stand now, and what to do next. */
-export class Ending extends UserError {
+export class Ending extends MigrationError {
   /** @param facts the message without the advice, for an ending that is wrapped in another one */
   constructor(
     readonly facts: string,
@@ -18,7 +18,7 @@ export class Ending extends UserError {
 }
 
 /** Running the same command again is not enough, or gives something up. The message names the ways out itself. */
-export class NeedsDecision extends UserError {}
+export class NeedsDecision extends MigrationError {}
 
 /** Whether this error or one of its causes is a {@link NeedsDecision}. Then no general advice may be added. */
 export function needsDecision(error: unknown): boolean {

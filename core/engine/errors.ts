@@ -1,41 +1,99 @@
 /**
- * Errors for the user to read. Each names the place, what was found, what was expected and what to do next. They are
- * printed without a stack trace. Any other error is a bug in our code and keeps its trace.
+ * Errors for the user to read. Each names the place, what was found, what was expected and what to do next, and ends
+ * with its code. They are printed without a stack trace. Any other error is a bug in our code and keeps its trace.
  */
 
+/**
+ * Names one kind of problem or error, for searching and for tests: `source-member-undeclared`. Write it as a literal, in
+ * one place only. `npm run reference` finds the literals of this type, and lists them in docs/codes.md.
+ */
+export type ErrorCode = `${string}-${string}`;
+
+/** A reason to refuse. */
 export interface Problem {
+  readonly code?: ErrorCode;
   /** Host, file or argument: `zk-new3`, `ck1:/etc/clickhouse-server/metrika.xml`, `hosts.zk3.connection.host`. */
   readonly where: string;
   readonly found: string;
   readonly expected: string;
   /** The next thing to do, as a sentence or a command. */
-  readonly next: string;
+  readonly fix: string;
 }
 
-/** Base of all errors that are for the user to read. */
-export class UserError extends Error {
-  // We do not use `ErrorOptions`, because programs that are compiled for ES2020 do not know it.
-  constructor(message: string, options?: { readonly cause?: unknown }) {
-    super(message, options);
+/**
+ * Defines a problem beside its check. One that a check makes in a single expression may be a literal with a `code`.
+ * @example
+ * const noJava = defineProblem("java-missing", (host: string) => ({
+ *   where: host, found: "no java", expected: "Java 8 or newer", fix: "Install it.",
+ * }));
+ */
+export function defineProblem<Args extends unknown[]>(
+  code: ErrorCode,
+  describe: (...args: Args) => Omit<Problem, "code">,
+): (...args: Args) => Problem {
+  return (...args) => ({ ...describe(...args), code });
+}
+
+// Not `ErrorOptions`, because programs that are compiled for ES2020 do not know it.
+interface Details {
+  readonly cause?: unknown;
+  readonly problems?: readonly Problem[];
+  readonly step?: string;
+}
+
+/**
+ * Base of all errors that are for the user to read. A code follows the sentences that it stands for. So an error that
+ * adds lines to its cause shows both codes, and one that only adds a place in front passes on the code of its cause.
+ */
+export class MigrationError extends Error {
+  readonly code: ErrorCode;
+  /** Empty, unless this is a {@link Refusal} or a step that was refused. */
+  readonly problems: readonly Problem[];
+  /** Id of the step that failed. */
+  readonly step?: string;
+
+  constructor(code: ErrorCode, text: string, details?: Details);
+  /** @deprecated give a code */
+  constructor(text: string, details?: Details);
+  constructor(first: string, second?: string | Details, third?: Details) {
+    const [code, text, details] =
+      typeof second === "string" ? [first as ErrorCode, second, third] : [undefined, first, second];
+    super(withCode(text, code), details);
     this.name = new.target.name;
+    this.code = code ?? "no-code";
+    this.problems = details?.problems ?? [];
+    this.step = details?.step;
+  }
+
+  /** The message without the code at its end, for quoting it inside a sentence. */
+  get text(): string {
+    const end = ` [${this.code}]`;
+    return this.message.endsWith(end) ? this.message.slice(0, -end.length) : this.message;
   }
 }
 
-/** Nothing was changed, because the hosts or the arguments are not as the plan needs them. Holds all problems. */
-export class Refusal extends UserError {
-  constructor(readonly problems: readonly Problem[]) {
-    super(problems.map(formatProblem).join("\n"));
+function withCode(text: string, code: ErrorCode | undefined): string {
+  return code === undefined || code === "no-code" || text.endsWith(`[${code}]`) ? text : `${text} [${code}]`;
+}
+
+/**
+ * Nothing was changed, because the hosts or the arguments are not as the plan needs them. Holds all problems, one on each
+ * line, and has the code of the last.
+ */
+export class Refusal extends MigrationError {
+  constructor(problems: readonly Problem[]) {
+    super(problems.at(-1)?.code ?? "no-code", problems.map(formatProblem).join("\n"), { problems });
   }
 }
 
 /** The host refused the connection, or stopped answering. */
-export class HostUnreachable extends UserError {
+export class HostUnreachable extends MigrationError {
   constructor(
     readonly host: string,
     readonly reason: string,
-    readonly next: string,
+    readonly fix: string,
   ) {
-    super(`${host}: ${reason}. ${next}`);
+    super(`${host}: ${reason}. ${fix}`);
   }
 }
 
@@ -50,15 +108,15 @@ export class UnknownHost extends Refusal {
         where: host,
         found: "no host of that name",
         expected: `one of ${known.join(", ")}`,
-        next: "Correct the name, or add the host.",
+        fix: "Correct the name, or add the host.",
       },
     ]);
   }
 }
 
 /** A program on a host ended with a code that was not expected. */
-export class CommandFailed extends UserError {
-  readonly code: number;
+export class CommandFailed extends MigrationError {
+  readonly exitCode: number;
   readonly output: string;
 
   constructor(
@@ -67,13 +125,13 @@ export class CommandFailed extends UserError {
     { code, output }: { readonly code: number; readonly output: string },
   ) {
     super(`${host}: ${command} ended with exit code ${code}: ${lastLines(output) || "(no output)"}`);
-    this.code = code;
+    this.exitCode = code;
     this.output = output;
   }
 }
 
-export function formatProblem(problem: Problem): string {
-  return `${problem.where}: found ${problem.found}; expected ${problem.expected}. ${problem.next}`;
+export function formatProblem({ code, where, found, expected, fix }: Problem): string {
+  return withCode(`${where}: found ${found}; expected ${expected}. ${fix}`, code);
 }
 
 function lastLines(text: string): string {

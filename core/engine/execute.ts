@@ -9,7 +9,7 @@
  * no longer count as done. If a server that the run started has stopped since, the run does not start over. It
  * continues from the step that starts this server.
  */
-import { HostUnreachable, UserError } from "./errors";
+import { HostUnreachable, MigrationError } from "./errors";
 import type { Event, Journal, Run } from "./journal";
 import type { Handlers, JsonObject, Phase, Plan, Observation, Stage, Step, StepContext } from "./step";
 import { stepsOf } from "./step";
@@ -29,18 +29,18 @@ export function show(progress: Progress, line: string): void {
 }
 
 /** A step that failed, or that did not have the expected effect. */
-export class StepFailed extends UserError {
+export class StepFailed extends MigrationError {
   constructor(
-    readonly step: Step,
+    readonly failed: Step,
     reason: string,
     options?: ErrorOptions,
   ) {
-    super(`${step.host}: ${step.says}: ${reason}`, options);
+    super(`${failed.host}: ${failed.says}: ${reason}`, options);
   }
 }
 
 /** Thrown by the undo of a guard ({@link Step.guardsUndo}), once it has left everything as it was before. */
-export class CannotUndo extends UserError {}
+export class CannotUndo extends MigrationError {}
 
 export interface Execution<World> {
   readonly plan: Plan;
@@ -145,7 +145,7 @@ async function passGuards<World>(run: Run, execution: Omit<Execution<World>, "pl
       await handlerOf(execution, step).undo?.(contextOf(execution, step, run.found));
       show(progress, `${step.host}  ${step.undo}  ${seconds(began)}`);
     } catch (error) {
-      if (!execution.acceptDataLoss || !(error instanceof UserError)) {
+      if (!execution.acceptDataLoss || !(error instanceof MigrationError)) {
         if (error instanceof CannotUndo) await journal.write([{ event: "kept", because: error.message }]);
         throw error;
       }
@@ -186,7 +186,7 @@ async function canSkipUndo<World>(
     const context = contextOf(execution, step, run.found);
     return (await handlerOf(execution, step).canSkipUndo?.(context, error)) ?? false;
   } catch (reason) {
-    if (!(reason instanceof UserError)) throw reason;
+    if (!(reason instanceof MigrationError)) throw reason;
     return false;
   }
 }
@@ -205,7 +205,7 @@ const WITHOUT_IT =
   "Bring the host back and run the same command again. If it is a consumer's host that is gone for good, remove it from the consumer's arguments first.";
 
 /** Some steps could not be undone. All others were. */
-export class UndoFailed extends UserError {
+export class UndoFailed extends MigrationError {
   constructor(readonly failures: readonly Failure[]) {
     const each = failures.map(({ step, error }) => `${step.undo ?? step.says}: ${error.message}`);
     const isLost = failures.some(({ error }) => error instanceof HostUnreachable);
@@ -271,7 +271,7 @@ async function whereToResume<World>(
 /**
  * If the run started over, it would remove what it has copied. It could then not repeat its steps on the missing host.
  */
-class CannotStartOver extends UserError {
+class CannotStartOver extends MigrationError {
   constructor(because: string, unreachable: readonly CheckedStep[]) {
     const hosts = unreachable.map(({ step }) => step.host).join(", ");
     super(
@@ -340,7 +340,7 @@ async function runStep<World>(pass: Pass<World>, step: Step): Promise<Event> {
     const reason = asError(error);
     await journal.write([{ event: "failed", step: step.id, reason: reason.message }]);
     if (reason instanceof StepFailed) throw reason;
-    throw reason instanceof UserError ? new StepFailed(step, reason.message, { cause: reason }) : reason;
+    throw reason instanceof MigrationError ? new StepFailed(step, reason.message, { cause: reason }) : reason;
   }
 }
 

@@ -1,6 +1,6 @@
 /** Waits for a condition on a host: checks it again and again, until it is true or the time is up. */
 import { setTimeout as pause } from "node:timers/promises";
-import { UserError } from "./errors";
+import { MigrationError } from "./errors";
 import type { Observation } from "./step";
 
 export interface WaitOptions {
@@ -25,7 +25,7 @@ export async function waitFor<S extends Observation>(
 /** For a look that may fail for a while. An `expected` error means "not done yet". Any other error is thrown. */
 export async function orNotYet(
   observe: () => Promise<Observation<never>>,
-  expected: abstract new (...args: never[]) => Error = UserError,
+  expected: abstract new (...args: never[]) => Error = MigrationError,
 ): Promise<Observation<never>> {
   try {
     return await observe();

@@ -11,13 +11,13 @@
  *
  * A run that may last for weeks gives the lock to every other run that asks for it.
  */
-import { UserError } from "../engine/errors";
+import { MigrationError } from "../engine/errors";
 import type { Held, HostAccess } from "../transports/contract";
 import { STATE_FOLDER } from "./folder";
 import { isQuorum } from "./quorum";
 
 /** Another run has the lock. */
-export class LockHeld extends UserError {
+export class LockHeld extends MigrationError {
   constructor(
     readonly host: string,
     readonly owner: string,
@@ -69,7 +69,7 @@ export async function lockHosts(
     return { lost: lossOf(holders, sourceHosts), release };
   await release();
   if (refused) throw refused;
-  throw new UserError(
+  throw new MigrationError(
     `cannot lock a majority of ${hosts.map((host) => host.name).join(", ")}: ` +
       `${failures.map((failure) => failure.message).join("; ")}. Nothing was changed.`,
   );
@@ -86,7 +86,7 @@ function lossOf(holders: readonly (Held | undefined)[], sourceHosts: number): Ab
   return losing.signal;
 }
 
-class LockLost extends UserError {
+class LockLost extends MigrationError {
   constructor() {
     super(
       "the lock was lost on a majority of the hosts. This run stops, because another one may have begun. " +

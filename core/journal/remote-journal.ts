@@ -10,7 +10,7 @@
  * It also writes to each host what that host has missed while it was down. This matters when an ensemble is removed:
  * only its own hosts are read then, and they might show an old state. Lines that may be forged are not copied (`copied.ts`).
  */
-import { UserError } from "../engine/errors";
+import { MigrationError } from "../engine/errors";
 import type { Entry, JournalStore } from "../engine/journal";
 import { readEntry } from "../engine/read-entry";
 import type { HostAccess } from "../transports/contract";
@@ -68,11 +68,11 @@ export class RemoteJournal implements JournalStore {
     return { entries: lines.map(({ entry }) => entry), missed: new Map(missed) };
   }
 
-  /** Writes the missing lines to each host. @throws UserError when it cannot write to a majority of the hosts */
+  /** Writes the missing lines to each host. @throws MigrationError when it cannot write to a majority of the hosts */
   async spread(missed: MissedLines): Promise<void> {
     await this.onMajority("write", async (host) => {
       const lines = missed.get(host.name);
-      if (!lines) throw new UserError(`${host.name}: did not answer when the journal was read`);
+      if (!lines) throw new MigrationError(`${host.name}: did not answer when the journal was read`);
       // A host that has all lines only has to answer.
       if (lines.length > 0) await this.appendTo(host, lines);
       else await host.script("true");
@@ -104,7 +104,7 @@ export class RemoteJournal implements JournalStore {
     const reasons = settled.flatMap((one) =>
       one.status === "rejected" ? [(one.reason as Error).message] : [],
     );
-    throw new UserError(
+    throw new MigrationError(
       `cannot ${what} the journal on a majority of ${this.hosts.map((host) => host.name).join(", ")}: ` +
         `${reasons.join("; ")}. Bring the hosts back and run the same command again.`,
     );

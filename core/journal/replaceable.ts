@@ -17,26 +17,26 @@ export async function checkReplace(host: HostAccess, path: string): Promise<Prob
   });
 }
 
-const OBSTACLES: Readonly<Record<string, (detail: string) => Pick<Problem, "found" | "next">>> = {
+const OBSTACLES: Readonly<Record<string, (detail: string) => Pick<Problem, "found" | "fix">>> = {
   file: (reason) => ({
     found: `a file that cannot be opened for writing: ${reason}`,
-    next: "Make it writable: change its mode or how its disk is mounted, or set sudo: true for this host.",
+    fix: "Make it writable: change its mode or how its disk is mounted, or set sudo: true for this host.",
   }),
   attributes: (flags) => ({
     found: `a file with the attributes ${flags}, so it cannot be replaced`,
-    next: "Remove them with `chattr -i -a`, from this file and from its folder.",
+    fix: "Remove them with `chattr -i -a`, from this file and from its folder.",
   }),
   folder: (folder) => ({
     found: `no permission to create a file in ${folder}`,
-    next: "The new file is written there and then renamed. Allow it, or set sudo: true for this host.",
+    fix: "The new file is written there and then renamed. Allow it, or set sudo: true for this host.",
   }),
   owner: (owner) => ({
     found: `a file that belongs to ${owner}, and a login that may not change owners of files`,
-    next: "The new file must belong to the same user. Set sudo: true for this host.",
+    fix: "The new file must belong to the same user. Set sudo: true for this host.",
   }),
   space: (kilobytes) => ({
     found: `${kilobytes} KiB free on its disk`,
-    next: "Free some space: the new file is written next to the old one.",
+    fix: "Free some space: the new file is written next to the old one.",
   }),
 };
 

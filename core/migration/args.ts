@@ -141,7 +141,7 @@ export function gatherHosts(maps: readonly Hosts[]): { hosts: Hosts; problems: P
         where: `hosts.${name}`,
         found: `two hosts of that name: ${other.connection.host} and ${host.connection.host}`,
         expected: "one name for one machine, in all ensembles and consumers together",
-        next: "Rename one of them.",
+        fix: "Rename one of them.",
       });
     }
     hosts[name] = host;

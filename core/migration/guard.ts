@@ -11,7 +11,7 @@
  * Nothing is undone once clients may write on the side that is joined.
  */
 import { adviseDataLoss, commandFor, Ending, needsDecision, otherSide } from "../engine/advice";
-import { Refusal, UserError } from "../engine/errors";
+import { Refusal, MigrationError } from "../engine/errors";
 import { CannotUndo, isPastReturn, StepFailed, UndoFailed } from "../engine/execute";
 import type { Run } from "../engine/journal";
 import type { ActiveSide } from "../engine/operation";
@@ -35,7 +35,7 @@ export async function guard(
   try {
     return await act();
   } catch (error) {
-    if (!(error instanceof UserError) || session.lost.aborted) throw error;
+    if (!(error instanceof MigrationError) || session.lost.aborted) throw error;
     // The run was about to start over. Nothing has failed, so the caller goes on with it.
     if (error instanceof CannotUndo) throw error;
     const { pendingMove, standby } = readHistory(await session.runs());
@@ -48,7 +48,11 @@ export async function guard(
     session.progress.say(`${error.message}; undoing what was done`);
     const leftOvers = await undoHarmless(session, failed, destinationHosts).catch((second: Error) => {
       if (!(second instanceof CannotUndo)) throw new NotUndone(error, second, to);
-      throw new PastReturn(new UserError(`${error.message}\n${second.message}`, { cause: error }), to, true);
+      throw new PastReturn(
+        new MigrationError(`${error.message}\n${second.message}`, { cause: error }),
+        to,
+        true,
+      );
     });
     const { awaitsRepointing } = readHistory(await session.runs());
     const Failed = to === "source" ? RollbackRefused : MoveUndone;
@@ -87,7 +91,7 @@ export async function undoHarmless(
 }
 
 /** Whether it is about how things are, so that trying again changes nothing. */
-export function isRefusal(error: UserError): boolean {
+export function isRefusal(error: MigrationError): boolean {
   return error instanceof Refusal || (error instanceof StepFailed && error.cause instanceof Refusal);
 }
 

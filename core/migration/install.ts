@@ -3,7 +3,7 @@ import { namesOf } from "../arguments/hosts";
 import { unifiedDiff } from "../editors/edit";
 import { lineSecrets } from "../editors/secrets";
 import type { Problem } from "../engine/errors";
-import { ifReachable, Refusal, UserError } from "../engine/errors";
+import { ifReachable, Refusal, MigrationError } from "../engine/errors";
 import type { Run } from "../engine/journal";
 import { runsOf } from "../engine/journal";
 import { formatOperation } from "../engine/operation";
@@ -71,7 +71,7 @@ export async function isUnsettled(desired: EnsembleArgs, caller: Caller): Promis
   });
   return withEnsembleWorld({ ...desired, hosts: Object.fromEntries(hosts) }, async (world) => {
     const entries = await readJournal(world, namesOf(desired.hosts)).catch((error: unknown) => {
-      if (error instanceof UserError) return [];
+      if (error instanceof MigrationError) return [];
       throw error;
     });
     return leftHalfWay(runsOf(entries)) || otherOwner(entries, "ensemble", caller) !== undefined;
@@ -190,7 +190,7 @@ function checkUnsettled({ folder, history: { pendingMove } }: FoundMigration): P
       ? `a migration whose ${formatOperation(pendingMove.plan.operation)}, begun ${pendingMove.begun}, is half done`
       : "a migration whose data is on the target",
     expected: "the data back on the source, before the ensemble is removed",
-    next:
+    fix:
       "Nothing was changed. To go on, run pulumi up. To roll back, run pulumi config set active source && pulumi up, " +
       "then pulumi destroy.",
   };
@@ -256,6 +256,6 @@ function checkClient(address: string, connections: number): Problem {
     where: address,
     found: `${connections} connection${connections === 1 ? "" : "s"} to the ensemble`,
     expected: "no clients, before the servers are removed",
-    next: "Nothing was changed. Stop the client or let it use another ensemble, then run the same command again.",
+    fix: "Nothing was changed. Stop the client or let it use another ensemble, then run the same command again.",
   };
 }

@@ -38,7 +38,7 @@ export async function checkRemovedData(
       where: formatServers(ensemble),
       found: formatWrites(changes, side),
       expected: "only data that the other ensemble got, since removeData leaves no copy",
-      next: "Nothing was removed. Set removeData: false, and after a rollback active: source. Run pulumi up, and then pulumi destroy: the data stays.",
+      fix: "Nothing was removed. Set removeData: false, and after a rollback active: source. Run pulumi up, and then pulumi destroy: the data stays.",
     },
   ];
 }

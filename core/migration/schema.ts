@@ -16,8 +16,8 @@ export const migrationSchema = z
     const names = consumers.map(({ name }) => name);
     for (const name of Object.keys(verify).filter((one) => !names.includes(one))) {
       const expected = `the name of a consumer: ${formatList(names) || "there is none"}`;
-      const next = "Correct the name.";
-      context.addIssue(problemIn(["verify", name], { found: "no consumer of that name", expected, next }));
+      const fix = "Correct the name.";
+      context.addIssue(problemIn(["verify", name], { found: "no consumer of that name", expected, fix }));
     }
   })
   .superRefine((desired, context) => {

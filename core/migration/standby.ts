@@ -6,7 +6,7 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import type { Problem } from "../engine/errors";
-import { Refusal, UserError } from "../engine/errors";
+import { Refusal, MigrationError } from "../engine/errors";
 import type { Progress } from "../engine/execute";
 import { show } from "../engine/execute";
 import type { Move } from "../engine/operation";
@@ -42,7 +42,7 @@ const SAY_EVERY_MS = 60_000;
 
 /**
  * Resolves when there is no rollback to prepare: the data is on the source, or the migration is finalized.
- * @throws UserError if the source cannot follow, or if another run has taken over
+ * @throws MigrationError if the source cannot follow, or if another run has taken over
  */
 export async function standBy(asked: MigrationArgs, caller: Caller): Promise<void> {
   const desired = { ...asked, active: "source", finalized: false } as const;
@@ -75,12 +75,12 @@ async function prepare(session: Session, desired: MigrationArgs, history: Histor
   await guard(session, guarded, () => session.run({ ...plan, operation, choices }, WAITS));
 }
 
-/** @throws UserError when another run takes over, or when the source cannot follow any longer */
+/** @throws MigrationError when another run takes over, or when the source cannot follow any longer */
 async function followUntilTaken(session: Session, { source }: MigrationArgs): Promise<never> {
   const { world, progress } = session;
   const following = sideOf(source);
   const relay = runningRelay(world);
-  if (!relay) throw new UserError("the source no longer follows. Run the same command again.");
+  if (!relay) throw new MigrationError("the source no longer follows. Run the same command again.");
   const ended = relay.ended();
   ended.catch(() => undefined);
   for (;;) {
@@ -100,7 +100,7 @@ async function keepUp(host: HostAccess, side: Side, { say }: Progress): Promise<
     await markClosed({ host, port: side.clientPort });
     await startServer(host, { ...serviceOf(side), follows: true });
   } catch (error) {
-    if (!(error instanceof UserError)) throw error;
+    if (!(error instanceof MigrationError)) throw error;
     say(error.message);
   }
 }
@@ -114,7 +114,7 @@ function halfDone(operation: Move): Problem {
     where: "standby",
     found: `a ${formatOperation(operation)} that is half done`,
     expected: "a target that serves",
-    next: "Run pulumi up first.",
+    fix: "Run pulumi up first.",
   };
 }
 
@@ -122,7 +122,7 @@ const UNUSED: Problem = {
   where: "standby",
   found: "a target that nobody has used yet",
   expected: "consumers that write there",
-  next: "Nothing to prepare: pulumi destroy lets the source go on with its own files, within seconds.",
+  fix: "Nothing to prepare: pulumi destroy lets the source go on with its own files, within seconds.",
 };
 
 const CANNOT_FOLLOW: Problem = {
@@ -130,5 +130,5 @@ const CANNOT_FOLLOW: Problem = {
   found:
     "a migration that was moved by snapshot, a target without a leader, or a host that cannot be reached",
   expected: "strategy live or auto, a target that serves, and all hosts",
-  next: "Rolling back works without standby, too: pulumi destroy prepares it first.",
+  fix: "Rolling back works without standby, too: pulumi destroy prepares it first.",
 };

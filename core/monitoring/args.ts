@@ -168,7 +168,7 @@ function sideProblems(desired: MonitoringArgs): Problem[] {
         where: `${where}.servers`,
         found: "no server",
         expected: "at least one",
-        next: "Name the ensemble's servers.",
+        fix: "Name the ensemble's servers.",
       });
     for (const [host, address] of Object.entries(side.servers))
       if (!/^[\w.:-]+$/.test(address))
@@ -176,14 +176,14 @@ function sideProblems(desired: MonitoringArgs): Problem[] {
           where: `${where}.servers.${host}`,
           found: JSON.stringify(address),
           expected: "a host name or an address, without a port",
-          next: "Correct the address.",
+          fix: "Correct the address.",
         });
     if (side.metrics.kind === "textfile" && side.nodeExporter === false)
       problems.push({
         where,
         found: "metrics by textfile without a node exporter",
         expected: "a node exporter, which serves the text file",
-        next: "Set nodeExporter to its port, or metrics to none.",
+        fix: "Set nodeExporter to its port, or metrics to none.",
       });
   }
   if (desired.old?.ensemble === desired.new.ensemble)
@@ -191,14 +191,14 @@ function sideProblems(desired: MonitoringArgs): Problem[] {
       where: "monitoring.old.ensemble",
       found: `${desired.new.ensemble} on both sides`,
       expected: "two names",
-      next: "Give the ensembles different names. Otherwise their servers count as one quorum.",
+      fix: "Give the ensembles different names. Otherwise their servers count as one quorum.",
     });
   if (desired.old?.role === "serving" && desired.new.role === "serving" && !desired.bothServe)
     problems.push({
       where: "monitoring",
       found: "both sides serving",
       expected: "one serving side",
-      next: "Set the role of the side that is out of use to idle or stopped.",
+      fix: "Set the role of the side that is out of use to idle or stopped.",
     });
   return problems;
 }
@@ -212,7 +212,7 @@ function contactProblems(onCall: readonly OnCall[]): Problem[] {
             where: `monitoring.onCall[${index}]`,
             found: JSON.stringify({ name, contact }),
             expected: "a name, one line, without {{",
-            next: "Correct the contact.",
+            fix: "Correct the contact.",
           },
         ]
       : [],

@@ -7,7 +7,7 @@
  * stopped before it checked its files. The previous files are kept in memory during this call.
  */
 import { posix } from "node:path";
-import { Refusal, UserError } from "../engine/errors";
+import { Refusal, MigrationError } from "../engine/errors";
 import type { HostAccess, RunResult } from "../transports/contract";
 import { type MonitoringFile, RULES } from "./files";
 
@@ -34,7 +34,7 @@ export interface Delivery {
 }
 
 /** The previous files could not be restored. The host has a mix of old and new files. */
-export class DeliveryLeftBehind extends UserError {
+export class DeliveryLeftBehind extends MigrationError {
   /** @param failures.reason why the new files could not stay; `cause` why the previous ones could not be restored */
   constructor(
     readonly host: string,
@@ -124,10 +124,10 @@ function check(host: HostAccess, { promtool, config }: Required<PrometheusHost>)
   return host.run([promtool, "check", "config", config], { accept: [0, 1] });
 }
 
-function refuseIfBroken(where: string, { code, stdout, stderr }: RunResult, next: string): void {
+function refuseIfBroken(where: string, { code, stdout, stderr }: RunResult, fix: string): void {
   if (code === 0) return;
   const found = `promtool refuses it: ${`${stdout}\n${stderr}`.trim()}`;
-  throw new Refusal([{ where, found, expected: "a valid configuration", next }]);
+  throw new Refusal([{ where, found, expected: "a valid configuration", fix }]);
 }
 
 /** promtool names every rule file that it finds through the configuration. */
@@ -143,7 +143,7 @@ function refuseIfUnnamed(
       where: `${host.name}:${config}`,
       found: `no rule_files entry for ${rules}`,
       expected: "our rules and scrape jobs in the configuration",
-      next:
+      fix:
         `Add '${rules}' to rule_files and the two jobs of scrape/zookeeper.yml to scrape_configs, ` +
         `or let Prometheus use ${directory}/prometheus.yml. The previous files are restored.`,
     },

@@ -7,7 +7,7 @@
 import { mkdir, writeFile } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { namesOf } from "../arguments/hosts";
-import { UserError } from "../engine/errors";
+import { MigrationError } from "../engine/errors";
 import type { Progress } from "../engine/execute";
 import type { ActiveSide } from "../engine/operation";
 import { deliverMonitoring } from "../monitoring/deliver";
@@ -67,7 +67,7 @@ export async function removeMonitoring(args: MonitoringArguments, caller: Caller
 }
 
 function unlessUserError(error: unknown): undefined {
-  if (!(error instanceof UserError)) throw error;
+  if (!(error instanceof MigrationError)) throw error;
 }
 
 /**

@@ -7,7 +7,7 @@
 import type { z } from "zod";
 import { needsDecision } from "../engine/advice";
 import type { Problem } from "../engine/errors";
-import { UserError, formatProblem } from "../engine/errors";
+import { MigrationError, formatProblem } from "../engine/errors";
 import { fingerprint } from "../engine/plan-text";
 import { readArguments, readStored } from "../arguments/read";
 import { callerOf } from "../migration/session/progress";
@@ -69,11 +69,11 @@ export function urnOf(properties: Properties): string | undefined {
   return typeof urn === "string" ? urn : undefined;
 }
 
-/** @throws UserError with all problems. That should not happen, since `check` has accepted these properties. */
+/** @throws MigrationError with all problems. That should not happen, since `check` has accepted these properties. */
 export function readArgs<T extends z.ZodType>(schema: T, properties: Properties): z.output<T> {
   const result = readStored(schema, argumentsOf(properties));
   if ("desired" in result) return result.desired;
-  throw new UserError(result.problems.map(formatProblem).join("\n"));
+  throw new MigrationError(result.problems.map(formatProblem).join("\n"));
 }
 
 /** The first part of every `check`. If the arguments are wrong or not known yet, it returns the answer of `check`. */
@@ -144,7 +144,7 @@ function withoutUndefined(values: Record<string, unknown>): Properties {
  * `${error}: ${error.stack}`.
  */
 export function plainError(error: unknown): unknown {
-  if (!(error instanceof UserError)) return error;
+  if (!(error instanceof MigrationError)) return error;
   error.stack = error.message;
   error.toString = () => "pulumi-zookeeper";
   return error;
@@ -152,15 +152,15 @@ export function plainError(error: unknown): unknown {
 
 /** Adds to the error whether writes are paused. The indented commands are left out if the error names its own. */
 export function formatEnding(error: unknown): unknown {
-  const standing = error instanceof UserError ? formatStatus() : undefined;
-  if (!(error instanceof UserError) || standing === undefined) return error;
+  const standing = error instanceof MigrationError ? formatStatus() : undefined;
+  if (!(error instanceof MigrationError) || standing === undefined) return error;
   error.message += `\n${needsDecision(error) ? standing.replace(/\n {2}.*/g, "") : standing}`;
   return error;
 }
 
 /** An error that leaves the resource existing, but unfinished: the next `up` updates it, and `destroy` deletes it. */
 export function initError(error: unknown, id: string, inputs: Properties): unknown {
-  if (!(error instanceof UserError)) return error;
+  if (!(error instanceof MigrationError)) return error;
   const properties = outputs({ ...inputs, incomplete: true });
   return Object.assign(new Error(error.message), { id, properties, reasons: [error.message] });
 }
@@ -168,7 +168,7 @@ export function initError(error: unknown, id: string, inputs: Properties): unkno
 export function refuseNewerState(properties: Properties): void {
   const version = properties["schemaVersion"];
   if (version === undefined || (typeof version === "number" && version <= SCHEMA_VERSION)) return;
-  throw new UserError(
+  throw new MigrationError(
     `the state was written by a newer version of pulumi-zookeeper (schema ${JSON.stringify(version)}, known: ${SCHEMA_VERSION}). ` +
       "Nothing was changed. Install the newer version.",
   );

@@ -1,6 +1,6 @@
 /** Pulumi's calls for a `ZkDataMigration`. The work is done in `run/migration/migration.ts`. */
 import { isDeepStrictEqual } from "node:util";
-import { Refusal, UserError } from "../engine/errors";
+import { Refusal, MigrationError } from "../engine/errors";
 import { describeSteps } from "../engine/plan-text";
 import { checkNames } from "../migration/repoint/check-consumers";
 import { offlineConsumers } from "../migration/repoint/consumers";
@@ -120,7 +120,7 @@ export const migration: Lifecycle = {
 
 /** Pulumi gives `delete` the arguments in its state. So advice to change one would lead to the same error again. */
 function withStoredArguments(error: unknown): never {
-  if (error instanceof UserError) {
+  if (error instanceof MigrationError) {
     error.message +=
       "\npulumi destroy uses the arguments of the last pulumi up. To change one, set it and active: source, " +
       "run pulumi up, and then pulumi destroy.";

@@ -1,6 +1,6 @@
 /** Pulumi's calls for a `ConsumerRepoint`. The work is done in `run/consumers/repoint.ts`. */
 import { isDeepStrictEqual } from "node:util";
-import { Refusal, UserError } from "../engine/errors";
+import { Refusal, MigrationError } from "../engine/errors";
 import { readArguments } from "../arguments/read";
 import { checkNames, checkUnknown } from "../migration/repoint/check-consumers";
 import type { RepointArgs } from "../migration/args";
@@ -132,6 +132,6 @@ async function carryOut(id: string, inputs: Properties): Promise<Properties> {
     });
   } catch (error) {
     // The consumer may have been changed. So the resource must exist, and destroy can undo it.
-    throw error instanceof UserError ? initError(formatEnding(error), id, inputs) : error;
+    throw error instanceof MigrationError ? initError(formatEnding(error), id, inputs) : error;
   }
 }

@@ -186,9 +186,9 @@ export class DialFailed extends HostUnreachable {
   constructor(
     host: string,
     readonly kind: DialFailure,
-    { reason, next }: { readonly reason: string; readonly next: string },
+    { reason, fix }: { readonly reason: string; readonly fix: string },
   ) {
-    super(host, reason, next);
+    super(host, reason, fix);
   }
 }
 

@@ -15,7 +15,7 @@ export function directlyTo(address: string, name = address): Dialler {
       } catch (error) {
         throw new DialFailed(name, "refused", {
           reason: (error as Error).message,
-          next: "Check that the server runs, and that this machine can reach it.",
+          fix: "Check that the server runs, and that this machine can reach it.",
         });
       }
     },

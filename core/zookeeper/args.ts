@@ -69,7 +69,7 @@ export const ensembleSchema = z
         if ((url === undefined) !== (path === undefined)) return;
         const found = url === undefined ? "neither url nor path" : "both url and path";
         context.addIssue(
-          problemIn([], { found, expected: "one of them", next: "Say where the release comes from." }),
+          problemIn([], { found, expected: "one of them", fix: "Say where the release comes from." }),
         );
       })
       .describe("the release to install and its checksum")
@@ -201,7 +201,7 @@ function secretsIn(desired: Pick<EnsembleArgs, "zooCfg" | "jvm">): Mistake[] {
   const isSecret = (key: string) => /passw|secret|passphrase|superDigest/i.test(key);
   const words = {
     expected: "no secret, since this is printed in previews",
-    next: "Put it into a file that only the server reads.",
+    fix: "Put it into a file that only the server reads.",
   };
   return [
     ...Object.keys(desired.zooCfg)
@@ -223,7 +223,7 @@ function systemFoldersIn(desired: Pick<EnsembleArgs, FolderArgument>): Mistake[]
     found: `the system's folder ${desired[argument]}`,
     expected:
       "a folder for this ensemble alone: it is given to the servers' user, and closed to everybody else",
-    next: `Name a folder of its own, such as ${argument === "logDir" ? "/var/log" : "/var/lib"}/zookeeper.`,
+    fix: `Name a folder of its own, such as ${argument === "logDir" ? "/var/log" : "/var/lib"}/zookeeper.`,
   }));
 }
 
@@ -250,7 +250,7 @@ function problemsOf(desired: EnsembleDesiredBase): Mistake[] {
       path: ["myIds", name],
       found: "no host of that name",
       expected,
-      next: "Correct the name.",
+      fix: "Correct the name.",
     });
   }
   for (const name of names) {
@@ -260,7 +260,7 @@ function problemsOf(desired: EnsembleDesiredBase): Mistake[] {
         path: ["myIds"],
         found: `the id ${ids.get(name)} for both ${name} and ${twin}`,
         expected: "a different id for every server",
-        next: "Change one of them.",
+        fix: "Change one of them.",
       });
     }
     const address = addressOf(desired.hosts, name);
@@ -270,7 +270,7 @@ function problemsOf(desired: EnsembleDesiredBase): Mistake[] {
         path: ["hosts", double],
         found: `${address}, which is the address of ${name} too`,
         expected: "a different address for every server",
-        next: "Correct one of them.",
+        fix: "Correct one of them.",
       });
     }
     if (names.length > 1 && isIP(address) !== 0 && isLoopback(address)) {
@@ -278,7 +278,7 @@ function problemsOf(desired: EnsembleDesiredBase): Mistake[] {
         path: ["hosts", name],
         found: `the address ${address}, which always means the machine itself`,
         expected: "an address that the other servers can dial",
-        next: "Look for a typo, for example 127 in place of 172.",
+        fix: "Look for a typo, for example 127 in place of 172.",
       });
     }
   }
@@ -291,7 +291,7 @@ function problemsOf(desired: EnsembleDesiredBase): Mistake[] {
       path: ["zooCfg", key],
       found: "a line that another argument writes",
       expected: `${argument} alone, since more than zoo.cfg depends on it`,
-      next: `Set ${argument}, and remove ${key} here.`,
+      fix: `Set ${argument}, and remove ${key} here.`,
     });
   }
   if (new Set(ports).size !== ports.length) {
@@ -299,7 +299,7 @@ function problemsOf(desired: EnsembleDesiredBase): Mistake[] {
       path: ["clientPort"],
       found: `${ports.join(", ")} for clientPort, peerPort, electionPort and metrics.port`,
       expected: "four different ports",
-      next: "Change the one that is used twice.",
+      fix: "Change the one that is used twice.",
     });
   }
   return problems;

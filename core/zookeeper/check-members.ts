@@ -127,10 +127,10 @@ function checkUndeclared(
     .map(({ where, found }) => ({ where, found, ...allDeclared(side) }));
 }
 
-function allDeclared(side: Declaration["side"]): Pick<Problem, "expected" | "next"> {
+function allDeclared(side: Declaration["side"]): Pick<Problem, "expected" | "fix"> {
   return {
     expected: `every member in ${side}.hosts, observers too: any other would not be stopped, and its clients not be seen`,
-    next:
+    fix:
       `Before the move, add it to ${side}.hosts. If it is not needed, or the data has moved already: stop it, take it out ` +
       "of every server's configuration, and restart them one by one.",
   };
@@ -152,7 +152,7 @@ function checkUnlisted(views: readonly View[], hosts: readonly Declared[], { sid
       where: view.where,
       found: `no line for ${host.server.name} (${host.server.address}, ${myid})`,
       expected: `the same members in ${side}.hosts and in every server's configuration`,
-      next: `If it is no member, take it out of ${side}.hosts. If it is one, correct that configuration or its myid.`,
+      fix: `If it is no member, take it out of ${side}.hosts. If it is one, correct that configuration or its myid.`,
     };
   });
 }

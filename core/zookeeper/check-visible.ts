@@ -19,7 +19,7 @@ export async function checkVisible(world: World, facts: EnsembleFacts, port: num
       where: server.name,
       found,
       expected: "a server whose process, clients and files can be seen on this host",
-      next:
+      fix:
         "A server in a container or behind a proxy cannot be moved yet. Run it on the host itself, on the same data. " +
         "If it runs on another machine, correct this host's connection and address.",
     };
@@ -47,7 +47,7 @@ export function checkConfigsKnown({ servers }: EnsembleFacts): Problem[] {
       found: seen.unknownConfig,
       expected:
         "the configuration that the server runs on: its folders and members are checked, and it may be started again",
-      next: "Put that configuration back. Or restart the server, with its file as the argument after the main class.",
+      fix: "Put that configuration back. Or restart the server, with its file as the argument after the main class.",
     };
   });
 }

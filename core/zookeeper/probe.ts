@@ -8,7 +8,7 @@
  * Only one session is open at a time. Servers before 3.4.6 that begin to serve in the same millisecond give out the
  * same session ids (ZOOKEEPER-1622). Closing one of these sessions would end the others too.
  */
-import { UserError } from "../engine/errors";
+import { MigrationError } from "../engine/errors";
 import { orNotYet, waitFor } from "../engine/wait";
 import type { Endpoint } from "../transports/contract";
 import { Code, ConnectionLost, connectZooKeeper, KeeperError } from "./client/zkwire";
@@ -22,7 +22,7 @@ const SETTLES_WITHIN_MS = 30_000;
 /** Each server applies a transaction at a time of its own. */
 const SEEN_WITHIN_MS = 10_000;
 
-/** @throws UserError naming the server on which the write was not seen, or which does not stay connected */
+/** @throws MigrationError naming the server on which the write was not seen, or which does not stay connected */
 export async function probeWrite(servers: readonly Endpoint[]): Promise<void> {
   await onceSettled(() => probeOnce(servers));
 }
@@ -30,7 +30,7 @@ export async function probeWrite(servers: readonly Endpoint[]): Promise<void> {
 /**
  * Opens a session and closes it again.
  * @returns the id that the server gave it
- * @throws UserError if the server does not stay connected
+ * @throws MigrationError if the server does not stay connected
  */
 export function probeSessionId(server: Endpoint): Promise<bigint> {
   return onceSettled(async () => {
@@ -51,7 +51,7 @@ async function onceSettled<Result>(probe: () => Promise<Result>): Promise<Result
       }, ConnectionLost),
     { timeoutMs: SETTLES_WITHIN_MS, everyMs: 500 },
   );
-  if (!done) throw new UserError(found);
+  if (!done) throw new MigrationError(found);
   return result as Result;
 }
 
@@ -67,7 +67,7 @@ async function write(server: Endpoint): Promise<bigint> {
   try {
     // No znode has this version, so the write also fails if somebody has created this one.
     await writer.setData(PROBE, null, -2).catch((error: unknown) => {
-      if (!(error instanceof KeeperError && REFUSED.includes(error.code))) throw error;
+      if (!(error instanceof KeeperError && REFUSED.includes(error.keeperCode))) throw error;
     });
     return await lastZxid(server);
   } finally {
@@ -83,7 +83,7 @@ async function expectApplied(server: Endpoint, zxid: bigint): Promise<void> {
   const observe = async () => ({ done: (await lastZxid(server)) >= zxid, found: "behind" });
   const { done } = await waitFor(observe, { timeoutMs: SEEN_WITHIN_MS });
   if (done) return;
-  throw new UserError(
+  throw new MigrationError(
     `${server.host.name}: a write acknowledged by the ensemble was not there ${SEEN_WITHIN_MS / 1000} s later`,
   );
 }

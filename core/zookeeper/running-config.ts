@@ -2,7 +2,7 @@
 import { posix } from "node:path";
 import { EditError } from "../editors/errors";
 import { readProperties } from "../editors/properties/parse-properties";
-import { HostUnreachable, UserError } from "../engine/errors";
+import { HostUnreachable, MigrationError } from "../engine/errors";
 import type { HostAccess } from "../transports/contract";
 import type { Listener } from "../transports/sockets";
 
@@ -72,7 +72,7 @@ async function readEntries(
     return new Map(entries.map(([key, value]) => [key.trim(), value.trim()]));
   } catch (error) {
     if (error instanceof EditError) return undefined;
-    if (error instanceof UserError && !(error instanceof HostUnreachable)) return undefined;
+    if (error instanceof MigrationError && !(error instanceof HostUnreachable)) return undefined;
     throw error;
   }
 }

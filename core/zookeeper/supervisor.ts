@@ -76,7 +76,7 @@ export function checkSupervisors(
             where: server.name,
             found: `a server that ${seen.supervisor.name} starts again after "${stop}"`,
             expected: "the supervisor's own commands",
-            next: `Set source.stop: ${seen.supervisor.stop}; and source.start: ${seen.supervisor.start}.`,
+            fix: `Set source.stop: ${seen.supervisor.stop}; and source.start: ${seen.supervisor.start}.`,
           },
         ]
       : [],

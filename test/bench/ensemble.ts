@@ -12,7 +12,7 @@ import { mkdirSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync }
 import { connect, createServer, type AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { UserError } from "../../core/engine/errors";
+import { MigrationError } from "../../core/engine/errors";
 import { waitFor } from "../../core/engine/wait";
 import type { Dialler } from "../../core/transports/contract";
 import { directlyTo } from "../../core/transports/direct";
@@ -66,7 +66,7 @@ export async function startEnsemble(name: string): Promise<Ensemble> {
   if (observation.done) return ensemble;
   const log = readFileSync(join(directory, "1", "log"), "utf8").slice(-2000);
   await ensemble.stop();
-  throw new UserError(`The bench's ensemble ${name} did not start: found ${observation.found}. ${log}`);
+  throw new MigrationError(`The bench's ensemble ${name} did not start: found ${observation.found}. ${log}`);
 }
 
 function startServer(

@@ -7,7 +7,7 @@
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import Table from "cli-table3";
 import { Command, InvalidArgumentError } from "commander";
-import { UserError } from "../../core/engine/errors";
+import { MigrationError } from "../../core/engine/errors";
 import { ensureEnsemble } from "../../core/migration/install";
 import type { MigrationArgs } from "../../core/migration/args";
 import { migrationSchema } from "../../core/migration/schema";
@@ -125,6 +125,6 @@ async function pauseOf(servers: readonly string[], move: () => Promise<unknown>)
   await move();
   const { missing, lost, longestGapMs } = await writer.end();
   if (missing.length > 0 || lost)
-    throw new UserError(`${missing.length} acknowledged writes missing; ${lost}`);
+    throw new MigrationError(`${missing.length} acknowledged writes missing; ${lost}`);
   return longestGapMs;
 }

@@ -1,6 +1,6 @@
 /** `npm run bench -- NAME`: measurements against real servers. Each is a command in its own file. */
 import { Command } from "commander";
-import { UserError } from "../../core/engine/errors";
+import { MigrationError } from "../../core/engine/errors";
 import { followCommand } from "./follow";
 import { liveCommand } from "./live";
 import { pegasusCommand } from "./pegasus";
@@ -21,6 +21,6 @@ const program = new Command("bench")
   .addCommand(versionsCommand());
 
 program.parseAsync().catch((error: unknown) => {
-  console.error(error instanceof UserError ? `bench: ${error.message}` : error);
+  console.error(error instanceof MigrationError ? `bench: ${error.message}` : error);
   process.exitCode = 1;
 });

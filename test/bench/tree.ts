@@ -14,7 +14,7 @@
 import { fork } from "node:child_process";
 import { once } from "node:events";
 import { Command, InvalidArgumentError } from "commander";
-import { UserError } from "../../core/engine/errors";
+import { MigrationError } from "../../core/engine/errors";
 import { compareTrees, copyTree, type TreeEndpoint } from "../../core/zookeeper/tree";
 import { startEnsemble, type Ensemble } from "./ensemble";
 import type { MemoryReport } from "./tree-memory";
@@ -128,13 +128,13 @@ async function timedCopy(
 ): Promise<number> {
   const began = performance.now();
   const { created } = await copyTree({ source, target, roots: [root] });
-  if (created !== znodes) throw new UserError(`The copy made ${created} znodes; expected ${znodes}.`);
+  if (created !== znodes) throw new MigrationError(`The copy made ${created} znodes; expected ${znodes}.`);
   return (performance.now() - began) / 1000;
 }
 
 async function proveEqual(source: TreeEndpoint, target: TreeEndpoint): Promise<void> {
   const { equal, counts } = await compareTrees({ source, target, roots: ["/bench"] });
-  if (!equal) throw new UserError(`The copy is not equal to its source: ${JSON.stringify(counts)}.`);
+  if (!equal) throw new MigrationError(`The copy is not equal to its source: ${JSON.stringify(counts)}.`);
 }
 
 async function measureMemory(old: Ensemble, fresh: Ensemble, znodes: number): Promise<boolean> {
@@ -144,7 +144,8 @@ async function measureMemory(old: Ensemble, fresh: Ensemble, znodes: number): Pr
     execArgv: process.execArgv,
   });
   const [message] = (await Promise.race([once(child, "message"), once(child, "exit")])) as [unknown];
-  if (typeof message !== "object" || message === null) throw new UserError("The copy for the memory failed.");
+  if (typeof message !== "object" || message === null)
+    throw new MigrationError("The copy for the memory failed.");
   const report = message as MemoryReport;
   console.log(
     `a copy of ${report.znodes} znodes in ${report.seconds.toFixed(0)} s, ${rate(report.znodes / report.seconds)}`,

@@ -3,7 +3,7 @@
  * results into docs/versions.md.
  */
 import { Command } from "commander";
-import { UserError } from "../../core/engine/errors";
+import { MigrationError } from "../../core/engine/errors";
 import { CASES, nameOf, SAMPLE } from "./versions/cases";
 import { keepRow, tableOf, type Row } from "./versions/page";
 import { roundTrip } from "./versions/round-trip";
@@ -22,7 +22,7 @@ async function tryVersions(words: readonly string[], { sample }: { sample: boole
   const cases = sample ? CASES.filter((one) => SAMPLE.includes(nameOf(one))) : CASES;
   const chosen = cases.filter((one) => words.every((word) => nameOf(one).includes(word)));
   if (chosen.length === 0)
-    throw new UserError(
+    throw new MigrationError(
       `found no case with "${words.join(" ")}" in its name. There are:\n${cases.map(nameOf).join("\n")}`,
     );
   const rows: Row[] = [];

@@ -3,14 +3,14 @@ import { execFile, execFileSync } from "node:child_process";
 import { existsSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { UserError } from "../../core/engine/errors";
+import { MigrationError } from "../../core/engine/errors";
 
 const VERSION = "1.3.4";
 const run = promisify(execFile);
 
 /**
  * @returns the path of its program
- * @throws UserError if there is no Python or no package index
+ * @throws MigrationError if there is no Python or no package index
  */
 export async function installZkShell(): Promise<string> {
   const script = join(__dirname, "../..", "scripts/setup/paths.mjs");
@@ -27,7 +27,7 @@ export async function installZkShell(): Promise<string> {
         timeout: 300_000,
       });
     } catch (error) {
-      throw new UserError(
+      throw new MigrationError(
         `zk-shell ${VERSION} could not be installed from PyPI: ${(error as Error).message}`,
       );
     }
@@ -48,6 +48,7 @@ export async function zkShellCopy(program: string, from: string, to: string, roo
   const { stdout, stderr } = await run(program, ["--run-once", command, from], { timeout: 300_000 });
   const seconds = (performance.now() - began) / 1000;
   const { stdout: children } = await run(program, ["--run-once", `child_count ${root}`, to]);
-  if (!/\d/.test(children)) throw new UserError(`zk-shell copied nothing: ${stdout}${stderr}${children}`);
+  if (!/\d/.test(children))
+    throw new MigrationError(`zk-shell copied nothing: ${stdout}${stderr}${children}`);
   return seconds;
 }

@@ -27,7 +27,7 @@ async function problemsAbout(path: string, user: string) {
 async function problemsOf(host: HostAccess, path: string) {
   const problems = await checkReplace(host, path);
   expect(readFileSync(path, "utf8")).toBe("<yandex/>");
-  return problems.map(({ where, found, next }) => `${where.replace(path, "FILE")}: ${found}. ${next}`);
+  return problems.map(({ where, found, fix }) => `${where.replace(path, "FILE")}: ${found}. ${fix}`);
 }
 
 test("a file of root's, by root", async () => {

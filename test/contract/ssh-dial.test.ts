@@ -48,7 +48,7 @@ describe("hold", () => {
     const held = await scene.zk1.hold(locker());
     expect(held.firstLine).toBe("locked");
     const taken = await rejection(scene.zk1.hold(locker()));
-    expect(taken).toMatchObject({ code: 1, host: "zk1" });
+    expect(taken).toMatchObject({ exitCode: 1, host: "zk1" });
     await held.release();
     expect(held.lost?.aborted).toBe(false);
     const again = await scene.zk1.hold(locker());

@@ -59,7 +59,7 @@ describe("files", () => {
     symlinkSync(path("real"), path("link"));
     await scene.zk1.writeFile(path("link"), "new");
     expect(readFileSync(path("real"), "utf8")).toBe("new");
-    await expect(rejection(scene.zk1.writeFile("/etc", "x"))).resolves.toMatchObject({ code: 21 });
+    await expect(rejection(scene.zk1.writeFile("/etc", "x"))).resolves.toMatchObject({ exitCode: 21 });
     await expect(rejection(scene.zk1.writeFile("relative", "x"))).resolves.toBeInstanceOf(Refusal);
   });
 

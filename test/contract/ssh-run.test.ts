@@ -57,14 +57,14 @@ describe("run", () => {
   test("an exit code that was not accepted names host, command, code and what was said", async () => {
     const error = await rejection(scene.zk1.script("echo out; echo oops >&2; exit 3"));
     expect(error).toBeInstanceOf(CommandFailed);
-    expect(error).toMatchObject({ host: "zk1", code: 3 });
+    expect(error).toMatchObject({ host: "zk1", exitCode: 3 });
     expect(error.message).toMatch(/^zk1: sh -c .* ended with exit code 3: oops$/);
   });
 
   test("accepted codes are results; a signal is 128 + its number", async () => {
     await expect(scene.zk1.script("exit 4", [], { accept: [0, 4] })).resolves.toMatchObject({ code: 4 });
     await expect(scene.zk1.script("kill -9 $$", [], { accept: "any" })).resolves.toMatchObject({ code: 137 });
-    await expect(rejection(scene.zk1.run(["no-such-program"]))).resolves.toMatchObject({ code: 127 });
+    await expect(rejection(scene.zk1.run(["no-such-program"]))).resolves.toMatchObject({ exitCode: 127 });
   });
 
   test("standard input reaches the program, closed when there is none", async () => {

@@ -63,7 +63,7 @@ test("a server that cannot be reached is left out, and is not asked again", asyn
       asked++;
       throw new DialFailed("zk-old1", "unanswered", {
         reason: "no answer from 10.0.0.1:2181",
-        next: "Check that host.",
+        fix: "Check that host.",
       });
     },
   };

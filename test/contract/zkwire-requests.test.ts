@@ -45,16 +45,23 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
   test("errors name host, operation, path, and the server's word", async () => {
     const error = await rejection(scene.client.getData("/missing"));
     expect(error).toBeInstanceOf(KeeperError);
-    expect(error).toMatchObject({ code: Code.noNode, codeName: "NoNode", path: "/missing", host: "here" });
+    expect(error).toMatchObject({
+      keeperCode: Code.noNode,
+      codeName: "NoNode",
+      path: "/missing",
+      host: "here",
+    });
     expect(error.message).toBe("here: getData /missing: NoNode (-101)");
     await scene.client.create("/full", null);
     await scene.client.create("/full/child", null);
     await expect(rejection(scene.client.create("/full", null))).resolves.toMatchObject({
-      code: Code.nodeExists,
+      keeperCode: Code.nodeExists,
     });
-    await expect(rejection(scene.client.delete("/full"))).resolves.toMatchObject({ code: Code.notEmpty });
+    await expect(rejection(scene.client.delete("/full"))).resolves.toMatchObject({
+      keeperCode: Code.notEmpty,
+    });
     await expect(rejection(scene.client.setData("/full", null, 7))).resolves.toMatchObject({
-      code: Code.badVersion,
+      keeperCode: Code.badVersion,
     });
     expect((await scene.client.getChildren("/full")).children).toEqual(["child"]);
     await expect(rejection(scene.client.create("relative", null))).resolves.toBeInstanceOf(TypeError);
@@ -72,7 +79,9 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
     // user:password, as DigestAuthenticationProvider.generateDigest prints it
     const acl = [{ perms: 31, scheme: "digest", id: "user:tpUq/4Pn5A64fVZyQ0gOJ8ZWqkY=" }];
     await scene.client.create("/closed", Buffer.from("x"), { acl });
-    await expect(rejection(scene.client.getData("/closed"))).resolves.toMatchObject({ code: Code.noAuth });
+    await expect(rejection(scene.client.getData("/closed"))).resolves.toMatchObject({
+      keeperCode: Code.noAuth,
+    });
     const owner = await scene.open();
     await owner.addAuth("digest", Buffer.from("user:password"));
     await expect(owner.getACL("/closed")).resolves.toMatchObject({ acl, stat: { aversion: 0 } });
@@ -80,14 +89,14 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
     expect((await scene.client.getData("/closed")).data?.toString()).toBe("x");
     const invalid = [{ perms: 31, scheme: "nonsense", id: "x" }];
     await expect(rejection(scene.client.create("/x", null, { acl: invalid }))).resolves.toMatchObject({
-      code: Code.invalidAcl,
+      keeperCode: Code.invalidAcl,
     });
   });
 
   test("a wrong identity scheme is an error, not a hang", async () => {
     const other = await scene.open();
     await expect(rejection(other.addAuth("nonsense", Buffer.from("x")))).resolves.toMatchObject({
-      code: Code.authFailed,
+      keeperCode: Code.authFailed,
     });
   });
 
@@ -115,7 +124,7 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
       ]),
     );
     expect(error).toBeInstanceOf(MultiFailed);
-    expect(error).toMatchObject({ index: 1, code: Code.badVersion, path: "/multi" });
+    expect(error).toMatchObject({ index: 1, keeperCode: Code.badVersion, path: "/multi" });
     await expect(scene.client.exists("/multi/never")).resolves.toBeUndefined();
     await expect(scene.client.multi([])).resolves.toEqual([]);
   });
@@ -140,7 +149,7 @@ describe("between the versions", () => {
     expect(made).toMatchObject({ path: "/two", stat: { version: 0, dataLength: 1 } });
     await expect(client.create("/container", null, { mode: "container" })).resolves.toBe("/container");
     await expect(rejection(client.create("/ttl", null, { mode: { ttlMs: 1000 } }))).resolves.toMatchObject({
-      code: Code.unimplemented,
+      keeperCode: Code.unimplemented,
     });
     await client.close();
     await server.stop();

@@ -26,7 +26,7 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
     const other = await scene.open();
     await other.create("/ephemeral", null, { mode: "ephemeral" });
     await expect(rejection(other.create("/ephemeral/x", null))).resolves.toMatchObject({
-      code: Code.noChildrenForEphemerals,
+      keeperCode: Code.noChildrenForEphemerals,
     });
     await other.close();
     await expect(scene.client.exists("/ephemeral")).resolves.toBeUndefined();

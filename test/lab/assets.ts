@@ -2,7 +2,7 @@
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { UserError } from "../../core/engine/errors";
+import { MigrationError } from "../../core/engine/errors";
 import type { ClickHouseVersion } from "./clickhouse-config";
 import { checkout } from "./layout";
 import { capture, must } from "./shell";
@@ -36,14 +36,14 @@ export interface Versions {
   readonly targetVersion?: string;
 }
 
-/** @throws UserError when set-up has not been run */
+/** @throws MigrationError when set-up has not been run */
 export function findAssets(versions: Versions = {}): Assets {
   const found = pathsFor(versions);
   const missing = [found.labPackages, found.source.release, found.target.release].find(
     (path) => !existsSync(path),
   );
   if (missing !== undefined)
-    throw new UserError(`The lab's servers are not there: ${missing}. Run: npm run setup`);
+    throw new MigrationError(`The lab's servers are not there: ${missing}. Run: npm run setup`);
   return { ...found, pulumiBin: found.pulumiBin || undefined };
 }
 
@@ -65,7 +65,7 @@ export async function makeAssets(versions: Versions, say: (line: string) => void
 /**
  * Makes those of the versions that are not there yet.
  * @param say gets a line for each, because it takes half a minute
- * @throws UserError with the words of set-up, if that fails
+ * @throws MigrationError with the words of set-up, if that fails
  */
 export async function makeClickHouse(
   assets: Assets,
@@ -80,7 +80,7 @@ export async function makeClickHouse(
       join(checkout(), "scripts/setup/clickhouse.mjs"),
       version,
     ]);
-    if (code !== 0) throw new UserError(stderr.trim());
+    if (code !== 0) throw new MigrationError(stderr.trim());
   }
 }
 

@@ -4,7 +4,7 @@
  */
 import { spawn } from "node:child_process";
 import { Command, InvalidArgumentError, Option } from "commander";
-import { UserError } from "../../core/engine/errors";
+import { MigrationError } from "../../core/engine/errors";
 import { query } from "./clickhouse";
 import { CLICKHOUSE_VERSIONS, ENSEMBLE_FILES } from "./clickhouse-config";
 import { clearGround, refuseWithoutRoot } from "./ground";
@@ -115,7 +115,7 @@ program
   .action((name: string) => attachLab().restore(name));
 
 program.parseAsync().catch((error: unknown) => {
-  console.error(error instanceof UserError ? `lab: ${error.message}` : error);
+  console.error(error instanceof MigrationError ? `lab: ${error.message}` : error);
   process.exitCode = 1;
 });
 

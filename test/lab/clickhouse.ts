@@ -3,7 +3,7 @@
  *
  * Lab hosts have no systemd, so a script at a fixed path starts and stops the server.
  */
-import { UserError } from "../../core/engine/errors";
+import { MigrationError } from "../../core/engine/errors";
 import { directlyTo } from "../../core/transports/direct";
 import { endpointOn, removeTree } from "../../core/zookeeper/tree";
 import {
@@ -42,7 +42,7 @@ export interface ClickHouseServers {
   >;
 }
 
-/** @throws UserError if a list of versions does not have one for each replica, or if they do not work together */
+/** @throws MigrationError if a list of versions does not have one for each replica, or if they do not work together */
 export function chooseServers(
   hosts: readonly layout.HostSpec[],
   { clickhouseVersion = "18.16", clickhouseLayout = "metrika" }: ClickHouseOptions,
@@ -50,12 +50,14 @@ export function chooseServers(
 ): ClickHouseServers {
   const versions = [clickhouseVersion].flat();
   if (versions.includes("18.16") && new Set(versions).size > 1)
-    throw new UserError("ClickHouse 18.16 cannot share a table with a modern server. Mix 24.8 and 25.8.");
+    throw new MigrationError(
+      "ClickHouse 18.16 cannot share a table with a modern server. Mix 24.8 and 25.8.",
+    );
   const replicas = hosts.map(({ name }, at) => {
     const version = versions[versions.length === 1 ? 0 : at];
     if (version !== undefined && versions.length <= hosts.length)
       return [name, { version, folder: folders[version] }] as const;
-    throw new UserError(
+    throw new MigrationError(
       `Found ${versions.length} versions of ClickHouse; expected one, or one for each of the ${hosts.length} replicas.`,
     );
   });

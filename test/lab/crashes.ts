@@ -4,7 +4,7 @@
  */
 import { appendFileSync, existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
-import { UserError } from "../../core/engine/errors";
+import { MigrationError } from "../../core/engine/errors";
 import { hostDir } from "./layout";
 import { readText } from "./processes";
 
@@ -16,7 +16,7 @@ const LINES_SHOWN = 12;
  * to other processes: a crash fails one test, and not all that follow.
  * @returns an error with the new `<Fatal>` lines, or undefined if there are none
  */
-export function newCrashes(): UserError | undefined {
+export function newCrashes(): MigrationError | undefined {
   const hosts = existsSync(hostDir("")) ? readdirSync(hostDir("")) : [];
   const found = hosts.flatMap((host) => {
     const reportedFile = join(hostDir(host), "reported-crashes");
@@ -28,12 +28,12 @@ export function newCrashes(): UserError | undefined {
     appendFileSync(reportedFile, `${lines.join("\n")}\n`);
     return [`${host}: ClickHouse has crashed. From ${ERROR_LOG}:`, ...lines.slice(0, LINES_SHOWN)];
   });
-  return found.length === 0 ? undefined : new UserError(found.join("\n"));
+  return found.length === 0 ? undefined : new MigrationError(found.join("\n"));
 }
 
 /**
  * Runs `wipe`, which removes logs.
- * @throws UserError afterwards, if those logs had a new crash
+ * @throws MigrationError afterwards, if those logs had a new crash
  */
 export async function reportingCrashes(wipe: () => Promise<void>): Promise<void> {
   const crashes = newCrashes();

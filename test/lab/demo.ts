@@ -6,7 +6,7 @@
  */
 import { mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { UserError } from "../../core/engine/errors";
+import { MigrationError } from "../../core/engine/errors";
 import { quote } from "../../core/transports/quote";
 import { METRIKA_XML, untilWritable } from "./clickhouse";
 import { bootLab, type Lab } from "./lab";
@@ -78,14 +78,14 @@ function timelineIn(output: string): string {
 
 /**
  * Checks that both replicas are writable, and that ZooKeeper and both replicas have everything in the ledger.
- * @throws UserError with what is missing
+ * @throws MigrationError with what is missing
  */
 async function check(lab: Lab, load: Load, connect: string): Promise<void> {
   await untilWritable(lab.clickhouse);
   await load.give("pause");
   const { rows, znodes, missing } = await load.verify(lab.inventory, connect);
   if (missing.length > 0) {
-    throw new UserError(
+    throw new MigrationError(
       `${missing.length} acknowledged writes are missing:\n${missing.slice(0, 20).join("\n")}`,
     );
   }
@@ -127,7 +127,7 @@ function logHowToLook(lab: Lab, stack: PulumiStack): void {
 const LIVE = { onLine: (line: string) => console.log(line), timeoutMs: 600_000 };
 
 function show({ code, output }: PulumiResult): string {
-  if (code !== 0) throw new UserError(`pulumi ended with exit code ${code}; what it printed is above.`);
+  if (code !== 0) throw new MigrationError(`pulumi ended with exit code ${code}; what it printed is above.`);
   return output;
 }
 
@@ -140,6 +140,6 @@ function say(line: string): void {
 }
 
 demo(process.argv.includes("--keep")).catch((error: unknown) => {
-  console.error(error instanceof UserError ? `\ndemo: ${error.message}` : error);
+  console.error(error instanceof MigrationError ? `\ndemo: ${error.message}` : error);
   process.exitCode = 1;
 });

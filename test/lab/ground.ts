@@ -6,7 +6,7 @@
  */
 import { existsSync, mkdirSync, readFileSync, rmdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { UserError } from "../../core/engine/errors";
+import { MigrationError } from "../../core/engine/errors";
 import type { Assets } from "./assets";
 import { removeInventory } from "./inventory";
 import { removeStackConfig } from "./stack-config";
@@ -28,12 +28,12 @@ const recordFile = () => join(stateDir(), "lab.json");
 
 export function refuseWithoutRoot(): void {
   if (process.platform !== "linux") {
-    throw new UserError(
+    throw new MigrationError(
       `The lab needs Linux, this is ${process.platform}. Run it in a Linux virtual machine.`,
     );
   }
   if (process.getuid?.() !== 0) {
-    throw new UserError(
+    throw new MigrationError(
       "The lab needs root, for network namespaces and overlay mounts. Run it again with sudo.",
     );
   }
@@ -52,7 +52,7 @@ export function writeRecord(record: LabRecord, flag: "w" | "wx" = "w"): void {
  * Reserves this machine for a new lab, and removes what a crashed lab left.
  * @param replace take down a running lab instead of refusing
  * @returns true if there was something to remove
- * @throws UserError if a lab runs, or if another process is booting one
+ * @throws MigrationError if a lab runs, or if another process is booting one
  */
 export async function takeGround(record: LabRecord, replace: boolean): Promise<boolean> {
   const found = readRecord();
@@ -63,7 +63,7 @@ export async function takeGround(record: LabRecord, replace: boolean): Promise<b
     const state = booting
       ? `is being booted by process ${found.bootedBy}`
       : `runs (scenario ${found?.scenario})`;
-    throw new UserError(
+    throw new MigrationError(
       `A lab ${state}. One at a time for each PULUMI_ZOOKEEPER_LAB: npm run lab -- down, or up --replace.`,
     );
   }
@@ -74,7 +74,7 @@ export async function takeGround(record: LabRecord, replace: boolean): Promise<b
   try {
     writeRecord(record, "wx");
   } catch (cause) {
-    throw new UserError("Another process has just begun to boot a lab.", { cause });
+    throw new MigrationError("Another process has just begun to boot a lab.", { cause });
   }
   return cleared;
 }

@@ -6,7 +6,7 @@
  */
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
-import { UserError } from "../../core/engine/errors";
+import { MigrationError } from "../../core/engine/errors";
 import { sha512Of, type Assets } from "./assets";
 import type { ClickHouseServers } from "./clickhouse";
 import { clientKeyFile, hostKeyOf, PLAIN_USER } from "./disk";
@@ -80,10 +80,10 @@ export function writeInventory(inventory: Inventory): void {
   writeFileSync(layout.inventoryFile(), `${JSON.stringify(inventory, null, 2)}\n`);
 }
 
-/** @throws UserError when there is none */
+/** @throws MigrationError when there is none */
 export function readInventory(file = layout.inventoryFile()): Inventory {
   if (!existsSync(file))
-    throw new UserError(`There is no lab: ${file} does not exist. Run: npm run lab -- up`);
+    throw new MigrationError(`There is no lab: ${file} does not exist. Run: npm run lab -- up`);
   return JSON.parse(readFileSync(file, "utf8")) as Inventory;
 }
 

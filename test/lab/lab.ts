@@ -7,7 +7,7 @@
 import { existsSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { lt } from "semver";
-import { UserError } from "../../core/engine/errors";
+import { MigrationError } from "../../core/engine/errors";
 import { closeSpares } from "../../core/transports/ssh/spare";
 import { makeAssets, makeClickHouse, type Versions } from "./assets";
 import { chooseServers, createTables, type ClickHouseOptions } from "./clickhouse";
@@ -41,7 +41,7 @@ export interface LabOptions extends Versions, ClickHouseOptions {
 
 /**
  * Boots a lab from nothing.
- * @throws UserError without Linux, root or set-up, or when a lab runs already
+ * @throws MigrationError without Linux, root or set-up, or when a lab runs already
  */
 export async function bootLab(options: LabOptions = {}): Promise<Lab> {
   const {
@@ -91,11 +91,11 @@ export async function bootLab(options: LabOptions = {}): Promise<Lab> {
 
 /**
  * The lab that runs on this machine, no matter who booted it.
- * @throws UserError when there is none
+ * @throws MigrationError when there is none
  */
 export function attachLab(): Lab {
   const record = readRecord();
-  if (!record?.ready) throw new UserError("No lab is running. Run: npm run lab -- up");
+  if (!record?.ready) throw new MigrationError("No lab is running. Run: npm run lab -- up");
   return new Lab(hostsOf(record.scenario), readInventory(), record.znodes);
 }
 
@@ -118,11 +118,11 @@ export class Lab {
     return withRole(this.specs, "clickhouse");
   }
 
-  /** @throws UserError for a name that is not in this scenario */
+  /** @throws MigrationError for a name that is not in this scenario */
   host(name: string): LabHost {
     const host = this.hosts.get(name);
     if (!host)
-      throw new UserError(
+      throw new MigrationError(
         `There is no host ${name} in the lab. There are: ${[...this.hosts.keys()].join(", ")}`,
       );
     return host;
@@ -164,7 +164,7 @@ export class Lab {
 
   /** Restores the disks from {@link save} and boots. Every host is then as it was when it was saved. */
   async restore(name: string): Promise<void> {
-    if (!existsSync(savedDir(name))) throw new UserError(`Nothing was saved as ${name}.`);
+    if (!existsSync(savedDir(name))) throw new MigrationError(`Nothing was saved as ${name}.`);
     const putBack = async (host: LabHost) => {
       await host.kill();
       for (const part of ["upper", "work"]) {
@@ -186,7 +186,7 @@ export class Lab {
 
   /**
    * Takes everything down; nothing of the lab is left on the machine, and no connection to it in this process.
-   * @throws UserError afterwards, if a ClickHouse server has crashed. So do {@link restore} and {@link resetHost}.
+   * @throws MigrationError afterwards, if a ClickHouse server has crashed. So do {@link restore} and {@link resetHost}.
    */
   async down(): Promise<void> {
     await closeSpares();

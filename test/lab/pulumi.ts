@@ -9,7 +9,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { parse, stringify } from "yaml";
-import { UserError } from "../../core/engine/errors";
+import { MigrationError } from "../../core/engine/errors";
 import { findAssets } from "./assets";
 import { checkout } from "./layout";
 import { endSession } from "./processes";
@@ -37,11 +37,11 @@ export function pulumiFolders(folder: string): { readonly home: string; readonly
 /**
  * What the CLI needs to work with {@link pulumiFolders}.
  * @param path folders that come first on PATH
- * @throws UserError if the CLI is not set up
+ * @throws MigrationError if the CLI is not set up
  */
 export function pulumiEnvironment(folder: string, path: readonly string[] = []): Record<string, string> {
   const bin = findAssets().pulumiBin;
-  if (bin === undefined) throw new UserError("Pulumi's CLI is not there. Run: npm run setup");
+  if (bin === undefined) throw new MigrationError("Pulumi's CLI is not there. Run: npm run setup");
   const { home, state } = pulumiFolders(folder);
   return {
     PATH: [...path, bin, process.env.PATH].join(":"),

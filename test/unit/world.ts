@@ -1,6 +1,6 @@
 /** Fake hosts with their files in a map. A test answers scripts with `answer`. Ports refuse. Any other request is an error. */
 import { createHash } from "node:crypto";
-import { HostUnreachable, UnknownHost, UserError } from "../../core/engine/errors";
+import { HostUnreachable, UnknownHost, MigrationError } from "../../core/engine/errors";
 import type { Step, StepContext } from "../../core/engine/step";
 import { DialFailed } from "../../core/transports/contract";
 import type {
@@ -61,7 +61,7 @@ export class FakeHost implements HostAccess {
 
   async append(path: string, content: string): Promise<void> {
     this.reach();
-    if (this.full) throw new UserError("no space left on device");
+    if (this.full) throw new MigrationError("no space left on device");
     this.files.set(path, Buffer.concat([this.files.get(path) ?? Buffer.alloc(0), Buffer.from(content)]));
   }
 
@@ -82,7 +82,7 @@ export class FakeHost implements HostAccess {
   /** The other hosts that it reaches, by their address. */
   network?: ReadonlyMap<string, FakeHost>;
   private accept: HostAccess["dial"] = () =>
-    Promise.reject(new DialFailed(this.name, "refused", { reason: "nobody listens", next: "" }));
+    Promise.reject(new DialFailed(this.name, "refused", { reason: "nobody listens", fix: "" }));
 
   /** A test sets what this host's ports do. A connection to another host of the network gets what is set there. */
   get dial(): HostAccess["dial"] {

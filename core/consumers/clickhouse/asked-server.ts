@@ -53,6 +53,6 @@ function tlsOf({ caFile, ...others }: Https): TlsOptions {
   } catch (error) {
     const found = `${localPath(caFile)}, which cannot be read (${(error as NodeJS.ErrnoException).code})`;
     const expected = "a PEM file on the machine that runs Pulumi";
-    throw new Refusal([{ where: "query.caFile", found, expected, next: "Correct the path." }]);
+    throw new Refusal([{ where: "query.caFile", found, expected, fix: "Correct the path." }]);
   }
 }

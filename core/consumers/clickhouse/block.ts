@@ -9,7 +9,7 @@ import { createHash } from "node:crypto";
 import { isIP } from "node:net";
 import { basename } from "node:path";
 import type { Direction } from "../driver";
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import type { ActiveSide } from "../../engine/operation";
 import type { Endpoint, HostAccess } from "../../transports/contract";
 import { listenersOn, listeningUids } from "../../transports/sockets";
@@ -46,7 +46,7 @@ export async function observeBlockable(server: Endpoint<HostAccess>): Promise<Bl
     const [failure = ""] = stdout.trim().split("\n");
     return failure === "" ? { uid } : { whyNot: `the firewall cannot be used: ${failure}` };
   } catch (error) {
-    if (error instanceof UserError) return { whyNot: error.message };
+    if (error instanceof MigrationError) return { whyNot: error.message };
     throw error;
   }
 }
@@ -60,7 +60,7 @@ export async function addBlock(block: Block, uid: number, servers: readonly stri
     return isIP(address) === 0 ? [] : [address, port];
   });
   const { stdout } = await host.script(ADD, [nameOf(block), String(uid), ...ends]);
-  if (stdout.trim() !== "") throw new UserError(`the firewall refused the rules: ${stdout.trim()}`);
+  if (stdout.trim() !== "") throw new MigrationError(`the firewall refused the rules: ${stdout.trim()}`);
 }
 
 export async function isBlocked(block: Block): Promise<boolean> {

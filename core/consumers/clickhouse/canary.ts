@@ -6,7 +6,7 @@
  * It can run again at once after a kill. Each try has a table of its own, and first drops those of earlier tries.
  */
 import { randomBytes } from "node:crypto";
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import type { JsonObject } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import { MAIN } from "./loaded";
@@ -150,7 +150,7 @@ async function findShards(servers: readonly ClickHouseServer[], { database, name
     { timeoutMs: TIMEOUT_MS, everyMs: 50 },
   );
   if (done) return shards;
-  throw new UserError(
+  throw new MigrationError(
     `${namesOf(servers)}: none of them leads the canary table after ${TIMEOUT_MS / 1000} s: look for errors of ZooKeeper ` +
       "in ClickHouse's log.",
   );
@@ -170,7 +170,7 @@ async function tryDistributed(replicas: readonly Replica[], table: string, clust
     await onCluster("CREATE TABLE", " (id UInt8) ENGINE = Memory");
     for (const { server } of replicas) {
       if ((await query(server, `EXISTS TABLE ${table}`))[0]?.[0] === "1") continue;
-      throw new UserError(
+      throw new MigrationError(
         `${server.host.name}: no ${table} after CREATE TABLE … ON CLUSTER '${cluster}' on ${first.server.host.name}: distributed DDL does ` +
           "not reach it. Compare the cluster's hosts in remote_servers with the consumer's.",
       );
@@ -195,7 +195,7 @@ async function expectCount(
         { timeoutMs: TIMEOUT_MS, everyMs: 50 },
       );
       if (!observation.done) {
-        throw new UserError(
+        throw new MigrationError(
           `${server.host.name}: the canary table holds ${observation.found} rows after ${TIMEOUT_MS / 1000} s, ` +
             `expected ${expected}: replication does not work.`,
         );

@@ -31,7 +31,7 @@ export function noPlace({ name, configuration: { loaded, files } }: Configured, 
       where: name,
       found: `a server that does not tell its configuration, and no server of the ${side} in ${files.map(({ path }) => path).join(", ")}`,
       expected: "the file that holds the ZooKeeper nodes",
-      next: "Start ClickHouse, or set configPath and element.",
+      fix: "Start ClickHouse, or set configPath and element.",
     };
   }
   const used = formatNodes([...loaded.ensembles.values()].flat());
@@ -42,7 +42,7 @@ export function noPlace({ name, configuration: { loaded, files } }: Configured, 
         ? "that it uses no ZooKeeper"
         : `that it uses ${used}, which is not a server of the ${side}`,
     expected: `every replica to work with the ${side}`,
-    next: `Take it out of the consumer's hosts, or correct the ${side}'s hosts. ${ADDRESS_ADVICE}`,
+    fix: `Take it out of the consumer's hosts, or correct the ${side}'s hosts. ${ADDRESS_ADVICE}`,
   };
 }
 
@@ -58,7 +58,7 @@ export function checkFiles({ name, configuration }: Configured, { unloaded }: Pr
       if (!content) return [missing(where)];
       const expected =
         "every file of the configuration to load: with a broken one, ClickHouse takes no new ZooKeeper nodes";
-      return error ? [{ where, found: error.found, expected, next: "Repair or remove the file." }] : [];
+      return error ? [{ where, found: error.found, expected, fix: "Repair or remove the file." }] : [];
     },
   );
 }
@@ -87,13 +87,13 @@ export function checkUsesSource(server: Configured, preflight: Preflight): Probl
       where: name,
       found,
       expected: "every replica to work with the source",
-      next: "If its files have changed since it started, restart it. Otherwise look for the cause in its log.",
+      fix: "If its files have changed since it started, restart it. Otherwise look for the cause in its log.",
     })),
     ...aliased.map((ensemble) => ({
       where: name,
       found: `that ${elementOf(ensemble)} names the old servers too, by other addresses: ${formatNodes(loaded.ensembles.get(ensemble) ?? [])}`,
       expected: "the addresses that the source's hosts have in the arguments",
-      next: "Write these addresses into that element.",
+      fix: "Write these addresses into that element.",
     })),
   ];
 }
@@ -131,7 +131,7 @@ function checkCovered(
         ? `only some of the servers that ClickHouse uses; it has loaded ${formatNodes(best.others)} from another file`
         : `that ${element} names the old servers (${formatNodes(used)}), but no file that has these nodes`,
       expected: `all nodes of ${element} written out in one file: any other would stay on the old servers`,
-      next: `Look for them in ${paths}, and leave the nodes in one file only, without from_env or from_zk.`,
+      fix: `Look for them in ${paths}, and leave the nodes in one file only, without from_env or from_zk.`,
     },
   ];
 }
@@ -159,7 +159,7 @@ export function checkClaims(
       where: `${name}:${path}`,
       found: `that ${what}; it takes its ZooKeeper nodes from ${actual}`,
       expected: "configPath and element to name the place that is edited",
-      next: "Leave both out: they are found from the loaded configuration.",
+      fix: "Leave both out: they are found from the loaded configuration.",
     },
   ];
   if (configPath !== undefined && claimed === undefined)
@@ -191,6 +191,6 @@ function missing(where: string): Problem {
     where,
     found: "no such file",
     expected: "a file of ClickHouse's configuration",
-    next: "Put it back. If ClickHouse runs in a container, its configuration needs the same paths on the host.",
+    fix: "Put it back. If ClickHouse runs in a container, its configuration needs the same paths on the host.",
   };
 }

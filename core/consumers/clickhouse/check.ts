@@ -34,7 +34,7 @@ function checkServer(
         where: name,
         found: `no SSH connection: ${server.unreachable}`,
         expected: "every replica reachable over SSH",
-        next: "A replica that is left behind would be split off. Fix the host, or take it out of the consumer's hosts.",
+        fix: "A replica that is left behind would be split off. Fix the host, or take it out of the consumer's hosts.",
       },
     ];
   }
@@ -105,7 +105,7 @@ function checkDatabase(where: string, { canary, query }: ClickHouseArgs, { engin
       where,
       found: `no database ${query.database}`,
       expected: "the database for the canary on every replica",
-      next: "Name another one in query.database, or set canary: false.",
+      fix: "Name another one in query.database, or set canary: false.",
     },
   ];
 }
@@ -114,8 +114,8 @@ function checkHealth({ name: where, replicas, silence }: ReplicaServerFacts): Pr
   const expected = "every replicated table writable before the move begins";
   const problems = replicas
     ? problemsOf(replicas)
-    : [silence ?? { found: "no answer of ClickHouse", next: "Start it." }];
-  return problems.map(({ found, next }) => ({ where, found, expected, next }));
+    : [silence ?? { found: "no answer of ClickHouse", fix: "Start it." }];
+  return problems.map(({ found, fix }) => ({ where, found, expected, fix }));
 }
 
 function checkUndeclared({ undeclared = [] }: ClickHouseFacts): Problem[] {
@@ -123,6 +123,6 @@ function checkUndeclared({ undeclared = [] }: ClickHouseFacts): Problem[] {
     where: host,
     found: `${replica}, a replica of ${table}, on a host that the consumer does not name`,
     expected: "every replica of the set among the consumer's hosts: one that is left behind splits the set",
-    next: "Add its host to the consumer's hosts, or drop the replica if it is gone for good.",
+    fix: "Add its host to the consumer's hosts, or drop the replica if it is gone for good.",
   }));
 }

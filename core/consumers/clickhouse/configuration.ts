@@ -6,7 +6,7 @@
  */
 import { z } from "zod";
 import { EditError } from "../../editors/errors";
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import { folderOf, makeFolder } from "../../journal/folder";
 import { readCutOff } from "../../journal/in-place";
 import { readOriginal } from "../../journal/originals";
@@ -40,7 +40,7 @@ export interface Configuration {
   /** Absent if it cannot be read. */
   readonly loaded?: Loaded;
   /** Why not. */
-  readonly unread?: UserError;
+  readonly unread?: MigrationError;
   /** The files that the server has loaded, or else the recorded ones. */
   readonly files: readonly ConfigFile[];
   readonly edited: readonly EditedConfig[];
@@ -104,7 +104,7 @@ async function askLoaded(server: ClickHouseServer): Promise<Pick<Configuration, 
   try {
     return { loaded: await readLoaded(server) };
   } catch (error) {
-    if (error instanceof UserError) return { unread: error };
+    if (error instanceof MigrationError) return { unread: error };
     throw error;
   }
 }

@@ -154,6 +154,6 @@ function onlyBySnapshot({ name }: ClickHouseArgs): Problem {
     where: `consumers.${name}`,
     found: "a ClickHouse consumer, while the strategy moves only a part of the tree",
     expected: "strategy snapshot: replicas that come back must find the very ensemble that they left",
-    next: "Use strategy snapshot, or take ClickHouse out of this migration's consumers.",
+    fix: "Use strategy snapshot, or take ClickHouse out of this migration's consumers.",
   };
 }

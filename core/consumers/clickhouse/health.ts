@@ -1,5 +1,5 @@
 /** The state of a server's replicated tables: what is wrong with them, and which replicas they have. */
-import type { Problem, UserError } from "../../engine/errors";
+import type { Problem, MigrationError } from "../../engine/errors";
 import { HostUnreachable } from "../../engine/errors";
 import { DialFailed } from "../../transports/contract";
 import { TlsFailed } from "../../transports/http";
@@ -57,19 +57,19 @@ export async function checkSeesAllTables(server: ClickHouseServer): Promise<void
 }
 
 /** What is wrong with the replicated tables, and what to do about it. Tables with the same problem count once. */
-export function problemsOf(replicas: readonly ReplicaFacts[]): Pick<Problem, "found" | "next">[] {
-  const byProblem = new Map<string, { tables: string[]; next: string }>();
+export function problemsOf(replicas: readonly ReplicaFacts[]): Pick<Problem, "found" | "fix">[] {
+  const byProblem = new Map<string, { tables: string[]; fix: string }>();
   for (const replica of replicas) {
-    const [problem, next] = problemOf(replica) ?? [];
-    if (problem === undefined || next === undefined) continue;
-    const same = byProblem.get(problem) ?? { tables: [], next };
+    const [problem, fix] = problemOf(replica) ?? [];
+    if (problem === undefined || fix === undefined) continue;
+    const same = byProblem.get(problem) ?? { tables: [], fix };
     same.tables.push(replica.table);
     byProblem.set(problem, same);
   }
-  return [...byProblem].map(([problem, { tables, next }]) => {
+  return [...byProblem].map(([problem, { tables, fix }]) => {
     const others = tables.length - 1;
     const more = others === 0 ? "" : `, like ${others} more table${others === 1 ? "" : "s"}`;
-    return { found: `${tables[0]} ${problem}${more}`, next };
+    return { found: `${tables[0]} ${problem}${more}`, fix };
   });
 }
 
@@ -95,35 +95,35 @@ function problemOf({
 }
 
 /** Why a server could not be asked, and what to do about it. */
-export interface Silence extends Pick<Problem, "found" | "next"> {
+export interface Silence extends Pick<Problem, "found" | "fix"> {
   /** Whether it may soon answer by itself, for example because it has just been started. */
   readonly mayPass: boolean;
 }
 
 export function explainSilence(
-  error: UserError,
+  error: MigrationError,
   { port, user }: Pick<ClickHouseServer, "port" | "user">,
 ): Silence {
   if (error instanceof QueryFailed) {
-    const next = error.is("UNKNOWN_USER", "WRONG_PASSWORD", "REQUIRED_PASSWORD", "AUTHENTICATION_FAILED")
+    const fix = error.is("UNKNOWN_USER", "WRONG_PASSWORD", "REQUIRED_PASSWORD", "AUTHENTICATION_FAILED")
       ? "Correct query.user, and set its password: `pulumi config set --secret clickhousePassword`, or query.password."
       : `Run GRANT SELECT ON system.* TO ${user}; GRANT SHOW ON *.* TO ${user}; or name another query.user.`;
-    return { found: `ClickHouse refused the user ${user}: ${error.reason}`, next, mayPass: false };
+    return { found: `ClickHouse refused the user ${user}: ${error.reason}`, fix, mayPass: false };
   }
   if (error instanceof TlsFailed) {
-    const next =
+    const fix =
       "Correct query.caFile and query.serverName. If this port speaks plain HTTP, take out query.https.";
-    return { found: `no HTTPS connection to port ${port}: ${error.reason}`, next, mayPass: false };
+    return { found: `no HTTPS connection to port ${port}: ${error.reason}`, fix, mayPass: false };
   }
   if (error instanceof DialFailed && error.kind === "refused") {
-    const next =
+    const fix =
       "Start ClickHouse, or correct query.port, its port for HTTP. If it is gone for good, run SYSTEM DROP REPLICA with " +
       "its name on another replica, and take its host out of the consumer's hosts.";
-    return { found: `nothing that listens on port ${port}`, next, mayPass: true };
+    return { found: `nothing that listens on port ${port}`, fix, mayPass: true };
   }
   if (error instanceof HostUnreachable) {
     const https = error instanceof DialFailed ? "" : " If this port speaks HTTPS, set query.https.";
-    return { found: error.reason, next: `${error.next}${https}`, mayPass: false };
+    return { found: error.reason, fix: `${error.fix}${https}`, mayPass: false };
   }
-  return { found: error.message, next: "Correct query.port and query.user.", mayPass: false };
+  return { found: error.message, fix: "Correct query.port and query.user.", mayPass: false };
 }

@@ -4,7 +4,7 @@
  * An insert that cannot reach ZooKeeper waits and is retried by the server. Statements that depend on one session cannot
  * be made safe from outside, since the session always ends. Only those need `writers.pause`.
  */
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import { query, QueryFailed, type ClickHouseServer } from "./query";
 
 export interface Impact {
@@ -70,7 +70,7 @@ async function orWhyNot<T>(asked: Promise<T>): Promise<T | string> {
   try {
     return await asked;
   } catch (error) {
-    if (!(error instanceof UserError)) throw error;
+    if (!(error instanceof MigrationError)) throw error;
     if (!(error instanceof QueryFailed)) return "no answer in time";
     return error.is("UNKNOWN_TABLE")
       ? "there is none"

@@ -34,7 +34,7 @@ export function ensembleOf(element: string): string | undefined {
   return element.startsWith(AUXILIARY) ? element.slice(AUXILIARY.length) : undefined;
 }
 
-/** @throws UserError if the server does not answer; Refusal if the merged configuration cannot be read */
+/** @throws MigrationError if the server does not answer; Refusal if the merged configuration cannot be read */
 export async function readLoaded(server: ClickHouseServer): Promise<Loaded> {
   const { host } = server;
   const folder = `${await readDataFolder(server)}preprocessed_configs`;
@@ -59,7 +59,7 @@ export async function readLoaded(server: ClickHouseServer): Promise<Loaded> {
 
 const NEEDED = {
   expected: "the configuration that ClickHouse has loaded: nothing else shows which files name ZooKeeper",
-  next: "Set sudo: true for this host. If ClickHouse runs in a container, its data and configuration need the same paths on the host.",
+  fix: "Set sudo: true for this host. If ClickHouse runs in a container, its data and configuration need the same paths on the host.",
 };
 
 /** With a slash at its end. `system.disks` came in 19.15. */

@@ -3,7 +3,7 @@ import { dirname, extname } from "node:path";
 import { namesOf } from "../../arguments/hosts";
 import type { Direction, Way } from "../driver";
 import type { Problem } from "../../engine/errors";
-import { ifReachable, Refusal, UserError } from "../../engine/errors";
+import { ifReachable, Refusal, MigrationError } from "../../engine/errors";
 import { checkReplace } from "../../journal/replaceable";
 import type { HostAccess, World } from "../../transports/contract";
 import { isLoopback, readOwnAddresses } from "../../zookeeper/named-servers";
@@ -126,7 +126,7 @@ async function observeServer(server: ClickHouseServer, looking: Looking): Promis
     ]);
     return { ...known, obstacles: new Map(obstacles), blockable, ...answers };
   } catch (error) {
-    if (error instanceof UserError) return { name, unreachable: error.message };
+    if (error instanceof MigrationError) return { name, unreachable: error.message };
     throw error;
   }
 }
@@ -158,7 +158,7 @@ async function askServer(
     ]);
     return { replicas, preflight, impact };
   } catch (error) {
-    if (error instanceof UserError) return { silence: explainSilence(error, server) };
+    if (error instanceof MigrationError) return { silence: explainSilence(error, server) };
     throw error;
   }
 }

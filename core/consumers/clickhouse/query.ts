@@ -2,7 +2,7 @@
  * Queries one ClickHouse server over HTTP, through the host's own network. The user and the password are sent as
  * headers, never in a URL or on a command line.
  */
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import type { Endpoint, HostAccess } from "../../transports/contract";
 import { getText, type TlsOptions } from "../../transports/http";
 
@@ -14,7 +14,7 @@ export interface ClickHouseServer extends Endpoint<HostAccess> {
 }
 
 /** The server answered with an error, or not at all. */
-export class QueryFailed extends UserError {
+export class QueryFailed extends MigrationError {
   constructor(
     readonly host: string,
     readonly query: string,

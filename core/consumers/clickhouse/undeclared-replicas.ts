@@ -2,7 +2,7 @@
  * Finds replicas that the user has not declared. A replica that stays on the old ensemble splits its replica set. The
  * declared servers know how many replicas there are, and ZooKeeper knows where they run.
  */
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import type { ReplicaFacts } from "./health";
 import { literal, query, type ClickHouseServer } from "./query";
 
@@ -47,7 +47,7 @@ export async function findUndeclaredReplicas(servers: readonly Answering[]): Pro
       })),
     );
   } catch (error) {
-    if (!(error instanceof UserError)) throw error;
+    if (!(error instanceof MigrationError)) throw error;
     return [unknown];
   }
 }

@@ -1,5 +1,5 @@
 /** What depends on the version of ClickHouse. */
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import { query, type ClickHouseServer } from "./query";
 
 /** After an upgrade of its package, a server keeps running the old version until it is restarted. So we ask it first. */
@@ -7,7 +7,7 @@ export async function readVersion(server: ClickHouseServer): Promise<string | un
   try {
     return (await query(server, "SELECT version()"))[0]?.[0];
   } catch (error) {
-    if (!(error instanceof UserError)) throw error;
+    if (!(error instanceof MigrationError)) throw error;
     const installed = "clickhouse-server --version 2>/dev/null | head -n 1";
     const { stdout } = await server.host.script(installed, [], { accept: "any" });
     return /\d+\.\d+(\.\d+)*/.exec(stdout)?.[0];

@@ -1,5 +1,5 @@
 /** Asks one server process which options it runs with. `/config` is safe while the server starts. */
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import { DialFailed, type Endpoint } from "../../transports/contract";
 import { getText } from "../../transports/http";
 import { readConfigOption, readHttp } from "./read/http";
@@ -13,7 +13,7 @@ export async function askConfig(server: Endpoint, option: string): Promise<strin
     return answer.kind === "ok" ? answer.value.value : undefined;
   } catch (error) {
     // The server is stopped, or has just ended. The caller wants to find that out, so it is not an error.
-    if (error instanceof DialFailed || error instanceof UserError) return undefined;
+    if (error instanceof DialFailed || error instanceof MigrationError) return undefined;
     throw error;
   }
 }

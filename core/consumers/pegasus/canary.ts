@@ -7,7 +7,7 @@
  * the level is `lively` (`server_state::on_config_sync`). So a later recovery brings the table back. The next canary
  * drops it again, and the proof ignores it.
  */
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import type { JsonObject } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import type { World } from "../../transports/contract";
@@ -29,7 +29,7 @@ const HEARD_BEFORE = ["ERR_APP_EXIST", "ERR_APP_NOT_EXIST", "ERR_APP_DROPPED"];
 /** The default of Pegasus; fewer if there are fewer servers. */
 const REPLICAS = 3;
 
-/** @throws UserError that names the failed command, or the expected result that did not appear */
+/** @throws MigrationError that names the failed command, or the expected result that did not appear */
 export async function runCanary(world: World, shell: ShellPlace, run: string): Promise<JsonObject> {
   const cluster = new Cluster(world, shell);
   await cluster.dropCanaries();
@@ -79,12 +79,12 @@ class Cluster {
       { timeoutMs: HEALTHY_WITHIN_MS, everyMs: 500 },
     );
     if (!observation.done)
-      throw new UserError(`after drop: ${observation.found}. Check the primary meta's log.`);
+      throw new MigrationError(`after drop: ${observation.found}. Check the primary meta's log.`);
   }
 
   async nodesAlive(): Promise<number> {
     const answer = await askShell(this.world, this.shell, { command: "nodes -d", read: readNodes });
-    if (!answer.ok) throw new UserError(`nodes -d: ${formatShellFailure(answer.failure)}`);
+    if (!answer.ok) throw new MigrationError(`nodes -d: ${formatShellFailure(answer.failure)}`);
     return answer.value.filter(({ alive }) => alive).length;
   }
 
@@ -98,7 +98,7 @@ class Cluster {
     if (answer.ok || (answer.failure.kind === "server-error" && HEARD_BEFORE.includes(answer.failure.code)))
       return;
     const said = command.replaceAll("\n", "; ");
-    throw new UserError(`${said}: ${formatShellFailure(answer.failure)}. Check the primary meta's log.`);
+    throw new MigrationError(`${said}: ${formatShellFailure(answer.failure)}. Check the primary meta's log.`);
   }
 
   async until(name: string, expected: string, holds: (app: App) => boolean): Promise<App> {
@@ -111,7 +111,7 @@ class Cluster {
       { timeoutMs: HEALTHY_WITHIN_MS, everyMs: 500 },
     );
     if (observation.done && seen) return seen;
-    throw new UserError(
+    throw new MigrationError(
       `the canary table ${name}: found ${observation.found} after ${HEALTHY_WITHIN_MS / 1000} s; expected ${expected}. ` +
         "Check the primary meta's log.",
     );
@@ -120,7 +120,7 @@ class Cluster {
   private async tables(): Promise<readonly App[]> {
     const answer = await askShell(this.world, this.shell, { command: "ls -a -d", read: readApps });
     if (answer.ok) return answer.value;
-    throw new UserError(`ls -a -d: ${formatShellFailure(answer.failure)}`);
+    throw new MigrationError(`ls -a -d: ${formatShellFailure(answer.failure)}`);
   }
 }
 

@@ -81,13 +81,13 @@ function checkMeta(desired: PegasusArgs, meta: PegasusFacts["metas"][number]): P
         where: meta.name,
         found: `no SSH connection: ${meta.unreachable}`,
         expected: "every meta server's host reachable over SSH",
-        next: "A meta that is left behind would lead on the old ensemble. Fix the host, or take it out of metas and server_list.",
+        fix: "A meta that is left behind would lead on the old ensemble. Fix the host, or take it out of metas and server_list.",
       },
     ];
   }
   if (meta.config === undefined) {
     return [
-      { where, found: "no such file", expected: "the meta server's config.ini", next: "Set configPath." },
+      { where, found: "no such file", expected: "the meta server's config.ini", fix: "Set configPath." },
     ];
   }
   return checkConfig(meta.config, where);
@@ -108,7 +108,7 @@ function checkStrategy(
           where,
           found: `recover, while hosts_list ends with the chroot ${chroot}`,
           expected: "no chroot: nothing creates that znode on the other side",
-          next: "Use method copy.",
+          fix: "Use method copy.",
         },
       ];
     }
@@ -118,7 +118,7 @@ function checkStrategy(
         where,
         found: "recover, but the strategy also copies the old metadata",
         expected: "strategy { kind: none }: a recovery starts from an empty root",
-        next: "Use method copy with this strategy, or strategy { kind: none } with method recover.",
+        fix: "Use method copy with this strategy, or strategy { kind: none } with method recover.",
       },
     ];
   }
@@ -136,7 +136,7 @@ function checkStrategy(
           ? "copy, while the strategy copies nothing"
           : `copy, while the strategy copies ${carries.join(", ")} alone`,
       expected: `the cluster's root ${root} among what is copied`,
-      next: `Set strategy: { kind: tree, roots: [${root}] }, or use method recover with strategy { kind: none }.`,
+      fix: `Set strategy: { kind: tree, roots: [${root}] }, or use method recover with strategy { kind: none }.`,
     },
   ];
 }
@@ -147,7 +147,7 @@ function halfRecovered(where: string): Problem {
     where,
     found: "copy, while a recovery is half done",
     expected: "recover, until the recovery is finished",
-    next:
+    fix:
       "Set method: recover and strategy: { kind: none } again, and run pulumi up. It finishes the recovery, or rolls back if " +
       "active says so. After that you can change the method.",
   };
@@ -160,7 +160,7 @@ function checkHealth(desired: PegasusArgs, facts: PegasusFacts): Problem[] {
         where: desired.name,
         found: facts.silent ?? facts.envsUnread ?? "no answer",
         expected: "a meta server that leads, asked through the shell",
-        next: "Fix the cluster, or the argument shell: it is the command as you type it, --cluster included.",
+        fix: "Fix the cluster, or the argument shell: it is the command as you type it, --cluster included.",
       },
     ];
   }
@@ -168,7 +168,7 @@ function checkHealth(desired: PegasusArgs, facts: PegasusFacts): Problem[] {
     where: desired.name,
     found,
     expected: "every node ALIVE and every partition fully healthy before the move begins",
-    next: "Fix it first: after the move nobody could tell what caused the problem, and a recovery would lose what only that node has.",
+    fix: "Fix it first: after the move nobody could tell what caused the problem, and a recovery would lose what only that node has.",
   }));
 }
 
@@ -217,7 +217,7 @@ function checkUncarried(desired: PegasusArgs, facts: PegasusFacts): Problem[] {
     where: desired.name,
     found: what,
     expected: "nothing that a recovery does not bring back",
-    next: "Use method copy. Or note it down to set it up again, and set acceptLost: true.",
+    fix: "Use method copy. Or note it down to set it up again, and set acceptLost: true.",
   }));
 }
 

@@ -1,5 +1,5 @@
 /** The meta level of a cluster: which changes its metas allow. */
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import type { World } from "../../transports/contract";
@@ -31,11 +31,11 @@ export async function returnToLevel(world: World, shell: ShellPlace, level: Meta
 export async function setLevel(world: World, shell: ShellPlace, level: MetaLevel): Promise<void> {
   // The level may come from a journal, and the shell would run a second line in it.
   if (!META_LEVELS.includes(level)) {
-    throw new UserError(
+    throw new MigrationError(
       `found the meta level ${JSON.stringify(level)} in the journal; expected one of ${META_LEVELS.join(", ")}. ` +
         "Compare the journal on all hosts, and remove the forged lines (SECURITY.md).",
     );
   }
   const answer = await askShell(world, shell, { command: `set_meta_level ${level}`, read: readSetMetaLevel });
-  if (!answer.ok) throw new UserError(`set_meta_level ${level}: ${formatShellFailure(answer.failure)}`);
+  if (!answer.ok) throw new MigrationError(`set_meta_level ${level}: ${formatShellFailure(answer.failure)}`);
 }

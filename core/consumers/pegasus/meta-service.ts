@@ -1,5 +1,5 @@
 /** Starts and stops a meta server with the user's own commands. */
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import { waitFor } from "../../engine/wait";
 import type { HostAccess } from "../../transports/contract";
 import { stopServer } from "../../zookeeper/service/stop-server";
@@ -27,7 +27,7 @@ export function serviceOf({ start, stop }: PegasusArgs, { port }: MetaFacts): Me
   return { port, start, stop };
 }
 
-/** Ends the meta and waits until its process is gone. @throws UserError when it does not end */
+/** Ends the meta and waits until its process is gone. @throws MigrationError when it does not end */
 export async function stopService(host: HostAccess, { port, stop }: MetaService): Promise<void> {
   await stopServer(host, { clientPort: port, stop }, { seconds: STOP_SECONDS });
 }
@@ -44,7 +44,7 @@ export async function startService(host: HostAccess, { port, start }: MetaServic
     { timeoutMs: START_TIMEOUT_MS },
   );
   if (observation.done) return;
-  throw new UserError(
+  throw new MigrationError(
     `${host.name}: ${observation.found} ${START_TIMEOUT_MS / 1000} s after "${start}". Check its log.`,
   );
 }

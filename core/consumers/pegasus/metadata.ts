@@ -7,7 +7,7 @@
  *   apps/<id>/duplication/<id>, backup/<policy>, bulk_load/<table>, ranger_policy_meta_root      not rebuilt
  */
 import { z } from "zod";
-import { HostUnreachable, UserError } from "../../engine/errors";
+import { HostUnreachable, MigrationError } from "../../engine/errors";
 import type { World } from "../../transports/contract";
 import { connectZooKeeper, type ZooKeeperClient } from "../../zookeeper/client/zkwire";
 import type { Side } from "../../zookeeper/side";
@@ -38,7 +38,7 @@ export async function withEnsemble<T>(
   { servers, clientPort }: Servers,
   use: (client: ZooKeeperClient) => Promise<T>,
 ): Promise<T> {
-  let failure = new UserError("found no ZooKeeper server to ask; expected at least one");
+  let failure = new MigrationError("found no ZooKeeper server to ask; expected at least one");
   for (const name of servers) {
     try {
       const client = await connectZooKeeper({ host: world.host(name), port: clientPort });
@@ -118,7 +118,7 @@ export async function observeMetadata(
   try {
     return await withEnsemble(world, where, (client) => readMetadata(client, where));
   } catch (error) {
-    if (error instanceof UserError) return undefined;
+    if (error instanceof MigrationError) return undefined;
     throw error;
   }
 }

@@ -6,7 +6,7 @@
  */
 import { namesOf } from "../../arguments/hosts";
 import type { Problem } from "../../engine/errors";
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import { checkReplace } from "../../journal/replaceable";
 import type { World } from "../../transports/contract";
 import { addressOf } from "../../zookeeper/args";
@@ -149,7 +149,7 @@ async function observeMeta(world: World, desired: PegasusArgs, name: string): Pr
     const names = [name, address, config && explicitNameOf(config), ...said].filter((one) => one);
     return { name, address, config, obstacles, port, names: names.map((one) => `${one}:${port}`) };
   } catch (error) {
-    if (!(error instanceof UserError)) throw error;
+    if (!(error instanceof MigrationError)) throw error;
     const port = SHIPPED_META_PORT;
     const names = [name, address].map((one) => `${one}:${port}`);
     return { name, address, unreachable: error.message, port, names };
@@ -173,7 +173,7 @@ export async function observeCluster(
     const primary = metas.find((meta) => leads !== undefined && meta.names.includes(leads))?.name;
     return { ...answer.value, primary };
   } catch (error) {
-    if (error instanceof UserError) return error.message;
+    if (error instanceof MigrationError) return error.message;
     throw error;
   }
 }

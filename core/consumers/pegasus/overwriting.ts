@@ -39,7 +39,7 @@ export async function refuseOverwriting(
       where: running.join(", "),
       found: `a meta server that was started on ${over.servers}, which this move copies over`,
       expected: `none there: what it wrote is not on ${from}`,
-      next:
+      fix:
         "Run pulumi up once with active as it was before: that also copies what it wrote. Then move again. If it wrote nothing " +
         "important, acceptLost: true copies over it; a dump of it is kept.",
     },

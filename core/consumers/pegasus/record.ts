@@ -2,7 +2,7 @@
  * The state of a cluster just before its metas stopped. It is the backup that the published procedure asks for (`ls`,
  * `nodes`), and the proof afterwards compares with it. It is kept in the journal, and in a file beside it.
  */
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import type { App } from "./read/apps";
 import type { MetaLevel } from "./read/meta-level";
 import type { ReplicaServer } from "./read/nodes";
@@ -29,10 +29,10 @@ export interface ClusterRecord {
   readonly leaseSeconds: number;
 }
 
-/** For a step that runs after the metas stopped. @throws UserError if there was no record when the move was planned */
+/** For a step that runs after the metas stopped. @throws MigrationError if there was no record when the move was planned */
 export function recordIn({ record }: { readonly record?: ClusterRecord }): ClusterRecord {
   if (record) return record;
-  throw new UserError(
+  throw new MigrationError(
     "the journal holds no record of the cluster from before its metas stopped: run the move first",
   );
 }

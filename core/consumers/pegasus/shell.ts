@@ -130,7 +130,7 @@ async function runScript(
     return await world.command(script);
   } catch (error) {
     // As on a host, the shell's output says why it ended.
-    if (error instanceof CommandFailed) return { code: error.code, stdout: error.output, stderr: "" };
+    if (error instanceof CommandFailed) return { code: error.exitCode, stdout: error.output, stderr: "" };
     throw error;
   }
 }

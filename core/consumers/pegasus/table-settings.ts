@@ -8,7 +8,7 @@
  * ZooKeeper host can write. They are in a file on each meta's host.
  */
 import { z } from "zod";
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import { folderOf, makeFolder } from "../../journal/folder";
 import type { World } from "../../transports/contract";
 import { formatShellFailure, type ShellFailure } from "./read/answer";
@@ -56,7 +56,7 @@ export async function saveSettings(world: World, place: SettingsPlace, saved: Sa
   );
 }
 
-/** Undefined if no meta's host has the file. @throws UserError if it is damaged */
+/** Undefined if no meta's host has the file. @throws MigrationError if it is damaged */
 export async function loadSettings(world: World, place: SettingsPlace): Promise<SavedSettings | undefined> {
   const path = settingsPath(world, place);
   for (const { name } of place.metas) {
@@ -64,7 +64,7 @@ export async function loadSettings(world: World, place: SettingsPlace): Promise<
     if (!file) continue;
     const saved = parseJson(savedSchema, file.toString("utf8"));
     if (saved) return saved;
-    throw new UserError(
+    throw new MigrationError(
       `${name}:${path}: found a damaged file; expected the settings of the tables as JSON. ` +
         "Remove it, since each meta's host has a copy, and run the same command again.",
     );

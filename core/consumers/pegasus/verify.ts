@@ -4,7 +4,7 @@
  *
  * The quick questions come first, since each start of the shell takes a second. The first wrong answer ends the proof.
  */
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import type { World } from "../../transports/contract";
 import { askConfig } from "./ask-config";
@@ -80,7 +80,7 @@ export async function verifyCluster(
   );
   const before = expected.record;
   if (!before)
-    throw new UserError("nothing was recorded before the metas stopped, so nothing can be compared");
+    throw new MigrationError("nothing was recorded before the metas stopped, so nothing can be compared");
   // A recovery brings dropped tables back. The user has accepted that.
   const returned = new Set(
     expected.mayReturn ? before.apps.filter((app) => app.status === "DROPPED").map((app) => app.id) : [],

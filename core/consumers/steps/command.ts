@@ -4,7 +4,7 @@
  * Nothing on a host shows whether such a command has run. Only the journal knows. So a resumed run may run a command a
  * second time, and the documentation asks for commands that can be repeated.
  */
-import { isTakenOut, UserError } from "../../engine/errors";
+import { isTakenOut, MigrationError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { defineStep, runsOnce } from "../../zookeeper/define-step";
 import type { UserCommand } from "../../transports/contract";
@@ -58,7 +58,7 @@ export const userCommand = defineStep<Args, Outcome>({
       try {
         await world.command(command);
       } catch (error) {
-        if (!(error instanceof UserError)) throw error;
+        if (!(error instanceof MigrationError)) throw error;
         const isGone = command.on !== undefined && isTakenOut(error, command.on);
         say(isGone ? `not run, ${command.on} was removed from the arguments: ${command.run}` : error.message);
         if (!isGone) failures.push(error);

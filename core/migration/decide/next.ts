@@ -124,7 +124,7 @@ function checkFinalized(history: History, { active, finalized, consumers }: Goal
     where: "finalized",
     found: `true, while ${found}`,
     expected: "true only once the data and every consumer are on the target",
-    next: "Remove finalized and run pulumi up; set it once that is done. Nothing was changed.",
+    fix: "Remove finalized and run pulumi up; set it once that is done. Nothing was changed.",
   };
 }
 
@@ -144,5 +144,5 @@ const ROLLBACK_CLOSED: Problem = {
   where: "active",
   found: "source, in a migration that is finalized",
   expected: "target: finalizing closed the rollback for good",
-  next: "Set active: target and finalized: true again; destroy then removes the resources and touches no host.",
+  fix: "Set active: target and finalized: true again; destroy then removes the resources and touches no host.",
 };

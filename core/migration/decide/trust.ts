@@ -108,7 +108,7 @@ function foreignRun(run: Run, desired: MigrationArgs, values: readonly string[])
     where: `${folderOf(migrationId(desired))}/journal.jsonl`,
     found: `${values.slice(0, SHOWN).join(", ")}${more}, in the run ${run.id} (${formatRun(run)})`,
     expected: "only commands and paths that the current arguments have",
-    next:
+    fix:
       "None of it was run. If these were your arguments, put them back and run pulumi up; change them again once this run is " +
       "finished or undone. If they never were, do not add them: somebody with root on a ZooKeeper host has written them. " +
       "Compare this file on all hosts, and remove the forged lines (SECURITY.md).",

@@ -1,5 +1,5 @@
 /** Removes the old ensemble's data from one of its hosts, if the user asked for it. The server stays disabled. */
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { defineStep } from "../../zookeeper/define-step";
 import { NO_LOG } from "../../zookeeper/files/file-name";
@@ -27,7 +27,7 @@ export const cleanSource = defineStep<Args>({
   async apply({ world, host, args }) {
     const { done, found } = await observeStopped(world, { host, port: args.clientPort }, PATIENCE_MS.preview);
     if (!done) {
-      throw new UserError(
+      throw new MigrationError(
         `${host.name}: somebody has started the server again (${found}). Nothing was removed there. Run pulumi up again: it checks for new writes first.`,
       );
     }

@@ -1,5 +1,5 @@
 /** Makes sure that every old server is stopped and disabled. After finalizing, nothing looks at them again. */
-import { ifReachable, UserError } from "../../engine/errors";
+import { ifReachable, MigrationError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { defineStep, runsOnce } from "../../zookeeper/define-step";
 import { isKeptDown } from "../../zookeeper/disable";
@@ -33,7 +33,7 @@ export const disableSource = defineStep<Args>({
       const { done, found } = await observeStopped(world, { host, port: args.clientPort });
       if (done && (await isKeptDown(host, server))) return true;
       const why = done ? "its folders cannot be written" : found;
-      throw new UserError(
+      throw new MigrationError(
         `${name}: could not be stopped and disabled: ${why}. Fix that, and run pulumi up again.`,
       );
     };

@@ -42,7 +42,7 @@ export async function checkFinalize(context: Context): Promise<Problem[]> {
       where: "cleanUpSource",
       found: `true, and ${found.join(", and ")}`,
       expected: "a source that has nothing but what the target got",
-      next: "Remove cleanUpSource and run pulumi up. Delete the old data by hand, once you know that nobody needs it.",
+      fix: "Remove cleanUpSource and run pulumi up. Delete the old data by hand, once you know that nobody needs it.",
     },
   ];
 }

@@ -3,7 +3,7 @@
  * login that will run them, since most of them run while writes are paused.
  */
 import { onEach } from "../../consumers/driver";
-import { UserError, type Problem } from "../../engine/errors";
+import { MigrationError, type Problem } from "../../engine/errors";
 import type { UserCommand, World } from "../../transports/contract";
 import { quote } from "../../transports/quote";
 import type { ExistingArgs } from "../../zookeeper/args";
@@ -45,7 +45,7 @@ function formatMissing(missing: readonly Missing[]): Problem[] {
         where: one.where,
         found: `${one.why} on ${places.join(", ")}`,
         expected: `that \`${one.run}\` can run there`,
-        next: "Correct the command, or install what it needs.",
+        fix: "Correct the command, or install what it needs.",
       };
     });
 }
@@ -90,7 +90,7 @@ async function lookOn(
     });
   } catch (error) {
     // Problems of the host itself are reported where the host is checked.
-    if (error instanceof UserError) return [];
+    if (error instanceof MigrationError) return [];
     throw error;
   }
 }

@@ -18,7 +18,7 @@ export function checkForeign(
     where: address,
     found: `${connections} connection${connections === 1 ? "" : "s"} to the ${left}, and no consumer at that address`,
     expected: `only the consumers' clients, since the ${left} will be stopped`,
-    next:
+    fix:
       "Find out whose it is. Then add it to the consumers (or to their writers.addresses), end it, " +
       `${mayServeOn ? "choose fence consumersOnly, " : ""}or set acceptForeignClients: true and run pulumi up, to cut it off.`,
   }));
@@ -35,7 +35,7 @@ export function checkNewer(
       where: "target.version",
       found: `${desired.target.version}, while the source runs ${version}`,
       expected: "the source's version or a newer one",
-      next: "An older server may not read a newer one's files. Choose a newer target version.",
+      fix: "An older server may not read a newer one's files. Choose a newer target version.",
     },
   ];
 }
@@ -56,7 +56,7 @@ export function checkSessions({ target }: Pick<MigrationArgs, "target">, ensembl
       found: `true, while ${isOld ? `the source runs ${version}` : "the source has a server of the id 255"}: the ids of its sessions begin with 0xff`,
       expected:
         "false: a server takes the ephemerals of such sessions for broken TTL znodes, and does not start",
-      next: "Take extendedTypesEnabled out of zooCfg. It can be set after the move, once finalized.",
+      fix: "Take extendedTypesEnabled out of zooCfg. It can be set after the move, once finalized.",
     },
   ];
 }
@@ -70,7 +70,7 @@ export function checkQuorum(side: Side, reachable: readonly Server[]): Problem[]
       where: voters.map((server) => server.name).join(", "),
       found: `${reached.length} of ${voters.length} hosts reachable`,
       expected: `at least ${quorumOf(side)}, a quorum`,
-      next: "Bring hosts back: an ensemble without a quorum cannot take the data.",
+      fix: "Bring hosts back: an ensemble without a quorum cannot take the data.",
     },
   ];
 }

@@ -80,7 +80,7 @@ export async function checkReplaced(context: Context, side: ActiveSide): Promise
       where: formatServers(sideOf(context.desired[side])),
       found: formatWrites(changes, side),
       expected: `a ${side} as it was left: the move replaces its data`,
-      next:
+      fix:
         `${changes ? "Copy what is needed of it to the other ensemble" : "Bring its hosts back if they are down"}. ` +
         "To go on without it, set acceptDataLoss: true and run pulumi up. It then stays only in version-2.aside-… on these hosts.",
     },

@@ -61,7 +61,7 @@ function checkShut(name: string, shut: readonly { to: string; reason: string }[]
     where: name,
     found: `no connection to ${shut.map(({ to }) => to).join(", ")}: ${reasons}`,
     expected: "a connection to every server of the target: the consumer will use these names or addresses",
-    next: "Open the port for this host (firewall, security group), or correct the target's hosts.*.address.",
+    fix: "Open the port for this host (firewall, security group), or correct the target's hosts.*.address.",
   };
 }
 

@@ -34,7 +34,7 @@ export async function checkSourceStopped(context: Context): Promise<Problem[]> {
       expected: standby
         ? "a firewall rule that keeps clients out while it follows"
         : "it stopped since the fence",
-      next: `${stopIt} ${written}${history.undoable ? ` ${UNDO_KEEPS_ALL}` : ""}`,
+      fix: `${stopIt} ${written}${history.undoable ? ` ${UNDO_KEEPS_ALL}` : ""}`,
     },
   ];
 }

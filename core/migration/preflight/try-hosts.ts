@@ -47,16 +47,16 @@ function notRoot(where: string, user: string): Problem {
     where,
     found: `a login as ${user}, who is not root`,
     expected: "root, or a user with sudo",
-    next: `Set hosts.${where}.sudo: true, or connection.user: root.`,
+    fix: `Set hosts.${where}.sudo: true, or connection.user: root.`,
   };
 }
 
-function toolFailed({ host, code, output }: CommandFailed): Problem {
+function toolFailed({ host, exitCode: code, output }: CommandFailed): Problem {
   const said = output.trim().split("\n").at(-1);
   return {
     where: host,
     found: `writing and reading a small file failed: ${said || `exit code ${code}`}`,
     expected: "GNU coreutils 8.20 or newer, diffutils, findutils, procps and util-linux",
-    next: "Install or update them.",
+    fix: "Install or update them.",
   };
 }

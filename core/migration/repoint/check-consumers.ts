@@ -11,7 +11,7 @@ export function checkNames({ consumers }: Pick<MigrationArgs, "consumers">): Pro
     where: "consumers",
     found: `${names.filter((one) => one === name).length} consumers with the name ${name}`,
     expected: "a different name for each consumer",
-    next: "Set name in each of them, or write consumers as a map by name.",
+    fix: "Set name in each of them, or write consumers as a map by name.",
   }));
 }
 
@@ -25,7 +25,7 @@ export function checkUnknown({ consumer, migration }: RepointArgs): Problem[] {
         where: "consumer.name",
         found: `${consumer.name}, which the migration does not know`,
         expected: names === "" ? "a consumer of the migration, which has none" : `one of ${names}`,
-        next: "Add it to the consumers of the ZkDataMigration, or correct the name.",
+        fix: "Add it to the consumers of the ZkDataMigration, or correct the name.",
       },
     ];
   }
@@ -38,7 +38,7 @@ export function checkUnknown({ consumer, migration }: RepointArgs): Problem[] {
       where: `consumer ${consumer.name}`,
       found: `other values than the migration has for the same consumer: ${differing.join(", ")}`,
       expected: "the same consumer in both",
-      next: "Give ZkDataMigration and ConsumerRepoint one and the same object.",
+      fix: "Give ZkDataMigration and ConsumerRepoint one and the same object.",
     },
   ];
 }

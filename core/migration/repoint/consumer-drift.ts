@@ -3,7 +3,7 @@
  * the repointing, which look at the files as they do before they act. So a file counts as changed if `up` would change
  * it.
  */
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import type { EditArgs } from "../../engine/file-edit";
 import type { StepContext } from "../../engine/step";
 import type { World } from "../../transports/contract";
@@ -42,7 +42,8 @@ export async function readDrift(
             }
           : {};
       } catch (error) {
-        if (error instanceof UserError) return { unseen: `${where} could not be checked: ${error.message}` };
+        if (error instanceof MigrationError)
+          return { unseen: `${where} could not be checked: ${error.message}` };
         throw error;
       }
     }),

@@ -4,7 +4,7 @@
  */
 import type { ObservedConsumer } from "../../consumers/driver";
 import { Ending, needsDecision } from "../../engine/advice";
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import { show } from "../../engine/execute";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
@@ -122,7 +122,7 @@ export async function repointConsumer(session: Session, wanted: Wanted): Promise
     }
     return { timeline, writePauseSeconds: pause?.seconds };
   } catch (error) {
-    if (!(error instanceof UserError) || !history.awaitsRepointing(consumer.name)) throw error;
+    if (!(error instanceof MigrationError) || !history.awaitsRepointing(consumer.name)) throw error;
     const runs = await session.runs().catch(() => history.runs);
     throw readHistory(runs).isReleased(consumer.name)
       ? new NotRestarted(consumer.name, to, error)
@@ -153,7 +153,7 @@ function nextOf({ consumer, migration, to }: Wanted, history: History): RepointA
 }
 
 /** The consumer was to be repointed, but its data is not there yet. */
-export class MigrationNotThere extends UserError {
+export class MigrationNotThere extends MigrationError {
   constructor(to: string, history: History) {
     super(
       `the migration's active side is ${history.active}${history.pendingMove ? `, with a ${formatOperation(history.pendingMove.plan.operation)} left half done` : ""}; ` +

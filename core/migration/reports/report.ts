@@ -6,7 +6,7 @@
  */
 import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import type { Progress } from "../../engine/execute";
 import type { Run } from "../../engine/journal";
 import { conceal, secretsIn } from "../../report/conceal";
@@ -45,7 +45,7 @@ export async function reported<T>(
   try {
     value = await act();
   } catch (error) {
-    if (error instanceof UserError) await fileReport(reporting, { error: error.message, since: began });
+    if (error instanceof MigrationError) await fileReport(reporting, { error: error.message, since: began });
     throw error;
   }
   return { value, report: waits(value) ? undefined : await fileReport(reporting) };

@@ -5,7 +5,7 @@
  */
 import { mkdir, readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import { migrationId, type MigrationArgs } from "../args";
 import { reportsFolder } from "./report-files";
 
@@ -34,8 +34,8 @@ function pathOf(desired: MigrationArgs): string {
   return join(reportsFolder(desired.reports), `plan-${migrationId(desired)}.strategy`);
 }
 
-function unusable(desired: MigrationArgs, { message }: Error): UserError {
-  return new UserError(
+function unusable(desired: MigrationArgs, { message }: Error): MigrationError {
+  return new MigrationError(
     `${pathOf(desired)}: found ${message}; expected a file that keeps the choice of strategy auto from the preview until ` +
       "pulumi up. Set reports to a folder that you can write, or set strategy to live or snapshot.",
   );

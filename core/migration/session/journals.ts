@@ -90,7 +90,7 @@ function checkAnother({ folder, hosts, history: { pendingMove, runs } }: FoundMi
       `another migration of these hosts, ${pendingMove ? "half done" : "whose data is on its target"}: ` +
       `${move?.plan.title}, begun ${move?.begun}`,
     expected: "the source and target of that migration, or one that is back on its source or finalized",
-    next:
+    fix:
       "Nothing was changed. Set the hosts and ports of source and target back to what they were, and run the same command " +
       "again. Or, if you no longer need the rollback, first finalize that migration: set finalized: true with its hosts.",
   };

@@ -52,7 +52,7 @@ const choose: Choose = {
 function onlyFollowingFailed(error: unknown): boolean {
   if (!(error instanceof RollbackRefused) || error.hadFenced) return false;
   const { cause } = error;
-  return cause instanceof StepFailed && isRefusal(cause) && ONLY_TO_FOLLOW.includes(cause.step.kind);
+  return cause instanceof StepFailed && isRefusal(cause) && ONLY_TO_FOLLOW.includes(cause.failed.kind);
 }
 
 /** Handing over refuses container and TTL znodes if the new ensemble is to follow. */

@@ -102,7 +102,7 @@ function formatWhatIsLost(
       where: "target",
       found: "no server with a complete set of data files",
       expected: "one at least, to bring back what was written since the move",
-      next:
+      fix:
         `Bring back a host with an intact disk. Or set acceptDataLoss: true and active: source, and run pulumi up: the source ` +
         `then goes on with its own files, and every write acknowledged since the move (${then}, begun ${forward?.begun ?? "?"}) is lost.`,
     },
@@ -123,7 +123,7 @@ async function checkSourceClients(
   const foreign = foreignClients(facts, await observeClients(world, desired, source));
   return checkForeign({ acceptForeignClients: false, fence: "stopSource" }, foreign).map((problem) => ({
     ...problem,
-    next:
+    fix:
       "Find out whose it is, and end it for the time of the rollback. To cut it off, and to give up whatever it has " +
       "written since the move, set both acceptForeignClients: true and acceptDataLoss: true, and run pulumi up.",
   }));

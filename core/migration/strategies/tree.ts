@@ -84,5 +84,5 @@ function orRecover(problem: Problem): Problem {
   const recovery =
     "If it is lost for good, set strategy { kind: none }, method recover and active: source. That rebuilds the " +
     "metadata on the source from the replica servers.";
-  return { ...problem, next: `${problem.next} ${recovery}` };
+  return { ...problem, fix: `${problem.fix} ${recovery}` };
 }

@@ -55,8 +55,8 @@ export function planPage(review: PlanReview): string {
             <dd>{problem.found}</dd>
             <dt>expected</dt>
             <dd>{problem.expected}</dd>
-            <dt>next</dt>
-            <dd>{problem.next}</dd>
+            <dt>fix</dt>
+            <dd>{problem.fix}</dd>
           </dl>
         </div>
       ))}

@@ -8,7 +8,7 @@ import { request, type IncomingHttpHeaders, type IncomingMessage } from "node:ht
 import { isIP } from "node:net";
 import type { Duplex } from "node:stream";
 import { checkServerIdentity, connect } from "node:tls";
-import { HostUnreachable, UserError } from "../../engine/errors";
+import { HostUnreachable, MigrationError } from "../../engine/errors";
 import { formatEndpoint, type Endpoint } from "../contract";
 import { Deadline, formatMs } from "../deadline";
 import { dialWithin } from "../dial-within";
@@ -36,7 +36,7 @@ export interface TlsOptions {
 }
 
 /** The server was reached, but its certificate was refused, or it does not speak TLS. */
-export class TlsFailed extends UserError {
+export class TlsFailed extends MigrationError {
   constructor(
     endpoint: Endpoint,
     readonly reason: string,
@@ -70,7 +70,7 @@ export async function getText(
     const exchanging = exchange(secured, { host: address, port, path }, options);
     return await deadline.race(exchanging, late);
   } catch (error) {
-    if (error instanceof UserError) throw error;
+    if (error instanceof MigrationError) throw error;
     throw broken(endpoint, path, (error as Error).message);
   } finally {
     socket.on("error", () => {});

@@ -39,7 +39,7 @@ export function checkHostKey(connection: Connection, where: string): Problem[] {
       where: `${where}.hostKey`,
       found: connection.hostKey === undefined ? "nothing" : "text that is not a public key",
       expected: "the host's public key as in known_hosts, for example ssh-ed25519 AAAA…",
-      next: `Fetch it with \`${keyscan(connection)}\`, compare it with the host's console, and set it.`,
+      fix: `Fetch it with \`${keyscan(connection)}\`, compare it with the host's console, and set it.`,
     },
   ];
 }
@@ -51,7 +51,7 @@ export function checkMismatch(connection: Connection, where: string, shown: Buff
     where: `${where}.hostKey`,
     found: `${connection.host} shows ${keyType(shown)} ${fingerprint(shown)}`,
     expected: expected ? `${expected.type} ${fingerprint(expected.blob)}` : "a host key",
-    next:
+    fix:
       "The host was reinstalled, or another machine answers in its place. No password was sent. Compare the key with " +
       "`ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub` on the host's console. If it is the same, set " +
       `hostKey to what \`${keyscan(connection)}\` prints.`,

@@ -85,8 +85,8 @@ export async function openHost(name: string, host: Host, options: OpenHostOption
 /** A relative path would depend on the folder in which the login shell starts. */
 function absolute(name: string, path: string): string {
   if (path.startsWith("/") && !path.endsWith("/")) return path;
-  const next = "Give the full path of a file.";
+  const fix = "Give the full path of a file.";
   throw new Refusal([
-    { where: `${name}:${path}`, found: "not the full path of a file", expected: "/…", next },
+    { where: `${name}:${path}`, found: "not the full path of a file", expected: "/…", fix },
   ]);
 }

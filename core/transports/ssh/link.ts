@@ -174,8 +174,8 @@ export class Link {
   }
 
   private lose(cause: string): void {
-    const next = "The running commands may or may not have ended: check before you run them again.";
-    this.losing.abort(new HostUnreachable(this.name, cause, next));
+    const fix = "The running commands may or may not have ended: check before you run them again.";
+    this.losing.abort(new HostUnreachable(this.name, cause, fix));
     for (const each of this.dialled.through) each.destroy();
     for (const waiting of this.waiting.splice(0)) waiting();
   }
@@ -200,12 +200,12 @@ export class Link {
   private dialFailed(kind: DialFailure, target: string, reason: string): DialFailed {
     return new DialFailed(this.name, kind, {
       reason: `cannot connect to ${target} from the host: ${reason}`,
-      next: NEXT[kind],
+      fix: FIX[kind],
     });
   }
 }
 
-const NEXT: Readonly<Record<DialFailure, string>> = {
+const FIX: Readonly<Record<DialFailure, string>> = {
   refused: "Nothing listens there. Check whether the server runs.",
   unanswered: "Check whether that machine is up, and whether a firewall is between the two.",
   forbidden: "Set `AllowTcpForwarding yes` (or `local`) for this user in sshd_config and reload sshd.",

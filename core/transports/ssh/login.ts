@@ -59,8 +59,8 @@ function checkCredentials(connection: Connection, where: string): Problem[] {
   if (privateKey !== undefined) {
     const found = checkKey(privateKey, privateKeyPassword);
     const expected = "the text of a private key in PEM or OpenSSH form (not a path)";
-    const next = "Set the key's text, and privateKeyPassword if it has one.";
-    return found === undefined ? [] : [{ where: `${where}.privateKey`, found, expected, next }];
+    const fix = "Set the key's text, and privateKeyPassword if it has one.";
+    return found === undefined ? [] : [{ where: `${where}.privateKey`, found, expected, fix }];
   }
   if (privateKeyFile !== undefined) return checkKeyFile(privateKeyFile, connection, where);
   if (waysIn(connection).length > 0) return [];
@@ -69,7 +69,7 @@ function checkCredentials(connection: Connection, where: string): Problem[] {
       where,
       found: "no login method: no key in ~/.ssh that opens without a passphrase, and no SSH agent",
       expected: "one of them, or privateKeyFile, privateKey or password",
-      next: "Run `eval $(ssh-agent) && ssh-add`, or set one of these arguments.",
+      fix: "Run `eval $(ssh-agent) && ssh-add`, or set one of these arguments.",
     },
   ];
 }
@@ -88,7 +88,7 @@ function checkKeyFile(file: string, connection: Connection, where: string): Prob
       where: `${where}.privateKeyFile`,
       found,
       expected: "the file of a private key on the machine that runs Pulumi",
-      next: "Correct the path, set privateKeyPassword if the key has one, or add the key to an SSH agent: `ssh-add FILE`.",
+      fix: "Correct the path, set privateKeyPassword if the key has one, or add the key to an SSH agent: `ssh-add FILE`.",
     },
   ];
 }

@@ -15,9 +15,9 @@ export function neverRan(login: Login, code: number, said: string): Refusal {
   return new Refusal([{ where: login.name, ...reason }]);
 }
 
-function bySudo(user: string, { found, next }: SudoAnswer): Reason {
+function bySudo(user: string, { found, fix }: SudoAnswer): Reason {
   const expected = `that ${user} may run \`sudo -n sh\` over SSH`;
-  return { found: found(user), expected, next: next(user) };
+  return { found: found(user), expected, fix: fix(user) };
 }
 
 function byShell(user: string, code: number, said: string): Reason {
@@ -25,14 +25,14 @@ function byShell(user: string, code: number, said: string): Reason {
   return {
     found: `that the login shell of ${user} ended with exit code ${code} and did not run the command: ${last || "(no output)"}`,
     expected: "a login shell that runs the command it is given (sh, bash, dash, ksh or zsh)",
-    next: `Try \`ssh\` with a command by hand. Look at ${user}'s shell, its start-up files (~/.bashrc), and ForceCommand in sshd_config.`,
+    fix: `Try \`ssh\` with a command by hand. Look at ${user}'s shell, its start-up files (~/.bashrc), and ForceCommand in sshd_config.`,
   };
 }
 
 interface SudoAnswer {
   readonly says: RegExp;
   found(user: string): string;
-  next(user: string): string;
+  fix(user: string): string;
 }
 
 const ALLOW = (user: string) =>
@@ -43,32 +43,32 @@ const SUDO: readonly SudoAnswer[] = [
   {
     says: /^sudo: .*must have a tty/m,
     found: () => "that sudo wants a terminal (requiretty)",
-    next: (user) =>
+    fix: (user) =>
       `Add this line to sudoers (\`visudo\`): \`Defaults:${user} !requiretty\`, or log in as root.`,
   },
   {
     says: /^sudo: account validation failure/m,
     found: (user) => `that the account of ${user} is locked or expired, according to sudo`,
-    next: (user) => `Check it with \`chage -l ${user}\` as root.`,
+    fix: (user) => `Check it with \`chage -l ${user}\` as root.`,
   },
   {
     says: /^sudo: .*(password is required|authentication is required)/m,
     found: (user) => `that sudo asks ${user} for a password`,
-    next: ALLOW,
+    fix: ALLOW,
   },
   {
     says: /not allowed to (execute|run)|is not in the sudoers file|may not run sudo/m,
     found: (user) => `that sudo does not allow ${user} to run it`,
-    next: ALLOW,
+    fix: ALLOW,
   },
   {
     says: /sudo: (command )?not found|not found: sudo/m,
     found: () => "no sudo",
-    next: () => "Install it, or log in as root without `sudo: true`.",
+    fix: () => "Install it, or log in as root without `sudo: true`.",
   },
   {
     says: /^sudo: /m,
     found: () => "that sudo does not work",
-    next: () => "Try `sudo -n sh -c id` there by hand.",
+    fix: () => "Try `sudo -n sh -c id` there by hand.",
   },
 ];

@@ -30,8 +30,8 @@ export async function readFile(host: Starter, path: string, stallMs: number): Pr
   if (code !== 0) throw failure(code);
   if (stdout.length <= LIMIT) return stdout;
   const where = `${host.connection.name}:${path}`;
-  const next = "Check the path.";
-  throw new Refusal([{ where, found: "a file above 64 MiB", expected: "a configuration file", next }]);
+  const fix = "Check the path.";
+  throw new Refusal([{ where, found: "a file above 64 MiB", expected: "a configuration file", fix }]);
 }
 
 /**

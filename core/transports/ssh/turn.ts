@@ -10,7 +10,7 @@
  * Commands that only read do not hold the lock. If they did, a read that hangs on a dead connection would make the next
  * run wait for no reason.
  */
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import type { TurnOptions } from "../contract";
 import type { Starter, Turn } from "./program";
 import { run } from "./run";
@@ -21,7 +21,7 @@ const PATIENCE_SECONDS = 120;
 const AT_ONCE_SECONDS = 2;
 
 /** A command of an earlier run does not end. */
-export class StillRunning extends UserError {
+export class StillRunning extends MigrationError {
   constructor(host: string, what: string, seconds: number) {
     super(
       `${host}: a command of an earlier run is still running after ${seconds} s: ${what}. ` +

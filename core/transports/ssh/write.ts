@@ -130,7 +130,7 @@ function damaged(where: string, { bytes, sha256 }: Written, found: string): Refu
       where,
       found: `SHA-256 ${found || "nothing"} after writing ${bytes} bytes`,
       expected: sha256,
-      next: "The old file is unchanged. The host's disk or memory may be faulty: check dmesg there.",
+      fix: "The old file is unchanged. The host's disk or memory may be faulty: check dmesg there.",
     },
   ]);
 }

@@ -6,7 +6,7 @@
  * kind. Any other error from these readers is a bug of ours, or the stream's own error (the host went away), which is
  * passed on unchanged.
  */
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 
 /** Why a file cannot be used: it ends early, is not what its name says, was changed, or makes no sense. */
 export type Breakage = "truncated" | "bad-magic" | "bad-checksum" | "bad-structure" | "bad-compression";
@@ -21,7 +21,7 @@ export interface BrokenPlace {
 }
 
 /** A file whose content is not what ZooKeeper writes. */
-export class BrokenFile extends UserError {
+export class BrokenFile extends MigrationError {
   readonly kind: Breakage;
   readonly offset: number;
 

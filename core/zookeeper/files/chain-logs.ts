@@ -40,7 +40,7 @@ export interface Chain {
   readonly problems: readonly Problem[];
 }
 
-const NEXT =
+const FIX =
   "Take the files of another server of this ensemble; a set with this break would lose writes silently.";
 
 /** @param logs in the order of their zxids */
@@ -147,7 +147,7 @@ class Chaining {
   }
 
   private check(name: string, found: string, expected: string): void {
-    this.problems.push({ where: `${this.where}/${name}`, found, expected, next: NEXT });
+    this.problems.push({ where: `${this.where}/${name}`, found, expected, fix: FIX });
   }
 }
 

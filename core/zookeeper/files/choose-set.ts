@@ -106,7 +106,7 @@ export function chooseSet(listing: Listing, atLeast: bigint | undefined): FileSe
  */
 function fromNothing(listing: Listing, notes: readonly string[], atLeast: bigint | undefined): FileSetChoice {
   const { where, logs } = listing;
-  const next =
+  const fix =
     "Take the files of another server of this ensemble, or restart this one so that it writes a snapshot.";
   const first = logs.find((log) => log.verdict.records > 0)?.verdict.firstZxid;
   if (first === undefined || !FIRST_EVER.has(first)) {
@@ -117,7 +117,7 @@ function fromNothing(listing: Listing, notes: readonly string[], atLeast: bigint
     const expected = "a whole snapshot, or logs from 0x1 or 0x100000001 on";
     return {
       ok: false,
-      problems: [{ where, found, expected, next }, ...problemFor(where, listing.snapshots)],
+      problems: [{ where, found, expected, fix }, ...problemFor(where, listing.snapshots)],
     };
   }
   const chain = chainLogs(where, { name: "an empty tree", zxid: first - 1n }, logs);
@@ -143,7 +143,7 @@ function reachesTree(
       where: `${where}/${name}`,
       found: `a tree with changes up to ${showZxid(maxZxid)}, and logs that end at ${showZxid(lastZxid)}`,
       expected: `logs up to ${showZxid(maxZxid)} at least: the snapshot was taken while they were written`,
-      next: "Look for newer logs in dataLogDir, or take the files of another server of this ensemble.",
+      fix: "Look for newer logs in dataLogDir, or take the files of another server of this ensemble.",
     },
   ];
 }
@@ -161,7 +161,7 @@ export function reachesServer(
       where,
       found: `transactions up to ${showZxid(lastZxid)}`,
       expected: `${showZxid(atLeast)}, which the server has reached`,
-      next: "Check that dataLogDir is the folder that the server really writes to, and copy again once it has stopped.",
+      fix: "Check that dataLogDir is the folder that the server really writes to, and copy again once it has stopped.",
     },
   ];
 }
@@ -172,11 +172,11 @@ function badNames(listing: Listing): readonly Problem[] {
   const check = (name: string, kind: "snapshot" | "log"): void => {
     const where = `${listing.where}/${name}`;
     if (parseFileName(name)?.kind !== kind) {
-      const next = "Leave other files out of the listing.";
-      problems.push({ where, found: `a ${kind} by that name`, expected: `${kind}.<zxid in hex>`, next });
+      const fix = "Leave other files out of the listing.";
+      problems.push({ where, found: `a ${kind} by that name`, expected: `${kind}.<zxid in hex>`, fix });
     } else if (seen.has(name)) {
-      const next = "Find out which one the server writes to (dataDir, dataLogDir) and move the other away.";
-      problems.push({ where, found: "two files by that name", expected: "one", next });
+      const fix = "Find out which one the server writes to (dataDir, dataLogDir) and move the other away.";
+      problems.push({ where, found: "two files by that name", expected: "one", fix });
     }
     seen.add(name);
   };
@@ -194,7 +194,7 @@ function problemFor(where: string, snapshots: readonly SnapshotFacts[]): readonl
             where: `${where}/${file.name}`,
             found: file.broken.message,
             expected: "a whole snapshot",
-            next: "It was skipped. Move it away only after the server runs from another snapshot.",
+            fix: "It was skipped. Move it away only after the server runs from another snapshot.",
           },
         ],
   );

@@ -34,7 +34,7 @@ export async function checkFolders(host: HostAccess, desired: EnsembleArgs): Pro
           where: `${host.name}:${desired[argument]}`,
           found: reason,
           expected: `a folder for this ensemble alone: it is given to ${desired.runAs}, and closed to everybody else`,
-          next: `Set ${argument} to a new folder, such as /srv/zookeeper/${argument.replace(/Dir$/, "")}.`,
+          fix: `Set ${argument} to a new folder, such as /srv/zookeeper/${argument.replace(/Dir$/, "")}.`,
         },
       ];
     }),

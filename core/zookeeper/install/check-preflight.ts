@@ -23,7 +23,7 @@ function checkFolder(desired: EnsembleArgs, argument: "dataDir" | "dataLogDir" |
     where: argument,
     found: desired[argument],
     expected: `a folder outside of ${homeOf(desired)}, which is replaced and removed with its release`,
-    next: `Choose another ${argument}.`,
+    fix: `Choose another ${argument}.`,
   };
 }
 
@@ -32,7 +32,7 @@ function unreachableHost(name: string, why: string): Problem {
     where: name,
     found: `no SSH connection: ${why}`,
     expected: "every host of the ensemble reachable over SSH",
-    next: `Check hosts.${name}.connection for a typo, and the host itself.`,
+    fix: `Check hosts.${name}.connection for a typo, and the host itself.`,
   };
 }
 
@@ -45,7 +45,7 @@ function checkHost(desired: EnsembleArgs, name: string, seen: SeenHost): Problem
     check({
       found: "a login that is not root",
       expected: "root, or a user with sudo",
-      next: `Set hosts.${name}.sudo: true, or connection.user. In a stack's configuration, ssh: { sudo: true } is for all hosts.`,
+      fix: `Set hosts.${name}.sudo: true, or connection.user. In a stack's configuration, ssh: { sudo: true } is for all hosts.`,
     });
     return problems;
   }
@@ -53,23 +53,23 @@ function checkHost(desired: EnsembleArgs, name: string, seen: SeenHost): Problem
     check({
       found: `no ${seen.missingTools.join(", ")}`,
       expected: "coreutils, tar and util-linux installed",
-      next: "Install them.",
+      fix: "Install them.",
     });
   }
   if (!seen.java) {
     check({
       found: "no java on the PATH",
       expected: "a Java 8, 11 or 17 runtime",
-      next: "Install one, for example openjdk-17-jre-headless. The stack in stacks/prepare-hosts does that: see docs/getting-started.md.",
+      fix: "Install one, for example openjdk-17-jre-headless. The stack in stacks/prepare-hosts does that: see docs/getting-started.md.",
     });
   } else if (seen.java.major < 8) {
-    check({ found: `Java ${seen.java.version}`, expected: "Java 8 or newer", next: "Install one." });
+    check({ found: `Java ${seen.java.version}`, expected: "Java 8 or newer", fix: "Install one." });
   }
   if (seen.otherVersion !== undefined) {
     check({
       found: `ZooKeeper ${seen.otherVersion} installed, with this dataDir`,
       expected: `${desired.version}, or none: the version of an ensemble stays`,
-      next:
+      fix:
         `Keep version: ${seen.otherVersion}; or make a second ZooKeeperEnsemble on other hosts, move to it with a ` +
         "ZkDataMigration, then remove this one.",
     });
@@ -78,14 +78,14 @@ function checkHost(desired: EnsembleArgs, name: string, seen: SeenHost): Problem
     check({
       found: `jvm.flags with which Java ${seen.java.version} does not start: ${seen.refusedFlags}`,
       expected: "flags that it knows",
-      next: "Remove it from jvm.flags. You need no flags for a log of the garbage collection: there is one.",
+      fix: "Remove it from jvm.flags. You need no flags for a log of the garbage collection: there is one.",
     });
   }
   for (const [path, owner] of seen.foreignFiles) {
     check({
       found: `older data that belongs to ${owner}`,
       expected: `${desired.runAs}, as whom the server runs and reads it`,
-      next: `Remove it if nobody needs it; or: chown -R ${desired.runAs}: ${path.replace(/(\/version-2)\/.*/, "$1")}`,
+      fix: `Remove it if nobody needs it; or: chown -R ${desired.runAs}: ${path.replace(/(\/version-2)\/.*/, "$1")}`,
       where: `${name}:${path}`,
     });
   }
@@ -98,7 +98,7 @@ function checkHost(desired: EnsembleArgs, name: string, seen: SeenHost): Problem
     check({
       found: `another ZooKeeper on port ${desired.clientPort} (pid ${pid}${znodes === undefined ? "" : `, ${znodes} znodes`})`,
       expected: "a host for the new ensemble",
-      next:
+      fix:
         "This host serves ZooKeeper with data: are the sides swapped? Then exchange source and target. " +
         "Leave that server running: others may work with it.",
     });
@@ -110,7 +110,7 @@ function checkHost(desired: EnsembleArgs, name: string, seen: SeenHost): Problem
       check({
         found: `port ${port} taken by ${formatListener(listener)}`,
         expected: `${argument} free`,
-        next: `Stop that process or choose another ${argument}.`,
+        fix: `Stop that process or choose another ${argument}.`,
       });
     }
   }
@@ -119,7 +119,7 @@ function checkHost(desired: EnsembleArgs, name: string, seen: SeenHost): Problem
       check({
         found: `${Math.floor(free / 1024)} MiB free`,
         expected: `at least ${NEEDED_KIB / 1024} MiB`,
-        next: "Free some space, or choose another folder.",
+        fix: "Free some space, or choose another folder.",
         where: `${name}:${dir}`,
       });
     }
@@ -128,14 +128,14 @@ function checkHost(desired: EnsembleArgs, name: string, seen: SeenHost): Problem
     check({
       found: `${Math.floor(seen.memoryKiB / 1024)} MiB of memory`,
       expected: `more than jvm.maxHeap, which is ${desired.jvm.maxHeap}`,
-      next: "Set jvm: { initialHeap: …, maxHeap: … } to less, or take a larger host.",
+      fix: "Set jvm: { initialHeap: …, maxHeap: … } to less, or take a larger host.",
     });
   }
   if (Math.abs(seen.clockOffsetMs) > CLOCK_TOLERANCE_MS) {
     check({
       found: `a clock ${Math.round(seen.clockOffsetMs / 1000)} s away from the operator's`,
       expected: `within ${CLOCK_TOLERANCE_MS / 1000} s`,
-      next: "Set the clock (chrony, ntpd).",
+      fix: "Set the clock (chrony, ntpd).",
     });
   }
   return problems;

@@ -58,7 +58,7 @@ export const fetchRelease = defineStep<Args>({
         where: `${host.name}: ${url ?? path}`,
         found: observation.found,
         expected: `SHA-512 ${sha512}`,
-        next: "Compare distribution.sha512 with the .sha512 file published beside the release. Nothing was installed.",
+        fix: "Compare distribution.sha512 with the .sha512 file published beside the release. Nothing was installed.",
       },
     ]);
   },

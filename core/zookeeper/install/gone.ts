@@ -39,6 +39,6 @@ function checkRunning({ name }: Server, seenBy: readonly string[]): Problem {
     where: name,
     found: `cannot connect over SSH, though its server runs, as ${seenBy.join(" and ")} can see`,
     expected: "a host that we can reach over SSH, or one that is gone for good",
-    next: "Fix the SSH connection to it, and run the same command again. Nothing was changed.",
+    fix: "Fix the SSH connection to it, and run the same command again. Nothing was changed.",
   };
 }

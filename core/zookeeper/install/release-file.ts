@@ -19,7 +19,7 @@ export function checkReleaseFile({ distribution }: Pick<EnsembleArgs, "distribut
       where: "distribution.path",
       found: found === undefined ? `no file ${path} that can be read` : `SHA-512 ${found} of ${path}`,
       expected: `SHA-512 ${wanted}`,
-      next: "Fetch the release again, or compare distribution.sha512 with the .sha512 file published beside it.",
+      fix: "Fetch the release again, or compare distribution.sha512 with the .sha512 file published beside it.",
     },
   ];
 }

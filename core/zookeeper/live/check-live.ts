@@ -10,7 +10,7 @@ import type { EnsembleFacts, SeenServer } from "../observe";
 
 type Target = Pick<EnsembleArgs, "hosts" | "zooCfg" | "jvm">;
 
-const NEXT = "Use strategy snapshot.";
+const FIX = "Use strategy snapshot.";
 
 /** The relay joins both leaders as their followers do, but has no login. */
 export function checkQuorumPorts(source: EnsembleFacts, target: Target): Problem[] {
@@ -24,7 +24,7 @@ export function checkQuorumPorts(source: EnsembleFacts, target: Target): Problem
   return closed.map((one) => ({
     ...one,
     expected: "for strategy live, an ensemble whose leader takes observers without a login",
-    next: NEXT,
+    fix: FIX,
   }));
 }
 
@@ -50,7 +50,7 @@ export function checkSecurePorts(source: EnsembleFacts, { zooCfg }: Target): Pro
       found: `secureClientPort=${port}`,
       expected:
         "for strategy live, only the plain client port: a client could write through another one too early",
-      next: NEXT,
+      fix: FIX,
     }));
 }
 
@@ -63,7 +63,7 @@ export function checkQuotas(source: EnsembleFacts, target: Target): Problem[] {
       where: "target.zooCfg.enforceQuota",
       found: "true, while the source does not enforce quotas",
       expected: "for strategy live, a target that takes every write of the source",
-      next: `${NEXT} Or set enforceQuota after the move.`,
+      fix: `${FIX} Or set enforceQuota after the move.`,
     },
   ];
 }
@@ -85,7 +85,7 @@ export function checkOwnClock(where: string, { containers, ttls, ttls353 }: Tree
       where,
       found: `${count} ${kind} znodes, for example ${paths[0]}`,
       expected: "for strategy live, none: each ensemble deletes them at a time of its own",
-      next: NEXT,
+      fix: FIX,
     }));
 }
 
@@ -101,7 +101,7 @@ function checkSchemes(where: string, { aclSchemes }: TreeSummary, target: Target
       where,
       found: `${count} znodes with an ACL of the scheme ${scheme}, for example ${paths[0] || "/"}`,
       expected: `for strategy live, a target with a provider for ${scheme}: without one it refuses new ACLs of that kind`,
-      next: `${NEXT} Or name the provider in target.zooCfg: authProvider.1, as the source has it.`,
+      fix: `${FIX} Or name the provider in target.zooCfg: authProvider.1, as the source has it.`,
     }));
 }
 

@@ -30,6 +30,6 @@ export async function checkReservedAddress(
   return [...unreached.flat(), ...ofTarget].map((one) => ({
     ...one,
     expected: `for strategy live, a server that its own host reaches at ${RESERVED_ADDRESS}: while it follows, all other addresses are closed`,
-    next: "Use strategy snapshot. Or let it listen on all addresses (no clientPortAddress), and allow that one in the host's firewall and in sshd's PermitOpen.",
+    fix: "Use strategy snapshot. Or let it listen on all addresses (no clientPortAddress), and allow that one in the host's firewall and in sshd's PermitOpen.",
   }));
 }

@@ -1,5 +1,5 @@
 /** Closes a server's client port in its host's firewall. Clients are refused, or they wait. */
-import { HostUnreachable, UserError } from "../../engine/errors";
+import { HostUnreachable, MigrationError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { defineStep } from "../define-step";
 import { isMarkedClosed, markClosed, unmarkClosed } from "../disable";
@@ -42,7 +42,7 @@ export const closePort = defineStep<PortRule>({
   async undo({ world, host, args }) {
     // The server that followed was stopped before. If that failed, clients that know both ensembles would write there.
     if (!args.silent && !(await observeStopped(world, { host, port: args.port })).done)
-      throw new UserError(`${host.name}: ZooKeeper still runs there, so no client is let in. Stop it.`);
+      throw new MigrationError(`${host.name}: ZooKeeper still runs there, so no client is let in. Stop it.`);
     if (!args.silent) await unmarkClosed({ host, port: args.port });
     await letIn(host, args);
     if (args.silent) await endConnections({ host, port: args.port }, "fin-wait-1");

@@ -5,7 +5,7 @@ import { changesOf, type Txn } from "../files/txn";
 import { OpCode, txnName } from "../files/txn-types";
 import { WHERE } from "./transaction";
 
-const NEXT =
+const FIX =
   "The new ensemble no longer has the same data as the old one, and must not serve clients. Make sure that nobody else writes " +
   "there, and run the same command again: it begins with a new snapshot. If a client has written there, it names those writes first.";
 
@@ -35,7 +35,7 @@ export function expired(session: bigint): Refusal {
 }
 
 function diverged(found: string, expected: string): Refusal {
-  return new Refusal([{ where: "new ensemble", found, expected, next: NEXT }]);
+  return new Refusal([{ where: "new ensemble", found, expected, fix: FIX }]);
 }
 
 /** `setData /a of 0x100000005` */

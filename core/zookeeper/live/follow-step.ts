@@ -126,7 +126,7 @@ function tooSlow({ behind }: RelayProgress): Refusal {
       where: "relay",
       found: `${behind} transactions behind, and not fewer for ${PATIENCE_MS / 1000} s: clients write faster than it can be relayed`,
       expected: "an ensemble that catches up",
-      next: "Run the same command again when less is written, or use strategy snapshot.",
+      fix: "Run the same command again when less is written, or use strategy snapshot.",
     },
   ]);
 }

@@ -120,7 +120,7 @@ function lost(where: string, after: bigint, found: bigint): Refusal {
       where,
       found: `${showZxid(found)} as the next transaction after ${showZxid(after)}`,
       expected: "a log without a gap",
-      next: "The server has deleted older logs. Begin again with a new snapshot.",
+      fix: "The server has deleted older logs. Begin again with a new snapshot.",
     },
   ]);
 }
@@ -131,7 +131,7 @@ function late(where: string, last: bigint, upTo: bigint): Refusal {
       where,
       found: `a log that ends at ${showZxid(last)}`,
       expected: `${showZxid(upTo)}, which the server has committed`,
-      next: "Check whether its disk is full or hangs, and whether dataLogDir is right.",
+      fix: "Check whether its disk is full or hangs, and whether dataLogDir is right.",
     },
   ]);
 }

@@ -59,7 +59,7 @@ export class Ahead extends Refusal {
         where: leader,
         found: `a leader that goes on after ${showZxid(leaderAt)}`,
         expected: `one that has ${showZxid(after)}, as the ensemble that was followed so far`,
-        next: "Its data was replaced or restored. Begin again with a new snapshot of it.",
+        fix: "Its data was replaced or restored. Begin again with a new snapshot of it.",
       },
     ]);
   }
@@ -230,7 +230,7 @@ async function expectPacket(reader: JuteStream, types: readonly number[]): Promi
       where: reader.file,
       found: `a packet of type ${packet.type} for an observer`,
       expected: `type ${types.join(" or ")}`,
-      next: "Check that this is ZooKeeper's quorum port, and whether it asks for a login (SASL) or TLS.",
+      fix: "Check that this is ZooKeeper's quorum port, and whether it asks for a login (SASL) or TLS.",
     },
   ]);
 }

@@ -58,7 +58,7 @@ function withoutFirewall(where: string, why: string): Problem {
     where,
     found: why,
     expected: "for strategy live, a firewall that keeps clients out of this server until the switch",
-    next: "Install nftables or iptables there, or use strategy snapshot.",
+    fix: "Install nftables or iptables there, or use strategy snapshot.",
   };
 }
 

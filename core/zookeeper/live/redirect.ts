@@ -10,7 +10,7 @@
  */
 import { isIPv4 } from "node:net";
 import type { Step } from "../../engine/step";
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import { defineStep, runsOnce } from "../define-step";
 import type { HostAccess } from "../../transports/contract";
 import { connectionsOf } from "../../transports/sockets";
@@ -57,7 +57,7 @@ export const redirect = defineStep<Args, { readonly isSentOn: boolean }>({
   observe: runsOnce("redirected", "not redirected yet"),
   async apply({ host, args, say }) {
     const why = await addRedirect(host, args).catch((error: Error) => {
-      if (error instanceof UserError) return error.message;
+      if (error instanceof MigrationError) return error.message;
       throw error;
     });
     if (why !== "") say(`its connections cannot be sent on: ${why}; it is restarted instead`);

@@ -4,7 +4,7 @@
  * another relay, which continues.
  */
 import { gte } from "semver";
-import { Refusal, UserError } from "../../engine/errors";
+import { Refusal, MigrationError } from "../../engine/errors";
 import type { World } from "../../transports/contract";
 import { readMyid } from "../disable";
 import { observeEnsemble } from "../observe";
@@ -49,10 +49,10 @@ export async function startRelay(
   return relay;
 }
 
-/** @throws UserError if the ensemble that is followed has no such server */
+/** @throws MigrationError if the ensemble that is followed has no such server */
 export function leaderFollowed(relay: Relay, { from }: Relaying): LiveServer {
   const leader = relay.servers.find(({ host }) => host.name === from);
-  if (!leader) throw new UserError(`${from}: found no such server in the ensemble that was followed`);
+  if (!leader) throw new MigrationError(`${from}: found no such server in the ensemble that was followed`);
   return leader;
 }
 
@@ -92,7 +92,7 @@ function closed(server: string): Refusal {
       where: server,
       found: "a standalone server, or one that nobody can join without a login",
       expected: "an ensemble whose leader takes observers",
-      next: "Use strategy snapshot.",
+      fix: "Use strategy snapshot.",
     },
   ]);
 }

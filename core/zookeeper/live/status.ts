@@ -97,7 +97,7 @@ function noLeader({ servers }: LiveEnsemble): Refusal {
       where: servers.map(({ host }) => host.name).join(", "),
       found: "no server that leads",
       expected: "the new ensemble, started and with a leader",
-      next: "Look at `srvr` and the log of each of its servers.",
+      fix: "Look at `srvr` and the log of each of its servers.",
     },
   ]);
 }

@@ -1,5 +1,5 @@
 /** Waits until servers that were started form one ensemble: one leader, and every other server synced. */
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import type { Observation, Step } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import { defineStep } from "../define-step";
@@ -28,7 +28,7 @@ export const joined = defineStep<Args>({
   async apply({ world, args }) {
     const observation = await waitFor(() => haveJoined(world, args), { timeoutMs: args.timeoutMs });
     if (!observation.done)
-      throw new UserError(`${observation.found}. Check the servers' logs for the reason.`);
+      throw new MigrationError(`${observation.found}. Check the servers' logs for the reason.`);
   },
 });
 

@@ -1,5 +1,5 @@
 /** Checks whether enough servers of an ensemble work together to accept writes, and waits until they do. */
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import type { World } from "../../transports/contract";
@@ -25,7 +25,7 @@ export async function waitForLeader(world: World, ensemble: Ensemble): Promise<v
     timeoutMs: LEADER_TIMEOUT_MS,
   });
   if (!observation.done) {
-    throw new UserError(
+    throw new MigrationError(
       `${observation.found} ${LEADER_TIMEOUT_MS / 1000} s after the start, expected a leader. Check the servers' logs for the reason.`,
     );
   }

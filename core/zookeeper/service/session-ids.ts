@@ -9,7 +9,7 @@
  * A restart gives a follower new ids. We never restart the leader, because then all servers would join together again.
  */
 import { lt } from "semver";
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import { defineStep, runsOnce, type Work } from "../define-step";
@@ -87,7 +87,9 @@ async function restartFollowers(work: Work<Args>): Promise<void> {
     };
     const { done, found } = await waitFor(observe, { timeoutMs: JOIN_TIMEOUT_MS });
     if (!done)
-      throw new UserError(`${name}: ${found} ${JOIN_TIMEOUT_MS / 1000} s after its restart. Check its log.`);
+      throw new MigrationError(
+        `${name}: ${found} ${JOIN_TIMEOUT_MS / 1000} s after its restart. Check its log.`,
+      );
   }
 }
 

@@ -2,7 +2,7 @@
  * Starts a server on its host, even if a dead server left its pid file there, or a supervisor starts it at the same
  * time.
  */
-import { CommandFailed, UserError } from "../../engine/errors";
+import { CommandFailed, MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import type { HostAccess } from "../../transports/contract";
@@ -34,7 +34,7 @@ export async function startServer(host: HostAccess, service: Service): Promise<v
   );
   await command;
   if (!observation.done) {
-    throw new UserError(
+    throw new MigrationError(
       `${host.name}: ${observation.found} ${START_TIMEOUT_MS / 1000} s after "${service.start}". Check the server's log.`,
     );
   }
@@ -52,8 +52,8 @@ async function unlessStarted(
   };
   if (!(failure instanceof CommandFailed)) throw failure;
   if (await hasStarted()) return;
-  throw new UserError(
-    `${host.name}: "${start}" ended with exit code ${failure.code}, and no server runs. Check the server's log, or run it there by hand.`,
+  throw new MigrationError(
+    `${host.name}: "${start}" ended with exit code ${failure.exitCode}, and no server runs. Check the server's log, or run it there by hand.`,
     { cause: failure },
   );
 }

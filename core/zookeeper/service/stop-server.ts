@@ -2,7 +2,7 @@
  * Stops a server on its host. It is stopped when its process is gone, not when `zkServer.sh stop` prints STOPPED. That
  * script sends a signal, waits for a second and prints without looking.
  */
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import type { Endpoint, HostAccess } from "../../transports/contract";
 import { listenersOn, SOCKETS } from "../../transports/sockets";
@@ -31,7 +31,7 @@ export async function stopServer(
   const args = [String(service.clientPort), service.stop, String(seconds), atOnce ? "kill" : ""];
   const { stdout } = await host.command(STOP, args, { timeoutMs: (seconds + 30) * 1000 });
   if (stdout.trim() === "") return;
-  throw new UserError(
+  throw new MigrationError(
     `${host.name}: still runs ${seconds} s after "${service.stop}": ${stdout.trim().replaceAll("\n", "; ")}`,
   );
 }

@@ -2,7 +2,7 @@
  * Stops one server. If its ensemble is left for good, the server is also kept from starting again: what it wrote after
  * its files were copied would be lost.
  */
-import { HostUnreachable, ifReachable, UserError } from "../../engine/errors";
+import { HostUnreachable, ifReachable, MigrationError } from "../../engine/errors";
 import type { Observation, Step } from "../../engine/step";
 import type { Work } from "../define-step";
 import { defineStep } from "../define-step";
@@ -77,7 +77,7 @@ export const stop = defineStep<Args, Stopped>({
   async undo({ step, world, host, args, run }) {
     try {
       if (!step.lasting && (await hasBackup(host, { ...args, run })))
-        throw new UserError(`${host.name}: not started, because its own version-2 is not restored yet.`);
+        throw new MigrationError(`${host.name}: not started, because its own version-2 is not restored yet.`);
       await startServer(host, args);
     } catch (error) {
       if (!step.lasting || !(error instanceof HostUnreachable)) throw error;
@@ -85,7 +85,7 @@ export const stop = defineStep<Args, Stopped>({
       throw new HostUnreachable(
         error.host,
         error.reason,
-        `${error.next} Then start its server there: ${byHand}`,
+        `${error.fix} Then start its server there: ${byHand}`,
       );
     }
     await waitForLeader(world, args);

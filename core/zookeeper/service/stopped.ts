@@ -5,7 +5,7 @@
  * hosts. A server that hangs, or is behind a firewall, is silent although it runs.
  */
 import { setTimeout as pause } from "node:timers/promises";
-import { ifReachable, UserError } from "../../engine/errors";
+import { ifReachable, MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import type { Endpoint, HostAccess, World } from "../../transports/contract";
@@ -122,7 +122,7 @@ async function askOnce(server: Endpoint, timeUp: Promise<unknown>): Promise<Repl
   const over = new AbortController();
   const watched = { ...server, host: { name: host.name, address: host.address, dial } };
   const asked = ask(watched, "srvr", { signal: over.signal }).catch((error: unknown) => {
-    if (error instanceof UserError) return undefined;
+    if (error instanceof MigrationError) return undefined;
     throw error;
   });
   const answer = await Promise.race([asked, timeUp.then(() => undefined)]);

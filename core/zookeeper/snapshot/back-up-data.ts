@@ -2,7 +2,7 @@
  * Empties the folders from which a server will start, by renaming them (`backup.ts`). The server stays disabled until
  * the move starts it. The undo restores the folders, and refuses while they hold something that is nowhere else.
  */
-import { Refusal, UserError } from "../../engine/errors";
+import { Refusal, MigrationError } from "../../engine/errors";
 import type { ActiveSide } from "../../engine/operation";
 import type { Step } from "../../engine/step";
 import type { Work } from "../define-step";
@@ -115,7 +115,7 @@ async function refuseWrites({ host, args }: Work<Args>, since: Since | undefined
       where: `${host.name}:${args.dataLogDir}/version-2`,
       found: `writes of clients that the other ensemble does not have: ${formatChanges(changes)}`,
       expected: "none, since these files are about to be replaced",
-      next: "They stay as they are. Run pulumi preview: it says how to go on.",
+      fix: "They stay as they are. Run pulumi preview: it says how to go on.",
     },
   ]);
 }
@@ -124,7 +124,7 @@ async function refuseWrites({ host, args }: Work<Args>, since: Since | undefined
 async function keepOnlyCopy(work: Work<Args>): Promise<void> {
   const { world, host, args } = work;
   if (!(await isComplete(work)) || (await servesWithQuorum(world, args.left))) return;
-  throw new UserError(
+  throw new MigrationError(
     `${host.name}:${args.dataDir}/version-2 keeps what was brought there: the ensemble that it was taken from does not ` +
       "serve, and this may be the only copy. Start that ensemble, and run the same command again.",
   );
@@ -138,7 +138,7 @@ async function refuseRunning({ world, host, args: { clientPort } }: Work<Args>):
       where: host.name,
       found: `a server that runs (${found})`,
       expected: "a stopped server: its folders are about to be changed",
-      next: "Find out who started it, stop it, and run the same command again.",
+      fix: "Find out who started it, stop it, and run the same command again.",
     },
   ]);
 }

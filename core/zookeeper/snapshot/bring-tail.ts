@@ -112,7 +112,7 @@ function cutBack(where: string, after: bigint, found: bigint | undefined): Refus
       found:
         found === undefined ? "no transaction where staging ended" : `${showZxid(found)} where staging ended`,
       expected: `${showZxid(after)}, the last that was staged`,
-      next:
+      fix:
         "The server lost its lead or purged its logs since: the staged files may hold writes that were never acknowledged. " +
         "Run the same command again. It then copies the files again.",
     },

@@ -14,7 +14,7 @@ export function checkLogins(source: EnsembleFacts, target: Pick<EnsembleArgs, "z
       where,
       found: `${key}=true`,
       expected: "for a move by snapshot, servers that take a session without a login",
-      next: "Use strategy live. Or take that setting out until the migration is finalized.",
+      fix: "Use strategy live. Or take that setting out until the migration is finalized.",
     }));
   return [
     ...source.servers.flatMap(({ server, seen }) => check(server.name, (key) => seen?.config.get(key))),

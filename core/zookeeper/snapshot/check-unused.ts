@@ -37,7 +37,7 @@ export async function checkNoClients(
       where: server.name,
       found: `clients of the target at ${formatList(clients)}`,
       expected: EXPECTED,
-      next: `${USE_TREE} Or stop these clients. If they only wait for the move, stop the target's servers and set strategy: live.`,
+      fix: `${USE_TREE} Or stop these clients. If they only wait for the move, stop the target's servers and set strategy: live.`,
     };
   });
 }
@@ -86,7 +86,7 @@ export async function checkNoZnodes(
       where: formatServers({ servers: holders.map(({ server }) => server) }),
       found: `znodes that this migration did not put there: ${formatList(paths) || `${holders[0]?.more} by its own count`}`,
       expected: EXPECTED,
-      next: `${USE_TREE} If nobody needs them, stop the target's servers and rename ${folders.join(" and ")} on each.`,
+      fix: `${USE_TREE} If nobody needs them, stop the target's servers and rename ${folders.join(" and ")} on each.`,
     },
   ];
 }
@@ -96,7 +96,7 @@ function unknownData(target: Side, reached: number): Problem {
     where: formatServers(target),
     found: `${reached} of ${target.servers.length} hosts reachable, too few to tell whether the target has data`,
     expected: EXPECTED,
-    next: "Bring the hosts back, and run the same command again.",
+    fix: "Bring the hosts back, and run the same command again.",
   };
 }
 

@@ -34,6 +34,6 @@ async function referencesOf(world: World, { server, seen }: ServerFacts, other: 
       where: `${server.name}:${seen?.configPath ?? "zoo.cfg"}`,
       found: `${line}, a server of the other ensemble`,
       expected: "two ensembles that do not know each other",
-      next: "Take the line out and restart that server: servers that can elect each other become one ensemble.",
+      fix: "Take the line out and restart that server: servers that can elect each other become one ensemble.",
     }));
 }

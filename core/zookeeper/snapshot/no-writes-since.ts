@@ -3,7 +3,7 @@
  * misses a client that writes rarely. This check covers the whole time of the copy.
  */
 import { showZxid } from "../files/file-name";
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { defineStep, runsOnce } from "../define-step";
 import { askPatiently } from "../ask";
@@ -39,7 +39,7 @@ export const noWritesSince = defineStep<Args>({
     const changes = await changesAfter(host, args, { zxid, end });
     // A stopped consumer leaves sessions behind, which may expire during the copy.
     if (answer.kind === "serving" && changes?.length === 0) return;
-    throw new UserError(
+    throw new MigrationError(
       `zxid ${showZxid(before)} at the fence, ${answer.kind === "serving" ? showZxid(answer.zxid) : answer.kind} ` +
         `after the copy (${changes ? formatChanges(changes) : "its logs do not tell why"}): somebody still writes there. ` +
         "Find the client by `cons`, and pause it.",

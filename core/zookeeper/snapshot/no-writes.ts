@@ -3,7 +3,7 @@
  * files would not have what it writes during the copy.
  */
 import { showZxid } from "../files/file-name";
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import { defineStep, runsOnce } from "../define-step";
@@ -52,12 +52,12 @@ export const noWrites = defineStep<Args, NoWrites>({
       { timeoutMs: args.timeoutMs },
     );
     if (!last)
-      throw new UserError(
+      throw new MigrationError(
         `${host.name}: the server does not serve (${observation.found}), so it cannot show whether somebody still writes. ` +
           "Check its log, and run the same command again.",
       );
     if (observation.done) return { zxid: last.zxid.toString() };
-    throw new UserError(
+    throw new MigrationError(
       `${host.name}: the zxid keeps changing (${observation.found}): somebody still writes. ` +
         "Either a pause command had no effect, or the client is not a consumer. ZooKeeper's `cons` command lists the clients.",
     );

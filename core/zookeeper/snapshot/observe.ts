@@ -48,7 +48,7 @@ export function checkQuorumServes(facts: EnsembleFacts): Problem[] {
       where: facts.servers.map(({ server }) => server.name).join(", "),
       found: `${facts.leader ? "no quorum" : "no single leader"}: ${facts.servers.map(formatMode).join(", ")}`,
       expected: "one leader and its followers",
-      next: "Fix that ensemble first. A move would not fix it.",
+      fix: "Fix that ensemble first. A move would not fix it.",
     },
   ];
 }
@@ -112,7 +112,7 @@ export async function chooseAnyhow(
         where: missing.map((server) => server.name).join(", "),
         found: `${usable.length} usable disk${usable.length === 1 ? "" : "s"} of ${side.servers.length} (${best.server.name}, ${origin.fromIs})`,
         expected: `at least ${needed}: acknowledged writes may be on the others alone`,
-        next:
+        fix:
           `Bring one of them back. Or set acceptDataLoss: true to roll back with ${best.server.name}: ` +
           `every write acknowledged after zxid ${showZxid(best.lastZxid)} would be lost, and none up to it.`,
       },
@@ -130,7 +130,7 @@ function checkUnusable(server: Server, why: string, leader: Server | undefined):
     where: server.name,
     found: why,
     expected: "a snapshot and logs that can be read",
-    next: leader
+    fix: leader
       ? `The ensemble serves, so nothing has to be lost. Restart ZooKeeper on ${leader.name}: the next leader writes a new snapshot. Then run the same command again.`
       : "Start a host whose disk is intact.",
   };
@@ -162,7 +162,7 @@ export function checkFolders(facts: EnsembleFacts, side: Side): Problem[] {
         where: `${server.name}:${seen.configPath ?? "zoo.cfg"}`,
         found: `${key}=${found}`,
         expected: `${key}=${expected}, as the arguments say`,
-        next: `Correct the argument ${key}: the data would be taken from the wrong folder.`,
+        fix: `Correct the argument ${key}: the data would be taken from the wrong folder.`,
       }));
   });
 }
@@ -178,7 +178,7 @@ function checkUnreachable({ servers }: EnsembleFacts): Problem[] {
       where: server.name,
       found: `no SSH connection: ${unreachable ?? "no answer"}`,
       expected: "every server of the ensemble reachable",
-      next: "Check its connection and the host itself.",
+      fix: "Check its connection and the host itself.",
     }));
 }
 

@@ -8,7 +8,7 @@
  * cannot be bound at an address where a connection uses it. We end it as soon as it serves. A minute later it would
  * begin to expire the sessions that it read, and delete their ephemerals.
  */
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import type { HostAccess } from "../../transports/contract";
 import { isListening } from "../../transports/sockets";
 import { parseFileName, showZxid } from "../files/file-name";
@@ -42,7 +42,7 @@ export async function foldOffline(host: HostAccess, options: OfflineStart): Prom
     'grep -E "ERROR|Exception|Error" "$1/fold.log" | head -n 5; tail -n 3 "$1/fold.log"',
     [options.folder],
   );
-  throw new UserError(
+  throw new MigrationError(
     `${host.name}: the offline start did not fold the set up to zxid ${showZxid(options.lastZxid)}: ${log.stdout.trim()}`,
   );
 }

@@ -8,7 +8,7 @@
  * nothing. It costs the leader as much as a follower that has lost its disk: 100 000 znodes take less than a second. A
  * client would need two requests for each znode, and the right to read it.
  */
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import { DialFailed, type Endpoint, type World } from "../../transports/contract";
 import { drain } from "../files/drain";
 import { walkTree, type SnapshotVisitor } from "../files/snapshot";
@@ -37,7 +37,8 @@ export async function readLeader(world: World, ensemble: Leading): Promise<Serve
   const { dataDir } = ensemble;
   const { servers, leader } = await observeEnsemble(world, { ...ensemble, dataLogDir: dataDir });
   const facts = servers.find(({ server }) => server.name === leader?.name);
-  if (!leader || !facts) throw new UserError("found no single leader, expected one to read the tree from");
+  if (!leader || !facts)
+    throw new MigrationError("found no single leader, expected one to read the tree from");
   const host = world.host(leader.name);
   const door = doorOf(facts, await readMyid(host, dataDir));
   if (!door) return { leader, tree: undefined };
@@ -69,7 +70,9 @@ export function doorOf({ server, seen }: ServerFacts, id: string | undefined): D
   );
   if (!own?.hosts[0] || !own.quorumPort) {
     const found = seen?.unknownConfig ?? own?.line ?? `no line server.${id}`;
-    throw new UserError(`${server.name}:${seen?.configPath}: found ${found}, expected address:port:port`);
+    throw new MigrationError(
+      `${server.name}:${seen?.configPath}: found ${found}, expected address:port:port`,
+    );
   }
   return { address: own.hosts[0], port: own.quorumPort };
 }
@@ -79,7 +82,7 @@ export async function readServedTree(server: Endpoint, visitor: SnapshotVisitor)
   const { socket, reader, how } = await enter(server, 0n);
   try {
     if (how.type !== PacketType.snap) {
-      throw new UserError(
+      throw new MigrationError(
         `${reader.file}: found a packet of type ${how.type} for an observer, expected ${PacketType.snap}`,
       );
     }

@@ -49,7 +49,7 @@ export const stillLeads = defineStep<Args>({
         where: name,
         found,
         expected: `${name} in the lead, as when the move was planned: its files are taken, and it is stopped last`,
-        next: "Run the same command again: it plans the move from the server that leads then.",
+        fix: "Run the same command again: it plans the move from the server that leads then.",
       },
     ]);
   },

@@ -6,7 +6,7 @@
  * client has written, the destination is started again, and the move is past its point of no return.
  */
 import { adviseDataLoss, NeedsDecision } from "../../engine/advice";
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import { CannotUndo } from "../../engine/execute";
 import type { ActiveSide } from "../../engine/operation";
 import type { Step } from "../../engine/step";
@@ -81,7 +81,7 @@ export const undoGuard = defineStep<Args>({
 async function startAgain({ world, args }: Work<Args>): Promise<string[]> {
   const failures: string[] = [];
   const note = (error: unknown) => {
-    if (!(error instanceof UserError)) throw error;
+    if (!(error instanceof MigrationError)) throw error;
     failures.push(error.message);
   };
   await Promise.all(args.started.map(({ name }) => startServer(world.host(name), args).catch(note)));
@@ -101,7 +101,7 @@ async function stopAndRead(
       await disableAndStop(host, { ...args, alone });
       return (await observeStopped(world, { host, port: args.clientPort })).done;
     } catch (error) {
-      if (error instanceof UserError) return false;
+      if (error instanceof MigrationError) return false;
       throw error;
     }
   };

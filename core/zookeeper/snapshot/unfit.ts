@@ -84,7 +84,7 @@ function checkLargest(
       where: path,
       found: `${what} of ${bytes} bytes`,
       expected: `less than jute.maxbuffer of ${where}, which are to load it (${limits.juteMaxBuffer})`,
-      next:
+      fix:
         `Start them with -Djute.maxbuffer=${2 ** Math.ceil(Math.log2(needed))} (in the target's jvm.flags; ` +
         "it has no effect in zoo.cfg), or make the znode smaller.",
     },
@@ -104,7 +104,7 @@ function checkDeleted(
       where,
       found: `${count} ${name} znode${count === 1 ? "" : "s"} to load, for example ${paths.join(", ")}`,
       expected: "only kinds that these servers keep: they would delete them as they start",
-      next:
+      fix:
         (limits.containers ? "Set extendedTypesEnabled=true there, or " : "") +
         "remove the znodes, or accept that they become persistent and are never deleted automatically: acceptDataLoss: true, then pulumi up.",
     }));

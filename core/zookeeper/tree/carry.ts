@@ -90,7 +90,7 @@ export function refuseTakenName(parent: string, children: readonly string[]): vo
     where: childPath(parent, CHILD),
     found: "a znode of this name",
     expected: "the name to be free: the copy creates and deletes it to carry sequence counters",
-    next: "Delete it on both sides, and run it again.",
+    fix: "Delete it on both sides, and run it again.",
   });
 }
 

@@ -84,7 +84,7 @@ async function refuseMissingRoots(from: TreeReader, roots: readonly string[]): P
       where: `${from.endpoint.name}: ${root}`,
       found: stat ? "an ephemeral znode" : "no such znode",
       expected: "the root of the tree to copy",
-      next: "Look for the right path with `ls` in zkCli.sh, and mind the chroot.",
+      fix: "Look for the right path with `ls` in zkCli.sh, and mind the chroot.",
     };
   });
   if (problems.length > 0) throw new Refusal(problems);
@@ -104,7 +104,7 @@ async function refuseSequences(
       "sequential children, or children that have been deleted and may have been" +
       (index === 0 && others > 0 ? ` (and ${others} more znodes like it)` : ""),
     expected: "none, because carrying sequence counters is turned off",
-    next: "Turn it on (sequences: carry), or a client's next sequential znode gets a number that was given before.",
+    fix: "Turn it on (sequences: carry), or a client's next sequential znode gets a number that was given before.",
   }));
   throw new Refusal(problems);
 }

@@ -5,7 +5,7 @@
  * the path as it is on the server.
  */
 import { createHash } from "node:crypto";
-import { HostUnreachable, UserError } from "../../engine/errors";
+import { HostUnreachable, MigrationError } from "../../engine/errors";
 import type { Endpoint } from "../../transports/contract";
 import { connectZooKeeper, type ConnectOptions, type ZooKeeperClient } from "../client/zkwire";
 
@@ -35,18 +35,18 @@ export interface TreeEndpointOptions {
   readonly connect?: Omit<ConnectOptions, "chroot">;
 }
 
-/** An endpoint on the servers of one ensemble. @throws UserError if the chroot is not a path */
+/** An endpoint on the servers of one ensemble. @throws MigrationError if the chroot is not a path */
 export function endpointOn(options: TreeEndpointOptions): TreeEndpoint {
   const { name, servers, digest = () => [] } = options;
   const chroot = options.chroot?.replace(/\/+$/, "") ?? "";
   if (chroot !== "" && !isPath(chroot))
-    throw new UserError(`${name}: found the chroot ${chroot}; expected a path such as /clickhouse.`);
+    throw new MigrationError(`${name}: found the chroot ${chroot}; expected a path such as /clickhouse.`);
   const dead = new Set<Endpoint>();
   let turn = 0;
   const connect = async (): Promise<ZooKeeperClient> => {
     const alive = servers.filter((server) => !dead.has(server));
     const server = alive[turn++ % alive.length];
-    if (!server) throw new UserError(`${name}: found no server to ask; expected at least one.`);
+    if (!server) throw new MigrationError(`${name}: found no server to ask; expected at least one.`);
     try {
       return await connectZooKeeper(server, options.connect);
     } catch (error) {

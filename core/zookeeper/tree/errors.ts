@@ -1,12 +1,12 @@
 /**
  * Errors that end the work on a tree. The work can always be run again: it compares what is already there and keeps it.
  */
-import { formatProblem, UserError, type Problem } from "../../engine/errors";
+import { formatProblem, MigrationError, type Problem } from "../../engine/errors";
 import { Code, KeeperError, RequestTooLarge } from "../client/zkwire";
 import type { TreeEndpoint } from "./endpoint";
 
 /** The work stopped part way. What was written stays, and a second run continues from there. */
-export class TreeStopped extends UserError {
+export class TreeStopped extends MigrationError {
   constructor(
     readonly problem: Problem,
     cause?: Error,
@@ -25,38 +25,39 @@ export const GIVE_DIGEST =
 /** Adds what was expected and what to do to a server's bare error code. Other errors are returned unchanged. */
 export function explain(endpoint: TreeEndpoint, error: unknown): unknown {
   if (!(error instanceof KeeperError)) return error;
-  const advice = ADVICE[error.code];
+  const advice = ADVICE[error.keeperCode];
   if (!advice || error instanceof RequestTooLarge) return error;
   const where = `${endpoint.name}, ${error.host}: ${error.path || "/"}`;
-  const Stopped = error.code === Code.noAuth || error.code === Code.invalidAcl ? StoppedByAcl : TreeStopped;
+  const Stopped =
+    error.keeperCode === Code.noAuth || error.keeperCode === Code.invalidAcl ? StoppedByAcl : TreeStopped;
   return new Stopped({ where, found: `${error.codeName} to ${error.operation}`, ...advice }, error);
 }
 
-type Advice = Pick<Problem, "expected" | "next">;
+type Advice = Pick<Problem, "expected" | "fix">;
 
 const ADVICE: Readonly<Record<number, Advice>> = {
   [Code.noAuth]: {
     expected: "the right to read, create, delete and administer every znode of the tree",
-    next: GIVE_DIGEST,
+    fix: GIVE_DIGEST,
   },
   [Code.nodeExists]: {
     expected: "nobody else to write into the copied tree",
-    next: "Stop what writes there, and run it again: it copies only what differs.",
+    fix: "Stop what writes there, and run it again: it copies only what differs.",
   },
   [Code.noNode]: {
     expected: "nobody else to delete from the copied tree",
-    next: "Stop what writes there, and run it again: it copies only what differs.",
+    fix: "Stop what writes there, and run it again: it copies only what differs.",
   },
   [Code.notEmpty]: {
     expected: "no new children below what is being removed",
-    next: "Stop what writes there (a live client's ephemerals count too), and run it again.",
+    fix: "Stop what writes there (a live client's ephemerals count too), and run it again.",
   },
   [Code.invalidAcl]: {
     expected: "a server that knows the schemes of the copied ACLs",
-    next: "Configure the authentication provider (sasl, x509) on the target's servers as on the source's.",
+    fix: "Configure the authentication provider (sasl, x509) on the target's servers as on the source's.",
   },
   [Code.noChildrenForEphemerals]: {
     expected: "a persistent znode",
-    next: "It belongs to a live client of the target: end that client, and run it again.",
+    fix: "It belongs to a live client of the target: end that client, and run it again.",
   },
 };

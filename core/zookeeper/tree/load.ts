@@ -56,7 +56,7 @@ async function checkDump(name: string, open: OpenDump): Promise<DumpContents> {
       where: name,
       found,
       expected: "a whole tree dump",
-      next: "Take another copy of it; nothing was written.",
+      fix: "Take another copy of it; nothing was written.",
     },
   ]);
 }
@@ -163,7 +163,7 @@ async function presentRoots(writer: TreeWriter, roots: readonly string[]): Promi
       where: `${writer.endpoint.name}: ${at(writer.endpoint, root)}`,
       found: `a znode with ${stat.numChildren} children`,
       expected: top ? "no children but /zookeeper" : "nothing there",
-      next: "Set what is there aside with a dump of its own, remove it, and load again.",
+      fix: "Set what is there aside with a dump of its own, remove it, and load again.",
     };
   });
   if (problems.length > 0) throw new Refusal(problems);

@@ -1,5 +1,5 @@
 /** Options of every walk over a tree. */
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import { isPath, isReserved, splitPath, type TreeEndpoint } from "./endpoint";
 import type { Directory, Frontier, WalkOptions } from "./frontier";
 import type { OnProgress } from "./progress";
@@ -30,10 +30,10 @@ export const READERS = 40;
 export const WRITERS = 3;
 export const WALK: WalkOptions = { batch: 500, workers: 10 };
 
-/** @throws UserError for a root that is not a path, or that lies within another */
+/** @throws MigrationError for a root that is not a path, or that lies within another */
 export function checkRoots(endpoint: TreeEndpoint, roots: readonly string[]): void {
   const say = (root: string, found: string, expected: string) =>
-    new UserError(`${endpoint.name}: root ${root}: found ${found}; expected ${expected}.`);
+    new MigrationError(`${endpoint.name}: root ${root}: found ${found}; expected ${expected}.`);
   if (roots.length === 0) throw say("(none)", "no root", "at least one, such as /pegasus/onebox");
   for (const root of roots) {
     if (!isPath(root)) throw say(root, "no path", "one such as /pegasus/onebox, without a slash at its end");

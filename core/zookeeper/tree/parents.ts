@@ -47,6 +47,6 @@ function maskedAbove(name: string, path: string): StoppedByAcl {
     where: `${name}: ${path}`,
     found: "an ACL with a digest that the server hides from us",
     expected: "to read it, because the parents of the copied root are created with the ACLs they have",
-    next: `${GIVE_DIGEST} Or create the parents on the target.`,
+    fix: `${GIVE_DIGEST} Or create the parents on the target.`,
   });
 }

@@ -115,7 +115,7 @@ async function orNothing<T>(work: Promise<T>): Promise<T | undefined> {
   try {
     return await work;
   } catch (error) {
-    if (error instanceof KeeperError && error.code === Code.noNode) return undefined;
+    if (error instanceof KeeperError && error.keeperCode === Code.noNode) return undefined;
     throw error;
   }
 }
@@ -130,7 +130,7 @@ async function readsInBulk(endpoint: TreeEndpoint): Promise<boolean> {
     await Promise.all([client.multiRead(["/"]), client.exists("/")]);
     return true;
   } catch (error) {
-    const unknown = error instanceof KeeperError && error.code === Code.unimplemented;
+    const unknown = error instanceof KeeperError && error.keeperCode === Code.unimplemented;
     if (unknown || error instanceof ConnectionLost) return false;
     throw error;
   } finally {

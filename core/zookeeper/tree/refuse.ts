@@ -7,7 +7,7 @@ export function refuseMasked(endpoint: TreeEndpoint, path: string): TreeStopped 
     where: `${endpoint.name}: ${at(endpoint, path)}`,
     found: "an ACL with a digest that the server hides from us",
     expected: "to read it: the hidden one, written elsewhere, would lock its owner out",
-    next: GIVE_DIGEST,
+    fix: GIVE_DIGEST,
   });
 }
 
@@ -16,7 +16,7 @@ export function refuseEphemeral(endpoint: TreeEndpoint, path: string): TreeStopp
     where: `${endpoint.name}: ${at(endpoint, path)}`,
     found: "an ephemeral znode of a live client",
     expected: "a persistent one, as it is on the other side, or none",
-    next: "Stop that client, and run it again.",
+    fix: "Stop that client, and run it again.",
   });
 }
 
@@ -25,6 +25,6 @@ export function refuseReserved(endpoint: TreeEndpoint, path: string): TreeStoppe
     where: `${endpoint.name}: ${at(endpoint, path)}`,
     found: "data of the other side that would have to go to the server's own part of the tree",
     expected: "a target for it outside /zookeeper",
-    next: "Choose another chroot for the target, or exclude it.",
+    fix: "Choose another chroot for the target, or exclude it.",
   });
 }

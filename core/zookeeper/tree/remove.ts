@@ -29,7 +29,7 @@ export async function removeTree(
         where: `${endpoint.name}: ${roots.join(", ")}`,
         found: `${ephemerals} ephemeral znodes of live clients`,
         expected: "none below what is to be removed",
-        next: "Stop those clients (`cons` lists them), and run it again.",
+        fix: "Stop those clients (`cons` lists them), and run it again.",
       },
     ]);
   }

@@ -2,7 +2,7 @@
  * Copies what has changed since the first copy, once nobody writes any more, and proves that both sides are equal. This
  * is one step: if the sides differ because somebody still wrote, the next run must copy that before it compares.
  */
-import { UserError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { defineStep, runsOnce } from "../define-step";
 import type { World } from "../../transports/contract";
@@ -29,7 +29,7 @@ export const verifyCopy = defineStep<TreeArgs>({
   apply: ({ world, args, say }) => copyAndVerify(world, args, say),
 });
 
-/** Copies what differs, removes what is gone, and compares both sides. @throws UserError if they still differ */
+/** Copies what differs, removes what is gone, and compares both sides. @throws MigrationError if they still differ */
 export async function copyAndVerify(
   world: World,
   args: TreeArgs,
@@ -40,7 +40,7 @@ export async function copyAndVerify(
   const progress = (now: Parameters<typeof formatProgress>[0]) => say(formatProgress(now));
   await copyTree({ ...copied, options: { excluded, removeExtras: true, progress } });
   const compared = await compareTrees({ ...copied, options: { excluded } });
-  if (!compared.equal) throw new UserError(formatDifferences(compared));
+  if (!compared.equal) throw new MigrationError(formatDifferences(compared));
   return { znodes: compared.znodes, bytes: compared.bytes };
 }
 

@@ -126,7 +126,7 @@ function walk<T>(
 }
 
 function unlessGone(error: unknown): void {
-  if (!(error instanceof KeeperError && error.code === Code.noNode)) throw error;
+  if (!(error instanceof KeeperError && error.keeperCode === Code.noNode)) throw error;
 }
 
 async function readZnode(client: ZooKeeperClient, path: string): Promise<Read<Znode>> {

@@ -93,7 +93,7 @@ export function play(
       ? Promise.resolve(
           speaking((sql) => (server.asked.push(sql), server.answer?.(sql) ?? usualAnswer(server, sql))),
         )
-      : Promise.reject(new DialFailed(host.name, "refused", { reason: "nobody listens", next: "Start it." }));
+      : Promise.reject(new DialFailed(host.name, "refused", { reason: "nobody listens", fix: "Start it." }));
   host.run = async () => ({ code: 0, stdout: "644 0:0\n", stderr: "" });
   host.answer = (text, [path = "", copy = ""]) => {
     if (text === RESTART) server.running = true;

@@ -1,5 +1,5 @@
 /** The loop that carries out plans: its order, what it trusts, and that a kill at any moment does no harm. */
-import { UserError } from "../../../core/engine/errors";
+import { MigrationError } from "../../../core/engine/errors";
 import { execute, StepFailed } from "../../../core/engine/execute";
 import { another, begin, handlers, MemoryStore, planOf, Settings, step } from "./scene";
 
@@ -59,7 +59,7 @@ test("a step that changes nothing fails with what was seen, an error for users k
   expect(error).toBeInstanceOf(StepFailed);
   expect((error as StepFailed).message).toBe("zk1: set a: did not have the expected effect: nothing");
 
-  const cause = new UserError("the disk is full");
+  const cause = new MigrationError("the disk is full");
   const refusing = { ...handlers, set: { ...handlers["set"]!, apply: () => Promise.reject(cause) } };
   const again = await begin(planOf([step("a")]), new Settings(), new MemoryStore());
   await expect(execute({ ...again, handlers: refusing })).rejects.toMatchObject({

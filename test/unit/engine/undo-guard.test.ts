@@ -1,5 +1,5 @@
 /** A step whose undo decides whether anything may be undone. */
-import { UserError } from "../../../core/engine/errors";
+import { MigrationError } from "../../../core/engine/errors";
 import { CannotUndo, execute, isPastReturn, undoRun } from "../../../core/engine/execute";
 import { describeUndo } from "../../../core/engine/plan-text";
 import type { Handlers } from "../../../core/engine/step";
@@ -45,7 +45,7 @@ test("is undone first, as the preview says", async () => {
 test("that finds something to lose leaves the run as it was, and past its point of no return", async () => {
   await run();
   const { results } = store.runs[0]!;
-  verdict = new UserError("cannot tell");
+  verdict = new MigrationError("cannot tell");
   await expect(undo()).rejects.toThrow("cannot tell");
   expect(store.runs[0]).toMatchObject({ isUndoing: true, kept: false });
 

@@ -1,6 +1,6 @@
 /** Undoes a run along its journal: the latest step first, past every failure, and again until nothing is left. */
 import fc from "fast-check";
-import { HostUnreachable, isTakenOut, UnknownHost, UserError } from "../../../core/engine/errors";
+import { HostUnreachable, isTakenOut, UnknownHost, MigrationError } from "../../../core/engine/errors";
 import { execute, isPastReturn, undoRun, UndoFailed } from "../../../core/engine/execute";
 import { another, begin, MemoryStore, planOf, Settings, step } from "./scene";
 
@@ -82,7 +82,7 @@ describe("what a host that never comes back cannot undo", () => {
   };
 
   test("stays where its handler says so, once all else is undone; the run has ended then", async () => {
-    const { world, store, takeBackWith, said } = await failing("b2", new UserError("zk1: no route"));
+    const { world, store, takeBackWith, said } = await failing("b2", new MigrationError("zk1: no route"));
     const left: string[][] = [];
     await takeBackWith(async ({ step: { id } }, failure) => {
       left.push([id, failure.message, ...world.values.keys()]);
@@ -103,9 +103,9 @@ describe("what a host that never comes back cannot undo", () => {
   });
 
   test("is a failure, with its own reason, where nobody can be asked whether it may stay", async () => {
-    const { store, takeBackWith } = await failing("b2", new UserError("zk1: no route"));
+    const { store, takeBackWith } = await failing("b2", new MigrationError("zk1: no route"));
     const asked = takeBackWith(async () => {
-      throw new UserError("zk9: no way to ask");
+      throw new MigrationError("zk9: no way to ask");
     });
     await expect(asked).rejects.toThrow(UndoFailed);
     await expect(asked).rejects.toThrow("unset b2: zk1: no route");

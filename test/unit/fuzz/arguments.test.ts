@@ -77,9 +77,9 @@ test.each([
     const read = readArguments(schema, value);
     if ("desired" in read) return;
     expect(read.problems.length).toBeGreaterThan(0);
-    for (const { where, found, expected, next } of read.problems) {
-      expect([typeof where, found, expected, next].every((part) => part !== "")).toBe(true);
-      expect(`${found} ${expected} ${next}`).not.toMatch(/\[object Object\]|undefined$/);
+    for (const { where, found, expected, fix } of read.problems) {
+      expect([typeof where, found, expected, fix].every((part) => part !== "")).toBe(true);
+      expect(`${found} ${expected} ${fix}`).not.toMatch(/\[object Object\]|undefined$/);
       // The schema library's own messages.
       expect(`${found} ${expected}`).not.toMatch(
         /Invalid (input|string|key|option)|Too (small|big)|received /,

@@ -4,7 +4,7 @@
  * `npm run fuzz` tries 10 000 cases of each kind, with its own seed, which it prints. The unit tests try only some.
  */
 import fc from "fast-check";
-import { UserError } from "../../../core/engine/errors";
+import { MigrationError } from "../../../core/engine/errors";
 import { EditError } from "../../../core/editors/errors";
 
 const RUNS = Number(process.env["PULUMI_ZOOKEEPER_FUZZ_RUNS"] ?? "60");
@@ -23,7 +23,7 @@ export async function survives<T>(input: fc.Arbitrary<T>, act: (input: T) => unk
       try {
         await act(value);
       } catch (error) {
-        if (!(error instanceof UserError || error instanceof EditError)) throw error;
+        if (!(error instanceof MigrationError || error instanceof EditError)) throw error;
       }
     }),
     { numRuns: RUNS, seed: SEED, plugins: [fc.timeout(CASE_WITHIN_MS)] },

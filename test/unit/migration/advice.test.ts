@@ -5,7 +5,7 @@
  */
 import { fake, NEW, runs } from "./fake-migration";
 import { NeedsDecision } from "../../../core/engine/advice";
-import { HostUnreachable, Refusal, UserError } from "../../../core/engine/errors";
+import { HostUnreachable, Refusal, MigrationError } from "../../../core/engine/errors";
 import type { ActiveSide } from "../../../core/engine/operation";
 import type { Phase, Stage } from "../../../core/engine/step";
 import type { Lifecycle, Properties } from "../../../core/resources/lifecycle";
@@ -24,7 +24,7 @@ jest.mock("../../../core/consumers/pegasus/consumer", () => ({
 }));
 
 const consumer = { kind: "toy", name: "toy", players: { toy1: { connection: { host: "10.0.0.61" } } } };
-const BROKEN = new UserError("broken");
+const BROKEN = new MigrationError("broken");
 
 let state: { on: string; isPaused: boolean };
 /** By the id of a step, or `undo`. */
@@ -183,5 +183,5 @@ describe.each(SIDES)("up with active: %s", (side) => {
 });
 
 function refusal(): Refusal {
-  return new Refusal([{ where: "toy1", found: "a player", expected: "none", next: "End it." }]);
+  return new Refusal([{ where: "toy1", found: "a player", expected: "none", fix: "End it." }]);
 }

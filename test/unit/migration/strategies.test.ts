@@ -35,7 +35,7 @@ test.each([
 });
 
 describe("auto after a failure", () => {
-  const impossible = new Refusal([{ where: "zk-old2", found: "no firewall", expected: "one", next: "" }]);
+  const impossible = new Refusal([{ where: "zk-old2", found: "no firewall", expected: "one", fix: "" }]);
   const lost = new HostUnreachable("zk-new2", "connection lost", "");
   const retry = ({
     asked = "auto",

@@ -19,7 +19,7 @@ function contextAfter(ranOn: Readonly<Record<string, string>>) {
   const world = new World(["new", "m1", "m2"]);
   for (const name of ["m1", "m2"])
     world.host(name).dial = () =>
-      Promise.reject(new DialFailed(name, "refused", { reason: "nobody listens", next: "Start it." }));
+      Promise.reject(new DialFailed(name, "refused", { reason: "nobody listens", fix: "Start it." }));
   return { ...contextOf(step, world), world, result: (id: string) => results.get(id)! };
 }
 

@@ -82,7 +82,7 @@ test("one that is lost with its host is not asked: the shell would try for minut
     Promise.reject(
       new DialFailed("pg-meta1", "unanswered", {
         reason: `${address}:${port}: no answer`,
-        next: "Start it.",
+        fix: "Start it.",
       }),
     );
   expect(await ask()).toEqual({ ok: false, failure: { kind: "nobody-to-ask" } });

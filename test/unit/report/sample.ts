@@ -256,5 +256,5 @@ export const refusal = {
   where: "10.77.0.60",
   found: "2 connections to the source, and no consumer at that address",
   expected: "only the consumers' clients, since the source will be stopped",
-  next: "Find out whose it is. Then add it to the consumers, or end it.",
+  fix: "Find out whose it is. Then add it to the consumers, or end it.",
 };

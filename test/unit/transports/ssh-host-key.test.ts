@@ -30,7 +30,7 @@ test.each([
   expect(parseHostKey(text)).toBeUndefined();
   const [problem] = checkHostKey({ host: "10.0.0.1", port: 2222, hostKey: text }, "hosts.zk1.connection");
   expect(problem?.where).toBe("hosts.zk1.connection.hostKey");
-  expect(problem?.next).toContain("ssh-keyscan -t ed25519 -p 2222 10.0.0.1");
+  expect(problem?.fix).toContain("ssh-keyscan -t ed25519 -p 2222 10.0.0.1");
 });
 
 test("no problem about a good key, or where none is wanted", () => {

@@ -1,5 +1,5 @@
 /** Keeps a running server from an ensemble that serves. Its inserts wait, and its SELECTs go on. */
-import { isTakenOut, UserError } from "../../../engine/errors";
+import { isTakenOut, MigrationError } from "../../../engine/errors";
 import type { ActiveSide } from "../../../engine/operation";
 import type { Observation, Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
@@ -62,7 +62,7 @@ export const blockServer = defineStep<Args>({
     // Any request ends the connection at once. Its answer does not matter.
     await query(serverOf(work), "SELECT count() FROM system.zookeeper WHERE path = '/'", 250).catch(
       (error: unknown) => {
-        if (!(error instanceof UserError)) throw error;
+        if (!(error instanceof MigrationError)) throw error;
       },
     );
     await waitFor(() => disconnected(work), { timeoutMs: DISCONNECT_TIMEOUT_MS });

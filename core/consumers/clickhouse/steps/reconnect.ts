@@ -4,7 +4,7 @@
  * host's firewall are removed.
  */
 import type { Direction } from "../../driver";
-import { Refusal, UserError } from "../../../engine/errors";
+import { Refusal, MigrationError } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import { orNotYet, waitFor } from "../../../engine/wait";
 import { defineStep, type Work } from "../../../zookeeper/define-step";
@@ -106,7 +106,8 @@ async function reloadUntilItWorks(work: Work<Args>): Promise<void> {
   );
   if (!done)
     throw (
-      failure ?? new UserError(`found after the reload: ${found}. Look for the cause in ClickHouse's log.`)
+      failure ??
+      new MigrationError(`found after the reload: ${found}. Look for the cause in ClickHouse's log.`)
     );
 }
 
@@ -119,7 +120,7 @@ async function restartServer(work: Work<Args>): Promise<void> {
 async function mustAnswer(work: Work<Args>): Promise<void> {
   const { done, found } = await answers(serverOf(work));
   if (done) return;
-  throw new UserError(
+  throw new MigrationError(
     `${work.host.name}: ClickHouse does not answer. Check its error log, and that "${work.args.restart}" starts it. The last try: ${found}`,
   );
 }

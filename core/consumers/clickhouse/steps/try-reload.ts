@@ -2,7 +2,7 @@
  * Lets a server reload its unchanged files. That keeps its session. It shows that the user has the grant, and that no
  * file is broken: a server with a broken file goes on with what it had, so nobody may have noticed.
  */
-import { Refusal, UserError } from "../../../engine/errors";
+import { Refusal, MigrationError } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import { defineStep, type Work } from "../../../zookeeper/define-step";
 import { loginArgs, serverOf, type LoginArgs } from "../asked-server";
@@ -40,32 +40,32 @@ export const tryReload = defineStep<Args>({
     const failure = await failureOf(work);
     if (!failure) return;
     if (!(failure instanceof QueryFailed)) throw failure;
-    const next = isDenied(failure)
+    const fix = isDenied(failure)
       ? `Run GRANT SYSTEM RELOAD CONFIG ON *.* TO ${work.args.user}, or name another query.user.`
       : "Repair its configuration, until SYSTEM RELOAD CONFIG works.";
     const found = `that SYSTEM RELOAD CONFIG fails: ${failure.reason}`;
     throw new Refusal([
-      { where: work.host.name, found, expected: "a server that can load new ZooKeeper nodes", next },
+      { where: work.host.name, found, expected: "a server that can load new ZooKeeper nodes", fix },
     ]);
   },
 });
 
-async function failureOf(work: Work<Args>): Promise<UserError | undefined> {
+async function failureOf(work: Work<Args>): Promise<MigrationError | undefined> {
   const failure = await reload(serverOf(work));
   return failure && isDenied(failure) && !work.args.needsGrant ? undefined : failure;
 }
 
 /** @returns why it has failed, if it has */
-export async function reload(server: ClickHouseServer): Promise<UserError | undefined> {
+export async function reload(server: ClickHouseServer): Promise<MigrationError | undefined> {
   try {
     await query(server, "SYSTEM RELOAD CONFIG", 60_000);
     return undefined;
   } catch (error) {
-    if (error instanceof UserError) return error;
+    if (error instanceof MigrationError) return error;
     throw error;
   }
 }
 
-function isDenied(failure: UserError): boolean {
+function isDenied(failure: MigrationError): boolean {
   return failure instanceof QueryFailed && failure.is("ACCESS_DENIED", "READONLY");
 }

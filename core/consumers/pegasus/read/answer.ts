@@ -5,7 +5,7 @@
  * text. We distinguish the reasons because each needs a different reaction: ERR_UNDER_RECOVERY means that we must wait,
  * USAGE is our own mistake, and an abort is a problem of the machine.
  */
-import { UserError } from "../../../engine/errors";
+import { MigrationError } from "../../../engine/errors";
 
 /** Why there is no answer. `says` has the shell's own words, on one line. */
 export type ShellFailure =
@@ -40,7 +40,7 @@ export type ShellAnswer<T> =
   | { readonly ok: false; readonly failure: ShellFailure };
 
 /** The text is complete, but it is not what the command prints. Thrown by every reader in this folder. */
-export class UnreadableAnswer extends UserError {
+export class UnreadableAnswer extends MigrationError {
   constructor(
     readonly expected: string,
     readonly found: string,

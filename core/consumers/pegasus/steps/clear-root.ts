@@ -3,7 +3,7 @@
  * What was there is kept as a dump. The root is then marked as {@link RECOVERING}.
  */
 import type { Direction } from "../../driver";
-import { Refusal, UserError } from "../../../engine/errors";
+import { Refusal, MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import { defineStep, type Work } from "../../../zookeeper/define-step";
@@ -108,7 +108,7 @@ async function rootsOf({
   world,
 }: Work<Args>): Promise<{ endpoint: TreeEndpoint; roots: string[] }> {
   const config = await host.readFile(args.path);
-  if (!config) throw new UserError(`${host.name}:${args.path}: no such file`);
+  if (!config) throw new MigrationError(`${host.name}:${args.path}: no such file`);
   const root = args.root ?? recordIn(args).root;
   const lock = lockPathOf(config, root);
   const endpoint = endpointOn({
@@ -126,7 +126,7 @@ function usedRoot(where: string, found: string): Refusal {
       where,
       found,
       expected: "no meta server alive on the root that is about to be emptied",
-      next: "Find out whose sessions those are (`cons`), stop them, and run the same command again.",
+      fix: "Find out whose sessions those are (`cons`), stop them, and run the same command again.",
     },
   ]);
 }

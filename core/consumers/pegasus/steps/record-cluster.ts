@@ -4,7 +4,7 @@
  * move is refused.
  */
 import type { FenceDirection } from "../../driver";
-import { UserError } from "../../../engine/errors";
+import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import { folderOf, makeFolder } from "../../../journal/folder";
@@ -84,7 +84,7 @@ export const recordCluster = defineStep<Args, ClusterRecord>({
     if (await allDown(world, metas)) {
       const last = saved?.record ?? earlier;
       if (last) return withoutAsking(last);
-      throw new UserError(
+      throw new MigrationError(
         "no meta server runs, and nothing was recorded before. Start the metas, and run the same command again.",
       );
     }
@@ -92,7 +92,7 @@ export const recordCluster = defineStep<Args, ClusterRecord>({
     if (typeof cluster === "string" || (!strict && cluster.primary === undefined)) {
       const last = own ?? earlier;
       if (!strict && last) return withoutAsking(last);
-      throw new UserError(typeof cluster === "string" ? cluster : "no meta server leads");
+      throw new MigrationError(typeof cluster === "string" ? cluster : "no meta server leads");
     }
     const made = await makeRecord(world, args, cluster);
     await recordSettings(world, args, cluster);
@@ -118,7 +118,7 @@ async function recordSettings(world: World, args: Args, cluster: ClusterState | 
   const tables = cluster && (await observeSettings(world, args.shell, cluster.apps));
   if (typeof tables === "object") return saveSettings(world, args, { isCurrent: true, tables });
   if (tables !== undefined && args.strict)
-    throw new UserError(`${tables}. The envs must be known before the metas stop.`);
+    throw new MigrationError(`${tables}. The envs must be known before the metas stop.`);
   const saved = await loadSettings(world, args);
   if (saved) await saveSettings(world, args, { ...saved, isCurrent: false });
 }
@@ -165,7 +165,7 @@ async function makeRecord(
   const names = metas.map(({ name }) => name);
   const troubles = strict ? findTroubles(cluster, names) : [];
   if (troubles.length > 0) {
-    throw new UserError(
+    throw new MigrationError(
       `${troubles.join("; ")}. Every node must be ALIVE and every partition healthy before the metas stop.`,
     );
   }
@@ -192,6 +192,6 @@ async function makeRecord(
 async function levelSet(world: World, shell: ShellPlace, inForce: MetaLevel): Promise<MetaLevel> {
   if (inForce !== "freezed") return inForce;
   const answer = await askShell(world, shell, GET_META_LEVEL);
-  if (!answer.ok) throw new UserError(`get_meta_level: ${formatShellFailure(answer.failure)}`);
+  if (!answer.ok) throw new MigrationError(`get_meta_level: ${formatShellFailure(answer.failure)}`);
   return answer.value;
 }

@@ -3,7 +3,7 @@
  * could not bring back, so everything that it says must reach the user.
  */
 import { NeedsDecision } from "../../../engine/advice";
-import { UserError } from "../../../engine/errors";
+import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { defineStep, runsOnce, type Work } from "../../../zookeeper/define-step";
 import { isFree } from "../../../zookeeper/service/stop-server";
@@ -65,7 +65,7 @@ export const recoverMetadata = defineStep<Args>({
     }
     // An earlier run has already asked, and its answer was not accepted. The hints are gone.
     if (verdict.kind === "not-waiting" && args.acceptLost) return { already: true };
-    const Failed = verdict.kind === "not-waiting" ? NeedsDecision : UserError;
+    const Failed = verdict.kind === "not-waiting" ? NeedsDecision : MigrationError;
     throw new Failed(`recover: ${formatFailure(verdict)}`);
   },
 });
@@ -126,12 +126,12 @@ async function recover({ args, world }: Work<Args>): Promise<RecoveryVerdict> {
     timeoutSeconds: RECOVER_WAIT_SECONDS + 30,
   });
   if (answer.ok) return judgeRecovery(answer.value);
-  throw new UserError(`recover: ${formatShellFailure(answer.failure)}`);
+  throw new MigrationError(`recover: ${formatShellFailure(answer.failure)}`);
 }
 
 async function runsOrFail({ args, host }: Work<Args>): Promise<void> {
   if (!(await isFree({ host, port: args.port })).done) return;
-  throw new UserError(
+  throw new MigrationError(
     `${host.name}: the meta server that waited for recover has ended. Check its log, then run the same command again.`,
   );
 }

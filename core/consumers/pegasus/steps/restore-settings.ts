@@ -4,7 +4,7 @@
  */
 import type { Direction } from "../../driver";
 import { NeedsDecision } from "../../../engine/advice";
-import { UserError } from "../../../engine/errors";
+import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { defineStep } from "../../../zookeeper/define-step";
 import {
@@ -59,12 +59,12 @@ export const restoreTableSettings = defineStep<Args>({
   async apply({ args, world, say }) {
     // It would not see what we write, and would write over it.
     if ((await askShell(world, args.shell, CLUSTER_INFO)).ok)
-      throw new UserError(
+      throw new MigrationError(
         "found a meta server that leads; expected none. Stop it, and run the same command again.",
       );
     const saved = await loadSettings(world, args);
     if (!saved) {
-      throw new UserError(
+      throw new MigrationError(
         `found no ${settingsPath(world, args)} on any meta's host; expected the saved envs. ` +
           "Put it back and run the same command again, or run pulumi up with the other side active.",
       );
@@ -108,7 +108,7 @@ function restoredTables(rebuilt: readonly TableZnode[], saved: readonly TableSet
   for (const znode of rebuilt) {
     const { id, app } = znode;
     if (!app)
-      throw new UserError(
+      throw new MigrationError(
         `${znode.path}: found data that is not a table; expected what recover has written. Run pulumi up with the other side active.`,
       );
     if (isDropped(app)) continue;

@@ -9,7 +9,7 @@
  * none), we report this at once, not after the time-out.
  */
 import type { Direction } from "../../driver";
-import { UserError } from "../../../engine/errors";
+import { MigrationError } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import { defineStep, type Work } from "../../../zookeeper/define-step";
@@ -126,7 +126,7 @@ export const startMeta = defineStep<Args>({
       { timeoutMs: LEAD_TIMEOUT_MS, everyMs: 500 },
     );
     if (observation.done) return;
-    throw new UserError(
+    throw new MigrationError(
       `${host.name}: ${observation.found} ${LEAD_TIMEOUT_MS / 1000} s after its start. Check its log.`,
     );
   },
@@ -171,7 +171,7 @@ async function findDifference({ hostsList, recover }: Loaded, work: Work<Args>):
 }
 
 /** The process ended by itself. */
-class MetaEnded extends UserError {
+class MetaEnded extends MigrationError {
   constructor(host: string, found: string, ensemble: string) {
     super(
       `${host}: the meta server ended by itself after it was started (last seen: ${found}). The last lines of its log say why: ` +
@@ -187,7 +187,7 @@ async function formatEnsemble(world: World, { hosts, clientPort }: Args["ensembl
     try {
       return `${name} ${formatAnswer(await askSrvr({ host: world.host(name), port: clientPort }))}`;
     } catch (error) {
-      if (error instanceof UserError) return `${name} unreachable`;
+      if (error instanceof MigrationError) return `${name} unreachable`;
       throw error;
     }
   });

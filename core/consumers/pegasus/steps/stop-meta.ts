@@ -3,7 +3,7 @@
  * and waits until a meta leads, since anyone who is told that the cluster works again may use it at once.
  */
 import type { Direction, FenceDirection } from "../../driver";
-import { HostUnreachable, ifReachable, isTakenOut, UserError } from "../../../engine/errors";
+import { HostUnreachable, ifReachable, isTakenOut, MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import { defineStep } from "../../../zookeeper/define-step";
@@ -99,7 +99,7 @@ async function waitForLeader(world: World, host: HostAccess, shell: ShellPlace):
     { timeoutMs: LEAD_TIMEOUT_MS, everyMs: 500 },
   );
   if (observation.done) return;
-  throw new UserError(
+  throw new MigrationError(
     `${host.name}: ${observation.found} ${LEAD_TIMEOUT_MS / 1000} s after its start, expected a meta that leads. Check its log.`,
   );
 }

@@ -3,7 +3,7 @@
  * released, since everything can still be compared until then.
  */
 import type { Direction } from "../../driver";
-import { UserError } from "../../../engine/errors";
+import { MigrationError } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import { defineStep, type Work } from "../../../zookeeper/define-step";
@@ -63,7 +63,7 @@ export const verifyHealthy = defineStep<Args, ClusterVerification & Partial<Stop
       { timeoutMs: args.timeoutSeconds * 1000, everyMs: 1000 },
     );
     if (!done || !result) {
-      throw new UserError(
+      throw new MigrationError(
         `not healthy ${args.timeoutSeconds} s after the metas started: ${found}. ` +
           `Check the metas' logs, and \`ls -d\`, \`nodes -d\`, \`ddd_diagnose\`.${formatMayChange(args)}`,
       );

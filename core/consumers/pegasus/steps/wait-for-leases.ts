@@ -3,7 +3,7 @@
  * ends. A meta that is started meanwhile would renew the leases.
  */
 import { setTimeout as pause } from "node:timers/promises";
-import { UserError } from "../../../engine/errors";
+import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { defineStep, runsOnce } from "../../../zookeeper/define-step";
 import type { World } from "../../../transports/contract";
@@ -54,7 +54,7 @@ async function allDownOrFail(world: World, metas: readonly MetaPort[]): Promise<
   for (const { name, port } of metas) {
     const observation = await isFree({ host: world.host(name), port });
     if (!observation.done)
-      throw new UserError(
+      throw new MigrationError(
         `${name}: ${observation.found}: somebody started a meta server while the leases had to run out. Stop it, and run the same command again.`,
       );
   }

@@ -6,7 +6,7 @@
  */
 import { once } from "node:events";
 import type { Duplex } from "node:stream";
-import { HostUnreachable, UserError } from "../../../engine/errors";
+import { HostUnreachable, MigrationError } from "../../../engine/errors";
 import { DialFailed, formatEndpoint, type Endpoint } from "../../../transports/contract";
 import { Deadline, formatMs } from "../../../transports/deadline";
 import { dialWithin } from "../../../transports/dial-within";
@@ -92,7 +92,7 @@ async function readAll(socket: Duplex, word: Word, place: string): Promise<strin
   socket.on("data", (chunk: Buffer) => {
     size += chunk.length;
     if (size > LIMIT)
-      socket.destroy(new UserError(`${place}: more than ${LIMIT} bytes in answer to ${word}`));
+      socket.destroy(new MigrationError(`${place}: more than ${LIMIT} bytes in answer to ${word}`));
     chunks.push(chunk);
   });
   // Our side of the connection stays open: some versions do not answer when the client has closed it.
@@ -101,7 +101,7 @@ async function readAll(socket: Duplex, word: Word, place: string): Promise<strin
     await once(socket, "end");
   } catch (error) {
     // A server may reset the connection after a complete answer, and also when it is stopping.
-    if (error instanceof UserError) throw error;
+    if (error instanceof MigrationError) throw error;
   }
   return Buffer.concat(chunks).toString("utf8");
 }

@@ -1,7 +1,7 @@
 /**
  * Errors of the ZooKeeper client. The codes are those of `org.apache.zookeeper.KeeperException.Code`.
  */
-import { HostUnreachable, UserError } from "../../../engine/errors";
+import { HostUnreachable, MigrationError } from "../../../engine/errors";
 
 export interface FailedOperation {
   readonly operation: string;
@@ -9,23 +9,23 @@ export interface FailedOperation {
 }
 
 /** The server refused an operation. */
-export class KeeperError extends UserError {
+export class KeeperError extends MigrationError {
   readonly operation: string;
   readonly path: string;
 
   constructor(
     readonly host: string,
     { operation, path }: FailedOperation,
-    readonly code: number,
+    readonly keeperCode: number,
   ) {
-    super(`${host}: ${operation} ${path}: ${codeName(code)} (${code})`);
+    super(`${host}: ${operation} ${path}: ${codeName(keeperCode)} (${keeperCode})`);
     this.operation = operation;
     this.path = path;
   }
 
   /** For example `NoNode`. */
   get codeName(): string {
-    return codeName(this.code);
+    return codeName(this.keeperCode);
   }
 }
 
@@ -52,7 +52,7 @@ export class SessionExpired extends HostUnreachable {}
 /**
  * The request is larger than the server's `jute.maxbuffer`, so the server would close the connection. It was not sent.
  */
-export class RequestTooLarge extends UserError {
+export class RequestTooLarge extends MigrationError {
   constructor(
     readonly host: string,
     readonly bytes: number,

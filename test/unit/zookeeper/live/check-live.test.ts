@@ -48,7 +48,7 @@ test.each<[string, ReturnType<typeof found>, Partial<EnsembleInput>, string, str
   ["will be one server", found(), { hosts: hosts(["zk-new1"], "10.0.0.21") }, "target", "one host"],
 ])("an ensemble that %s is refused", (_, facts, target, where, what) => {
   expect(checkQuorumPorts(facts, ensemble(target))).toEqual([
-    expect.objectContaining({ where, found: what, next: "Use strategy snapshot." }),
+    expect.objectContaining({ where, found: what, fix: "Use strategy snapshot." }),
   ]);
 });
 

@@ -21,7 +21,7 @@ test("a stopped server does not serve, and neither does one whose host is gone",
   for (const host of hosts.hosts.values()) {
     host.dial = () =>
       Promise.reject(
-        new DialFailed(host.name, "refused", { reason: "nobody listens on 2181", next: "Start it." }),
+        new DialFailed(host.name, "refused", { reason: "nobody listens on 2181", fix: "Start it." }),
       );
   }
   const { dial } = hosts.host("zk-new1");
