@@ -11,22 +11,10 @@
  */
 import { HostUnreachable, MigrationError } from "./errors";
 import type { Event, Journal, Run } from "./journal";
+import type { Progress } from "./progress";
+import { emit, show } from "./progress";
 import type { Handlers, JsonObject, Phase, Plan, Observation, Stage, Step, StepContext } from "./step";
 import { stepsOf } from "./step";
-
-/** Tells the user what is done. A line is a whole sentence, or `host  what  1.2 s`. */
-export interface Progress {
-  /** A line that is kept, and shown again at the end. */
-  say(line: string): void;
-  /** What is being done right now. The next line replaces it. @default say */
-  show?(line: string): void;
-  /** The steps of another phase begin. @default says nothing */
-  begin?(phase: Phase): void;
-}
-
-export function show(progress: Progress, line: string): void {
-  (progress.show ?? progress.say)(line);
-}
 
 /** A step that failed, or that did not have the expected effect. */
 export class StepFailed extends MigrationError {
@@ -123,7 +111,7 @@ export async function undoRun<World>(
         await undoing;
         await handlerOf(execution, step).undo?.(contextOf(execution, step, run.found));
         await execution.journal.write([{ event: "undone", step: step.id }]);
-        show(execution.progress, `${step.host}  ${step.undo}  ${seconds(began)}`);
+        emit(execution.progress, { step, state: "undone", plan: run.plan, seconds: secondsSince(began) });
       } catch (error) {
         failures.push({ step, error: asError(error) });
       }
@@ -143,7 +131,7 @@ async function passGuards<World>(run: Run, execution: Omit<Execution<World>, "pl
     await journal.write([{ event: "undoing", step: step.id }]);
     try {
       await handlerOf(execution, step).undo?.(contextOf(execution, step, run.found));
-      show(progress, `${step.host}  ${step.undo}  ${seconds(began)}`);
+      emit(progress, { step, state: "undone", plan: run.plan, seconds: secondsSince(began) });
     } catch (error) {
       if (!execution.acceptDataLoss || !(error instanceof MigrationError)) {
         if (error instanceof CannotUndo) await journal.write([{ event: "kept", because: error.message }]);
@@ -334,7 +322,8 @@ async function runStep<World>(pass: Pass<World>, step: Step): Promise<Event> {
     if (!after.done) throw new StepFailed(step, `did not have the expected effect: ${after.found}`);
     const result = applied ?? after.result ?? {};
     results.set(step.id, result);
-    show(progress, `${step.host}  ${step.says}  ${before.done ? "already done" : seconds(began)}`);
+    const state = before.done ? "already done" : "done";
+    emit(progress, { step, state, plan: pass.plan, seconds: secondsSince(began) });
     return { event: "done", step: step.id, found: after.found, result };
   } catch (error) {
     const reason = asError(error);
@@ -373,8 +362,8 @@ function handlerOf<World>(execution: Pick<Execution<World>, "handlers">, step: S
   return handler;
 }
 
-function seconds(began: number): string {
-  return `${((performance.now() - began) / 1000).toFixed(1)} s`;
+function secondsSince(began: number): number {
+  return (performance.now() - began) / 1000;
 }
 
 function asError(error: unknown): Error {

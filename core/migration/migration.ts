@@ -6,7 +6,8 @@
  */
 import { namesOf } from "../arguments/hosts";
 import { Refusal } from "../engine/errors";
-import { CannotUndo, show, UndoFailed } from "../engine/execute";
+import { CannotUndo, UndoFailed } from "../engine/execute";
+import { show } from "../engine/progress";
 import type { Run } from "../engine/journal";
 import type { ActiveSide, Move } from "../engine/operation";
 import type { Plan } from "../engine/step";

@@ -3,7 +3,7 @@
  * half-done move has to be undone first, we cannot know yet what follows. That is planned afterwards.
  */
 import type { Problem } from "../engine/errors";
-import type { Progress } from "../engine/execute";
+import type { Progress } from "../engine/progress";
 import { formatRun, type Run } from "../engine/journal";
 import type { ActiveSide } from "../engine/operation";
 import { formatOperation } from "../engine/operation";

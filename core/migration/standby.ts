@@ -7,8 +7,8 @@
 import { setTimeout as pause } from "node:timers/promises";
 import type { Problem } from "../engine/errors";
 import { Refusal, MigrationError } from "../engine/errors";
-import type { Progress } from "../engine/execute";
-import { show } from "../engine/execute";
+import type { Progress } from "../engine/progress";
+import { show } from "../engine/progress";
 import type { Move } from "../engine/operation";
 import { moveTo, formatOperation } from "../engine/operation";
 import type { HostAccess } from "../transports/contract";

@@ -8,7 +8,7 @@ import { mkdir, writeFile } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { namesOf } from "../arguments/hosts";
 import { MigrationError } from "../engine/errors";
-import type { Progress } from "../engine/execute";
+import type { Progress } from "../engine/progress";
 import type { ActiveSide } from "../engine/operation";
 import { deliverMonitoring } from "../monitoring/deliver";
 import type { MetricsSource, MonitoredSide, MonitoringArgs, Role } from "../monitoring/args";

@@ -17,6 +17,7 @@ import { connectString, ZK_DATA_LOG_DIR } from "../lab/layout";
 import { modeOf, untilQuorum } from "../lab/old-zookeeper";
 import { until } from "../lab/wait";
 import { betweenSteps, cutOffFromOperator, diesAt, reconnectToOperator } from "./direct/faults";
+import { after } from "./direct/places";
 import { OLD_SERVER, Scene, tell, type Told } from "./direct/scene";
 import { readTree, withZooKeeper, write } from "./direct/tree";
 
@@ -118,7 +119,7 @@ test("destroy is refused until an argument is changed: up with active: source ta
 
 test("most new hosts are gone for good after a live cutover: with acceptDataLoss the source serves again", async () => {
   const live = (change = {}) => desired({ strategy: "live", ...change });
-  expect((await scene.up(live(), diesAt(/let clients in/))).failed).toContain("dies here");
+  expect((await scene.up(live(), diesAt(after("open")))).failed).toContain("dies here");
   await power("kill");
 
   const { failed } = await scene.up(live({ active: "source" }));
@@ -131,8 +132,8 @@ test("most new hosts are gone for good after a live cutover: with acceptDataLoss
 
 test("most new hosts lose power after a client has written: once they are back, the same command keeps that", async () => {
   const { failed } = await betweenSteps(
-    (onLine) => scene.up(desired(), onLine),
-    /wait for one leader/,
+    (onStep) => scene.up(desired(), onStep),
+    after("zk.joined"),
     async () => {
       acknowledged.push(...(await write(scene.lab.inventory.new, "/unseen", 5)));
       await power("kill");
@@ -146,7 +147,7 @@ test("most new hosts lose power after a client has written: once they are back, 
 
 test("a rollback has to start over, and a host is missing: once it is back, the same command keeps what a client wrote", async () => {
   const back = desired({ active: "source" });
-  expect((await scene.up(back, diesAt(/wait for one leader/))).failed).toContain("dies here");
+  expect((await scene.up(back, diesAt(after("zk.joined")))).failed).toContain("dies here");
   acknowledged.push(...(await write(scene.lab.inventory.old, "/meanwhile", 5)));
   await scene.lab.host("zk-new2").kill();
   await scene.on("zk-old2", `${OLD_SERVER} stop`);
@@ -160,7 +161,7 @@ test("a rollback has to start over, and a host is missing: once it is back, the 
 test("no old server starts in an undo: once somebody has started that ensemble, the same command ends the undo", async () => {
   const back = desired({ active: "source" });
   const { oldEnsemble } = scene.lab;
-  expect((await scene.up(desired(), diesAt(/wait for one leader/))).failed).toContain("dies here");
+  expect((await scene.up(desired(), diesAt(after("zk.joined")))).failed).toContain("dies here");
 
   const { failed } = await withoutStart("zk-old1", OLD_SERVER, () =>
     withoutStart("zk-old2", OLD_SERVER, () => withoutStart("zk-old3", OLD_SERVER, () => scene.up(back))),
@@ -174,7 +175,7 @@ test("no old server starts in an undo: once somebody has started that ensemble, 
 
 test("somebody starts a new server in an undo: once it is stopped, the same command restores its folders", async () => {
   const back = desired({ active: "source" });
-  expect((await scene.up(desired(), diesAt(/wait for one leader/))).failed).toContain("dies here");
+  expect((await scene.up(desired(), diesAt(after("zk.joined")))).failed).toContain("dies here");
   const { undo } = backUpData.handler;
   const meddling = jest.spyOn(backUpData.handler, "undo").mockImplementation(async (context) => {
     if (context.step.host === "zk-new1") {
@@ -199,8 +200,8 @@ test("a new host is out of reach at a live cutover: without the file and after a
   const live = desired({ strategy: "live" });
 
   const { said, failed } = await betweenSteps(
-    (onLine) => scene.up(live, onLine),
-    /bring the last transactions/,
+    (onStep) => scene.up(live, onStep),
+    after("zk.switchOver"),
     () => cutOffFromOperator(scene, "zk-new3"),
   );
   await reconnectToOperator(scene, "zk-new3");
@@ -219,7 +220,7 @@ test("a new host is out of reach at a live cutover: without the file and after a
 
 test("a rollback cannot start over, and its host stays away: with active: target the other two serve again", async () => {
   const back = desired({ active: "source" });
-  expect((await scene.up(back, diesAt(/wait for one leader/))).failed).toContain("dies here");
+  expect((await scene.up(back, diesAt(after("zk.joined")))).failed).toContain("dies here");
   await scene.lab.host("zk-new2").kill();
   await scene.on("zk-old2", `${OLD_SERVER} stop`);
 

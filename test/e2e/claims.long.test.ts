@@ -12,6 +12,7 @@ import { BRIDGE_ADDRESS, ZK_CLIENT_PORT, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "..
 import { modeOf, untilQuorum } from "../lab/old-zookeeper";
 import { dialDirectly } from "./direct/dial";
 import { betweenSteps } from "./direct/faults";
+import { after } from "./direct/places";
 import { OLD_SERVER, Scene } from "./direct/scene";
 import { readTree, withZooKeeper, write } from "./direct/tree";
 
@@ -127,14 +128,18 @@ test("servers on zookeeper.properties are checked and move live, and no client o
     );
 
   const there = await betweenSteps(
-    (say) => scene.forward(desired, say),
-    /prove: znodes/,
+    (onStep) => scene.forward(desired, onStep),
+    after("zk.prove"),
     connectOn("zk-new2"),
   );
   expect([there.failed, gotIn]).toEqual(["", [""]]);
   await write(newServers(), "/after", 3);
   const tree = await readTree(newServers());
-  const back = await betweenSteps((say) => scene.back(desired, say), /prove: znodes/, connectOn("zk-old2"));
+  const back = await betweenSteps(
+    (onStep) => scene.back(desired, onStep),
+    after("zk.prove"),
+    connectOn("zk-old2"),
+  );
   expect([back.failed, gotIn]).toEqual(["", ["", ""]]);
   expect(await readTree(oldServers())).toEqual(tree);
   await connectOn("zk-old2")();

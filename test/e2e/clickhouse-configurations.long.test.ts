@@ -15,6 +15,7 @@ import { ENSEMBLE_FILES, METRIKA_XML } from "../lab/clickhouse-config";
 import type { HostSpec } from "../lab/layout";
 import { until } from "../lab/wait";
 import { betweenSteps, diesAt, withoutFirewall } from "./direct/faults";
+import { after } from "./direct/places";
 import { expectRowsOf, insertRow } from "./direct/rows";
 import { OLD_SERVER, Scene, tell } from "./direct/scene";
 
@@ -281,7 +282,7 @@ describe("the canary", () => {
   test("runs again at once after a kill, and leaves nothing", async () => {
     const migration = desired({ query: { cluster: "lab_cluster" } });
     expect((await scene.forward(migration)).failed).toBe("");
-    expect((await scene.up(migration, diesAt(/canary: create/))).failed).toContain("dies here");
+    expect((await scene.up(migration, diesAt(after("ck.canary")))).failed).toContain("dies here");
     // As a kill in the middle leaves it.
     const name = `pulumi_zookeeper_canary_${migrationId(migration).replace("migration-", "")}_0badf00d`;
     await query(
@@ -310,7 +311,7 @@ describe("the canary", () => {
 describe("the edit is the cutover", () => {
   test("killed right after it: what the server then writes to the target is rolled back with the rest", async () => {
     const migration = desired();
-    const { failed } = await scene.up(migration, diesAt(/edit .*the cutover/));
+    const { failed } = await scene.up(migration, diesAt(after("ck.edit")));
     expect(failed).toContain("dies here");
     await insertRow(scene.lab.clickhouse, "after the edit", 1);
     const before = await pids();
@@ -351,8 +352,8 @@ describe("fence consumersOnly", () => {
   test("a move that fails behind the fence lets the inserts go on", async () => {
     await underLoad(async () => {
       const { failed } = await betweenSteps(
-        (onLine) => scene.forward(shared(), onLine),
-        /wait until the last zxid stands still/,
+        (onStep) => scene.forward(shared(), onStep),
+        after("zk.noWrites"),
         () => scene.lab.host("zk-new1").kill(),
       );
       expect(failed).toContain("the source serves again");

@@ -14,6 +14,7 @@ import type { Arguments } from "../lab/arguments";
 import { untilQuorum } from "../lab/old-zookeeper";
 import { until } from "../lab/wait";
 import { diesAt, expectSaid, happening, within } from "./direct/faults";
+import { after } from "./direct/places";
 import { expectRowsOf, insertRow } from "./direct/rows";
 import { OLD_SERVER, Scene } from "./direct/scene";
 import { CLICKHOUSE_LOSSES, moveLosing } from "./faults/clickhouse-host";
@@ -34,18 +35,18 @@ let row = 0;
 const insert = (id: number) => insertRow(scene.lab.clickhouse, "faults", id);
 const expectRows = (count: number) => expectRowsOf(scene.lab.clickhouse, "faults", count);
 
-test.each(CLICKHOUSE_LOSSES)("%s %s on the way to the %s", async (name, fault, to, line) => {
+test.each(CLICKHOUSE_LOSSES)("%s %s on the way to the %s", async (name, fault, to, place) => {
   const written = ++row;
   await insert(written);
-  await moveLosing(scene, desired(to), { name, fault, line });
+  await moveLosing(scene, desired(to), { name, fault, place });
   await expectRows(written);
 });
 
 describe("what is left takes a write after the copy: refused, and the rollback has what was written", () => {
   async function refusedThenBack(to: (active: ActiveSide) => MigrationArgs, boot: () => Promise<unknown>) {
     const told = await happening(
-      (onLine) => scene.up(to("target"), onLine),
-      /prove: znodes, digest/,
+      (onStep) => scene.up(to("target"), onStep),
+      after("zk.prove"),
       () => scene.lab.host("ck1").kill(),
     );
     expectSaid(told, "ck1");
@@ -98,7 +99,7 @@ test("ck2 never comes back: taken out of the arguments, it keeps nobody from goi
   };
   const written = ++row;
   await insert(written);
-  const dies = diesAt(/^ck2  edit/);
+  const dies = diesAt(after("ck.edit", { host: "ck2" }));
   expect((await within(scene.up(desired("target"), dies))).failed).toContain("dies here");
   await scene.lab.host("ck2").kill();
   expect((await within(scene.up(desired("target")))).failed).toContain("ck2");
@@ -116,7 +117,7 @@ test("ck2 never comes back: taken out of the arguments, it keeps nobody from goi
 test("a half done move: preview says what up will do; once undone, the next one waits until ClickHouse works with its ensemble again", async () => {
   const written = ++row;
   await insert(written);
-  const dies = diesAt(/^zk-new\d  start/);
+  const dies = diesAt(after("zk.start"));
   expect((await within(scene.up(desired("target"), dies))).failed).toContain("dies here");
   const previewOf = (active: ActiveSide) => previewMigration(desired(active), { say: () => undefined });
   const begun = expect.stringMatching(/^(with )?the move to the target, begun \S+ by /);

@@ -15,12 +15,12 @@ afterAll(() => scene?.close());
 
 let rows = 0;
 
-test.each(CLICKHOUSE_LOSSES)("%s %s on the way to the %s", async (name, fault, to, line) => {
+test.each(CLICKHOUSE_LOSSES)("%s %s on the way to the %s", async (name, fault, to, place) => {
   const desired = scene.desired((args) => {
     args.consumers = args["lab consumers"] as Arguments["consumers"];
     args["active"] = to;
   });
   await insertRow(scene.lab.clickhouse, "faults", ++rows);
-  expect(await moveLosing(scene, desired, { name, fault, line })).toMatch(/live until nothing is missing/);
+  expect(await moveLosing(scene, desired, { name, fault, place })).toMatch(/live until nothing is missing/);
   await expectRowsOf(scene.lab.clickhouse, "faults", rows);
 });

@@ -17,6 +17,7 @@ import { modeOf, untilQuorum } from "../lab/old-zookeeper";
 import type { Arguments } from "../lab/arguments";
 import type { LabHost } from "../lab/host";
 import { betweenSteps } from "./direct/faults";
+import { after, LEADER_STOPPED } from "./direct/places";
 import { expectRowsOf, insertRow } from "./direct/rows";
 import { Scene, tell, type Told } from "./direct/scene";
 import { readTree, withZooKeeper, write } from "./direct/tree";
@@ -54,8 +55,8 @@ const addresses = (servers: readonly { address: string }[]) => servers.map(({ ad
 /** A move forward. Once the source is stopped, a target host loses its power. */
 const forwardLosing = (victim: LabHost) =>
   betweenSteps(
-    (onLine) => scene.forward(desired(), onLine),
-    /stop \(leader\)/,
+    (onStep) => scene.forward(desired(), onStep),
+    LEADER_STOPPED,
     () => victim.kill(),
   );
 
@@ -264,8 +265,8 @@ describe("fence consumersOnly", () => {
       const write = async () => {
         for (let n = 0; moving; n++) await client.create(`/late/n${n}`, "").then(() => sleep(100));
       };
-      const { failed } = await scene.forward(others(), (line) => {
-        if (/wait until the last zxid stands still/.test(line)) writing = write();
+      const { failed } = await scene.forward(others(), (event) => {
+        if (after("zk.noWrites").isAt(event)) writing = write();
       });
       moving = false;
       await writing;

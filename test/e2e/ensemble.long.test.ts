@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { modeOf } from "../lab/old-zookeeper";
 import { jvmFlagsOf, type HostSpec } from "../lab/layout";
+import { until } from "../lab/wait";
 import { ended, only, refused } from "./harness/expect";
 import { SessionWriter } from "../lab/load/session-writer";
 import { useStage } from "./harness/stage";
@@ -98,15 +99,15 @@ test("another heap and log folder are a rolling restart: followers first, a quor
 });
 
 test("killed while it is removed, it is installed again; killed while it is created, Pulumi says that destroy leaves it", async () => {
-  // The first host that has finished prints this. It is a matter of chance whether the others still get that far.
-  await killed(["destroy", ...ENSEMBLE], /remove \/opt\/zookeeper\S* +\d/);
+  // It is a matter of chance whether the others are removed, too.
+  await killed(["destroy", ...ENSEMBLE], (installed) => installed < stage.new.length);
   expect((await homes()).length).toBeLessThan(stage.new.length);
   ended(await stage.pulumi.up(ENSEMBLE));
   expect((await Promise.all(stage.new.map(modeOf))).sort()).toEqual(["follower", "follower", "leader"]);
   ended(await stage.pulumi.up(["--expect-no-changes", ...ENSEMBLE]));
   ended(await stage.pulumi.destroy(ENSEMBLE));
 
-  await killed(["up", ...ENSEMBLE], /unpack into/);
+  await killed(["up", ...ENSEMBLE], (installed) => installed > 0);
   const { output } = await stage.pulumi.destroy();
   expect(output).toContain("interrupted while creating");
   expect(await homes()).not.toHaveLength(0);
@@ -116,9 +117,14 @@ test("killed while it is removed, it is installed again; killed while it is crea
 });
 
 /** Ends the CLI and the provider once the line was printed. */
-async function killed(command: readonly string[], line: RegExp): Promise<void> {
+/** @param isDue gets the number of hosts that have the release */
+async function killed(command: readonly string[], isDue: (installed: number) => boolean): Promise<void> {
   const run = stage.pulumi.start([...command, "--yes", "--skip-preview"]);
-  await run.printed(line);
+  await until(
+    "a host has changed",
+    async () => (isDue((await homes()).length) ? undefined : run.output),
+    120_000,
+  );
   run.end();
   await run.done;
   ended(await stage.pulumi.run(["cancel", "--yes"]));

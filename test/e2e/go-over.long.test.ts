@@ -8,6 +8,7 @@ import { METRIKA_XML, untilWritable } from "../lab/clickhouse";
 import type { Arguments } from "../lab/arguments";
 import { modeOf, untilQuorum } from "../lab/old-zookeeper";
 import { diesAt, withoutFirewall } from "./direct/faults";
+import { after } from "./direct/places";
 import { expectRowsOf, insertRow } from "./direct/rows";
 import { Scene } from "./direct/scene";
 
@@ -38,7 +39,7 @@ async function expectRows(): Promise<void> {
 test("it writes on the new servers before it is restarted, there and back by destroy", async () => {
   const startOf = () => scene.on("ck1", "stat -c %Y /proc/$(cat /run/clickhouse-server.pid)");
   const before = await startOf();
-  const moved = await scene.up(desired(), diesAt(/edit .*metrika/));
+  const moved = await scene.up(desired(), diesAt(after("ck.edit")));
   expect(moved.failed).toContain("dies here");
   expect(await startOf()).toBe(before);
   await insert();
@@ -85,7 +86,7 @@ test("by default, the rollback moves by snapshot if an old host has no firewall,
 });
 
 test("a new server goes down when the operator dies after it went over: nothing is undone", async () => {
-  const died = await scene.forward(desired(), diesAt(/without a restart/));
+  const died = await scene.forward(desired(), diesAt(after("ck.goOver")));
   expect(died.failed).toContain("dies here");
   await insert();
   await scene.lab.host("zk-new2").kill();
@@ -99,7 +100,7 @@ test("a new server goes down when the operator dies after it went over: nothing 
 
 test("a rollback by snapshot is killed after its test write: the second proof passes too", async () => {
   const back = { ...desired(), strategy: { kind: "snapshot" }, active: "source" } as const;
-  expect((await scene.up(back, diesAt(/prove: znodes/))).failed).toContain("dies here");
+  expect((await scene.up(back, diesAt(after("zk.prove")))).failed).toContain("dies here");
   expect(await scene.up(back)).toMatchObject({ failed: "", said: expect.stringContaining("prove: znodes") });
   await expectRows();
 });

@@ -16,7 +16,8 @@ import { ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec } from "../lab/layout";
 import { modeOf, untilQuorum } from "../lab/old-zookeeper";
 import { until } from "../lab/wait";
 import { diesAt, withoutFirewall } from "./direct/faults";
-import { OLD_SERVER, Scene, tell } from "./direct/scene";
+import { after } from "./direct/places";
+import { OLD_SERVER, Scene, tell, type OnStep } from "./direct/scene";
 import { readTree, withZooKeeper, write } from "./direct/tree";
 
 const METRIKA = "/etc/clickhouse-server/metrika.xml";
@@ -75,7 +76,13 @@ async function reboot(hosts: readonly HostSpec[]): Promise<void> {
 
 /** Prepares the rollback, and then dies. */
 async function standByOnce(): Promise<void> {
-  const { failed } = await tell((say) => standBy(desired(), { say }), diesAt(/^ready: /));
+  let isPrepared = false;
+  const step: OnStep = (event) => (isPrepared ||= after("still follows").isAt(event));
+  // The next line that is kept comes when the journal has all steps.
+  const say = () => {
+    if (isPrepared) throw new Error("the operator's process dies here");
+  };
+  const { failed } = await tell(() => standBy(desired(), { say, show: () => undefined, step }));
   expect(failed).toContain("dies here");
 }
 
@@ -90,7 +97,7 @@ describe("a target that clients have written to is not undone", () => {
 
   test("a client writes as soon as the servers start, and the operator dies: the rollback copies that", async () => {
     const bySnapshot = desired({ strategy: "snapshot" });
-    expect((await scene.forward(bySnapshot, diesAt(/wait for one leader/))).failed).toContain("dies here");
+    expect((await scene.forward(bySnapshot, diesAt(after("zk.joined")))).failed).toContain("dies here");
     const written = await write(scene.lab.inventory.new, "/early", 10);
 
     const back = await scene.up({ ...bySnapshot, active: "source" });

@@ -4,6 +4,7 @@
  */
 import type { ActiveSide } from "../../core/engine/operation";
 import { betweenSteps, diesAt } from "./direct/faults";
+import { after } from "./direct/places";
 import { PegasusScene, type Method } from "./direct/pegasus";
 
 const ALLOWED = "replica_access_controller.allowed_users";
@@ -33,8 +34,8 @@ test("recover, there: envs that were added, changed and deleted, the last one ju
   let before: string[] = [];
 
   const { said, failed } = await betweenSteps(
-    (onLine) => pegasus.scene.up(by("recover", "target"), onLine),
-    /ls -a -d into the journal/,
+    (onStep) => pegasus.scene.up(by("recover", "target"), onStep),
+    after("pg.record"),
     async () => {
       await configure(`set_app_envs ${ALLOWED} alice,mallory`);
       before = await tables();
@@ -60,7 +61,7 @@ test("recover, back: refused for what it would lose; accepted, killed after reco
   expect(refused.said).not.toContain("stop (");
 
   const back = by("recover", "source", { acceptLost: true });
-  expect((await pegasus.scene.up(back, diesAt(/stop after the recovery/))).failed).toContain("dies here");
+  expect((await pegasus.scene.up(back, diesAt(after("stop recovered meta")))).failed).toContain("dies here");
   expect((await pegasus.scene.up(back)).failed).toBe("");
 
   expect(await tables()).toEqual(before);
@@ -69,7 +70,7 @@ test("recover, back: refused for what it would lose; accepted, killed after reco
 test("recover, killed before the envs are restored, and rolled back: those of the half-recovered side do not count", async () => {
   await configure(`set_app_envs ${ALLOWED} carol`);
   const before = await tables();
-  const killed = await pegasus.scene.up(by("recover", "target"), diesAt(/stop after the recovery/));
+  const killed = await pegasus.scene.up(by("recover", "target"), diesAt(after("stop recovered meta")));
   expect(killed.failed).toContain("dies here");
 
   const { said, failed } = await pegasus.scene.up(by("recover", "source"));
@@ -81,8 +82,8 @@ test("recover, killed before the envs are restored, and rolled back: those of th
 
 test("copy: an env with another value stops the repointing, until that is said to be wanted", async () => {
   const { failed } = await betweenSteps(
-    (onLine) => pegasus.scene.up(by("copy", "target"), onLine),
-    /ls -a -d into the journal/,
+    (onStep) => pegasus.scene.up(by("copy", "target"), onStep),
+    after("pg.record"),
     () => configure(`set_app_envs ${ALLOWED} mallory`),
   );
 

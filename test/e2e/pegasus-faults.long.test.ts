@@ -6,6 +6,7 @@
  */
 import type { ActiveSide } from "../../core/engine/operation";
 import { expectSaid, happening, within } from "./direct/faults";
+import { after, BACKUP_META_STOPPED, PRIMARY_META_STOPPED, type Place } from "./direct/places";
 import { PegasusScene, type ClusterLook, type Method } from "./direct/pegasus";
 import { faultsOf, impatient } from "./direct/pegasus-faults";
 
@@ -22,29 +23,29 @@ afterAll(() => pegasus?.close());
 const cut = faultsOf(() => pegasus);
 const by = (method: Method, active: ActiveSide) => impatient(pegasus, method, active);
 
-test.each<[string, keyof typeof cut, Method, ActiveSide, RegExp]>([
-  ["pg-meta1", "reboots", "copy", "target", /make sure that it is stopped/],
-  ["pg-meta2", "reboots", "copy", "source", /make sure that it is stopped/],
-  ["pg-meta2", "reboots without its meta", "copy", "target", /start, until it leads/],
-  ["pg-meta1", "loses its power", "copy", "source", /stop \(primary meta\)/],
-  ["pg-meta2", "reboots without its meta", "recover", "target", /until it waits for recover/],
-  ["pg-meta1", "reboots", "recover", "source", /with every meta down/],
-  ["zk-new1", "loses its power", "copy", "target", /stop \(backup meta\)/],
-  ["zk-old1", "loses its power", "copy", "source", /stop \(backup meta\)/],
-  ["pg-rep1", "loses its power", "copy", "target", /stop \(primary meta\)/],
-  ["pg-meta1", "is cut off from the operator", "copy", "source", /copy what has changed since/],
-  ["pg-meta2", "loses its power", "recover", "target", /until it waits for recover/],
-  ["pg-meta1", "loses its power", "recover", "source", /recover -f/],
-  ["zk-new2", "loses its power", "recover", "target", /with every meta down/],
-  ["pg-meta2", "is cut off from the operator", "recover", "source", /with every meta down/],
-  ["pg-rep2", "loses its power", "recover", "target", /with every meta down/],
-  ["zk-old2", "loses its power", "recover", "source", /with every meta down/],
-])("%s %s, %s on the way to the %s", async (name, fault, method, active, line) => {
+test.each<[string, keyof typeof cut, Method, ActiveSide, Place]>([
+  ["pg-meta1", "reboots", "copy", "target", after("pg.down")],
+  ["pg-meta2", "reboots", "copy", "source", after("pg.down")],
+  ["pg-meta2", "reboots without its meta", "copy", "target", after("start meta")],
+  ["pg-meta1", "loses its power", "copy", "source", PRIMARY_META_STOPPED],
+  ["pg-meta2", "reboots without its meta", "recover", "target", after("start for recovery")],
+  ["pg-meta1", "reboots", "recover", "source", after("pg.lease")],
+  ["zk-new1", "loses its power", "copy", "target", BACKUP_META_STOPPED],
+  ["zk-old1", "loses its power", "copy", "source", BACKUP_META_STOPPED],
+  ["pg-rep1", "loses its power", "copy", "target", PRIMARY_META_STOPPED],
+  ["pg-meta1", "is cut off from the operator", "copy", "source", after("tree.prove")],
+  ["pg-meta2", "loses its power", "recover", "target", after("start for recovery")],
+  ["pg-meta1", "loses its power", "recover", "source", after("pg.recover")],
+  ["zk-new2", "loses its power", "recover", "target", after("pg.lease")],
+  ["pg-meta2", "is cut off from the operator", "recover", "source", after("pg.lease")],
+  ["pg-rep2", "loses its power", "recover", "target", after("pg.lease")],
+  ["zk-old2", "loses its power", "recover", "source", after("pg.lease")],
+])("%s %s, %s on the way to the %s", async (name, fault, method, active, place) => {
   const desired = by(method, active);
 
   const told = await happening(
-    (onLine) => pegasus.scene.up(desired, onLine),
-    line,
+    (onStep) => pegasus.scene.up(desired, onStep),
+    place,
     () => cut[fault].begin(name),
   );
   await cut[fault].end(name);

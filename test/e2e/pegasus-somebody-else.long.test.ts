@@ -17,7 +17,9 @@ import {
   reconnectToOperator,
   within,
 } from "./direct/faults";
+import { after, BACKUP_META_STOPPED, PRIMARY_META_STOPPED, type Place } from "./direct/places";
 import { PegasusScene, type ClusterLook, type Method } from "./direct/pegasus";
+import type { OnStep } from "./direct/scene";
 import { faultsOf, impatient } from "./direct/pegasus-faults";
 
 let pegasus: PegasusScene;
@@ -33,21 +35,21 @@ afterAll(() => pegasus?.close());
 const cut = faultsOf(() => pegasus);
 const by = (method: Method, active: ActiveSide) => impatient(pegasus, method, active);
 
-test.each<[Method, ActiveSide, RegExp]>([
-  ["copy", "target", /read both sides again/],
-  ["copy", "source", /make sure that it is stopped/],
-  ["recover", "target", /stop \(primary meta\)/],
-  ["recover", "source", /make sure that it is stopped/],
+test.each<[Method, ActiveSide, Place]>([
+  ["copy", "target", after("tree.prove")],
+  ["copy", "source", after("pg.down")],
+  ["recover", "target", PRIMARY_META_STOPPED],
+  ["recover", "source", after("pg.down")],
 ])(
   "a table that is made on a meta whose host boots after the fence comes along: %s to the %s",
-  async (method, active, line) => {
+  async (method, active, place) => {
     const desired = by(method, active);
     const table = `by_${method}_to_${active}`;
     const left = active === "target" ? "old" : "new";
 
     const told = await betweenSteps(
-      (onLine) => pegasus.scene.up(desired, onLine),
-      line,
+      (onStep) => pegasus.scene.up(desired, onStep),
+      place,
       () => cut["loses its power"].begin("pg-meta2"),
     );
     expectSaid(told, "pg-meta2");
@@ -67,8 +69,8 @@ test("a run that starts over gives back the level of before, not the one that it
   const { primary, backup } = await pegasus.leader();
 
   const told = await betweenSteps(
-    (onLine) => pegasus.scene.up(desired, onLine),
-    /set_meta_level blind/,
+    (onStep) => pegasus.scene.up(desired, onStep),
+    after("pg.blind"),
     () => cutOffFromOperator(pegasus.scene, primary),
   );
   expect(told.failed).toContain(primary);
@@ -85,7 +87,7 @@ test("a meta is started when all were stopped: the run starts over, and keeps wh
   const desired = by("copy", "source");
   await make("after_the_move");
   const { backup } = await pegasus.leader();
-  const dies = diesAt(/stop \(primary meta\)/);
+  const dies = diesAt(PRIMARY_META_STOPPED);
   expect((await within(pegasus.scene.up(desired, dies))).failed).toContain("dies here");
   await pegasus.service(backup, "start");
 
@@ -112,7 +114,7 @@ test("somebody writes on the side that is left: once they are gone, the same com
 
 test("a meta is started before it shall recover: the run starts over, and keeps the root as it was set aside at first", async () => {
   const desired = by("recover", "target");
-  const dies = diesAt(/pg-meta2  edit .*recover_from_replica_server = true/);
+  const dies = diesAt(after("pg.edit", { host: "pg-meta2" }));
   expect((await within(pegasus.scene.up(desired, dies))).failed).toContain("dies here");
   await pegasus.service("pg-meta1", "start");
 
@@ -121,7 +123,7 @@ test("a meta is started before it shall recover: the run starts over, and keeps 
   await pegasus.expectOn("new", before);
   expect(await dumpBefore("pg-meta1", "pegasus-root-*-2.dump.gz")).toContain('"app_name":"stat"');
 
-  const waits = diesAt(/until it waits for recover/);
+  const waits = diesAt(after("start for recovery"));
   expect((await within(pegasus.scene.up(by("recover", "source"), waits))).failed).toContain("dies here");
   // The root is empty now. With it, a copy that is taken for done would be the loss of every table.
   for (const active of ["source", "target"] as const)
@@ -134,8 +136,8 @@ test("a meta is started before it shall recover: the run starts over, and keeps 
 test("a table that somebody drops once it is recorded stops the repointing, until that is said to be wanted", async () => {
   await make("to_be_dropped");
   const told = await betweenSteps(
-    (onLine) => pegasus.scene.up(by("copy", "target"), onLine),
-    /ls -a -d into the journal/,
+    (onStep) => pegasus.scene.up(by("copy", "target"), onStep),
+    after("pg.record"),
     () => pegasus.shell("drop to_be_dropped"),
   );
   expect(told.failed).toMatch(/table to_be_dropped .* is gone.*acceptLost: true/);
@@ -182,9 +184,9 @@ test("made by a meta that was started there after the cluster was recorded: noth
   expect(await within(pegasus.scene.up(by("copy", "target")))).toMatchObject({ failed: "" });
   expect(await within(pegasus.scene.back(by("copy", "source")))).toMatchObject({ failed: "" });
   let backup = "";
-  const dies = (line: string) => {
-    backup = /^(\S+)  stop \(backup meta\)/.exec(line)?.[1] ?? "";
-    if (backup !== "") throw new Error("the operator's process dies here");
+  const dies: OnStep = (event) => {
+    backup = event.step.host;
+    diesAt(BACKUP_META_STOPPED)(event);
   };
   expect((await within(pegasus.scene.up(by("copy", "target"), dies))).failed).toContain("dies here");
   await pegasus.service(backup, "start");
@@ -200,8 +202,8 @@ test("made by a meta that was started there after the cluster was recorded: noth
 
 test("made by a meta whose file was edited before a repointing failed: rolling back brings it along", async () => {
   const told = await betweenSteps(
-    (onLine) => pegasus.scene.up(by("copy", "target"), onLine),
-    /copy again/,
+    (onStep) => pegasus.scene.up(by("copy", "target"), onStep),
+    after("pg.copyAgain"),
     () => cut["loses its power"].begin("pg-meta2"),
   );
   expectSaid(told, "pg-meta2");
@@ -211,7 +213,7 @@ test("made by a meta whose file was edited before a repointing failed: rolling b
   await pegasus.service("pg-meta1", "start");
   await make("by_the_edited_one");
   // The next run stops this meta server, but dies before its journal says so.
-  const dies = diesAt(/^pg-meta\d  make sure that it is stopped/);
+  const dies = diesAt(after("pg.down"));
   expect((await within(pegasus.scene.up(by("copy", "target"), dies))).failed).toContain("dies here");
   expect(await pegasus.scene.on("pg-meta1", "/usr/bin/ss -Hltn 'sport = :34601'")).toBe("");
 

@@ -11,7 +11,9 @@ import { untilQuorum } from "../lab/old-zookeeper";
 import { until } from "../lab/wait";
 import { dialDirectly } from "./direct/dial";
 import { betweenSteps } from "./direct/faults";
+import { after } from "./direct/places";
 import { PegasusScene, type ClusterLook, type Method } from "./direct/pegasus";
+import type { OnStep } from "./direct/scene";
 import type { Told } from "./direct/scene";
 
 /** Wraps Pegasus's shell. If /root/say-WORD exists, prints it instead of running a command that begins with WORD. */
@@ -57,7 +59,7 @@ const wrapped = (method: Method, change: (consumer: Record<string, unknown>) => 
 const onMetas = (script: string, ...args: string[]) =>
   Promise.all(pegasus.metas.map(({ name }) => pegasus.scene.on(name, script, ...args)));
 
-const up = (desired: MigrationArgs) => (onLine?: (line: string) => void) => pegasus.scene.up(desired, onLine);
+const up = (desired: MigrationArgs) => (onStep?: OnStep) => pegasus.scene.up(desired, onStep);
 const goBack = async (desired: MigrationArgs) =>
   expect((await pegasus.scene.up({ ...desired, active: "source" })).failed).toBe("");
 
@@ -128,7 +130,7 @@ test("a primary that does not stop: undone, with the level that was there", asyn
 
 test("recover with ERR_TRY_AGAIN: nothing was written, and the rollback needs no recovery", async () => {
   const desired = wrapped("recover");
-  const { failed } = await betweenSteps(up(desired), /until it waits for recover/, () =>
+  const { failed } = await betweenSteps(up(desired), after("start for recovery"), () =>
     pegasus.service("pg-rep3", "stop"),
   );
 
@@ -150,7 +152,7 @@ test("a lost partition: refused, and gone on with once its replica is back", asy
   const folder = "/pegasus/data/replica/reps/1.0.pegasus";
   const onReplicas = (script: string) =>
     Promise.all(pegasus.replicaServers.map(({ name }) => pegasus.scene.on(name, script)));
-  const { failed } = await betweenSteps(up(desired), /until it waits for recover/, async () => {
+  const { failed } = await betweenSteps(up(desired), after("start for recovery"), async () => {
     await onReplicas(`${PEGASUS_SERVICE} stop && mv ${folder} /root/lost && ${PEGASUS_SERVICE} start`);
     await untilRecoverable();
   });
@@ -167,7 +169,7 @@ test("a lost partition: refused, and gone on with once its replica is back", asy
 
 test("recover on a root that somebody has filled meanwhile: the meta ends by itself, and the rollback is free", async () => {
   const desired = wrapped("recover");
-  const { failed } = await betweenSteps(up(desired), /wait \d+ s with every meta down/, () =>
+  const { failed } = await betweenSteps(up(desired), after("pg.lease"), () =>
     copyTree({ source: endpoint("old"), target: endpoint("new"), roots: [PEGASUS_ROOT] }),
   );
 
@@ -181,9 +183,7 @@ test.each(["up with active: source", "destroy"])(
   async (command) => {
     const desired = wrapped("recover");
     try {
-      const { failed } = await betweenSteps(up(desired), /wait \d+ s with every meta down/, () =>
-        newEnsemble("stop"),
-      );
+      const { failed } = await betweenSteps(up(desired), after("pg.lease"), () => newEnsemble("stop"));
       expect(failed).toContain("the meta server ended by itself after it was started");
       expect(failed).toContain("ERR_TIMEOUT means an ensemble that it cannot reach");
       expect(failed).toContain("pegasus stays fenced");
@@ -205,7 +205,7 @@ test("a backup meta that cannot reach the target does not count as started", asy
   const route = (verb: string) =>
     pegasus.scene.on(backup, `ip route ${verb} blackhole ${pegasus.scene.newEnsemble[0]?.address}/32`);
 
-  const { failed } = await betweenSteps(up(desired), /until it leads/, () => route("add"));
+  const { failed } = await betweenSteps(up(desired), after("start meta"), () => route("add"));
   await route("del");
 
   expect(failed).toContain(`${backup}: the meta server ended by itself after it was started`);
@@ -239,7 +239,7 @@ test("the wait for the leases, cut short by force: the cluster is broken, and no
 
 test("a meta is started while the leases run out: once it is stopped, the same command recovers", async () => {
   const desired = wrapped("recover");
-  const { failed } = await betweenSteps(up(desired), /make sure that it is stopped/, async () => {
+  const { failed } = await betweenSteps(up(desired), after("pg.down"), async () => {
     await pegasus.service("pg-meta2", "start");
     await pegasus.observe();
   });
@@ -291,7 +291,7 @@ async function recoverTwice(): Promise<Told> {
 /** Moves by recovery. Just before `recover`, these replica servers lose their replica of partition 1.0. */
 async function recoverWithout(names: readonly string[]): Promise<Told> {
   const lose = `${PEGASUS_SERVICE} stop && rm -r /pegasus/data/replica/reps/1.0.pegasus && ${PEGASUS_SERVICE} start`;
-  return betweenSteps(up(wrapped("recover")), /until it waits for recover/, async () => {
+  return betweenSteps(up(wrapped("recover")), after("start for recovery"), async () => {
     await Promise.all(names.map((name) => pegasus.scene.on(name, lose)));
     await untilRecoverable();
     const replicaServers = await Promise.all(

@@ -17,6 +17,8 @@ import { commandLineOf, sessionMembers, startTime } from "../lab/processes";
 import { TerminalRun } from "../lab/terminal";
 import { until } from "../lab/wait";
 import { ended } from "./harness/expect";
+import { untilAt } from "./harness/journal";
+import { after } from "./direct/places";
 import { useStage } from "./harness/stage";
 
 const WIDTHS = [80, 100, 160];
@@ -147,8 +149,9 @@ test("^C in the pause says that writes are paused; up goes on, and each way ends
 test("a second operator is refused while a run goes on; its CLI is killed alone, and the next up continues", async () => {
   await ends(["config", "set", "active", "target"]);
   await hold(stage.old);
+  const since = new Date();
   const up = stage.pulumi.start(["up", "--yes", "--skip-preview"]);
-  await up.printed(/make sure that it still leads/);
+  await untilAt(stage.lab, after("zk.leads"), since);
   const held = moveData(migrationSchema.parse(labArguments(stage.lab.inventory)), "source", {
     say: () => undefined,
   });
@@ -174,10 +177,11 @@ test("a second operator is refused while a run goes on; its CLI is killed alone,
 
 test("destroy goes on after the first ^C and ends with the second; the next destroy finishes it", async () => {
   await hold(stage.clickhouse);
+  const since = new Date();
   const destroy = stage.pulumi.start(["destroy", "--yes", "--skip-preview"]);
-  await destroy.printed(/stage the newest/);
+  await untilAt(stage.lab, after("zk.stage"), since);
   destroy.interrupt();
-  await destroy.printed(/remove what was staged|release/);
+  await untilAt(stage.lab, after("zk.cleanStaging"), since);
   destroy.interrupt();
   expect((await destroy.done).code).not.toBe(0);
   await release(stage.clickhouse);

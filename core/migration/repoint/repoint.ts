@@ -5,7 +5,7 @@
 import type { ObservedConsumer } from "../../consumers/driver";
 import { Ending, needsDecision } from "../../engine/advice";
 import { MigrationError } from "../../engine/errors";
-import { show } from "../../engine/execute";
+import { show } from "../../engine/progress";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
 import { formatOperation } from "../../engine/operation";

@@ -5,7 +5,7 @@
  * If Grafana cannot be reached, the user is told, and the operation goes on. Nothing is marked twice, for example when
  * a report is written again.
  */
-import type { Progress } from "../../engine/execute";
+import type { Progress } from "../../engine/progress";
 import type { Run } from "../../engine/journal";
 import { timelineOf } from "../../engine/timeline";
 import { annotationOf, MOMENTS, type AnnotationBody, type Moment } from "../../monitoring/annotation";

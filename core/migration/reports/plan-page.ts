@@ -4,7 +4,7 @@
  */
 import type { ObservedConsumer } from "../../consumers/driver";
 import type { Problem } from "../../engine/errors";
-import type { Progress } from "../../engine/execute";
+import type { Progress } from "../../engine/progress";
 import { rowsOfPlan } from "../../engine/plan-text";
 import type { Plan } from "../../engine/step";
 import { conceal, secretsIn } from "../../report/conceal";

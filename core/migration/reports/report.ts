@@ -7,7 +7,7 @@
 import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { MigrationError } from "../../engine/errors";
-import type { Progress } from "../../engine/execute";
+import type { Progress } from "../../engine/progress";
 import type { Run } from "../../engine/journal";
 import { conceal, secretsIn } from "../../report/conceal";
 import { switchoversOf, moveOf } from "../../report/switchovers";

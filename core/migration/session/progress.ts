@@ -1,5 +1,5 @@
 /** Shows the progress of a run, in the resource's own row of Pulumi's display. */
-import type { Progress } from "../../engine/execute";
+import type { Progress } from "../../engine/progress";
 import type { Phase } from "../../engine/step";
 import type { LockOptions } from "../../journal/lock";
 

@@ -6,7 +6,8 @@
  */
 import { randomBytes } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
-import type { Execution, Progress } from "../../engine/execute";
+import type { Execution } from "../../engine/execute";
+import type { Progress } from "../../engine/progress";
 import { execute, undoRun } from "../../engine/execute";
 import { inOrder } from "../../engine/in-order";
 import type { Entry, JournalStore, Run } from "../../engine/journal";

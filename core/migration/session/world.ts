@@ -1,7 +1,7 @@
 /** Opens the hosts of an operation, and closes them in any case. */
 import { hostname, userInfo } from "node:os";
 import { CommandFailed, gather, Refusal, UnknownHost } from "../../engine/errors";
-import type { Progress } from "../../engine/execute";
+import type { Progress } from "../../engine/progress";
 import { TURN_FILE } from "../../journal/folder";
 import { secretsIn } from "../../report/conceal";
 import type { HostAccess, Hosts, RunResult, UserCommand, World } from "../../transports/contract";

@@ -1,39 +1,41 @@
-/** Helpers for journeys with faults: something happens once a line was said, and everything ends in time. */
+/** Helpers for journeys with faults: something happens at a place of a run, and everything ends in time. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { handlers } from "../../../core/migration/session/handlers";
 import type { LabHost } from "../../lab/host";
 import { BRIDGE_ADDRESS } from "../../lab/layout";
-import type { Scene, Told } from "./scene";
+import type { Place } from "./places";
+import type { OnStep, Scene, Told } from "./scene";
 
 /** Every command must end within this many seconds, whatever happened. On a quiet machine it needs a tenth of that. */
 const BOUND_S = 300;
 
-type Command = (onLine: (said: string) => void) => Promise<Told>;
+type Command = (onStep: OnStep) => Promise<Told>;
 type Fault = () => Promise<unknown>;
 
 /**
- * Runs a command, and calls `happen` once the line was said. Both have ended when this returns. The command does not
+ * Runs a command, and calls `happen` once it is at that place. Both have ended when this returns. The command does not
  * wait, so the fault may hit any later step. If a test expects it at one place, use {@link betweenSteps}.
  */
-export async function happening(command: Command, line: RegExp, happen: Fault): Promise<Told> {
+export async function happening(command: Command, place: Place, happen: Fault): Promise<Told> {
   let happened: Promise<unknown> | undefined;
   const told = await within(
-    command((said) => {
-      if (happened || !line.test(said)) return;
+    command((event) => {
+      if (happened || !place.isAt(event)) return;
       happened = happen();
       happened.catch(() => undefined); // It is thrown below, once the command has ended.
     }),
   );
-  if (!happened) throw new Error(`nothing happened: "${line}" was never said\n${told.said}\n${told.failed}`);
+  if (!happened)
+    throw new Error(`nothing happened: the run was never ${place.name}\n${told.said}\n${told.failed}`);
   await happened;
   return told;
 }
 
 /**
- * Runs a command, and calls `happen` after the step that says the line and all steps that run beside it. The next steps
+ * Runs a command, and calls `happen` after the step of that place and all steps that run beside it. The next steps
  * wait until `happen` has ended, so the fault hits the same place on a machine of any speed.
  */
-export async function betweenSteps(command: Command, line: RegExp, happen: Fault): Promise<Told> {
+export async function betweenSteps(command: Command, place: Place, happen: Fault): Promise<Told> {
   let isDue = false;
   let happened: Promise<unknown> | undefined;
   const replaced = Object.entries(handlers).map(([kind, handler]) =>
@@ -47,8 +49,9 @@ export async function betweenSteps(command: Command, line: RegExp, happen: Fault
     }),
   );
   try {
-    const told = await within(command((said) => (isDue ||= line.test(said))));
-    if (!happened) throw new Error(`nothing happened: no step after "${line}"\n${told.said}\n${told.failed}`);
+    const told = await within(command((event) => (isDue ||= place.isAt(event))));
+    if (!happened)
+      throw new Error(`nothing happened: no step came ${place.name}\n${told.said}\n${told.failed}`);
     await happened;
     return told;
   } finally {
@@ -56,10 +59,12 @@ export async function betweenSteps(command: Command, line: RegExp, happen: Fault
   }
 }
 
-/** Called with each line. Throws when the line matches, as if the operator's process died there. */
-export const diesAt = (line: RegExp) => (said: string) => {
-  if (line.test(said)) throw new Error("the operator's process dies here");
-};
+/** Throws at that place, as if the operator's process died before it wrote that the step is done. */
+export function diesAt(place: Place): OnStep {
+  return (event) => {
+    if (place.isAt(event)) throw new Error("the operator's process dies here");
+  };
+}
 
 export async function within<T>(act: Promise<T>): Promise<T> {
   const late = new AbortController();

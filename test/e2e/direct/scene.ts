@@ -13,6 +13,7 @@ import { migrationSchema } from "../../../core/migration/schema";
 import { ensureEnsemble } from "../../../core/migration/install";
 import { moveData, repointOrRollBack, rollBack } from "../../../core/migration/migration";
 import type { ActiveSide } from "../../../core/engine/operation";
+import type { StepEvent } from "../../../core/engine/progress";
 import type { Lab, LabOptions } from "../../lab/lab";
 import { bootLab } from "../../lab/lab";
 import { withRole, ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec, type Scenario } from "../../lab/layout";
@@ -25,6 +26,8 @@ export interface Told {
   /** Message of the error that ended it; empty when it went well. */
   readonly failed: string;
 }
+
+export type OnStep = (event: StepEvent) => void;
 
 /** `undefined` leaves it to the product's default, which is live where that is possible. */
 export type SceneStrategy = "snapshot" | undefined;
@@ -105,30 +108,30 @@ export class Scene {
     await ensureEnsemble(desired, { say: () => undefined });
   }
 
-  forward(desired = this.desired(), onLine?: (line: string) => void): Promise<Told> {
-    return this.move(desired, "target", onLine);
+  forward(desired = this.desired(), onStep?: OnStep): Promise<Told> {
+    return this.move(desired, "target", onStep);
   }
 
-  back(desired = this.desired(), onLine?: (line: string) => void): Promise<Told> {
-    return this.move(desired, "source", onLine);
+  back(desired = this.desired(), onStep?: OnStep): Promise<Told> {
+    return this.move(desired, "source", onStep);
   }
 
   /** What `pulumi up` does with the migration and its consumers: the move, and every repointing. */
-  up(desired: MigrationArgs, onLine?: (line: string) => void): Promise<Told> {
+  up(desired: MigrationArgs, onStep?: OnStep): Promise<Told> {
     const { active } = desired;
     return tell(async (say) => {
-      await moveData(desired, active, { say });
+      await moveData(desired, active, { say, step: onStep });
       for (const consumer of desired.consumers)
         await repointOrRollBack(
           { consumer, migration: desired, verify: desired.verify[consumer.name] ?? [] },
-          { say },
+          { say, step: onStep },
         );
-    }, onLine);
+    });
   }
 
   /** What `pulumi destroy` does with them. */
-  destroy(desired: MigrationArgs, onLine?: (line: string) => void): Promise<Told> {
-    return tell((say) => rollBack(desired, { say }), onLine);
+  destroy(desired: MigrationArgs, onStep?: OnStep): Promise<Told> {
+    return tell((say) => rollBack(desired, { say, step: onStep }));
   }
 
   /** Name of the old ensemble's leader. */
@@ -164,21 +167,15 @@ export class Scene {
     await Promise.all(this.newEnsemble.map(({ name }) => this.on(name, put, script)));
   }
 
-  protected move(desired: MigrationArgs, to: ActiveSide, onLine?: (line: string) => void): Promise<Told> {
-    return tell((say) => moveData(desired, to, { say }), onLine);
+  protected move(desired: MigrationArgs, to: ActiveSide, onStep?: OnStep): Promise<Told> {
+    return tell((say) => moveData(desired, to, { say, step: onStep }));
   }
 }
 
 /** Runs `act`, and returns what it said and how it failed. */
-export async function tell(
-  act: (say: (line: string) => void) => Promise<unknown>,
-  onLine: (line: string) => void = () => undefined,
-): Promise<Told> {
+export async function tell(act: (say: (line: string) => void) => Promise<unknown>): Promise<Told> {
   const lines: string[] = [];
-  const say = (line: string) => {
-    lines.push(line);
-    onLine(line);
-  };
+  const say = (line: string) => void lines.push(line);
   try {
     await act(say);
     return { said: lines.join("\n"), failed: "" };

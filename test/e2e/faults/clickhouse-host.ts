@@ -2,6 +2,7 @@
 import type { ActiveSide } from "../../../core/engine/operation";
 import type { MigrationArgs } from "../../../core/migration/args";
 import { cutOffFromOperator, expectSaid, happening, reconnectToOperator, within } from "../direct/faults";
+import { after, LEADER_STOPPED, type Place } from "../direct/places";
 import type { Scene } from "../direct/scene";
 
 const FAULTS = {
@@ -13,14 +14,14 @@ const FAULTS = {
 };
 type Fault = keyof typeof FAULTS;
 
-/** The host, its fault, where the move goes, and the line after which the fault happens. The directions take turns. */
-export const CLICKHOUSE_LOSSES: [string, Fault, ActiveSide, RegExp][] = [
-  ["ck1", "loses its power", "target", /set version-2 aside/],
-  ["ck2", "loses its power", "source", /stop \(leader\)/],
-  ["ck2", "loses its power", "target", /edit \/etc\/clickhouse-server/],
-  ["ck1", "loses its power", "source", /put .* back/],
-  ["ck2", "is cut off from the operator", "target", /stop \(leader\)/],
-  ["ck1", "is cut off from the operator", "source", /put .* back/],
+/** The host, its fault, where the move goes, and the place at which the fault happens. The directions take turns. */
+export const CLICKHOUSE_LOSSES: [string, Fault, ActiveSide, Place][] = [
+  ["ck1", "loses its power", "target", after("zk.setAside")],
+  ["ck2", "loses its power", "source", LEADER_STOPPED],
+  ["ck2", "loses its power", "target", after("ck.edit")],
+  ["ck1", "loses its power", "source", after("ck.edit")],
+  ["ck2", "is cut off from the operator", "target", LEADER_STOPPED],
+  ["ck1", "is cut off from the operator", "source", after("ck.edit")],
 ];
 
 /**
@@ -30,12 +31,12 @@ export const CLICKHOUSE_LOSSES: [string, Fault, ActiveSide, RegExp][] = [
 export async function moveLosing(
   scene: Scene,
   desired: MigrationArgs,
-  { name, fault, line }: { readonly name: string; readonly fault: Fault; readonly line: RegExp },
+  { name, fault, place }: { readonly name: string; readonly fault: Fault; readonly place: Place },
 ): Promise<string> {
   const { begin, end } = FAULTS[fault];
   const told = await happening(
-    (onLine) => scene.up(desired, onLine),
-    line,
+    (onStep) => scene.up(desired, onStep),
+    place,
     () => begin(scene, name),
   );
   await end(scene, name);

@@ -2,8 +2,9 @@
 import { modeOf, untilQuorum } from "../../lab/old-zookeeper";
 import { until } from "../../lab/wait";
 import { diesAt, within } from "../direct/faults";
+import { after, FOLLOWER_STOPPED, LAST_WRITES, LEADER_STOPPED, type Place } from "../direct/places";
 import { OLD_SERVER } from "../direct/scene";
-import { LAST_WRITES, type FaultScene, type Faults } from "./scene";
+import { type FaultScene, type Faults } from "./scene";
 
 export const DEAD_ON_THE_WAY_FORWARD: Faults = {
   async "an old server dies for good after the fence: the move is undone without it, and nothing is left to settle"(
@@ -12,10 +13,10 @@ export const DEAD_ON_THE_WAY_FORWARD: Faults = {
     const leader = await scene.oldLeader();
     const follower = leader === "zk-old1" ? "zk-old2" : "zk-old1";
     // The move must fail. A snapshot needs every new server to start. A live move needs the old leader's log.
-    const { name, needed, line } = scene.strategy
-      ? { name: follower, needed: "zk-new3", line: LAST_WRITES }
-      : { name: leader, needed: leader, line: /stop \(leader\)/ };
-    const told = await scene.moveWaitingFor("target", line, () =>
+    const { name, needed, place } = scene.strategy
+      ? { name: follower, needed: "zk-new3", place: LAST_WRITES }
+      : { name: leader, needed: leader, place: LEADER_STOPPED };
+    const told = await scene.moveWaitingFor("target", place, () =>
       scene.cutPower([...new Set([name, needed])]),
     );
     expect(told.failed).toContain(needed);
@@ -38,7 +39,7 @@ export const DEAD_ON_THE_WAY_FORWARD: Faults = {
 export const DEAD_ON_THE_WAY_BACK: Faults = {
   async "the leader dies for good before the fence: the rollback is planned without it"(scene) {
     const name = await scene.newLeader();
-    const told = await scene.moveWaitingFor("source", /stage the newest/, () => scene.lab.host(name).kill());
+    const told = await scene.moveWaitingFor("source", after("zk.stage"), () => scene.lab.host(name).kill());
     expect(told.failed).toContain(name);
     expect(told.failed).toContain("the target still serves");
     await scene.thenAgain("source");
@@ -54,7 +55,7 @@ export const DEAD_ON_THE_WAY_BACK: Faults = {
   async "the leader dies for good in the fence: the target serves again without it, and then the rollback works"(
     scene,
   ) {
-    await diesInTheFence(scene, await scene.newLeader(), /stop \(follower\)/);
+    await diesInTheFence(scene, await scene.newLeader(), FOLLOWER_STOPPED);
   },
 
   async "two of three die for good in the fence: the rollback is planned from what is left, for anyone who accepts that"(
@@ -104,8 +105,8 @@ export const DEAD_ON_THE_WAY_BACK: Faults = {
   },
 };
 
-async function diesInTheFence(scene: FaultScene, name: string, line: RegExp): Promise<void> {
-  const told = await scene.moveWaitingFor("source", line, () => scene.lab.host(name).kill());
+async function diesInTheFence(scene: FaultScene, name: string, place: Place): Promise<void> {
+  const told = await scene.moveWaitingFor("source", place, () => scene.lab.host(name).kill());
   expect(told.failed).toContain(name);
   expect(told.failed).toContain("active: target makes the target serve again, even if a host is gone");
   await scene.thenAgain("target");

@@ -10,9 +10,10 @@ import { capture, must } from "../../lab/shell";
 import { until } from "../../lab/wait";
 import { setOperatorClock } from "../../operator-clock";
 import { expectSaid, happening, within } from "../direct/faults";
+import { after, LAST_WRITES, LEADER_STOPPED } from "../direct/places";
 import { OLD_SERVER } from "../direct/scene";
 import { giveClocks, setHostClock } from "./host-clock";
-import { LAST_WRITES, type Faults } from "./scene";
+import { type Faults } from "./scene";
 
 const HOUR_MS = 3_600_000;
 const NEW_SERVER = "/opt/zookeeper/apache-zookeeper-3.7.1-bin/bin/zkServer.sh";
@@ -24,7 +25,7 @@ const dayOf = (date: Date) => date.toLocaleDateString("sv");
 export const ON_THE_WAY_FORWARD: Faults = {
   async "a new server is cut off from everybody"(scene) {
     const host = scene.lab.host("zk-new3");
-    const told = await scene.moveWhile("target", /set version-2 aside/, () => host.partition());
+    const told = await scene.moveWhile("target", after("zk.setAside"), () => host.partition());
     expectSaid(told, "zk-new3");
     await host.heal();
     await scene.thenAgain("target");
@@ -54,7 +55,7 @@ export const ON_THE_WAY_FORWARD: Faults = {
       Promise.all(
         scene.lab.specs.map(({ address }) => capture(["ip", "route", verb, "blackhole", `${address}/32`])),
       );
-    const told = await scene.moveWhile("target", /stop \(leader\)/, () => route("add"));
+    const told = await scene.moveWhile("target", LEADER_STOPPED, () => route("add"));
     await route("del");
     expect(told.failed).toMatch(/zk-(old|new)\d/);
     expect(told.failed).toMatch(/same command|pulumi up/);
@@ -65,7 +66,7 @@ export const ON_THE_WAY_FORWARD: Faults = {
   async "the sessions of the target's sshd are killed in the middle of a transfer"(scene) {
     const kill =
       "for pid in $(ps -e -o pid=,args= | awk '/sshd.*(root@|notty)/ {print $1}'); do kill -9 $pid; done";
-    const told = await scene.moveWhile("target", /set version-2 aside/, () =>
+    const told = await scene.moveWhile("target", after("zk.setAside"), () =>
       scene.lab.host("zk-new1").exec(["sh", "-c", kill]),
     );
     expectSaid(told, "zk-new1");
@@ -82,7 +83,7 @@ export const ON_THE_WAY_FORWARD: Faults = {
 
   async "the old leader loses its lead while it is staged"(scene) {
     const leader = await scene.oldLeader();
-    const told = await scene.moveWhile("target", /zk-new\d  set version-2 aside/, () =>
+    const told = await scene.moveWhile("target", after("zk.setAside"), () =>
       scene.on(leader, `${OLD_SERVER} restart`),
     );
     expect(told.failed).toContain(`${leader} in the lead, as when the move was planned`);
@@ -119,12 +120,12 @@ export const ON_THE_WAY_FORWARD: Faults = {
   async "the operator's clock jumps, an hour ahead when it waits and two back later"(scene) {
     try {
       const told = await happening(
-        (onLine) =>
-          scene.forward(scene.desired(), (said) => {
-            if (LAST_WRITES.test(said)) setOperatorClock(-HOUR_MS);
-            onLine(said);
+        (onStep) =>
+          scene.forward(scene.desired(), (event) => {
+            if (LAST_WRITES.isAt(event)) setOperatorClock(-HOUR_MS);
+            onStep(event);
           }),
-        /set version-2 aside/,
+        after("zk.setAside"),
         async () => setOperatorClock(HOUR_MS),
       );
       expect(told).toMatchObject({ failed: "" });
@@ -141,7 +142,7 @@ export const ON_THE_WAY_FORWARD: Faults = {
     const jumps = { "zk-new2": 10, "zk-old2": -10 };
     const begun = new Date();
     await giveClocks(scene, Object.keys(jumps));
-    const told = await scene.moveWhile("target", /set version-2 aside/, () =>
+    const told = await scene.moveWhile("target", after("zk.setAside"), () =>
       Promise.all(Object.entries(jumps).map(([name, days]) => setHostClock(scene, name, days))),
     );
     expect(told).toMatchObject({ failed: "" });

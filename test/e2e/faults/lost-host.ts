@@ -8,37 +8,38 @@ import { serviceCommand } from "../../../core/zookeeper/side";
 import { fourLetterWord, untilQuorum } from "../../lab/old-zookeeper";
 import { until } from "../../lab/wait";
 import { cutOffFromOperator, expectSaid, reconnectToOperator } from "../direct/faults";
+import { after, FOLLOWER_STOPPED, LAST_WRITES, LEADER_STOPPED, type Place } from "../direct/places";
 import type { SceneStrategy, Told } from "../direct/scene";
-import { LAST_WRITES, useFaultScene, type FaultScene } from "./scene";
+import { useFaultScene, type FaultScene } from "./scene";
 
-/** The host, where the move goes, and the line after which the fault happens. The directions take turns. */
-type Loss = [string, ActiveSide, RegExp];
+/** The host, where the move goes, and the place at which the fault happens. The directions take turns. */
+type Loss = [string, ActiveSide, Place];
 
 /** At steps that only a live move has. */
 const LIVE_POWER_CUTS: Loss[] = [
-  ["zk-new2", "target", /live until nothing is missing/],
-  ["zk-old1", "source", /stop \(leader\)/],
+  ["zk-new2", "target", after("follow")],
+  ["zk-old1", "source", LEADER_STOPPED],
 ];
 const LIVE_CUT_OFFS: Loss[] = [
   ["zk-new2", "target", LAST_WRITES],
-  ["zk-old2", "source", /live until nothing is missing/],
+  ["zk-old2", "source", after("follow")],
 ];
 
 export function testLostHosts(strategy: SceneStrategy): void {
   const sceneOf = useFaultScene(strategy);
 
   test.each<Loss>([
-    ["zk-new2", "target", /set version-2 aside/],
-    ["zk-old1", "source", /set version-2 aside/],
-    ["zk-new1", "target", /stop \(follower\)/],
-    ["zk-old3", "source", /stop \(follower\)/],
-    ["zk-old2", "target", /stage the newest/],
-    ["zk-new3", "source", /stage the newest/],
+    ["zk-new2", "target", after("zk.setAside")],
+    ["zk-old1", "source", after("zk.setAside")],
+    ["zk-new1", "target", FOLLOWER_STOPPED],
+    ["zk-old3", "source", FOLLOWER_STOPPED],
+    ["zk-old2", "target", after("zk.stage")],
+    ["zk-new3", "source", after("zk.stage")],
     ...(strategy ? [] : LIVE_POWER_CUTS),
-  ])("power cut of %s on the way to the %s", async (name, to, line) => {
+  ])("power cut of %s on the way to the %s", async (name, to, place) => {
     const scene = sceneOf();
     const host = scene.lab.host(name);
-    const told = await scene.moveWhile(to, line, () => host.kill());
+    const told = await scene.moveWhile(to, place, () => host.kill());
     await host.start();
     expectSaid(told, name);
     await openAsTold(scene, told, name);
@@ -59,16 +60,16 @@ export function testLostHosts(strategy: SceneStrategy): void {
   });
 
   test.each<Loss>([
-    ["zk-old1", "target", /set version-2 aside/],
-    ["zk-new2", "source", /stop \(follower\)/],
-    ["zk-old2", "target", /stop \(leader\)/],
+    ["zk-old1", "target", after("zk.setAside")],
+    ["zk-new2", "source", FOLLOWER_STOPPED],
+    ["zk-old2", "target", LEADER_STOPPED],
     ["zk-new1", "source", LAST_WRITES],
     ["zk-old3", "target", LAST_WRITES],
-    ["zk-new3", "source", /set version-2 aside/],
+    ["zk-new3", "source", after("zk.setAside")],
     ...(strategy ? [] : LIVE_CUT_OFFS),
-  ])("%s is cut off from the operator alone on the way to the %s", async (name, to, line) => {
+  ])("%s is cut off from the operator alone on the way to the %s", async (name, to, place) => {
     const scene = sceneOf();
-    const told = await scene.moveWhile(to, line, () => cutOffFromOperator(scene, name));
+    const told = await scene.moveWhile(to, place, () => cutOffFromOperator(scene, name));
     await reconnectToOperator(scene, name);
     expectSaid(told, name);
     await scene.untilUnlocked();

@@ -6,19 +6,21 @@ import type { ActiveSide } from "../../../core/engine/operation";
 import type { MigrationArgs } from "../../../core/migration/args";
 import type { Lab } from "../../lab/lab";
 import { betweenSteps, happening, within } from "../direct/faults";
-import { Scene, type SceneStrategy, type Told } from "../direct/scene";
+import { after, LAST_WRITES, type Place } from "../direct/places";
+import { Scene, type OnStep, type SceneStrategy, type Told } from "../direct/scene";
 import { readTree, write, type Tree } from "../direct/tree";
 
 /** Tests by their names. */
 export type Faults = Readonly<Record<string, (scene: FaultScene) => Promise<void>>>;
 
-/** The progress line of the step that brings the last writes, with either strategy. */
-export const LAST_WRITES = /bring the (rest|last transactions) of/;
-
 /** Places in a move that each strategy reaches after another step. */
 const PLACES = {
-  snapshot: { beforeFence: /fold the set/, beforeStart: LAST_WRITES, afterLastWrites: /wait for one leader/ },
-  live: { beforeFence: /still follows/, beforeStart: /hand it to/, afterLastWrites: /let clients in/ },
+  snapshot: { beforeFence: after("zk.fold"), beforeStart: LAST_WRITES, afterLastWrites: after("zk.joined") },
+  live: {
+    beforeFence: after("still follows"),
+    beforeStart: after("zk.handOver"),
+    afterLastWrites: after("open"),
+  },
 };
 
 /** Call this at the top of a test file. @returns a function that gives each test the scene */
@@ -53,7 +55,7 @@ export class FaultScene extends Scene {
     return new FaultScene(lab, await readTree(old), strategy);
   }
 
-  /** The progress lines at which a move of this scene's strategy is at these places. */
+  /** Where these places are in a move of this scene's strategy. */
   get places(): (typeof PLACES)["live"] {
     return PLACES[this.strategy ?? "live"];
   }
@@ -70,14 +72,14 @@ export class FaultScene extends Scene {
     this.expected = await readTree(target);
   }
 
-  /** Starts a move, and calls `happen` once it has said the line. */
-  moveWhile(to: ActiveSide, line: RegExp, happen: () => Promise<unknown>): Promise<Told> {
-    return happening((onLine) => this.move(this.desired(), to, onLine), line, happen);
+  /** Starts a move, and calls `happen` at that place. */
+  moveWhile(to: ActiveSide, place: Place, happen: () => Promise<unknown>): Promise<Told> {
+    return happening((onStep) => this.move(this.desired(), to, onStep), place, happen);
   }
 
   /** The same, but the next step waits for `happen`. */
-  moveWaitingFor(to: ActiveSide, line: RegExp, happen: () => Promise<unknown>): Promise<Told> {
-    return betweenSteps((onLine) => this.move(this.desired(), to, onLine), line, happen);
+  moveWaitingFor(to: ActiveSide, place: Place, happen: () => Promise<unknown>): Promise<Told> {
+    return betweenSteps((onStep) => this.move(this.desired(), to, onStep), place, happen);
   }
 
   /** Runs the same command again. It must succeed, and that side must have every znode. */
@@ -120,12 +122,8 @@ export class FaultScene extends Scene {
     await Promise.all(this.lab.specs.map(({ name }) => this.on(name, wait)));
   }
 
-  protected override async move(
-    desired: MigrationArgs,
-    to: ActiveSide,
-    onLine?: (line: string) => void,
-  ): Promise<Told> {
-    const told = await super.move(desired, to, onLine);
+  protected override async move(desired: MigrationArgs, to: ActiveSide, onStep?: OnStep): Promise<Told> {
+    const told = await super.move(desired, to, onStep);
     // Otherwise the tests of the default strategy could pass by snapshot. A rollback needs it if the target is broken.
     if (!this.strategy && to === "target") expect(told.said).not.toContain("bring the rest of");
     this.active = told.failed === "" ? to : undefined;

@@ -1,0 +1,34 @@
+/** How a run tells what it does: events for programs, and lines for people. */
+import type { Phase, Plan, Step } from "./step";
+
+/** A step has ended well. A step that fails throws instead. */
+export interface StepEvent {
+  readonly step: Step;
+  readonly state: "done" | "already done" | "undone";
+  /** The plan that the step belongs to. */
+  readonly plan: Plan;
+  readonly seconds: number;
+}
+
+/** Tells the user what is done. A line is a whole sentence, or `host  what  1.2 s`. */
+export interface Progress {
+  /** A line that is kept, and shown again at the end. */
+  say(line: string): void;
+  /** What is being done right now. The next line replaces it. @default say */
+  show?(line: string): void;
+  /** The steps of another phase begin. @default says nothing */
+  begin?(phase: Phase): void;
+  /** Called after the step's line is shown. A step that is done is not yet in the journal. @default nothing */
+  step?(event: StepEvent): void;
+}
+
+export function show(progress: Progress, line: string): void {
+  (progress.show ?? progress.say)(line);
+}
+
+export function emit(progress: Progress, event: StepEvent): void {
+  const { step, state, seconds } = event;
+  const took = state === "already done" ? state : `${seconds.toFixed(1)} s`;
+  show(progress, `${step.host}  ${state === "undone" ? step.undo : step.says}  ${took}`);
+  progress.step?.(event);
+}

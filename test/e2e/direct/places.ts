@@ -1,0 +1,39 @@
+/** Places in a run at which a test lets something happen. They name steps by kind or id, never by what is said of them. */
+import type { StepEvent } from "../../../core/engine/progress";
+import type { Phase, Step } from "../../../core/engine/step";
+
+export interface Place {
+  /** For messages. */
+  readonly name: string;
+  isAt(event: Omit<StepEvent, "seconds">): boolean;
+}
+
+interface Narrowed {
+  readonly host?: string;
+  readonly phase?: Phase;
+  /** Only the last such step of its plan. */
+  readonly last?: boolean;
+}
+
+/** @param name a kind (`zk.stop`), an id (`still follows`), or the first words of an id (`stop meta`) */
+export function after(name: string, { host, phase, last = false }: Narrowed = {}): Place {
+  const fits = (step: Step) =>
+    (step.kind === name || `${step.id} `.startsWith(`${name} `)) && (host ?? step.host) === step.host;
+  return {
+    name: `after ${name}`,
+    isAt({ step, state, plan }) {
+      const stages = plan.stages.filter((stage) => (phase ?? stage.phase) === stage.phase);
+      const fitting = stages.flatMap(({ steps }) => steps.filter(fits));
+      return state !== "undone" && fitting.slice(last ? -1 : 0).some(({ id }) => id === step.id);
+    },
+  };
+}
+
+/** The followers are stopped first, and the leader last. */
+export const FOLLOWER_STOPPED = after("zk.stop", { phase: "fence" });
+export const LEADER_STOPPED = after("zk.stop", { phase: "fence", last: true });
+/** The last writes are on the other ensemble, with either strategy. */
+export const LAST_WRITES = after("tail");
+/** The backup metas are stopped first, and the primary last. */
+export const BACKUP_META_STOPPED = after("stop meta");
+export const PRIMARY_META_STOPPED = after("stop meta", { last: true });
