@@ -90,9 +90,13 @@ async function previewForward(context: Context, progress: Progress): Promise<Pre
     return { problems };
   }
   const plan = planForward(desired, facts);
-  const review = await reviewForward({ world, desired, instead }, facts, plan);
+  const { review, brief } = await reviewForward({ world, desired, instead }, facts, plan);
   const chosen = desired.strategy === context.desired.strategy ? undefined : strategyOf(desired).says;
-  return { plan: review, chosen, ...(await writePlanPage({ desired, plan, review, consumers }, progress)) };
+  return {
+    plan: review,
+    chosen,
+    ...(await writePlanPage({ desired, plan, review, brief, consumers }, progress)),
+  };
 }
 
 async function previewRollback(context: Context, progress: Progress): Promise<Preview> {

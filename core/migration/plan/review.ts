@@ -17,7 +17,7 @@ import type { Chosen } from "../strategies/choose-strategy";
 import { leavesRunning, strategyOf } from "../strategies/kinds";
 import type { DataReview, ForwardFacts } from "../strategies/strategy";
 
-export interface Review extends DataReview {
+export interface Review extends Omit<DataReview, "pauseParts"> {
   readonly moves: string;
   /** Connect strings. */
   readonly from: string;
@@ -30,24 +30,34 @@ export interface Review extends DataReview {
   readonly steps: readonly string[];
 }
 
+/** What the summary has instead of the review's longer texts. */
+export interface Brief {
+  readonly pause: string;
+  /** Hosts of consumers that are connected. */
+  readonly consumerHosts: readonly string[];
+  /** A line for each other client. */
+  readonly otherClients: readonly string[];
+}
+
 /** @throws Refusal if the target could not load the data */
 export async function reviewForward(
   context: Pick<Context, "world"> & Chosen,
   facts: ForwardFacts,
   plan: Plan,
-): Promise<Review> {
+): Promise<{ readonly review: Review; readonly brief: Brief }> {
   const { desired, instead } = context;
   const strategy = strategyOf(desired);
-  const data = await strategy.review(context, facts);
+  const { pause, pauseParts, ...data } = await strategy.review(context, facts);
   const { source, target, ensemble, consumers } = facts;
   const goesOn = strategy.movesAll ? "" : "; the source goes on";
-  return {
+  const review = {
     moves:
       `${ensemble.version ?? "?"} ${formatWithLeader(source, ensemble.leader?.name)} → ` +
       `${desired.target.version} ${formatWithLeader(target)}${goesOn}`,
     from: addressesOf(source).join(","),
     to: addressesOf(target).join(","),
     ...data,
+    pause: pauseParts === undefined ? pause : `${pause}: ${pauseParts}`,
     clients: formatClients(facts, desired),
     warnings: [
       ...(instead === undefined ? [] : [`by snapshot, with a longer pause than live, because of ${instead}`]),
@@ -59,6 +69,8 @@ export async function reviewForward(
     files: Object.assign({}, ...consumers.map(({ files }) => files)) as Record<string, string>,
     steps: describeSteps(plan),
   };
+  const consumerHosts = connectedConsumers(facts).map(({ host }) => host);
+  return { review, brief: { pause, consumerHosts, otherClients: formatOtherClients(facts, desired) } };
 }
 
 /** See `journal/quorum.ts`. */
@@ -116,11 +128,19 @@ function formatWithLeader({ servers }: Side, leader?: string): string {
 }
 
 function formatClients(facts: ForwardFacts, desired: MigrationArgs): string[] {
+  const known = connectedConsumers(facts).map(({ host, address }) => `${host} (${address}): consumer`);
+  return [...known, ...formatOtherClients(facts, desired)];
+}
+
+/** Writers come and go between the review and the run, so they are left out. */
+function connectedConsumers(facts: ForwardFacts): { host: string; address: string }[] {
   const connected = new Set(facts.ensemble.servers.flatMap(({ seen }) => seen?.clients ?? []));
-  // Writers come and go between the review and the run, so they are left out.
-  const known = [...facts.clients].flatMap(([address, host]) =>
-    host !== undefined && connected.has(address) ? [`${host} (${address}): consumer`] : [],
+  return [...facts.clients].flatMap(([address, host]) =>
+    host !== undefined && connected.has(address) ? [{ host, address }] : [],
   );
+}
+
+function formatOtherClients(facts: ForwardFacts, desired: MigrationArgs): string[] {
   const { keepsSessions = false } = strategyOf(desired);
   const fate = leavesRunning(desired)
     ? "stays on the source"
@@ -128,5 +148,5 @@ function formatClients(facts: ForwardFacts, desired: MigrationArgs): string[] {
       ? `NOT a consumer: will be cut off, as accepted${keepsSessions ? ", unless it knows both ensembles" : ""}`
       : "NOT a consumer: refused with fence stopSource";
   const foreign = [...facts.foreign.keys()].sort().map((address) => `${address}: ${fate}`);
-  return [...known, ...foreign, ...facts.ways.untried];
+  return [...foreign, ...facts.ways.untried];
 }

@@ -16,7 +16,7 @@ import { reviewEnsemble } from "../install";
 import { repointStages } from "../plan/consumer-stages";
 import type { MigrationArgs } from "../args";
 import { migrationId } from "../args";
-import type { Review } from "../plan/review";
+import type { Brief, Review } from "../plan/review";
 import { sidesOf } from "../sides";
 import { acceptedBy, factsOf, onCallOf, rollbackOf } from "./report-facts";
 import { writePage } from "./report-files";
@@ -28,6 +28,7 @@ export interface PlanToShow {
   readonly plan?: Plan;
   /** Only for a move forward. */
   readonly review?: Review;
+  readonly brief?: Brief;
   readonly problems?: readonly Problem[];
   readonly consumers: readonly ObservedConsumer[];
 }
@@ -53,7 +54,14 @@ export async function writePlanPage(shown: PlanToShow, progress: Progress): Prom
   }
 }
 
-async function reviewOf({ desired, plan, review, problems, consumers }: PlanToShow): Promise<PlanReview> {
+async function reviewOf({
+  desired,
+  plan,
+  review,
+  brief,
+  problems,
+  consumers,
+}: PlanToShow): Promise<PlanReview> {
   const install = desired.active === "target" ? await reviewEnsemble(desired.target) : undefined;
   const { to } = sidesOf(desired, desired.active);
   const chapters = [
@@ -69,7 +77,7 @@ async function reviewOf({ desired, plan, review, problems, consumers }: PlanToSh
   return {
     migration: migrationId(desired),
     title: plan?.title ?? `move to the ${desired.active}`,
-    summary: plan ? summaryOf({ desired, plan, review, consumers }, chapters) : [],
+    summary: plan ? summaryOf({ desired, plan, review, brief, consumers }, chapters) : [],
     facts: [...factsOf(desired, desired.active), ...foundIn(review), ...consumers.flatMap(foundAt)],
     refused: [...(problems ?? []), ...(install?.problems ?? [])],
     accepted: acceptedBy(desired),

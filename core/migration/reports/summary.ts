@@ -2,6 +2,7 @@
  * What a reviewer reads first, in the terminal and on the plan's page, in the order in which a reviewer asks: what
  * moves, who is affected, how long writes pause, what is changed, and how to roll back. Pure.
  */
+import { namesOf } from "../../arguments/hosts";
 import { userCommand } from "../../consumers/steps/command";
 import type { ObservedConsumer } from "../../consumers/driver";
 import type { Run } from "../../engine/journal";
@@ -16,7 +17,7 @@ import type { EnsembleArgs } from "../../zookeeper/args";
 import { warnOfVersion } from "../../zookeeper/vulnerabilities";
 import { allowsRedirect, repointStages } from "../plan/consumer-stages";
 import type { MigrationArgs } from "../args";
-import type { Review } from "../plan/review";
+import type { Brief, Review } from "../plan/review";
 import { leavesRunning, strategyOf } from "../strategies/kinds";
 
 export interface Reviewed {
@@ -25,6 +26,7 @@ export interface Reviewed {
   readonly consumers: readonly ObservedConsumer[];
   /** For a move forward: what was found on the hosts. */
   readonly review?: Review;
+  readonly brief?: Brief;
 }
 
 /**
@@ -37,15 +39,15 @@ export interface Chapter {
 }
 
 export function summaryOf(reviewed: Reviewed, chapters: readonly Chapter[]): Fact[] {
-  const { desired, plan, consumers, review } = reviewed;
+  const { desired, plan, consumers, review, brief } = reviewed;
   const { active } = desired;
   const repointings = consumers.map((one) => ({ one, stages: repointStages(desired, one, active) }));
   const warnings = [...(review?.warnings ?? []), ...(strategyOf(desired).choose?.warnOf(plan) ?? [])];
   const facts: Fact[] = [
-    ["Move", review?.moves ?? plan.title.replace(/^move /, "")],
+    review ? ["Move", review.moves] : ["Plan", plan.title],
     ["Data", review?.size ?? ""],
-    ["Clients", review ? clientsOf(review) : ""],
-    [WRITES_PAUSE, formatPause(chapters, review)],
+    ["Clients", brief ? clientsOf(brief) : ""],
+    [WRITES_PAUSE, formatPause(chapters, brief)],
     ...consumers.flatMap((one): Fact[] =>
       one
         .impact({ isRedirected: allowsRedirect(desired), stopServers: leavesRunning(desired) })
@@ -81,15 +83,13 @@ export function pauseIn(chapters: readonly Chapter[]): PlanReview["pause"] {
 }
 
 /** `about 14 s, from step 9 to step 22` */
-function formatPause(chapters: readonly Chapter[], review: Review | undefined): string {
+function formatPause(chapters: readonly Chapter[], brief: Brief | undefined): string {
   const pause = pauseIn(chapters);
   const steps = pause ? [`from step ${pause.from} to step ${pause.to}`] : [];
-  return [...(review ? [firstPart(review.pause, ": ")] : []), ...steps].join(", ");
+  return [...(brief ? [brief.pause] : []), ...steps].join(", ");
 }
 
-function clientsOf({ clients }: Review): string {
-  const known = clients.flatMap((line) => /^(\S+) \(.*: consumer$/.exec(line)?.[1] ?? []);
-  const others = clients.filter((line) => !line.endsWith(": consumer"));
+function clientsOf({ consumerHosts: known, otherClients: others }: Brief): string {
   const shown = others.slice(0, 2).concat(others.length > 2 ? [`${others.length - 2} more on the page`] : []);
   const consumers = known.length > 0 ? [`${known.join(", ")}: consumers`] : [];
   return [...consumers, ...(shown.length > 0 ? shown : ["no others"])].join("; ");
@@ -115,10 +115,6 @@ function formatRows(stages: readonly Stage[]): string {
   return join(
     rowsOfPlan({ stages: [{ phase: "repoint", steps }] }).map(({ hosts, says }) => `${hosts} ${says}`),
   );
-}
-
-function firstPart(text: string, end: string): string {
-  return text.split(end)[0] ?? text;
 }
 
 function join(parts: readonly string[]): string {
@@ -175,11 +171,14 @@ function rollbackFrom(active: ActiveSide): string {
 /** The review of an installation, or of a change to a running ensemble. */
 export function installFacts(
   desired: EnsembleArgs,
-  { title, stages }: Plan,
+  { stages }: Pick<Plan, "stages">,
   diffs: Readonly<Record<string, readonly string[]>>,
 ): Fact[] {
   return [
-    [stages.length === 0 ? "Keep" : "Install", title.replace(/ \([^)]*\)$/, "")],
+    [
+      stages.length === 0 ? "Keep" : "Install",
+      `ZooKeeper ${desired.version} on ${namesOf(desired.hosts).join(", ")}`,
+    ],
     ...changesIn(diffs).map(([where, lines]) => ["Edit", `${where}\n${lines.join("\n")}`] as const),
     ...warningsOf(desired).map((warning) => ["Warning", warning] as const),
   ];

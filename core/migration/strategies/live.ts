@@ -51,6 +51,7 @@ const moveLive: Strategy = {
       cannotMove: ["sessions and ephemerals of the consumers", ...review.cannotMove, ...ending],
       size: `${review.size}; the target follows live, before writes pause`,
       pause: "about 4 s, whatever the data; about 10 s for consumers that have to be restarted",
+      pauseParts: undefined,
     };
   },
 };

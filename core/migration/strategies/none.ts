@@ -33,8 +33,8 @@ const moveNothing: Strategy = {
       size: "nothing",
       data: "nothing: the consumer rebuilds its own",
       cannotMove: [],
-      pause:
-        "from the stop of the meta servers until every partition is healthy: the wait for the leases, and then about as long again",
+      pause: "from the stop of the meta servers until every partition is healthy",
+      pauseParts: "the wait for the leases, and then about as long again",
     };
   },
 };

@@ -95,7 +95,7 @@ export function reviewTree(
     size: `under ${formatCount(znodes)} znodes${bytes}`,
     data: formatData(znodes, tree),
     cannotMove: tree && kindsDeletedBy(limits).has("ttl") ? formatTtls(tree) : [],
-    pause: formatPause(znodes),
+    ...formatPause(znodes),
   };
 }
 
@@ -117,10 +117,13 @@ function formatTtls({ ttls }: TreeSummary): string[] {
  * up. It is a constant for stopping, electing and reconnecting, plus the time in which the servers load the tree. What
  * was written since staging is copied at the speed of the network. Its size is not known beforehand.
  */
-function formatPause(znodes: number): string {
+function formatPause(znodes: number): Pick<DataReview, "pause" | "pauseParts"> {
   const start = Math.ceil(4 + upperBound(znodes) / 150_000);
   const total = 2 + 1 + start + 6;
-  return `about ${total} s: stop 2 s, bring the log's tail 1 s, start ${start} s, repoint 6 s (from the bound on znodes)`;
+  return {
+    pause: `about ${total} s`,
+    pauseParts: `stop 2 s, bring the log's tail 1 s, start ${start} s, repoint 6 s (from the bound on znodes)`,
+  };
 }
 
 /** Describes the newest snapshot on the leader's disk. It may be days old. */

@@ -133,4 +133,6 @@ export interface DataReview {
   readonly data: string;
   readonly cannotMove: readonly string[];
   readonly pause: string;
+  /** What the pause is made of. The summary has no room for it. */
+  readonly pauseParts?: string;
 }

@@ -64,7 +64,8 @@ function movePart(roots: readonly string[]): Strategy {
         size: `${roots.join(", ")}: ${size}`,
         data: `below ${roots.join(", ")}: ${size}; ephemerals stay behind`,
         cannotMove: [],
-        pause: `about ${copy} s without meta servers: stop 1 s, copy the rest and compare it, start 5 s`,
+        pause: `about ${copy} s without meta servers`,
+        pauseParts: "stop 1 s, copy the rest and compare it, start 5 s",
       };
     },
   };

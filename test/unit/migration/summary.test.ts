@@ -31,7 +31,7 @@ test("a preview of two consumers fits on a screen, and tells who waits from whic
   );
   expect(text).toMatchInlineSnapshot(`
     "PREVIEW       can be carried out; nothing was changed
-    Move          zk-old1, zk-old2, zk-old3 to zk-new1, zk-new2, zk-new3
+    Plan          move zk-old1, zk-old2, zk-old3 to zk-new1, zk-new2, zk-new3
     WRITES PAUSE  from step 18 to step 39
     clickhouse    SELECTs fail while the replicas restart, one after the other
     stats         SELECTs fail while the replicas restart, one after the other
@@ -50,14 +50,12 @@ test("a change to running servers is shown once for all hosts that it is the sam
   const facts = installFacts(
     ensemble({ version: "3.8.6" }),
     {
-      title: "ZooKeeper 3.8.6 on zk1, zk2",
-      operation: { kind: "install" },
       stages: [{ phase: "install", steps: [] }],
     },
     { "zk1:/opt/zoo.cfg": change, "zk2:/opt/zoo.cfg": change, "zk2:/data/myid": ["@@ -0,0 +1 @@", "+2"] },
   );
   expect(facts).toEqual([
-    ["Install", "ZooKeeper 3.8.6 on zk1, zk2"],
+    ["Install", "ZooKeeper 3.8.6 on zk-new1, zk-new2, zk-new3"],
     ["Edit", "zk1, zk2 /opt/zoo.cfg\n-syncLimit=5\n+syncLimit=8"],
   ]);
 });
