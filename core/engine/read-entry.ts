@@ -4,6 +4,7 @@
  */
 import { z } from "zod";
 import type { Entry } from "./journal";
+import { STRATEGY_NAMES } from "./route";
 import { PHASE_NAMES } from "./step";
 
 /** Becomes part of file names on the hosts. */
@@ -37,9 +38,18 @@ const step = z.object({
   guardsUndo: flag,
 });
 
+const route = z.object({
+  to: side,
+  strategy: z.enum(STRATEGY_NAMES),
+  roots: z.array(z.string()).optional(),
+  fromKeepsServing: z.boolean(),
+  toServesOthers: z.boolean(),
+});
+
 const plan = z.object({
   title: z.string(),
   operation,
+  route: route.optional(),
   choices: z.string().optional(),
   found: z.record(z.string(), z.string()).optional(),
   stages: z.array(z.object({ phase: z.enum(PHASE_NAMES), steps: z.array(step) })),

@@ -24,3 +24,18 @@ export interface Route {
 export function movesAll({ strategy }: Pick<Route, "strategy">): boolean {
   return strategy === "live" || strategy === "snapshot";
 }
+
+/** Whether other clients use one of the two ensembles. Then stopping the side that is left does not fence a consumer. */
+export function isShared({ fromKeepsServing, toServesOthers }: Route): boolean {
+  return fromKeepsServing || toServesOthers;
+}
+
+/** Whether consumers that can do so are redirected, without a restart. */
+export function allowsRedirect(route: Route): boolean {
+  return route.strategy === "live" && !isShared(route);
+}
+
+/** `live`, `tree /pegasus/onebox` */
+export function formatStrategy({ strategy, roots = [] }: Route): string {
+  return [strategy, ...roots].join(" ");
+}

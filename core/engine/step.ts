@@ -7,6 +7,7 @@
  */
 
 import type { Operation } from "./operation";
+import type { Route } from "./route";
 
 export type Json =
   null | boolean | number | string | readonly Json[] | { readonly [key: string]: Json | undefined };
@@ -78,6 +79,8 @@ export interface Plan {
   /** One line: `move 3.4.14 zk-old1..3 to 3.7.1 zk-new1..3`. */
   readonly title: string;
   readonly operation: Operation;
+  /** Only a move has one, and not if version 0.2 has planned it. */
+  readonly route?: Route;
   /** Fingerprint of the user's arguments. A run is resumed only with the same arguments. */
   readonly choices?: string;
   /** What was found on the hosts when the plan was made, in words, for the report. */

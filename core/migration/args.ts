@@ -1,6 +1,7 @@
-/** The arguments of `ZkDataMigration` and `ConsumerRepoint`. `schema.ts` adds those of the strategies. */
+/** The arguments of `ZkDataMigration` and `ConsumerRepoint`. `schema.ts` checks them against each other. */
 import { createHash } from "node:crypto";
 import { z } from "zod";
+import { formatList } from "../arguments/describe";
 import { secretText } from "../arguments/fields";
 import { userCommandSchema } from "../arguments/hosts";
 import { isMap } from "../arguments/place";
@@ -23,7 +24,48 @@ function listOf(value: unknown): unknown {
   );
 }
 
-/** All arguments but the strategy. */
+const treeRoot = z.string().regex(/^(\/[^/\0\n]+)+$/, "a path such as /pegasus/onebox, not / itself");
+
+const treeSchema = z.strictObject({
+  kind: z.literal("tree").describe("a part of the tree is copied"),
+  roots: z.array(treeRoot).min(1).describe("the znodes that are copied with all below them"),
+  digests: z
+    .array(secretText.regex(/^[^:\n]+:[^\n]+$/, "user:password"))
+    .meta({ secret: true })
+    .optional()
+    .describe(
+      "the user:password of each digest login that the ACLs of these znodes need, for both ensembles",
+    ),
+});
+
+const strategySchema = z
+  .union([
+    z.literal("auto"),
+    z.literal("live"),
+    z.literal("snapshot"),
+    treeSchema,
+    z.strictObject({ kind: z.literal("none").describe("nothing is copied") }),
+  ])
+  .default("auto")
+  .describe(
+    formatList([
+      "auto (live where that is possible)",
+      "live (everything, with a brief pause)",
+      "snapshot (everything)",
+      "{ kind: tree, roots: [/path] } (a part of it)",
+      "{ kind: none } (the consumer rebuilds its own)",
+    ]),
+  );
+
+/**
+ * Whether a new ensemble must not start before it has the data. A client that knows both ensembles would lose its session
+ * on one that is still empty.
+ * @param written the argument `strategy`, not checked yet
+ */
+export function targetStartsWithData(written: unknown): true | undefined {
+  return written === "live" || undefined;
+}
+
 export const commonSchema = z.strictObject({
   source: eitherEnsemble,
   target: ensembleSchema,
@@ -31,6 +73,7 @@ export const commonSchema = z.strictObject({
     .enum(["target", "source"])
     .default("target")
     .describe("the side that serves: target moves forward, source moves back"),
+  strategy: strategySchema,
   /** A list, or a map by name. In a map, only the password is hidden. In a list, a password hides the whole list. */
   consumers: z
     .preprocess(listOf, z.array(consumerSchema))
@@ -90,14 +133,17 @@ export const commonSchema = z.strictObject({
     .describe("the folder of plan pages and reports on the machine that runs Pulumi"),
 });
 
-/** A strategy's name, or its name with arguments that only the strategy knows. */
-export type StrategyArgument = string | { readonly kind: string; readonly [own: string]: unknown };
-
 export type MigrationArgs = z.output<typeof commonSchema> & {
-  readonly strategy: StrategyArgument;
   /** No argument: the name of the strategy that `auto` has chosen in the preview. It does not choose again. */
   readonly reviewed?: string;
 };
+
+/** The `user:password` of each digest login, one in each line. */
+export function digestsOf({ strategy }: MigrationArgs): string | undefined {
+  return (
+    (typeof strategy !== "string" && strategy.kind === "tree" && strategy.digests?.join("\n")) || undefined
+  );
+}
 
 export type EitherEnsemble = EnsembleArgs | ExistingArgs;
 

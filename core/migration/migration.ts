@@ -25,7 +25,6 @@ import { withMigrationSession } from "./session/open";
 import { formatTakenOver } from "./session/owner";
 import type { Caller } from "./session/progress";
 import type { Session } from "./session/session";
-import { stopsOrigin } from "./preflight/left-behind";
 import type { Context } from "./context";
 import { fingerprintOf } from "./decide/corrected";
 import type { History, RunOf } from "./decide/history";
@@ -39,11 +38,11 @@ import type { MigrationArgs, RepointArgs } from "./args";
 import { checkFinalize, planFinalize } from "./finalize/finalize";
 import type { Guarded } from "./guard";
 import { guard, NotRolledBack, RolledBack, undoHarmless } from "./guard";
-import { observeForward, planForward } from "./plan/forward";
+import { chooseForward, observeForward, planForward } from "./plan/forward";
 import { foundOf } from "./plan/review";
 import { planRollback, refuseNewClients } from "./plan/rollback";
-import { chooseForward } from "./strategies/choose-strategy";
-import { strategyOf } from "./strategies/kinds";
+import { hasStoppedSource, mayFallBack } from "./route";
+import { onlyFollowingFailed } from "./fallback";
 
 export interface Moved {
   readonly active: ActiveSide;
@@ -92,7 +91,7 @@ export async function repointOrRollBack(desired: RepointArgs, caller: Caller): P
       session.progress.say(`${error.message}\nonFailure: rollBack: rolling back to the source`);
       // Other clients may use the target by now. They must not keep the consumers fenced. But nobody has agreed to
       // anything for the clients of a source that is shared.
-      const isShared = !stopsOrigin(readHistory(await session.runs()).lastMoveTo("target"));
+      const isShared = !hasStoppedSource(readHistory(await session.runs()));
       const accepted = { acceptForeignClients: true, acceptDataLoss: migration.acceptDataLoss && !isShared };
       await returnToSource(session, { ...migration, ...accepted }).catch((second: Error) => {
         throw new NotRolledBack(error, second);
@@ -165,34 +164,27 @@ async function move(session: Session, desired: MigrationArgs, to: ActiveSide): P
     await undoHarmless(session, how.run, hostsOfSide(desired, "target"));
     return undefined;
   }
-  const plan = await planTo({ world, desired, history }, to);
   const begin = (planned: Plan) => {
     const choices = fingerprintOf(desired, planned.operation);
     return guard(session, guardedBy(desired, to), () => session.run({ ...planned, choices }));
   };
+  if (to === "target") return begin(await planThere({ world, desired, history }));
+  const { plan, route } = await planRollback({ world, desired, history });
   try {
     return await begin(plan);
   } catch (error) {
-    const retry = strategyOf(desired).choose?.afterFailure(plan, error);
-    if (!retry) throw error;
-    progress.say(retry.says);
-    const context = {
-      world,
-      desired: { ...desired, strategy: retry.strategy },
-      history: readHistory(await session.runs()),
-    };
-    return begin(await planTo(context, to));
+    if (!mayFallBack(desired, route) || !onlyFollowingFailed(error)) throw error;
+    progress.say("the new ensemble cannot follow the old one live: moving by snapshot instead");
+    const again = await planRollback({ world, desired, history: readHistory(await session.runs()) }, false);
+    return begin(again.plan);
   }
 }
 
-async function planTo(context: Context, to: ActiveSide): Promise<Plan> {
-  return to === "target" ? planThere(context) : (await planRollback(context)).plan;
-}
-
 async function planThere(context: Context): Promise<Plan> {
+  const { desired } = context;
   const facts = await observeForward(context);
-  const { desired } = await chooseForward(context, facts);
-  return { ...planForward(desired, facts), found: foundOf(desired, facts) };
+  const { route } = await chooseForward(context, facts);
+  return { ...planForward(desired, facts, route), found: foundOf(desired, facts, route) };
 }
 
 export function guardedBy(desired: MigrationArgs, to: ActiveSide): Guarded {

@@ -27,11 +27,10 @@ import { isUnused } from "./decide/unused";
 import { goalOf } from "./decide/goal";
 import type { MigrationArgs } from "./args";
 import { checkFinalize, reviewFinalize } from "./finalize/finalize";
-import { checkForward, observeForward, planForward } from "./plan/forward";
+import { checkForward, chooseForward, observeForward, planForward } from "./plan/forward";
 import { reviewForward } from "./plan/review";
 import { planRollback, refuseNewClients } from "./plan/rollback";
-import { chooseForward } from "./strategies/choose-strategy";
-import { strategyOf } from "./strategies/kinds";
+import { isChosen } from "./route";
 
 export type Preview =
   /** `chosen`: the name of the strategy that `auto` has chosen for a move forward. */
@@ -79,32 +78,32 @@ export async function previewMigration(desired: MigrationArgs, caller: Caller): 
 }
 
 async function previewForward(context: Context, progress: Progress): Promise<Preview> {
-  const { world } = context;
-  await tryHosts(world, context.desired);
+  const { world, desired } = context;
+  await tryHosts(world, desired);
   const facts = await observeForward(context);
-  const { desired, instead } = await chooseForward(context, facts);
+  const { route, instead } = await chooseForward(context, facts);
   const { consumers } = facts;
-  const problems = checkForward(desired, facts);
+  const problems = checkForward(desired, facts, route);
   if (problems.length > 0) {
-    await writePlanPage({ desired, problems, consumers }, progress);
+    await writePlanPage({ desired, route, problems, consumers }, progress);
     return { problems };
   }
-  const plan = planForward(desired, facts);
-  const { review, brief } = await reviewForward({ world, desired, instead }, facts, plan);
-  const chosen = desired.strategy === context.desired.strategy ? undefined : strategyOf(desired).says;
+  const plan = planForward(desired, facts, route);
+  const { review, brief } = await reviewForward({ world, desired, route, instead }, facts, plan);
+  const chosen = isChosen(desired) ? route.strategy : undefined;
   return {
     plan: review,
     chosen,
-    ...(await writePlanPage({ desired, plan, review, brief, consumers }, progress)),
+    ...(await writePlanPage({ desired, route, plan, review, brief, consumers }, progress)),
   };
 }
 
 async function previewRollback(context: Context, progress: Progress): Promise<Preview> {
   const { desired } = context;
-  const { plan, consumers } = await planRollback(context);
+  const { plan, route, consumers } = await planRollback(context);
   return {
     plan: { moves: plan.title, steps: describeSteps(plan) },
-    ...(await writePlanPage({ desired, plan, consumers }, progress)),
+    ...(await writePlanPage({ desired, route, plan, consumers }, progress)),
   };
 }
 

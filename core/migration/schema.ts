@@ -1,17 +1,14 @@
-/** Reads and checks the arguments of `ZkDataMigration` and `ConsumerRepoint`: those of `args.ts`, and the strategy. */
+/** Reads and checks the arguments of `ZkDataMigration` and `ConsumerRepoint` against each other. */
 import { z } from "zod";
 import { problemIn } from "../arguments/problems";
 import { formatList } from "../arguments/describe";
 import { userCommandSchema } from "../arguments/hosts";
 import { consumerSchema } from "../consumers/drivers";
 import { commonSchema } from "./args";
-import { strategyOf, strategySchema } from "./strategies/kinds";
+import { movesAll } from "../engine/route";
+import { askedRoute } from "./route";
 
-// Messages and the reference list the arguments in this order.
-const { source, target, active, ...rest } = commonSchema.shape;
-
-export const migrationSchema = z
-  .strictObject({ source, target, active, strategy: strategySchema, ...rest })
+export const migrationSchema = commonSchema
   .superRefine(({ verify, consumers }, context) => {
     const names = consumers.map(({ name }) => name);
     for (const name of Object.keys(verify).filter((one) => !names.includes(one))) {
@@ -20,11 +17,11 @@ export const migrationSchema = z
       context.addIssue(problemIn(["verify", name], { found: "no consumer of that name", expected, fix }));
     }
   })
-  .superRefine((desired, context) => {
-    const message = strategyOf(desired).expectedInstead?.(desired);
-    if (message !== undefined) context.addIssue({ code: "custom", path: ["strategy"], message });
+  .refine(({ strategy, fence }) => strategy !== "live" || fence === "stopSource", {
+    path: ["strategy"],
+    error: "snapshot where the fence is consumersOnly: live ends with the source's last transaction",
   })
-  .refine((desired) => !desired.cleanUpSource || strategyOf(desired).movesAll, {
+  .refine((args) => !args.cleanUpSource || movesAll(askedRoute(args, "target")), {
     path: ["cleanUpSource"],
     error: "false unless the strategy is snapshot or live, since others still use the source",
   })

@@ -34,7 +34,6 @@ import { guard, undoHarmless } from "./guard";
 import { guardedBy } from "./migration";
 import { planRollback } from "./plan/rollback";
 import { sideOf } from "./sides";
-import { isFollowing } from "./strategies/live";
 
 /** Writes are paused from there on. */
 const WAITS = { before: "fence" } as const;
@@ -68,8 +67,8 @@ async function prepare(session: Session, desired: MigrationArgs, history: Histor
   if (standby) await undoHarmless(session, standby, guarded.destinationHosts);
   const how = await howToMove(history, "source", () => isUnused({ world, desired, history }));
   if (how.kind === "undo") throw new Refusal([UNUSED]);
-  const { plan } = await planRollback({ world, desired, history });
-  if (!isFollowing(plan)) throw new Refusal([CANNOT_FOLLOW]);
+  const { plan, route } = await planRollback({ world, desired, history });
+  if (route.strategy !== "live") throw new Refusal([CANNOT_FOLLOW]);
   const operation: Move = { ...moveTo("source"), standby: true };
   const choices = fingerprintOf(desired, operation);
   await guard(session, guarded, () => session.run({ ...plan, operation, choices }, WAITS));

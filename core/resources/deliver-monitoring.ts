@@ -21,7 +21,7 @@ import { isManaged, migrationId } from "../migration/args";
 import type { MonitoringArguments } from "./monitoring-args";
 import { readEntries, withMigrationSession, withMigrationWorld } from "../migration/session/open";
 import { otherOwner, formatTakenOver } from "../migration/session/owner";
-import { leavesRunning } from "../migration/strategies/kinds";
+import { askedRoute } from "../migration/route";
 import type { Caller } from "../migration/session/progress";
 import { withWorld } from "../migration/session/world";
 
@@ -120,14 +120,17 @@ function desiredOf(args: MonitoringArguments, active: ActiveSide): MonitoringArg
     onCall: migration.onCall,
     ...(migration.finalized ? {} : { old: monitoredSide(migration.source, source, roles.source) }),
     new: monitoredSide(migration.target, target, roles.target),
-    bothServe: leavesRunning(migration) && active === "target",
+    bothServe: roles.source === roles.target,
   };
 }
 
 /** After the move, the source still serves if other clients use it. */
 function rolesOf({ migration }: MonitoringArguments, active: ActiveSide): Record<ActiveSide, Role> {
   if (active === "source") return { source: "serving", target: "idle" };
-  return { source: leavesRunning(migration) ? "serving" : "stopped", target: "serving" };
+  return {
+    source: askedRoute(migration, active).fromKeepsServing ? "serving" : "stopped",
+    target: "serving",
+  };
 }
 
 function monitoredSide(

@@ -11,7 +11,7 @@ import { migrationSchema } from "../migration/schema";
 import { moveData, rollBack } from "../migration/migration";
 import { planRollbackOffline } from "../migration/plan/offline";
 import { activeSideOf, isAsWanted, previewMigration } from "../migration/preview";
-import { strategyOf } from "../migration/strategies/kinds";
+import { forwardRoute, isChosen } from "../migration/route";
 import type { Caller } from "../migration/session/progress";
 import { callerOf } from "../migration/session/progress";
 import { logged } from "../migration/reports/progress-log";
@@ -145,7 +145,13 @@ async function move(desired: MigrationArgs, inputs: Properties, by: Caller): Pro
       report,
       rollbackPlan: desired.finalized
         ? ["finalized: destroy removes the resources and touches no host"]
-        : describeSteps(planRollbackOffline(desired, offlineConsumers(desired, moved.history))),
+        : describeSteps(
+            planRollbackOffline(
+              desired,
+              offlineConsumers(desired, moved.history),
+              forwardRoute(moved.history),
+            ),
+          ),
     });
   } catch (error) {
     throw plainError(formatEnding(error));
@@ -154,7 +160,7 @@ async function move(desired: MigrationArgs, inputs: Properties, by: Caller): Pro
 
 /** The arguments, with what `auto` has chosen in the preview. */
 async function asReviewed(desired: MigrationArgs): Promise<MigrationArgs> {
-  const chooses = desired.active === "target" && strategyOf(desired).choose !== undefined;
+  const chooses = desired.active === "target" && isChosen(desired);
   return chooses ? { ...desired, reviewed: await readReviewed(desired) } : desired;
 }
 

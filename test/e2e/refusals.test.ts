@@ -17,6 +17,7 @@ import { withDownload } from "./direct/download";
 import { Scene, tell } from "./direct/scene";
 import { ensureEnsemble } from "../../core/migration/install";
 import { withZooKeeper } from "./direct/tree";
+import { askedRoute } from "../../core/migration/route";
 
 const METRIKA = "/etc/clickhouse-server/metrika.xml";
 let scene: Scene;
@@ -53,7 +54,11 @@ async function problemsOfMove(change: (args: Arguments) => void): Promise<string
   const { said, failed } = await tell(async (say) => {
     const desired = scene.desired(change);
     const problems = await withMigrationWorld(desired, async (world) =>
-      checkForward(desired, await observeForward({ world, desired, history: readHistory([]) })),
+      checkForward(
+        desired,
+        await observeForward({ world, desired, history: readHistory([]) }),
+        askedRoute(desired, "target"),
+      ),
     );
     problems.forEach((problem) => say(formatProblem(problem)));
   });

@@ -8,12 +8,12 @@ import { describeSteps } from "../../engine/plan-text";
 import type { Plan, Stage } from "../../engine/step";
 import { joinedStep } from "../../zookeeper/service/joined";
 import { sideOfManaged } from "../../zookeeper/side";
-import { formatWrites, stopsOrigin, writesSinceLeft } from "../preflight/left-behind";
+import { formatWrites, writesSinceLeft } from "../preflight/left-behind";
 import type { Context } from "../context";
 import type { History } from "../decide/history";
 import { migrationId, type MigrationArgs } from "../args";
 import { sideOf } from "../sides";
-import { leavesRunning } from "../strategies/kinds";
+import { askedRoute, hasStoppedSource } from "../route";
 import { cleanSourceStep } from "./clean-source";
 import { disableSourceStep } from "./disable-source";
 import { markFinalizedStep } from "./mark-finalized";
@@ -31,7 +31,7 @@ export async function checkFinalize(context: Context): Promise<Problem[]> {
   const { desired, history } = context;
   if (!desired.cleanUpSource) return [];
   const changes = await writesSinceLeft(context, "source");
-  const isShared = !stopsOrigin(history.lastMoveTo("target"));
+  const isShared = !hasStoppedSource(history);
   if (!isShared && changes?.length === 0) return [];
   const found = [
     ...(isShared ? ["a source that the move has left running for other clients"] : []),
@@ -49,7 +49,8 @@ export async function checkFinalize(context: Context): Promise<Problem[]> {
 
 /** @param history absent for a plan that is only shown */
 export function planFinalize(desired: MigrationArgs, history?: History): Plan {
-  const isStopped = !leavesRunning(desired) && (!history || stopsOrigin(history.lastMoveTo("target")));
+  const isStopped =
+    !askedRoute(desired, "target").fromKeepsServing && (!history || hasStoppedSource(history));
   const target = sideOfManaged(desired.target);
   const source = sideOf(desired.source);
   const first = target.servers[0];

@@ -1,12 +1,12 @@
 /** What the consumers do around a move: they stop writing before it, and are repointed and released after it. Pure. */
-import type { FenceStages, ObservedConsumer, RepointDirection } from "../../consumers/driver";
-import type { ActiveSide } from "../../engine/operation";
+import type { CheckOptions, FenceStages, ObservedConsumer, RepointDirection } from "../../consumers/driver";
+import type { Route } from "../../engine/route";
+import { allowsRedirect, isShared, movesAll } from "../../engine/route";
 import type { Stage } from "../../engine/step";
 import type { Redirection } from "../../zookeeper/live/redirect";
 import { stayedFencedStep } from "../../zookeeper/snapshot/stayed-fenced";
 import type { MigrationArgs } from "../args";
 import { sidesOf } from "../sides";
-import { leavesRunning, strategyOf } from "../strategies/kinds";
 import type { DataMove } from "../strategies/strategy";
 
 /**
@@ -18,15 +18,15 @@ export function withConsumers(
   consumers: readonly ObservedConsumer[],
   fenced: ReadonlySet<string> = new Set(),
 ): DataMove {
-  const { desired, operation, origin, destination } = move;
-  const direction = { from: origin, to: destination, restore: operation.to === "source" };
+  const { route, origin, destination } = move;
+  const direction = { from: origin, to: destination, restore: route.to === "source" };
   const fences = consumers.map((one) => {
     const isFenced = fenced.has(one.consumer.name);
     const fence = one.fence({
       ...direction,
-      toServes: !strategyOf(desired).movesAll,
-      stopServers: leavesRunning(desired),
-      strict: operation.to === "target" && !isFenced,
+      toServes: !movesAll(route),
+      stopServers: isShared(route),
+      strict: route.to === "target" && !isFenced,
     });
     return isFenced ? withoutUndo(fence) : fence;
   });
@@ -36,7 +36,7 @@ export function withConsumers(
       check: fences.flatMap(({ check }) => check),
       stop: fences.flatMap(({ stop }) => stop),
     },
-    redirections: allowsRedirect(desired) ? alone(consumers.flatMap((one) => one.redirection() ?? [])) : [],
+    redirections: allowsRedirect(route) ? alone(consumers.flatMap((one) => one.redirection() ?? [])) : [],
     excluded: consumers.flatMap((one) => one.excluded),
   };
 }
@@ -46,14 +46,6 @@ function alone(all: readonly Redirection[]): Redirection[] {
   return all.filter(({ hosts }) =>
     all.every((one) => one.hosts === hosts || !one.hosts.some((host) => hosts.includes(host))),
   );
-}
-
-/**
- * Whether consumers that can do so go over by themselves. For this, the new ensemble must have followed live, and the
- * old one must be stopped.
- */
-export function allowsRedirect(desired: MigrationArgs): boolean {
-  return strategyOf(desired).keepsSessions === true && !leavesRunning(desired);
 }
 
 /**
@@ -67,23 +59,26 @@ function withoutUndo({ check, stop }: FenceStages): FenceStages {
 }
 
 /** The stages that make a fenced consumer work with that side. */
-export function repointStages(desired: MigrationArgs, consumer: ObservedConsumer, to: ActiveSide): Stage[] {
-  const direction = directionOf(desired, to);
+export function repointStages(desired: MigrationArgs, consumer: ObservedConsumer, route: Route): Stage[] {
+  const direction = directionOf(desired, route);
   const stages = consumer.repoint(direction);
   const joined = stages.flatMap(({ steps }) => steps).find((step) => step.pointOfNoReturn === true);
   const guarded: Stage[] = direction.leftServes
     ? []
-    : [{ phase: "repoint", steps: [stayedFencedStep(direction.from, to, joined?.id)] }];
+    : [{ phase: "repoint", steps: [stayedFencedStep(direction.from, route.to, joined?.id)] }];
   return [...guarded, ...stages].filter(({ steps }) => steps.length > 0);
 }
 
-function directionOf(desired: MigrationArgs, to: ActiveSide): RepointDirection {
-  // In a rollback, the ensemble of a whole migration is stopped, since nobody else uses it.
-  const leftServes = to === "target" ? leavesRunning(desired) : !strategyOf(desired).movesAll;
+function directionOf(desired: MigrationArgs, route: Route): RepointDirection {
   return {
-    ...sidesOf(desired, to),
-    restore: to === "source",
-    leftServes,
-    mayBeRedirected: allowsRedirect(desired),
+    ...sidesOf(desired, route.to),
+    restore: route.to === "source",
+    leftServes: route.fromKeepsServing,
+    mayBeRedirected: allowsRedirect(route),
   };
+}
+
+/** What the route copies to the other side. */
+export function carriedBy(route: Route): CheckOptions["carries"] {
+  return movesAll(route) ? "everything" : (route.roots ?? "nothing");
 }

@@ -2,7 +2,7 @@
 import type { ObservedConsumer } from "../../consumers/driver";
 import type { Problem } from "../../engine/errors";
 import { Refusal } from "../../engine/errors";
-import { moveTo } from "../../engine/operation";
+import type { Route } from "../../engine/route";
 import type { Plan } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import { observeEnsemble } from "../../zookeeper/observe";
@@ -19,10 +19,13 @@ import type { Context } from "../context";
 import { stillFenced } from "../context";
 import type { MigrationArgs } from "../args";
 import { sideOf, withFlags } from "../sides";
-import { leavesRunning, strategyOf } from "../strategies/kinds";
+import { STRATEGIES } from "../strategies/kinds";
+import { checkFollowing } from "../strategies/live";
 import type { ForwardFacts } from "../strategies/strategy";
-import { withConsumers } from "./consumer-stages";
+import { carriedBy, withConsumers } from "./consumer-stages";
 import { checksBefore } from "./verify";
+import type { Chosen } from "../route";
+import { askedRoute, chooseRoute } from "../route";
 
 /** A server that has lost its session needs seconds to find an ensemble that serves again. */
 const WELL_AGAIN_MS = 60_000;
@@ -65,7 +68,7 @@ export async function observeForward(context: Context): Promise<ForwardFacts> {
  */
 async function observeWorking(context: Context, fenced: ReadonlySet<string>): Promise<ObservedConsumer[]> {
   const { desired, history } = context;
-  const { carries } = strategyOf(desired);
+  const carries = carriedBy(askedRoute(desired, "target"));
   const isWell = (one: ObservedConsumer) =>
     fenced.has(one.consumer.name) ||
     one.check({ healthMatters: true, carries }).length ===
@@ -86,18 +89,21 @@ async function observeWorking(context: Context, fenced: ReadonlySet<string>): Pr
   return consumers;
 }
 
+export function chooseForward(context: Context, facts: ForwardFacts): Promise<Chosen> {
+  return chooseRoute(context.desired, () => checkFollowing(context, facts));
+}
+
 /** All reasons against moving forward. */
-export function checkForward(desired: MigrationArgs, facts: ForwardFacts): Problem[] {
+export function checkForward(desired: MigrationArgs, facts: ForwardFacts, route: Route): Problem[] {
   const { ensemble, source, foreign, consumers } = facts;
-  const strategy = strategyOf(desired);
-  const { carries } = strategy;
+  const carries = carriedBy(route);
   return [
-    ...strategy.check(desired, facts),
+    ...STRATEGIES[route.strategy].check(desired, facts),
     ...facts.ensembleProblems,
     ...checkNewer(desired, ensemble),
     ...facts.ways.problems,
-    ...(leavesRunning(desired) ? [] : checkSupervisors(ensemble, source)),
-    ...(leavesRunning(desired) ? [] : checkForeign(desired, foreign)),
+    ...(route.fromKeepsServing ? [] : checkSupervisors(ensemble, source)),
+    ...(route.fromKeepsServing ? [] : checkForeign(desired, foreign)),
     ...consumers.flatMap((one) =>
       one.check({ healthMatters: !facts.fenced.has(one.consumer.name), carries }),
     ),
@@ -106,12 +112,15 @@ export function checkForward(desired: MigrationArgs, facts: ForwardFacts): Probl
 }
 
 /** @throws Refusal with every problem */
-export function planForward(desired: MigrationArgs, facts: ForwardFacts): Plan {
+export function planForward(desired: MigrationArgs, facts: ForwardFacts, route: Route): Plan {
   const { source, target, consumers, fenced } = facts;
-  const problems = checkForward(desired, facts);
+  const problems = checkForward(desired, facts, route);
   if (problems.length > 0) throw new Refusal(problems);
-  const sides = { operation: moveTo("target"), origin: source, destination: target };
-  const plan = strategyOf(desired).plan(withConsumers({ desired, ...sides }, consumers, fenced), facts);
+  const sides = { route, origin: source, destination: target };
+  const plan = STRATEGIES[route.strategy].plan(
+    withConsumers({ desired, ...sides }, consumers, fenced),
+    facts,
+  );
   const working = consumers.filter((one) => !fenced.has(one.consumer.name));
   return { ...plan, stages: [...checksBefore(desired, working), ...plan.stages] };
 }

@@ -4,22 +4,29 @@
  */
 import type { ObservedConsumer } from "../../consumers/driver";
 import type { ActiveSide, Operation } from "../../engine/operation";
-import { moveTo } from "../../engine/operation";
+import type { Route } from "../../engine/route";
 import type { Plan } from "../../engine/step";
 import { offlineConsumers } from "../repoint/consumers";
 import type { MigrationArgs } from "../args";
 import { sidesOf } from "../sides";
-import { strategyOf } from "../strategies/kinds";
+import { askedRoute, rollbackRoute } from "../route";
+import { STRATEGIES } from "../strategies/kinds";
 import { repointStages, withConsumers } from "./consumer-stages";
 import { checksBefore, withVerify } from "./verify";
 
 /**
  * What `pulumi destroy` prints before it begins.
  * @param consumers as they would be found by then
+ * @param forward the route of the move to the target, if it is known
  */
-export function planRollbackOffline(desired: MigrationArgs, consumers: readonly ObservedConsumer[]): Plan {
-  const move = planMoveOffline(desired, "source", consumers);
-  const release = consumers.flatMap((one) => repointStages(desired, one, "source"));
+export function planRollbackOffline(
+  desired: MigrationArgs,
+  consumers: readonly ObservedConsumer[],
+  forward?: Route,
+): Plan {
+  const route = rollbackRoute(desired, forward);
+  const move = planRoute(desired, route, consumers);
+  const release = consumers.flatMap((one) => repointStages(desired, one, route));
   return { ...move, stages: [...move.stages, ...release] };
 }
 
@@ -28,9 +35,14 @@ export function planMoveOffline(
   to: ActiveSide,
   consumers: readonly ObservedConsumer[] = offlineConsumers(desired),
 ): Plan {
+  return planRoute(desired, askedRoute(desired, to), consumers);
+}
+
+function planRoute(desired: MigrationArgs, route: Route, consumers: readonly ObservedConsumer[]): Plan {
+  const { to } = route;
   const { from: origin, to: destination } = sidesOf(desired, to);
-  const move = withConsumers({ desired, operation: moveTo(to), origin, destination }, consumers);
-  const plan = strategyOf(desired).offline(move);
+  const move = withConsumers({ desired, route, origin, destination }, consumers);
+  const plan = STRATEGIES[route.strategy].offline(move);
   const checks = to === "target" ? checksBefore(desired, consumers) : [];
   return { ...plan, stages: [...checks, ...plan.stages] };
 }
@@ -41,6 +53,6 @@ export function planOperationOffline(desired: MigrationArgs, operation: Operatio
   if (operation.kind !== "repoint") return { stages: [] };
   const consumer = offlineConsumers(desired).find((one) => one.consumer.name === operation.consumer);
   if (!consumer) return { stages: [] };
-  const stages = repointStages(desired, consumer, operation.to);
+  const stages = repointStages(desired, consumer, askedRoute(desired, operation.to));
   return { stages: withVerify(stages, desired, operation.consumer) };
 }

@@ -13,9 +13,11 @@ import { addressesOf } from "../../zookeeper/side";
 import { warnOfManaged } from "../preflight/managed";
 import type { Context } from "../context";
 import type { MigrationArgs } from "../args";
-import type { Chosen } from "../strategies/choose-strategy";
-import { leavesRunning, strategyOf } from "../strategies/kinds";
+import type { Chosen } from "../route";
+import { STRATEGIES } from "../strategies/kinds";
 import type { DataReview, ForwardFacts } from "../strategies/strategy";
+import type { Route } from "../../engine/route";
+import { movesAll } from "../../engine/route";
 
 export interface Review extends Omit<DataReview, "pauseParts"> {
   readonly moves: string;
@@ -41,15 +43,14 @@ export interface Brief {
 
 /** @throws Refusal if the target could not load the data */
 export async function reviewForward(
-  context: Pick<Context, "world"> & Chosen,
+  context: Pick<Context, "world" | "desired"> & Chosen,
   facts: ForwardFacts,
   plan: Plan,
 ): Promise<{ readonly review: Review; readonly brief: Brief }> {
-  const { desired, instead } = context;
-  const strategy = strategyOf(desired);
-  const { pause, pauseParts, ...data } = await strategy.review(context, facts);
+  const { desired, route, instead } = context;
+  const { pause, pauseParts, ...data } = await STRATEGIES[route.strategy].review(context, facts, route);
   const { source, target, ensemble, consumers } = facts;
-  const goesOn = strategy.movesAll ? "" : "; the source goes on";
+  const goesOn = movesAll(route) ? "" : "; the source goes on";
   const review = {
     moves:
       `${ensemble.version ?? "?"} ${formatWithLeader(source, ensemble.leader?.name)} → ` +
@@ -58,19 +59,19 @@ export async function reviewForward(
     to: addressesOf(target).join(","),
     ...data,
     pause: pauseParts === undefined ? pause : `${pause}: ${pauseParts}`,
-    clients: formatClients(facts, desired),
+    clients: formatClients(facts, desired, route),
     warnings: [
       ...(instead === undefined ? [] : [`by snapshot, with a longer pause than live, because of ${instead}`]),
       ...warnOfClientLimit(facts, desired),
       ...(source.servers.length === 1 && target.servers.length > 1 ? [NEEDS_TARGET] : []),
-      ...warnOfSharedSource(desired),
-      ...(await warnOfManaged(context.world, facts, !leavesRunning(desired))),
+      ...warnOfSharedSource(desired, route),
+      ...(await warnOfManaged(context.world, facts, !route.fromKeepsServing)),
     ],
     files: Object.assign({}, ...consumers.map(({ files }) => files)) as Record<string, string>,
     steps: describeSteps(plan),
   };
   const consumerHosts = connectedConsumers(facts).map(({ host }) => host);
-  return { review, brief: { pause, consumerHosts, otherClients: formatOtherClients(facts, desired) } };
+  return { review, brief: { pause, consumerHosts, otherClients: formatOtherClients(facts, desired, route) } };
 }
 
 /** See `journal/quorum.ts`. */
@@ -78,8 +79,8 @@ const NEEDS_TARGET =
   "a rollback needs hosts of the target too: the single old host is no majority for the journal";
 
 /** What other arguments cannot do if the whole ensemble is copied, and the source goes on serving others. */
-function warnOfSharedSource(desired: MigrationArgs): string[] {
-  if (!strategyOf(desired).movesAll || !leavesRunning(desired)) return [];
+function warnOfSharedSource(desired: MigrationArgs, route: Route): string[] {
+  if (!movesAll(route) || !route.fromKeepsServing) return [];
   const rollBack =
     "onFailure: rollBack stops the source to copy the data back. It does not while other clients are connected or have " +
     "written there: the consumers then stay fenced";
@@ -107,9 +108,9 @@ function warnOfClientLimit({ ensemble }: ForwardFacts, { target }: MigrationArgs
 }
 
 /** What a move forward was planned from, for its report. */
-export function foundOf(desired: MigrationArgs, facts: ForwardFacts): Record<string, string> {
+export function foundOf(desired: MigrationArgs, facts: ForwardFacts, route: Route): Record<string, string> {
   const { ensemble } = facts;
-  const clients = formatClients(facts, desired);
+  const clients = formatClients(facts, desired, route);
   return {
     source: `ZooKeeper ${ensemble.version ?? "?"}, leader ${ensemble.leader?.name ?? "none"}`,
     znodes: `${countZnodes(ensemble)}, as the leader counted them`,
@@ -127,9 +128,9 @@ function formatWithLeader({ servers }: Side, leader?: string): string {
   return servers.map(({ name }) => (name === leader ? `${name} (leader)` : name)).join(" ");
 }
 
-function formatClients(facts: ForwardFacts, desired: MigrationArgs): string[] {
+function formatClients(facts: ForwardFacts, desired: MigrationArgs, route: Route): string[] {
   const known = connectedConsumers(facts).map(({ host, address }) => `${host} (${address}): consumer`);
-  return [...known, ...formatOtherClients(facts, desired)];
+  return [...known, ...formatOtherClients(facts, desired, route)];
 }
 
 /** Writers come and go between the review and the run, so they are left out. */
@@ -140,9 +141,9 @@ function connectedConsumers(facts: ForwardFacts): { host: string; address: strin
   );
 }
 
-function formatOtherClients(facts: ForwardFacts, desired: MigrationArgs): string[] {
-  const { keepsSessions = false } = strategyOf(desired);
-  const fate = leavesRunning(desired)
+function formatOtherClients(facts: ForwardFacts, desired: MigrationArgs, route: Route): string[] {
+  const keepsSessions = route.strategy === "live";
+  const fate = route.fromKeepsServing
     ? "stays on the source"
     : desired.acceptForeignClients
       ? `NOT a consumer: will be cut off, as accepted${keepsSessions ? ", unless it knows both ensembles" : ""}`

@@ -1,7 +1,7 @@
 /** Plans the rollback of a migration from whatever is left of the target. */
 import type { ObservedConsumer } from "../../consumers/driver";
 import { Refusal } from "../../engine/errors";
-import { moveTo } from "../../engine/operation";
+import type { Route } from "../../engine/route";
 import type { Plan } from "../../engine/step";
 import { observeEnsemble } from "../../zookeeper/observe";
 import { sideOfManaged } from "../../zookeeper/side";
@@ -13,32 +13,42 @@ import { checkForeign } from "../preflight/check-move";
 import type { Context } from "../context";
 import { stillFenced } from "../context";
 import { sidesOf } from "../sides";
-import { likeBefore } from "../strategies/choose-strategy";
-import { strategyOf } from "../strategies/kinds";
-import { withConsumers } from "./consumer-stages";
+import { bySnapshot, checkRollbackRoute, forwardRoute, rollbackRoute } from "../route";
+import { STRATEGIES } from "../strategies/kinds";
+import { carriedBy, withConsumers } from "./consumer-stages";
+import { movesAll } from "../../engine/route";
 
-/** @throws Refusal with every problem */
-export async function planRollback(asked: Context): Promise<{ plan: Plan; consumers: ObservedConsumer[] }> {
-  const desired = likeBefore(asked.desired, asked.history.lastMoveTo("target"));
-  const context = { ...asked, desired };
-  const { world } = context;
+/**
+ * @param mayFollow false after a live rollback has failed
+ * @throws Refusal with every problem
+ */
+export async function planRollback(
+  context: Context,
+  mayFollow = true,
+): Promise<{ plan: Plan; route: Route; consumers: ObservedConsumer[] }> {
+  const { world, desired, history } = context;
+  const forward = forwardRoute(history);
+  const wanted = rollbackRoute(desired, forward);
+  const contradictions = checkRollbackRoute(wanted, forward);
+  if (contradictions.length > 0) throw new Refusal(contradictions);
   const { from, to } = sidesOf(desired, "source");
-  const { carries, observeRollback } = strategyOf(desired);
+  const carries = carriedBy(wanted);
   const [target, source, consumers] = await Promise.all([
     observeEnsemble(world, from),
     observeEnsemble(world, to),
     observeConsumers(context, "source"),
   ]);
-  const back = await observeRollback(context, { source, target });
+  const back = await STRATEGIES[wanted.strategy].observeRollback(context, { source, target });
+  const route = mayFollow && back.canFollow ? wanted : bySnapshot(wanted);
   const problems = [
     ...back.problems,
-    ...(await checkBeforeRollback(context, { source, target })),
+    ...(movesAll(route) ? await checkBeforeRollback(context, { source, target }) : []),
     ...consumers.flatMap((one) => one.check({ healthMatters: false, carries })),
     ...(await checkCommands(world, desired)),
   ];
   if (problems.length > 0) throw new Refusal(problems);
-  const move = { desired, operation: moveTo("source"), origin: from, destination: back.source };
-  return { plan: back.plan(withConsumers(move, consumers, stillFenced(context))), consumers };
+  const move = { desired, route, origin: from, destination: back.source };
+  return { plan: back.plan(withConsumers(move, consumers, stillFenced(context))), route, consumers };
 }
 
 /**

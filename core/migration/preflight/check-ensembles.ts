@@ -9,9 +9,10 @@ import { checkNoClients, checkNoZnodes } from "../../zookeeper/snapshot/check-un
 import { distribute } from "../../zookeeper/snapshot/distribute";
 import type { Context } from "../context";
 import type { History } from "../decide/history";
-import { strategyOf } from "../strategies/kinds";
+import { askedRoute } from "../route";
 import type { Ensembles, ForwardFacts } from "../strategies/strategy";
 import { checkReplaced } from "./left-behind";
+import { movesAll } from "../../engine/route";
 
 /** @param clients the addresses of the consumers and their writers */
 export async function checkBeforeMove(
@@ -22,7 +23,7 @@ export async function checkBeforeMove(
   const { world, desired, history } = context;
   const { clientPort } = desired.source;
   const target = sideOfManaged(desired.target);
-  const replaces = strategyOf(desired).movesAll;
+  const replaces = movesAll(askedRoute(desired, "target"));
   const isOurs = holdsOurCopy(history, ensembles.target);
   const problems = await Promise.all([
     checkVisible(world, ensembles.source, clientPort),
@@ -35,9 +36,8 @@ export async function checkBeforeMove(
   return [...checkConfigsKnown(ensembles.source), ...problems.flat()];
 }
 
-/** A rollback must work on broken ensembles. So it is only refused for a server that it would leave running. */
+/** A whole rollback must work on broken ensembles. So it is only refused for a server that it would leave running. */
 export async function checkBeforeRollback(context: Context, ensembles: Ensembles): Promise<Problem[]> {
-  if (!strategyOf(context.desired).movesAll) return [];
   const sides = ["source", "target"] as const;
   return (await Promise.all(sides.map((side) => checkStoppable(context, ensembles, side)))).flat();
 }

@@ -5,11 +5,9 @@
 import type { Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
-import { stepsOf } from "../../engine/step";
 import type { HostAccess } from "../../transports/contract";
 import { epochOf } from "../../zookeeper/files/zxid-order";
 import { followOrigin } from "../../zookeeper/live/follow-step";
-import { stop } from "../../zookeeper/service/stop";
 import { quorumOf, formatServers } from "../../zookeeper/side";
 import { hasBackup } from "../../zookeeper/snapshot/backup";
 import type { Since } from "../../zookeeper/snapshot/changes-after";
@@ -20,11 +18,6 @@ import { tail } from "../../zookeeper/snapshot/tail";
 import type { Context } from "../context";
 import type { History } from "../decide/history";
 import { sideOf, withObserversThen } from "../sides";
-
-/** Whether that move stops the ensemble that it leaves. */
-export function stopsOrigin(move: Run | undefined): boolean {
-  return move !== undefined && stepsOf(move.plan).some(({ kind, lasting }) => kind === stop.kind && lasting);
-}
 
 /** The last transaction of that side which the other one got. Undefined if no move has copied all its data. */
 export function lastCopied(history: History, side: ActiveSide): Since | undefined {

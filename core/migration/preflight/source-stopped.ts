@@ -7,8 +7,8 @@ import { stopAgainByHand } from "../../zookeeper/snapshot/stayed-fenced";
 import { formatSupervisors } from "../../zookeeper/supervisor";
 import type { Context } from "../context";
 import { sideOf } from "../sides";
-import { leavesRunning } from "../strategies/kinds";
-import { formatWrites, stopsOrigin, writesSinceLeft } from "./left-behind";
+import { askedRoute, routeOfRun } from "../route";
+import { formatWrites, writesSinceLeft } from "./left-behind";
 
 /** Refuses a source that lets clients in again, although the target has taken over. */
 export async function checkSourceStopped(context: Context): Promise<Problem[]> {
@@ -16,7 +16,9 @@ export async function checkSourceStopped(context: Context): Promise<Problem[]> {
   const { pendingMove, standby } = history;
   const move = pendingMove ?? (history.active === "target" ? history.lastMoveTo("target") : undefined);
   const hasTakenOver = move?.plan.operation.to === "target" && (!pendingMove || isPastReturn(pendingMove));
-  if (!hasTakenOver || !stopsOrigin(move) || history.finalized || leavesRunning(desired)) return [];
+  // The user may have started it again for others, and said so in the arguments.
+  const mayServe = routeOfRun(move)?.fromKeepsServing || askedRoute(desired, "target").fromKeepsServing;
+  if (!hasTakenOver || mayServe || history.finalized) return [];
   const source = sideOf(desired.source);
   const isOpen = async ({ name }: { readonly name: string }) =>
     !standby ||

@@ -12,6 +12,7 @@ import { repointStages } from "../plan/consumer-stages";
 import { handlers } from "../session/handlers";
 import { kindOf } from "../../consumers/drivers";
 import type { Wanted } from "./plan-consumer";
+import { routeAfterMove } from "../route";
 
 export interface Drift {
   /** Files that somebody has changed since, one line each. */
@@ -29,7 +30,9 @@ export async function readDrift(
   // A consumer that was never repointed is as its owners want it.
   if (!history.lastRepointing(consumer.name)) return { changed: [], unseen: [] };
   const unobserved = kindOf(consumer).offline(consumer);
-  const edits = unobserved.edits(repointStages(migration, unobserved, to));
+  const edits = unobserved.edits(
+    repointStages(migration, unobserved, routeAfterMove(migration, history, to)),
+  );
   const looked = await Promise.all(
     edits.map(async (step): Promise<Partial<Record<keyof Drift, string>>> => {
       const { path }: Partial<EditArgs> = step.args;

@@ -8,8 +8,8 @@ import type { World } from "../../transports/contract";
 import { fingerprintOf } from "../decide/corrected";
 import type { MigrationArgs } from "../args";
 import type { History } from "../decide/history";
-import { repointStages } from "../plan/consumer-stages";
-import { strategyOf } from "../strategies/kinds";
+import { carriedBy, repointStages } from "../plan/consumer-stages";
+import { checkRouteAfterMove, routeAfterMove } from "../route";
 import { withVerify } from "../plan/verify";
 import type { Consumer } from "../../consumers/drivers";
 import { observeConsumer } from "./consumers";
@@ -27,13 +27,17 @@ export async function planRepoint(
 ): Promise<{ plan: Plan; observed: ObservedConsumer }> {
   const operation: Repointing = { kind: "repoint", consumer: consumer.name, to };
   const observed = await observeConsumer({ world, desired: migration, history }, consumer, operation);
-  const problems = observed.check({ healthMatters: false, carries: strategyOf(migration).carries });
+  const route = routeAfterMove(migration, history, to);
+  const problems = [
+    ...observed.check({ healthMatters: false, carries: carriedBy(route) }),
+    ...(history.awaitsRepointing(consumer.name) ? checkRouteAfterMove(route, history) : []),
+  ];
   if (problems.length > 0) throw new Refusal(problems);
   const plan: Plan = {
     title: formatOperation(operation),
     operation,
     choices: fingerprintOf(migration, operation),
-    stages: withVerify(repointStages(migration, observed, to), migration, consumer.name),
+    stages: withVerify(repointStages(migration, observed, route), migration, consumer.name),
   };
   return { plan, observed };
 }

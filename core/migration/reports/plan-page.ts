@@ -21,9 +21,11 @@ import { sidesOf } from "../sides";
 import { acceptedBy, factsOf, onCallOf, rollbackOf } from "./report-facts";
 import { writePage } from "./report-files";
 import { pauseIn, summaryOf, warningsOf } from "./summary";
+import type { Route } from "../../engine/route";
 
 export interface PlanToShow {
   readonly desired: MigrationArgs;
+  readonly route: Route;
   /** Absent when the plan is refused. */
   readonly plan?: Plan;
   /** Only for a move forward. */
@@ -56,6 +58,7 @@ export async function writePlanPage(shown: PlanToShow, progress: Progress): Prom
 
 async function reviewOf({
   desired,
+  route,
   plan,
   review,
   brief,
@@ -69,7 +72,7 @@ async function reviewOf({
     { title: "Move the data", stages: plan?.stages ?? [] },
     ...consumers.map((one) => ({
       title: `Repoint ${one.consumer.name}`,
-      stages: plan ? repointStages(desired, one, desired.active) : [],
+      stages: plan ? repointStages(desired, one, route) : [],
     })),
   ]
     .filter(({ stages }) => stages.length > 0)
@@ -77,17 +80,17 @@ async function reviewOf({
   return {
     migration: migrationId(desired),
     title: plan?.title ?? `move to the ${desired.active}`,
-    summary: plan ? summaryOf({ desired, plan, review, brief, consumers }, chapters) : [],
-    facts: [...factsOf(desired, desired.active), ...foundIn(review), ...consumers.flatMap(foundAt)],
+    summary: plan ? summaryOf({ desired, route, plan, review, brief, consumers }, chapters) : [],
+    facts: [...factsOf(desired, route), ...foundIn(review), ...consumers.flatMap(foundAt)],
     refused: [...(problems ?? []), ...(install?.problems ?? [])],
-    accepted: acceptedBy(desired),
+    accepted: acceptedBy(desired, route),
     chapters,
     pause: pauseIn(chapters),
     warnings: install ? warningsOf(desired.target) : [],
     diffs: [...consumers.flatMap((one) => diffsIn(one.diffs(to))), ...diffsIn(install?.diffs ?? {})],
     ...rollbackOf(
       desired,
-      desired,
+      { ...desired, forward: route },
       consumers.length > 0 ? consumers.map((one) => one.afterwards()) : offlineConsumers(desired),
     ),
     onCall: onCallOf(desired),

@@ -11,17 +11,18 @@ import { clientsOf } from "../repoint/consumers";
 import type { EitherEnsemble, MigrationArgs } from "../args";
 import { gatherHosts, isManaged } from "../args";
 import { planRollbackOffline } from "../plan/offline";
-import { strategyOf } from "../strategies/kinds";
 import { hostMapsOf } from "../args";
+import type { Route } from "../../engine/route";
+import { formatStrategy } from "../../engine/route";
 
-/** @param to the side that becomes active */
-export function factsOf(desired: MigrationArgs, to: ActiveSide): Fact[] {
+export function factsOf(desired: MigrationArgs, route: Route): Fact[] {
+  const { to } = route;
   const source = formatEnsemble(desired.source);
   const target = formatEnsemble(desired.target);
   return [
     ["from", to === "target" ? source : target],
     ["to", to === "target" ? target : source],
-    ["strategy", strategyOf(desired).says],
+    ["strategy", formatStrategy(route)],
     [
       "old ensemble",
       desired.fence === "stopSource" ? "stopped by the move" : "goes on serving other clients",
@@ -36,7 +37,7 @@ export function factsOf(desired: MigrationArgs, to: ActiveSide): Fact[] {
 }
 
 /** The risks that the user has accepted in the arguments. */
-export function acceptedBy(desired: MigrationArgs): string[] {
+export function acceptedBy(desired: MigrationArgs, route: Route): string[] {
   const { hosts } = gatherHosts(hostMapsOf(desired));
   const careless = namesOf(hosts).filter((name) => hosts[name]?.connection.insecureIgnoreHostKey);
   return [
@@ -44,7 +45,7 @@ export function acceptedBy(desired: MigrationArgs): string[] {
     ...(desired.acceptForeignClients
       ? [
           "acceptForeignClients: clients that are not consumers are cut off" +
-            (strategyOf(desired).keepsSessions ? ", unless they know both ensembles" : ""),
+            (route.strategy === "live" ? ", unless they know both ensembles" : ""),
         ]
       : []),
     ...(desired.fence === "consumersOnly" ? ["fence consumersOnly: the source goes on serving others"] : []),
@@ -63,7 +64,11 @@ export function acceptedBy(desired: MigrationArgs): string[] {
 /** @param consumers as they will be when the rollback begins */
 export function rollbackOf(
   desired: MigrationArgs,
-  { active, finalized }: { readonly active: ActiveSide; readonly finalized: boolean },
+  {
+    active,
+    finalized,
+    forward,
+  }: { readonly active: ActiveSide; readonly finalized: boolean; readonly forward?: Route },
   consumers: readonly ObservedConsumer[],
 ): { readonly rollback: readonly string[]; readonly rollbackUntil: string } {
   if (finalized) return { rollback: [], rollbackUntil: "Closed: the migration is finalized." };
@@ -75,7 +80,7 @@ export function rollbackOf(
     };
   }
   return {
-    rollback: describeSteps(planRollbackOffline(desired, consumers)),
+    rollback: describeSteps(planRollbackOffline(desired, consumers, forward)),
     rollbackUntil:
       "You can roll back until you set finalized: true. Run pulumi destroy, or set active: source and run pulumi up. Both keep the data that was written since the move, and do this:",
   };

@@ -15,7 +15,7 @@ import type { Report } from "../../report/model";
 import { reportOf } from "../../report/model";
 import { reportPage } from "../../report/page/report-page";
 import { offlineConsumers } from "../repoint/consumers";
-import { likeBefore } from "../strategies/choose-strategy";
+import { askedRoute, forwardRoute, routeOfRun } from "../route";
 import type { MigrationArgs } from "../args";
 import { migrationId } from "../args";
 import { readHistory } from "../decide/history";
@@ -82,15 +82,15 @@ async function fileReport(
 function makeReport(desired: MigrationArgs, runs: readonly Run[], error: string | undefined): Report {
   const switchover = latestSwitchover(runs);
   const history = readHistory(runs);
-  const { operation } = moveOf(switchover).plan;
-  const to = operation.kind === "move" ? operation.to : "target";
+  const forward = forwardRoute(history);
+  const route = routeOfRun(moveOf(switchover)) ?? forward ?? askedRoute(desired, "target");
   const report = reportOf(switchover, runs.slice(0, runs.length - switchover.length), {
     migration: migrationId(desired),
-    facts: [...factsOf(likeBefore(desired, moveOf(switchover)), to), ["versions", formatVersions()]],
-    accepted: acceptedBy(desired),
+    facts: [...factsOf(desired, route), ["versions", formatVersions()]],
+    accepted: acceptedBy(desired, route),
     onCall: onCallOf(desired),
     error,
-    ...rollbackOf(desired, history, offlineConsumers(desired, history)),
+    ...rollbackOf(desired, { ...history, forward }, offlineConsumers(desired, history)),
     written: new Date().toISOString(),
   });
   return conceal(report, secretsIn(desired));

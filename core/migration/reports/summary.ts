@@ -15,13 +15,16 @@ import { WRITES_PAUSE, type Fact, type Report } from "../../report/model";
 import type { PlanReview } from "../../report/page/plan-page";
 import type { EnsembleArgs } from "../../zookeeper/args";
 import { warnOfVersion } from "../../zookeeper/vulnerabilities";
-import { allowsRedirect, repointStages } from "../plan/consumer-stages";
+import { repointStages } from "../plan/consumer-stages";
 import type { MigrationArgs } from "../args";
 import type { Brief, Review } from "../plan/review";
-import { leavesRunning, strategyOf } from "../strategies/kinds";
+import { mayFallBack } from "../route";
+import type { Route } from "../../engine/route";
+import { allowsRedirect, isShared } from "../../engine/route";
 
 export interface Reviewed {
   readonly desired: MigrationArgs;
+  readonly route: Route;
   readonly plan: Plan;
   readonly consumers: readonly ObservedConsumer[];
   /** For a move forward: what was found on the hosts. */
@@ -38,11 +41,14 @@ export interface Chapter {
   readonly rows: readonly PlanRow[];
 }
 
+const MAY_FALL_BACK =
+  "if the source cannot follow live, the rollback goes on by snapshot: a longer pause, and all sessions end";
+
 export function summaryOf(reviewed: Reviewed, chapters: readonly Chapter[]): Fact[] {
-  const { desired, plan, consumers, review, brief } = reviewed;
+  const { desired, route, plan, consumers, review, brief } = reviewed;
   const { active } = desired;
-  const repointings = consumers.map((one) => ({ one, stages: repointStages(desired, one, active) }));
-  const warnings = [...(review?.warnings ?? []), ...(strategyOf(desired).choose?.warnOf(plan) ?? [])];
+  const repointings = consumers.map((one) => ({ one, stages: repointStages(desired, one, route) }));
+  const warnings = [...(review?.warnings ?? []), ...(mayFallBack(desired, route) ? [MAY_FALL_BACK] : [])];
   const facts: Fact[] = [
     review ? ["Move", review.moves] : ["Plan", plan.title],
     ["Data", review?.size ?? ""],
@@ -50,7 +56,7 @@ export function summaryOf(reviewed: Reviewed, chapters: readonly Chapter[]): Fac
     [WRITES_PAUSE, formatPause(chapters, brief)],
     ...consumers.flatMap((one): Fact[] =>
       one
-        .impact({ isRedirected: allowsRedirect(desired), stopServers: leavesRunning(desired) })
+        .impact({ isRedirected: allowsRedirect(route), stopServers: isShared(route) })
         .map((line) => [one.consumer.name, line]),
     ),
     [

@@ -7,21 +7,21 @@ import type { World } from "../../transports/contract";
 import { kindOf } from "../../consumers/drivers";
 import { corrected } from "../decide/corrected";
 import type { MigrationArgs } from "../args";
-import { hostMapsOf, migrationId } from "../args";
+import { digestsOf, hostMapsOf, migrationId } from "../args";
 import type { History } from "../decide/history";
 import { readHistory } from "../decide/history";
 import { checkResume, checkUndo, isTrusted } from "../decide/trust";
-import { strategyOf } from "../strategies/kinds";
 import type { Caller } from "./progress";
 import type { Session, Trust } from "./session";
 import { readJournal, withSession } from "./session";
 import { remembered } from "./status";
 import { withWorld } from "./world";
+import { DIGESTS } from "../../zookeeper/tree";
 
 export function withMigrationWorld<T>(desired: MigrationArgs, act: (world: World) => Promise<T>): Promise<T> {
   const secrets = Object.fromEntries(
     [
-      strategyOf(desired).secrets ?? {},
+      { [DIGESTS]: digestsOf(desired) },
       ...desired.consumers.map((one) => kindOf(one).secretsOf(one)),
     ].flatMap((own) => Object.entries(own)),
   );

@@ -5,41 +5,21 @@
  * The rollback is the same in the other direction. If the side that is left has no leader any more, or a host cannot
  * be reached, the rollback is by snapshot.
  */
-import { z } from "zod";
 import type { Problem } from "../../engine/errors";
 import { Refusal } from "../../engine/errors";
-import type { Plan } from "../../engine/step";
 import { checkReservedAddress } from "../../zookeeper/live/check-reserved-address";
 import { checkFirewalls } from "../../zookeeper/live/port-rule";
 import { checkSecurePorts, checkQuorumPorts, checkQuotas, checkTree } from "../../zookeeper/live/check-live";
-import { followOrigin } from "../../zookeeper/live/follow-step";
 import { formatEndingSessions } from "../../zookeeper/live/kept-sessions";
 import { formatServers } from "../../zookeeper/side";
 import type { Context } from "../context";
 import type { MigrationArgs } from "../args";
-import { describeNewest, moveAll, oncePerObservation, reviewTree } from "./snapshot";
-import type { ForwardFacts, Strategy, StrategyKind } from "./strategy";
+import { describeNewest, checkSource, oncePerObservation, reviewTree, snapshot } from "./snapshot";
+import type { ForwardFacts, Strategy } from "./strategy";
 
-export const live = {
-  name: "live",
-  schema: z.literal("live"),
-  description: "live (everything, with a brief pause)",
-  // A client that knows both ensembles would lose its session on a new one that is still empty.
-  startsWithData: true,
-  create: () => moveLive,
-} satisfies StrategyKind<"live">;
-
-const base = moveAll({ follows: true });
-
-const moveLive: Strategy = {
-  ...base,
-  says: "live",
-  keepsSessions: true,
-  expectedInstead: ({ fence }) =>
-    fence === "stopSource"
-      ? undefined
-      : "snapshot where the fence is consumersOnly: live ends with the source's last transaction",
-  check: (desired, facts) => [...base.check(desired, facts), ...checkSettings(desired, facts)],
+export const live: Strategy = {
+  ...snapshot,
+  check: (desired, facts) => [...checkSource(desired, facts), ...checkSettings(desired, facts)],
   async review(context, facts) {
     const { world, desired } = context;
     const problems = await checkHosts(context, facts);
@@ -55,10 +35,6 @@ const moveLive: Strategy = {
     };
   },
 };
-
-export function isFollowing(plan: Plan): boolean {
-  return followOrigin.argsIn(plan) !== undefined;
-}
 
 /** Everything that speaks against following live, and not against moving by snapshot. */
 export async function checkFollowing(

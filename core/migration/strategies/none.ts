@@ -1,31 +1,18 @@
 /** Moves no data: the consumer rebuilds its own. The ensemble that it leaves need not serve any more. */
-import { z } from "zod";
 import { checkQuorumServes } from "../../zookeeper/snapshot/observe";
 import { silentIn, withFlags } from "../sides";
-import type { Strategy, StrategyKind } from "./strategy";
+import type { Strategy } from "./strategy";
 import { planPart } from "./tree";
 
-const schema = z.strictObject({ kind: z.literal("none").describe("nothing is copied") });
-
-export const none = {
-  name: "none",
-  schema,
-  description: "{ kind: none } (the consumer rebuilds its own)",
-  create: () => moveNothing,
-} satisfies StrategyKind<z.output<typeof schema>>;
-
-const moveNothing: Strategy = {
-  says: "none",
-  carries: "nothing",
-  movesAll: false,
+export const none: Strategy = {
   check: () => [],
-  plan: (move, { ensemble }) => planPart(move, [], silentIn(ensemble)),
-  offline: (move) => planPart(move, []),
+  plan: (move, { ensemble }) => planPart(move, silentIn(ensemble)),
+  offline: (move) => planPart(move),
   async observeRollback({ desired }, { source, target }) {
     return {
       problems: checkQuorumServes(source),
       source: withFlags(desired.source, source),
-      plan: (move) => planPart(move, [], silentIn(source, target)),
+      plan: (move) => planPart(move, silentIn(source, target)),
     };
   },
   async review() {

@@ -17,17 +17,13 @@ import { planMove, planOwnFiles } from "../../zookeeper/snapshot/plan";
 import { tail } from "../../zookeeper/snapshot/tail";
 import { observeClients } from "../repoint/consumers";
 import { checkForeign, checkQuorum } from "../preflight/check-move";
-import { checkReplaced, lastCopied, stopsOrigin } from "../preflight/left-behind";
+import { checkReplaced, lastCopied } from "../preflight/left-behind";
 import type { Context } from "../context";
 import type { MigrationArgs } from "../args";
 import { withFlags, withLimitsThen } from "../sides";
 import type { DataMove, Ensembles, Rollback } from "./strategy";
 
-export async function observeSnapshotRollback(
-  context: Context,
-  ensembles: Ensembles,
-  follows: boolean,
-): Promise<Rollback> {
+export async function observeSnapshotRollback(context: Context, ensembles: Ensembles): Promise<Rollback> {
   const { world, desired, history } = context;
   const target = sideOfManaged(desired.target);
   const forward = history.lastMoveTo("target");
@@ -55,12 +51,14 @@ export async function observeSnapshotRollback(
       ...checkForeign(desired, foreign, "target"),
     ],
     source,
+    // Nobody can follow an ensemble that has no leader. And the relay needs every host, since any of them may come to lead.
+    canFollow:
+      choice.origin?.fromLeads === true &&
+      hosts.reachableOrigin.length === target.servers.length &&
+      hosts.reachableDestination.length === source.servers.length,
     plan(move) {
       const { origin } = choice;
-      const wanted = {
-        ...moveDesiredOf({ ...move, clients }, follows),
-        destinationServesOthers: !stopsOrigin(forward),
-      };
+      const wanted = moveDesiredOf({ ...move, clients });
       if (!origin) return planOwnFiles(wanted, hosts);
       const foldOn = { server: origin.from, side: target };
       const destinationUnchangedSince = acceptDataLoss ? undefined : lastCopied(history, "source");
@@ -69,19 +67,15 @@ export async function observeSnapshotRollback(
   };
 }
 
-/** In a rollback, the ensemble that is left serves nobody else, so it is always stopped. */
-export function moveDesiredOf(move: DataMove, follows: boolean): MoveArgs {
-  const { operation, origin, destination, desired, consumerFence, redirections, clients } = move;
+export function moveDesiredOf(move: DataMove): MoveArgs {
+  const { route, origin, destination, desired, consumerFence, redirections, clients } = move;
   return {
-    operation,
+    route,
     origin,
     destination,
-    fence: operation.to === "source" ? "stopSource" : desired.fence,
     consumerFence: [...consumerFence.check, ...consumerFence.stop],
     redirections,
     acceptDataLoss: desired.acceptDataLoss,
-    follows,
-    destinationServesOthers: operation.to === "source" && desired.fence === "consumersOnly",
     consumersAt: desired.acceptForeignClients ? [...(clients?.keys() ?? [])] : undefined,
   };
 }

@@ -2,7 +2,7 @@
  * Moves the whole ensemble by snapshot and log (`core/zookeeper/snapshot/`). The source is stopped, or keeps serving
  * others without the consumers.
  */
-import { z } from "zod";
+import type { Problem } from "../../engine/errors";
 import { Refusal } from "../../engine/errors";
 import type { Plan } from "../../engine/step";
 import { BrokenFile } from "../../zookeeper/files/broken-file";
@@ -22,53 +22,45 @@ import { checkSessions } from "../preflight/check-move";
 import type { Context } from "../context";
 import { formatBytes, formatCount, upperBound } from "../plan/bounds";
 import { moveDesiredOf, observeSnapshotRollback } from "./snapshot-rollback";
-import type { DataMove, DataReview, ForwardFacts, Strategy, StrategyKind } from "./strategy";
+import type { DataMove, DataReview, ForwardFacts, Strategy } from "./strategy";
+import type { MigrationArgs } from "../args";
 
-export const snapshot = {
-  name: "snapshot",
-  schema: z.literal("snapshot"),
-  description: "snapshot (everything)",
-  create: () => moveAll({ follows: false }),
-} satisfies StrategyKind<"snapshot">;
+export const snapshot: Strategy = {
+  check: (desired, facts) => [...checkSource(desired, facts), ...checkLogins(facts.ensemble, desired.target)],
+  plan(move, { ensemble, clients }) {
+    const { origin } = chooseServing(ensemble);
+    if (!origin) throw new Error("a source without a leader should have been refused");
+    return planHealthy({ ...move, clients }, origin);
+  },
+  offline(move) {
+    const from = move.origin.servers[0];
+    if (!from) throw new Error("an ensemble without servers");
+    return planHealthy(move, { from, fromIs: "or whichever leads then", fromLeads: true });
+  },
+  observeRollback: observeSnapshotRollback,
+  async review(context, facts) {
+    const review = reviewTree(context, facts, await describeNewest(context.world, facts));
+    return { ...review, cannotMove: ["sessions and ephemerals", ...review.cannotMove] };
+  },
+};
 
-/** With `follows`, the side that is joined follows the other one live. */
-export function moveAll({ follows }: { readonly follows: boolean }): Strategy {
-  return {
-    says: "snapshot",
-    carries: "everything",
-    movesAll: true,
-    check: (desired, { ensemble, source }) => [
-      ...chooseServing(ensemble).problems,
-      ...checkFolders(ensemble, source),
-      ...checkSessions(desired, ensemble),
-      ...(follows ? [] : checkLogins(ensemble, desired.target)),
-    ],
-    plan(move, { ensemble, clients }) {
-      const { origin } = chooseServing(ensemble);
-      if (!origin) throw new Error("a source without a leader should have been refused");
-      return planHealthy({ ...move, clients }, origin, follows);
-    },
-    offline(move) {
-      const from = move.origin.servers[0];
-      if (!from) throw new Error("an ensemble without servers");
-      return planHealthy(move, { from, fromIs: "or whichever leads then", fromLeads: true }, follows);
-    },
-    observeRollback: (context, ensembles) => observeSnapshotRollback(context, ensembles, follows),
-    async review(context, facts) {
-      const review = reviewTree(context, facts, await describeNewest(context.world, facts));
-      return { ...review, cannotMove: ["sessions and ephemerals", ...review.cannotMove] };
-    },
-  };
+/** The reasons against copying the source's files. */
+export function checkSource(desired: MigrationArgs, { ensemble, source }: ForwardFacts): Problem[] {
+  return [
+    ...chooseServing(ensemble).problems,
+    ...checkFolders(ensemble, source),
+    ...checkSessions(desired, ensemble),
+  ];
 }
 
 /** Plans a move between two ensembles whose hosts can all be reached. */
-function planHealthy(move: DataMove, from: Origin, follows: boolean): Plan {
+function planHealthy(move: DataMove, from: Origin): Plan {
   const { origin, destination, desired } = move;
   // The new ensemble has the newer version, so the folding is done with it in both directions.
   const side = sideOfManaged(desired.target);
   const server = side.servers[0];
   if (!server) throw new Error("an ensemble without servers");
-  return planMove(moveDesiredOf(move, follows), {
+  return planMove(moveDesiredOf(move), {
     ...from,
     foldOn: { server, side },
     reachableOrigin: origin.servers,

@@ -1,48 +1,19 @@
 /**
  * What a migration needs from a strategy. The strategy decides how the data gets from one ensemble to the other. Each
- * strategy is a file in this folder, and `kinds.ts` lists them. No other file needs to know them.
+ * strategy is a file in this folder, and `kinds.ts` lists them. `../route.ts` picks one.
  */
-import type { z } from "zod";
-import type { CheckOptions, FenceStages, ObservedConsumer } from "../../consumers/driver";
+import type { FenceStages, ObservedConsumer } from "../../consumers/driver";
 import type { Problem } from "../../engine/errors";
-import type { Move } from "../../engine/operation";
 import type { Plan } from "../../engine/step";
 import type { Redirection } from "../../zookeeper/live/redirect";
 import type { EnsembleFacts } from "../../zookeeper/observe";
 import type { Side } from "../../zookeeper/side";
 import type { Reachability } from "../preflight/reachability";
 import type { Context } from "../context";
-import type { MigrationArgs, StrategyArgument } from "../args";
-
-/** A strategy as the user asks for it. @typeParam Argument the value of `strategy`, as `schema` reads it */
-export interface StrategyKind<Argument extends StrategyArgument = StrategyArgument> {
-  readonly name: string;
-  readonly schema: z.ZodType<Argument>;
-  /** For the reference and for messages: `snapshot (everything)`. */
-  readonly description: string;
-  /** Whether a new ensemble must not start before it has the data. @default false */
-  readonly startsWithData?: boolean;
-  create(argument: Argument, fence: MigrationArgs["fence"]): Strategy;
-}
+import type { MigrationArgs } from "../args";
+import type { Route } from "../../engine/route";
 
 export interface Strategy {
-  /** Its name in the reports: `tree /pegasus/onebox`. */
-  readonly says: string;
-  /** Which part of the ensemble it copies to the other side. */
-  readonly carries: CheckOptions["carries"];
-  /**
-   * Whether it moves the whole ensemble. Then the side that is joined gets the data before it starts, and a rollback
-   * stops the side that is left. Otherwise both sides serve others all the time.
-   */
-  readonly movesAll: boolean;
-  /** Whether clients that are not consumers go over by themselves, if they know both ensembles. @default false */
-  readonly keepsSessions?: boolean;
-  /** Its secrets, by the names that steps use for them. @default none */
-  readonly secrets?: Readonly<Record<string, string | undefined>>;
-  /** Only for a strategy that leaves the move to one of the others. */
-  readonly choose?: Choose;
-  /** What to ask for instead, if it does not fit the other arguments. Pure. */
-  expectedInstead?(desired: MigrationArgs): string | undefined;
   /** The reasons against going forward from the source as it was found. Pure. */
   check(desired: MigrationArgs, facts: ForwardFacts): Problem[];
   /** Plans the move to the target. Pure. */
@@ -55,32 +26,11 @@ export interface Strategy {
    * Reads from the source what the data contains. This is the only slow part of a preview.
    * @throws Refusal if the target could not load it
    */
-  review(context: Pick<Context, "world" | "desired">, facts: ForwardFacts): Promise<DataReview>;
-}
-
-export interface Choose {
-  /**
-   * The strategy for a move forward from the source as it was found.
-   * @param reviewed what it has chosen in the preview
-   */
-  forward(
-    context: Pick<Context, "world" | "desired">,
-    facts: ForwardFacts,
-    reviewed?: string,
-  ): Promise<{ readonly strategy: StrategyArgument; readonly instead?: string }>;
-  /** The strategy that has made this plan. */
-  asIn(plan: Plan): StrategyArgument;
-  /** What a preview says if {@link afterFailure} may replace this plan. */
-  warnOf(plan: Plan): string[];
-  /** The strategy to try after this rollback has failed, if any, and what the user is told. A move forward stops. */
-  afterFailure(
-    plan: Plan,
-    error: unknown,
-  ): { readonly strategy: StrategyArgument; readonly says: string } | undefined;
+  review(context: Pick<Context, "world" | "desired">, facts: ForwardFacts, route: Route): Promise<DataReview>;
 }
 
 export interface DataMove {
-  readonly operation: Move;
+  readonly route: Route;
   readonly origin: Side;
   readonly destination: Side;
   /** What stops the consumers' writes before the data moves. */
@@ -123,6 +73,8 @@ export interface Rollback {
   readonly problems: readonly Problem[];
   /** The side that is joined, with the version and the limits that its servers have. */
   readonly source: Side;
+  /** Whether the source can follow the target live. @default false */
+  readonly canFollow?: boolean;
   plan(move: DataMove): Plan;
 }
 

@@ -18,7 +18,7 @@ import { changesAfter, type Since } from "./changes-after";
 import { formatChanges } from "./ensemble-changes";
 import { distribute } from "./distribute";
 import { listFiles, type Folders } from "./judge-files";
-import type { MoveArgs } from "./move";
+import { follows, type MoveArgs } from "./move";
 import { tail } from "./tail";
 
 interface Args extends Folders {
@@ -29,7 +29,7 @@ interface Args extends Folders {
   readonly left: Ensemble;
   /** Whether it is the only server of its ensemble. Absent in journals of earlier releases, like the rest. */
   readonly alone?: boolean;
-  /** See {@link MoveArgs.destinationServesOthers}. */
+  /** See `Route.toServesOthers`. */
   readonly servesOthers?: boolean;
   /** Set if the server ran when the move was planned. It may have taken a write since its logs were read. */
   readonly unchangedSince?: Since;
@@ -38,7 +38,7 @@ interface Args extends Folders {
 }
 
 export function backUpDataStep(desired: MoveArgs, server: Server, unchangedSince?: Since): Step {
-  const { origin, destination, operation, follows, destinationServesOthers: servesOthers } = desired;
+  const { origin, destination, route } = desired;
   const { dataDir, dataLogDir, clientPort } = destination;
   const left = { servers: origin.servers, clientPort: origin.clientPort };
   const alone = destination.servers.length === 1;
@@ -49,12 +49,12 @@ export function backUpDataStep(desired: MoveArgs, server: Server, unchangedSince
       dataDir,
       dataLogDir,
       clientPort,
-      to: operation.to,
+      to: route.to,
       left,
       alone,
-      servesOthers,
+      servesOthers: route.toServesOthers,
       unchangedSince,
-      follows,
+      follows: follows(desired),
     },
     says: "set version-2 aside",
     undo: "put version-2 back",

@@ -19,7 +19,7 @@ import { epochOf } from "../files/zxid-order";
 import { checkOwnClock } from "../live/check-live";
 import { FIRST_SESSION_MS } from "../live/transaction";
 import { compact } from "./compact";
-import { targetsOf, type MoveArgs, type MoveFacts } from "./move";
+import { follows, targetsOf, type MoveArgs, type MoveFacts } from "./move";
 import { stage } from "./stage";
 import { checkUnfit, kindsDeletedBy, limitsOfSide, type ServerLimits } from "./unfit";
 import { writeToEach } from "./write-to-each";
@@ -47,12 +47,20 @@ export interface HandedOver extends TreeSums {
   readonly membershipBefore?: string;
 }
 
-export function distributeStep({ destination, acceptDataLoss, follows }: MoveArgs, facts: MoveFacts): Step {
+export function distributeStep(desired: MoveArgs, facts: MoveFacts): Step {
+  const { destination, acceptDataLoss } = desired;
   const { dataDir, dataLogDir, membership } = destination;
   const to = targetsOf(facts);
   return distribute.step({
     host: facts.foldOn.server.name,
-    args: { to, ...limitsOfSide(destination, acceptDataLoss), dataDir, dataLogDir, membership, follows },
+    args: {
+      to,
+      ...limitsOfSide(destination, acceptDataLoss),
+      dataDir,
+      dataLogDir,
+      membership,
+      follows: follows(desired),
+    },
     says: `hand it to ${to.join(", ")}`,
   });
 }

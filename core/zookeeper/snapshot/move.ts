@@ -1,31 +1,24 @@
 /** The input for planning a move of a whole ensemble's data: what is wanted, and what was found. */
-import type { Move } from "../../engine/operation";
+import type { Route } from "../../engine/route";
 import type { Stage } from "../../engine/step";
 import type { Redirection } from "../live/redirect";
 import type { ManagedSide, Server, Side } from "../side";
 import type { Since } from "./changes-after";
 
-export type Fence = "stopSource" | "consumersOnly";
-
 export interface MoveArgs {
-  readonly operation: Move;
+  readonly route: Route;
   readonly origin: Side;
   readonly destination: Side;
-  readonly fence: Fence;
   /** What the consumers do to stop writing, and to continue if nothing was moved. */
   readonly consumerFence: readonly Stage[];
   /** Consumers that switch by themselves to a destination that has followed live. */
   readonly redirections?: readonly Redirection[];
   readonly acceptDataLoss: boolean;
-  /** Whether the destination follows the origin live, with its sessions, before the fence. @default false */
-  readonly follows?: boolean;
   /**
    * The addresses of the consumers and of their writers. Set only if other clients are accepted. If the destination
    * follows live, the sessions of these other clients continue there.
    */
   readonly consumersAt?: readonly string[];
-  /** Whether the destination was left running for other clients. An undo then starts it again. @default false */
-  readonly destinationServesOthers?: boolean;
 }
 
 export interface ReachableHosts {
@@ -47,6 +40,11 @@ export interface MoveFacts extends ReachableHosts {
   readonly destinationUnchangedSince?: Since;
   /** The host that folds the set. It is reachable, and has the newer of the two versions installed. */
   readonly foldOn: { readonly server: Server; readonly side: ManagedSide };
+}
+
+/** Whether the destination follows the origin live, with its sessions, before the fence. Steps store `true` or nothing. */
+export function follows({ route }: Pick<MoveArgs, "route">): true | undefined {
+  return route.strategy === "live" || undefined;
 }
 
 /** Names of the servers that the data is brought to. */

@@ -18,6 +18,7 @@
  *
  * Pure: facts come from `observe.ts`, steps are run by `engine/execute.ts`.
  */
+import { moveTo } from "../../engine/operation";
 import type { Plan, Stage, Step } from "../../engine/step";
 import { closePortStep, holdClientsStep } from "../live/close-port";
 import { followStep, stillFollowsStep } from "../live/follow-step";
@@ -36,6 +37,7 @@ import { expectedTreeStep } from "./expected-tree";
 import { compactStep } from "./compact";
 import { distributeStep } from "./distribute";
 import type { MoveArgs, MoveFacts, ReachableHosts } from "./move";
+import { follows } from "./move";
 import { noWritesStep } from "./no-writes";
 import { noWritesSinceStep } from "./no-writes-since";
 import { verifyTreeStep } from "./verify-tree";
@@ -45,12 +47,7 @@ import { stillLeadsStep } from "./still-leads";
 import { tail, tailStep } from "./tail";
 import { undoGuardStep } from "./undo-guard";
 
-export function planMove(wanted: MoveArgs, facts: MoveFacts): Plan {
-  // Nobody can follow an ensemble that has no leader. And the relay needs every host, since any of them may come to lead.
-  const isWhole =
-    facts.reachableOrigin.length === wanted.origin.servers.length &&
-    facts.reachableDestination.length === wanted.destination.servers.length;
-  const desired = { ...wanted, follows: (wanted.follows && facts.fromLeads && isWhole) || undefined };
+export function planMove(desired: MoveArgs, facts: MoveFacts): Plan {
   const { origin, destination } = desired;
   const targets = facts.reachableDestination;
   const stop = (server: Server): Step => {
@@ -64,18 +61,19 @@ export function planMove(wanted: MoveArgs, facts: MoveFacts): Plan {
     { phase: "prepare", steps: [stageStep(desired, facts)] },
     { phase: "fold", steps: [compactStep(desired, facts)] },
     { phase: "fold", steps: [distributeStep(desired, facts)] },
-    ...(desired.follows ? liveStages(desired, facts) : tailStages(desired, facts)),
+    ...(follows(desired) ? liveStages(desired, facts) : tailStages(desired, facts)),
   ];
   return {
     title: `move ${formatServers(origin)} to ${formatServers(destination)}`,
-    operation: desired.operation,
+    operation: moveTo(desired.route.to),
+    route: desired.route,
     stages: stages.filter((stage) => stage.steps.length > 0),
   };
 }
 
 /** Whether a server of the destination runs for other clients. Then an undo leaves it running. */
-function servesOthers({ destinationServesOthers }: MoveArgs, hosts: ReachableHosts, server: Server): boolean {
-  return destinationServesOthers === true && (runs(hosts, server) ?? true);
+function servesOthers({ route }: MoveArgs, hosts: ReachableHosts, server: Server): boolean {
+  return route.toServesOthers && (runs(hosts, server) ?? true);
 }
 
 /** Undefined for a plan that is only shown. */
@@ -85,27 +83,26 @@ function runs({ runningDestination }: ReachableHosts, server: Server): boolean |
 
 /** Fence, copy the rest, start. */
 function tailStages(desired: MoveArgs, facts: MoveFacts): Stage[] {
-  const fence: Stage[] =
-    desired.fence === "consumersOnly"
-      ? [{ phase: "fence", steps: [noWritesStep(desired, facts)] }]
-      : [
-          { phase: "fence", steps: facts.fromLeads ? [stillLeadsStep(desired, facts)] : [] },
-          ...stopStages(desired, facts),
-        ];
+  const fence: Stage[] = desired.route.fromKeepsServing
+    ? [{ phase: "fence", steps: [noWritesStep(desired, facts)] }]
+    : [
+        { phase: "fence", steps: facts.fromLeads ? [stillLeadsStep(desired, facts)] : [] },
+        ...stopStages(desired, facts),
+      ];
   return [
     ...desired.consumerFence,
     ...fence,
     { phase: "copy", steps: [tailStep(desired, facts)] },
     ...startStages(desired, facts),
-    { phase: "start", steps: desired.fence === "consumersOnly" ? [noWritesSinceStep(desired, facts)] : [] },
+    { phase: "start", steps: desired.route.fromKeepsServing ? [noWritesSinceStep(desired, facts)] : [] },
     { phase: "clean up", steps: [cleanStagingStep(facts)] },
   ];
 }
 
 /** Start, follow, fence, switch. */
 function liveStages(desired: MoveArgs, facts: MoveFacts): Stage[] {
-  const { origin, destination, fence, redirections: redirection = [] } = desired;
-  if (fence !== "stopSource")
+  const { origin, destination, route, redirections: redirection = [] } = desired;
+  if (route.fromKeepsServing)
     throw new Error("a live move that leaves its origin running should have been refused");
   const othersReconnect = desired.consumersAt !== undefined;
   // Consumers that switch by themselves have nowhere to go until the destination is open.
@@ -171,28 +168,28 @@ function followStages(desired: MoveArgs, facts: MoveFacts): Stage[] {
 }
 
 function startStages(desired: MoveArgs, facts: MoveFacts): Stage[] {
-  const { destination, follows } = desired;
+  const { destination } = desired;
   const targets = facts.reachableDestination;
   return [
     {
       phase: "start",
       steps: [
-        ...targets.map((server) => startStep({ ...destination, follows }, server, "start")),
+        ...targets.map((server) => startStep({ ...destination, follows: follows(desired) }, server, "start")),
         expectedTreeStep(desired, facts),
         // Servers that do not follow are open as soon as they start.
-        ...(follows ? [] : [undoGuardStep(desired, facts)]),
+        ...(follows(desired) ? [] : [undoGuardStep(desired, facts)]),
       ],
     },
-    ...joinStages({ ...destination, servers: targets }, follows),
+    ...joinStages({ ...destination, servers: targets }, follows(desired)),
     { phase: "start", steps: [verifyTreeStep(desired, facts)] },
   ];
 }
 
 /** @param started the side, with only those servers that were started */
-function joinStages(started: Side, follows?: boolean): Stage[] {
+function joinStages(started: Side, isFollowing?: boolean): Stage[] {
   return [
     { phase: "start", steps: [joinedStep(started, started.servers[0] as Server, 120_000)] },
-    { phase: "start", steps: sessionIdsSteps(started, follows) },
+    { phase: "start", steps: sessionIdsSteps(started, isFollowing) },
   ];
 }
 
@@ -215,16 +212,18 @@ export function planOwnFiles(desired: MoveArgs, hosts: ReachableHosts): Plan {
   ];
   return {
     title: `let ${formatServers(destination)} continue with their own files; what ${formatServers(origin)} took is lost`,
-    operation: desired.operation,
+    operation: moveTo(desired.route.to),
+    route: desired.route,
     stages: stages.filter((stage) => stage.steps.length > 0),
   };
 }
 
-function stopStages({ origin, follows }: MoveArgs, facts: MoveFacts): Stage[] {
+function stopStages(desired: MoveArgs, facts: MoveFacts): Stage[] {
+  const { origin } = desired;
   const others = facts.reachableOrigin.filter((server) => server.name !== facts.from.name);
   // Clients that keep their sessions are waiting, so we stop the servers at once.
   const stop = (server: Server, says: string) =>
-    fenceStep(origin, server, { ...stopping(says), atOnce: follows });
+    fenceStep(origin, server, { ...stopping(says), atOnce: follows(desired) });
   return [
     { phase: "fence", steps: sessionIdsOnUndoSteps(origin) },
     { phase: "fence", steps: others.map((server) => stop(server, "stop (follower)")) },

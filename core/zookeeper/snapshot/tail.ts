@@ -40,7 +40,7 @@ export interface Tail {
 }
 
 export function tailStep(desired: MoveArgs, facts: MoveFacts): Step {
-  const { origin, destination, acceptDataLoss, fence } = desired;
+  const { origin, destination, acceptDataLoss, route } = desired;
   const to = targetsOf(facts);
   return tail.step({
     host: facts.foldOn.server.name,
@@ -51,7 +51,7 @@ export function tailStep(desired: MoveArgs, facts: MoveFacts): Step {
       to,
       ...limitsOfSide(destination, acceptDataLoss),
       targetLogDir: destination.dataLogDir,
-      fencedBy: fence === "consumersOnly" ? [String(noWrites.id)] : facts.reachableOrigin.map(stopId),
+      fencedBy: route.fromKeepsServing ? [String(noWrites.id)] : facts.reachableOrigin.map(stopId),
     },
     says: `bring the rest of ${facts.from.name}'s log to ${to.join(", ")}; end the sessions in it`,
   });

@@ -32,15 +32,12 @@ interface Args extends Service {
 }
 
 /** Belongs into the stage that lets clients in. */
-export function undoGuardStep(
-  { destination, operation }: MoveArgs,
-  { reachableDestination }: MoveFacts,
-): Step {
+export function undoGuardStep({ destination, route }: MoveArgs, { reachableDestination }: MoveFacts): Step {
   return undoGuard.step({
     host: reachableDestination[0]?.name ?? "ops",
     args: {
       ...serviceOf(destination),
-      to: operation.to,
+      to: route.to,
       servers: destination.servers,
       started: reachableDestination,
     },

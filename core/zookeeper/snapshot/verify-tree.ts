@@ -37,7 +37,8 @@ export interface TreeVerification extends ExpectedTree {
   readonly probe: string;
 }
 
-export function verifyTreeStep({ destination, follows }: MoveArgs, facts: MoveFacts): Step {
+export function verifyTreeStep({ destination, route }: MoveArgs, facts: MoveFacts): Step {
+  const follows = route.strategy === "live" || undefined;
   return verifyTree.step({
     host: facts.foldOn.server.name,
     proves: "the tree is whole on every server",

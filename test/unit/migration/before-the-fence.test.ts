@@ -8,6 +8,7 @@ import { planRollbackOffline, planMoveOffline } from "../../../core/migration/pl
 import { repointStages } from "../../../core/migration/plan/consumer-stages";
 import { sessionIds, sessionIdsOnUndo } from "../../../core/zookeeper/service/session-ids";
 import { ensembleInput, existing } from "../zookeeper/samples";
+import { askedRoute } from "../../../core/migration/route";
 
 const ROWS = readFileSync("docs/cutover.md", "utf8")
   .split("\n")
@@ -47,7 +48,9 @@ function kindsBehindTheFence(): Set<string> {
   const stages = CASES.flatMap((one) => {
     const desired = migrationSchema.parse({ source: existing, target: ensembleInput(), ...one });
     const consumers = offlineConsumers(desired);
-    const repointings = consumers.flatMap((consumer) => repointStages(desired, consumer, "target"));
+    const repointings = consumers.flatMap((consumer) =>
+      repointStages(desired, consumer, askedRoute(desired, "target")),
+    );
     return [
       ...planMoveOffline(desired, "target").stages,
       ...repointings,

@@ -9,9 +9,10 @@ import { migrationSchema } from "../../../core/migration/schema";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { withConsumers } from "../../../core/migration/plan/consumer-stages";
 import { sidesOf } from "../../../core/migration/sides";
-import { strategyOf } from "../../../core/migration/strategies/kinds";
+import { STRATEGIES } from "../../../core/migration/strategies/kinds";
 import { runWith } from "../engine/scene";
 import { ensembleInput, existing } from "../zookeeper/samples";
+import { askedRoute } from "../../../core/migration/route";
 
 const connection = { host: "10.0.0.30" };
 const clickhouse = {
@@ -93,8 +94,13 @@ test("a corrected command reaches every step", () => {
   const alone = { consumers: [], fence: "stopSource" };
   const before = desired({ source: { start: "typo" }, migration: alone });
   const { from, to } = sidesOf(before, "source");
-  const move = { desired: before, operation: BACK, origin: from, destination: { ...to, version: "3.4.5" } };
-  const plan = strategyOf(before).offline(withConsumers(move, []));
+  const move = {
+    desired: before,
+    route: askedRoute(before, "source"),
+    origin: from,
+    destination: { ...to, version: "3.4.5" },
+  };
+  const plan = STRATEGIES[move.route.strategy].offline(withConsumers(move, []));
   const now = corrected(runWith({ plan }), desired({ migration: alone }));
   expect(
     stepsOf(now.plan)

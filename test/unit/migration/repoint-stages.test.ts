@@ -8,6 +8,7 @@ import { repointStages } from "../../../core/migration/plan/consumer-stages";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { step } from "../engine/scene";
 import { ensembleInput, existing, hosts } from "../zookeeper/samples";
+import { askedRoute } from "../../../core/migration/route";
 
 const stages: Stage[] = [
   { phase: "repoint", steps: [step("edit")] },
@@ -17,7 +18,7 @@ const consumer = { repoint: () => stages } as unknown as ObservedConsumer;
 
 function guardOf(to: ActiveSide, options: object = {}) {
   const desired = migrationSchema.parse({ source: existing, target: ensembleInput(), ...options });
-  const first = repointStages(desired, consumer, to)[0]?.steps[0];
+  const first = repointStages(desired, consumer, askedRoute(desired, to))[0]?.steps[0];
   return first?.kind === "zk.stayedFenced" ? first : undefined;
 }
 
@@ -60,7 +61,8 @@ test.each([
         consumers: { [kind]: { ...input, canary } },
       });
       const stages = [...planMoveOffline(desired, "target").stages];
-      for (const one of offlineConsumers(desired)) stages.push(...repointStages(desired, one, "target"));
+      for (const one of offlineConsumers(desired))
+        stages.push(...repointStages(desired, one, askedRoute(desired, "target")));
       return stages.flatMap(({ phase, steps }) =>
         steps.filter(({ says }) => /canary/.test(says)).map(({ id }) => `${phase}: ${id}`),
       );

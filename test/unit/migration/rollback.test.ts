@@ -85,3 +85,18 @@ test.each(["zk-old2", "zk-new2"])("a rollback is planned by snapshot while %s is
   fake.world.host(name).down = "no route";
   expect(await follows()).toBe(false);
 });
+
+test("a rollback from a target that nobody leads is planned by snapshot", async () => {
+  runs(OLD, "stopped");
+  runs(NEW, "stopped");
+  const desired = migration({ acceptDataLoss: true });
+  const { plan: planned } = await planRollback({ world: fake.world, desired, history: moved(desired) });
+  expect(planned.route).toMatchObject({ to: "source", strategy: "snapshot" });
+});
+
+test("after a move of a part, a rollback of the whole ensemble is refused, whatever is accepted", async () => {
+  const accepted = { acceptDataLoss: true, acceptForeignClients: true };
+  await expect(plan(accepted, { strategy: { kind: "tree", roots: ["/p"] } })).rejects.toMatchObject({
+    code: "strategy-contradicts-move",
+  });
+});

@@ -1,12 +1,12 @@
 /** Version and flags of a source that somebody else installed: as its servers show them, or did before they stopped. */
 import type { Run } from "../../../core/engine/journal";
-import { moveTo } from "../../../core/engine/operation";
 import { withFlags, withLimitsThen } from "../../../core/migration/sides";
 import { existingEnsembleSchema } from "../../../core/zookeeper/args";
 import type { ServerFacts } from "../../../core/zookeeper/observe";
 import { sideOfExisting, sideOfManaged } from "../../../core/zookeeper/side";
 import { planMove } from "../../../core/zookeeper/snapshot/plan";
 import { ensemble, existing, serving } from "../zookeeper/samples";
+import { askedRoute } from "../../../core/migration/route";
 
 const desired = existingEnsembleSchema.parse(existing);
 const plain = sideOfExisting(desired);
@@ -24,10 +24,9 @@ function forwardFrom(origin: typeof source): Run {
   const [from, foldOn] = [origin.servers[0]!, { server: destination.servers[0]!, side: destination }];
   const plan = planMove(
     {
-      operation: moveTo("target"),
+      route: askedRoute({ strategy: "snapshot", fence: "stopSource" }, "target"),
       origin,
       destination,
-      fence: "stopSource",
       consumerFence: [],
       acceptDataLoss: false,
     },

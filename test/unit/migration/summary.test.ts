@@ -7,6 +7,7 @@ import { repointStages } from "../../../core/migration/plan/consumer-stages";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { installFacts, previewFacts, summaryOf, warningsOf } from "../../../core/migration/reports/summary";
 import { ensemble, ensembleInput, existing, hosts } from "../zookeeper/samples";
+import { askedRoute } from "../../../core/migration/route";
 
 const consumers = {
   clickhouse: { kind: "clickhouse", hosts: hosts(["ck1", "ck2"], "10.0.0.31"), restart: "ck restart" },
@@ -24,10 +25,13 @@ test("a preview of two consumers fits on a screen, and tells who waits from whic
   const unobserved = offlineConsumers(desired);
   const chapters = [
     plan,
-    ...unobserved.map((one) => ({ stages: repointStages(desired, one, "target") })),
+    ...unobserved.map((one) => ({ stages: repointStages(desired, one, askedRoute(desired, "target")) })),
   ].map(({ stages }) => ({ title: "", rows: rowsOfPlan({ stages }) }));
   const text = formatFacts(
-    previewFacts(summaryOf({ desired, plan, consumers: unobserved }, chapters), "/reports/plan.html"),
+    previewFacts(
+      summaryOf({ desired, route: askedRoute(desired, "target"), plan, consumers: unobserved }, chapters),
+      "/reports/plan.html",
+    ),
   );
   expect(text).toMatchInlineSnapshot(`
     "PREVIEW       can be carried out; nothing was changed
@@ -64,7 +68,12 @@ function summaryWith(consumer: object) {
   const desired = migrationSchema.parse({ source: existing, target: ensembleInput(), consumers: [consumer] });
   return new Map(
     summaryOf(
-      { desired, plan: planMoveOffline(desired, "target"), consumers: offlineConsumers(desired) },
+      {
+        desired,
+        route: askedRoute(desired, "target"),
+        plan: planMoveOffline(desired, "target"),
+        consumers: offlineConsumers(desired),
+      },
       [],
     ),
   );

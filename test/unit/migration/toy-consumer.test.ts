@@ -9,6 +9,7 @@ import { handlers } from "../../../core/migration/session/handlers";
 import { readConfiguration } from "../../../stacks/configuration";
 import { ensembleInput, existing } from "../zookeeper/samples";
 import { play } from "./toy-consumer";
+import { askedRoute } from "../../../core/migration/route";
 
 // The toy takes the place of Pegasus in that list.
 jest.mock("../../../core/consumers/pegasus/consumer", () => ({
@@ -26,7 +27,10 @@ const toyStepsOf = (stages: readonly Stage[]) =>
 
 test("it is tried and fenced by the move, repointed and released after it, and all that once more in a rollback", () => {
   expect(toyStepsOf(planMoveOffline(desired, "target", [consumer]).stages)).toEqual(["try toy", "stop toy"]);
-  expect(toyStepsOf(repointStages(desired, consumer, "target"))).toEqual(["edit toy", "resume toy"]);
+  expect(toyStepsOf(repointStages(desired, consumer, askedRoute(desired, "target")))).toEqual([
+    "edit toy",
+    "resume toy",
+  ]);
   expect(toyStepsOf(planRollbackOffline(desired, [consumer]).stages)).toEqual([
     "stop toy",
     "edit toy",

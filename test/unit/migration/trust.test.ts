@@ -11,9 +11,10 @@ import { withConsumers } from "../../../core/migration/plan/consumer-stages";
 import { planOperationOffline } from "../../../core/migration/plan/offline";
 import { migrationSchema } from "../../../core/migration/schema";
 import { sidesOf } from "../../../core/migration/sides";
-import { strategyOf } from "../../../core/migration/strategies/kinds";
+import { STRATEGIES } from "../../../core/migration/strategies/kinds";
 import { runWith } from "../engine/scene";
 import { ensembleInput, existing, hosts } from "../zookeeper/samples";
+import { askedRoute } from "../../../core/migration/route";
 
 const writers = { pause: ["stop-jobs"], resume: ["start-jobs"] };
 const ck = {
@@ -81,12 +82,12 @@ test("so is a run with steps and values that only the hosts could tell", () => {
   const clients = new Map([["fe80::1", undefined]]);
   const move = {
     desired: { ...desired, acceptForeignClients: true },
-    operation: moveTo("source"),
+    route: askedRoute(desired, "source"),
     origin: from,
     destination,
     clients,
   };
-  const plan = strategyOf(desired).offline(withConsumers(move, []));
+  const plan = STRATEGIES[move.route.strategy].offline(withConsumers(move, []));
   expect(stepsOf(plan).map(({ kind }) => kind)).toContain("zk.sessionIds");
   expect(refusals(runWith({ plan, begunSteps: stepsOf(plan) }), desired)).toEqual(["", ""]);
   const found = { port: 34602, earlier: { root: "/pegasus/a b" } };

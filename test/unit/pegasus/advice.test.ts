@@ -15,6 +15,7 @@ import { formatSockets } from "../sockets";
 import { contextOf, FakeHost } from "../world";
 import { hosts } from "../zookeeper/samples";
 import { recordedRun } from "./recorded";
+import { askedRoute } from "../../../core/migration/route";
 
 const PEGASUS = {
   kind: "pegasus",
@@ -59,9 +60,9 @@ test("after a recovery with losses, the rollback recovers too, and the error say
   const history = readHistory([...moved(desired).runs, runWith({ plan, begunSteps: [recover] })]);
 
   const [observed] = await observeConsumers({ world: fake.world, desired, history }, "source");
-  expect(stepsOf({ stages: repointStages(desired, observed!, "source") })).toContainEqual(
-    expect.objectContaining({ kind: "pg.recover" }),
-  );
+  expect(
+    stepsOf({ stages: repointStages(desired, observed!, askedRoute(desired, "source")) }),
+  ).toContainEqual(expect.objectContaining({ kind: "pg.recover" }));
 
   const answer = recordedRun("shell_recover_not_in_recover_mode.txt").stdout.replace(
     "ERR_SERVICE_ALREADY_RUNNING",

@@ -1,5 +1,4 @@
 /** The order of a move, in both directions. The recorded text is what the reviewer reads. */
-import { moveTo } from "../../../../core/engine/operation";
 import { describeSteps } from "../../../../core/engine/plan-text";
 import type { Stage } from "../../../../core/engine/step";
 import { sideOfExisting, sideOfManaged } from "../../../../core/zookeeper/side";
@@ -7,18 +6,20 @@ import type { MoveArgs, MoveFacts } from "../../../../core/zookeeper/snapshot/mo
 import { planMove } from "../../../../core/zookeeper/snapshot/plan";
 import { step } from "../../engine/scene";
 import { ensemble, existing } from "../samples";
+import type { Route } from "../../../../core/engine/route";
 
 const source = sideOfExisting({ ...existing, clientPort: 2181 });
 const target = sideOfManaged(ensemble());
 const pause: Stage = { phase: "fence", steps: [step("pause", { host: "ops", says: "pause writers" })] };
 
+const FORWARD: Route = { to: "target", strategy: "snapshot", fromKeepsServing: false, toServesOthers: false };
+
 function plan(desired: Partial<MoveArgs> = {}, facts: Partial<MoveFacts> = {}) {
   return planMove(
     {
-      operation: moveTo("target"),
+      route: FORWARD,
       origin: source,
       destination: target,
-      fence: "stopSource",
       consumerFence: [pause],
       acceptDataLoss: false,
       ...desired,
@@ -37,7 +38,7 @@ function plan(desired: Partial<MoveArgs> = {}, facts: Partial<MoveFacts> = {}) {
 
 const back = () =>
   plan(
-    { operation: moveTo("source"), origin: target, destination: source },
+    { route: { ...FORWARD, to: "source" }, origin: target, destination: source },
     {
       from: target.servers[0]!,
       fromIs: "last zxid 0x200000007",
@@ -55,12 +56,9 @@ test("forward: stage while it serves, fence, followers before the leader, copy, 
 });
 
 test("live: the target runs and follows before the fence, closed to clients, and only the last transactions are left for the pause", () => {
-  expect(lines(describeSteps(plan({ follows: true, consumersAt: ["10.0.0.9"] })))).toMatchSnapshot();
-});
-
-test("live: an origin that nobody leads is moved by snapshot", () => {
-  const asItIs = { fromIs: "last zxid 0x200000007", fromLeads: false };
-  expect(plan({ follows: true }, asItIs)).toEqual(plan({}, asItIs));
+  expect(
+    lines(describeSteps(plan({ route: { ...FORWARD, strategy: "live" }, consumersAt: ["10.0.0.9"] }))),
+  ).toMatchSnapshot();
 });
 
 test("back: the same with the sides changed; hosts that are gone are neither stopped nor waited for", () => {
@@ -73,7 +71,7 @@ test.each([
   ["3.4.6", source.servers, ["zk.joined", "zk.prove"]],
 ])("back to %s: session ids are checked only where they can be the same (%#)", (version, servers, kinds) => {
   const { stages } = plan(
-    { operation: moveTo("source"), origin: target, destination: { ...source, version } },
+    { route: { ...FORWARD, to: "source" }, origin: target, destination: { ...source, version } },
     { from: target.servers[0]!, reachableOrigin: target.servers, reachableDestination: servers },
   );
   const afterStart = stages.filter(({ phase }) => phase === "start").slice(1);
@@ -123,7 +121,7 @@ test("the server that was chosen for its lead is looked at until it is stopped, 
   const step = plan().stages[at]!.steps[0]!;
   expect(step).toMatchObject({ host: "zk-old2", kind: "zk.leads", holdsUntil: "stop zk-old2" });
   expect(step.args["servers"]).toHaveLength(3);
-  for (const other of [back(), plan({ fence: "consumersOnly" })]) {
+  for (const other of [back(), plan({ route: { ...FORWARD, fromKeepsServing: true } })]) {
     expect(
       stages(other)
         .flat()
@@ -136,7 +134,7 @@ test("the tail knows how far the fenced servers had come; without stopping them,
   const find = (one: ReturnType<typeof plan>, id: string) =>
     one.stages.flatMap((stage) => stage.steps).find((each) => each.id === id)!;
   expect(find(plan(), "tail").args["fencedBy"]).toEqual(["stop zk-old1", "stop zk-old2", "stop zk-old3"]);
-  const quiet = plan({ fence: "consumersOnly" });
+  const quiet = plan({ route: { ...FORWARD, fromKeepsServing: true } });
   const waiting = quiet.stages.flatMap(({ steps }) => steps).filter(({ kind }) => kind === "zk.noWrites");
   expect(waiting.map(({ host }) => host)).toEqual(["zk-old2"]);
   expect(find(quiet, "tail").args["fencedBy"]).toEqual([waiting[0]!.id]);

@@ -1,0 +1,141 @@
+/** Which route each operation takes, and what `auto` chooses. */
+import { HostUnreachable, Refusal } from "../../../core/engine/errors";
+import { StepFailed } from "../../../core/engine/execute";
+import { MoveUndone, RollbackRefused } from "../../../core/migration/guard";
+import { migrationSchema } from "../../../core/migration/schema";
+import { planMoveOffline } from "../../../core/migration/plan/offline";
+import { followOrigin } from "../../../core/zookeeper/live/follow-step";
+import { runWith, step } from "../engine/scene";
+import { ensembleInput, existing } from "../zookeeper/samples";
+import { targetStartsWithData } from "../../../core/migration/args";
+import { readHistory } from "../../../core/migration/decide/history";
+import { onlyFollowingFailed } from "../../../core/migration/fallback";
+import {
+  askedRoute,
+  checkRollbackRoute,
+  checkRouteAfterMove,
+  chooseRoute,
+  mayFallBack,
+  rollbackRoute,
+  routeAfterMove,
+  routeOfRun,
+} from "../../../core/migration/route";
+
+const asking = (strategy: unknown, more = {}) =>
+  migrationSchema.parse({ source: existing, target: ensembleInput(), strategy, ...more });
+const forward = (strategy: unknown, more = {}) => askedRoute(asking(strategy, more), "target");
+const after = (strategy: unknown, more = {}) =>
+  readHistory([runWith({ plan: planMoveOffline(asking(strategy, more), "target"), outcome: "done" })]);
+const tree = (...roots: string[]) => ({ kind: "tree", roots });
+const NONE = { kind: "none" };
+const SHARED = { fence: "consumersOnly" };
+
+test("live needs a stopped source, and auto knows that", () => {
+  const fence = "consumersOnly";
+  expect(() => asking("live", { fence })).toThrow("snapshot where the fence is consumersOnly");
+  expect(forward("auto", { fence }).strategy).toBe("snapshot");
+  expect(forward("auto").strategy).toBe("live");
+});
+
+test("only a target that must follow live waits for its data", () => {
+  const written = [undefined, null, "auto", "live", "snapshot", "lve", { kind: "none" }];
+  expect(written.filter(targetStartsWithData)).toEqual(["live"]);
+});
+
+test.each([
+  ["auto", "live", "live"],
+  ["auto", "snapshot", "snapshot"],
+  ["snapshot", "live", "snapshot"],
+])("with %s, a move by %s rolls back by %s", (asked, there, back) => {
+  expect(rollbackRoute(asking(asked), forward(there)).strategy).toBe(back);
+});
+
+test.each([
+  [undefined, [], "live"],
+  [undefined, ["no firewall"], "snapshot"],
+  ["snapshot", [], "snapshot"],
+  ["live", ["no firewall"], "live"],
+])("auto, reviewed as %s and with the problems %j, chooses %s", async (reviewed, found, strategy) => {
+  const problems = found.map((one) => ({
+    code: "no-firewall" as const,
+    where: "zk-old2",
+    found: one,
+    expected: "",
+    fix: "",
+  }));
+  expect((await chooseRoute({ ...asking("auto"), reviewed }, async () => problems)).route).toMatchObject({
+    strategy,
+  });
+});
+
+test.each([
+  ["live", {}],
+  ["snapshot", {}],
+  ["snapshot", SHARED],
+  [tree("/a", "/b"), {}],
+  [NONE, {}],
+])("the plan keeps the route of %j %j, and its steps tell the same", (strategy, more) => {
+  for (const to of ["target", "source"] as const) {
+    const { route, ...without } = planMoveOffline(asking(strategy, more), to);
+    expect(route).toEqual(askedRoute(asking(strategy, more), to));
+    expect(routeOfRun({ plan: without })).toEqual(route);
+  }
+});
+
+test("a repointing allows for what the move did, whatever the arguments say by then", () => {
+  expect(routeAfterMove(asking("snapshot"), after("live"), "target").strategy).toBe("live");
+  expect(routeAfterMove(asking("auto"), after("auto", SHARED), "target").fromKeepsServing).toBe(true);
+});
+
+test("a repointing with auto stays as it was reviewed, although the move went by snapshot", () => {
+  const reviewed = routeAfterMove(asking("auto"), readHistory([]), "target");
+  expect(routeAfterMove(asking("auto"), after("snapshot"), "target")).toEqual(reviewed);
+});
+
+test.each([
+  [tree("/a", "/b"), tree("/b", "/a"), 0, 0],
+  [tree("/a"), NONE, 0, 0],
+  [tree("/a"), tree("/a", "/b"), 1, 1],
+  [tree("/a"), "auto", 1, 1],
+  [NONE, "snapshot", 1, 1],
+  [NONE, tree("/a"), 1, 0],
+])("after %j, %j is refused %i times for a repointing, %i for a rollback", (...row) => {
+  const [then, now, ...refused] = row;
+  const history = after(then);
+  expect([
+    checkRouteAfterMove(routeAfterMove(asking(now), history, "target"), history).length,
+    checkRollbackRoute(rollbackRoute(asking(now), forward(then)), forward(then)).length,
+  ]).toEqual(refused);
+});
+
+describe("auto after a failure", () => {
+  const impossible = new Refusal([{ where: "zk-old2", found: "no firewall", expected: "one", fix: "" }]);
+  const lost = new HostUnreachable("zk-new2", "connection lost", "");
+  const retry = ({
+    asked = "auto",
+    planned = "live",
+    kind = followOrigin.kind,
+    hadFenced = false,
+    reason = impossible as Error,
+    Failed = RollbackRefused as typeof MoveUndone,
+  }) => {
+    const cause = new StepFailed(step("one", { kind }), "failed", { cause: reason });
+    const error = new Failed({ cause, leftOvers: [], fenced: [], hadFenced });
+    const route = askedRoute(asking(planned), "source");
+    return mayFallBack(asking(asked), route) && onlyFollowingFailed(error);
+  };
+
+  test.each([lost, impossible])("never turns a live move forward into one by snapshot: %s", (reason) => {
+    expect(retry({ Failed: MoveUndone, kind: "zk.handOver", reason })).toBe(false);
+  });
+
+  test("goes on with a rollback by snapshot only if following is impossible, before the fence", () => {
+    expect(retry({})).toBe(true);
+    const others = [{ asked: "live" }, { planned: "snapshot" }, { kind: "zk.stop" }, { hadFenced: true }];
+    for (const other of [...others, { reason: lost }]) expect(retry(other)).toBe(false);
+  });
+
+  test("does not apply to a move forward", () => {
+    expect(mayFallBack(asking("auto"), forward("live"))).toBe(false);
+  });
+});
