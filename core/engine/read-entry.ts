@@ -5,7 +5,7 @@
 import { z } from "zod";
 import type { Entry } from "./journal";
 import { STRATEGY_NAMES } from "./route";
-import { PHASE_NAMES } from "./step";
+import { PHASE_NAMES, ROLE_NAMES } from "./step";
 
 /** Becomes part of file names on the hosts. */
 const name = z.string().regex(/^[A-Za-z0-9][\w.-]*$/);
@@ -25,6 +25,7 @@ const step = z.object({
   id: z.string(),
   host: name,
   kind: name,
+  role: z.enum(ROLE_NAMES).optional(),
   args: object,
   says: z.string(),
   brief: z.string().optional(),

@@ -30,6 +30,21 @@ export const PHASE_NAMES = [
   "clean up",
 ] as const;
 
+/** What a kind of step is for. Summaries and reports select steps by it. */
+export type Role = (typeof ROLE_NAMES)[number];
+
+export const ROLE_NAMES = [
+  "check",
+  "prepare",
+  "fence",
+  "copy",
+  "edit",
+  "restart",
+  "verify",
+  "resume",
+  "cleanup",
+] as const;
+
 export interface Step {
   /** Unique in its plan, and the same each time the plan is made: `stop zk-old1`. */
   readonly id: string;
@@ -37,6 +52,8 @@ export interface Step {
   readonly host: string;
   /** Which {@link Handler} carries it out. */
   readonly kind: string;
+  /** That of its kind. */
+  readonly role?: Role;
   /** Everything the handler needs. Never holds a secret. */
   readonly args: JsonObject;
   /** For the reviewer, without the host: `stop (follower)`. */

@@ -6,9 +6,12 @@ import { secretText } from "../arguments/fields";
 import { userCommandSchema } from "../arguments/hosts";
 import { isMap } from "../arguments/place";
 import type { Problem } from "../engine/errors";
+import { MigrationError } from "../engine/errors";
 import type { Hosts } from "../transports/contract";
 import type { EnsembleArgs, ExistingArgs } from "../zookeeper/args";
 import { connectStringOf, ensembleSchema, existingEnsembleSchema } from "../zookeeper/args";
+import type { Arguments } from "../zookeeper/arguments";
+import { ensembleOf } from "../zookeeper/ensemble-of";
 import type { Consumer } from "../consumers/drivers";
 import { consumerSchema, kindOf } from "../consumers/drivers";
 
@@ -168,6 +171,24 @@ export function migrationId(desired: Pick<MigrationArgs, "source" | "target">): 
 
 export function ensembleId(desired: EnsembleArgs): string {
   return `ensemble-${createHash("sha256").update(connectStringOf(desired)).digest("hex").slice(0, 12)}`;
+}
+
+/** The arguments as steps see them. */
+export function argumentsOf(args: MigrationArgs): Arguments {
+  const ensembles = { source: ensembleOf("source", args.source), target: ensembleOf("target", args.target) };
+  return {
+    ensemble: (side) => ensembles[side],
+    installed: () => args.target,
+    consumer(name) {
+      const consumer = args.consumers.find((one) => one.name === name);
+      if (consumer) return consumer;
+      throw new MigrationError(
+        "consumer-removed",
+        `consumers: found none with the name ${name}. Add it again, and run the same command.`,
+      );
+    },
+    verifyCommands: (consumer) => (Object.hasOwn(args.verify, consumer) && args.verify[consumer]) || [],
+  };
 }
 
 /** The hosts of both sides and of every consumer. */

@@ -14,6 +14,7 @@ import { FINALIZED_MARK } from "../journal/folder";
 import { secretsIn } from "../report/conceal";
 import type { World } from "../transports/contract";
 import type { EnsembleArgs } from "../zookeeper/args";
+import { argumentsOfInstall } from "../zookeeper/arguments";
 import { findGone } from "../zookeeper/install/gone";
 import type { EnsembleObserved } from "../zookeeper/install/observe";
 import { observeServers } from "../zookeeper/install/observe";
@@ -197,7 +198,10 @@ function checkUnsettled({ folder, history: { pendingMove } }: FoundMigration): P
 }
 
 export function withEnsembleWorld<T>(desired: EnsembleArgs, act: (world: World) => Promise<T>): Promise<T> {
-  return withWorld({ migration: ensembleId(desired), hosts: [desired.hosts] }, act);
+  return withWorld(
+    { migration: ensembleId(desired), hosts: [desired.hosts], args: argumentsOfInstall(desired) },
+    act,
+  );
 }
 
 async function isFinalized(world: World, desired: EnsembleArgs): Promise<boolean> {

@@ -11,8 +11,9 @@ import { stage } from "../zookeeper/snapshot/stage";
 import type { EitherEnsemble, MigrationArgs } from "./args";
 import { isManaged } from "./args";
 
+/** Of the source. */
 export function sideOf(ensemble: EitherEnsemble): Side {
-  return isManaged(ensemble) ? sideOfManaged(ensemble) : sideOfExisting(ensemble);
+  return isManaged(ensemble) ? sideOfManaged(ensemble, "source") : sideOfExisting(ensemble);
 }
 
 export function sidesOf(desired: MigrationArgs, to: ActiveSide): { from: Side; to: Side } {
@@ -29,7 +30,7 @@ export function silentIn(...ensembles: readonly EnsembleFacts[]): ReadonlySet<st
 
 /** The existing ensemble with the version and the limits that its running servers really have. */
 export function withFlags(ensemble: EitherEnsemble, facts: EnsembleFacts): Side {
-  if (isManaged(ensemble)) return sideOfManaged(ensemble);
+  if (isManaged(ensemble)) return sideOfManaged(ensemble, "source");
   const seen = facts.servers.flatMap((one) => (one.seen?.pid === undefined ? [] : [one.seen]));
   if (seen.length === 0) return sideOfExisting(ensemble);
   return sideOfExisting(ensemble, {

@@ -76,12 +76,12 @@ export async function highestZxid(world: World, ensemble: Ensemble): Promise<big
 }
 
 /** Whether its process is up, with a quorum or without. */
-export function runs({ answer }: Answered): boolean {
+export function runs({ answer }: Pick<Answered, "answer">): boolean {
   return answer?.kind === "serving" || answer?.kind === "notServing";
 }
 
 /** Whether the server has a leader, or is the leader. A read-only server has lost its leader. */
-export function isLed({ answer }: Answered): boolean {
+export function isLed({ answer }: Pick<Answered, "answer">): boolean {
   return answer?.kind === "serving" && answer.mode !== "read-only";
 }
 
@@ -97,7 +97,12 @@ export async function askConf(server: Endpoint): Promise<string | undefined> {
   return answer.kind === "answered" ? answer.text : undefined;
 }
 
-type Late = { readonly kind: "late" };
+/** Waits as long as a busy server may need. */
+export function askWord(server: Endpoint, word: Word): Promise<Answer | Late> {
+  return askWithin(BUSY_MS, server, word);
+}
+
+export type Late = { readonly kind: "late" };
 
 /** Asks again every {@link ANEW_AFTER_MS}, and returns the first answer. */
 async function askWithin(patienceMs: number, server: Endpoint, word: Word): Promise<Answer | Late> {

@@ -5,6 +5,8 @@
  * One process plans the steps, and another one may carry them out. In between, they are JSON in the journal. This file
  * gives them their types back. So the compiler checks what a step needs, including the results of earlier steps.
  */
+import { z } from "zod";
+import { MigrationError } from "../engine/errors";
 import type { Run } from "../engine/journal";
 import type {
   Observation,
@@ -13,11 +15,14 @@ import type {
   Json,
   JsonObject,
   Plan,
+  Role,
   Step,
-  StepContext,
+  StepContext as HandlerContext,
 } from "../engine/step";
 import { stepsOf } from "../engine/step";
 import type { HostAccess, World } from "../transports/contract";
+import type { Arguments } from "./arguments";
+import type { Ensemble, Server } from "./ensemble";
 
 /** An object that JSON can hold. For example, a zxid must be a string and not a bigint. */
 type Storable<T> = { readonly [Key in keyof T]: StorableValue<T[Key]> };
@@ -28,7 +33,7 @@ type StorableValue<T> = T extends Json | undefined
     : Storable<T>;
 
 /** What a step works with. */
-export interface Work<Args> extends Omit<StepContext<World>, "result"> {
+export interface Work<Args> extends Omit<HandlerContext<World>, "result"> {
   readonly args: Args;
   /** The machine that is changed. */
   readonly host: HostAccess;
@@ -55,7 +60,7 @@ interface Definition<Args, Result> {
 }
 
 /** The part of a kind of step that is needed to read its result. */
-type Returning<Result> = Pick<StepKind<unknown, Result>, "kind" | "id" | "resultIn">;
+type Returning<Result> = Pick<StepKind<unknown, Result>, "kind" | "id" | "resultIn" | "resultOf">;
 
 type Planned<Args> = Omit<Step, "id" | "kind" | "args"> & { readonly id?: string; readonly args: Args };
 
@@ -67,8 +72,8 @@ export interface StepKind<Args, Result> {
   step(planned: Planned<Args>): Step;
   /** The arguments of the first step of this kind in that plan. */
   argsIn(plan: Pick<Plan, "stages">): Args | undefined;
-  /** What its step returned in that run. Only for a kind that has an `id`. */
-  resultIn(run: Pick<Run, "results"> | undefined): Result | undefined;
+  /** What its step returned in that run. @param id needed if the kind has none */
+  resultIn(run: Pick<Run, "results"> | undefined, id?: string): Result | undefined;
   /** The typed result of a step of this kind, found in the journal by its id. */
   resultOf(done: { readonly result: JsonObject }): Result;
 }
@@ -94,9 +99,207 @@ export function defineStep<Args extends Storable<Args>, Result extends Storable<
       args: args,
     }),
     argsIn: (plan) => stepsOf(plan).find((step) => step.kind === kind)?.args as Args | undefined,
-    resultIn: (run) => run?.results.get(idOf({ kind, id })) as Result | undefined,
+    resultIn: (run, stepId = idOf({ kind, id })) => run?.results.get(stepId) as Result | undefined,
     resultOf: ({ result }) => result as Result,
   };
+}
+
+/** The name of a host, a consumer or the like, in a step's params. */
+export const nameParam = z.string().regex(/^[A-Za-z0-9][\w.-]*$/);
+/** The id of another step. It is only looked up. */
+export const stepIdParam = z.string().regex(/^[\w .-]+$/);
+/** In decimal, since JSON has no bigint. */
+export const zxidParam = z.string().regex(/^-?\d+$/);
+export const versionParam = z.string().regex(/^\d+\.\d+\.\d+[\w.+-]*$/);
+export const sideParam = z.enum(["source", "target"]);
+
+/** What a step works with. Its kind adds what it is about, such as `server`. */
+export interface StepContext<Params> extends Omit<Work<never>, "args"> {
+  readonly params: Params;
+}
+
+/** A step in words. */
+export interface Description {
+  /** For the reviewer, without the host: `stop (follower)`. */
+  readonly action: string;
+  /** Absent if this step is not undone, even if its kind has an `undo`. */
+  readonly undo?: string;
+  /** See {@link Step.brief}. */
+  readonly brief?: string;
+  /** See {@link Step.proves}. */
+  readonly verifies?: string;
+}
+
+/** What some kinds of steps are about, such as a server: how params name it, and how it is found again. */
+interface Scope<Names extends z.ZodRawShape, Subject> {
+  readonly names: z.ZodObject<Names>;
+  name(subject: Subject): z.output<z.ZodObject<Names>>;
+  /** The host of a step that names none. */
+  host?(subject: Subject): string | undefined;
+  /** Asks no host. @throws MigrationError if the arguments no longer have it */
+  find(names: z.output<z.ZodObject<Names>>, args: Arguments, host: string): Subject;
+}
+
+/** See {@link Handler} for when each is called. */
+interface StepDefinition<Params, Result, Subject> {
+  /** Its name in plans and journals: `zk.tail`. */
+  readonly kind: string;
+  /** The id of its step. Only for a kind that a plan has at most once. */
+  readonly id?: string;
+  readonly role: Role;
+  /** Names, and facts that were found when planning. Never a command, a path, a port, an address or a secret. */
+  readonly params: z.ZodObject & z.ZodType<Params>;
+  /** What `apply` returns, for later steps, the report and the rollback. */
+  readonly result?: z.ZodType<Result>;
+  /** Pure. The subject is made from the arguments alone, so facts must come from the params. */
+  describe(step: Subject & { readonly params: Params; readonly hostName: string }): Description;
+  observe(context: StepContext<Params> & Subject): Promise<Observation<NoInfer<Result>>>;
+  apply(context: StepContext<Params> & Subject): Promise<NoInfer<Result> | void>;
+  undo?(context: StepContext<Params> & Subject): Promise<void>;
+  canSkipUndo?(context: StepContext<Params> & Subject, failure: Error): Promise<boolean>;
+}
+
+type Texts = Pick<Step, "role" | "says" | "undo" | "brief" | "proves">;
+
+/** What a planner decides. The rest of a step follows from its kind. */
+type Planning<Params> = Omit<Step, "id" | "kind" | "host" | "args" | keyof Texts> & {
+  readonly id?: string;
+  readonly host?: string;
+  readonly params: Params;
+};
+
+/** A step as a journal needs to have it. */
+type Stored = Pick<Step, "id" | "host" | "args">;
+
+export interface DefinedHandler extends Handler<World> {
+  /** @throws MigrationError if the params do not fit the kind, or name what the arguments do not have */
+  describe(step: Stored, args: Arguments): Texts;
+}
+
+export interface DefinedStep<Params, Result, Subject> extends Returning<Result> {
+  readonly handler: DefinedHandler;
+  /** A step of this kind, for a plan. */
+  step(subject: Subject, planning: Planning<Params>): Step;
+  isIn(plan: Pick<Plan, "stages">): boolean;
+  /** The params of its first step in that plan. Undefined if there is none, or if they do not fit the kind. */
+  paramsIn(plan: Pick<Plan, "stages">): Params | undefined;
+}
+
+/** The context of a kind's steps, for its helpers: `ContextOf<typeof params, { server: Server }>`. */
+export type ContextOf<Params extends z.ZodType, Subject> = StepContext<z.output<Params>> & Subject;
+
+/** Makes the function that defines kinds of steps about one sort of thing, such as {@link defineServerStep}. */
+export function stepDefiner<Names extends z.ZodRawShape, Subject extends object>(
+  scope: Scope<Names, Subject>,
+) {
+  return <Params extends Storable<Params>, Result extends Storable<Result> = JsonObject>(
+    definition: StepDefinition<Params, Result, Subject>,
+  ): DefinedStep<Params, Result, Subject> => {
+    const { kind, id, role, observe, apply, undo, canSkipUndo } = definition;
+    const all = z.strictObject({ ...scope.names.shape, ...definition.params.shape });
+    const read = (step: Stored, args: Arguments) => {
+      const stored = parse(all, step.args, `the params of ${JSON.stringify(step.id)}`);
+      const subject = scope.find(scope.names.parse(stored), args, step.host);
+      return { ...subject, params: definition.params.parse(stored) as Params };
+    };
+    const textsOf = (step: Subject & { readonly params: Params }, hostName: string): Texts => {
+      const { action, undo: undoes, brief, verifies } = definition.describe({ ...step, hostName });
+      return { role, says: action, ...defined({ undo: undoes, brief, proves: verifies }) };
+    };
+    // Assigned and not spread, so that `host` stays a getter.
+    const contextOf = (context: HandlerContext<World>) =>
+      Object.assign(workOf<never>(context), read(context.step, context.world));
+    const resultOf = ({ result }: { readonly result: JsonObject }) =>
+      definition.result ? parse(definition.result, result, `a result of ${kind}`) : (result as Result);
+    const firstIn = (plan: Pick<Plan, "stages">) => stepsOf(plan).find((step) => step.kind === kind);
+    return {
+      kind,
+      id,
+      handler: {
+        describe: (step, args) => textsOf(read(step, args), step.host),
+        observe: async (context) => observe(contextOf(context)),
+        apply: async (context) => apply(contextOf(context)),
+        undo: undo && (async (context) => undo(contextOf(context))),
+        canSkipUndo: canSkipUndo && (async (context, failure) => canSkipUndo(contextOf(context), failure)),
+      },
+      step(subject, { params, host = scope.host?.(subject) ?? "ops", ...flags }) {
+        return {
+          ...flags,
+          id: idOf({ kind, id: flags.id ?? id }),
+          kind,
+          host,
+          // What could not be read again fails here, before anything is changed.
+          args: defined(all.parse({ ...scope.name(subject), ...params })) as JsonObject,
+          ...textsOf({ ...subject, params }, host),
+        };
+      },
+      isIn: (plan) => firstIn(plan) !== undefined,
+      paramsIn: (plan) => definition.params.safeParse(firstIn(plan)?.args).data as Params | undefined,
+      resultIn(run, stepId = idOf({ kind, id })) {
+        const result = run?.results.get(stepId);
+        // A step that was found done may have no result.
+        const isNone =
+          result && Object.keys(result).length === 0 && definition.result?.safeParse(result).error;
+        return result && !isNone ? resultOf({ result }) : undefined;
+      },
+      resultOf,
+    };
+  };
+}
+
+/** For a step on one server. Its params get `side`, and its host says which server. */
+export const defineServerStep = stepDefiner({
+  names: z.object({ side: sideParam }),
+  name: ({ server }: { readonly server: Server }) => ({ side: server.ensemble.side }),
+  host: ({ server }) => server.name,
+  find: ({ side }, args, host) => ({ server: args.ensemble(side).server(host) }),
+});
+
+/** For a step about one ensemble. Its params get `side`. It is shown under the first server, unless it names a host. */
+export const defineEnsembleStep = stepDefiner({
+  names: z.object({ side: sideParam }),
+  name: ({ ensemble }: { readonly ensemble: Ensemble }) => ({ side: ensemble.side }),
+  host: ({ ensemble }) => ensemble.servers[0]?.name,
+  find: ({ side }, args) => ({ ensemble: args.ensemble(side) }),
+});
+
+export interface FromTo {
+  readonly from: Ensemble;
+  readonly to: Ensemble;
+}
+
+/** For a step about both ensembles. Its params get `to`. It is shown under the first server there, unless it names a host. */
+export const defineMoveStep = stepDefiner({
+  names: z.object({ to: sideParam }),
+  name: ({ to }: FromTo) => ({ to: to.side }),
+  host: ({ to }) => to.servers[0]?.name,
+  find: ({ to }, args) => ({
+    from: args.ensemble(to === "target" ? "source" : "target"),
+    to: args.ensemble(to),
+  }),
+});
+
+export function isDefined(handler: Handler<World> | undefined): handler is DefinedHandler {
+  return handler !== undefined && "describe" in handler;
+}
+
+function parse<Value>(schema: z.ZodType<Value>, stored: unknown, what: string): Value {
+  const { data, error } = schema.safeParse(stored);
+  if (!error) return data;
+  const fields = error.issues.flatMap((one) =>
+    one.code === "unrecognized_keys" ? one.keys : one.path.join("."),
+  );
+  throw new MigrationError(
+    "journal-entry-invalid",
+    `the journal has ${what} with ${JSON.stringify(fields)} unlike what this release writes. ` +
+      "Compare the journal on all hosts, and remove the forged lines (SECURITY.md).",
+  );
+}
+
+function defined<Some extends object>(object: Some): Partial<Some> {
+  return Object.fromEntries(
+    Object.entries(object).filter(([, value]) => value !== undefined),
+  ) as Partial<Some>;
 }
 
 export function handlersOf(kinds: readonly { kind: string; handler: Handler<World> }[]): Handlers<World> {
@@ -113,10 +316,10 @@ export function runsOnce(done: string, notYet: string) {
   });
 }
 
-function workOf<Args>(context: StepContext<World>): Work<Args> {
+function workOf<Args>(context: HandlerContext<World>): Work<Args> {
   const { step, world, has, result } = context;
   const resultIfAny = <Result>(of: Returning<Result>, id = idOf(of)) =>
-    has(id) ? (result(id) as Result) : undefined;
+    has(id) ? of.resultIn({ results: new Map([[id, result(id)]]) }, id) : undefined;
   return {
     ...context,
     args: step.args as Args,
@@ -124,7 +327,7 @@ function workOf<Args>(context: StepContext<World>): Work<Args> {
     get host() {
       return world.host(step.host);
     },
-    result: (of, id = idOf(of)) => result(id) as ReturnType<typeof of.resultIn> & {},
+    result: (of, id = idOf(of)) => of.resultOf({ result: result(id) }),
     resultIfAny,
   };
 }

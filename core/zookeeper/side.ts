@@ -4,6 +4,7 @@
  */
 import { gte } from "semver";
 import { namesOf } from "../arguments/hosts";
+import type { ActiveSide } from "../engine/operation";
 import type { Endpoint, HostAccess, World } from "../transports/contract";
 import type { EnsembleArgs, ExistingArgs } from "./args";
 import { addressOf, homeOf } from "./args";
@@ -19,6 +20,7 @@ export interface Server {
 }
 
 export interface Side {
+  readonly side: ActiveSide;
   readonly servers: readonly Server[];
   readonly clientPort: number;
   readonly dataDir: string;
@@ -64,9 +66,10 @@ export type ManagedSide = Side & Required<Pick<Side, "managed">>;
 /** `jute.maxbuffer`'s default, org.apache.jute.BinaryInputArchive. */
 export const DEFAULT_JUTE_MAX_BUFFER = 0xfffff;
 
-export function sideOfManaged(desired: EnsembleArgs): ManagedSide {
+export function sideOfManaged(desired: EnsembleArgs, side: ActiveSide = "target"): ManagedSide {
   const home = homeOf(desired);
   return {
+    side,
     servers: serversOf(desired),
     clientPort: desired.clientPort,
     dataDir: desired.dataDir,
@@ -92,6 +95,7 @@ export function sideOfExisting(
   found: Partial<Pick<Side, "servers" | "version" | "juteMaxBuffer" | "extendedTypes">> = {},
 ): Side {
   return {
+    side: "source",
     servers: found.servers ?? serversOf(desired),
     clientPort: desired.clientPort,
     dataDir: desired.dataDir,

@@ -10,6 +10,12 @@ import type {
   World as WorldContract,
   Written,
 } from "../../core/transports/contract";
+import type { ActiveSide } from "../../core/engine/operation";
+import type { ExistingArgs } from "../../core/zookeeper/args";
+import type { Arguments } from "../../core/zookeeper/arguments";
+import { NO_ARGUMENTS } from "../../core/zookeeper/arguments";
+import type { Ensemble } from "../../core/zookeeper/ensemble";
+import { ensembleOf } from "../../core/zookeeper/ensemble-of";
 
 export class FakeHost implements HostAccess {
   readonly files = new Map<string, Buffer>();
@@ -122,8 +128,38 @@ export class World implements WorldContract {
     return host;
   }
 
+  /** What steps see of the arguments. Set it with {@link having}. */
+  private args: Arguments = NO_ARGUMENTS;
+
+  /** @param args such as `argumentsOf(migration)`, or `{ ensemble: (side) => fakeEnsemble(side, names) }` */
+  having(args: Partial<Arguments>): this {
+    this.args = { ...this.args, ...args };
+    return this;
+  }
+
+  ensemble: Arguments["ensemble"] = (side) => this.args.ensemble(side).on(this);
+  installed: Arguments["installed"] = () => this.args.installed();
+  consumer: Arguments["consumer"] = (name) => this.args.consumer(name);
+  verifyCommands: Arguments["verifyCommands"] = (name) => this.args.verifyCommands(name);
   command = () => Promise.reject(new Error("not in this test"));
   secret = () => undefined;
+}
+
+/** Real servers on hosts whose addresses are their names, with port 2181, /data and /logs. */
+export function fakeEnsemble(
+  side: ActiveSide,
+  names: readonly string[],
+  more: Partial<ExistingArgs> = {},
+): Ensemble {
+  return ensembleOf(side, {
+    hosts: Object.fromEntries(names.map((name) => [name, { connection: { host: name } }])),
+    clientPort: 2181,
+    dataDir: "/data",
+    dataLogDir: "/logs",
+    start: "zkServer.sh start",
+    stop: "zkServer.sh stop",
+    ...more,
+  } as ExistingArgs);
 }
 
 /** What a handler gets for a step that has not been applied yet. */

@@ -9,12 +9,16 @@
  * `trust.ts` checks what is left before a step runs.
  */
 import { userCommand } from "../../consumers/steps/command";
+import { MigrationError } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import { withSteps } from "../../engine/journal";
 import type { Operation } from "../../engine/operation";
 import { fingerprint } from "../../engine/plan-text";
 import type { Json, JsonObject, Step } from "../../engine/step";
+import { isDefined } from "../../zookeeper/define-step";
 import type { MigrationArgs } from "../args";
+import { argumentsOf } from "../args";
+import { handlers } from "../session/handlers";
 import { possibleSteps, stepsBeside } from "../plan/possible-steps";
 import { planOperationOffline } from "../plan/offline";
 
@@ -35,13 +39,21 @@ export function fingerprintOf(desired: MigrationArgs, operation: Operation): str
       return { id, host, kind, args: Object.fromEntries(what) };
     }),
   );
-  return fingerprint(asked);
+  // Steps only name the ensembles.
+  const places = [desired.source, desired.target].map(({ dataDir, dataLogDir = dataDir }) => [
+    dataDir,
+    dataLogDir,
+  ]);
+  return fingerprint([asked, places]);
 }
 
 /** The run with its steps as they would be carried out, or undone, with the current arguments. */
 export function corrected(run: Run, desired: MigrationArgs): Run {
   const possible = possibleSteps(desired, run.plan.operation);
+  const args = argumentsOf(desired);
   return withSteps(run, (step) => {
+    const handler = handlers[step.kind];
+    if (isDefined(handler)) return described(step, () => handler.describe(step, args));
     const today = possible.find(({ id, kind }) => id === step.id && kind === step.kind);
     if (today?.kind === userCommand.kind)
       return {
@@ -56,6 +68,17 @@ export function corrected(run: Run, desired: MigrationArgs): Run {
       .filter((other) => portOf(step) !== undefined && portOf(other) === portOf(step))
       .reduce(correct, step);
   });
+}
+
+/** A step that cannot be described keeps its words. `trust.ts` does not let it run. */
+function described(step: Step, describe: () => Pick<Step, "says" | "undo">): Step {
+  try {
+    const texts = describe();
+    return { ...step, ...texts, undo: step.undo === undefined ? undefined : (texts.undo ?? "nothing") };
+  } catch (error) {
+    if (error instanceof MigrationError) return step;
+    throw error;
+  }
 }
 
 function portOf({ args }: Step): Json | undefined {

@@ -50,7 +50,7 @@ export function foreignArguments(step: Step, { all, beside, facts }: Possible): 
 }
 
 /** Later steps open the files that a result names. These must lie in a folder that the arguments name, or in ours. */
-export function foreignResults(result: JsonObject, all: readonly Step[]): Value[] {
+export function foreignResults(result: JsonObject, all: readonly Pick<Step, "args">[]): Value[] {
   const files = valuesIn(result).filter(({ name }) => PATH.test(name) || name === "name" || name === "log");
   return files.filter(({ value }) => {
     if (typeof value !== "string") return typeof value === "object" && value !== null;

@@ -7,7 +7,7 @@
  */
 import { userCommand } from "../../consumers/steps/command";
 import type { Problem } from "../../engine/errors";
-import { Refusal } from "../../engine/errors";
+import { Refusal, MigrationError } from "../../engine/errors";
 import { stepsAhead } from "../../engine/execute";
 import type { Entry, Run } from "../../engine/journal";
 import { formatRun, withSteps } from "../../engine/journal";
@@ -16,10 +16,12 @@ import { moveTo } from "../../engine/operation";
 import type { Step } from "../../engine/step";
 import { stepsOf } from "../../engine/step";
 import { folderOf } from "../../journal/folder";
+import type { DefinedHandler } from "../../zookeeper/define-step";
+import { isDefined } from "../../zookeeper/define-step";
 import { kindOf } from "../../consumers/drivers";
 import { movingHandlers } from "../session/handlers";
 import type { MigrationArgs } from "../args";
-import { hostMapsOf, migrationId } from "../args";
+import { argumentsOf, hostMapsOf, migrationId } from "../args";
 import { possibleSteps, stepsBeside } from "../plan/possible-steps";
 import type { Value } from "./foreign-values";
 import { foreignArguments, foreignResults } from "./foreign-values";
@@ -64,6 +66,8 @@ export function isTrusted(entry: Entry, desired: MigrationArgs): boolean {
 export function withKinds(run: Run, desired: MigrationArgs): Run {
   const possible = possibleSteps(desired, run.plan.operation);
   return withSteps(run, (step) => {
+    const handler = movingHandlers[step.kind];
+    if (isDefined(handler) && fits(step, handler, desired)) return step;
     const shown = (text: string, field: "says" | "undo") =>
       possible.some((one) => one.kind === step.kind && one[field] === text)
         ? text
@@ -83,6 +87,8 @@ function check(run: Run, desired: MigrationArgs, steps: readonly Step[]): void {
 
 function foreignIn(step: Step, operation: Operation, desired: MigrationArgs): Value[] {
   if (!Object.hasOwn(movingHandlers, step.kind)) return [{ name: "a step of the kind", value: step.kind }];
+  const handler = movingHandlers[step.kind];
+  if (isDefined(handler)) return fits(step, handler, desired) ? [] : [{ name: step.id, value: step.args }];
   const all = possibleSteps(desired, operation);
   // Its id says which of the user's commands it is, and so where that one runs.
   if (step.kind === userCommand.kind && !all.some(({ id, kind }) => id === step.id && kind === step.kind))
@@ -92,8 +98,28 @@ function foreignIn(step: Step, operation: Operation, desired: MigrationArgs): Va
   return foreignArguments(step, { all, beside, facts: kinds.flatMap(({ facts = [] }) => facts) });
 }
 
-function bothWays(desired: MigrationArgs): Step[] {
-  return [...possibleSteps(desired, moveTo("target")), ...possibleSteps(desired, moveTo("source"))];
+/** Whether its params are those of its kind, and name only what the arguments have. */
+function fits(step: Step, handler: DefinedHandler, desired: MigrationArgs): boolean {
+  try {
+    handler.describe(step, argumentsOf(desired));
+    return true;
+  } catch (error) {
+    if (error instanceof MigrationError) return false;
+    throw error;
+  }
+}
+
+/** Whatever names the folders in which a result's files may lie. */
+function bothWays(desired: MigrationArgs): Pick<Step, "args">[] {
+  const ensembles = (["source", "target"] as const).map((side) => {
+    const { dataDir, dataLogDir, managed } = argumentsOf(desired).ensemble(side);
+    return { args: { dataDir, dataLogDir, home: managed?.home } };
+  });
+  return [
+    ...ensembles,
+    ...possibleSteps(desired, moveTo("target")),
+    ...possibleSteps(desired, moveTo("source")),
+  ];
 }
 
 function formatValue({ name, value }: Value): string {

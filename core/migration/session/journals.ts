@@ -6,12 +6,11 @@ import { namesOf } from "../../arguments/hosts";
 import type { Problem } from "../../engine/errors";
 import { gather, ifReachable, Refusal } from "../../engine/errors";
 import { runsOf } from "../../engine/journal";
+import { stepsOf } from "../../engine/step";
 import { folderOf, STATE_FOLDER } from "../../journal/folder";
 import { parseJournals } from "../../journal/remote-journal";
 import type { World } from "../../transports/contract";
 import type { EnsembleArgs } from "../../zookeeper/args";
-import { addressOf } from "../../zookeeper/args";
-import { joined } from "../../zookeeper/service/joined";
 import { start } from "../../zookeeper/service/start";
 import { stop } from "../../zookeeper/service/stop";
 import type { MigrationArgs } from "../args";
@@ -56,10 +55,8 @@ export function namedStill(ensemble: EnsembleArgs, { history }: FoundMigration):
   const back = history.lastMoveTo("source");
   // Only a rollback by snapshot starts the source and leaves the target stopped. With the other strategies both keep
   // running.
-  if (!back || !start.argsIn(back.plan)) return [];
-  const source = joined.argsIn(back.plan)?.servers;
-  const ours = namesOf(ensemble.hosts).map((name) => addressOf(ensemble.hosts, name));
-  return source && !source.some(({ address }) => ours.includes(address)) ? history.unreleased : [];
+  const started = back ? stepsOf(back.plan).filter(({ kind }) => kind === start.kind) : [];
+  return started.length > 0 && !started.some(({ host }) => host in ensemble.hosts) ? history.unreleased : [];
 }
 
 /**

@@ -7,7 +7,7 @@ import type { World } from "../../transports/contract";
 import { kindOf } from "../../consumers/drivers";
 import { corrected } from "../decide/corrected";
 import type { MigrationArgs } from "../args";
-import { digestsOf, hostMapsOf, migrationId } from "../args";
+import { argumentsOf, digestsOf, hostMapsOf, migrationId } from "../args";
 import type { History } from "../decide/history";
 import { readHistory } from "../decide/history";
 import { checkResume, checkUndo, isTrusted } from "../decide/trust";
@@ -26,7 +26,13 @@ export function withMigrationWorld<T>(desired: MigrationArgs, act: (world: World
     ].flatMap((own) => Object.entries(own)),
   );
   return withWorld(
-    { migration: migrationId(desired), hosts: hostMapsOf(desired), secrets, concealed: secretsIn(desired) },
+    {
+      migration: migrationId(desired),
+      hosts: hostMapsOf(desired),
+      args: argumentsOf(desired),
+      secrets,
+      concealed: secretsIn(desired),
+    },
     act,
   );
 }

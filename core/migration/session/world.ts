@@ -7,6 +7,8 @@ import { secretsIn } from "../../report/conceal";
 import type { HostAccess, Hosts, RunResult, UserCommand, World } from "../../transports/contract";
 import { runLocally } from "../../transports/local";
 import { openHost } from "../../transports/ssh";
+import type { Arguments } from "../../zookeeper/arguments";
+import { argumentsOn, NO_ARGUMENTS } from "../../zookeeper/arguments";
 import { gatherHosts } from "../args";
 import { concealError } from "./concealed";
 
@@ -14,6 +16,8 @@ export interface WorldOptions {
   /** Name of the migration or ensemble, and of its folder on every host. */
   readonly migration: string;
   readonly hosts: readonly Hosts[];
+  /** @default none: no step runs */
+  readonly args?: Arguments;
   readonly secrets?: Readonly<Record<string, string | undefined>>;
   /** Texts that no error may have. @default the secrets of the hosts' logins */
   readonly concealed?: readonly string[];
@@ -28,6 +32,7 @@ export async function withWorld<T>(options: WorldOptions, act: (world: World) =>
 
   const ending = new AbortController();
   const world: World = {
+    ...argumentsOn(options.args ?? NO_ARGUMENTS, () => world),
     migration: options.migration,
     ending: ending.signal,
     hostNames: [...byName.keys()],
@@ -60,6 +65,7 @@ export function inTurn(world: World, owner: string, progress: Progress): World {
   const hosts = new Map<string, HostAccess>();
   const mine: World = {
     ...world,
+    ...argumentsOn(world, () => mine),
     host(name) {
       const turn = { file: TURN_FILE, owner, say: (line: string) => progress.say(line) };
       const host = hosts.get(name) ?? world.host(name).inTurn(turn);

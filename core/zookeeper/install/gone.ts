@@ -31,7 +31,7 @@ export async function findGone(world: World, side: Side): Promise<readonly Serve
 
 /** Whether the server answers to another host. */
 async function sees(host: HostAccess, { clientPort }: Side, { name, address }: Server): Promise<boolean> {
-  return runs({ name, answer: await ifReachable(askSrvr({ host, port: clientPort, address })) });
+  return runs({ answer: await ifReachable(askSrvr({ host, port: clientPort, address })) });
 }
 
 function checkRunning({ name }: Server, seenBy: readonly string[]): Problem {

@@ -103,7 +103,7 @@ function prepare(desired: EnsembleArgs, side: Side, states: readonly ServerState
 }
 
 function startSteps(side: Side, states: readonly ServerState[]): Step[] {
-  return states.map((state) => startStep(side, serverOf(side, state), "start"));
+  return states.map((state) => startStep(side, serverOf(side, state)));
 }
 
 /** Files that are missing or different on the host. */

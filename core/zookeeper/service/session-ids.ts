@@ -83,7 +83,7 @@ async function restartFollowers(work: Work<Args>): Promise<void> {
     await startServer(host, args);
     const observe = async () => {
       const answer = await askPatiently({ host, port: args.clientPort });
-      return { done: isLed({ name, answer }), found: formatAnswer(answer) };
+      return { done: isLed({ answer }), found: formatAnswer(answer) };
     };
     const { done, found } = await waitFor(observe, { timeoutMs: JOIN_TIMEOUT_MS });
     if (!done)

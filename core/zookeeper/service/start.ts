@@ -1,38 +1,50 @@
 /** Starts one server. It counts as started when it answers. `joined.ts` checks for a quorum, once all are started. */
+import { z } from "zod";
 import type { Step } from "../../engine/step";
-import { defineStep } from "../define-step";
+import { defineServerStep } from "../define-step";
 import type { HostAccess } from "../../transports/contract";
+import { formatAnswer, runs } from "../ask";
 import { disableServer } from "../disable";
+import { ensembleFrom } from "../ensemble-of";
 import type { Server, Side } from "../side";
-import { serviceOf, type Service } from "./service";
-import { isStarted, startServer } from "./start-server";
+import type { Service } from "./service";
 import { stopServer } from "./stop-server";
 
-interface Args extends Service {
-  /** Whether it is the only server of its ensemble. Absent in journals of earlier releases. */
-  readonly alone?: boolean;
+const params = z.object({
+  /** Whether it follows the other ensemble live. */
+  follows: z.boolean().optional(),
+  /** Whether it starts without the other ensemble's data. */
+  ownFiles: z.boolean().optional(),
+  /** Whether it runs for other clients, too. Then an undo leaves it running. */
+  servesOthers: z.boolean().optional(),
+});
+
+export function startStep(side: Side, { name }: Server, how: z.output<typeof params> = {}): Step {
+  const server = ensembleFrom(side).server(name);
+  return start.step({ server }, { id: `start ${name}`, params: how, lasting: true });
 }
 
-export function startStep(side: Side & Pick<Service, "follows">, server: Server, says: string): Step {
-  return start.step({
-    id: `start ${server.name}`,
-    host: server.name,
-    args: { ...serviceOf(side), follows: side.follows, alone: side.servers.length === 1 },
-    says,
-    undo: "stop",
-    lasting: true,
-  });
-}
-
-export const start = defineStep<Args>({
+export const start = defineServerStep({
   kind: "zk.start",
-  observe: ({ host, args }) => isStarted(host, args),
-  apply: ({ host, args }) => startServer(host, args),
-  undo: ({ host, args }) => disableAndStop(host, args),
+  role: "restart",
+  params,
+  describe: ({ params: { ownFiles, servesOthers } }) => ({
+    action: ownFiles ? "start on its own files" : "start",
+    undo: servesOthers ? undefined : "stop",
+  }),
+  async observe({ server }) {
+    const answer = await server.status();
+    return { done: runs({ answer }), found: formatAnswer(answer) };
+  },
+  apply: ({ server, params: { follows } }) => server.start({ follows }),
+  undo: ({ server }) => server.stop({ disable: true }),
 });
 
 /** In this order, so that no supervisor starts the server again. */
-export async function disableAndStop(host: HostAccess, server: Args): Promise<void> {
+export async function disableAndStop(
+  host: HostAccess,
+  server: Service & { readonly alone?: boolean },
+): Promise<void> {
   await disableServer(host, { ...server, alone: server.alone ?? false });
   await stopServer(host, server);
 }

@@ -8,10 +8,11 @@ import { setTimeout as pause } from "node:timers/promises";
 import { ifReachable, MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
-import type { Endpoint, HostAccess, World } from "../../transports/contract";
+import type { Endpoint, HostAccess } from "../../transports/contract";
 import { formatEndpoint } from "../../transports/contract";
 import { ask, parseSrvr } from "../client/fourlw";
 import { listenersOn } from "../../transports/sockets";
+import type { HostsByName } from "../ensemble";
 import { redirectedAway } from "../live/redirect";
 import { isLoopback } from "../named-servers";
 
@@ -46,7 +47,7 @@ export interface Reply {
  * @throws HostUnreachable if its own host cannot be asked
  */
 export async function observeStopped(
-  world: World,
+  world: HostsByName,
   server: Endpoint<HostAccess>,
   patienceMs: number = PATIENCE_MS.step,
 ): Promise<Observation<never>> {
@@ -74,7 +75,7 @@ export async function observeStopped(
  * @param timeUp ends the wait for those that have not replied
  */
 export async function askEverywhere(
-  world: World,
+  world: HostsByName,
   { host, port }: Endpoint<HostAccess>,
   timeUp: Promise<unknown> = after(PATIENCE_MS.step),
 ): Promise<Reply[]> {
@@ -102,7 +103,7 @@ function after(ms: number): Promise<void> {
 }
 
 /** The hosts of an ensemble follow each other in the list, so at least one of these is of the same, if it has two. */
-function neighboursOf(world: World, name: string): HostAccess[] {
+function neighboursOf(world: HostsByName, name: string): HostAccess[] {
   const names = world.hostNames;
   const at = names.indexOf(name);
   const neighbours = new Set([names.at(at - 1), names[(at + 1) % names.length]]);

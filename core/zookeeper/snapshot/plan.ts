@@ -174,7 +174,7 @@ function startStages(desired: MoveArgs, facts: MoveFacts): Stage[] {
     {
       phase: "start",
       steps: [
-        ...targets.map((server) => startStep({ ...destination, follows: follows(desired) }, server, "start")),
+        ...targets.map((server) => startStep(destination, server, { follows: follows(desired) })),
         expectedTreeStep(desired, facts),
         // Servers that do not follow are open as soon as they start.
         ...(follows(desired) ? [] : [undoGuardStep(desired, facts)]),
@@ -197,10 +197,8 @@ function joinStages(started: Side, isFollowing?: boolean): Stage[] {
 export function planOwnFiles(desired: MoveArgs, hosts: ReachableHosts): Plan {
   const { origin, destination } = desired;
   const { reachableOrigin, reachableDestination } = hosts;
-  const start = (server: Server): Step => {
-    const step = startStep(destination, server, "start on its own files");
-    return servesOthers(desired, hosts, server) ? { ...step, undo: undefined } : step;
-  };
+  const start = (server: Server) =>
+    startStep(destination, server, { ownFiles: true, servesOthers: servesOthers(desired, hosts, server) });
   const stages: Stage[] = [
     ...desired.consumerFence,
     {

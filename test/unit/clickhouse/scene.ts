@@ -21,6 +21,7 @@ export function desired(options: Record<string, unknown> = {}): ClickHouseArgs {
 
 export function side(name: string, address: string): Side {
   return {
+    side: "source",
     servers: [{ name, address }],
     clientPort: 2181,
     dataDir: "/data",

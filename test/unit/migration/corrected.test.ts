@@ -77,10 +77,7 @@ test("what is left of a run, and what is undone, uses the commands of today; the
     }),
   );
   const step = (id: string) => stepsOf(plan).find((one) => one.id === id);
-  expect(step("start zk-old1")?.args).toMatchObject({
-    start: "service zookeeper start",
-    dataDir: existing.dataDir,
-  });
+  expect(step("start zk-old1")?.args).toEqual({ side: "source" });
   expect(step("stop ck ck1")?.args["restart"]).toBe("fixed");
   expect(step("pause writers of ck 1")).toMatchObject({
     undo: "fixed-resume",

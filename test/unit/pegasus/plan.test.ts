@@ -11,6 +11,7 @@ import type { Side } from "../../../core/zookeeper/side";
 import { runWith } from "../engine/scene";
 
 const side = (name: string): Side => ({
+  side: "source",
   servers: [{ name, address: `${name}.example` }],
   clientPort: 2181,
   dataDir: "/data",

@@ -2,6 +2,7 @@
  * A journal and a state that an earlier version has written (recorded/README.md) mean the same to this one. The hosts
  * are fakes that have the journal. Nothing is carried out.
  */
+import { Refusal } from "../../../core/engine/errors";
 import { caller, fake, NEW, OLD } from "../migration/fake-migration";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -81,18 +82,15 @@ test.each<[Moment, string, string[]]>([
   ["finished", "target", []],
   ["finished", "source", ["move"]],
   ["standby", "target", []],
-  ["standby", "source", ["resume"]],
   ["rolled back", "target", ["move"]],
   ["rolled back", "source", []],
 ])("%s, with active: %s, leads to %j", (moment, active, actions) => {
   expect(next(historyAt(moment), goalOf(argsWith(active))).map(({ kind }) => kind)).toEqual(actions);
 });
 
-test("half done: the preview of a rollback resumes the writers", async () => {
+test("half done: steps that carry their commands are not undone", async () => {
   putOnHosts("half done");
-  expect(await previewMigration(argsWith("source"), caller)).toMatchObject({
-    plan: { steps: expect.arrayContaining([expect.stringMatching(/ck1 +true$/)]) },
-  });
+  await expect(previewMigration(argsWith("source"), caller)).rejects.toThrow(Refusal);
 });
 
 test.each<[Moment, boolean]>([

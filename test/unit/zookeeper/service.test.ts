@@ -1,24 +1,25 @@
 /** When servers count as one ensemble: there is a leader, and all others have joined it. */
 import { CommandFailed } from "../../../core/engine/errors";
 import type { JsonObject, Step } from "../../../core/engine/step";
-import { joined } from "../../../core/zookeeper/service/joined";
+import { joined, joinedStep } from "../../../core/zookeeper/service/joined";
 import { sessionIds } from "../../../core/zookeeper/service/session-ids";
-import { start } from "../../../core/zookeeper/service/start";
+import { start, startStep } from "../../../core/zookeeper/service/start";
 import { stop } from "../../../core/zookeeper/service/stop";
 import { formatSockets } from "../sockets";
-import { contextOf, World } from "../world";
+import { contextOf, fakeEnsemble, World } from "../world";
 import { answering, type State } from "./answering";
 
 /** @param synced the synced followers in the leader's mntr. Absent if it does not allow mntr */
 function lookAt(modes: readonly State[], synced?: number) {
-  const { world, args } = ensembleOf(modes, synced);
-  const step = { id: "joined", host: "zk1", kind: "zk.joined", args, says: "wait" };
+  const { world } = ensembleOf(modes, synced);
+  const ensemble = world.ensemble("source");
+  const step = joinedStep(ensemble, ensemble.server("zk1"), 1);
   return joined.handler.observe(contextOf(step, world));
 }
 
 function ensembleOf(modes: readonly State[], synced?: number) {
   const names = modes.map((_, at) => `zk${at + 1}`);
-  const world = new World(names);
+  const world = new World(names).having({ ensemble: (side) => fakeEnsemble(side, names) });
   modes.forEach((mode, at) => (world.host(names[at]!).dial = async () => answering(mode, synced)));
   return {
     world,
@@ -64,7 +65,7 @@ test.each([
   ["a supervisor is about to start it", undefined, true],
   ["nobody has started it", undefined, false],
 ])("the start command fails: %s", async (_, listener, isStarting) => {
-  const { world, args } = ensembleOf(["stopped"]);
+  const { world } = ensembleOf(["stopped"]);
   const host = world.host("zk1");
   let begun = false;
   const comesUp = listener !== undefined || isStarting;
@@ -75,11 +76,8 @@ test.each([
     begun = true;
     throw new CommandFailed("zk1", "zkServer.sh start", { code: 1, output: "already running" });
   };
-  const step = { id: "start zk1", host: "zk1", kind: "zk.start", says: "start" };
-  const context = contextOf(
-    { ...step, args: { ...args, start: "zkServer.sh start", dataDir: "/data" } },
-    world,
-  );
+  const ensemble = world.ensemble("source");
+  const context = contextOf(startStep(ensemble, ensemble.server("zk1")), world);
   const started = start.handler.apply(context);
   if (comesUp) await expect(started).resolves.toBeUndefined();
   else

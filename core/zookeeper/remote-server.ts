@@ -1,0 +1,103 @@
+/** A real {@link Server}: it is reached through its host. */
+import type { Duplex } from "node:stream";
+import type { Observation } from "../engine/step";
+import type { Endpoint, HostAccess } from "../transports/contract";
+import type { Late, SrvrAnswer } from "./ask";
+import { askPatiently, askSrvr, askWord } from "./ask";
+import type { Answer, Word } from "./client/fourlw";
+import type { ConnectOptions, ZooKeeperClient } from "./client/zkwire";
+import { connectZooKeeper } from "./client/zkwire";
+import type { StoppedServer } from "./disable";
+import { disableServer, isKeptDown } from "./disable";
+import type {
+  Ensemble,
+  HostsByName,
+  MakeServer,
+  Member,
+  QuorumAddress,
+  Server,
+  StartOptions,
+  StatusOptions,
+  StopOptions,
+} from "./ensemble";
+import { startServer } from "./service/start-server";
+import { stopServer } from "./service/stop-server";
+import { observeStopped } from "./service/stopped";
+
+export const remoteServer: MakeServer = (member, ensemble, hosts) =>
+  new RemoteServer(member, ensemble, hosts);
+
+class RemoteServer implements Server {
+  readonly name: string;
+  readonly address: string;
+  declare readonly observer?: true;
+  readonly #ensemble: Ensemble;
+  readonly #hosts: HostsByName;
+
+  constructor({ name, address, observer }: Member, ensemble: Ensemble, hosts: HostsByName) {
+    this.name = name;
+    this.address = address;
+    if (observer) this.observer = observer;
+    this.#ensemble = ensemble;
+    this.#hosts = hosts;
+  }
+
+  get ensemble(): Ensemble {
+    return this.#ensemble;
+  }
+
+  get host(): HostAccess {
+    return this.#hosts.host(this.name);
+  }
+
+  get endpoint(): Endpoint<HostAccess> {
+    return { host: this.host, port: this.ensemble.clientPort };
+  }
+
+  get folders(): Server["folders"] {
+    return { data: this.ensemble.dataDir, log: this.ensemble.dataLogDir };
+  }
+
+  status({ quick }: StatusOptions = {}): Promise<SrvrAnswer> {
+    return (quick ? askSrvr : askPatiently)(this.endpoint);
+  }
+
+  observeStopped(patienceMs?: number): Promise<Observation<never>> {
+    return observeStopped(this.#hosts, this.endpoint, patienceMs);
+  }
+
+  start({ follows }: StartOptions = {}): Promise<void> {
+    const { clientPort, start, stop, dataDir, dataLogDir } = this.ensemble;
+    return startServer(this.host, { clientPort, start, stop, dataDir, dataLogDir, follows });
+  }
+
+  async stop({ disable, kill }: StopOptions = {}): Promise<void> {
+    if (disable) await this.disable();
+    await stopServer(this.host, this.ensemble, { atOnce: kill });
+  }
+
+  disable(): Promise<void> {
+    return disableServer(this.host, this.#stopped());
+  }
+
+  isDisabled(): Promise<boolean> {
+    return isKeptDown(this.host, this.#stopped());
+  }
+
+  connect(options?: ConnectOptions): Promise<ZooKeeperClient> {
+    return connectZooKeeper(this.endpoint, options);
+  }
+
+  ask(word: Word): Promise<Answer | Late> {
+    return askWord(this.endpoint, word);
+  }
+
+  joinQuorum({ address, port }: QuorumAddress): Promise<Duplex> {
+    return this.host.dial(port, address);
+  }
+
+  #stopped(): StoppedServer {
+    const { dataDir, dataLogDir, servers } = this.ensemble;
+    return { dataDir, dataLogDir, alone: servers.length === 1 };
+  }
+}
