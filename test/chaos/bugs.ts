@@ -4,6 +4,8 @@ export interface Mutant {
   readonly file: string;
   readonly text: string;
   readonly instead: string;
+  /** Only a kill at a few points shows it, so a sample of kills on a lab may miss it. The model tests try all. */
+  readonly escapesSamples?: true;
 }
 
 export const MUTANTS: readonly Mutant[] = [
@@ -15,6 +17,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a step is written done before it is carried out",
+    escapesSamples: true,
     file: "core/engine/execute.ts",
     text: "    const applied = before.done ?",
     instead:

@@ -1,5 +1,6 @@
 /**
- * `npm run chaos -- mutants`: inserts bugs on purpose, one at a time. The explorer has to find each of them.
+ * `npm run chaos -- mutants`: inserts bugs on purpose, one at a time. The model tests have to find each of them, and
+ * so has the explorer on a lab, unless it `escapesSamples`. With `--model`, no lab is used.
  *
  * Each mutant is a copy of this checkout, which is removed afterwards. The checkout itself is never changed. The
  * command exits with 0 if every mutant was caught.
@@ -23,7 +24,8 @@ async function main(args: readonly string[]): Promise<void> {
     try {
       apply(mutant, copy);
       checkTypes(copy);
-      const found = await explore(copy, args);
+      const needsLab = !mutant.escapesSamples && !args.includes("--model");
+      const found = failsModelTests(copy) && (!needsLab || (await explore(copy, args)));
       if (found) caught++;
       console.log(found ? "== caught" : "== NOT CAUGHT");
     } finally {
@@ -54,6 +56,25 @@ function apply({ file, text, instead }: Mutant, copy: string): void {
 function checkTypes(copy: string): void {
   const { status } = spawnSync("npm", ["run", "--silent", "types"], { cwd: copy, stdio: "inherit" });
   if (status !== 0) throw new Error("This mutant does not compile. Correct it in test/chaos/bugs.ts.");
+}
+
+/** Only a broken expectation counts. A test that crashes or runs out of time has shown nothing. */
+function failsModelTests(copy: string): boolean {
+  const jest = ["jest", "--selectProjects", "unit", "--testPathPatterns", "unit/model/", "--json"];
+  const output = join(copy, "model.json");
+  spawnSync("npx", [...jest, "--outputFile", output], { cwd: copy, stdio: "ignore" });
+  const { testResults } = JSON.parse(readFileSync(output, "utf8")) as FormattedTestResults;
+  const tests = testResults.flatMap(({ assertionResults }) => assertionResults);
+  const failed = tests.filter(({ failureMessages }) =>
+    failureMessages?.some((one) => one.includes("toEqual")),
+  );
+  console.log(`${failed.length} of ${tests.length} model tests find it`);
+  console.log(failed[0]?.failureMessages?.[0]?.split("\n    at ")[0] ?? "");
+  return failed.length > 0;
+}
+
+interface FormattedTestResults {
+  readonly testResults: readonly { readonly assertionResults: readonly { failureMessages?: string[] }[] }[];
 }
 
 /** @returns whether the explorer found something wrong; it prints what */
