@@ -41,10 +41,10 @@ export interface ConsumerKind<Args extends ConsumerArguments> {
   /** The same without asking the hosts, for a plan that is only shown. @param past its history, if it is known */
   offline(desired: Args, past?: Past): ObservedConsumer;
   /**
-   * Whether one of its servers may have written on that side, although it was never repointed and no session shows it
-   * there. This happens if its file was edited and its host was rebooted.
+   * Whether one of its servers may have written on the side that `way` joins, although it was not repointed there. This
+   * happens if its host has started it while it was fenced.
    */
-  worksOn(world: World, desired: Args, where: { readonly side: Side; readonly past: Past }): Promise<boolean>;
+  worksOn(world: World, desired: Args, way: Omit<Way, "operation">): Promise<boolean>;
   /** Whether an interrupted repointing must be planned again from the beginning. */
   beginsAgain(interrupted: Run): boolean;
   readonly handlers: Handlers<World>;
@@ -88,7 +88,9 @@ export interface ObservedConsumer {
   /** What was found, for the reviewer. */
   readonly found: readonly string[];
   /** What its own clients will notice. @param move `isRedirected`: see {@link Redirection} */
-  impact(move: Pick<FenceDirection, "stopServers"> & { readonly isRedirected: boolean }): string[];
+  impact(
+    move: Pick<FenceDirection, "stopServers" | "toServes"> & { readonly isRedirected: boolean },
+  ): string[];
   /** Znodes that are never copied. */
   readonly excluded: readonly string[];
   /** The consumer as it will be after the move, for the plan of the rollback. */

@@ -10,6 +10,7 @@ import { CannotUndo, UndoFailed } from "../engine/execute";
 import { show } from "../engine/progress";
 import type { Run } from "../engine/journal";
 import type { ActiveSide, Move } from "../engine/operation";
+import { movesAll } from "../engine/route";
 import type { Plan } from "../engine/step";
 import type { Span } from "../engine/timeline";
 import { formatTimeline, timelineOf } from "../engine/timeline";
@@ -18,6 +19,7 @@ import type { EnsembleArgs } from "../zookeeper/args";
 import { observeEnsemble } from "../zookeeper/observe";
 import { sideOfManaged } from "../zookeeper/side";
 import { checkQuorumServes } from "../zookeeper/snapshot/observe";
+import { worksOn } from "./repoint/consumers";
 import type { Repointed } from "./repoint/repoint";
 import { repointConsumer, StaysFenced, wantedOf } from "./repoint/repoint";
 import { refuseAnother } from "./session/journals";
@@ -41,7 +43,7 @@ import { guard, NotRolledBack, RolledBack, undoHarmless } from "./guard";
 import { chooseForward, observeForward, planForward } from "./plan/forward";
 import { foundOf } from "./plan/review";
 import { planRollback, refuseNewClients } from "./plan/rollback";
-import { hasStoppedSource, mayFallBack } from "./route";
+import { askedRoute, hasStoppedSource, mayFallBack } from "./route";
 import { onlyFollowingFailed } from "./fallback";
 
 export interface Moved {
@@ -164,12 +166,13 @@ async function move(session: Session, desired: MigrationArgs, to: ActiveSide): P
     await undoHarmless(session, how.run, hostsOfSide(desired, "target"));
     return undefined;
   }
+  const context = await finishLastMove(session, { world, desired, history }, to);
   const begin = (planned: Plan) => {
     const choices = fingerprintOf(desired, planned.operation);
     return guard(session, guardedBy(desired, to), () => session.run({ ...planned, choices }));
   };
-  if (to === "target") return begin(await planThere({ world, desired, history }));
-  const { plan, route } = await planRollback({ world, desired, history });
+  if (to === "target") return begin(await planThere(context));
+  const { plan, route } = await planRollback(context);
   try {
     return await begin(plan);
   } catch (error) {
@@ -178,6 +181,28 @@ async function move(session: Session, desired: MigrationArgs, to: ActiveSide): P
     const again = await planRollback({ world, desired, history: readHistory(await session.runs()) }, false);
     return begin(again.plan);
   }
+}
+
+/**
+ * A consumer that the last move left fenced may work again on the side that it left, since its host has started it. A
+ * move to that side would copy over what it wrote. So its repointing is finished first, which copies that.
+ * @returns the context afterwards
+ */
+async function finishLastMove(session: Session, context: Context, to: ActiveSide): Promise<Context> {
+  const { desired, history } = context;
+  // The other side of a whole ensemble's move does not serve.
+  if (movesAll(askedRoute(desired, to))) return context;
+  const migration = { ...desired, active: history.active };
+  let repointed = false;
+  for (const consumer of desired.consumers) {
+    if (!history.awaitsRepointing(consumer.name) || !(await worksOn(context, consumer, to))) continue;
+    session.progress.say(
+      `${consumer.name} was started on the ${to} after the last move: that move is finished first, so that nothing it wrote is lost`,
+    );
+    await repointConsumer(session, { consumer, migration, to: history.active });
+    repointed = true;
+  }
+  return repointed ? { ...context, history: readHistory(await session.runs()) } : context;
 }
 
 async function planThere(context: Context): Promise<Plan> {

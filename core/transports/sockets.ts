@@ -4,7 +4,10 @@
  * It reads /proc/net/tcp and tcp6, which are the same on every Linux. `ss` is not installed everywhere, and its options
  * differ between versions. If something cannot be read, we throw. We never report it as "none".
  */
+import { HostUnreachable } from "../engine/errors";
 import type { Endpoint, HostAccess } from "./contract";
+import { Deadline } from "./deadline";
+import { dialWithin } from "./dial-within";
 
 /** A process that listens on a port. */
 export interface Listener {
@@ -38,6 +41,18 @@ export async function listeningUids({ host, port }: Endpoint<HostAccess>): Promi
   const { stdout } = await host.script(`${SOCKETS}\nlistening "$1"`, [String(port)]);
   const lines = stdout.split("\n").filter(Boolean);
   return [...new Set(lines.map((line) => Number(line.split(" ")[3])))];
+}
+
+/** Whether the port accepts a connection within that many milliseconds. Nothing is sent. */
+export async function accepts(server: Endpoint, timeoutMs: number): Promise<boolean> {
+  try {
+    const late = () => new HostUnreachable(server.host.name, "no answer", "");
+    (await dialWithin(server, new Deadline(timeoutMs), late)).on("error", () => {}).destroy();
+    return true;
+  } catch (error) {
+    if (error instanceof HostUnreachable) return false;
+    throw error;
+  }
 }
 
 /** Every process that listens on the port, on any address. */
@@ -75,6 +90,18 @@ export async function connectionsOf(
     String(ports.own ?? ""),
     String(ports.peer ?? ""),
   ]);
+  return readConnections(stdout);
+}
+
+/** Established connections of these processes. A process that has ended has none. */
+export async function connectionsOfProcesses(
+  host: HostAccess,
+  pids: readonly number[],
+): Promise<TcpConnection[]> {
+  return readConnections((await host.script(OF_PROCESSES, pids.map(String))).stdout);
+}
+
+function readConnections(stdout: string): TcpConnection[] {
   return stdout
     .split("\n")
     .filter(Boolean)
@@ -140,6 +167,15 @@ for port in "$@"; do
     tr '\\0' '\\n' 2>/dev/null < "/proc/$pid/cmdline" | sed 's/^/arg=/'
   done
 done`;
+
+/** For pids. Like `sockets`, for their established connections. */
+const OF_PROCESSES = `
+${SOCKETS}
+all=$(sockets ${ESTABLISHED} "" "") || exit 1
+{
+  for pid in "$@"; do find "/proc/$pid/fd" -lname 'socket:*' -printf '%l\\n' 2>/dev/null; done
+  echo "$all"
+} | awk '/^socket:/ { gsub(/[^0-9]/, ""); own[$0] = 1; next } $3 in own'`;
 
 /** `0100007F:0885` → 127.0.0.1, 2181. The kernel prints every four bytes of an address as one number. */
 function readEnd(end: string): End {

@@ -3,8 +3,8 @@
  * while clients read and write every partition. It counts the moves that stop half way, and measures what the clients
  * notice.
  *
- * The cluster is the lab's stand-in. For `copy`, replica servers serve as long without a meta as they do with the
- * shipped leases, because a copy must finish within that time. For `recover`, which waits for the leases to expire, the
+ * The cluster is the lab's stand-in. For `copy`, replica servers serve as long without a meta as real ones did with
+ * the shipped leases, because a copy must finish within that time. For `recover`, which waits for the leases to expire, the
  * leases are as short as in the rest of the lab.
  */
 import Table from "cli-table3";
@@ -29,8 +29,8 @@ interface Move extends Felt {
 
 const METHODS: readonly Method[] = ["copy", "recover"];
 /**
- * With the lab's short intervals for beacons and checks, replica servers then serve without a meta as long as they do
- * with the shipped settings.
+ * With the lab's short intervals for beacons and checks, replica servers then serve without a meta for 12 s, as real
+ * ones did with the shipped settings.
  */
 const LEASE_SECONDS = 16;
 /** A copy promises that new tables cannot be created for at most this long. */

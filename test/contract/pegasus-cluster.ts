@@ -21,6 +21,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import type { HttpReply } from "../../core/consumers/pegasus/read/http";
 import type { ShellRun } from "../../core/consumers/pegasus/read/shell";
 import { BUNDLE, bundlePegasus } from "../lab/pegasus/bundle";
+import type { Release } from "../lab/pegasus/server/config";
 import { freePort } from "./free-port";
 
 export interface StandIn {
@@ -37,7 +38,9 @@ export interface MetaOptions {
   readonly hosts: string;
   readonly root?: string;
   readonly recover?: boolean;
-  readonly release?: "HEAD" | "2.5";
+  readonly release?: Release;
+  /** @default true */
+  readonly http?: boolean;
   readonly sessionMs?: number;
 }
 
@@ -79,6 +82,8 @@ export class PegasusCluster {
       "[zookeeper]",
       `hosts_list = ${options.hosts}`,
       `timeout_ms = ${options.sessionMs ?? 1500}`,
+      "[http]",
+      `enable_http_server = ${options.http ?? true}`,
       "[stand_in]",
       `release = ${options.release ?? "HEAD"}`,
       "unknown_replica_fatal_ms = 400",
@@ -96,6 +101,22 @@ export class PegasusCluster {
       "fd_beacon_interval_seconds = 0.2",
       `fd_lease_seconds = ${leaseSeconds}`,
       "config_sync_interval_ms = 500",
+      "[stand_in]",
+      "next_meta_after_ms = 70",
+    ]);
+  }
+
+  /** A replica server with the shipped times, each multiplied by `scale`. */
+  shippedReplica(scale: number): StandIn {
+    return this.start("replica", this.replicas[0] ?? "", "replica0", [
+      "[meta_server]",
+      `server_list = ${this.metas.join(",")}`,
+      "[replication]",
+      `fd_check_interval_seconds = ${2 * scale}`,
+      `fd_beacon_interval_seconds = ${3 * scale}`,
+      `fd_lease_seconds = ${20 * scale}`,
+      "[stand_in]",
+      `next_meta_after_ms = ${1000 * scale}`,
     ]);
   }
 

@@ -39,8 +39,9 @@ test("method recover: refused for what it would lose; accepted, there by up and 
     expect(text).toContain(step);
 
   expect(text).toMatch(
-    /reads and writes STOP, 2 s after the meta servers: for the leases to run out, 5 s after them/,
+    /reads and writes STOP: until the leases have run out, 5 s after the meta servers have stopped/,
   );
+  expect(text).toContain("NONE COMES BACK, since a recovery needs them stopped");
 
   const moved = ended(await stage.pulumi.up());
   await pegasus.expectOn("new", before);
@@ -74,7 +75,9 @@ test("method copy: a preview that shows it all, up, and back by active: source",
     "/usr/local/bin/pegasus-service start, until it leads",
   ])
     expect(text).toContain(step);
-  expect(text).toMatch(/reads and writes continue if a meta server leads again within 2 s/);
+  // The lab's leases are shorter than the search for a meta may take.
+  expect(text).toMatch(/reads and writes continue if a meta server leads again within 0 s/);
+  expect(text).toContain("the primary's host starts it again after 5 s");
 
   ended(await stage.pulumi.up());
   await pegasus.expectOn("new", before);

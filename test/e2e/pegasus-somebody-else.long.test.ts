@@ -166,23 +166,21 @@ test("too few replica servers are ALIVE in a rollback: once they are fixed, the 
   await pegasus.expectOn("old", before);
 });
 
-test("made by a meta after the rollback had copied: only going on with that keeps it, the other way is refused", async () => {
+test("made by a meta after the rollback had copied: a move to its side finishes the rollback first, which keeps it", async () => {
   expect(await within(pegasus.scene.up(by("copy", "target")))).toMatchObject({ failed: "" });
   expect(await within(pegasus.scene.back(by("copy", "source")))).toMatchObject({ failed: "" });
   await pegasus.service("pg-meta2", "start");
   await make("after_the_way_back");
 
-  const refused = await within(pegasus.scene.up(by("copy", "target")));
-  expect(refused.failed).toContain("pg-meta2");
-  expect(refused.failed).toContain("active as it was before");
-
-  expect(await within(pegasus.scene.up(by("copy", "source")))).toMatchObject({ failed: "" });
-  await pegasus.expectOn("old", before);
+  const moved = await within(pegasus.scene.up(by("copy", "target")));
+  expect(moved).toMatchObject({ failed: "", said: expect.stringContaining("that move is finished first") });
+  await pegasus.expectOn("new", before);
 });
 
 test("made by a meta that was started there after the cluster was recorded: nothing is copied over it either", async () => {
   expect(await within(pegasus.scene.up(by("copy", "target")))).toMatchObject({ failed: "" });
   expect(await within(pegasus.scene.back(by("copy", "source")))).toMatchObject({ failed: "" });
+  await keepMetasDown();
   let backup = "";
   const dies: OnStep = (event) => {
     backup = event.step.host;
@@ -201,26 +199,38 @@ test("made by a meta that was started there after the cluster was recorded: noth
 });
 
 test("made by a meta whose file was edited before a repointing failed: rolling back brings it along", async () => {
+  const { primary, backup } = await pegasus.leader();
   const told = await betweenSteps(
     (onStep) => pegasus.scene.up(by("copy", "target"), onStep),
     after("pg.copyAgain"),
-    () => cut["loses its power"].begin("pg-meta2"),
+    () => cut["loses its power"].begin(primary),
   );
-  expectSaid(told, "pg-meta2");
+  expectSaid(told, primary);
   expect(told.failed).not.toBe("");
-  await pegasus.scene.lab.host("pg-meta2").start();
-  await pegasus.service("pg-meta2", "stop");
-  await pegasus.service("pg-meta1", "start");
+  await pegasus.scene.lab.host(primary).start();
+  await pegasus.service(primary, "stop");
+  await pegasus.service(backup, "start");
   await make("by_the_edited_one");
   // The next run stops this meta server, but dies before its journal says so.
   const dies = diesAt(after("pg.down"));
   expect((await within(pegasus.scene.up(by("copy", "target"), dies))).failed).toContain("dies here");
-  expect(await pegasus.scene.on("pg-meta1", "/usr/bin/ss -Hltn 'sport = :34601'")).toBe("");
+  expect(await pegasus.scene.on(backup, "/usr/bin/ss -Hltn 'sport = :34601'")).toBe("");
 
   expect(await within(pegasus.scene.up(by("copy", "source")))).toMatchObject({ failed: "" });
   await pegasus.expectOn("old", before);
   expect(await pegasus.configs()).toEqual(originals);
 });
+
+/** Leaves the metas as if their hosts had rebooted without them, before the primary came back. */
+async function keepMetasDown(): Promise<void> {
+  const script = `for folder in /var/lib/pulumi-zookeeper/*/meta-34601; do
+    [ ! -d "$folder" ] || { touch "$folder/cancel" && flock "$folder/runs" rm -r "$folder"; }
+  done`;
+  for (const { name } of pegasus.metas) {
+    await pegasus.scene.on(name, script);
+    await pegasus.service(name, "stop");
+  }
+}
 
 /** The first dump, in lines. The run that started over has made the `second` one. */
 async function dumpBefore(host: string, second: string): Promise<string> {

@@ -34,8 +34,8 @@ beforeAll(async () => {
 });
 afterAll(() => pegasus?.close());
 
-// With 16 s, replica servers serve without a meta server for as long as with the default leases. A recovery would have
-// to wait that long.
+// With 16 s, replica servers serve without a meta server for as long as real ones with the default leases were
+// seen to: 12 s. A recovery would have to wait longer than that.
 test.each([
   ["copy", 16, expectNothingFailed],
   ["recover", 3, expectNothingLost],

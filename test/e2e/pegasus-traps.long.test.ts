@@ -205,7 +205,7 @@ test("a backup meta that cannot reach the target does not count as started", asy
   const route = (verb: string) =>
     pegasus.scene.on(backup, `ip route ${verb} blackhole ${pegasus.scene.newEnsemble[0]?.address}/32`);
 
-  const { failed } = await betweenSteps(up(desired), after("start meta"), () => route("add"));
+  const { failed } = await betweenSteps(up(desired), after("pg.stayedDown"), () => route("add"));
   await route("del");
 
   expect(failed).toContain(`${backup}: the meta server ended by itself after it was started`);

@@ -152,6 +152,8 @@ ports = ${layout.PEGASUS_REPLICA_PORT}
   ; anyone who asks /meta/* of a meta that starts has a second in which to end it
   slow_start_ms = 1000
   all_reported_after_ms = 5000
+  ; a third of the beacon interval, as with the shipped values
+  next_meta_after_ms = 170
 `;
 }
 

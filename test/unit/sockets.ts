@@ -10,7 +10,7 @@ export interface Sockets {
 /** @returns undefined if the script asks for something else */
 export function formatSockets(script: string, { listener, peers = [] }: Sockets): string | undefined {
   if (!script.includes("/proc/net/tcp")) return undefined;
-  if (script.includes("\nsockets 01 ")) return peers.map((peer) => `${OWN} ${endOf(peer)} 1\n`).join("");
+  if (/[\n(]sockets 01 /.test(script)) return peers.map((peer) => `${OWN} ${endOf(peer)} 1\n`).join("");
   return listener === undefined ? "" : `port=0 pid=${listener}\n`;
 }
 

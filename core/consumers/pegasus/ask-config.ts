@@ -4,7 +4,7 @@ import { DialFailed, type Endpoint } from "../../transports/contract";
 import { getText } from "../../transports/http";
 import { readConfigOption, readHttp } from "./read/http";
 
-/** One option as the server process has loaded it; undefined when no server answers. */
+/** One option as the server process has loaded it; undefined when it does not tell: it is stopped, older than 2.5, or its HTTP server is off. */
 export async function askConfig(server: Endpoint, option: string): Promise<string | undefined> {
   try {
     const reply = await getText(server, `/config?name=${option}`, { timeoutMs: 3000 });

@@ -18,6 +18,7 @@ import type { PegasusArgs } from "./args";
 import type { ClusterState, PegasusFacts } from "./observe";
 import type { WithoutMeta } from "./leases";
 import { findUnhealthy } from "./read/judge";
+import { PATIENCE_SECONDS } from "./restart-command";
 
 export function checkPegasus(desired: PegasusArgs, facts: PegasusFacts, options: CheckOptions): Problem[] {
   return [
@@ -56,21 +57,43 @@ export function describePegasus(desired: PegasusArgs, facts: PegasusFacts): stri
     `${cluster.nodes.length} replica servers: ${cluster.nodes.map((node) => `${node.address} ${node.alive ? "ALIVE" : "UNALIVE"}`).join(", ")}`,
     `${live.length} tables, ${partitions} partitions: ${live.map((app) => app.name).join(", ")}`,
     ...describeImpact(desired, facts.withoutMeta),
+    ...(desired.method === "copy" && facts.fencedBy !== undefined
+      ? [
+          "a meta server runs although the last move is not finished: what it wrote is copied before anything replaces it",
+        ]
+      : []),
     ...(facts.uncarried ?? []).map((what) => `method recover does not bring back ${what}`),
   ];
 }
 
 /** What clients will notice, computed from the leases that were found. */
-export function describeImpact({ method }: PegasusArgs, { servesFor, stoppedAfter }: WithoutMeta): string[] {
+export function describeImpact({ method }: PegasusArgs, leases: WithoutMeta): string[] {
+  const { servesFor, stoppedAfter } = leases;
+  const assumed = leases.isAssumed
+    ? [
+        "the replica servers do not tell their leases (that needs Pegasus 2.5 and HTTP): these times are from a meta's config.ini",
+      ]
+    : [];
   if (method === "copy")
     return [
-      `reads and writes continue if a meta server leads again within ${servesFor} s: replica servers serve that long alone (leases)`,
+      `reads and writes continue if a meta server leads again within ${servesFor} s: replica servers then find it before their leases end`,
       "no table can be created from set_meta_level blind until then",
+      ...assumed,
     ];
   return [
-    `reads and writes STOP, ${servesFor} s after the meta servers: for the leases to run out, ${stoppedAfter} s after them, and then`,
+    `reads and writes STOP: until the leases have run out, ${stoppedAfter} s after the meta servers have stopped, and then`,
     "until the replica servers have taken over every partition; no table can be created during this time",
+    ...assumed,
   ];
+}
+
+/** What happens if the machine that runs Pulumi is lost while the metas are stopped. */
+export function formatIfLost({ method }: PegasusArgs, movesAll: boolean): string {
+  const lost = "if this program is lost while the meta servers are stopped";
+  if (method === "copy" && !movesAll)
+    return `${lost}, the primary's host starts it again after ${PATIENCE_SECONDS} s`;
+  const since = method === "copy" ? "the whole ensemble moves" : "a recovery needs them stopped";
+  return `${lost}, NONE COMES BACK, since ${since}: reads and writes stop until the same command is run again`;
 }
 
 function checkMeta(desired: PegasusArgs, meta: PegasusFacts["metas"][number]): Problem[] {

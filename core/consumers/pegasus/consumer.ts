@@ -7,12 +7,12 @@ import {
   diffsOfPegasus,
   excludedOf,
   describeImpact,
+  formatIfLost,
   formatRecovered,
 } from "./check";
-import { hostsListOf } from "./config";
 import type { PegasusArgs } from "./args";
 import { pegasusSchema } from "./args";
-import { findMetasOn } from "./joined-ensemble";
+import { findMetasOn, joinedEnsemble } from "./joined-ensemble";
 import type { PegasusFacts } from "./observe";
 import { observeMetas, observePegasus, offlinePegasus } from "./observe";
 import { preflightPegasus, fencePegasus, repointPegasus } from "./plan";
@@ -45,15 +45,14 @@ export const pegasus = {
   },
   offline: (desired, past) =>
     observed(desired, offlinePegasus(desired, past && lastRecord(desired, past)?.leaseSeconds)),
-  async worksOn(world, desired, { side, past: { fencedBy } }) {
+  async worksOn(world, desired, { from, to, joins, past }) {
     // A meta that was started for a recovery only waits.
     if (desired.method !== "copy") return false;
     const ensemble = {
-      servers: hostsListOf(side),
-      restore: false,
+      ...joinedEnsemble(desired, { from, to: joins, restore: to === "source" }),
       consumer: desired.name,
-      since: fencedBy,
-    } as const;
+      since: past.fencedBy,
+    };
     return (await findMetasOn(world, await observeMetas(world, desired), ensemble)).length > 0;
   },
   /** Pegasus reports only once what a recovery could not bring back. If that was not recorded, we must ask again. */
@@ -62,7 +61,7 @@ export const pegasus = {
     return begunSteps.some(({ id, kind }) => kind === recoverMetadata.kind && lastOf(id)?.event === "intent");
   },
   handlers: pegasusHandlers,
-  facts: ["port", "names", "record", "earlier", "roots"],
+  facts: ["port", "names", "record", "earlier", "roots", "queue"],
 } satisfies ConsumerKind<PegasusArgs> & { readonly schema: unknown };
 
 /** If the move was undone, the metas were started again, and tables may have been created since. */
@@ -92,7 +91,11 @@ function observed(desired: PegasusArgs, facts: PegasusFacts): ObservedConsumer {
     files: checksumsOf(desired.configPath, facts.metas),
     found: describePegasus(desired, facts),
     redirection: () => undefined,
-    impact: () => [...describeImpact(desired, facts.withoutMeta), ...formatRecovered(desired, facts)],
+    impact: ({ toServes }) => [
+      ...describeImpact(desired, facts.withoutMeta),
+      ...formatRecovered(desired, facts),
+      formatIfLost(desired, !toServes),
+    ],
     excluded: excludedOf(desired, facts),
     afterwards: () => observed(desired, offlinePegasus(desired, leaseSeconds)),
   };

@@ -6,9 +6,10 @@ import type { Direction } from "../driver";
 import { ifReachable } from "../../engine/errors";
 import { readUnexpectedStarts } from "../../journal/unexpected-starts";
 import type { HostAccess, World } from "../../transports/contract";
-import { askConfig } from "./ask-config";
 import { hostsListOf, readSettings } from "./config";
 import type { PegasusArgs } from "./args";
+import { observeLoaded } from "./loaded";
+import { isComingBack, readCameBackWith } from "./meta-service";
 import { namesServers, sameZooKeeperHosts } from "./read/judge";
 import type { MetaPort } from "./running";
 import { readUsersConfig } from "./users-config";
@@ -25,14 +26,8 @@ export interface JoinedEnsemble {
   readonly restore: boolean;
 }
 
-/** An ensemble of which we know only the addresses. */
-interface ByAddress {
-  readonly servers: string;
-  readonly restore: false;
-}
-
 /** An ensemble that no meta may work with. */
-export type ForbiddenEnsemble = (JoinedEnsemble | ByAddress) & {
+export type ForbiddenEnsemble = JoinedEnsemble & {
   /** Name of the consumer. */
   readonly consumer: string;
   /** Id of the move that stopped the metas; absent if they work. */
@@ -52,7 +47,7 @@ export function joinedEnsemble(
  */
 export async function namesEnsemble(
   hostsList: string,
-  ensemble: JoinedEnsemble | ByAddress,
+  ensemble: JoinedEnsemble,
   on: { readonly world: World; readonly host: HostAccess },
 ): Promise<boolean> {
   if (namesServers(hostsList, ensemble.servers)) return true;
@@ -62,23 +57,40 @@ export async function namesEnsemble(
 }
 
 /**
- * Finds the metas that work with that ensemble, whatever their files say. A meta that was started there unexpectedly
- * and stopped again also counts, until what it wrote is copied. A meta that cannot be asked is left out.
+ * Finds the metas that work with that ensemble, whatever their files say, and those that their hosts are about to start
+ * there. A meta that was started there unexpectedly and stopped again also counts, until what it wrote is copied. A meta
+ * whose host is out of reach is left out.
  */
 export async function findMetasOn(
   world: World,
   metas: readonly MetaPort[],
   ensemble: ForbiddenEnsemble,
 ): Promise<string[]> {
-  const found = metas.map(async ({ name, port }) => {
-    const host = world.host(name);
-    const [now, starts] = await Promise.all([
-      askConfig({ host, port }, "hosts_list"),
-      ifReachable(readUnexpectedStarts(world, { ...ensemble, host: name })),
-    ]);
-    const lists = [...(now === undefined ? [] : [now]), ...(starts && !starts.settled ? starts.on : [])];
+  const found = metas.map(async (meta) => {
+    const host = world.host(meta.name);
+    const lists = (await ifReachable(listsOf(world, meta, ensemble))) ?? [];
     const isOn = await Promise.all(lists.map((list) => namesEnsemble(list, ensemble, { world, host })));
-    return isOn.includes(true) ? [name] : [];
+    return isOn.includes(true) ? [meta.name] : [];
   });
   return (await Promise.all(found)).flat();
+}
+
+async function listsOf(
+  world: World,
+  { name, port }: MetaPort,
+  ensemble: ForbiddenEnsemble,
+): Promise<string[]> {
+  const host = world.host(name);
+  const meta = { world, host, args: { port } };
+  // This comes first: a start that ends meanwhile is then seen by the other looks.
+  const file = (await isComingBack(meta)) ? await host.readFile(ensemble.path) : undefined;
+  const [loaded, cameBack, starts] = await Promise.all([
+    observeLoaded(host, { ...ensemble, port }),
+    readCameBackWith(meta),
+    readUnexpectedStarts(world, { ...ensemble, host: name }),
+  ]);
+  const unsettled = starts && !starts.settled ? starts.on : [];
+  return [file && readSettings(file).hostsList, loaded?.hostsList, cameBack, ...unsettled].filter(
+    (list) => list !== undefined,
+  );
 }

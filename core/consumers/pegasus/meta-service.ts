@@ -1,50 +1,158 @@
-/** Starts and stops a meta server with the user's own commands. */
-import { MigrationError } from "../../engine/errors";
-import { waitFor } from "../../engine/wait";
-import type { HostAccess } from "../../transports/contract";
-import { stopServer } from "../../zookeeper/service/stop-server";
-import { askConfig } from "./ask-config";
+/**
+ * Starts and stops a meta server with the user's own commands.
+ *
+ * Whatever ends with a start is one detached command on the meta's host (`restart-command.ts`), so it does not depend
+ * on this program. The last meta of a `copy` is stopped by such a command too. That one waits between stop and start for
+ * as long as we keep telling it to.
+ */
+import { setTimeout as pause } from "node:timers/promises";
+import { MigrationError, type Problem } from "../../engine/errors";
+import type { Observation } from "../../engine/step";
+import { folderOf } from "../../journal/folder";
+import type { HostAccess, World } from "../../transports/contract";
+import { isFree, stopServer } from "../../zookeeper/service/stop-server";
+import { readSettings } from "./config";
 import type { PegasusArgs } from "./args";
-import type { MetaFacts } from "./observe";
+import * as restart from "./restart-command";
+import type { MetaPort } from "./running";
 
 /**
  * Time within which a meta must lead. It is longer than the session time-out of the largest clusters, since the lock
  * node of a killed meta lives that long.
  */
 export const LEAD_TIMEOUT_MS = 120_000;
-const START_TIMEOUT_MS = 60_000;
-/** A meta ends 40 ms after its SIGTERM. The rest is for anything else that the user's command does. */
-const STOP_SECONDS = 30;
+const HOLD_EVERY_MS = 1000;
+const UNTIL_IT_ENDS = { timeoutMs: (restart.LONGEST_SECONDS + 30) * 1000 };
 
 export interface MetaService {
   readonly port: number;
+  /** Path of config.ini. */
+  readonly path: string;
   /** The user's commands. */
   readonly start: string;
   readonly stop: string;
+  /** Whether its host starts it again if this program is lost while it is stopped. @default false */
+  readonly comesBack?: boolean;
 }
 
-export function serviceOf({ start, stop }: PegasusArgs, { port }: MetaFacts): MetaService {
-  return { port, start, stop };
+/** A meta server on its host. The work of a step is one. */
+export interface Meta<Args = MetaService> {
+  readonly world: Pick<World, "migration" | "ending">;
+  readonly host: HostAccess;
+  readonly args: Args;
 }
 
-/** Ends the meta and waits until its process is gone. @throws MigrationError when it does not end */
-export async function stopService(host: HostAccess, { port, stop }: MetaService): Promise<void> {
-  await stopServer(host, { clientPort: port, stop }, { seconds: STOP_SECONDS });
+type MetaAtPort = Meta<Pick<MetaService, "port">>;
+
+export function serviceOf({ start, stop, configPath }: PegasusArgs, { port }: MetaPort): MetaService {
+  return { port, path: configPath, start, stop };
 }
 
-/** Starts the meta and waits until it answers. */
-export async function startService(host: HostAccess, { port, start }: MetaService): Promise<void> {
-  // A daemon must not keep our channel open. Its output goes to its own logs.
-  await host.command(`{\n${start}\n} >/dev/null 2>&1 </dev/null`, [], { timeoutMs: START_TIMEOUT_MS });
-  const observation = await waitFor(
-    async () => {
-      const hostsList = await askConfig({ host, port }, "hosts_list");
-      return { done: hostsList !== undefined, found: hostsList ?? `nobody answers on ${port}` };
+/** For the reviewer, after the stop command of a meta that {@link MetaService.comesBack}. */
+export const COMES_BACK = `its host starts it again if this program is silent for ${restart.PATIENCE_SECONDS} s`;
+
+/** Looks for the programs that a start, and the look at a process, need on the host. */
+export async function checkTools(host: HostAccess): Promise<Problem[]> {
+  const script = 'for tool; do command -v "$tool" > /dev/null || echo "$tool"; done';
+  const { stdout } = await host.script(script, ["setsid", "flock", "timeout", "getconf"]);
+  const missing = stdout.split("\n").filter(Boolean);
+  if (missing.length === 0) return [];
+  return [
+    {
+      where: host.name,
+      found: `no ${missing.join(", ")}`,
+      expected: "the programs with which the meta server is restarted and checked",
+      fix: "Install util-linux, coreutils and the C library's tools there.",
     },
-    { timeoutMs: START_TIMEOUT_MS },
-  );
-  if (observation.done) return;
-  throw new MigrationError(
-    `${host.name}: ${observation.found} ${START_TIMEOUT_MS / 1000} s after "${start}". Check its log.`,
-  );
+  ];
+}
+
+/**
+ * Whether the meta is stopped, and stays so. A start that is under way is awaited first. One that still waits is held
+ * back until this operation ends if the meta `comesBack`, and is cancelled otherwise.
+ */
+export async function disableServer(meta: Meta): Promise<Observation<never>> {
+  const { host, args } = meta;
+  if (!args.comesBack) await tell(meta, "cancel");
+  else if ((await tell(meta, "hold")) === "waits") void keepHolding(meta);
+  return isFree({ host, port: args.port });
+}
+
+/**
+ * Ends the meta and waits until its process is gone. Call {@link disableServer} right after it.
+ * @throws MigrationError when it does not end
+ */
+export async function stopService(meta: Meta): Promise<void> {
+  const { host, args } = meta;
+  await tell(meta, "cancel");
+  if (args.comesBack) return launch(meta, "stop and wait");
+  await stopServer(host, { clientPort: args.port, stop: args.stop }, { seconds: restart.STOP_SECONDS });
+  await host.script('rm -rf "$1"', [folderFor(meta)]);
+}
+
+/** Starts the meta unless it runs, and waits until it listens. @throws MigrationError when the start fails */
+export async function startService(meta: Meta): Promise<void> {
+  const said = await tell(meta, "go");
+  if (said !== "none") throwFailure(meta, said);
+  else if ((await isFree({ host: meta.host, port: meta.args.port })).done) await launch(meta, "start");
+}
+
+/** Stops and starts the meta, and waits until it listens. @throws MigrationError when one of the two fails */
+export async function restartService(meta: Meta): Promise<void> {
+  await tell(meta, "cancel");
+  await launch(meta, "stop and start");
+}
+
+/** Whether its host is about to start the meta. Changes nothing. */
+export async function isComingBack(meta: MetaAtPort): Promise<boolean> {
+  return (await tell(meta, "look")) !== "none";
+}
+
+/**
+ * The `hosts_list` with which its host has started the meta because this program was silent. It may have ended since.
+ * Undefined if that has not happened since we last stopped or started it.
+ */
+export async function readCameBackWith(meta: MetaAtPort): Promise<string | undefined> {
+  const config = await meta.host.readFile(`${folderFor(meta)}/${restart.CAME_BACK_WITH}`);
+  return config && readSettings(config).hostsList;
+}
+
+async function keepHolding(meta: Meta): Promise<void> {
+  try {
+    do await pause(HOLD_EVERY_MS, undefined, { ref: false });
+    while (!meta.world.ending.aborted && (await tell(meta, "hold again")) === "waits");
+  } catch {
+    // The host no longer hears us, so it starts the meta. The next look finds that, or reports the host.
+  }
+}
+
+async function launch(meta: Meta, task: restart.Task): Promise<void> {
+  const folder = folderFor(meta);
+  const args = [folder, task, restart.commandFor(folder, task, meta.args)];
+  throwFailure(meta, (await meta.host.command(restart.LAUNCH, args, UNTIL_IT_ENDS)).stdout.trim());
+}
+
+async function tell(meta: MetaAtPort, word: restart.Word): Promise<string> {
+  const { stdout } = await meta.host.script(restart.TELL, [folderFor(meta), word], UNTIL_IT_ENDS);
+  return stdout.trim() || "none";
+}
+
+/** @param said see `restart.TELL` */
+function throwFailure({ host, args }: Meta, said: string): void {
+  const [what = "", ...rest] = said.split("\n");
+  const details = rest.join("; ");
+  const failures: Readonly<Record<string, string>> = {
+    "not stopped": `still runs ${restart.STOP_SECONDS} s after "${args.stop}": ${details}`,
+    "not started": `"${args.start}" ended with exit code ${details}, expected 0. Run it there to see why.`,
+    "too slow": `"${args.start}" did not end within ${restart.START_SECONDS} s. It must leave the server in the background.`,
+    "not listening": `nobody listens on ${args.port} ${restart.START_SECONDS} s after "${args.start}". Check its log.`,
+  };
+  if (what === "waits" || what === "done") return;
+  const lost = `the command that stops and starts the meta server has ended without a result (${said}). Something may have killed it. Run the same command again.`;
+  throw new MigrationError(`${host.name}: ${failures[what] ?? lost}`);
+}
+
+/** The port may come from a journal, so it is made a number. */
+function folderFor({ world, args }: MetaAtPort): string {
+  return `${folderOf(world.migration)}/meta-${Math.trunc(args.port)}`;
 }

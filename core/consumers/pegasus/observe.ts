@@ -1,8 +1,7 @@
 /**
  * Looks at a Pegasus cluster: the configuration of each meta, and the tables and nodes as the leading meta lists them.
  *
- * Over HTTP, metas are only asked for `/config`, which is safe while they start. Everything else is asked through the
- * shell.
+ * Metas are asked only through the shell. Over HTTP, a meta that is starting would crash.
  */
 import { namesOf } from "../../arguments/hosts";
 import type { Problem } from "../../engine/errors";
@@ -15,6 +14,7 @@ import { explicitNameOf, lockPathOf, metaPortOf, SHIPPED_META_PORT } from "./con
 import type { PegasusArgs } from "./args";
 import { leaseIn, observeLeases, withoutMeta, type WithoutMeta } from "./leases";
 import { findReturning, isDropped, observeMetadata, serversOf } from "./metadata";
+import { checkTools, isComingBack } from "./meta-service";
 import { formatShellFailure } from "./read/answer";
 import { LOOK_AT_CLUSTER, type Cluster } from "./read/cluster";
 import type { ClusterRecord } from "./record";
@@ -29,9 +29,11 @@ export interface MetaFacts {
   readonly unreachable?: string;
   /** Bytes of config.ini; absent when there is none. */
   readonly config?: Buffer;
-  /** What keeps that file from being replaced. */
+  /** What keeps that file from being replaced, or the meta from being restarted. */
   readonly obstacles?: readonly Problem[];
   readonly port: number;
+  /** Whether its host is about to start it again. */
+  readonly isComingBack?: boolean;
   /** The names that the cluster's own answers may use for it. */
   readonly names: readonly string[];
 }
@@ -110,7 +112,7 @@ export async function observePegasus(
     cluster: seen,
     silent: typeof cluster === "string" ? cluster : undefined,
     envsUnread: typeof settings === "string" ? settings : undefined,
-    withoutMeta: withoutMeta(leases),
+    withoutMeta: withoutMeta(leases, metas.length),
     // A cluster has tables. A root without them has lost its metadata, or is not the cluster's.
     uncarried: left?.holdsTables ? left.lost : undefined,
     returning: findReturning(
@@ -139,15 +141,26 @@ async function observeMeta(world: World, desired: PegasusArgs, name: string): Pr
   const address = addressOf(desired.metas, name);
   try {
     const host = world.host(name);
-    const [config, obstacles, hostNames] = await Promise.all([
+    const [config, ofFile, ofTools, hostNames] = await Promise.all([
       host.readFile(desired.configPath),
       checkReplace(host, desired.configPath),
+      checkTools(host),
       host.script("hostname; hostname -f 2>/dev/null; true"),
     ]);
     const port = config ? metaPortOf(config) : SHIPPED_META_PORT;
     const said = hostNames.stdout.split("\n").map((line) => line.trim());
     const names = [name, address, config && explicitNameOf(config), ...said].filter((one) => one);
-    return { name, address, config, obstacles, port, names: names.map((one) => `${one}:${port}`) };
+    const obstacles = [...ofFile, ...ofTools];
+    const comesBack = await isComingBack({ world, host, args: { port } });
+    return {
+      name,
+      address,
+      config,
+      obstacles,
+      port,
+      isComingBack: comesBack,
+      names: names.map((one) => `${one}:${port}`),
+    };
   } catch (error) {
     if (!(error instanceof MigrationError)) throw error;
     const port = SHIPPED_META_PORT;
@@ -189,7 +202,7 @@ export function offlinePegasus(desired: PegasusArgs, leaseSeconds?: number): Peg
     port: SHIPPED_META_PORT,
     names: [],
   }));
-  const shipped = withoutMeta();
+  const shipped = withoutMeta([], metas.length);
   return {
     metas,
     shell: shellPlace(desired, metas),

@@ -2,10 +2,13 @@
  * Plans what a Pegasus cluster does before and after its metadata moves. There are two published methods.
  *
  * Method "copy": (bulk copy) → blind → stop the backup metas → stop the primary → (the difference, proof) → edit →
- * start the primary, then the backups → restore the level. Replica servers go on serving until their lease runs out. So
+ * start the primary, and the backups right behind it → restore the level. Replica servers go on serving until their lease runs out. So
  * the metas are stopped as briefly as possible, and everything that takes time comes before. The level is set while
  * every meta runs, since the shell may pick any of them. Blind does not stop every write, so nothing counts as copied
  * before the primary has stopped. If a host's boot has started a meta since, we copy again what it wrote.
+ *
+ * If this program is lost while the metas are stopped, the primary's host starts it again (`meta-service.ts`). So the
+ * edit of the primary's file is the switch, and comes last. This needs an ensemble that serves on both sides.
  *
  * Method "recover": stop every meta → wait until every replica server's lease has run out, and meanwhile empty the root
  * and set `hosts_list` and `recover_from_replica_server = true` in one edit (a meta with only one of them would write
@@ -41,8 +44,10 @@ import {
   startId,
   startPrimaryStep,
 } from "./steps/start-meta";
+import { stayedDownStep } from "./steps/stayed-down";
 import { stopMetaStep, stopRecoveredMetaId, stopRecoveredMetaStep } from "./steps/stop-meta";
 import { tryCanarySteps } from "./steps/try-canary";
+import { unlockBackupsSteps } from "./steps/unlock-backups";
 import { waitForLeasesStep } from "./steps/wait-for-leases";
 
 /** Tries to edit each file, and runs the canary on the present ensemble. If this fails, the move has not begun. */
@@ -63,6 +68,7 @@ export function fencePegasus(
   const { pause, resume } = desired.writers;
   const pauses = commandSteps(`pause writers of ${desired.name}`, pause, { undo: [...resume].reverse() });
   const [primary, ...backups] = orderOf(facts);
+  const comesBack = desired.method === "copy" && direction.toServes;
   return {
     check: stagesOf("prepare", checkNoMetaThereSteps(pegasus, direction)),
     stop: stagesOf(
@@ -71,7 +77,8 @@ export function fencePegasus(
       [recordClusterStep(pegasus, direction)],
       desired.method === "copy" ? [setBlindStep(pegasus, direction)] : [],
       backups.map((meta) => stopMetaStep(pegasus, meta, { ...direction, role: "backup" })),
-      primary ? [stopMetaStep(pegasus, primary, { ...direction, role: "primary" })] : [],
+      comesBack ? unlockBackupsSteps(pegasus, backups, direction) : [],
+      primary ? [stopMetaStep(pegasus, primary, { ...direction, role: "primary", comesBack })] : [],
     ),
   };
 }
@@ -86,7 +93,8 @@ export function repointPegasus(
   const [primary, ...backups] = orderOf(facts);
   if (!primary) return [];
   const recover = needsRecovery(pegasus);
-  const znodes = mayBeOutdated(pegasus, direction) ? znodesOf(desired, facts) : undefined;
+  const comesBack = mayBeOutdated(pegasus, direction);
+  const znodes = comesBack ? znodesOf(desired, facts) : undefined;
   const downUntil = (meta: MetaFacts) => {
     if (!recover) return startId(primary.name);
     return meta === primary ? startForRecoveryId(meta.name) : stopRecoveredMetaId(primary.name);
@@ -96,19 +104,40 @@ export function repointPegasus(
     ...stagesOf(
       "repoint",
       facts.metas.map((meta) =>
-        ensureMetaIsDownStep(pegasus, meta, { ...direction, until: downUntil(meta) }),
+        ensureMetaIsDownStep(pegasus, meta, {
+          ...direction,
+          until: downUntil(meta),
+          comesBack: comesBack && meta === primary,
+        }),
       ),
       znodes ? [copyAgainStep(pegasus, { ...direction, ...znodes })] : [],
-      ...(recover
-        ? rebuildSteps(pegasus, primary, direction)
-        : [editConfigSteps(pegasus, { ...direction, recover })]),
-      [startPrimaryStep(pegasus, primary, direction)],
-      backups.map((meta) => startBackupStep(pegasus, meta, direction)),
+      ...(recover ? rebuildSteps(pegasus, primary, direction) : switchSteps(pegasus, primary, direction)),
+      [
+        startPrimaryStep(pegasus, primary, direction),
+        ...backups.map((meta) => startBackupStep(pegasus, meta, { ...direction, primary })),
+      ],
       [restoreLevelStep(pegasus)],
       [verifyHealthyStep(pegasus, direction)],
       tryCanarySteps(pegasus, `canary ${desired.name}`),
     ),
     ...stagesOf("release", ...resumes.map((step) => [step])),
+  ];
+}
+
+/**
+ * Edits the files. If the primary comes back by itself, its file is edited only once no other meta can work with the
+ * ensemble that is left. Steps in the same list run at the same time.
+ */
+function switchSteps(pegasus: Pegasus, primary: MetaFacts, direction: RepointDirection): Step[][] {
+  const edits = editConfigSteps(pegasus, { ...direction, recover: false });
+  if (!mayBeOutdated(pegasus, direction)) return [edits];
+  return [
+    edits.filter(({ host }) => host !== primary.name),
+    pegasus.facts.metas.map((meta) =>
+      stayedDownStep(pegasus, meta, { edited: meta !== primary, comesBack: meta === primary }),
+    ),
+    edits.filter(({ host }) => host === primary.name),
+    [stayedDownStep(pegasus, primary, { edited: true, comesBack: true })],
   ];
 }
 
@@ -144,6 +173,7 @@ function mayBeOutdated({ desired }: Pegasus, { leftServes }: RepointDirection): 
 
 /** The metas, beginning with the one that leads or led. */
 function orderOf(facts: PegasusFacts): MetaFacts[] {
-  const primary = facts.cluster?.primary ?? facts.record?.primary;
+  const primary =
+    facts.cluster?.primary ?? facts.metas.find((meta) => meta.isComingBack)?.name ?? facts.record?.primary;
   return [...facts.metas].sort((a, b) => Number(b.name === primary) - Number(a.name === primary));
 }

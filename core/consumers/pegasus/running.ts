@@ -1,8 +1,8 @@
 /** Finds out which meta servers run. We ask their hosts, since asking a stopped meta ends only with a time-out. */
 import { HostUnreachable, ifDeclared, UnknownHost } from "../../engine/errors";
 import type { HostAccess, World } from "../../transports/contract";
+import { accepts } from "../../transports/sockets";
 import { isFree } from "../../zookeeper/service/stop-server";
-import { askConfig } from "./ask-config";
 
 export interface MetaPort {
   /** Name of its host. */
@@ -42,10 +42,9 @@ async function answersTo(
   { port, names }: { readonly port: number; readonly names: readonly string[] },
 ): Promise<boolean> {
   const addresses = names.map((name) => name.slice(0, name.lastIndexOf(":")));
-  const answers = await Promise.all(
-    addresses.map((address) => askConfig({ host, port, address }, "hosts_list")),
+  return (await Promise.all(addresses.map((address) => accepts({ host, port, address }, 3000)))).includes(
+    true,
   );
-  return answers.some((answer) => answer !== undefined);
 }
 
 async function stateOf(

@@ -7,8 +7,8 @@
 import { MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import type { World } from "../../transports/contract";
-import { askConfig } from "./ask-config";
 import { namesEnsemble, type JoinedEnsemble } from "./joined-ensemble";
+import { observeLoaded } from "./loaded";
 import { observeCluster } from "./observe";
 import type { App } from "./read/apps";
 import {
@@ -128,17 +128,15 @@ function levelFor({ level, freezed }: ClusterRecord, inForce: MetaLevel): MetaLe
   return freezed && inForce === "freezed" ? inForce : level;
 }
 
-/** `/config` tells what the process has loaded, whatever its file says now. */
 async function metasWrong(world: World, expected: Expected): Promise<string[]> {
   const answers = await Promise.all(
     expected.metas.map(async ({ name, port }) => {
       const host = world.host(name);
-      const hostsList = await askConfig({ host, port }, "hosts_list");
-      if (hostsList === undefined) return [`${name} does not answer`];
-      if (!(await namesEnsemble(hostsList, expected, { world, host })))
-        return [`${name} runs with hosts_list ${hostsList}`];
-      const recover = await askConfig({ host, port }, "recover_from_replica_server");
-      return recover === "true" ? [`${name} runs with recover_from_replica_server = true`] : [];
+      const loaded = await observeLoaded(host, { ...expected, port });
+      if (!loaded) return [`${name} does not run`];
+      if (!(await namesEnsemble(loaded.hostsList, expected, { world, host })))
+        return [`${name} runs with hosts_list ${loaded.hostsList}`];
+      return loaded.recover ? [`${name} runs with recover_from_replica_server = true`] : [];
     }),
   );
   return answers.flat();

@@ -12,7 +12,7 @@ import { sideOf } from "../sides";
 export async function isUnused(context: Context): Promise<boolean> {
   const { world, desired, history } = context;
   const target = sideOf(desired.target);
-  const work = await Promise.all(desired.consumers.map((consumer) => worksOn(context, consumer, target)));
+  const work = await Promise.all(desired.consumers.map((consumer) => worksOn(context, consumer, "target")));
   if (work.includes(true)) return false;
   const seen = await touchedSince(history.undoable, world, target);
   const gotAll = history.undoable && backUpData.argsIn(history.undoable.plan) !== undefined;

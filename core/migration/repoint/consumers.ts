@@ -1,6 +1,6 @@
 /** The consumers of a migration, of any kind. */
 import { namesOf } from "../../arguments/hosts";
-import type { ObservedConsumer, Past } from "../../consumers/driver";
+import type { ObservedConsumer, Past, Way } from "../../consumers/driver";
 import { ifReachable } from "../../engine/errors";
 import type { ActiveSide, Move, Repointing } from "../../engine/operation";
 import type { World } from "../../transports/contract";
@@ -22,18 +22,11 @@ export function observeConsumers(context: Context, to: ActiveSide): Promise<Obse
 }
 
 export function observeConsumer(
-  { world, desired, history }: Context,
+  context: Context,
   consumer: Consumer,
   { kind: operation, to }: Pick<Move | Repointing, "kind" | "to">,
 ): Promise<ObservedConsumer> {
-  const { from, to: joins } = sidesOf(desired, to);
-  return kindOf(consumer).observe(world, consumer, {
-    from,
-    to,
-    joins,
-    past: pastOf(history, consumer),
-    operation,
-  });
+  return kindOf(consumer).observe(context.world, consumer, { ...wayOf(context, consumer, to), operation });
 }
 
 /** The consumers as they would be found, for a plan that is only shown. @param history if it is known */
@@ -45,8 +38,13 @@ export function offlineConsumers(
 }
 
 /** See {@link ConsumerKind.worksOn}. */
-export function worksOn({ world, history }: Context, consumer: Consumer, side: Side): Promise<boolean> {
-  return kindOf(consumer).worksOn(world, consumer, { side, past: pastOf(history, consumer) });
+export function worksOn(context: Context, consumer: Consumer, side: ActiveSide): Promise<boolean> {
+  return kindOf(consumer).worksOn(context.world, consumer, wayOf(context, consumer, side));
+}
+
+function wayOf({ desired, history }: Context, consumer: Consumer, to: ActiveSide): Omit<Way, "operation"> {
+  const { from, to: joins } = sidesOf(desired, to);
+  return { from, to, joins, past: pastOf(history, consumer) };
 }
 
 function pastOf(history: History, { name }: Consumer): Past {

@@ -20,7 +20,7 @@ import type { MigrationArgs } from "../args";
 import type { Brief, Review } from "../plan/review";
 import { mayFallBack } from "../route";
 import type { Route } from "../../engine/route";
-import { allowsRedirect, isShared } from "../../engine/route";
+import { allowsRedirect, isShared, movesAll } from "../../engine/route";
 
 export interface Reviewed {
   readonly desired: MigrationArgs;
@@ -56,7 +56,11 @@ export function summaryOf(reviewed: Reviewed, chapters: readonly Chapter[]): Fac
     [WRITES_PAUSE, formatPause(chapters, brief)],
     ...consumers.flatMap((one): Fact[] =>
       one
-        .impact({ isRedirected: allowsRedirect(route), stopServers: isShared(route) })
+        .impact({
+          isRedirected: allowsRedirect(route),
+          stopServers: isShared(route),
+          toServes: !movesAll(route),
+        })
         .map((line) => [one.consumer.name, line]),
     ),
     [

@@ -29,7 +29,7 @@ export async function stopServer(
   { seconds = STOP_SECONDS, atOnce = false }: How = {},
 ): Promise<void> {
   const args = [String(service.clientPort), service.stop, String(seconds), atOnce ? "kill" : ""];
-  const { stdout } = await host.command(STOP, args, { timeoutMs: (seconds + 30) * 1000 });
+  const { stdout } = await host.command(STOP_SERVER, args, { timeoutMs: (seconds + 30) * 1000 });
   if (stdout.trim() === "") return;
   throw new MigrationError(
     `${host.name}: still runs ${seconds} s after "${service.stop}": ${stdout.trim().replaceAll("\n", "; ")}`,
@@ -43,7 +43,7 @@ export async function stopServer(
  * We watch the processes and not the command. zkServer.sh sleeps for a second and ends with 0 whatever happened, and
  * nobody can write during that second.
  */
-const STOP = `
+export const STOP_SERVER = `
 ${SOCKETS}
 pids=$(listeners "$1") || exit 1
 [ -n "$pids" ] || exit 0

@@ -1,8 +1,8 @@
 /**
  * The lab's Pegasus cluster. Tests move it without Pulumi, and look at it without the product's readers.
  *
- * The state of the cluster comes from the stand-in's own protocol and from `/config` of each meta server, with one line
- * for each thing that must stay the same. The kernels of the hosts tell whether a replica server was restarted.
+ * The state of the cluster comes from the stand-in's own protocol, with one line for
+ * each thing that must stay the same. The kernels of the hosts tell whether a replica server was restarted.
  */
 import { get } from "node:http";
 import { text } from "node:stream/consumers";
@@ -16,6 +16,8 @@ import {
   untilHealthy,
   view,
 } from "../../lab/pegasus-hosts";
+import type { Release } from "../../lab/pegasus/server/config";
+import { call } from "../../lab/pegasus/server/protocol";
 import type { Arguments } from "../../lab/arguments";
 import type { Lab } from "../../lab/lab";
 import { Scene } from "./scene";
@@ -73,7 +75,7 @@ export class PegasusCluster {
 
   /** The `hosts_list` that each meta server has loaded, in the order of the meta servers. */
   hostsLists(): Promise<string[]> {
-    return Promise.all(this.metas.map(({ address }) => loaded(address, "hosts_list")));
+    return Promise.all(this.metas.map(({ address }) => loadedBy(address)));
   }
 
   ensemble(side: "old" | "new"): string {
@@ -108,6 +110,16 @@ export class PegasusCluster {
     );
   }
 
+  /** Makes every server answer as that release does, with or without its HTTP server. Restarts all of them. */
+  async setRelease(release: Release, { http }: { readonly http: boolean }): Promise<void> {
+    const edit = `sed -i '/^release = /,$d' ${PEGASUS_CONFIG}; printf 'release = ${release}\\n[http]\\nenable_http_server = ${http}\\n' >>${PEGASUS_CONFIG}`;
+    await Promise.all(
+      [...this.metas, ...this.replicaServers].map(({ name }) =>
+        this.on(name, `${edit}; ${PEGASUS_SERVICE} stop; ${PEGASUS_SERVICE} start`),
+      ),
+    );
+  }
+
   /** Everything that the meta servers have printed since the lab's first boot, for example a crash. */
   async printed(): Promise<string> {
     const logs = await Promise.all(
@@ -123,7 +135,9 @@ export class PegasusCluster {
   /** Short name of the meta that leads, and of the one that does not. */
   async leader(): Promise<{ primary: string; backup: string }> {
     const { view: seen } = await view(this.metas);
-    const [primary = ""] = (seen?.primaryMetaServer ?? "").split(":");
+    const [leads = ""] = (seen?.primaryMetaServer ?? "").split(":");
+    // Before 2.6, a meta goes by its address.
+    const primary = this.metas.find(({ address }) => address === leads)?.name ?? leads;
     const backup = this.metas.find(({ name }) => name !== primary)?.name ?? "";
     return { primary, backup };
   }
@@ -182,9 +196,10 @@ export function readStoppedMs(said: string): number | undefined {
   return seconds && seconds.reduce((sum, one) => sum + Number(one) * 1000, 0);
 }
 
-/** The value of an option that this meta server's process has loaded. `/config` is safe at any time. */
-async function loaded(address: string, option: string): Promise<string> {
-  return (JSON.parse(await ask(address, `/config?name=${option}`)) as { value: string }).value;
+async function loadedBy(address: string): Promise<string> {
+  const { err, hostsList } = await call(`${address}:${PEGASUS_META_PORT}`, "loaded", {});
+  if (hostsList === undefined) throw new Error(`${address}: ${err}`);
+  return hostsList;
 }
 
 /** Sends a GET request to a meta server, and returns the answer. */

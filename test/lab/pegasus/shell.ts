@@ -3,7 +3,7 @@
  * argument is `shell`, as in `run.sh shell …`, it is skipped. See README.md.
  */
 import { existsSync } from "node:fs";
-import { Config } from "./server/config";
+import { Config, readRelease } from "./server/config";
 import { Picks } from "./shell/picks";
 import { runShell } from "./shell/shell";
 
@@ -21,7 +21,7 @@ void runShell(
   {
     clusterName: value("-n", "--cluster_name") ?? "onebox",
     metas: (value("--cluster") ?? "127.0.0.1:34601,127.0.0.1:34602").split(","),
-    release: release === "2.5" ? "2.5" : "HEAD",
+    release: readRelease(release),
     picks: new Picks(existsSync(CONFIG) ? Config.load(CONFIG) : undefined),
   },
   process.stdin,

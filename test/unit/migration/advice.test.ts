@@ -42,7 +42,12 @@ beforeEach(() => {
     steps: [play.step({ id, host: "toy1", args: {}, says: id, undo })],
   });
   const { offline } = toy;
-  jest.spyOn(toy, "worksOn").mockResolvedValue(true);
+  // It has used the target before it was repointed there, so a rollback is planned.
+  jest
+    .spyOn(toy, "worksOn")
+    .mockImplementation(
+      async (_world, _desired, { to, past }) => to === "target" && past.worked.on === "source",
+    );
   jest.spyOn(toy, "offline").mockImplementation((...args) => ({
     ...offline(...args),
     fence: () => ({ check: [], stop: [stage("fence", "pause", "resume")] }),

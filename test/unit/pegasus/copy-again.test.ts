@@ -50,7 +50,14 @@ test("two metas on two ensembles: nothing is copied, and both are named", async 
   // If we are killed before a meta server leads there, rolling back must still know that one did.
   const metas = ["m1", "m2"].map((name) => ({ name, port: 34601 }));
   const onEnsemble = (servers: string) =>
-    ({ consumer: "pegasus", since: "move-1", servers, restore: false }) as const;
+    ({
+      consumer: "pegasus",
+      since: "move-1",
+      servers,
+      left: "",
+      path: "/config.ini",
+      restore: false,
+    }) as const;
   expect(await findMetasOn(world, metas, onEnsemble(JOINED))).toEqual(["m2"]);
   expect(await findMetasOn(world, metas, onEnsemble(LEFT))).toEqual([]);
 });

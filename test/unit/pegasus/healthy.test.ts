@@ -5,11 +5,10 @@ import { pegasusSchema } from "../../../core/consumers/pegasus/args";
 import { offlinePegasus } from "../../../core/consumers/pegasus/observe";
 import { verifyHealthyStep } from "../../../core/consumers/pegasus/steps/verify-healthy";
 import { sideOfManaged } from "../../../core/zookeeper/side";
-import { httpSaying } from "../clickhouse/scene";
-import { formatSockets } from "../sockets";
 import { contextOf, World } from "../world";
 import { ensemble, hosts } from "../zookeeper/samples";
 import { recordedCluster } from "./recorded";
+import { CONFIG_PATH, runMeta } from "./running-meta";
 
 const SERVERS = "127.0.7.100:22181";
 
@@ -21,10 +20,8 @@ function clusterAt(level: string): World {
     ": steady",
     `: ${level}`,
   );
-  host.answer = (text) =>
-    formatSockets(text, { listener: 7 }) ?? (text.includes("cluster_info") ? cluster : "");
-  const option = { name: "hosts_list", section: "zookeeper", type: "FV_STRING", tags: "", description: "" };
-  host.dial = async () => httpSaying(JSON.stringify({ ...option, value: SERVERS }));
+  host.answer = (text) => (text.includes("cluster_info") ? cluster : "");
+  runMeta(host, SERVERS);
   return world;
 }
 
@@ -48,6 +45,8 @@ function contextAt(level: string, freezed: boolean) {
       shell,
       metas,
       servers: SERVERS,
+      left: "10.0.0.1:2181",
+      path: CONFIG_PATH,
       record,
       mayChange: true,
     },

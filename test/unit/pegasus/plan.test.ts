@@ -1,14 +1,21 @@
 /** The order of both methods, and when a rollback needs no recovery. */
 import type { Entry } from "../../../core/engine/journal";
 import { stepsOf, type Stage } from "../../../core/engine/step";
-import { checkPegasus, formatRecovered } from "../../../core/consumers/pegasus/check";
+import {
+  checkPegasus,
+  describeImpact,
+  formatIfLost,
+  formatRecovered,
+} from "../../../core/consumers/pegasus/check";
 import { pegasusSchema } from "../../../core/consumers/pegasus/args";
-import { leaseIn, withoutMeta } from "../../../core/consumers/pegasus/leases";
+import { leaseIn, observeLeases, withoutMeta } from "../../../core/consumers/pegasus/leases";
 import { offlinePegasus, type PegasusFacts } from "../../../core/consumers/pegasus/observe";
 import { fencePegasus, repointPegasus } from "../../../core/consumers/pegasus/plan";
 import { pegasus } from "../../../core/consumers/pegasus/consumer";
 import type { Side } from "../../../core/zookeeper/side";
+import { httpSaying } from "../clickhouse/scene";
 import { runWith } from "../engine/scene";
+import { FakeHost } from "../world";
 
 const side = (name: string): Side => ({
   side: "source",
@@ -71,15 +78,18 @@ test("copy: blind while every meta runs, then they stop; the primary stops last 
     "record pegasus",
     "blind pegasus",
     "stop meta m1",
+    "unlock backups of pegasus",
     "stop meta m2",
   ]);
   const direction = { from: old, to: fresh, restore: false, leftServes: true };
   expect(ids(repointPegasus(desiredBy("copy"), factsOf("copy"), direction))).toEqual([
     "meta m1 is down, meta m2 is down",
     "copy again pegasus",
-    "edit m1:/config.ini, edit m2:/config.ini",
-    "start meta m2",
-    "start meta m1",
+    "edit m1:/config.ini",
+    "meta m1 stayed down during its edit, meta m2 stayed down until its edit",
+    "edit m2:/config.ini",
+    "meta m2 stayed down during its edit",
+    "start meta m2, start meta m1",
     "level of pegasus",
     "healthy pegasus",
     "resume writers of pegasus 1",
@@ -92,6 +102,45 @@ test.each(["copy", "recover"] as const)("%s: a plan that is only shown needs no 
   expect(record?.args["lease"]).toMatchObject({ fd_lease_seconds: 20 });
 });
 
+test.each([
+  ["copy", true, ["stop meta m2", "meta m2 is down"]],
+  ["copy", false, []],
+  ["recover", true, []],
+] as const)(
+  "%s, both ensembles serve: %s: which stops end with a start by the host",
+  (method, serves, expected) => {
+    const direction = { ...MOVE, toServes: serves, leftServes: serves };
+    const { stop } = fencePegasus(desiredBy(method), factsOf(method), direction);
+    const steps = stepsOf({
+      stages: [...stop, ...repointPegasus(desiredBy(method), factsOf(method), direction)],
+    });
+    const told = steps.filter(({ says }) => says.includes("its host starts it again"));
+    expect(told.map(({ id }) => id)).toEqual(expected);
+    expect(told.every(({ args }) => args["comesBack"] === true)).toBe(true);
+    expect(formatIfLost(desiredBy(method), !serves).includes("NONE COMES BACK")).toBe(expected.length === 0);
+  },
+);
+
+test("the meta that its host is about to start stays the one that comes back", () => {
+  const facts = factsOf("copy");
+  const metas = facts.metas.map((meta) => ({ ...meta, isComingBack: meta.name === "m1" }));
+  const stages = repointPegasus(desiredBy("copy"), { ...facts, metas }, { ...MOVE, leftServes: true });
+  expect(stages[0]?.steps.map(({ args }) => args["comesBack"])).toEqual([true, false]);
+});
+
+test("each meta that a replica server may try in vain shortens the time without one", () => {
+  expect([1, 2, 3, 7].map((metas) => withoutMeta([], metas).servesFor)).toEqual([12, 9, 6, 0]);
+});
+
+test("a replica server that does not tell its lease may have any below the grace period, and the preview says so", async () => {
+  const meta = leaseIn(Buffer.from("[replication]\nfd_grace_seconds = 62\n"));
+  const host = new FakeHost("m1");
+  host.dial = async () => httpSaying("ERR_OBJECT_NOT_FOUND: fd_lease_seconds is not found");
+  const found = withoutMeta(await observeLeases(host, [{ address: "rep1:34801", alive: true }], meta), 2);
+  expect(found).toEqual({ servesFor: 9, stoppedAfter: 65, isAssumed: true });
+  expect(describeImpact(desiredBy("recover"), found).join()).toContain("do not tell their leases");
+});
+
 test("the wait is as long as the leases that were recorded, or found, or shipped", () => {
   const waitBy = (facts: PegasusFacts) => {
     const direction = { from: old, to: fresh, restore: false, leftServes: true };
@@ -101,8 +150,8 @@ test("the wait is as long as the leases that were recorded, or found, or shipped
   const facts = factsOf("recover");
   expect(waitBy(facts)).toBe(30);
   expect(waitBy({ ...facts, record: undefined })).toBe(23);
-  const found = withoutMeta([leaseIn(Buffer.from("[replication]\nfd_lease_seconds = 40\n"))]);
-  expect(found).toEqual({ servesFor: 35, stoppedAfter: 43 });
+  const found = withoutMeta([leaseIn(Buffer.from("[replication]\nfd_lease_seconds = 40\n"))], 2);
+  expect(found).toEqual({ servesFor: 29, stoppedAfter: 43 });
   expect(waitBy({ ...facts, record: undefined, withoutMeta: found })).toBe(43);
   expect(waitBy({ ...offlinePegasus(desiredBy("recover"), 9), metas: facts.metas })).toBe(9);
 });
@@ -135,8 +184,7 @@ test("recover: the root is emptied and the flag set beside the wait, and it is t
     "stop recovered meta m2",
     "restore settings of pegasus",
     "end recovery in m1:/config.ini, end recovery in m2:/config.ini",
-    "start meta m2",
-    "start meta m1",
+    "start meta m2, start meta m1",
     "level of pegasus",
     "healthy pegasus",
     "resume writers of pegasus 1",

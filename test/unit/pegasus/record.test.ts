@@ -4,10 +4,9 @@ import { pegasus } from "../../../core/consumers/pegasus/consumer";
 import { Refusal } from "../../../core/engine/errors";
 import type { JsonObject } from "../../../core/engine/step";
 import { recordUnexpectedStart, settleUnexpectedStarts } from "../../../core/journal/unexpected-starts";
-import { httpSaying } from "../clickhouse/scene";
-import { formatSockets } from "../sockets";
 import { contextOf, World } from "../world";
 import { recordedCluster, recordedRun } from "./recorded";
+import { CONFIG_PATH, runMeta } from "./running-meta";
 
 const SOURCE = "10.0.0.1:2181";
 const TARGET = "10.0.1.1:2181";
@@ -21,7 +20,7 @@ const RECORD = {
     shell: { run: "run.sh shell", on: "pg-meta1", metas: METAS },
     strict: false,
     from: SOURCE,
-    over: { servers: TARGET, consumer: "pegasus", since: "move-1" },
+    over: { servers: TARGET, left: SOURCE, path: CONFIG_PATH, consumer: "pegasus", since: "move-1" },
     metas: METAS,
     lease: { fd_lease_seconds: 9 },
   },
@@ -43,10 +42,9 @@ function clusterAt(level: string, hostsList = SOURCE): World {
   host.answer = (text) => {
     if (text.includes("cluster_info")) return cluster.replace(": blind", `: ${level}`);
     if (text.includes("get_meta_level")) return recordedRun("shell_get_meta_level.txt").stdout;
-    return formatSockets(text, { listener: 7 }) ?? "";
+    return "";
   };
-  const option = { section: "zookeeper", type: "FV_STRING", tags: "", description: "" };
-  host.dial = async () => httpSaying(JSON.stringify({ name: "hosts_list", ...option, value: hostsList }));
+  runMeta(host, hostsList);
   return world;
 }
 
@@ -106,7 +104,7 @@ test("a meta that ran on the side that is copied over, and was stopped since: re
   await recordUnexpectedStart(world, meta, `${TARGET}/chroot`);
   await expect(recordOn(world)).rejects.toThrow(Refusal);
   // Once the cluster works again, that start does not matter any more.
-  const released = { over: { servers: TARGET, consumer: "pegasus" } };
+  const released = { over: { ...RECORD.args.over, since: undefined } };
   expect(await recordOn(world, released)).toMatchObject({ primary: "pg-meta1" });
   await settleUnexpectedStarts(world, meta, () => true);
   expect(await recordOn(world)).toMatchObject({ primary: "pg-meta1" });
@@ -136,18 +134,11 @@ test("a meta that was never edited runs on the side that is copied over, which i
     ...RECORD.args.over,
     servers: SOURCE,
     left: TARGET,
-    path: "/pegasus/config.ini",
     restore: true,
   };
   const world = blindCluster(names);
   const { answer } = world.host("pg-meta1");
   world.host("pg-meta1").answer = (text, args, stdin) =>
     text.includes("getent") ? "10.0.0.1 zk-old1\n" : (answer?.(text, args, stdin) ?? "");
-  const file = (servers: string) =>
-    world.host("pg-meta1").files.set(over.path, Buffer.from(`[zookeeper]\nhosts_list = ${servers}\n`));
-  file(names);
   await expect(recordOn(world, { over })).rejects.toThrow(Refusal);
-  // If the meta server has loaded another list than the one in its file, that proves nothing.
-  file("zk-old1:2181");
-  expect(await recordOn(world, { over })).toMatchObject({ primary: "pg-meta1" });
 });

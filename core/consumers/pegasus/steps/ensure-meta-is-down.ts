@@ -1,6 +1,7 @@
 /**
- * Makes sure that a meta is stopped. Its host may have booted since the fence, and started the meta with whatever its
- * file says. We record which ensemble it used before we stop it, so that what it wrote there can be copied.
+ * Makes sure that a meta is stopped. Its host may have started it since the fence, with whatever its file says: at a
+ * boot, or because this program was silent. We record which ensemble it used before we stop it, so that what it wrote
+ * there can be copied.
  */
 import type { Direction } from "../../driver";
 import type { Step } from "../../../engine/step";
@@ -10,12 +11,17 @@ import {
   type StoppedConsumerServer,
 } from "../../../journal/unexpected-starts";
 import { defineStep, type Work } from "../../../zookeeper/define-step";
-import type { HostAccess } from "../../../transports/contract";
-import { isFree } from "../../../zookeeper/service/stop-server";
-import { askConfig } from "../ask-config";
 import { readSettings } from "../config";
 import { joinedEnsemble, namesEnsemble, type JoinedEnsemble } from "../joined-ensemble";
-import { serviceOf, stopService, type MetaService } from "../meta-service";
+import { observeLoaded } from "../loaded";
+import {
+  COMES_BACK,
+  disableServer,
+  readCameBackWith,
+  serviceOf,
+  stopService,
+  type MetaService,
+} from "../meta-service";
 import type { MetaFacts, Pegasus } from "../observe";
 
 interface Args extends MetaService, JoinedEnsemble {
@@ -32,22 +38,23 @@ export interface FoundDown {
   readonly settled?: boolean;
 }
 
-/** @param options `until`: id of the step before which it must not run */
+/** @param options `until`: id of the step before which it must not run; `comesBack`: see {@link MetaService} */
 export function ensureMetaIsDownStep(
   { desired, facts }: Pegasus,
   meta: MetaFacts,
-  options: Direction & { readonly until: string },
+  options: Direction & { readonly until: string; readonly comesBack: boolean },
 ): Step {
   return ensureMetaIsDown.step({
     id: downId(meta.name),
     host: meta.name,
     args: {
       ...serviceOf(desired, meta),
+      comesBack: options.comesBack,
       consumer: desired.name,
       since: facts.fencedBy,
       ...joinedEnsemble(desired, options),
     },
-    says: `make sure that it is stopped: ${desired.stop}`,
+    says: `make sure that it is stopped: ${desired.stop}${options.comesBack ? `; ${COMES_BACK}` : ""}`,
     holdsUntil: options.until,
   });
 }
@@ -59,25 +66,37 @@ export function downId(meta: string): string {
 export const ensureMetaIsDown = defineStep<Args, FoundDown>({
   kind: "pg.down",
   async observe(work) {
-    const down = await isFree({ host: work.host, port: work.args.port });
-    return down.done ? { ...down, result: await startsOf(work) } : { done: false, found: down.found };
+    const down = await disableServer(work);
+    if (!down.done) return down;
+    const cameBack = await readCameBackWith(work);
+    if (cameBack !== undefined) return { done: false, found: `it has run with hosts_list ${cameBack}` };
+    return { ...down, result: await startsOf(work) };
   },
   async apply(work) {
-    const { args, host, world } = work;
-    const hostsList = await listLoaded(host, args);
-    // The ensemble that is joined is always recorded by its servers' addresses.
-    const isJoined = await namesEnsemble(hostsList, args, work);
-    await recordUnexpectedStart(world, serverOf(work), isJoined ? args.servers : hostsList);
-    await stopService(host, args);
+    for (const on of await ensemblesUsed(work)) await recordUnexpectedStart(work.world, serverOf(work), on);
+    await stopService(work);
     return startsOf(work);
   },
 });
 
-/** A meta that does not answer yet has loaded what its file says. */
-async function listLoaded(host: HostAccess, { port, path }: Args): Promise<string> {
-  const loaded = await askConfig({ host, port }, "hosts_list");
-  if (loaded !== undefined) return loaded;
-  const config = await host.readFile(path);
+/** The ensemble that is joined is always given by its servers' addresses. */
+async function ensemblesUsed(work: Work<Args>): Promise<string[]> {
+  const { args, host } = work;
+  const [loaded, cameBack] = await Promise.all([observeLoaded(host, args), readCameBackWith(work)]);
+  const lists = [
+    loaded?.hostsList ?? cameBack ?? (await listInFile(work)),
+    ...(cameBack === undefined ? [] : [cameBack]),
+    // It may have loaded its file before our edit.
+    ...(loaded?.isCertain === false ? [args.left] : []),
+  ];
+  return Promise.all(
+    lists.map(async (list) => ((await namesEnsemble(list, args, work)) ? args.servers : list)),
+  );
+}
+
+/** For a meta that has ended since we saw it run. */
+async function listInFile({ host, args }: Work<Args>): Promise<string> {
+  const config = await host.readFile(args.path);
   return config ? readSettings(config).hostsList : "unknown";
 }
 

@@ -13,8 +13,10 @@ import { restoreTableSettings } from "./restore-settings";
 import { saveTableSettings } from "./save-settings";
 import { setBlind } from "./set-blind";
 import { startMeta } from "./start-meta";
+import { stayedDown } from "./stayed-down";
 import { stopMeta } from "./stop-meta";
 import { tryCanary } from "./try-canary";
+import { unlockBackups } from "./unlock-backups";
 import { waitForLeases } from "./wait-for-leases";
 
 export const pegasusHandlers = handlersOf([
@@ -22,11 +24,13 @@ export const pegasusHandlers = handlersOf([
   recordCluster,
   setBlind,
   stopMeta,
+  unlockBackups,
   ensureMetaIsDown,
   copyAgain,
   saveTableSettings,
   clearRoot,
   editConfig,
+  stayedDown,
   waitForLeases,
   startMeta,
   recoverMetadata,

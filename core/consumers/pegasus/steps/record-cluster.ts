@@ -180,7 +180,7 @@ async function makeRecord(
     nodes: cluster.nodes,
     apps: cluster.apps,
     recovers,
-    leaseSeconds: withoutMeta(leases).stoppedAfter,
+    leaseSeconds: withoutMeta(leases, metas.length).stoppedAfter,
   };
 }
 

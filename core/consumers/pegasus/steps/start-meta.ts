@@ -1,9 +1,8 @@
 /**
- * Starts a meta server on the ensemble that is joined. Its `/config` must name that ensemble. This answer comes from its
- * memory, not from its file.
+ * Starts a meta server on the ensemble that is joined. Its process must work with that ensemble (`../loaded.ts`).
  *
- * A meta answers `/config` before it has a ZooKeeper session, and ends if it gets none. It answers the shell only once
- * it has one (`meta_service::start`). So it is up when the shell, asked through this meta alone, says which meta leads.
+ * A meta listens before it has a ZooKeeper session, and ends if it gets none. It answers the shell only once it has one
+ * (`meta_service::start`). So it is up when the shell, asked through this meta alone, says which meta leads.
  *
  * If the meta ends while we wait for it (ZooKeeper is out of reach, or there are tables although a recovery expects
  * none), we report this at once, not after the time-out.
@@ -13,15 +12,24 @@ import { MigrationError } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import { defineStep, type Work } from "../../../zookeeper/define-step";
-import type { Endpoint, World } from "../../../transports/contract";
+import type { World } from "../../../transports/contract";
+import { accepts } from "../../../transports/sockets";
 import { askSrvr, formatAnswer } from "../../../zookeeper/ask";
 import { isFree } from "../../../zookeeper/service/stop-server";
-import { askConfig } from "../ask-config";
 import { joinedEnsemble, namesEnsemble, type JoinedEnsemble } from "../joined-ensemble";
-import { LEAD_TIMEOUT_MS, serviceOf, startService, stopService, type MetaService } from "../meta-service";
+import { observeLoaded, type Loaded } from "../loaded";
+import {
+  LEAD_TIMEOUT_MS,
+  restartService,
+  serviceOf,
+  startService,
+  stopService,
+  type MetaService,
+} from "../meta-service";
 import type { MetaFacts, Pegasus } from "../observe";
 import { formatShellFailure } from "../read/answer";
 import { CLUSTER_INFO } from "../read/cluster-info";
+import type { MetaPort } from "../running";
 import { askShell, type ShellPlace } from "../shell";
 
 interface Args extends MetaService, JoinedEnsemble {
@@ -32,7 +40,12 @@ interface Args extends MetaService, JoinedEnsemble {
   readonly until: "leads" | "waits";
   /** The names that the leading meta may have. A backup may lead instead if its host boots meanwhile. */
   readonly names: readonly string[];
+  /** The meta that starts first. */
+  readonly behind?: MetaPort;
 }
+
+/** A backup waits this long at most for the primary to listen. If that fails to start, the backup has to lead. */
+const HEAD_START_MS = 2000;
 
 /** The first meta to start. From then on tables may change on the ensemble that is joined. */
 export function startPrimaryStep(pegasus: Pegasus, meta: MetaFacts, direction: Direction): Step {
@@ -48,11 +61,20 @@ export function startPrimaryStep(pegasus: Pegasus, meta: MetaFacts, direction: D
   });
 }
 
-export function startBackupStep(pegasus: Pegasus, meta: MetaFacts, direction: Direction): Step {
+/**
+ * Runs beside the start of the primary, right behind it. Replica servers try the metas in turn, and each stopped one
+ * costs them seconds of their lease. A backup that runs sends them to the leader at once.
+ */
+export function startBackupStep(
+  pegasus: Pegasus,
+  meta: MetaFacts,
+  options: Direction & { readonly primary: MetaFacts },
+): Step {
+  const { name, port } = options.primary;
   return startMeta.step({
     id: startId(meta.name),
     host: meta.name,
-    args: argsOf(pegasus, meta, { ...direction, until: "leads" }),
+    args: { ...argsOf(pegasus, meta, { ...options, until: "leads" }), behind: { name, port } },
     says: `${pegasus.desired.start}, until it knows the leader`,
     brief: pegasus.desired.start,
     restarts: true,
@@ -107,17 +129,17 @@ function argsOf(
 
 export const startMeta = defineStep<Args>({
   kind: "pg.start",
-  observe: isUp,
+  observe: (work) => isUp(work, { isOurs: work.applied }),
   async apply(work) {
     const { args, host, world, say } = work;
-    const loaded = await loadedBy({ host, port: args.port });
+    const [loaded] = await Promise.all([observeLoaded(host, args), letPrimaryGoFirst(work)]);
     // Started before its file was edited: by its host's boot, or by hand.
-    if (loaded && (await findDifference(loaded, work))) await stopService(host, args);
-    if ((await isFree({ host, port: args.port })).done) await startService(host, args);
+    const isOutdated = loaded && (await findDifference(loaded, work, { isOurs: false })) !== undefined;
+    await (isOutdated ? restartService(work) : startService(work));
     let last = "";
     const observation = await waitFor(
       async () => {
-        const state = await isUp(work);
+        const state = await isUp(work, { isOurs: true });
         if (!state.done && (await isFree({ host, port: args.port })).done)
           throw new MetaEnded(host.name, state.found, await formatEnsemble(world, args.ensemble));
         if (state.found !== last && !state.done) say((last = state.found));
@@ -130,16 +152,26 @@ export const startMeta = defineStep<Args>({
       `${host.name}: ${observation.found} ${LEAD_TIMEOUT_MS / 1000} s after its start. Check its log.`,
     );
   },
-  async undo({ args, host }) {
-    await stopService(host, args);
-  },
+  undo: stopService,
 });
 
-async function isUp(work: Work<Args>): Promise<Observation> {
+async function letPrimaryGoFirst({ args: { behind }, host, world }: Work<Args>): Promise<void> {
+  if (!behind) return;
+  const primary = { host, port: behind.port, address: world.host(behind.name).address };
+  const listens = async () => ({ done: await accepts(primary, HEAD_START_MS), found: "" });
+  await waitFor(listens, { timeoutMs: HEAD_START_MS });
+}
+
+interface Whose {
+  /** Whether this run has just started the process. The user's start command may write the file once more. */
+  readonly isOurs: boolean;
+}
+
+async function isUp(work: Work<Args>, whose: Whose): Promise<Observation> {
   const { args, host, world } = work;
-  const loaded = await loadedBy({ host, port: args.port });
-  if (!loaded) return { done: false, found: "no answer" };
-  const difference = await findDifference(loaded, work);
+  const loaded = await observeLoaded(host, args);
+  if (!loaded) return { done: false, found: `nobody listens on ${args.port}` };
+  const difference = await findDifference(loaded, work, whose);
   if (difference !== undefined) return { done: false, found: difference };
   const answer = await askShell(world, args.shell, { ...CLUSTER_INFO, through: host.name });
   if (answer.ok) {
@@ -151,21 +183,14 @@ async function isUp(work: Work<Args>): Promise<Observation> {
   return { done: args.until === "waits" && waits, found: formatShellFailure(answer.failure) };
 }
 
-/** What the process of a meta has in its memory. */
-interface Loaded {
-  readonly hostsList: string;
-  readonly recover: boolean;
-}
-
-async function loadedBy(meta: Endpoint): Promise<Loaded | undefined> {
-  const hostsList = await askConfig(meta, "hosts_list");
-  if (hostsList === undefined) return undefined;
-  return { hostsList, recover: (await askConfig(meta, "recover_from_replica_server")) === "true" };
-}
-
 /** What is wrong, in words; undefined if it has loaded what it should. */
-async function findDifference({ hostsList, recover }: Loaded, work: Work<Args>): Promise<string | undefined> {
+async function findDifference(
+  { hostsList, recover }: Loaded,
+  work: Work<Args>,
+  { isOurs }: Whose,
+): Promise<string | undefined> {
   if (!(await namesEnsemble(hostsList, work.args, work))) return `runs with hosts_list ${hostsList}`;
+  if (recover === undefined) return isOurs ? undefined : "was started before its file was last changed";
   if (recover !== (work.args.until === "waits")) return `runs with recover_from_replica_server = ${recover}`;
   return undefined;
 }

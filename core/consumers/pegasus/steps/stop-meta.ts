@@ -8,10 +8,19 @@ import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import { defineStep } from "../../../zookeeper/define-step";
 import type { HostAccess, World } from "../../../transports/contract";
-import { isFree } from "../../../zookeeper/service/stop-server";
-import { askConfig } from "../ask-config";
 import { hostsListOf } from "../config";
-import { LEAD_TIMEOUT_MS, serviceOf, startService, stopService, type MetaService } from "../meta-service";
+import { joinedEnsemble, type JoinedEnsemble } from "../joined-ensemble";
+import { observeLoaded } from "../loaded";
+import {
+  COMES_BACK,
+  disableServer,
+  LEAD_TIMEOUT_MS,
+  restartService,
+  serviceOf,
+  startService,
+  stopService,
+  type MetaService,
+} from "../meta-service";
 import type { MetaFacts, Pegasus } from "../observe";
 import { overwritingOf, refuseOverwriting, type Overwriting } from "../overwriting";
 import { formatShellFailure } from "../read/answer";
@@ -19,23 +28,23 @@ import { CLUSTER_INFO } from "../read/cluster-info";
 import { namesServers } from "../read/judge";
 import { askShell, type ShellPlace } from "../shell";
 
-interface Args extends MetaService, Overwriting {
+interface Args extends MetaService, Overwriting, JoinedEnsemble {
   readonly shell: ShellPlace;
-  /** The servers that the cluster moves to. */
-  readonly other: string;
 }
 
+/** @param direction `comesBack`: see {@link MetaService} */
 export function stopMetaStep(
   pegasus: Pegasus,
   meta: MetaFacts,
-  direction: FenceDirection & { readonly role: "backup" | "primary" },
+  direction: FenceDirection & { readonly role: "backup" | "primary"; readonly comesBack?: boolean },
 ): Step {
   const { desired } = pegasus;
+  const { role, comesBack } = direction;
   return stopMeta.step({
     id: `stop meta ${meta.name}`,
     host: meta.name,
-    args: { ...argsOf(pegasus, meta, direction), ...overwritingOf(pegasus, direction) },
-    says: `stop (${direction.role} meta): ${desired.stop}`,
+    args: { ...argsOf(pegasus, meta, direction), ...overwritingOf(pegasus, direction), comesBack },
+    says: `stop (${role} meta): ${desired.stop}${comesBack ? `; ${COMES_BACK}` : ""}`,
     undo: `start: ${desired.start}`,
     lasting: true,
   });
@@ -55,28 +64,31 @@ export function stopRecoveredMetaId(meta: string): string {
   return `stop recovered meta ${meta}`;
 }
 
-function argsOf({ desired, facts }: Pegasus, meta: MetaFacts, { from, to }: Direction): Args {
+function argsOf({ desired, facts }: Pegasus, meta: MetaFacts, direction: Direction): Args {
   return {
     shell: facts.shell,
     ...serviceOf(desired, meta),
-    from: hostsListOf(from),
-    other: hostsListOf(to),
+    ...joinedEnsemble(desired, direction),
+    from: hostsListOf(direction.from),
   };
 }
 
 export const stopMeta = defineStep<Args>({
   kind: "pg.stop",
-  observe: ({ args, host }) => isFree({ host, port: args.port }),
-  async apply({ args, host, world }) {
+  observe: disableServer,
+  async apply(work) {
+    const { args, host, world } = work;
     // Its host may have booted since the cluster was recorded.
     await refuseOverwriting(world, args, [{ name: host.name, port: args.port }]);
-    await stopService(host, args);
+    await stopService(work);
   },
-  async undo({ args, host, world }) {
-    // Its host may have booted while its file named the other side. The file has been put back since.
-    const loaded = await askConfig({ host, port: args.port }, "hosts_list");
-    if (loaded && namesServers(loaded, args.other)) await stopService(host, args);
-    if ((await isFree({ host, port: args.port })).done) await startService(host, args);
+  async undo(work) {
+    const { args, host, world } = work;
+    await startService(work);
+    // Its host may have started it while its file named the other side. The file has been put back since.
+    const loaded = await observeLoaded(host, args);
+    if (loaded && (!loaded.isCertain || namesServers(loaded.hostsList, args.servers)))
+      await restartService(work);
     await waitForLeader(world, host, args.shell);
   },
   /** One meta may be missing if another one leads. */

@@ -14,7 +14,7 @@ export function apps(
 ): readonly Table[] {
   const listed = view.apps.filter((app) => options.all || app.status === "AVAILABLE");
   const available = listed.filter((app) => app.status === "AVAILABLE");
-  const idempotent = flavour === "shell" && view.release !== "2.5";
+  const idempotent = flavour === "shell" && view.release === "HEAD";
   const general: Table = {
     name: "general_info",
     columns: [...GENERAL, ...(idempotent ? ["atomic_idempotent"] : [])],

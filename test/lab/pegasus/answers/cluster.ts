@@ -59,7 +59,7 @@ export function nodes(
 /** The stand-in's balancer does nothing. Its total is -1 until every replica server has reported to a new leader. */
 function operations({ release, allReported }: ClusterView): string {
   const total = allReported ? 0 : -1;
-  return release === "2.5"
+  return release !== "HEAD"
     ? `move_pri=0,copy_pri=0,copy_sec=0,total=${total}`
     : `{\n  "copy_pri": 0,\n  "copy_sec": 0,\n  "move_pri": 0,\n  "total": ${total}\n}`;
 }

@@ -39,19 +39,18 @@ export class MetaServer {
   }
 
   async run(): Promise<void> {
-    const { config, log, port, self } = this.process;
+    const { config, log, self } = this.process;
+    const hostsList = config.text("zookeeper", "hosts_list", "");
     const common = commonCalls(config);
     await serve(
-      port,
+      this.process,
       (path, query) => common(path, query) ?? this.get(path, query),
-      () => this.handlers(),
+      () => ({ ...this.handlers(), loaded: () => ({ err: "ERR_OK", hostsList }) }),
     );
 
     await pause(config.number("stand_in", "slow_start_ms", 0));
     const timeoutMs = config.number("zookeeper", "timeout_ms", 30_000);
-    const session = await MetaSession.open(config.text("zookeeper", "hosts_list", ""), timeoutMs, () =>
-      this.sessionLost(),
-    );
+    const session = await MetaSession.open(hostsList, timeoutMs, () => this.sessionLost());
     if (session === undefined) {
       log.error("remote_storage_initialize()", "init meta_state_service failed, err = ERR_TIMEOUT");
       log.error("start()", "init remote storage failed, err = ERR_TIMEOUT");

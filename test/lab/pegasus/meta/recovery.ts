@@ -37,7 +37,7 @@ export async function rebuild(
   const bad = answers.filter(({ reply }) => reply.err !== "ERR_OK");
   const badHints = bad.map(({ name, reply }) => badNodeHint(name, reply.err, request.skipBadNodes));
   // 2.5 ends this hint with a line end, 2.6 does not.
-  const hints = badHints.map((hint) => (release === "2.5" ? `${hint}\n` : hint)).join("");
+  const hints = badHints.map((hint) => (release !== "HEAD" ? `${hint}\n` : hint)).join("");
   if (bad.length > 0 && !request.skipBadNodes) return { err: "ERR_TRY_AGAIN", hint: hints, apps: [] };
 
   const collected = answers.flatMap(({ name, reply }) =>

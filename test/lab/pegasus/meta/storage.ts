@@ -42,7 +42,9 @@ export class Storage {
       const record = decodeApp((await this.session.get(`${this.root}/apps/${id}`)) ?? "");
       const partitions: PartitionRecord[] = [];
       for (const index of await this.numbered(`${this.root}/apps/${id}`)) {
-        partitions.push(decodePartition((await this.session.get(`${this.root}/apps/${id}/${index}`)) ?? ""));
+        partitions.push(
+          decodePartition((await this.session.get(`${this.root}/apps/${id}/${index}`)) ?? "", this.release),
+        );
       }
       apps.push({ ...record, partitions });
     }

@@ -3,7 +3,11 @@
  *
  * The lease (20 s) is shorter than the meta's grace period (22 s). So a server has always stopped serving before the
  * meta declares it dead. The lease counts from the last beacon that a leader acknowledged.
+ *
+ * While no meta answers, it tries them in turn, as in the recording `replica_beacons_meta_back_after_14s.txt`. So its
+ * lease can end although a meta leads again.
  */
+import { setTimeout as pause } from "node:timers/promises";
 import { commonCalls, STARTED } from "../server/common-calls";
 import { versionOf } from "../server/config";
 import { serve } from "../server/http-server";
@@ -28,9 +32,9 @@ export class ReplicaServer {
   }
 
   async run(): Promise<void> {
-    const { config, port } = this.process;
+    const { config } = this.process;
     const { replicas } = this;
-    await serve(port, commonCalls(config), () => ({
+    await serve(this.process, commonCalls(config), () => ({
       info: () => ({ err: "ERR_OK", version: versionOf(config.release), started: STARTED }),
       "query-replicas": () => ({ err: "ERR_OK", replicas: replicas.stored }),
       proposal: (request) => replicas.proposal(request),
@@ -40,37 +44,49 @@ export class ReplicaServer {
       read: (request) => replicas.read(request),
       write: (request) => replicas.write(request),
     }));
-    setInterval(() => void this.beacon(), this.seconds("fd_beacon_interval_seconds", 3));
     setInterval(() => this.checkLease(), this.seconds("fd_check_interval_seconds", 2));
     setInterval(
       () => void this.configSync(),
       config.number("replication", "config_sync_interval_ms", 30_000),
     );
-    await this.beacon();
+    for (;;) await pause(await this.beacon());
   }
 
-  private async beacon(): Promise<void> {
+  /** @returns milliseconds until the next one. Source: Pegasus `slave_failure_detector_with_multimaster::end_ping`. */
+  private async beacon(): Promise<number> {
+    const { config, log, self } = this.process;
+    const interval = this.seconds("fd_beacon_interval_seconds", 3);
     const { master } = this;
-    if (master === undefined) return;
+    if (master === undefined) return interval;
     this.checkLease();
     const sent = Date.now();
-    const reply = await call(master, "beacon", { node: this.process.self }, 2000);
+    const until = (ms: number) => Math.max(0, sent + ms - Date.now());
+    const timeoutMs = Math.round((interval * 2) / 3);
+    // On a busy machine, a process that runs may need longer to answer than the lab's short time-out.
+    const reply = await call(master, "beacon", { node: self }, Math.max(timeoutMs, 2000));
+    if (reply.err !== "ERR_OK") {
+      // A stopped meta costs the whole time-out, although the connection is refused at once.
+      const isStopped = reply.err === "ERR_NETWORK_FAILURE";
+      if (isStopped) await pause(until(timeoutMs));
+      const err = isStopped ? "ERR_TIMEOUT" : reply.err;
+      log.error(
+        "end_ping_internal()",
+        `ping master(${master}) failed, timeout_ms = ${timeoutMs}, err = ${err}`,
+      );
+    }
     if (reply.err !== "ERR_OK" || !reply.isMaster) {
       const named = reply.primary !== undefined && reply.primary !== "" && reply.primary !== master;
       this.master = named ? reply.primary : this.after(master);
-      this.process.log.info(
-        "switch_master()",
-        `switch master from[${master}], to[${this.master ?? "nobody"}], err = ${reply.err}`,
-      );
-      return;
+      return named ? 0 : config.number("stand_in", "next_meta_after_ms", 1000);
     }
     // If this process got no CPU time for longer than its lease, the first reply must not renew the lease.
     this.checkLease();
     this.lastAcknowledged = sent;
     if (this.connectedTo !== reply.leaderSince) {
       this.connectedTo = reply.leaderSince;
-      await this.configSync();
+      void this.configSync();
     }
+    return until(interval);
   }
 
   private checkLease(): void {
@@ -78,6 +94,7 @@ export class ReplicaServer {
     // Give up the lease early if it would expire before the next check, as `failure_detector::check_all_records` does.
     const next = Date.now() + this.seconds("fd_check_interval_seconds", 2);
     if (next - this.lastAcknowledged <= this.seconds("fd_lease_seconds", 20)) return;
+    this.process.log.error("check_all_records()", `master ${this.master} disconnected`);
     this.connectedTo = undefined;
     this.replicas.deactivate();
   }

@@ -1,6 +1,6 @@
 /**
  * Calls that every process answers, leader or not: `/version`, `/recentStartTime`, `/config`, `/`. `/config` shows the
- * value that this process has loaded. That proves whether a meta was repointed.
+ * value that this process has loaded.
  */
 import { type Config, GIT_COMMIT, versionOf } from "./config";
 import type { GetHandler, HttpResult } from "./http-server";
@@ -122,6 +122,8 @@ const OPTIONS: readonly {
 ];
 
 function option(config: Config, name: string): HttpResult {
+  // None of these options is a flag in v2.4.0, and `/config` knows only flags.
+  if (config.release === "2.4") return { status: 200, body: `ERR_OBJECT_NOT_FOUND: ${name} is not found` };
   const known = OPTIONS.find((candidate) => candidate.name === name);
   if (known === undefined) return { status: 200, body: `ERR_OBJECT_NOT_FOUND: '${name}' is not found` };
   const { section, type, description } = known;

@@ -8,7 +8,12 @@
 import { readFileSync } from "node:fs";
 import { parseIni } from "../../../../core/editors/ini/parse-ini";
 
-export type Release = "HEAD" | "2.5";
+/** 2.4 prints what 2.5 prints. Its `/config` knows fewer options. */
+export type Release = "HEAD" | "2.5" | "2.4";
+
+export function readRelease(text: string | undefined): Release {
+  return text === "2.5" || text === "2.4" ? text : "HEAD";
+}
 
 export class Config {
   private constructor(private readonly sections: ReadonlyMap<string, ReadonlyMap<string, string>>) {}
@@ -56,15 +61,15 @@ export class Config {
     return below.sort(([a], [b]) => (a < b ? -1 : 1)).map(([, entries]) => entries);
   }
 
-  /** Which Pegasus to look like: `[stand_in] release = HEAD | 2.5`. */
+  /** Which Pegasus to look like: `[stand_in] release = HEAD | 2.5 | 2.4`. */
   get release(): Release {
-    return this.text("stand_in", "release", "HEAD") === "2.5" ? "2.5" : "HEAD";
+    return readRelease(this.text("stand_in", "release", "HEAD"));
   }
 }
 
 /** A version that nobody can mistake for that of a real server. */
 export function versionOf(release: Release): string {
-  return release === "2.5" ? "2.5.0-stand-in" : "2.6.0-stand-in";
+  return `${release === "HEAD" ? "2.6" : release}.0-stand-in`;
 }
 
 export const GIT_COMMIT = "stand-in";

@@ -3,6 +3,7 @@
  * the three header lines of the real servers, and every body is text/plain.
  */
 import { type IncomingMessage, type Server, type ServerResponse, createServer } from "node:http";
+import type { StandInProcess } from "./process";
 import type { Calls, Reply } from "./protocol";
 
 export type RpcHandlers = {
@@ -18,11 +19,20 @@ export interface HttpResult {
 /** Answers a GET. Returns `undefined` for a path that is not served. */
 export type GetHandler = (path: string, query: URLSearchParams) => HttpResult | undefined;
 
-/** Listens on every address of the host, as the real servers do. */
-export function serve(port: number, get: GetHandler, rpc: () => RpcHandlers): Promise<Server> {
+/**
+ * Listens on every address of the host, as the real servers do. With `[http] enable_http_server = false`, a GET gets no
+ * answer.
+ */
+export function serve(
+  { config, port }: StandInProcess,
+  get: GetHandler,
+  rpc: () => RpcHandlers,
+): Promise<Server> {
+  const answersHttp = config.flag("http", "enable_http_server", true);
   const server = createServer((request, response) => {
     const url = new URL(request.url ?? "/", "http://stand-in");
     if (request.method !== "POST") {
+      if (!answersHttp) return;
       const unknown = { status: 404, body: `service not found for "${url.pathname.slice(1)}"` };
       return void send(response, get(url.pathname, url.searchParams) ?? unknown);
     }

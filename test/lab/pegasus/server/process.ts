@@ -40,7 +40,7 @@ export async function startProcess(
   const host = config.text("network", "explicit_host_address", hostname());
   const { address } = await lookup(host, { family: 4 });
   const ip = `${address}:${port}`;
-  return { config, log, port, self: { name: config.release === "2.5" ? ip : `${host}:${port}`, ip } };
+  return { config, log, port, self: { name: config.release !== "HEAD" ? ip : `${host}:${port}`, ip } };
 }
 
 function loadOrAbort(path: string): Config {

@@ -98,6 +98,8 @@ export interface Calls {
   read: { request: { gpid: string; key: string }; reply: { value: string } };
   write: { request: Written; reply: object };
   "group-check": { request: { config: PartitionRecord }; reply: object };
+  /** Test → meta, at any time. */
+  loaded: { request: object; reply: { hostsList: string } };
   /** Shell → any server. */
   info: { request: object; reply: { version: string; started: string } };
 }

@@ -56,7 +56,7 @@ export function encodeApp(app: AppRecord, release: Release): string {
     duplicating: app.duplicating ? 1 : 0,
     init_partition_count: app.init_partition_count,
     is_bulk_loading: 0,
-    ...(release === "2.5" ? {} : { atomic_idempotent: 0 }),
+    ...(release !== "HEAD" ? {} : { atomic_idempotent: 0 }),
   });
 }
 
@@ -92,7 +92,7 @@ export function encodePartition(partition: PartitionRecord, release: Release): s
     last_drops: drops.map(({ ip }) => ip),
     last_committed_decree: partition.last_committed_decree,
     partition_flags: 0,
-    ...(release === "2.5"
+    ...(release !== "HEAD"
       ? {}
       : {
           hp_primary: primary?.name ?? NO_HOST_PORT,
@@ -102,7 +102,8 @@ export function encodePartition(partition: PartitionRecord, release: Release): s
   });
 }
 
-export function decodePartition(text: string): PartitionRecord {
+/** Before 2.6, a server knows nodes only by their addresses. */
+export function decodePartition(text: string, release: Release): PartitionRecord {
   const json = JSON.parse(text) as {
     pid: string;
     ballot: number;
@@ -115,14 +116,14 @@ export function decodePartition(text: string): PartitionRecord {
     hp_secondaries?: string[];
     hp_last_drops?: string[];
   };
-  const named = (ips: readonly string[], names: readonly string[] = ips) =>
-    ips.map((ip, index) => ({ ip, name: names[index] ?? ip }));
+  const node = (ip: string, name?: string) => ({ ip, name: release === "HEAD" ? (name ?? ip) : ip });
+  const named = (ips: readonly string[], names: readonly string[] = []) =>
+    ips.map((ip, index) => node(ip, names[index]));
   return {
     pid: json.pid,
     ballot: json.ballot,
     max_replica_count: json.max_replica_count,
-    primary:
-      json.primary === NO_ADDRESS ? undefined : { ip: json.primary, name: json.hp_primary ?? json.primary },
+    primary: json.primary === NO_ADDRESS ? undefined : node(json.primary, json.hp_primary),
     secondaries: named(json.secondaries, json.hp_secondaries),
     last_drops: named(json.last_drops, json.hp_last_drops),
     last_committed_decree: json.last_committed_decree,

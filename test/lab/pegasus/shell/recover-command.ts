@@ -90,7 +90,7 @@ async function fromString(context: ShellContext, list: string): Promise<readonly
 }
 
 function nodeForm(context: ShellContext): string {
-  return context.release === "2.5" ? "ip:port" : "host:port";
+  return context.release !== "HEAD" ? "ip:port" : "host:port";
 }
 
 async function resolves(node: string): Promise<boolean> {

@@ -1,0 +1,66 @@
+/**
+ * Finds out which ensemble the process of a meta server works with. We ask its host and not the server: `/config` knows
+ * `hosts_list` only since Pegasus 2.5, and the HTTP server may be off.
+ *
+ * A connection to one of the two ensembles settles it. Without one, config.ini does, unless it has changed since the
+ * process began. A meta reads that file only when it starts.
+ */
+import type { HostAccess } from "../../transports/contract";
+import { connectionsOfProcesses, listenersOn } from "../../transports/sockets";
+import { readSettings } from "./config";
+import { sidesInList } from "./users-config";
+
+/** A meta server, and the two ensembles that it may work with, each as `10.0.0.1:2181,10.0.0.2:2181`. */
+export interface MetaBetween {
+  readonly port: number;
+  /** Path of config.ini. */
+  readonly path: string;
+  readonly servers: string;
+  readonly left: string;
+}
+
+export interface Loaded {
+  /** The ensemble that it is connected to. If there is none, what its file says. */
+  readonly hostsList: string;
+  /** False if it is connected to neither ensemble, and its file has changed. It may then have loaded another list. */
+  readonly isCertain: boolean;
+  /** Its `recover_from_replica_server`. Undefined if its file has changed since it began. */
+  readonly recover?: boolean;
+}
+
+/** Undefined if no meta runs. @throws HostUnreachable */
+export async function observeLoaded(host: HostAccess, meta: MetaBetween): Promise<Loaded | undefined> {
+  const pids = (await listenersOn({ host, port: meta.port })).map(({ pid }) => pid);
+  if (pids.length === 0) return undefined;
+  // The file is read before its age, so that a change in between counts as a change.
+  const [config, connections] = await Promise.all([
+    host.readFile(meta.path),
+    connectionsOfProcesses(host, pids),
+  ]);
+  const age = (await host.script(FILE_AGE, [String(pids[0]), meta.path])).stdout.trim();
+  if (age === "ended") return undefined;
+  const file = config && readSettings(config);
+  const recover = file && age === "older" ? file.recover === "true" : undefined;
+  const peers = connections.map(({ peer }) => `${peer.address}:${peer.port}`);
+  const { joined, left } = await sidesInList(host, peers.join(","), meta);
+  if (joined || left) return { hostsList: left ? meta.left : meta.servers, isCertain: true, recover };
+  return { hostsList: file?.hostsList ?? "unknown", isCertain: recover !== undefined, recover };
+}
+
+/**
+ * $1 pid $2 file. Prints whether the file is `older` or `newer` than the process, or that the process has `ended`.
+ *
+ * The 22nd field of /proc/PID/stat is the start of a process, in ticks since the boot. That of `awk` is the present.
+ * The clock is read after it, and ticks are rounded down. So a file that was written just before the start is `older`.
+ */
+const FILE_AGE = `
+began() { awk '{ sub(/.*\\) /, ""); print $20 }' "/proc/$1/stat" 2>/dev/null; }
+process=$(began "$1")
+[ -n "$process" ] || { echo ended; exit 0; }
+[ -e "$2" ] || { echo newer; exit 0; }
+set -e
+ticks=$(getconf CLK_TCK)
+changed=$(LC_ALL=C stat -L -c %.3Z "$2")
+present=$(began self)
+LC_ALL=C awk -v ran=$((present - process - 1)) -v ticks="$ticks" -v changed="$changed" -v now="$(date +%s.%N)" \\
+  'BEGIN { print (now - changed >= ran / ticks ? "older" : "newer") }'`;

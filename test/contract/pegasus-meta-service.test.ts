@@ -1,0 +1,239 @@
+/**
+ * The detached command that stops and starts a meta server, and what a host tells about the server's process. Real
+ * scripts and processes on this machine. The server is a fake: it notes its file, listens, and connects to `hosts_list`.
+ */
+import { execFile } from "node:child_process";
+import { once } from "node:events";
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { connect, createServer, type AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout as pause } from "node:timers/promises";
+import { STATE_FOLDER } from "../../core/journal/folder";
+import { findMetasOn } from "../../core/consumers/pegasus/joined-ensemble";
+import { observeLoaded } from "../../core/consumers/pegasus/loaded";
+import {
+  checkTools,
+  isComingBack,
+  disableServer,
+  readCameBackWith,
+  restartService,
+  startService,
+  stopService,
+  type MetaService,
+} from "../../core/consumers/pegasus/meta-service";
+import { PATIENCE_SECONDS } from "../../core/consumers/pegasus/restart-command";
+import type { RunResult, World } from "../../core/transports/contract";
+import { READS_COMMAND, userCommand } from "../../core/transports/user-command";
+import { shellHost } from "../unit/shell";
+import { FakeHost } from "../unit/world";
+import { freePort } from "./free-port";
+import { until } from "./pegasus-cluster";
+
+jest.setTimeout(60_000);
+
+const SERVER = `
+const fs = require("node:fs"), net = require("node:net");
+const [folder, port] = process.argv.slice(2);
+const list = /hosts_list = (.*)/.exec(fs.readFileSync(folder + "/config.ini", "utf8"))[1];
+fs.appendFileSync(folder + "/starts", list + "\\n");
+const listen = () => net.createServer().listen(port);
+const client = net.connect(list.split(":")[1], "127.0.0.1");
+new Promise((go) => client.on("connect", go).on("error", go)).then(listen);`;
+const SECRET = `secret-${process.pid}`;
+/** Nobody listens there. */
+const [OLD, NEW] = ["127.0.0.1:1", "127.0.0.1:2"];
+
+/** Runs scripts with this machine's shell, and the user's commands as a host does. */
+class ThisMachine extends FakeHost {
+  override script(text: string, args: readonly string[] = []): Promise<RunResult> {
+    return run(["sh", "-c", text, "sh", ...args.map(here)]);
+  }
+
+  override command = async (text: string, args: readonly string[] = []): Promise<RunResult> => {
+    const result = await run(
+      READS_COMMAND,
+      userCommand(text, { mark: "MARK", seconds: 200, args: args.map(here) }),
+    );
+    return { ...result, stdout: result.stdout.replace(/.MARK./g, "") };
+  };
+
+  override async readFile(path: string): Promise<Buffer | undefined> {
+    return existsSync(here(path)) ? readFileSync(here(path)) : undefined;
+  }
+}
+
+/** Puts the state of the migration into the folder of the test. */
+const here = (text: string) => text.replaceAll(STATE_FOLDER, folder);
+
+function run([program = "", ...args]: readonly string[], stdin = ""): Promise<RunResult> {
+  return new Promise((resolve, reject) => {
+    const child = execFile(program, args, (error, stdout, stderr) =>
+      error ? reject(new Error(error.message)) : resolve({ code: 0, stdout, stderr }),
+    );
+    child.stdin?.on("error", () => {}).end(stdin);
+  });
+}
+
+const host = new ThisMachine("pg-meta1");
+let folder: string;
+let service: MetaService;
+beforeEach(async () => {
+  folder = mkdtempSync(join(tmpdir(), "meta-"));
+  const port = await freePort();
+  writeFileSync(join(folder, "server.js"), SERVER);
+  service = {
+    port,
+    path: join(folder, "config.ini"),
+    start: `TOKEN=${SECRET} "${process.execPath}" ${folder}/server.js ${folder} ${port} & echo $! > ${folder}/pid`,
+    stop: `TOKEN=${SECRET}; kill $(cat ${folder}/pid)`,
+    comesBack: true,
+  };
+  edit(OLD);
+  await startService(operator());
+});
+afterEach(async () => {
+  await stopService(operator({ comesBack: false }));
+  rmSync(folder, { recursive: true });
+});
+
+/** One process of the operator. */
+function operator(change: Partial<MetaService> = {}) {
+  const ending = new AbortController();
+  const world = { migration: "migration-1", ending: ending.signal };
+  return { world, host, args: { ...service, ...change }, isLost: () => ending.abort() };
+}
+
+const edit = (list: string, more = "") =>
+  writeFileSync(service.path, `[zookeeper]\nhosts_list = ${list}\n${more}`);
+const starts = () => readFileSync(join(folder, "starts"), "utf8").trim().split("\n");
+const loaded = (servers = NEW, left = OLD) => observeLoaded(host, { ...service, servers, left });
+const untilItEnds = () => until("the end of the command", async () => !(await isComingBack(operator())));
+
+async function stopped(change: Partial<MetaService> = {}) {
+  const meta = operator(change);
+  await stopService(meta);
+  expect(await disableServer(meta)).toMatchObject({ done: true });
+  return meta;
+}
+
+describe("the last meta of a copy", () => {
+  test("stays stopped for as long as the operator is there, then starts once, with the edited file", async () => {
+    const meta = await stopped();
+    await pause((PATIENCE_SECONDS + 1) * 1000);
+    expect(starts()).toEqual([OLD]);
+    const commandLines = readdirSync("/proc").flatMap((pid) => {
+      try {
+        return /^\d+$/.test(pid) ? [readFileSync(`/proc/${pid}/cmdline`, "utf8")] : [];
+      } catch {
+        return []; // It has ended.
+      }
+    });
+    expect(commandLines.filter((line) => line.includes(SECRET))).toEqual([]);
+
+    edit(NEW);
+    await startService(meta);
+
+    expect(starts()).toEqual([OLD, NEW]);
+    expect(await readCameBackWith(meta)).toBeUndefined();
+    // The server has not inherited the command's lock.
+    expect(await isComingBack(meta)).toBe(false);
+  });
+
+  test.each([OLD, NEW])("comes back by itself once the operator is lost, with its file: %s", async (list) => {
+    const meta = await stopped();
+    edit(list);
+    meta.isLost();
+    const world = { ...meta.world, host: () => host } as unknown as World;
+    const other = list === OLD ? NEW : OLD;
+    const on = (servers: string, left: string) =>
+      findMetasOn(world, [{ name: "m", ...service }], {
+        ...service,
+        servers,
+        left,
+        restore: false,
+        consumer: "p",
+      });
+    expect([await on(list, other), await on(other, list)]).toEqual([["m"], []]);
+
+    await untilItEnds();
+
+    expect(starts()).toEqual([OLD, list]);
+    expect(await disableServer(operator())).toMatchObject({ done: false });
+    // What it may have written still counts when it has ended.
+    await run(["sh", "-c", service.stop]);
+    await until("its end", async () => (await loaded()) === undefined);
+    expect([await on(list, other), await on(other, list)]).toEqual([["m"], []]);
+  });
+
+  test("the next run meets the command while it waits, and takes it over", async () => {
+    (await stopped()).isLost();
+    const next = operator();
+    expect(await disableServer(next)).toMatchObject({ done: true });
+    await pause((PATIENCE_SECONDS + 1) * 1000);
+    expect(starts()).toEqual([OLD]);
+    await startService(next);
+    expect(starts()).toEqual([OLD, OLD]);
+  });
+
+  test("the next run meets the command while it starts the meta: that does not count as stopped", async () => {
+    (await stopped({ start: `touch ${folder}/begun; sleep 1; ${service.start}` })).isLost();
+    await until("the start", () => existsSync(join(folder, "begun")));
+    expect(await disableServer(operator())).toMatchObject({ done: false });
+    expect(await readCameBackWith(operator())).toBe(OLD);
+  });
+
+  test("a run that needs it stopped for good cancels the start", async () => {
+    (await stopped()).isLost();
+    expect(await disableServer(operator({ comesBack: false }))).toMatchObject({ done: true });
+    expect(await isComingBack(operator())).toBe(false);
+    expect(starts()).toEqual([OLD]);
+  });
+
+  test("one that was stopped already is not started", async () => {
+    await stopped({ comesBack: false });
+    expect(await isComingBack(await stopped())).toBe(false);
+    expect(starts()).toEqual([OLD]);
+  });
+
+  test("a start that fails is reported, and the corrected command starts it", async () => {
+    await expect(startService(await stopped({ start: "exit 7" }))).rejects.toThrow(
+      'pg-meta1: "exit 7" ended with exit code 7, expected 0',
+    );
+    await startService(operator());
+    expect(starts()).toEqual([OLD, OLD]);
+  });
+});
+
+test("a host that lacks a program is refused by the preview", async () => {
+  expect(await checkTools(host)).toEqual([]);
+  const lacking = shellHost("pg-meta1", 'command() { [ "$2" != setsid ]; }');
+  expect(await checkTools(lacking)).toMatchObject([{ where: "pg-meta1", found: "no setsid" }]);
+});
+
+describe("what a meta has loaded", () => {
+  test("without a connection its file tells, unless that has changed since", async () => {
+    expect(await loaded()).toEqual({ hostsList: OLD, isCertain: true, recover: false });
+    edit(NEW, "[meta_server]\nrecover_from_replica_server = true\n");
+    expect(await loaded()).toEqual({ hostsList: NEW, isCertain: false, recover: undefined });
+    await restartService(operator());
+    expect(await loaded()).toEqual({ hostsList: NEW, isCertain: true, recover: true });
+  });
+
+  test("its own connection counts, whatever its file says, and those of other processes do not", async () => {
+    const ensemble = createServer((socket) => socket.on("error", () => {}).unref()).listen(0, "127.0.0.1");
+    await once(ensemble, "listening");
+    const { port } = ensemble.unref().address() as AddressInfo;
+    const list = `127.0.0.1:${port}`;
+    const other = connect(port, "127.0.0.1");
+    await once(other, "connect");
+    expect(await loaded(list, NEW)).toMatchObject({ hostsList: OLD });
+    other.destroy();
+
+    edit(list);
+    await restartService(operator());
+    edit(NEW);
+    expect(await loaded(NEW, list)).toEqual({ hostsList: list, isCertain: true, recover: undefined });
+    ensemble.close();
+  });
+});

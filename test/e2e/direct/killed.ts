@@ -1,0 +1,51 @@
+/**
+ * `killed.ts DESIRED.json POINTS`: does what `pulumi up` does, and kills itself with SIGKILL before or after a write to
+ * the journal. It takes the first such point that is not yet in the file POINTS, and adds it. So if it is run until it
+ * ends by itself, it was killed before and after every entry. In the move, that begins with the first stop of a meta.
+ */
+import { appendFileSync, readFileSync } from "node:fs";
+import type { Entry } from "../../../core/engine/journal";
+import { RemoteJournal } from "../../../core/journal/remote-journal";
+import type { MigrationArgs } from "../../../core/migration/args";
+import { moveData, repointOrRollBack } from "../../../core/migration/migration";
+
+const [desiredFile = "", pointsFile = ""] = process.argv.slice(2);
+const tried = new Set(readFileSync(pointsFile, "utf8").split("\n"));
+const FENCED = /^(stop meta|unlock backups|prove the copy)/;
+let operation = "move";
+
+function dieIfNew(when: "before" | "after", entries: readonly Entry[]): void {
+  const isPrepared = entries.some(
+    (entry) => entry.event === "end" || ("step" in entry && FENCED.test(entry.step)),
+  );
+  if (operation === "move" && !isPrepared) return;
+  const points = entries
+    .map((entry) => `${operation}: ${when} ${entry.event} ${"step" in entry ? entry.step : ""}`.trim())
+    .filter((point) => !tried.has(point));
+  if (points.length === 0) return;
+  appendFileSync(pointsFile, points.map((point) => `${point}\n`).join(""));
+  process.kill(process.pid, "SIGKILL");
+}
+
+const append = Reflect.get(RemoteJournal.prototype, "append");
+RemoteJournal.prototype.append = async function (entries) {
+  dieIfNew("before", entries);
+  await append.call(this, entries);
+  dieIfNew("after", entries);
+};
+
+async function up(): Promise<void> {
+  const migration = JSON.parse(readFileSync(desiredFile, "utf8")) as MigrationArgs;
+  const caller = { say: (line: string) => console.log(line) };
+  await moveData(migration, migration.active, caller);
+  operation = "repoint";
+  for (const consumer of migration.consumers) await repointOrRollBack({ consumer, migration }, caller);
+}
+
+up().then(
+  () => process.exit(0),
+  (error: unknown) => {
+    console.log(error instanceof Error ? error.message : error);
+    process.exit(1);
+  },
+);

@@ -1,0 +1,164 @@
+/**
+ * The operator's machine is lost during a Pegasus `copy`: before and after every journal entry from the first stop of a meta
+ * server to the end of the repointing, in both directions. Each time, a meta server serves again by itself, and only on one ensemble. Tables that
+ * it makes are never lost. Prints each point, and how long it took until a meta server led.
+ */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import type { ActiveSide } from "../../core/engine/operation";
+import { bundle } from "../lab/bundle";
+import { checkout, LAB_NUMBER } from "../lab/layout";
+import { view } from "../lab/pegasus-hosts";
+import { until } from "../lab/wait";
+import { betweenSteps, diesAt } from "./direct/faults";
+import { PegasusScene, type ClusterLook } from "./direct/pegasus";
+import { after, PRIMARY_META_STOPPED, type Place } from "./direct/places";
+
+const FOLDER = join(checkout(), `.lab/killed-${LAB_NUMBER}`);
+const [DESIRED, POINTS] = [join(FOLDER, "desired.json"), join(FOLDER, "points.txt")];
+/** Its host waits 5 s. The rest is for a start on a busy machine. */
+const LEADS_WITHIN_MS = 30_000;
+
+let pegasus: PegasusScene;
+let before: ClusterLook;
+let originals: string[];
+beforeAll(async () => {
+  mkdirSync(FOLDER, { recursive: true });
+  await bundle([join(__dirname, "direct/killed.ts")], FOLDER, ["--external:ssh2"]);
+  pegasus = await PegasusScene.open("pegasus-single");
+  before = await pegasus.observe();
+  originals = await pegasus.configs();
+});
+afterAll(() => pegasus?.close());
+
+const to = (active: ActiveSide) => ({ ...pegasus.desired("copy"), active });
+
+test.each(["target", "source"] as const)(
+  "a kill at every journal entry on the way to the %s leaves a meta that serves",
+  async (active) => {
+    expect(await pegasus.scene.up(to(active === "target" ? "source" : "target"))).toMatchObject({
+      failed: "",
+    });
+    writeFileSync(DESIRED, JSON.stringify(to(active)));
+    writeFileSync(POINTS, "");
+    const madeOn = new Set<string>();
+    let known = 0;
+
+    while (await isKilled()) {
+      const points = readFileSync(POINTS, "utf8").trim().split("\n").slice(known);
+      known += points.length;
+      const { side, seconds } = await untilOneLeads(points.join(", "));
+      process.stdout.write(`${points.join(", ")}: a meta leads on the ${side} ensemble after ${seconds} s\n`);
+      // Once on each ensemble, before the move and the repointing have copied for the last time.
+      const place = `${points[0]?.split(":")[0]}_${side}`;
+      if (madeOn.has(place) || !/after intent (prove the copy|copy again|start meta)/.test(points.join()))
+        continue;
+      madeOn.add(place);
+      await make(`to_${active}_${place}`);
+    }
+
+    expect(madeOn.size).toBe(3);
+    expect(readFileSync(POINTS, "utf8")).toContain("repoint: after end");
+    await expectOn(active);
+  },
+  900_000,
+);
+
+test.each<[string, ActiveSide, Place]>([
+  ["the metas have stopped", "target", PRIMARY_META_STOPPED],
+  ["only the backup's file is edited", "target", after("pg.edit")],
+  ["the rollback has copied", "source", after("pg.down")],
+])("lost when %s: the other direction keeps what the meta has written since", async (_, active, place) => {
+  const other = active === "target" ? "source" : "target";
+  expect(await pegasus.scene.up(to(other))).toMatchObject({ failed: "" });
+  expect((await pegasus.scene.up(to(active), diesAt(place))).failed).toContain("dies here");
+  await untilOneLeads(place.name);
+  await make(`reversed_${before.tables.length}`);
+
+  expect(await pegasus.scene.up(to(other))).toMatchObject({ failed: "" });
+  await expectOn(other);
+});
+
+test("lost when every file names the target: the meta comes back there, and rolling back keeps what it has written", async () => {
+  expect(await pegasus.scene.up(to("source"))).toMatchObject({ failed: "" });
+  const { primary } = await pegasus.leader();
+  const dies = diesAt(after("pg.edit", { host: primary }));
+  expect((await pegasus.scene.up(to("target"), dies)).failed).toContain("dies here");
+  expect(await untilOneLeads("the edit")).toMatchObject({ side: "new" });
+  await make("on_the_target");
+
+  expect(await pegasus.scene.up(to("source"))).toMatchObject({ failed: "" });
+  await expectOn("source");
+});
+
+test("the primary is started after the last copy: no file of it is edited, and the same command copies what it wrote", async () => {
+  expect(await pegasus.scene.up(to("source"))).toMatchObject({ failed: "" });
+  const { primary } = await pegasus.leader();
+  const told = await betweenSteps(
+    (onStep) => pegasus.scene.up(to("target"), onStep),
+    after("pg.copyAgain"),
+    async () => {
+      await pegasus.service(primary, "start");
+      await untilOneLeads("its start");
+      await make("after_the_last_copy");
+    },
+  );
+  expect(told.failed).toMatch(/was started after the last copy.*Run the same command again/s);
+  expect(told.said).not.toContain(`${primary}  edit `);
+
+  expect(await pegasus.scene.up(to("target"))).toMatchObject({ failed: "" });
+  await expectOn("target");
+});
+
+test("a meta that its host has started again writes and ends: the same command copies what it wrote", async () => {
+  expect(await pegasus.scene.up(to("source"))).toMatchObject({ failed: "" });
+  expect(await pegasus.scene.forward(to("target"))).toMatchObject({ failed: "" });
+  await untilOneLeads("the move");
+  await make("before_it_ended");
+  await pegasus.service((await pegasus.leader()).primary, "stop");
+
+  expect(await pegasus.scene.up(to("target"))).toMatchObject({ failed: "" });
+  await expectOn("target");
+});
+
+/** Runs until the next new point. @returns false if it has ended well instead */
+async function isKilled(): Promise<boolean> {
+  const child = spawn(process.execPath, [join(FOLDER, "killed.cjs"), DESIRED, POINTS], {
+    stdio: ["ignore", "pipe", "inherit"],
+  });
+  const [said, [code, signal]] = await Promise.all([text(child.stdout), once(child, "close")]);
+  if (signal !== "SIGKILL" && code !== 0) throw new Error(said);
+  return signal === "SIGKILL";
+}
+
+/** Waits until a meta leads and every partition is healthy. No meta may lead on the other ensemble. */
+async function untilOneLeads(after: string): Promise<{ side: string; seconds: string }> {
+  const began = performance.now();
+  const listOf = async (metas = pegasus.metas) => (await view(metas)).view?.zookeeperHosts;
+  await until(
+    `a meta that leads, after ${after}`,
+    async () => ((await listOf()) ? undefined : "it starts"),
+    LEADS_WITHIN_MS,
+  );
+  const seconds = ((performance.now() - began) / 1000).toFixed(1);
+  // The lab's look would try to create a table.
+  if ((await view(pegasus.metas)).view?.level !== "blind") await pegasus.observe();
+  const each = await Promise.allSettled(pegasus.metas.map((meta) => listOf([meta])));
+  const lists = each.flatMap((one) => (one.status === "fulfilled" && one.value ? [one.value] : []));
+  expect(lists).toHaveLength(1);
+  return { side: lists[0] === pegasus.ensemble("new") ? "new" : "old", seconds };
+}
+
+async function make(table: string): Promise<void> {
+  expect(await pegasus.shell(`create ${table} -p 1`)).toContain("succeed");
+  before = { ...before, tables: [...before.tables, `${before.tables.length + 1} ${table} AVAILABLE 1/3 {}`] };
+  await pegasus.observe();
+}
+
+async function expectOn(active: ActiveSide): Promise<void> {
+  await pegasus.expectOn(active === "target" ? "new" : "old", before);
+  if (active === "source") expect(await pegasus.configs()).toEqual(originals);
+}

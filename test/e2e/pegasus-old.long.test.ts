@@ -1,0 +1,25 @@
+/** Pegasus servers that do not tell over HTTP what they have loaded: 2.4, and any version with its HTTP server off. */
+import { PegasusScene } from "./direct/pegasus";
+
+let pegasus: PegasusScene;
+beforeAll(async () => void (pegasus = await PegasusScene.open("pegasus-single")));
+afterAll(() => pegasus?.close());
+
+test.each([
+  ["2.4", true],
+  ["2.4", false],
+] as const)("Pegasus %s, HTTP server on: %s: there and back by both methods", async (release, http) => {
+  await pegasus.setRelease(release, { http });
+  const before = await pegasus.observe();
+  const originals = await pegasus.configs();
+
+  for (const method of ["copy", "recover"] as const) {
+    const desired = pegasus.desired(method);
+    expect(await pegasus.scene.up(desired)).toMatchObject({ failed: "" });
+    await pegasus.expectOn("new", before);
+
+    expect(await pegasus.scene.up({ ...desired, active: "source" })).toMatchObject({ failed: "" });
+    await pegasus.expectOn("old", before);
+    expect(await pegasus.configs()).toEqual(originals);
+  }
+});
