@@ -36,6 +36,8 @@ const CI_JOURNEYS = ["forward-back-forward", "live", "pegasus-pulumi", "chaos", 
 const BY_LENGTH = [
   "there-and-back-faults",
   "there-and-back-snapshot-faults",
+  "clickhouse-faults",
+  "clickhouse-live-faults",
   "other-languages",
   "pegasus-faults",
   "faults",
@@ -44,8 +46,7 @@ const BY_LENGTH = [
   "ensemble",
   "terminal",
   "consumers",
-  "clickhouse-faults",
-  "clickhouse-live-faults",
+  "clickhouse-large",
   "pegasus-traps",
   "preview",
   "pegasus-and-clickhouse",
@@ -59,6 +60,8 @@ const BY_LENGTH = [
   "monitoring",
   "live-clients",
   "security",
+  "clickhouse-mixed",
+  "clickhouse-18",
   "install",
 ];
 
@@ -66,6 +69,11 @@ const BY_LENGTH = [
 const SAMPLES = [
   { name: "mutants", command: "npm run chaos -- mutants", minutes: 60 },
   { name: "crash-points", command: "npm run chaos -- --lanes 1 --no-relays --points 8", minutes: 30 },
+  {
+    name: "crash-points-18.16",
+    command: "npm run chaos -- --scenario clickhouse-18.16 --lanes 1 --no-relays --points 4",
+    minutes: 30,
+  },
   { name: "versions", command: "npm run versions -- --sample", minutes: 30 },
 ];
 

@@ -2,30 +2,32 @@
  * `npm run bench -- switchover --znodes 300000`: compares the published procedure with this package, on one lab.
  *
  * Both start from the same saved disks and run under the same load. For both, the same installer has installed and
- * started the new ensemble, with the same JVM flags. Each moves forward and back. We compare the pause of a writer that
- * accepts an answer from any replica: the longest time in which no replica acknowledged an insert.
+ * started the new ensemble, with the same JVM flags. Each moves forward and back. The clients repeat no insert.
+ *
+ * The procedure pauses them. Its pause is the longest time in which no replica acknowledged an insert. With a modern
+ * ClickHouse, this package pauses nobody: an insert waits in the server. So we compare its slowest insert with that
+ * pause. With 18.16, this package pauses the clients too, and we compare the two pauses.
  */
 import { Command, Option } from "commander";
 import { mkdtempSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ensureEnsemble } from "../../core/migration/install";
+import { CLICKHOUSE_VERSIONS } from "../lab/clickhouse-config";
 import { bootLab, type Lab } from "../lab/lab";
 import { longestPause } from "../lab/load/ledger";
-import { Load } from "../lab/load/process";
+import { Load, NEVER_PAUSED, type LoadOptions } from "../lab/load/process";
 import { must } from "../lab/shell";
 import { until } from "../lab/wait";
 import { ageEnsemble } from "./switchover/age";
-import { desiredOf, runOurs } from "./switchover/ours";
+import { desiredOf, pausesWriters, runOurs, type Choices } from "./switchover/ours";
 import { runPublished } from "./switchover/published";
 import type { Measured, Phases } from "./switchover/table";
-import { pausesTable, phasesTable } from "./switchover/table";
+import { insertsTable, phasesTable } from "./switchover/table";
 
-interface Options {
+interface Options extends Choices {
   readonly znodes: string;
   readonly only?: "published" | "ours";
-  readonly fence: "readOnly" | "stopped";
-  readonly strategy: "snapshot" | "live";
   readonly keep?: boolean;
 }
 
@@ -35,15 +37,20 @@ type Switchover = (to: "target" | "source") => Promise<Phases>;
 
 export function switchoverCommand(): Command {
   return new Command("switchover")
-    .description("the write pause of a switchover and of its rollback, against the published procedure")
+    .description(
+      "failed and slow inserts of a switchover and of its rollback, against the published procedure",
+    )
     .option("--znodes <count>", "znodes in the old ensemble", "300000")
-    .option("--only <which>", "only the published procedure, or only ours")
+    .addOption(new Option("--only <which>", "leave the other one out").choices(["published", "ours"]))
+    .addOption(new Option("--clickhouse-version <version>").choices(CLICKHOUSE_VERSIONS).default("25.8"))
     .addOption(
       new Option("--fence <kind>", "of ClickHouse, in ours: stopped cuts off SELECTs for the whole pause")
         .choices(["readOnly", "stopped"])
-        .default("stopped"),
+        .default("readOnly"),
     )
-    .addOption(new Option("--strategy <name>", "of ours").choices(["snapshot", "live"]).default("snapshot"))
+    .addOption(
+      new Option("--strategy <name>", "of ours").choices(["auto", "live", "snapshot"]).default("auto"),
+    )
     .option("--keep", "leave the lab up afterwards")
     .action(benchSwitchover);
 }
@@ -52,7 +59,8 @@ async function benchSwitchover(options: Options): Promise<void> {
   const began = Date.now();
   const say = (line: string) =>
     console.log(`${((Date.now() - began) / 1000).toFixed(1).padStart(7)} s  ${line}`);
-  const lab = await bootLab({ znodes: Number(options.znodes), replace: true, say });
+  const { clickhouseVersion } = options;
+  const lab = await bootLab({ znodes: Number(options.znodes), clickhouseVersion, replace: true, say });
   try {
     const forward = desiredOf(lab.inventory, "target", options);
     const back = desiredOf(lab.inventory, "source", options);
@@ -64,12 +72,16 @@ async function benchSwitchover(options: Options): Promise<void> {
     await lab.save(SAVED);
     const published: Switchover = (to) => runPublished(forward, lab.inventory, to);
     const ours: Switchover = (to) => runOurs(to === "target" ? forward : back, say);
-    const start = () => ensureEnsemble(forward.target, { say: () => undefined });
-    const theirs =
-      options.only === "ours" ? undefined : await measure("published", lab, start, published, say);
+    const bench: Bench = {
+      lab,
+      say,
+      rates: pausesWriters(options) ? { ...RATES, znodes: 20 } : { ...RATES, ...NEVER_PAUSED },
+      startTarget: () => ensureEnsemble(forward.target, { say: () => undefined }),
+    };
+    const theirs = options.only === "ours" ? undefined : await measure(bench, "published", published);
     if (theirs) await lab.restore(SAVED);
-    const mine = options.only === "published" ? undefined : await measure("ours", lab, start, ours, say);
-    print(options.strategy, theirs, mine);
+    const mine = options.only === "published" ? undefined : await measure(bench, "ours", ours);
+    print(options, theirs, mine);
   } finally {
     if (!options.keep) await lab.down();
   }
@@ -77,28 +89,35 @@ async function benchSwitchover(options: Options): Promise<void> {
 
 const SAVED = "bench-switchover";
 /** With ten inserts a second per replica, we measure a pause to about a tenth of a second. */
-const RATES = { inserts: 10, znodes: 20 };
+const RATES = { inserts: 10 };
 /** Inserts that every replica must have acknowledged before and after a switchover. */
 const INSERTS_AROUND = 20;
 
+interface Bench {
+  readonly lab: Lab;
+  readonly rates: LoadOptions;
+  readonly startTarget: () => Promise<unknown>;
+  readonly say: (line: string) => void;
+}
+
 async function measure(
+  { lab, rates, startTarget, say }: Bench,
   name: string,
-  lab: Lab,
-  startTarget: () => Promise<unknown>,
   switchover: Switchover,
-  say: (line: string) => void,
 ): Promise<Measurements> {
   await startTarget();
   const replicas = lab.clickhouse.map((host) => host.name);
-  const load = await Load.start(mkdtempSync(join(tmpdir(), "bench-")), RATES);
+  const load = await Load.start(mkdtempSync(join(tmpdir(), "bench-")), rates);
   const one = async (way: Way, to: "target" | "source"): Promise<Measured> => {
     const from = Date.now();
     await untilAcknowledged(load, replicas, from);
     const phases = await switchover(to);
     await untilAcknowledged(load, replicas, Date.now());
     const pause = pauseBetween(load, from, Date.now());
-    say(`${name} ${way}: no insert for ${pause.toFixed(1)} s`);
-    return { phases, pause };
+    const { inserts, failures, slowestInsertMs } = load.statements(from);
+    say(`${name} ${way}: no insert for ${pause.toFixed(1)} s; ${inserts.failed} of ${inserts.sent} failed`);
+    if (failures[0] !== undefined) say(`the first failure: ${failures[0]}`);
+    return { phases, pause, inserts, slowestInsert: slowestInsertMs / 1000 };
   };
   try {
     return { forward: await one("forward", "target"), back: await one("back", "source") };
@@ -130,28 +149,40 @@ function pauseBetween(load: Load, from: number, to: number): number {
   return longestPause("writers", times).ms / 1000;
 }
 
-function print(
-  strategy: Options["strategy"],
-  published: Measurements | undefined,
-  ours: Measurements | undefined,
-): void {
-  for (const way of ["forward", "back"] as const) {
-    if (published) console.log(phasesTable(`published, ${way}`, published[way]));
-    if (ours) console.log(phasesTable(`ours, ${way}`, ours[way]));
-  }
-  if (!published || !ours) return;
-  const rows = (["forward", "back"] as const).map((way) => ({
-    way,
-    published: published[way],
-    ours: ours[way],
-  }));
-  console.log(pausesTable(rows));
-  const worst = Math.max(...rows.map(({ published, ours }) => ours.pause / published.pause));
-  const longest = Math.max(...rows.map(({ ours }) => ours.pause));
-  const { ratio, seconds } = ALLOWED[strategy];
-  console.log(`worst ratio ${worst.toFixed(2)}; allowed ${ratio}, and ${seconds} s`);
-  if (!(worst <= ratio && longest <= seconds)) process.exitCode = 1;
+const WAYS = ["forward", "back"] as const;
+
+function print(choices: Choices, published: Measurements | undefined, ours: Measurements | undefined): void {
+  const runs = WAYS.flatMap((way) =>
+    Object.entries({ published, ours }).flatMap(([who, both]) =>
+      both ? [{ title: `${who}, ${way}`, ...both[way] }] : [],
+    ),
+  );
+  for (const run of runs) console.log(phasesTable(run.title, run));
+  console.log(insertsTable(runs));
+  if (published && ours && !keepsPromise(choices, published, ours)) process.exitCode = 1;
 }
 
-/** What we promise in both directions: the largest ratio to the published procedure's pause, and the longest pause. */
-const ALLOWED = { snapshot: { ratio: 0.5, seconds: Infinity }, live: { ratio: 0.2, seconds: 3 } };
+/** Prints what was measured in each direction, and what we promise. */
+function keepsPromise(choices: Choices, published: Measurements, ours: Measurements): boolean {
+  const what = pausesWriters(choices) ? "pause" : "slowest insert";
+  const allowed = ALLOWED[what][choices.strategy === "snapshot" ? "snapshot" : "live"];
+  const kept = WAYS.map((way) => {
+    const { pause, slowestInsert, inserts } = ours[way];
+    const seconds = what === "pause" ? pause : slowestInsert;
+    const found = { ratio: seconds / published[way].pause, seconds, failed: inserts.failed };
+    console.log(`${way}: our ${what} is ${found.ratio.toFixed(2)} of the procedure's pause`);
+    return LIMITS.every((limit) => found[limit] <= (allowed[limit] ?? Infinity));
+  }).every(Boolean);
+  const limits = LIMITS.flatMap((limit) => (limit in allowed ? [`${limit} ${allowed[limit]}`] : []));
+  console.log(`${kept ? "within" : "NOT within"} the limits: ${limits.join(", ")}`);
+  return kept;
+}
+
+/** To the published procedure's pause; of our own pause; inserts. */
+const LIMITS = ["ratio", "seconds", "failed"] as const;
+type Limits = Partial<Record<(typeof LIMITS)[number], number>>;
+
+const ALLOWED: Record<"slowest insert" | "pause", Record<"live" | "snapshot", Limits>> = {
+  "slowest insert": { live: { ratio: 0.15, failed: 0 }, snapshot: { failed: 0 } },
+  pause: { live: { ratio: 0.2, seconds: 3 }, snapshot: { ratio: 0.5 } },
+};

@@ -8,6 +8,7 @@
 import { appendFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { STATE_FOLDER } from "../../core/journal/folder";
+import { newCrashes } from "../lab/clickhouse-log";
 import { keepEvidence } from "../lab/evidence";
 import { ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec } from "../lab/layout";
 import { Load } from "../lab/load/process";
@@ -169,12 +170,14 @@ export class Explorer {
   }
 
   /**
-   * Checks the invariants, unless there are findings already, and adds what the watch has seen. After any finding, it
-   * keeps the hosts' logs and restores the lab.
+   * Checks the invariants, unless there are findings already, and adds what the watch has seen and what ClickHouse has
+   * logged as fatal. After any finding, it keeps the hosts' logs and restores the lab.
    */
   private async judge(findings: Observation[]): Promise<Observation[]> {
     if (findings.length === 0) findings.push(...(await this.checkNow()));
     findings.push(...this.watch.take());
+    const crashes = newCrashes();
+    if (crashes) findings.push({ kind: "fatal", what: crashes.message });
     if (findings.length === 0) return findings;
     console.log(keepEvidence("chaos", findings.map(({ kind, what }) => `${kind}: ${what}`).join("\n")));
     await this.startOver();

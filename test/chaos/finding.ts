@@ -1,5 +1,5 @@
 /** What the explorer looks for; each kind is a column of its table. */
-export type Kind = "lost" | "split brain" | "stuck" | "history" | "half written" | "left over";
+export type Kind = "lost" | "split brain" | "stuck" | "history" | "half written" | "left over" | "fatal";
 export const KINDS: readonly Kind[] = [
   "lost",
   "split brain",
@@ -7,6 +7,7 @@ export const KINDS: readonly Kind[] = [
   "history",
   "half written",
   "left over",
+  "fatal",
 ];
 
 /** Exit code of the explorer if it has found something. 1 means that the explorer itself failed. */

@@ -10,7 +10,7 @@ import { choosePoints, gapsOf, gapsToAndFro } from "./choose";
 import { MOVER } from "./command";
 import { DIRECTIONS, Explorer, FoundUnkilled, MANNERS, type Outcome, type Relay } from "./explore";
 import { FOUND, type Observation } from "./finding";
-import { scenarioOf, subjectOf, type SubjectName } from "./subjects";
+import { labOf, subjectOf, type SubjectName } from "./subjects";
 import { Tried } from "./tried";
 
 export interface Share {
@@ -48,7 +48,7 @@ async function explore(share: Share, verdict: Verdict): Promise<void> {
   const folder = join(dirname(inventoryFile()), "chaos");
   rmSync(folder, { recursive: true, force: true });
   mkdirSync(folder, { recursive: true });
-  const lab = await bootLab({ scenario: scenarioOf(subject), znodes: 300, replace: true });
+  const lab = await bootLab({ ...labOf(subject), znodes: 300, replace: true });
   say("the lab is up");
   let explorer: Explorer | undefined;
   try {

@@ -1,28 +1,31 @@
 /** All subjects, by name. */
 import { labArguments } from "../lab/arguments";
 import { METRIKA_XML, untilWritable } from "../lab/clickhouse";
-import type { Lab } from "../lab/lab";
-import { BRIDGE_ADDRESS, type Scenario } from "../lab/layout";
+import type { Lab, LabOptions } from "../lab/lab";
+import { BRIDGE_ADDRESS } from "../lab/layout";
 import { pegasusSubject } from "./pegasus";
 import { addressesOf, type Subject } from "./subject";
 
-/** The subjects of each scenario. `clickhouse` has the default strategy. Pegasus has one for each method. */
+/** The subjects of each scenario. `clickhouse` has the default strategy and version. Pegasus has one for each method. */
 export const SUBJECTS_OF = {
   clickhouse: ["clickhouse"],
   live: ["clickhouse live"],
   snapshot: ["clickhouse snapshot"],
+  "clickhouse-18.16": ["clickhouse 18.16"],
   pegasus: ["pegasus copy", "pegasus recover"],
 } as const;
 
 export type SubjectName = (typeof SUBJECTS_OF)[keyof typeof SUBJECTS_OF][number];
 
-export function scenarioOf(name: SubjectName): Scenario {
-  return name.startsWith("clickhouse") ? "clickhouse" : "pegasus";
+export function labOf(name: SubjectName): LabOptions {
+  if (name === "clickhouse 18.16") return { scenario: "clickhouse", clickhouseVersion: "18.16" };
+  return { scenario: name.startsWith("clickhouse") ? "clickhouse" : "pegasus" };
 }
 
 export function subjectOf(lab: Lab, name: SubjectName): Subject {
   switch (name) {
     case "clickhouse":
+    case "clickhouse 18.16":
       return clickhouseSubject(lab);
     case "clickhouse live":
       return clickhouseSubject(lab, { strategy: "live" });

@@ -1,7 +1,7 @@
 /**
  * A ClickHouse host loses its power, or the operator cannot reach it, at every phase of a move. The move succeeds, or
  * fails within a time limit with a message that names the host. Once the host is back, the same command succeeds. Then
- * the replicas are writable, and both have every row. The tests share one lab. The last one moves forward, with
+ * the replicas are writable, and both have every row. The tests of a version share one lab. The last one moves forward, with
  * everything that the others have left behind.
  *
  * These moves are by snapshot. clickhouse-live-faults.long.test.ts has the same faults with the default strategy.
@@ -19,114 +19,116 @@ import { expectRowsOf, insertRow } from "./direct/rows";
 import { OLD_SERVER, Scene } from "./direct/scene";
 import { CLICKHOUSE_LOSSES, moveLosing } from "./faults/clickhouse-host";
 
-let scene: Scene;
-beforeAll(async () => {
-  scene = await Scene.open("clickhouse-single", { strategy: "snapshot" });
-});
-afterAll(() => scene?.close());
-
-const desired = (active: ActiveSide) =>
-  scene.desired((args) => {
-    args.consumers = args["lab consumers"] as Arguments["consumers"];
-    args["active"] = active;
+describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) => {
+  let scene: Scene;
+  beforeAll(async () => {
+    scene = await Scene.open("clickhouse-single", { strategy: "snapshot", clickhouseVersion });
   });
+  afterAll(() => scene?.close());
 
-let row = 0;
-const insert = (id: number) => insertRow(scene.lab.clickhouse, "faults", id);
-const expectRows = (count: number) => expectRowsOf(scene.lab.clickhouse, "faults", count);
-
-test.each(CLICKHOUSE_LOSSES)("%s %s on the way to the %s", async (name, fault, to, place) => {
-  const written = ++row;
-  await insert(written);
-  await moveLosing(scene, desired(to), { name, fault, place });
-  await expectRows(written);
-});
-
-describe("what is left takes a write after the copy: refused, and the rollback has what was written", () => {
-  async function refusedThenBack(to: (active: ActiveSide) => MigrationArgs, boot: () => Promise<unknown>) {
-    const told = await happening(
-      (onStep) => scene.up(to("target"), onStep),
-      after("zk.prove"),
-      () => scene.lab.host("ck1").kill(),
-    );
-    expectSaid(told, "ck1");
-    await scene.lab.host("ck1").start();
-    await boot();
-    const written = ++row;
-    await until("ck1 takes a row", () => insert(written).then(() => undefined, String));
-
-    const { failed } = await within(scene.up(to("target")));
-    expect(await within(scene.up(to("source")))).toMatchObject({ failed: "" });
-    await expectRows(written);
-    return failed;
-  }
-
-  test("fence consumersOnly: a server of ClickHouse boots", async () => {
-    const onlyConsumers = (active: ActiveSide) => ({ ...desired(active), fence: "consumersOnly" as const });
-    const failed = await refusedThenBack(onlyConsumers, async () => undefined);
-    expect(failed).toContain("ck1 (connected to 10.");
-    expect(failed).toContain("was started after it was fenced");
-  });
-
-  test("fence stopSource: the old host boots, which starts no server, and somebody starts it all the same", async () => {
-    const failed = await refusedThenBack(desired, async () => {
-      for (const { name } of scene.lab.oldEnsemble) {
-        await scene.lab.host(name).kill();
-        await scene.lab.host(name).start();
-        await until(`${name}: its server has tried to start`, async () =>
-          /invalid magic number/.test(await scene.on(name, "cat /var/log/zookeeper/*"))
-            ? undefined
-            : "not yet",
-        );
-        await until(
-          `${name}: its server has ended`,
-          async () => (await scene.on(name, "pgrep -x java || true")) || undefined,
-        );
-        await scene.startAllTheSame(name, `${OLD_SERVER} start`);
-      }
-      await untilQuorum(scene.lab.oldEnsemble);
+  const desired = (active: ActiveSide) =>
+    scene.desired((args) => {
+      args.consumers = args["lab consumers"] as Arguments["consumers"];
+      args["active"] = active;
     });
-    expect(failed).toContain("zk-old1: found the ensemble serving");
+
+  let row = 0;
+  const insert = (id: number) => insertRow(scene.lab.clickhouse, "faults", id);
+  const expectRows = (count: number) => expectRowsOf(scene.lab.clickhouse, "faults", count);
+
+  test.each(CLICKHOUSE_LOSSES)("%s %s on the way to the %s", async (name, fault, to, place) => {
+    const written = ++row;
+    await insert(written);
+    await moveLosing(scene, desired(to), { name, fault, place });
+    await expectRows(written);
   });
-});
 
-test("ck2 never comes back: taken out of the arguments, it keeps nobody from going on or back", async () => {
-  const without = (active: ActiveSide) => {
-    const [clickhouse] = desired(active).consumers;
-    if (clickhouse?.kind !== "clickhouse") throw new Error("the lab's consumer is ClickHouse");
-    const { ck2: _gone, ...hosts } = clickhouse.hosts;
-    return { ...desired(active), consumers: [{ ...clickhouse, hosts }] };
-  };
-  const written = ++row;
-  await insert(written);
-  const dies = diesAt(after("ck.edit", { host: "ck2" }));
-  expect((await within(scene.up(desired("target"), dies))).failed).toContain("dies here");
-  await scene.lab.host("ck2").kill();
-  expect((await within(scene.up(desired("target")))).failed).toContain("ck2");
-  expect((await within(scene.up(desired("source")))).failed).toContain("ck2");
+  describe("what is left takes a write after the copy: refused, and the rollback has what was written", () => {
+    async function refusedThenBack(to: (active: ActiveSide) => MigrationArgs, boot: () => Promise<unknown>) {
+      const told = await happening(
+        (onStep) => scene.up(to("target"), onStep),
+        after("zk.prove"),
+        () => scene.lab.host("ck1").kill(),
+      );
+      expectSaid(told, "ck1");
+      await scene.lab.host("ck1").start();
+      await boot();
+      const written = ++row;
+      await until("ck1 takes a row", () => insert(written).then(() => undefined, String));
 
-  expect(await within(scene.up(without("source")))).toMatchObject({ failed: "" });
-  await untilWritable(scene.lab.clickhouse.slice(0, 1));
-  await scene.lab.host("ck2").start();
-  // To use this host again, you put its file back from the saved original.
-  await scene.on("ck2", 'cp -p /var/lib/pulumi-zookeeper/*/originals"$1" "$1"', METRIKA_XML);
-  await scene.on("ck2", `${CLICKHOUSE_SERVICE} restart`);
-  await expectRows(written);
-});
+      const { failed } = await within(scene.up(to("target")));
+      expect(await within(scene.up(to("source")))).toMatchObject({ failed: "" });
+      await expectRows(written);
+      return failed;
+    }
 
-test("a half done move: preview says what up will do; once undone, the next one waits until ClickHouse works with its ensemble again", async () => {
-  const written = ++row;
-  await insert(written);
-  const dies = diesAt(after("zk.start"));
-  expect((await within(scene.up(desired("target"), dies))).failed).toContain("dies here");
-  const previewOf = (active: ActiveSide) => previewMigration(desired(active), { say: () => undefined });
-  const begun = expect.stringMatching(/^(with )?the move to the target, begun \S+ by /);
-  expect(await previewOf("target")).toMatchObject({ plan: { "Goes on": begun } });
-  expect(await previewOf("source")).toMatchObject({
-    plan: { "Takes back": begun, Then: "the source serves as before" },
+    test("fence consumersOnly: a server of ClickHouse boots", async () => {
+      const onlyConsumers = (active: ActiveSide) => ({ ...desired(active), fence: "consumersOnly" as const });
+      const failed = await refusedThenBack(onlyConsumers, async () => undefined);
+      expect(failed).toContain("ck1 (connected to 10.");
+      expect(failed).toContain("was started after it was fenced");
+    });
+
+    test("fence stopSource: the old host boots, which starts no server, and somebody starts it all the same", async () => {
+      const failed = await refusedThenBack(desired, async () => {
+        for (const { name } of scene.lab.oldEnsemble) {
+          await scene.lab.host(name).kill();
+          await scene.lab.host(name).start();
+          await until(`${name}: its server has tried to start`, async () =>
+            /invalid magic number/.test(await scene.on(name, "cat /var/log/zookeeper/*"))
+              ? undefined
+              : "not yet",
+          );
+          await until(
+            `${name}: its server has ended`,
+            async () => (await scene.on(name, "pgrep -x java || true")) || undefined,
+          );
+          await scene.startAllTheSame(name, `${OLD_SERVER} start`);
+        }
+        await untilQuorum(scene.lab.oldEnsemble);
+      });
+      expect(failed).toContain("zk-old1: found the ensemble serving");
+    });
   });
-  expect(await within(scene.up(desired("source")))).toMatchObject({ failed: "" });
 
-  expect(await within(scene.up(desired("target")))).toMatchObject({ failed: "" });
-  await expectRows(written);
+  test("ck2 never comes back: taken out of the arguments, it keeps nobody from going on or back", async () => {
+    const without = (active: ActiveSide) => {
+      const [clickhouse] = desired(active).consumers;
+      if (clickhouse?.kind !== "clickhouse") throw new Error("the lab's consumer is ClickHouse");
+      const { ck2: _gone, ...hosts } = clickhouse.hosts;
+      return { ...desired(active), consumers: [{ ...clickhouse, hosts }] };
+    };
+    const written = ++row;
+    await insert(written);
+    const dies = diesAt(after("ck.edit", { host: "ck2" }));
+    expect((await within(scene.up(desired("target"), dies))).failed).toContain("dies here");
+    await scene.lab.host("ck2").kill();
+    expect((await within(scene.up(desired("target")))).failed).toContain("ck2");
+    expect((await within(scene.up(desired("source")))).failed).toContain("ck2");
+
+    expect(await within(scene.up(without("source")))).toMatchObject({ failed: "" });
+    await untilWritable(scene.lab.clickhouse.slice(0, 1));
+    await scene.lab.host("ck2").start();
+    // To use this host again, you put its file back from the saved original.
+    await scene.on("ck2", 'cp -p /var/lib/pulumi-zookeeper/*/originals"$1" "$1"', METRIKA_XML);
+    await scene.on("ck2", `${CLICKHOUSE_SERVICE} restart`);
+    await expectRows(written);
+  });
+
+  test("a half done move: preview says what up will do; once undone, the next one waits until ClickHouse works with its ensemble again", async () => {
+    const written = ++row;
+    await insert(written);
+    const dies = diesAt(after("zk.start"));
+    expect((await within(scene.up(desired("target"), dies))).failed).toContain("dies here");
+    const previewOf = (active: ActiveSide) => previewMigration(desired(active), { say: () => undefined });
+    const begun = expect.stringMatching(/^(with )?the move to the target, begun \S+ by /);
+    expect(await previewOf("target")).toMatchObject({ plan: { "Goes on": begun } });
+    expect(await previewOf("source")).toMatchObject({
+      plan: { "Takes back": begun, Then: "the source serves as before" },
+    });
+    expect(await within(scene.up(desired("source")))).toMatchObject({ failed: "" });
+
+    expect(await within(scene.up(desired("target")))).toMatchObject({ failed: "" });
+    await expectRows(written);
+  });
 });

@@ -1,5 +1,5 @@
 /**
- * What happens to ClickHouse and its writers when a move fails half way, when ClickHouse is repointed too early, and
+ * What happens to ClickHouse 18.16, which is stopped and restarted, and to its writers when a move fails half way, when ClickHouse is repointed too early, and
  * when the old ensemble continues to serve others. The tests share one lab, and each goes on where the one before has
  * ended, unless it resets the lab.
  *
@@ -27,7 +27,7 @@ let scene: Scene;
 /** metrika.xml before any move. */
 let original: string;
 beforeAll(async () => {
-  scene = await Scene.open("clickhouse", { strategy: "snapshot" });
+  scene = await Scene.open("clickhouse", { strategy: "snapshot", clickhouseVersion: "18.16" });
   original = await config("ck1");
 });
 afterAll(() => scene.close());

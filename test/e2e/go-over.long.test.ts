@@ -1,5 +1,5 @@
 /**
- * Strategy `live` with ClickHouse, which switches to the other ensemble without a restart, and is restarted later.
+ * Strategy `live` with ClickHouse 18.16, which switches to the other ensemble without a restart, and is restarted later.
  * Whatever happens in between, the same command continues, you can also go the other way, and no row is lost.
  * Each test goes on where the one before has ended.
  */
@@ -14,7 +14,7 @@ import { Scene } from "./direct/scene";
 
 let scene: Scene;
 beforeAll(async () => {
-  scene = await Scene.open("clickhouse");
+  scene = await Scene.open("clickhouse", { clickhouseVersion: "18.16" });
 });
 afterAll(() => scene?.close());
 beforeEach(() => untilWritable(scene.lab.clickhouse));

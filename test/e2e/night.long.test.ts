@@ -1,6 +1,6 @@
 /**
  * A migration as the business sees it: its checks and its writers at every outcome, and the report about it. The tests
- * call the resources' own functions, without Pulumi's CLI. They share one lab, and all but the last end on the source.
+ * call the resources' own functions, without Pulumi's CLI. All but the last share one lab, and end on the source.
  */
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -209,7 +209,9 @@ test("a pause without effect shows by the zxid that keeps changing: refused, and
   await untilWritable(scene.lab.clickhouse);
 });
 
-test("a restart fails, and then a check: each time it stays there, says both commands, and goes on once fixed", async () => {
+test("18.16: a restart fails, and then a check: each time it stays there, says both commands, and goes on once fixed", async () => {
+  await scene.close();
+  scene = await Scene.open("clickhouse-single", { clickhouseVersion: "18.16" });
   const withCheck = (one: Arguments) =>
     (one["verify"] = { clickhouse: [failsOnTheTarget(), note("checked")] });
   const args = night(withCheck);

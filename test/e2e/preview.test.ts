@@ -3,7 +3,7 @@ import { rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { OpCode } from "../../core/zookeeper/files/txn-types";
-import { METRIKA_XML, untilWritable } from "../lab/clickhouse";
+import { METRIKA_XML, query, untilWritable } from "../lab/clickhouse";
 import { BRIDGE_ADDRESS, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../lab/layout";
 import { modeOf, untilQuorum } from "../lab/old-zookeeper";
 import { openZooKeeper } from "../lab/zookeeper-session";
@@ -17,6 +17,14 @@ beforeEach(() => stage.configure());
 afterAll(() => rm(planFile, { force: true }));
 /** ClickHouse cleans up its own znodes at any time. Each of these writes changes the old ensemble's logs. */
 const LOGS_OF_OTHERS = [`${ZK_DATA_LOG_DIR}/version-2`];
+/** ClickHouse logs each query in a table. */
+beforeAll(async () => {
+  for (const host of stage.clickhouse) {
+    await query(host, "SYSTEM FLUSH LOGS");
+    const folder = await query(host, "SELECT data_paths[1] FROM system.tables WHERE name = 'query_log'");
+    LOGS_OF_OTHERS.push(folder.replace(/\/$/, ""));
+  }
+});
 
 test("a preview says what will be done, and changes nothing on any host", async () => {
   const secret = "never-to-be-seen-1f6b";

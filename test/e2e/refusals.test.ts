@@ -205,11 +205,12 @@ test("a consumer that is declared by its host's name is known by the address tha
 
 describe("ClickHouse", () => {
   test("a table that is not well already: a replica is gone", async () => {
-    await scene.on("ck2", 'clickhouse-client --query "DETACH TABLE lab.events"');
+    const ck2 = scene.lab.host("ck2").spec;
+    await query(ck2, "DETACH TABLE lab.events");
     const said = await problemsOfMove(withClickHouse());
-    await scene.on("ck2", 'clickhouse-client --query "ATTACH TABLE lab.events"');
+    await query(ck2, "ATTACH TABLE lab.events");
     expect(said).toContain("ck1: found lab.events has 1 of 2 replicas active");
-    expect(said).toContain("Fix the table first");
+    expect(said).toContain("Start or repair the other replica");
   });
 
   test("a replica that is read-only already", async () => {
@@ -228,7 +229,7 @@ describe("ClickHouse", () => {
     await scene.lab.untilReady();
 
     expect(said).toContain(
-      "ck2: found lab.audit is read-only; expected every replicated table writable before the move begins",
+      "ck2: found lab.audit is read-only, like 2 more tables; expected every replicated table writable before the move begins",
     );
   });
 
@@ -253,16 +254,11 @@ describe("ClickHouse", () => {
     await put("one.xml", '<node index="1"><host>10.9.9.1</host>');
     await put("two.xml", "<node><host>10.9.9.2</host>");
     await untilLoaded((config) => config.includes("10.9.9.2"));
-    const said = await problemsOfMove(
-      withClickHouse((consumer) => {
-        Object.assign(consumer, { configPath: `${folder}/one.xml`, element: "zookeeper" });
-        delete (consumer as unknown as Ensemble).hosts["ck2"];
-      }),
-    );
-    await scene.on("ck1", 'rm -r "$1"', folder);
+    const said = await problemsOfMove(withClickHouse());
+    await scene.on("ck1", 'rm "$1"/one.xml "$1"/two.xml', folder);
     await untilLoaded((config) => !config.includes("10.9.9.2"));
     expect(said).toContain(
-      `ck1:${folder}/one.xml: found only some of the servers that ClickHouse uses; it has loaded 10.9.9.2:2181 from another file`,
+      `ck1:${METRIKA}: found only some of the servers that ClickHouse uses; it has loaded 10.9.9.1:2181, 10.9.9.2:2181 from another file`,
     );
     expect(said).toContain(`${folder}/two.xml`);
   });
@@ -302,7 +298,7 @@ describe("ClickHouse", () => {
     const said = await problemsOfMove(
       withClickHouse((consumer) => (consumer["query"] = { user: "default", password: "wrong" })),
     );
-    expect(said).toMatch(/^ck1: found ClickHouse refused the user default: Code: 193/);
+    expect(said).toMatch(/^ck1: found ClickHouse refused the user default: Code: \d+.*Authentication failed/);
     expect(said).toContain("clickhousePassword");
   });
 

@@ -23,20 +23,20 @@ import { useStage } from "./harness/stage";
 
 const WIDTHS = [80, 100, 160];
 const ROWS = 50;
-/** While this file exists on a host, a run waits there: before it stops an old server, or restarts ClickHouse. */
+/** While this file exists on a host, a run waits there: before it stops an old server, or resumes the writers. */
 const HOLD = "/root/hold";
 /** A provider checks once a second whether its engine is still there. */
 const PROVIDER_GONE_WITHIN_MS = 20_000;
 
-// With a snapshot, writes stay paused while the stop and restart commands run. So a test can hold the run in the pause.
+// With a snapshot, writes stay paused while the stop and resume commands run. So a test can hold the run in the pause.
 const stage = useStage({ scenario: "clickhouse-single", strategy: "snapshot" });
 beforeAll(() =>
   stage.configure((config) => {
     const wait = `while [ -e ${HOLD} ]; do sleep 0.05; done`;
     const source = config["source"] as { stop: string };
-    const { clickhouse } = config["consumers"] as { clickhouse: { restart: string } };
+    const { clickhouse } = config["consumers"] as { clickhouse: { writers: object } };
     source.stop = `${wait}; ${source.stop}`;
-    clickhouse.restart = `${wait}; ${clickhouse.restart}`;
+    clickhouse.writers = { pause: [{ run: "true", on: "ck1" }], resume: [{ run: wait, on: "ck1" }] };
   }),
 );
 const on = (hosts: readonly HostSpec[], argv: string[]) =>

@@ -45,7 +45,7 @@ export interface ClickHouseServers {
 /** @throws MigrationError if a list of versions does not have one for each replica, or if they do not work together */
 export function chooseServers(
   hosts: readonly layout.HostSpec[],
-  { clickhouseVersion = "18.16", clickhouseLayout = "metrika" }: ClickHouseOptions,
+  { clickhouseVersion = "25.8", clickhouseLayout = "metrika" }: ClickHouseOptions,
   folders: Readonly<Record<ClickHouseVersion, string>>,
 ): ClickHouseServers {
   const versions = [clickhouseVersion].flat();
@@ -104,6 +104,14 @@ export async function untilWritable(hosts: readonly layout.HostSpec[]): Promise<
         return blocked === "0" ? undefined : `${blocked} tables are read-only`;
       }),
     ),
+  );
+}
+
+/** `HOST:PORT` of the ZooKeeper server that a modern ClickHouse has its main session with. */
+export function serverInUse(host: layout.HostSpec): Promise<string> {
+  return query(
+    host,
+    "SELECT concat(host, ':', toString(port)) FROM system.zookeeper_connection WHERE name = 'default'",
   );
 }
 

@@ -1,106 +1,125 @@
 /**
- * The demo: a whole migration under load and its roll back, on real servers, as somebody at a terminal would do it.
+ * The demo: a whole migration under load and its rollback, on real servers, as somebody at a terminal would do it.
  *
- * It exits with 0 only if every acknowledged write was found, both after the migration and after the roll back.
+ * Clients insert and select on both replicas all the time. Nothing pauses them, and they repeat no statement. The demo
+ * exits with 0 only if no statement failed, no server was restarted, and every acknowledged row is on both replicas.
  * `--keep` stops after the migration and leaves the lab up.
  */
-import { mkdirSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { appendFileSync, mkdirSync, writeFileSync } from "node:fs";
+import { dirname, join, relative } from "node:path";
 import { MigrationError } from "../../core/engine/errors";
+import { PHASES } from "../../core/migration/session/progress";
 import { quote } from "../../core/transports/quote";
-import { METRIKA_XML, untilWritable } from "./clickhouse";
+import { METRIKA_XML, serverInUse } from "./clickhouse";
+import { newCrashes, startsOf } from "./clickhouse-log";
+import { resultTable, type Move } from "./demo-result";
 import { bootLab, type Lab } from "./lab";
 import { checkout, inventoryFile, LAB_NUMBER } from "./layout";
-import { Load } from "./load/process";
-import { PulumiStack, type PulumiResult } from "./pulumi";
+import { Load, NEVER_PAUSED } from "./load/process";
+import { PulumiStack } from "./pulumi";
 import { STACK_NAME, stackConfig } from "./stack-config";
 
 const ZNODES = 10_000;
+/** For each replica and second. */
+const RATES = { inserts: 5, selects: 5 };
+const FOLDER = join(dirname(inventoryFile()), "demo");
+const STEPS = join(FOLDER, "steps.log");
+const STEPS_SHOWN = relative(process.env.INIT_CWD ?? checkout(), STEPS);
+const LINES_OF_AN_ERROR = 20;
 const begun = Date.now();
 
-async function demo(keep: boolean): Promise<void> {
-  const folder = join(dirname(inventoryFile()), "demo");
-  mkdirSync(folder, { recursive: true });
-  title("A lab: ZooKeeper 3.4.14 on three hosts, ClickHouse on two, three empty hosts");
+interface Demo {
+  readonly lab: Lab;
+  readonly stack: PulumiStack;
+  readonly load: Load;
+}
+
+async function main(keep: boolean): Promise<void> {
+  mkdirSync(FOLDER, { recursive: true });
+  writeFileSync(STEPS, "");
+  title("A lab: ZooKeeper on three hosts, ClickHouse on two, three empty hosts");
   const lab = await bootLab({ znodes: ZNODES, say });
   let load: Load | undefined;
   try {
-    load = await Load.start(folder);
-    say("the load writes: inserts over both replicas, raw znodes of every kind");
-    const stack = await PulumiStack.create(folder, stackConfig(lab.inventory, { withLoad: true }));
-    await migrate(lab, stack, load);
-    if (keep) {
-      await load.give("pause");
-      logHowToLook(lab, stack);
-      return;
-    }
-    await rollBack(lab, stack, load);
-    title("Everything that was acknowledged is there, after the way forward and after the rollback.");
+    const stack = await PulumiStack.create(FOLDER, stackConfig(lab.inventory));
+    load = await Load.start(FOLDER, { ...NEVER_PAUSED, ...RATES });
+    say("clients insert and select on both replicas; they are never paused, and repeat nothing");
+    const demo = { lab, stack, load };
+    await pulumi(stack, "preview");
+    const moves = [await move(demo, "up")];
+    if (!keep) moves.push(await move(demo, "destroy"));
+    await logResult(demo, moves);
+    if (keep) logHowToLook(lab, stack);
   } finally {
     await load?.end();
-    if (!keep) {
-      await lab.down();
-      say("the lab is down");
-    }
+    if (keep) throwIfCrashed();
+    else await lab.down();
   }
 }
 
-async function migrate(lab: Lab, stack: PulumiStack, load: Load): Promise<void> {
-  title("$ pulumi preview");
-  show(await stack.preview([], LIVE));
-
-  title("$ pulumi up, while the writers write");
-  const since = Date.now();
-  const output = show(await stack.up([], LIVE));
+/** @throws MigrationError if the command fails, or if a replica does not use the ensemble that it has moved to */
+async function move({ lab, stack, load }: Demo, command: Move["command"]): Promise<Move> {
+  const starts = () => lab.clickhouse.reduce((sum, { name }) => sum + startsOf(name), 0);
+  const [since, before] = [Date.now(), starts()];
+  await pulumi(stack, command);
   await load.untilWriting();
-  say(`forward: ${timelineIn(output)}`);
-  logPauses(load, since);
-  await check(lab, load, lab.inventory.new);
+  const ensemble = lab.inventory[command === "up" ? "new" : "old"];
+  for (const host of lab.clickhouse) {
+    const server = await serverInUse(host);
+    if (!ensemble.split(",").includes(server))
+      throw new MigrationError(
+        `${host.name}: found ClickHouse connected to ${server}; expected one of ${ensemble}.`,
+      );
+  }
+  say(`both replicas work with ${ensemble}`);
+  return { command, ...load.statements(since), restarts: starts() - before };
 }
 
-async function rollBack(lab: Lab, stack: PulumiStack, load: Load): Promise<void> {
-  await load.give("resume");
-  await load.untilWriting();
-  title("$ pulumi destroy: the roll back, with what was written since");
-  const since = Date.now();
-  const output = show(await stack.destroy([], LIVE));
-  const seconds = (Date.now() - since) / 1000;
-  await load.untilWriting();
-  say(`back in ${seconds.toFixed(1)} s (the procedure allows 600): ${timelineIn(output)}`);
-  logPauses(load, since);
-  await check(lab, load, lab.inventory.old);
-}
-
-/** `prepare 2.1 s, fence 1.4 s, …`, as the run prints it at its end. */
-function timelineIn(output: string): string {
-  return /(\w+ \d[\d.]* s, )*fence \d[\d.]* s.*$/m.exec(output)?.[0] ?? "(no timeline)";
-}
-
-/**
- * Checks that both replicas are writable, and that ZooKeeper and both replicas have everything in the ledger.
- * @throws MigrationError with what is missing
- */
-async function check(lab: Lab, load: Load, connect: string): Promise<void> {
-  await untilWritable(lab.clickhouse);
-  await load.give("pause");
-  const { rows, znodes, missing } = await load.verify(lab.inventory, connect);
-  if (missing.length > 0) {
+/** Shows the phases of the command. Everything that it prints goes to the file. */
+async function pulumi(stack: PulumiStack, command: "preview" | Move["command"]): Promise<void> {
+  title(`$ pulumi ${command}`);
+  appendFileSync(STEPS, `\n$ pulumi ${command}\n`);
+  // Pulumi prints each line at once, and again at the end.
+  const unseen = new Set(Object.values(PHASES));
+  const onLine = (line: string) => {
+    appendFileSync(STEPS, `${line}\n`);
+    const phase = /\d\d:\d\d:\d\d {2}(.+)$/.exec(line)?.[1]?.trim() ?? "";
+    if (unseen.delete(phase))
+      say(phase === PHASES.fence ? "fence the ensemble: from here on, inserts wait in ClickHouse" : phase);
+  };
+  const { code, output } = await stack[command]([], { onLine });
+  if (code !== 0) {
+    const end = output.trimEnd().split("\n").slice(-LINES_OF_AN_ERROR).join("\n");
     throw new MigrationError(
-      `${missing.length} acknowledged writes are missing:\n${missing.slice(0, 20).join("\n")}`,
+      `pulumi ${command} ended with exit code ${code}. The end of ${STEPS_SHOWN}:\n${end}`,
     );
   }
-  say(`acknowledged so far: ${rows} rows, ${znodes} znodes; all of it is at ${connect} and on both replicas`);
+  if (command === "preview") say("the plan can be carried out; nothing was changed");
 }
 
-function logPauses(load: Load, since: number): void {
-  const pauses = load.pauses(since).map(({ who, ms }) => `${who} ${(ms / 1000).toFixed(1)} s`);
-  say(`longest pause as the writers felt it: ${pauses.join(", ")}`);
+/** @throws MigrationError after the result, unless that is flawless */
+async function logResult({ lab, load }: Demo, moves: readonly Move[]): Promise<void> {
+  const { rows, missing } = await load.verify(lab.inventory, lab.inventory.old);
+  title("What the clients noticed");
+  console.log(resultTable(moves));
+  if (missing.length === 0) console.log(`  All ${rows} acknowledged rows are on both replicas, each once.`);
+  console.log(`  The plan and every step are in ${STEPS_SHOWN}`);
+  const { failures } = load.statements();
+  const wrong = [...missing, ...failures];
+  if (wrong.length === 0 && moves.every(({ restarts }) => restarts === 0)) return;
+  const expected = "Expected no failed statement, no restart, and every row once.";
+  throw new MigrationError([expected, ...wrong.slice(0, LINES_OF_AN_ERROR)].join("\n"));
+}
+
+function throwIfCrashed(): void {
+  const crashes = newCrashes();
+  if (crashes) throw crashes;
 }
 
 function logHowToLook(lab: Lab, stack: PulumiStack): void {
   const number = LAB_NUMBER === 0 ? [] : [`export PULUMI_ZOOKEEPER_LAB=${LAB_NUMBER}`];
   const [first] = Object.values(lab.inventory.hosts);
-  title("The migrated lab is up, its writers paused. To look around, paste any of these:");
+  title("The migrated lab is up. The clients have ended. To look around, paste any of these:");
   const lines = [
     `cd ${checkout()}`,
     ...number,
@@ -111,6 +130,7 @@ function logHowToLook(lab: Lab, stack: PulumiStack): void {
     "",
     "npm run lab -- status                                   # who serves what",
     `npm run lab -- exec ck1 cat ${METRIKA_XML}              # as it was edited`,
+    `curl ${lab.clickhouse[0]?.address ?? ""}:8123 -d 'SELECT * FROM system.zookeeper_connection'`,
     "npm run lab -- exec zk-new1 sh -c 'echo srvr | nc 127.0.0.1 2181'",
     `ssh -i ${first?.keyPath ?? ""} root@${first?.address ?? ""}`,
     `pulumi stack output --stack ${STACK_NAME} --json                # connect string, write pause, report`,
@@ -123,14 +143,6 @@ function logHowToLook(lab: Lab, stack: PulumiStack): void {
   console.log(lines.map((line) => `  ${line}`).join("\n"));
 }
 
-/** The time limit is long, because the machine may be busy. */
-const LIVE = { onLine: (line: string) => console.log(line), timeoutMs: 600_000 };
-
-function show({ code, output }: PulumiResult): string {
-  if (code !== 0) throw new MigrationError(`pulumi ended with exit code ${code}; what it printed is above.`);
-  return output;
-}
-
 function title(text: string): void {
   console.log(`\n== ${text}`);
 }
@@ -139,7 +151,7 @@ function say(line: string): void {
   console.log(`  ${((Date.now() - begun) / 1000).toFixed(1).padStart(6)} s  ${line}`);
 }
 
-demo(process.argv.includes("--keep")).catch((error: unknown) => {
+main(process.argv.includes("--keep")).catch((error: unknown) => {
   console.error(error instanceof MigrationError ? `\ndemo: ${error.message}` : error);
   process.exitCode = 1;
 });

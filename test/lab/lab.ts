@@ -11,7 +11,7 @@ import { MigrationError } from "../../core/engine/errors";
 import { closeSpares } from "../../core/transports/ssh/spare";
 import { makeAssets, makeClickHouse, type Versions } from "./assets";
 import { chooseServers, createTables, type ClickHouseOptions } from "./clickhouse";
-import { reportingCrashes } from "./crashes";
+import { reportingCrashes } from "./clickhouse-log";
 import { createKeys, Disk } from "./disk";
 import { clearGround, layLayers, readRecord, refuseWithoutRoot, takeGround, writeRecord } from "./ground";
 import { LabHost } from "./host";

@@ -9,6 +9,7 @@ import { join } from "node:path";
  * - `zookeeper`: the two ensembles without a consumer.
  * - `single`: one standalone old server, and one new host.
  * - `clickhouse-single` and `pegasus-single`: the same, with consumers. For tests that are not about ensembles.
+ * - `clickhouse-auxiliary`: `clickhouse`, and a standalone ZooKeeper that takes no part in the move.
  * - `observer`: five old servers. The last one is an observer.
  */
 export const SCENARIOS = [
@@ -18,12 +19,14 @@ export const SCENARIOS = [
   "zookeeper",
   "single",
   "clickhouse-single",
+  "clickhouse-auxiliary",
   "pegasus-single",
   "observer",
 ] as const;
 export type Scenario = (typeof SCENARIOS)[number];
 
-export type Role = "old-zookeeper" | "new-zookeeper" | "clickhouse" | "pegasus-meta" | "pegasus-replica";
+export type Role =
+  "old-zookeeper" | "new-zookeeper" | "other-zookeeper" | "clickhouse" | "pegasus-meta" | "pegasus-replica";
 
 export interface HostSpec {
   readonly name: string;
@@ -88,6 +91,7 @@ export const ZK_DATA_LOG_DIR = "/opt/zookeeper/log";
 const ADDRESSES: Readonly<Record<Role, readonly [prefix: string, firstAddress: number, count: number]>> = {
   "old-zookeeper": ["zk-old", 11, 3],
   "new-zookeeper": ["zk-new", 21, 3],
+  "other-zookeeper": ["zk-other", 61, 1],
   clickhouse: ["ck", 31, 2],
   "pegasus-meta": ["pg-meta", 41, 2],
   "pegasus-replica": ["pg-rep", 51, 3],
@@ -100,6 +104,7 @@ const ROLES: Readonly<Record<Scenario, readonly Role[]>> = {
   zookeeper: ["old-zookeeper", "new-zookeeper"],
   single: ["old-zookeeper", "new-zookeeper"],
   "clickhouse-single": ["old-zookeeper", "new-zookeeper", "clickhouse"],
+  "clickhouse-auxiliary": ["old-zookeeper", "new-zookeeper", "other-zookeeper", "clickhouse"],
   "pegasus-single": ["old-zookeeper", "new-zookeeper", "pegasus-meta", "pegasus-replica"],
   observer: ["old-zookeeper", "new-zookeeper"],
 };

@@ -33,16 +33,19 @@ const nothing: Part = {
   untilReady: async () => undefined,
 };
 
+/** An ensemble that runs from the first boot on. */
+const runningEnsemble: Part = {
+  layers: ["old-zookeeper", "class-data", "clock", "firewall", "base"],
+  put: (disk, spec, lab) => putOldZooKeeper(disk, withRole(lab.everyHost, spec.role), lab.source, lab.znodes),
+  untilReady: async (hosts) => {
+    if (hosts.every((host) => startsAtBoot(host, "zookeeper"))) await untilQuorum(hosts);
+  },
+};
+
 /** In the order in which they become ready: ClickHouse starts when the old ensemble serves. */
 export const PARTS: Readonly<Record<Role, Part>> = {
-  "old-zookeeper": {
-    layers: ["old-zookeeper", "class-data", "clock", "firewall", "base"],
-    put: (disk, _spec, lab) =>
-      putOldZooKeeper(disk, withRole(lab.everyHost, "old-zookeeper"), lab.source, lab.znodes),
-    untilReady: async (hosts) => {
-      if (hosts.every((host) => startsAtBoot(host, "zookeeper"))) await untilQuorum(hosts);
-    },
-  },
+  "old-zookeeper": runningEnsemble,
+  "other-zookeeper": runningEnsemble,
   "new-zookeeper": nothing,
   clickhouse: {
     layers: ["clickhouse", "firewall", "base"],

@@ -88,6 +88,7 @@ function consumersOf(
   switch (scenario) {
     case "clickhouse":
     case "clickhouse-single":
+    case "clickhouse-auxiliary":
       return { consumers: { clickhouse } };
     case "pegasus":
     case "pegasus-single":

@@ -3,25 +3,33 @@ import { readFileSync } from "node:fs";
 import type { MigrationArgs } from "../../../core/migration/args";
 import { migrationSchema } from "../../../core/migration/schema";
 import { moveData, repointOrRollBack } from "../../../core/migration/migration";
+import type { ClickHouseVersion } from "../../lab/clickhouse-config";
 import type { Inventory } from "../../lab/inventory";
 import { stackConfig } from "../../lab/stack-config";
 import type { Phases } from "./table";
 
 type Plain = Record<string, unknown>;
 
-interface Choices {
+export interface Choices {
+  readonly clickhouseVersion: ClickHouseVersion;
   /** What the ClickHouse servers do while no ensemble serves them. */
   readonly fence: "readOnly" | "stopped";
-  readonly strategy: "snapshot" | "live";
+  readonly strategy: "auto" | "live" | "snapshot";
 }
 
-/** The lab's stack configuration as checked arguments. The load acts as the writers of ClickHouse. */
+/** A modern server lets inserts wait, unless it is stopped. */
+export function pausesWriters({ clickhouseVersion, fence }: Choices): boolean {
+  return clickhouseVersion === "18.16" || fence === "stopped";
+}
+
+/** The lab's stack configuration as checked arguments. It names the load as the writers if they must be paused. */
 export function desiredOf(
   inventory: Inventory,
   active: "target" | "source",
-  { fence, strategy }: Choices,
+  choices: Choices,
 ): MigrationArgs {
-  const config = stackConfig(inventory, { withLoad: true }) as Record<string, Plain>;
+  const { fence, strategy } = choices;
+  const config = stackConfig(inventory, { withLoad: pausesWriters(choices) }) as Record<string, Plain>;
   const { ssh = {}, source = {}, target = {}, consumers = {} } = config;
   const login = { user: ssh["user"], privateKey: readFileSync(String(ssh["privateKeyFile"]), "utf8") };
   const clickhouse = consumers["clickhouse"] as Plain;

@@ -1,5 +1,6 @@
-/** The tables that the bench prints: the phases of each direction, and the pauses that the writers saw. */
+/** The tables that the bench prints: the phases of each direction, and what the writers saw. */
 import Table from "cli-table3";
+import type { Counts } from "../../lab/load/ledger";
 
 /** The phases of one switchover, in the order in which they began. */
 export type Phases = { readonly name: string; readonly seconds: number }[];
@@ -8,6 +9,9 @@ export interface Measured {
   readonly phases: Phases;
   /** The longest time, in seconds, in which no replica acknowledged an insert. */
   readonly pause: number;
+  readonly inserts: Counts;
+  /** Of those that were acknowledged, in seconds. */
+  readonly slowestInsert: number;
 }
 
 export function phasesTable(title: string, { phases }: Measured): string {
@@ -16,17 +20,14 @@ export function phasesTable(title: string, { phases }: Measured): string {
   return table.toString();
 }
 
-/** One row per direction. The ratio is our pause divided by that of the published procedure. */
-export function pausesTable(
-  rows: readonly { readonly way: string; readonly published: Measured; readonly ours: Measured }[],
-): string {
+export function insertsTable(runs: readonly (Measured & { readonly title: string })[]): string {
   const table = new Table({
-    head: ["write pause", "published", "ours", "ratio"],
+    head: ["", "failed inserts", "slowest insert", "no insert for"],
     style: PLAIN,
     colAligns: ["left", "right", "right", "right"],
   });
-  for (const { way, published, ours } of rows)
-    table.push([way, say(published.pause), say(ours.pause), (ours.pause / published.pause).toFixed(2)]);
+  for (const { title, inserts, slowestInsert, pause } of runs)
+    table.push([title, `${inserts.failed} of ${inserts.sent}`, say(slowestInsert), say(pause)]);
   return table.toString();
 }
 

@@ -5,7 +5,7 @@
 import { basename } from "node:path";
 import { inspect } from "node:util";
 import { TestEnvironment } from "jest-environment-node";
-import { newCrashes } from "../../lab/crashes";
+import { newCrashes } from "../../lab/clickhouse-log";
 import { keepEvidence } from "../../lab/evidence";
 import { clearGround, readRecord } from "../../lab/ground";
 

@@ -9,11 +9,12 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Versions } from "../../lab/assets";
-import { untilWritable, type ClickHouseOptions } from "../../lab/clickhouse";
+import { serverInUse, untilWritable, type ClickHouseOptions } from "../../lab/clickhouse";
+import { startsOf } from "../../lab/clickhouse-log";
 import { bootLab, type Lab, type LabOptions } from "../../lab/lab";
 import type { HostSpec, Scenario } from "../../lab/layout";
 import { checkout, withRole } from "../../lab/layout";
-import { Load } from "../../lab/load/process";
+import { Load, NEVER_PAUSED } from "../../lab/load/process";
 import { PulumiStack } from "../../lab/pulumi";
 import { must } from "../../lab/shell";
 import { stackConfig, type StackOptions } from "../../lab/stack-config";
@@ -44,6 +45,7 @@ export class Stage {
   private booted: Lab | undefined;
   private running: PulumiStack | undefined;
   private load: Load | undefined;
+  private startsAtLoad: number[] = [];
   private folder = "";
 
   constructor(
@@ -103,6 +105,38 @@ export class Stage {
   async startLoad(): Promise<Load> {
     this.load = await Load.start(this.folder, { inserts: 1, znodes: 8 });
     return this.load;
+  }
+
+  /** Starts inserts and SELECTs on each replica. The test's configuration should not name them, so nothing pauses them. */
+  async startUnpausedLoad(): Promise<Load> {
+    this.load = await Load.start(this.folder, { ...NEVER_PAUSED, inserts: 2, selects: 2 });
+    this.startsAtLoad = this.starts();
+    return this.load;
+  }
+
+  /**
+   * Expects that every replica uses that side and has every acknowledged row. Since {@link startUnpausedLoad}, no statement
+   * may have failed, and no server may have been restarted.
+   */
+  async expectUnnoticed(side: "old" | "new"): Promise<void> {
+    const load = this.load;
+    if (!load) throw new Error("there is no load");
+    await load.untilWriting();
+    const ensemble = this.lab.inventory[side];
+    for (const host of this.clickhouse) expect(ensemble.split(",")).toContain(await serverInUse(host));
+    const { missing } = await load.verify(this.lab.inventory, ensemble);
+    const { failures, selects } = load.statements();
+    expect({ missing, failures, starts: this.starts() }).toEqual({
+      missing: [],
+      failures: [],
+      starts: this.startsAtLoad,
+    });
+    expect(selects.sent).toBeGreaterThan(0);
+  }
+
+  /** How often each ClickHouse server has started. */
+  starts(): number[] {
+    return this.clickhouse.map(({ name }) => startsOf(name));
   }
 
   async boot(options: LabOptions): Promise<void> {

@@ -28,6 +28,9 @@
         </replicated>
     </user_directories>
 
+    <!-- As in the official build. With the one thread of chdb's, a new table waits behind the parts of all others. -->
+    <background_fetches_pool_size>16</background_fetches_pool_size>
+
     <!-- A dozen servers share two cores. Timeouts, retries and the reloading of files keep their defaults. -->
     <mlock_executable>false</mlock_executable>
     <skip_binary_checksum_checks>true</skip_binary_checksum_checks>

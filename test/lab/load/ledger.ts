@@ -3,7 +3,7 @@
  *
  * If the connection was lost before the answer, we do not know the outcome of a write. Such a write is not in the
  * ledger, and is never repeated under the same name. So whatever is in the ledger must be there afterwards. Other
- * writes may be there.
+ * writes may be there. Statements that ClickHouse did not acknowledge, and SELECTs, have lines too, to be counted.
  */
 import { appendFileSync, closeSync, fstatSync, openSync, readSync } from "node:fs";
 
@@ -16,6 +16,23 @@ export interface InsertEntry {
   readonly writer: string;
   readonly from: number;
   readonly to: number;
+  /** How long the answer took. */
+  readonly ms: number;
+}
+
+export interface SelectEntry {
+  readonly kind: "select";
+  readonly at: number;
+  readonly replica: string;
+}
+
+/** A statement that ended with an error, or without an answer. */
+export interface FailureEntry {
+  readonly kind: "failure";
+  readonly at: number;
+  readonly replica: string;
+  readonly of: "insert" | "select";
+  readonly reason: string;
 }
 
 export interface ZnodeEntry {
@@ -37,7 +54,45 @@ export interface NoteEntry {
   readonly text: string;
 }
 
-export type LedgerEntry = InsertEntry | ZnodeEntry | NoteEntry;
+export type LedgerEntry = InsertEntry | SelectEntry | FailureEntry | ZnodeEntry | NoteEntry;
+
+/** Whose acknowledged write it is: a replica's name, or `znodes`. Undefined for all other entries. */
+export function writerOf(entry: LedgerEntry): string | undefined {
+  if (entry.kind === "insert") return entry.replica;
+  return entry.kind === "znode" ? "znodes" : undefined;
+}
+
+/** What ClickHouse's clients have noticed. */
+export interface Statements {
+  readonly inserts: Counts;
+  readonly selects: Counts;
+  /** Of those that were acknowledged; 0 if there is none. */
+  readonly slowestInsertMs: number;
+  /** One line for each statement that failed. */
+  readonly failures: readonly string[];
+}
+
+export interface Counts {
+  readonly sent: number;
+  readonly failed: number;
+}
+
+export function countStatements(entries: readonly LedgerEntry[]): Statements {
+  const failures = entries.filter((entry) => entry.kind === "failure");
+  const counts = (kind: FailureEntry["of"]): Counts => {
+    const failed = failures.filter(({ of }) => of === kind).length;
+    return { sent: failed + entries.filter((entry) => entry.kind === kind).length, failed };
+  };
+  return {
+    inserts: counts("insert"),
+    selects: counts("select"),
+    slowestInsertMs: entries.reduce(
+      (most, entry) => Math.max(most, entry.kind === "insert" ? entry.ms : 0),
+      0,
+    ),
+    failures: failures.map(({ replica, of, reason }) => `${replica}: ${of}: ${reason}`),
+  };
+}
 
 export class Ledger {
   constructor(private readonly file: string) {
@@ -94,8 +149,8 @@ export interface Pause {
 export function longestPauses(entries: readonly LedgerEntry[]): Pause[] {
   const acknowledged = new Map<string, number[]>();
   for (const entry of entries) {
-    if (entry.kind === "note") continue;
-    const who = entry.kind === "insert" ? entry.replica : "znodes";
+    const who = writerOf(entry);
+    if (who === undefined) continue;
     acknowledged.set(who, [...(acknowledged.get(who) ?? []), entry.at]);
   }
   return [...acknowledged].map(([who, times]) => longestPause(who, times)).sort((a, b) => b.ms - a.ms);

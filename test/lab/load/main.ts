@@ -1,7 +1,7 @@
 /**
  * The load: writers that keep writing while ZooKeeper is moved. They run in their own process.
  *
- * `tsx test/lab/load/main.ts --ledger FILE [--inventory FILE] [--inserts N] [--znodes N]` prints `writing` once every writer
+ * `tsx test/lab/load/main.ts --ledger FILE [--inventory FILE] [--inserts N] [--selects N] [--znodes N]` prints `writing` once every writer
  * is up. It ends on `stop` or on SIGTERM, after the current writes have been answered.
  */
 import { Command } from "commander";
@@ -10,13 +10,16 @@ import { inventoryFile } from "../layout";
 import { listen } from "./control";
 import { InsertWriter } from "./insert-writer";
 import { Ledger } from "./ledger";
+import { readerLoop } from "./reader";
 import { ZnodeWriter } from "./znode-writer";
 
 interface Options {
   readonly ledger: string;
   readonly inventory: string;
   readonly inserts: string;
+  readonly selects: string;
   readonly znodes: string;
+  readonly timeout: string;
   readonly whileStdin?: boolean;
 }
 
@@ -24,13 +27,23 @@ async function main(options: Options): Promise<void> {
   const inventory = readInventory(options.inventory);
   const ledger = new Ledger(options.ledger);
   const run = `r${Date.now().toString(36)}`;
-  const replicas = Number(options.inserts) > 0 ? Object.values(inventory.hosts).filter(isClickHouse) : [];
-  const inserts = replicas.map(
-    (host) => new InsertWriter(host.name, host.address, run, ledger, Number(options.inserts)),
-  );
+  const clients = Object.values(inventory.hosts)
+    .filter(isClickHouse)
+    .map(({ name, address }) => ({
+      replica: name,
+      address,
+      ledger,
+      timeoutMs: Number(options.timeout) * 1000,
+    }));
+  const inserts =
+    Number(options.inserts) > 0
+      ? clients.map((one) => new InsertWriter(one, run, Number(options.inserts)))
+      : [];
+  const readers =
+    Number(options.selects) > 0 ? clients.map((one) => readerLoop(one, Number(options.selects))) : [];
   const znodes =
     Number(options.znodes) > 0 ? [new ZnodeWriter(inventory.old, run, ledger, Number(options.znodes))] : [];
-  const loops = [...inserts, ...znodes].map((writer) => writer.loop);
+  const loops = [...[...inserts, ...znodes].map((writer) => writer.loop), ...readers];
 
   const pause = () =>
     Promise.all([...inserts.map((writer) => writer.loop.pause()), ...znodes.map((w) => w.pause())]);
@@ -85,6 +98,8 @@ const program = new Command("load")
   .requiredOption("--ledger <file>", "where acknowledged writes are noted")
   .option("--inventory <file>", "the lab's inventory", inventoryFile())
   .option("--inserts <perSecond>", "blocks a second and replica; 0 for none", "10")
+  .option("--selects <perSecond>", "SELECTs a second and replica; they are never paused", "0")
+  .option("--timeout <seconds>", "how long a statement waits for ClickHouse's answer", "20")
   .option("--znodes <perSecond>", "raw znodes a second; 0 for none", "50")
   .option("--while-stdin", "end when standard input closes")
   .action(main);

@@ -8,15 +8,25 @@ import { checkout, inventoryFile } from "../layout";
 import { endSession } from "../processes";
 import { until } from "../wait";
 import { give } from "./control";
-import { LedgerReader, longestPauses, type LedgerEntry, type Pause } from "./ledger";
+import { countStatements, LedgerReader, writerOf, type LedgerEntry, type Statements } from "./ledger";
 import { verifyLedger, type Verdict } from "./verify";
 
 export interface LoadOptions {
   /** Blocks a second and replica. @default 10 */
   readonly inserts?: number;
+  /** SELECTs a second and replica. @default 0 */
+  readonly selects?: number;
   /** Raw znodes a second. @default 50 */
   readonly znodes?: number;
+  /** Seconds that a statement waits for ClickHouse's answer. @default 20 */
+  readonly timeout?: number;
 }
+
+/**
+ * For a load that no move pauses. It has only clients of ClickHouse, and they wait longer than the server tries an insert
+ * by default: 143 s.
+ */
+export const NEVER_PAUSED = { znodes: 0, timeout: 150 } satisfies LoadOptions;
 
 export class Load {
   private constructor(
@@ -29,7 +39,7 @@ export class Load {
     const ledger = join(folder, "ledger.jsonl");
     rmSync(ledger, { force: true });
     const log = openSync(join(folder, "load.log"), "w");
-    const rates = ["--inserts", String(options.inserts ?? 10), "--znodes", String(options.znodes ?? 50)];
+    const rates = Object.entries(options).flatMap(([name, value]) => [`--${name}`, String(value)]);
     const child = spawn(
       process.execPath,
       [
@@ -51,8 +61,7 @@ export class Load {
     });
     ended.catch(() => undefined);
     const writing = until("the load writes", async () => {
-      const seen = existsSync(ledger) ? new Set(load.entries().map(whose)) : new Set();
-      seen.delete("");
+      const seen = writersIn(existsSync(ledger) ? load.entries() : []);
       return seen.size >= writers ? undefined : `acknowledged so far: ${[...seen].join(", ") || "nothing"}`;
     });
     try {
@@ -76,25 +85,17 @@ export class Load {
     return this.ledger.entries();
   }
 
-  /**
-   * The longest time without an acknowledged write, for each replica and for the raw znodes.
-   * @param since milliseconds since 1970
-   */
-  pauses(since = 0): Pause[] {
-    return longestPauses(this.entries().filter(({ at }) => at >= since));
+  /** @param since milliseconds since 1970 */
+  statements(since = 0): Statements {
+    return countStatements(this.entries().filter(({ at }) => at >= since));
   }
 
   /** Waits until each writer has another acknowledged write. */
   async untilWriting(): Promise<void> {
     const since = Date.now();
-    const all = new Set(this.entries().map(whose));
-    all.delete("");
+    const all = writersIn(this.entries());
     await until("every writer is acknowledged again", async () => {
-      const now = new Set(
-        this.entries()
-          .filter(({ at }) => at > since)
-          .map(whose),
-      );
+      const now = writersIn(this.entries().filter(({ at }) => at > since));
       const silent = [...all].filter((who) => !now.has(who));
       if (silent.length === 0) return undefined;
       const notes = this.entries().flatMap((entry) => (entry.kind === "note" ? [entry.text] : []));
@@ -102,7 +103,7 @@ export class Load {
     });
   }
 
-  /** Checks that every acknowledged write is in `connectString` and on every replica. The load must be paused. */
+  /** Checks that every write that was acknowledged so far is in `connectString` and on every replica. */
   verify(inventory: Inventory, connectString: string): Promise<Verdict> {
     const replicas = Object.values(inventory.hosts).filter(({ role }) => role === "clickhouse");
     return verifyLedger(this.entries(), connectString, replicas);
@@ -118,7 +119,6 @@ export class Load {
   }
 }
 
-function whose(entry: LedgerEntry): string {
-  if (entry.kind === "note") return "";
-  return entry.kind === "insert" ? entry.replica : "znodes";
+function writersIn(entries: readonly LedgerEntry[]): Set<string> {
+  return new Set(entries.flatMap((entry) => writerOf(entry) ?? []));
 }

@@ -1,5 +1,5 @@
 /**
- * Looks for everything that was acknowledged according to a ledger: each row on each replica with its payload, and each
+ * Looks for everything that was acknowledged according to a ledger: each row once on each replica with its payload, and each
  * znode with its content and ACL.
  *
  * Rows reach the other replica after the acknowledgement. So a row counts as missing only if it has not arrived after a
@@ -67,6 +67,8 @@ async function lookForRows(replica: HostSpec, inserts: readonly InsertEntry[]): 
     const rows = await query(replica, `SELECT writer, id, payload FROM lab.${table} FORMAT TabSeparated`);
     for (const row of rows.split("\n")) {
       const [writer = "", id = "", payload = ""] = row.split("\t");
+      if (found.has(`${writer} ${id}`))
+        missing.push(`${replica.name}: lab.${table} has row ${id} of ${writer} twice`);
       found.set(`${writer} ${id}`, payload);
     }
     for (const { writer, from, to } of inserts.filter((entry) => entry.table === table)) {

@@ -1,19 +1,22 @@
-/**
- * Finds crashes of ClickHouse. A server whose thread has crashed may answer for minutes, or be started again by its
- * service. So a test could pass without anybody noticing. The server logs a crash as `<Fatal>`.
- */
+/** What the logs of the ClickHouse servers say. They are read from outside, so this also works for a host that is off. */
 import { appendFileSync, existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { MigrationError } from "../../core/engine/errors";
 import { hostDir } from "./layout";
 import { readText } from "./processes";
 
+const LOG = "/var/log/clickhouse-server/clickhouse-server.log";
 const ERROR_LOG = "/var/log/clickhouse-server/clickhouse-server.err.log";
 const LINES_SHOWN = 12;
 
+/** How often the host's server has started. */
+export function startsOf(host: string): number {
+  return readText(join(hostDir(host), "upper", LOG)).split("Ready for connections").length - 1;
+}
+
 /**
- * Reads the hosts' disks from outside, so it also works for a host that is off. Each line is reported only once, also
- * to other processes: a crash fails one test, and not all that follow.
+ * A server whose thread has crashed may answer for minutes, or be started again by its service. So only its log shows the
+ * crash. Each line is reported only once, also to other processes: a crash fails one test, and not all that follow.
  * @returns an error with the new `<Fatal>` lines, or undefined if there are none
  */
 export function newCrashes(): MigrationError | undefined {

@@ -1,0 +1,22 @@
+/**
+ * The ordinary move of ClickHouse 18.16, with the real Pulumi CLI and under load. This version cannot reload its
+ * ensemble, and refuses inserts without one. So its writers are paused, and its servers are restarted.
+ */
+import { ended } from "./harness/expect";
+import { useStage } from "./harness/stage";
+
+const stage = useStage({ clickhouseVersion: "18.16" });
+
+test("up and destroy each restart every server, and nothing acknowledged is missing", async () => {
+  stage.configure(undefined, { withLoad: true });
+  await stage.startLoad();
+  const before = stage.starts();
+
+  expect(ended(await stage.pulumi.up())).toMatch(/DONE +the target is active/);
+  await stage.expectComplete("new");
+  expect(stage.starts()).toEqual(before.map((count) => count + 1));
+
+  expect(ended(await stage.pulumi.destroy())).toMatch(/DONE +the source is active/);
+  await stage.expectComplete("old");
+  expect(stage.starts()).toEqual(before.map((count) => count + 2));
+});

@@ -1,0 +1,18 @@
+/** Reads the replicated tables over one replica's HTTP port, table after table. */
+import { TABLES } from "../clickhouse";
+import { send, type Client } from "./statement";
+import { WriterLoop } from "./writer-loop";
+
+export function readerLoop(client: Client, perSecond: number): WriterLoop {
+  const { replica, ledger } = client;
+  let sent = 0;
+  return new WriterLoop(async () => {
+    const reason = await send(client, `SELECT count(), max(id) FROM lab.${TABLES[sent++ % TABLES.length]}`);
+    const at = Date.now();
+    ledger.add(
+      reason === undefined
+        ? { kind: "select", at, replica }
+        : { kind: "failure", at, replica, of: "select", reason },
+    );
+  }, perSecond);
+}
