@@ -2,6 +2,7 @@
 import { createReadStream, existsSync } from "node:fs";
 import { MigrationError } from "../core/engine/errors";
 import { directlyTo } from "../core/transports/direct";
+import { serverAt } from "../core/zookeeper/client/zkwire";
 import { endpointOn, loadTree } from "../core/zookeeper/tree";
 
 /**
@@ -15,7 +16,10 @@ export async function loadDump(dump: string, server: string): Promise<string> {
     throw new MigrationError(`--server: found ${server}, expected an address and a port, as in zk1:2181.`);
   if (!existsSync(dump))
     throw new MigrationError(`${dump}: found no such file. Copy the dump to this machine first.`);
-  const target = endpointOn({ name: server, servers: [{ host: directlyTo(address), port: Number(port) }] });
+  const target = endpointOn({
+    name: server,
+    servers: [serverAt({ host: directlyTo(address), port: Number(port) })],
+  });
   const { znodes, roots } = await loadTree(dump, () => createReadStream(dump), target);
   return `${server}: loaded ${znodes} znodes at ${roots.join(", ")}`;
 }

@@ -179,6 +179,14 @@ export function argumentsOf(args: MigrationArgs): Arguments {
   return {
     ensemble: (side) => ensembles[side],
     installed: () => args.target,
+    treeRoots() {
+      const { strategy } = args;
+      if (typeof strategy !== "string" && strategy.kind === "tree") return strategy.roots;
+      throw new MigrationError(
+        "strategy-not-tree",
+        "strategy: found no roots, but the run copies a part of the tree. Set the strategy back, and run the same command.",
+      );
+    },
     consumer(name) {
       const consumer = args.consumers.find((one) => one.name === name);
       if (consumer) return consumer;

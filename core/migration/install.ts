@@ -23,9 +23,9 @@ import { checkPreflight } from "../zookeeper/install/check-preflight";
 import { preflight } from "../zookeeper/install/preflight";
 import { checkReleaseFile } from "../zookeeper/install/release-file";
 import { planRemoval } from "../zookeeper/install/plan-removal";
-import { isKeptDown, enableByHand } from "../zookeeper/disable";
+import { enableByHand } from "../zookeeper/disable";
 import { observeEnsemble } from "../zookeeper/observe";
-import { quorumOf, sideOfManaged } from "../zookeeper/side";
+import { namesIn, type Ensemble } from "../zookeeper/ensemble";
 import { foreignClients } from "../zookeeper/snapshot/observe";
 import { ensembleId } from "./args";
 import { checkRemovedData } from "./removed-data";
@@ -40,15 +40,15 @@ import { withWorld } from "./session/world";
  * Installs what is missing, changes what differs, and starts servers that are down, except those that must stay
  * stopped.
  */
-export async function ensureEnsemble(desired: EnsembleArgs, caller: Caller): Promise<readonly Span[]> {
-  return withEnsembleWorld(desired, (opened) =>
+export async function ensureEnsemble(args: EnsembleArgs, caller: Caller): Promise<readonly Span[]> {
+  return withEnsembleWorld(args, (opened) =>
     withSession(
-      { opened, journalHosts: namesOf(desired.hosts), caller, concealed: secretsIn(desired) },
+      { opened, journalHosts: namesOf(args.hosts), caller, concealed: secretsIn(args) },
       async (session) => {
-        const { observed, problems, leftDown } = await observe(session.world, desired);
+        const { observed, problems, leftDown } = await observe(session.world, args);
         if (!observed) throw new Refusal(problems);
         await session.own("ensemble");
-        const plan = planEnsemble(desired, observed, leftDown !== undefined);
+        const plan = planEnsemble(args, observed, leftDown !== undefined);
         const down = observed.servers.filter(({ mode }) => mode === "down").map(({ name }) => name);
         if (leftDown && down.length > 0) caller.say(`left stopped: ${down.join(", ")}; ${leftDown}`);
         if (plan.stages.length === 0 && !leftHalfWay(await session.runs())) return [];
@@ -62,16 +62,16 @@ export async function ensureEnsemble(desired: EnsembleArgs, caller: Caller): Pro
  * Whether a change or a removal of the ensemble was begun and not finished, or another resource owns it now. Hosts that
  * do not answer quickly are left out, since a rollback must work without them.
  */
-export async function isUnsettled(desired: EnsembleArgs, caller: Caller): Promise<boolean> {
-  const hosts = Object.entries(desired.hosts).map(([name, host]) => {
+export async function isUnsettled(args: EnsembleArgs, caller: Caller): Promise<boolean> {
+  const hosts = Object.entries(args.hosts).map(([name, host]) => {
     const perDialTimeout = Math.min(host.connection.perDialTimeout ?? AT_ONCE_SECONDS, AT_ONCE_SECONDS);
     return [
       name,
       { ...host, connection: { ...host.connection, dialErrorLimit: 1, perDialTimeout } },
     ] as const;
   });
-  return withEnsembleWorld({ ...desired, hosts: Object.fromEntries(hosts) }, async (world) => {
-    const entries = await readJournal(world, namesOf(desired.hosts)).catch((error: unknown) => {
+  return withEnsembleWorld({ ...args, hosts: Object.fromEntries(hosts) }, async (world) => {
+    const entries = await readJournal(world, namesOf(args.hosts)).catch((error: unknown) => {
       if (error instanceof MigrationError) return [];
       throw error;
     });
@@ -96,19 +96,19 @@ export interface EnsembleReview {
 }
 
 /** The plan, or the reasons why it cannot be carried out. Changes nothing. */
-export async function reviewEnsemble(desired: EnsembleArgs): Promise<EnsembleReview> {
-  return withEnsembleWorld(desired, async (world) => {
-    const { observed, problems, leftDown } = await observe(world, desired);
+export async function reviewEnsemble(args: EnsembleArgs): Promise<EnsembleReview> {
+  return withEnsembleWorld(args, async (world) => {
+    const { observed, problems, leftDown } = await observe(world, args);
     if (!observed) return { problems, diffs: {} };
-    const plan = planEnsemble(desired, observed, leftDown !== undefined);
-    return { plan, problems, diffs: diffsOf(desired, observed) };
+    const plan = planEnsemble(args, observed, leftDown !== undefined);
+    return { plan, problems, diffs: diffsOf(args, observed) };
   });
 }
 
-function diffsOf(desired: EnsembleArgs, observed: EnsembleObserved): Record<string, string[]> {
+function diffsOf(args: EnsembleArgs, observed: EnsembleObserved): Record<string, string[]> {
   const diffs: Record<string, string[]> = {};
   for (const state of observed.servers) {
-    for (const file of differing(desired, state)) {
+    for (const file of differing(args, state)) {
       const where = `${state.name}:${file.path}`;
       const change = { before: state.files.get(file.path) ?? "", after: file.content };
       diffs[where] = unifiedDiff(where, change, lineSecrets);
@@ -118,16 +118,16 @@ function diffsOf(desired: EnsembleArgs, observed: EnsembleObserved): Record<stri
 }
 
 /** How the hosts differ from the arguments, in words. */
-export async function readDrift(desired: EnsembleArgs): Promise<string[]> {
-  return withEnsembleWorld(desired, async (world) => {
-    const facts = await preflight(world, desired);
+export async function readDrift(args: EnsembleArgs): Promise<string[]> {
+  return withEnsembleWorld(args, async (world) => {
+    const facts = await preflight(world, args);
     const unreachable = facts.flatMap((one) => (one.seen ? [] : [`${one.name}: ${one.unreachable}`]));
     const reached = facts.filter((one) => one.seen);
     const [observed, leftDown] = await Promise.all([
-      observeServers(world, desired, reached),
-      whyLeftDown(world, desired),
+      observeServers(world, args, reached),
+      whyLeftDown(world, args),
     ]);
-    return [...unreachable, ...driftOf(desired, observed, leftDown !== undefined)];
+    return [...unreachable, ...driftOf(args, observed, leftDown !== undefined)];
   });
 }
 
@@ -137,14 +137,14 @@ export async function readDrift(desired: EnsembleArgs): Promise<string[]> {
  * @returns false when nothing was removed: its migration is finalized, or another resource owns the ensemble
  * @throws Refusal when clients are connected, a migration has its data here, or `removeData` would delete writes
  */
-export async function removeEnsemble(desired: EnsembleArgs, caller: Caller): Promise<boolean> {
-  return withEnsembleWorld(desired, async (opened) => {
-    if (await isFinalized(opened, desired)) {
+export async function removeEnsemble(args: EnsembleArgs, caller: Caller): Promise<boolean> {
+  return withEnsembleWorld(args, async (opened) => {
+    if (await isFinalized(opened, args)) {
       caller.say("the migration to this ensemble is finalized: it stays as it is");
       return false;
     }
     return withSession(
-      { opened, journalHosts: namesOf(desired.hosts), caller, concealed: secretsIn(desired) },
+      { opened, journalHosts: namesOf(args.hosts), caller, concealed: secretsIn(args) },
       async (session) => {
         const { world } = session;
         const owner = await session.otherOwner("ensemble");
@@ -152,22 +152,22 @@ export async function removeEnsemble(desired: EnsembleArgs, caller: Caller): Pro
           caller.say(formatTakenOver("ensemble", owner));
           return false;
         }
-        const migrations = await migrationsOn(world, namesOf(desired.hosts));
+        const migrations = await migrationsOn(world, namesOf(args.hosts));
         refuseUnsettled(migrations);
-        const whole = sideOfManaged(desired);
-        const gone = await findGone(world, whole);
-        for (const { name } of gone)
+        const whole = world.ensemble("target");
+        const gone = namesIn({ servers: await findGone(whole) });
+        for (const name of gone)
           caller.say(
             `${name}  gone: the others are removed without it. What was installed on it stays there.`,
           );
-        const side = { ...whole, servers: whole.servers.filter((server) => !gone.includes(server)) };
-        const facts = await observeEnsemble(world, side);
+        const ensemble = whole.only(namesIn(whole).filter((name) => !gone.includes(name)));
+        const facts = await observeEnsemble(world, ensemble);
         const foreign = foreignClients(facts, new Set());
         if (foreign.size > 0) throw new Refusal([...foreign].map(([address, n]) => checkClient(address, n)));
         const histories = migrations.map(({ history }) => history);
-        const lost = desired.removeData ? await checkRemovedData(world, side, histories) : [];
+        const lost = args.removeData ? await checkRemovedData(ensemble, histories) : [];
         if (lost.length > 0) throw new Refusal(lost);
-        await session.run(planRemoval(desired, side, facts));
+        await session.run(planRemoval(args, ensemble, facts));
         return true;
       },
     );
@@ -197,62 +197,55 @@ function checkUnsettled({ folder, history: { pendingMove } }: FoundMigration): P
   };
 }
 
-export function withEnsembleWorld<T>(desired: EnsembleArgs, act: (world: World) => Promise<T>): Promise<T> {
-  return withWorld(
-    { migration: ensembleId(desired), hosts: [desired.hosts], args: argumentsOfInstall(desired) },
-    act,
-  );
+export function withEnsembleWorld<T>(args: EnsembleArgs, act: (world: World) => Promise<T>): Promise<T> {
+  return withWorld({ migration: ensembleId(args), hosts: [args.hosts], args: argumentsOfInstall(args) }, act);
 }
 
-async function isFinalized(world: World, desired: EnsembleArgs): Promise<boolean> {
+async function isFinalized(world: World, args: EnsembleArgs): Promise<boolean> {
   const marks = await Promise.all(
-    namesOf(desired.hosts).map((name) => ifReachable(world.host(name).readFile(FINALIZED_MARK))),
+    namesOf(args.hosts).map((name) => ifReachable(world.host(name).readFile(FINALIZED_MARK))),
   );
   return marks.some((mark) => mark !== undefined);
 }
 
 async function observe(
   world: World,
-  desired: EnsembleArgs,
+  args: EnsembleArgs,
 ): Promise<{
   observed?: EnsembleObserved;
   problems: readonly Problem[];
   /** Why servers that are down must stay stopped. Undefined if they are started. */
   leftDown?: string;
 }> {
-  const facts = await preflight(world, desired);
+  const facts = await preflight(world, args);
   const isMissing = facts.some(({ seen }) => seen?.unpacked === false);
-  const problems = [...(isMissing ? checkReleaseFile(desired) : []), ...checkPreflight(desired, facts)];
+  const problems = [...(isMissing ? checkReleaseFile(args) : []), ...checkPreflight(args, facts)];
   if (problems.length > 0) return { problems };
   const [observed, leftDown] = await Promise.all([
-    observeServers(world, desired, facts),
-    whyLeftDown(world, desired),
+    observeServers(world, args, facts),
+    whyLeftDown(world, args),
   ]);
   return { observed, problems, leftDown };
 }
 
-async function whyLeftDown(world: World, desired: EnsembleArgs): Promise<string | undefined> {
-  const migrations = await migrationsOn(world, namesOf(desired.hosts));
-  const namedBy = migrations.flatMap((one) => namedStill(desired, one));
+async function whyLeftDown(world: World, args: EnsembleArgs): Promise<string | undefined> {
+  const migrations = await migrationsOn(world, namesOf(args.hosts));
+  const namedBy = migrations.flatMap((one) => namedStill(args, one));
   if (namedBy.length > 0) return `${namedBy.join(", ")} may still use them until repointed to the source`;
-  if (migrations.some((one) => isMoving(desired, one)))
+  if (migrations.some((one) => isMoving(args, one)))
     return "a move that is not finished starts and stops them";
-  if (await isDisabled(world, desired)) {
-    const byHand = enableByHand({ ...desired, alone: namesOf(desired.hosts).length === 1 });
+  if (await isDisabled(world.ensemble("target"))) {
+    const byHand = enableByHand({ ...args, alone: namesOf(args.hosts).length === 1 });
     return `a move has left them, and their data is out of date. The next move here starts them. To use them for something else, run on each host: ${byHand}`;
   }
   const hasData = migrations.some(({ history }) => history.finalized || !history.isSettledOn("source"));
-  return desired.startsWithData && !hasData ? "the migration starts them with their data" : undefined;
+  return args.startsWithData && !hasData ? "the migration starts them with their data" : undefined;
 }
 
 /** Whether so many servers are disabled that the others are no quorum. A single one has only missed a move. */
-async function isDisabled(world: World, desired: EnsembleArgs): Promise<boolean> {
-  const side = sideOfManaged(desired);
-  const server = { ...side, alone: side.servers.length === 1 };
-  const each = await Promise.all(
-    side.servers.map(({ name }) => ifReachable(isKeptDown(world.host(name), server))),
-  );
-  return each.filter((disabled) => !disabled).length < quorumOf(side);
+async function isDisabled({ servers, quorum }: Ensemble): Promise<boolean> {
+  const each = await Promise.all(servers.map((server) => ifReachable(server.isDisabled())));
+  return each.filter((disabled) => !disabled).length < quorum;
 }
 
 function checkClient(address: string, connections: number): Problem {

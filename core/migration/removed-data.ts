@@ -1,7 +1,7 @@
 /** Keeps `removeData` from deleting what clients have written on an ensemble since a move left it. */
 import type { Problem } from "../engine/errors";
-import type { World } from "../transports/contract";
-import { quorumOf, formatServers, type Side } from "../zookeeper/side";
+import type { Ensemble } from "../zookeeper/ensemble";
+import { formatServers } from "../zookeeper/side";
 import { changesAfter } from "../zookeeper/snapshot/changes-after";
 import { changesInEnsemble } from "../zookeeper/snapshot/ensemble-changes";
 import { stage } from "../zookeeper/snapshot/stage";
@@ -14,8 +14,7 @@ import type { History } from "./decide/history";
  * @param histories of all migrations on its hosts
  */
 export async function checkRemovedData(
-  world: World,
-  ensemble: Side,
+  ensemble: Ensemble,
   histories: readonly History[],
 ): Promise<Problem[]> {
   const lastMoves = histories.flatMap((history) => {
@@ -28,8 +27,8 @@ export async function checkRemovedData(
   if (!ensemble.servers.some(({ name }) => name === from)) return [];
   const side = latest.history.active === "source" ? "target" : "source";
   const since = lastCopied(latest.history, side);
-  const hosts = ensemble.servers.map(({ name }) => world.host(name));
-  const changes = await changesInEnsemble({ hosts, quorum: quorumOf(ensemble) }, (host) =>
+  const hosts = ensemble.servers.map(({ host }) => host);
+  const changes = await changesInEnsemble({ hosts, quorum: ensemble.quorum }, (host) =>
     changesAfter(host, ensemble, since),
   );
   if (changes?.length === 0) return [];

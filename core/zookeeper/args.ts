@@ -142,9 +142,9 @@ export const ensembleSchema = z
       .describe("whether the servers are first started by the migration that brings their data"),
     removeData: z.boolean().default(false).describe("whether removing the ensemble removes its data"),
   })
-  .superRefine((desired, context) => {
-    const unsafe = isNewInput() ? [...secretsIn(desired), ...systemFoldersIn(desired)] : [];
-    for (const { path, ...words } of [...problemsOf(desired), ...unsafe])
+  .superRefine((args, context) => {
+    const unsafe = isNewInput() ? [...secretsIn(args), ...systemFoldersIn(args)] : [];
+    for (const { path, ...words } of [...problemsOf(args), ...unsafe])
       context.addIssue(problemIn(path, words));
   })
   .describe("the ensemble to install");
@@ -173,9 +173,9 @@ export const existingEnsembleSchema = z
 export type ExistingArgs = z.output<typeof existingEnsembleSchema>;
 
 /** The id of every server: as given, or 1, 2, 3 … in the natural order of the host names. */
-export function serverIds(desired: Pick<EnsembleArgs, "hosts" | "myIds">): Map<string, number> {
-  const names = namesOf(desired.hosts);
-  return new Map(names.map((name, index) => [name, desired.myIds?.[name] ?? index + 1]));
+export function serverIds(args: Pick<EnsembleArgs, "hosts" | "myIds">): Map<string, number> {
+  const names = namesOf(args.hosts);
+  return new Map(names.map((name, index) => [name, args.myIds?.[name] ?? index + 1]));
 }
 
 /** What peers and clients dial. */
@@ -185,29 +185,29 @@ export function addressOf(hosts: Hosts, name: string): string {
 }
 
 /** `192.0.2.21:2181,192.0.2.22:2181,192.0.2.23:2181` */
-export function connectStringOf(desired: { hosts: Hosts; clientPort: number }): string {
-  return namesOf(desired.hosts)
-    .map((name) => `${addressOf(desired.hosts, name)}:${desired.clientPort}`)
+export function connectStringOf(args: { hosts: Hosts; clientPort: number }): string {
+  return namesOf(args.hosts)
+    .map((name) => `${addressOf(args.hosts, name)}:${args.clientPort}`)
     .join(",");
 }
 
 /** The unpacked release, inside installDir, as the procedure lays it out. */
-export function homeOf(desired: Pick<EnsembleArgs, "installDir" | "version">): string {
-  return `${desired.installDir}/apache-zookeeper-${desired.version}-bin`;
+export function homeOf(args: Pick<EnsembleArgs, "installDir" | "version">): string {
+  return `${args.installDir}/apache-zookeeper-${args.version}-bin`;
 }
 
 /** Previews print the configuration files and journals keep them, so they must not contain secrets. */
-function secretsIn(desired: Pick<EnsembleArgs, "zooCfg" | "jvm">): Mistake[] {
+function secretsIn(args: Pick<EnsembleArgs, "zooCfg" | "jvm">): Mistake[] {
   const isSecret = (key: string) => /passw|secret|passphrase|superDigest/i.test(key);
   const words = {
     expected: "no secret, since this is printed in previews",
     fix: "Put it into a file that only the server reads.",
   };
   return [
-    ...Object.keys(desired.zooCfg)
+    ...Object.keys(args.zooCfg)
       .filter((key) => isSecret(key) && !/(path|file|location)$/i.test(key))
       .map((key) => ({ path: ["zooCfg", key], found: "a secret in zoo.cfg", ...words })),
-    ...desired.jvm.flags.flatMap((flag, index) =>
+    ...args.jvm.flags.flatMap((flag, index) =>
       flag.split(/\s+/).some((one) => isSecret(one.split("=")[0] ?? ""))
         ? [{ path: ["jvm", "flags", String(index)], found: "a secret among the JVM's flags", ...words }]
         : [],
@@ -215,12 +215,12 @@ function secretsIn(desired: Pick<EnsembleArgs, "zooCfg" | "jvm">): Mistake[] {
   ];
 }
 
-function systemFoldersIn(desired: Pick<EnsembleArgs, FolderArgument>): Mistake[] {
+function systemFoldersIn(args: Pick<EnsembleArgs, FolderArgument>): Mistake[] {
   // A path of the wrong form has its own problem.
   const isRefused = (path: string) => installedPath.safeParse(path).success && isSystemFolder(path);
-  return FOLDER_ARGUMENTS.filter((argument) => isRefused(desired[argument])).map((argument) => ({
+  return FOLDER_ARGUMENTS.filter((argument) => isRefused(args[argument])).map((argument) => ({
     path: [argument],
-    found: `the system's folder ${desired[argument]}`,
+    found: `the system's folder ${args[argument]}`,
     expected:
       "a folder for this ensemble alone: it is given to the servers' user, and closed to everybody else",
     fix: `Name a folder of its own, such as ${argument === "logDir" ? "/var/log" : "/var/lib"}/zookeeper.`,
@@ -231,19 +231,19 @@ function systemFoldersIn(desired: Pick<EnsembleArgs, FolderArgument>): Mistake[]
  * Arguments whose folder is inside the release's own folder. The preflight complains about them, not the schema: older
  * Pulumi states may have such folders, and must stay readable so that they can be destroyed.
  */
-export function foldersInHome(desired: EnsembleArgs): FolderArgument[] {
-  return FOLDER_ARGUMENTS.filter((key) => isIn(homeOf(desired), desired[key]));
+export function foldersInHome(args: EnsembleArgs): FolderArgument[] {
+  return FOLDER_ARGUMENTS.filter((key) => isIn(homeOf(args), args[key]));
 }
 
 interface Mistake extends OwnWords {
   readonly path: string[];
 }
 
-function problemsOf(desired: EnsembleDesiredBase): Mistake[] {
+function problemsOf(args: EnsembleDesiredBase): Mistake[] {
   const problems: Mistake[] = [];
-  const names = namesOf(desired.hosts);
-  const ids = serverIds(desired);
-  for (const name of Object.keys(desired.myIds ?? {})) {
+  const names = namesOf(args.hosts);
+  const ids = serverIds(args);
+  for (const name of Object.keys(args.myIds ?? {})) {
     if (names.includes(name)) continue;
     const expected = `the short name of a host: ${formatList(names)}`;
     problems.push({
@@ -263,8 +263,8 @@ function problemsOf(desired: EnsembleDesiredBase): Mistake[] {
         fix: "Change one of them.",
       });
     }
-    const address = addressOf(desired.hosts, name);
-    const double = names.find((other) => other !== name && addressOf(desired.hosts, other) === address);
+    const address = addressOf(args.hosts, name);
+    const double = names.find((other) => other !== name && addressOf(args.hosts, other) === address);
     if (double !== undefined && double > name) {
       problems.push({
         path: ["hosts", double],
@@ -282,9 +282,9 @@ function problemsOf(desired: EnsembleDesiredBase): Mistake[] {
       });
     }
   }
-  const ports = [desired.clientPort, desired.peerPort, desired.electionPort];
-  if (desired.metrics !== false) ports.push(desired.metrics.port);
-  for (const key of Object.keys(desired.zooCfg)) {
+  const ports = [args.clientPort, args.peerPort, args.electionPort];
+  if (args.metrics !== false) ports.push(args.metrics.port);
+  for (const key of Object.keys(args.zooCfg)) {
     const argument = argumentOf(key);
     if (argument === undefined) continue;
     problems.push({

@@ -10,6 +10,8 @@ export interface Arguments {
   ensemble(side: ActiveSide): Ensemble;
   /** The arguments of the target. */
   installed(): EnsembleArgs;
+  /** The znodes that the strategy `tree` copies. @throws MigrationError if the arguments have another strategy */
+  treeRoots(): readonly string[];
   /** All arguments of that consumer. Its driver knows their type. @throws MigrationError if there is none of that name */
   consumer(name: string): { readonly kind: string; readonly name: string };
   /** The user's own checks of that consumer. */
@@ -23,6 +25,7 @@ declare module "../transports/contract" {
 export const NO_ARGUMENTS: Arguments = {
   ensemble: none,
   installed: none,
+  treeRoots: none,
   consumer: none,
   verifyCommands: none,
 };

@@ -3,8 +3,8 @@ import { setTimeout as pause } from "node:timers/promises";
 import { HostUnreachable, ifReachable } from "../engine/errors";
 import type { Dialler, Endpoint, HostAccess, World } from "../transports/contract";
 import { DialFailed } from "../transports/contract";
-import type { Answer, AskOptions, Mntr, Mode, Word } from "./client/fourlw";
-import { ask, parseMntr, parseSrvr } from "./client/fourlw";
+import type { Answer, AskOptions, Mode, Word } from "./client/fourlw";
+import { ask, parseSrvr } from "./client/fourlw";
 import { isListening } from "../transports/sockets";
 import { endpointsOf, type Ensemble } from "./side";
 
@@ -83,18 +83,6 @@ export function runs({ answer }: Pick<Answered, "answer">): boolean {
 /** Whether the server has a leader, or is the leader. A read-only server has lost its leader. */
 export function isLed({ answer }: Pick<Answered, "answer">): boolean {
   return answer?.kind === "serving" && answer.mode !== "read-only";
-}
-
-/** Undefined if the server does not answer `mntr` (3.5 and later allow only `srvr` by default). */
-export async function askMntr(server: Endpoint): Promise<Mntr | undefined> {
-  const answer = await askWithin(BUSY_MS, server, "mntr");
-  return answer.kind === "answered" ? parseMntr(answer.text) : undefined;
-}
-
-/** The text of its answer to `conf`. Undefined if the server does not answer that. */
-export async function askConf(server: Endpoint): Promise<string | undefined> {
-  const answer = await askWithin(BUSY_MS, server, "conf");
-  return answer.kind === "answered" ? answer.text : undefined;
 }
 
 /** Waits as long as a busy server may need. */

@@ -7,22 +7,18 @@
  */
 import { readProperties } from "../editors/properties/parse-properties";
 import { ifReachable, type Problem } from "../engine/errors";
-import type { World } from "../transports/contract";
 import { connectionsOf } from "../transports/sockets";
-import { askConf, askMntr } from "./ask";
+import { parseMntr } from "./client/fourlw";
+import { observersIn, type Ensemble, type Server } from "./ensemble";
 import { membersIn, type Member } from "./members";
 import { isLoopback, readOwnAddresses, resolveNames } from "./named-servers";
 import type { EnsembleFacts, ServerFacts } from "./observe";
 
-interface Declaration {
-  readonly side: "source" | "target";
-  readonly clientPort: number;
-  /** Whether hosts that are no members are accepted: the ensemble may be about to get them. @default false */
-  readonly onlyUndeclared?: boolean;
-}
+type Declaration = Pick<Ensemble, "side">;
 
 /** A declared host. */
 interface Declared extends ServerFacts {
+  readonly server: Server;
   /** The declared one, what that resolves to, and those of its interfaces. */
   readonly addresses: ReadonlySet<string>;
 }
@@ -36,22 +32,30 @@ interface View {
   readonly members: readonly Member[];
 }
 
-/** Servers that do not run have no say, and an ensemble of which none runs passes. */
+/**
+ * Servers that do not run have no say, and an ensemble of which none runs passes.
+ * @param options.onlyUndeclared accepts hosts that are no members: the ensemble may be about to get them
+ */
 export async function checkMembers(
-  world: World,
+  ensemble: Ensemble,
   facts: EnsembleFacts,
-  declaration: Declaration,
+  { onlyUndeclared = false } = {},
 ): Promise<Problem[]> {
   if (!facts.servers.some(isMember)) return [];
-  const hosts = await Promise.all(facts.servers.map((one) => observeDeclared(world, one)));
+  const found = ensemble.with({
+    observers: observersIn({ servers: facts.servers.map(({ server }) => server) }),
+  });
+  const hosts = await Promise.all(
+    facts.servers.map((one) => observeDeclared(found.server(one.server.name), one)),
+  );
   const leader = hosts.find((one) => isMember(one) && one.server.name === facts.leader?.name);
-  const read = hosts.filter(isMember).map((one) => ifReachable(readViews(world, one, declaration)));
+  const read = hosts.filter(isMember).map((one) => ifReachable(readViews(one)));
   const views = (await Promise.all(read)).flatMap((some) => some ?? []);
-  const undeclared = checkUndeclared(views, hosts, declaration);
+  const undeclared = checkUndeclared(views, hosts, ensemble);
   if (undeclared.length > 0) return undeclared;
   return [
-    ...((leader && (await ifReachable(checkLeader(world, { leader, hosts }, declaration)))) ?? []),
-    ...(declaration.onlyUndeclared ? [] : checkUnlisted(views, hosts, declaration)),
+    ...((leader && (await ifReachable(checkLeader(leader, hosts)))) ?? []),
+    ...(onlyUndeclared ? [] : checkUnlisted(views, hosts, ensemble)),
   ];
 }
 
@@ -61,20 +65,20 @@ function isMember({ seen }: ServerFacts): boolean {
   return seen !== undefined && seen.config.size > 0 && !isAlone;
 }
 
-async function observeDeclared(world: World, facts: ServerFacts): Promise<Declared> {
-  const { name, address } = facts.server;
-  const host = world.host(name);
+async function observeDeclared(server: Server, facts: ServerFacts): Promise<Declared> {
+  const { host, address } = server;
   const found =
     facts.seen && (await ifReachable(Promise.all([resolveNames(host, [address]), readOwnAddresses(host)])));
   const all = [...(found?.[0].get(address) ?? []), ...(found?.[1] ?? [])];
-  return { ...facts, addresses: new Set([address, ...all.filter((one) => !isLoopback(one))]) };
+  return { ...facts, server, addresses: new Set([address, ...all.filter((one) => !isLoopback(one))]) };
 }
 
 /** What its files say, and what it has in memory: from 3.5 on, `conf` lists the members. */
-async function readViews(world: World, owner: Declared, { clientPort: port }: Declaration): Promise<View[]> {
+async function readViews(owner: Declared): Promise<View[]> {
   const { server, seen } = owner;
-  const host = world.host(server.name);
-  const conf = seen?.answer.kind === "serving" ? await askConf({ host, port }) : undefined;
+  const { host } = server;
+  const answer = seen?.answer.kind === "serving" ? await server.ask("conf") : undefined;
+  const conf = answer?.kind === "answered" ? answer.text : undefined;
   const inMemory = membersIn(readProperties((conf?.match(/^server\.\d+=[^\\\n]*/gm) ?? []).join("\n")));
   const views = [
     { where: `${server.name}:${seen?.configPath}`, members: membersIn(seen?.config ?? new Map()) },
@@ -158,18 +162,16 @@ function checkUnlisted(views: readonly View[], hosts: readonly Declared[], { sid
 }
 
 /** Finds members that no file names any more, or never has: a leader takes any observer. */
-async function checkLeader(
-  world: World,
-  { leader, hosts }: { readonly leader: Declared; readonly hosts: readonly Declared[] },
-  { side, clientPort: port }: Declaration,
-): Promise<Problem[]> {
+async function checkLeader(leader: Declared, hosts: readonly Declared[]): Promise<Problem[]> {
   const { server, seen, addresses } = leader;
-  const host = world.host(server.name);
+  const { host } = server;
+  const { side } = server.ensemble;
   const own = membersIn(seen?.config ?? new Map()).find(({ id }) => id === seen?.myid);
-  const [connections, mntr] = await Promise.all([
+  const [connections, answer] = await Promise.all([
     own ? connectionsOf(host, { own: own.quorumPort }) : [],
-    askMntr({ host, port }),
+    server.ask("mntr"),
   ]);
+  const mntr = answer.kind === "answered" ? parseMntr(answer.text) : undefined;
   const check = (found: string) => [{ where: server.name, found, ...allDeclared(side) }];
   // Our own relay joins from the leader's host.
   const peers = [...new Set(connections.map(({ peer }) => peer.address))].filter(

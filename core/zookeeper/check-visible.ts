@@ -4,14 +4,14 @@
  * these finds nothing, and that would pass for "stopped" and "no clients".
  */
 import { ifReachable, type Problem } from "../engine/errors";
-import type { World } from "../transports/contract";
 import { listenersOn } from "../transports/sockets";
+import type { Ensemble } from "./ensemble";
 import type { EnsembleFacts, ServerFacts } from "./observe";
-import { observeStopped, PATIENCE_MS } from "./service/stopped";
+import { PATIENCE_MS } from "./service/stopped";
 
 /** Hosts that cannot be reached are reported elsewhere. */
-export async function checkVisible(world: World, facts: EnsembleFacts, port: number): Promise<Problem[]> {
-  const reasons = await Promise.all(facts.servers.map((one) => ifReachable(whyHidden(world, one, port))));
+export async function checkVisible(ensemble: Ensemble, facts: EnsembleFacts): Promise<Problem[]> {
+  const reasons = await Promise.all(facts.servers.map((one) => ifReachable(whyHidden(ensemble, one))));
   return facts.servers.flatMap(({ server }, at) => {
     const found = reasons[at];
     if (found === undefined) return [];
@@ -27,15 +27,14 @@ export async function checkVisible(world: World, facts: EnsembleFacts, port: num
 }
 
 async function whyHidden(
-  world: World,
-  { server, seen }: ServerFacts,
-  port: number,
+  ensemble: Ensemble,
+  { server: { name }, seen }: ServerFacts,
 ): Promise<string | undefined> {
   if (!seen || seen.pid !== undefined) return seen?.hidden;
-  const endpoint = { host: world.host(server.name), port };
-  const { done, found } = await observeStopped(world, endpoint, PATIENCE_MS.preview);
+  const server = ensemble.server(name);
+  const { done, found } = await server.observeStopped(PATIENCE_MS.preview);
   // A process that listens now was started a moment ago.
-  return done || (await listenersOn(endpoint)).length > 0 ? undefined : found;
+  return done || (await listenersOn(server.endpoint)).length > 0 ? undefined : found;
 }
 
 /** Without its configuration, neither a server's folders nor its ensemble's members can be checked. */

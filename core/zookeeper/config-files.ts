@@ -23,18 +23,18 @@ export interface ConfigFile {
  * @param name short name of the server
  * @param javaMajor major version of the Java on the host: 8, 11, 17 …; the flags for GC logs changed in 9
  */
-export function configFiles(desired: EnsembleArgs, name: string, javaMajor: number): ConfigFile[] {
-  const conf = `${homeOf(desired)}/conf`;
-  const owner = `${desired.runAs}:`;
+export function configFiles(args: EnsembleArgs, name: string, javaMajor: number): ConfigFile[] {
+  const conf = `${homeOf(args)}/conf`;
+  const owner = `${args.runAs}:`;
   const readable = { mode: "0644", owner };
   const files: ConfigFile[] = [
-    { path: `${conf}/zoo.cfg`, content: zooCfg(desired), ...readable },
-    { path: `${conf}/java.env`, content: javaEnv(desired, javaMajor), ...readable },
-    logging(desired, conf, readable),
-    { path: `${desired.dataDir}/myid`, content: `${serverIds(desired).get(name)}\n`, mode: "0640", owner },
+    { path: `${conf}/zoo.cfg`, content: zooCfg(args), ...readable },
+    { path: `${conf}/java.env`, content: javaEnv(args, javaMajor), ...readable },
+    logging(args, conf, readable),
+    { path: `${args.dataDir}/myid`, content: `${serverIds(args).get(name)}\n`, mode: "0640", owner },
   ];
-  if (desired.service === "systemd") {
-    files.push({ path: UNIT_PATH, content: systemdUnit(desired), mode: "0644", owner: "root:root" });
+  if (args.service === "systemd") {
+    files.push({ path: UNIT_PATH, content: systemdUnit(args), mode: "0644", owner: "root:root" });
   }
   return files;
 }
@@ -60,49 +60,49 @@ export function readClientLimit(value: string | undefined): number {
   return Number(value ?? 60) || Infinity;
 }
 
-function zooCfg(desired: EnsembleArgs): string {
+function zooCfg(args: EnsembleArgs): string {
   const entries: Record<string, string> = {
-    tickTime: String(desired.tickTime),
-    initLimit: String(desired.initLimit),
-    syncLimit: String(desired.syncLimit),
-    clientPort: String(desired.clientPort),
-    dataDir: desired.dataDir,
-    dataLogDir: desired.dataLogDir,
+    tickTime: String(args.tickTime),
+    initLimit: String(args.initLimit),
+    syncLimit: String(args.syncLimit),
+    clientPort: String(args.clientPort),
+    dataDir: args.dataDir,
+    dataLogDir: args.dataLogDir,
     ...HARDENING,
-    ...metricsEntries(desired),
-    ...desired.zooCfg,
-    ...serverEntries(desired),
+    ...metricsEntries(args),
+    ...args.zooCfg,
+    ...serverEntries(args),
   };
   return lines(Object.entries(entries).map(([key, value]) => `${key}=${value}`));
 }
 
-function metricsEntries(desired: EnsembleArgs): Record<string, string> {
-  if (desired.metrics === false) return {};
+function metricsEntries(args: EnsembleArgs): Record<string, string> {
+  if (args.metrics === false) return {};
   return {
     "metricsProvider.className": "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider",
-    "metricsProvider.httpPort": String(desired.metrics.port),
-    "metricsProvider.exportJvmInfo": String(desired.metrics.exportJvmInfo),
+    "metricsProvider.httpPort": String(args.metrics.port),
+    "metricsProvider.exportJvmInfo": String(args.metrics.exportJvmInfo),
   };
 }
 
 /** zkEnv.sh sources this file. The variables are exported so that zkServer.sh passes them on to the JVM. */
-function javaEnv(desired: EnsembleArgs, javaMajor: number): string {
+function javaEnv(args: EnsembleArgs, javaMajor: number): string {
   const flags = [
-    `-Xms${desired.jvm.initialHeap}`,
-    `-Xmx${desired.jvm.maxHeap}`,
-    ...gcLogFlags(`${desired.logDir}/gc.log`, javaMajor),
+    `-Xms${args.jvm.initialHeap}`,
+    `-Xmx${args.jvm.maxHeap}`,
+    ...gcLogFlags(`${args.logDir}/gc.log`, javaMajor),
     // Otherwise heap dumps go to the folder where the server was started, and its user may not write there.
-    `-XX:HeapDumpPath=${desired.logDir}`,
+    `-XX:HeapDumpPath=${args.logDir}`,
     SHORT_WAIT_FOR_EPOCH,
     // If a flag is given twice, the JVM uses the last one.
-    ...desired.jvm.flags,
+    ...args.jvm.flags,
     UTF_8,
   ];
   return lines([
-    `export ZOO_LOG_DIR=${quote(desired.logDir)}`,
-    `export ZOO_LOG4J_PROP=${quote(`${desired.log4j.level},ROLLINGFILE`)}`,
+    `export ZOO_LOG_DIR=${quote(args.logDir)}`,
+    `export ZOO_LOG4J_PROP=${quote(`${args.log4j.level},ROLLINGFILE`)}`,
     "export JMXDISABLE=true",
-    ...(desired.metrics !== false && gte(desired.version, "3.8.0") ? [SHORT_WAIT_FOR_DNS] : []),
+    ...(args.metrics !== false && gte(args.version, "3.8.0") ? [SHORT_WAIT_FOR_DNS] : []),
     `export SERVER_JVMFLAGS=${quote(flags.join(" "))}`,
   ]);
 }
@@ -141,14 +141,10 @@ function gcLogFlags(path: string, javaMajor: number): string[] {
 }
 
 /** Servers from 3.8 on use logback and do not read log4j's file. */
-function logging(
-  desired: EnsembleArgs,
-  conf: string,
-  readable: Pick<ConfigFile, "mode" | "owner">,
-): ConfigFile {
-  return gte(desired.version, "3.8.0")
-    ? { path: `${conf}/logback.xml`, content: logbackXml(desired), ...readable }
-    : { path: `${conf}/log4j.properties`, content: log4jProperties(desired), ...readable };
+function logging(args: EnsembleArgs, conf: string, readable: Pick<ConfigFile, "mode" | "owner">): ConfigFile {
+  return gte(args.version, "3.8.0")
+    ? { path: `${conf}/logback.xml`, content: logbackXml(args), ...readable }
+    : { path: `${conf}/log4j.properties`, content: log4jProperties(args), ...readable };
 }
 
 /** Logs at INFO which tree a server has loaded. We verify a move by that line, so it is logged at every level. */
@@ -160,13 +156,13 @@ const isSilent = ({ log4j }: EnsembleArgs) => log4j.level === "WARN" || log4j.le
  * Does not use ${zookeeper.log.file}, because zkServer.sh builds that name from the user and the host. The same applies
  * to logback.
  */
-function log4jProperties(desired: EnsembleArgs): string {
-  const { level, maxFileSize, maxBackupIndex } = desired.log4j;
+function log4jProperties(args: EnsembleArgs): string {
+  const { level, maxFileSize, maxBackupIndex } = args.log4j;
   return lines([
     `zookeeper.root.logger=${level}, ROLLINGFILE`,
-    `zookeeper.log.dir=${desired.logDir}`,
+    `zookeeper.log.dir=${args.logDir}`,
     "log4j.rootLogger=${zookeeper.root.logger}",
-    ...(isSilent(desired) ? [`log4j.logger.${SAYS_WHAT_IT_LOADED}=INFO`] : []),
+    ...(isSilent(args) ? [`log4j.logger.${SAYS_WHAT_IT_LOADED}=INFO`] : []),
     "log4j.appender.ROLLINGFILE=org.apache.log4j.RollingFileAppender",
     "log4j.appender.ROLLINGFILE.File=${zookeeper.log.dir}/zookeeper.log",
     `log4j.appender.ROLLINGFILE.MaxFileSize=${maxFileSize}`,
@@ -178,9 +174,9 @@ function log4jProperties(desired: EnsembleArgs): string {
 
 const LOG_PATTERN = "%d{ISO8601} [myid:%X{myid}] - %-5p [%t:%C{1}@%L] - %m%n";
 
-function logbackXml(desired: EnsembleArgs): string {
-  const { level, maxFileSize, maxBackupIndex } = desired.log4j;
-  const file = `${desired.logDir}/zookeeper.log`;
+function logbackXml(args: EnsembleArgs): string {
+  const { level, maxFileSize, maxBackupIndex } = args.log4j;
+  const file = `${args.logDir}/zookeeper.log`;
   return lines([
     "<configuration>",
     '  <appender name="ROLLINGFILE" class="ch.qos.logback.core.rolling.RollingFileAppender">',
@@ -194,14 +190,14 @@ function logbackXml(desired: EnsembleArgs): string {
     `      <maxFileSize>${maxFileSize}</maxFileSize>`,
     "    </triggeringPolicy>",
     "  </appender>",
-    ...(isSilent(desired) ? [`  <logger name="${SAYS_WHAT_IT_LOADED}" level="INFO" />`] : []),
+    ...(isSilent(args) ? [`  <logger name="${SAYS_WHAT_IT_LOADED}" level="INFO" />`] : []),
     `  <root level="${level}"><appender-ref ref="ROLLINGFILE" /></root>`,
     "</configuration>",
   ]);
 }
 
-function systemdUnit(desired: EnsembleArgs): string {
-  const home = homeOf(desired);
+function systemdUnit(args: EnsembleArgs): string {
+  const home = homeOf(args);
   return lines([
     "[Unit]",
     "Description=Apache ZooKeeper",
@@ -209,7 +205,7 @@ function systemdUnit(desired: EnsembleArgs): string {
     "Wants=network-online.target",
     "",
     "[Service]",
-    `User=${desired.runAs}`,
+    `User=${args.runAs}`,
     `ExecStart=${home}/bin/zkServer.sh start-foreground`,
     "SuccessExitStatus=143",
     "Restart=on-failure",

@@ -48,6 +48,8 @@ export interface Server {
 export interface StatusOptions {
   /** Gives up after 2 s, not 10. For when others wait, and a silent server may count as down. @default false */
   readonly quick?: boolean;
+  /** The host that asks, at the address that clients use. @default its own */
+  readonly from?: HostAccess;
 }
 
 export interface StartOptions {

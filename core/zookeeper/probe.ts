@@ -13,6 +13,7 @@ import { orNotYet, waitFor } from "../engine/wait";
 import type { Endpoint } from "../transports/contract";
 import { Code, ConnectionLost, connectZooKeeper, KeeperError } from "./client/zkwire";
 import { askPatiently, formatAnswer } from "./ask";
+import type { Server } from "./ensemble";
 
 const PROBE = "/zookeeper/pulumi-zookeeper-probe";
 
@@ -32,9 +33,9 @@ export async function probeWrite(servers: readonly Endpoint[]): Promise<void> {
  * @returns the id that the server gave it
  * @throws MigrationError if the server does not stay connected
  */
-export function probeSessionId(server: Endpoint): Promise<bigint> {
+export function probeSessionId(server: Pick<Server, "connect">): Promise<bigint> {
   return onceSettled(async () => {
-    const client = await connectZooKeeper(server);
+    const client = await server.connect();
     await client.close();
     return client.session.sessionId;
   });

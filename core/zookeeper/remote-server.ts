@@ -58,8 +58,11 @@ class RemoteServer implements Server {
     return { data: this.ensemble.dataDir, log: this.ensemble.dataLogDir };
   }
 
-  status({ quick }: StatusOptions = {}): Promise<SrvrAnswer> {
-    return (quick ? askSrvr : askPatiently)(this.endpoint);
+  status({ quick, from }: StatusOptions = {}): Promise<SrvrAnswer> {
+    const endpoint = from
+      ? { host: from, port: this.ensemble.clientPort, address: this.address }
+      : this.endpoint;
+    return (quick ? askSrvr : askPatiently)(endpoint);
   }
 
   observeStopped(patienceMs?: number): Promise<Observation<never>> {

@@ -6,16 +6,14 @@ import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { execute } from "../../core/engine/execute";
 import { Journal } from "../../core/engine/journal";
-import { moveTo } from "../../core/engine/operation";
+import { moveTo, type ActiveSide } from "../../core/engine/operation";
 import { defineStep, handlersOf, runsOnce } from "../../core/zookeeper/define-step";
 import { connectZooKeeper, OPEN_ACL, type ZooKeeperClient } from "../../core/zookeeper/client/zkwire";
 import { serviceHandlers } from "../../core/zookeeper/service/kinds";
-import { sideOfManaged, type Side } from "../../core/zookeeper/side";
 import { treeHandlers } from "../../core/zookeeper/tree/kinds";
 import { planTreeMove } from "../../core/zookeeper/tree/plan";
 import { clock, MemoryStore } from "../unit/engine/scene";
-import { World } from "../unit/world";
-import { ensemble } from "../unit/zookeeper/samples";
+import { fakeEnsemble, World } from "../unit/world";
 import { loopback, startZooKeeper, type ZooKeeper } from "./zookeeper";
 
 jest.mock("../../core/zookeeper/tree/keep-dump", () => ({
@@ -69,6 +67,8 @@ interface Command {
 /** Plans and runs a move. A move that fails is undone, so each command begins anew. @returns the error, or "" */
 async function up({ meanwhile, digests }: Command = {}): Promise<string> {
   const world = Object.assign(new World(["old", "new"]), { secret: () => digests });
+  const ensembles = { source: ensembleAt("source", "old", old), target: ensembleAt("target", "new", next) };
+  world.having({ ensemble: (side) => ensembles[side], treeRoots: () => [root] });
   for (const host of world.hosts.values()) host.dial = (port) => loopback().dial(port);
   const fence = defineStep<object>({
     kind: "fake.fence",
@@ -78,8 +78,8 @@ async function up({ meanwhile, digests }: Command = {}): Promise<string> {
   const steps = [fence.step({ id: "fence", host: "old", args: {}, says: "fence" })];
   const plan = planTreeMove({
     operation: moveTo("target"),
-    origin: sideOf("old", old),
-    destination: sideOf("new", next),
+    origin: ensembles.source,
+    destination: ensembles.target,
     roots: [root],
     excluded: [],
     fence: { check: [], stop: [{ phase: "fence", steps }] },
@@ -92,8 +92,8 @@ async function up({ meanwhile, digests }: Command = {}): Promise<string> {
   );
 }
 
-function sideOf(name: string, { port }: ZooKeeper): Side {
-  return { ...sideOfManaged(ensemble()), servers: [{ name, address: "127.0.0.1" }], clientPort: port };
+function ensembleAt(side: ActiveSide, name: string, { port }: ZooKeeper) {
+  return fakeEnsemble(side, [name], { clientPort: port });
 }
 
 /** The move succeeds. Both sides have these children with the same data and ACLs, and no number is given out twice. */

@@ -5,7 +5,12 @@ import { join } from "node:path";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { Refusal } from "../../core/engine/errors";
 import { compareTrees, dumpTree, endpointOn, loadTree, removeTree } from "../../core/zookeeper/tree";
-import { connectZooKeeper, type MultiOp, type ZooKeeperClient } from "../../core/zookeeper/client/zkwire";
+import {
+  connectZooKeeper,
+  type MultiOp,
+  type ZooKeeperClient,
+  serverAt,
+} from "../../core/zookeeper/client/zkwire";
 import { capture } from "../lab/shell";
 import { loopback, startZooKeeper, type ZooKeeper } from "./zookeeper";
 
@@ -17,7 +22,7 @@ let client: ZooKeeperClient;
 let dump: Buffer;
 
 const endpoint = (chroot?: string) =>
-  endpointOn({ name: "zk", servers: [{ host: here, port: server.port }], chroot });
+  endpointOn({ name: "zk", servers: [serverAt({ host: here, port: server.port })], chroot });
 const again = (bytes: Buffer) =>
   async function* () {
     yield bytes;

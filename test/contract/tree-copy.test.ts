@@ -15,6 +15,7 @@ import {
   connectZooKeeper,
   type MultiOp,
   type ZooKeeperClient,
+  serverAt,
 } from "../../core/zookeeper/client/zkwire";
 import { loopback, startZooKeeper, type ZooKeeper } from "./zookeeper";
 
@@ -44,7 +45,7 @@ function endpoint(server: ZooKeeper, options: { chroot?: string; digest?: string
   const digests = digest === undefined ? [] : [digest];
   return endpointOn({
     name: server.version,
-    servers: [{ host: here, port: server.port }],
+    servers: [serverAt({ host: here, port: server.port })],
     chroot,
     digest: () => digests,
   });
@@ -69,13 +70,13 @@ test("a server that cannot be reached is left out, and is not asked again", asyn
   };
   const all = endpointOn({
     name: "zk",
-    servers: [dead, here, here].map((host) => ({ host, port: old.port })),
+    servers: [dead, here, here].map((host) => serverAt({ host, port: old.port })),
   });
   for (let session = 1; session <= 3; session++) await all.open().then((client) => client.close());
   expect(asked).toBe(1);
   const none = endpointOn({
     name: "zk",
-    servers: [dead, { ...dead }].map((host) => ({ host, port: old.port })),
+    servers: [dead, { ...dead }].map((host) => serverAt({ host, port: old.port })),
   });
   for (let time = 1; time <= 2; time++) await expect(none.open()).rejects.toThrow("no answer from 10.0.0.1");
 });

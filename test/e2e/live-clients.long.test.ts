@@ -12,6 +12,7 @@ import type { MigrationArgs } from "../../core/migration/args";
 import { moveData, rollBack } from "../../core/migration/migration";
 import { directlyTo } from "../../core/transports/direct";
 import { probeSessionId } from "../../core/zookeeper/probe";
+import { serverAt } from "../../core/zookeeper/client/zkwire";
 import { connectString, ZK_CLIENT_PORT, type HostSpec } from "../lab/layout";
 import { Scene } from "./direct/scene";
 import { write } from "./direct/tree";
@@ -64,7 +65,8 @@ test.each([
 /** Servers of 3.4.5 that have joined in the same millisecond differ only in the lower 16 bits of their ids. */
 async function expectOwnSessionIds(): Promise<void> {
   const joinedAt = new Set<bigint>();
-  for (const host of scene.lab.oldEnsemble) joinedAt.add((await probeSessionId(clientPortOf(host))) >> 16n);
+  for (const host of scene.lab.oldEnsemble)
+    joinedAt.add((await probeSessionId(serverAt(clientPortOf(host)))) >> 16n);
   expect(joinedAt.size).toBe(3);
 }
 

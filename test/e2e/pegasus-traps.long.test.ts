@@ -6,6 +6,7 @@ import type { MigrationArgs } from "../../core/migration/args";
 import { handlers } from "../../core/migration/session/handlers";
 import { copyTree, endpointOn } from "../../core/zookeeper/tree";
 import { serviceCommand } from "../../core/zookeeper/side";
+import { serverAt } from "../../core/zookeeper/client/zkwire";
 import { PEGASUS_CONFIG, PEGASUS_ROOT, PEGASUS_RUN, PEGASUS_SERVICE, metaList } from "../lab/pegasus-hosts";
 import { untilQuorum } from "../lab/old-zookeeper";
 import { until } from "../lab/wait";
@@ -339,7 +340,10 @@ async function untilRecoverable(): Promise<void> {
 
 function endpoint(side: "old" | "new") {
   const specs = side === "old" ? pegasus.scene.lab.oldEnsemble : pegasus.scene.newEnsemble;
-  return endpointOn({ name: side, servers: specs.map((spec) => ({ host: dialDirectly(spec), port: 2181 })) });
+  return endpointOn({
+    name: side,
+    servers: specs.map((spec) => serverAt({ host: dialDirectly(spec), port: 2181 })),
+  });
 }
 
 async function newEnsemble(verb: "start" | "stop"): Promise<void> {

@@ -6,6 +6,7 @@
 import { MigrationError } from "../../core/engine/errors";
 import { directlyTo } from "../../core/transports/direct";
 import { endpointOn, removeTree } from "../../core/zookeeper/tree";
+import { serverAt } from "../../core/zookeeper/client/zkwire";
 import {
   configFiles,
   ENSEMBLE_FILES,
@@ -158,7 +159,9 @@ async function createTable(host: layout.HostSpec, table: string, old: readonly l
   } catch (error) {
     const left = /Replica (\S+) already exists/.exec(String(error))?.[1];
     if (left === undefined) throw error;
-    const servers = old.map(({ address }) => ({ host: directlyTo(address), port: layout.ZK_CLIENT_PORT }));
+    const servers = old.map(({ address }) =>
+      serverAt({ host: directlyTo(address), port: layout.ZK_CLIENT_PORT }),
+    );
     await removeTree(endpointOn({ name: "the old ensemble", servers }), [left]);
     return String(error);
   }

@@ -139,6 +139,7 @@ export class World implements WorldContract {
 
   ensemble: Arguments["ensemble"] = (side) => this.args.ensemble(side).on(this);
   installed: Arguments["installed"] = () => this.args.installed();
+  treeRoots: Arguments["treeRoots"] = () => this.args.treeRoots();
   consumer: Arguments["consumer"] = (name) => this.args.consumer(name);
   verifyCommands: Arguments["verifyCommands"] = (name) => this.args.verifyCommands(name);
   command = () => Promise.reject(new Error("not in this test"));

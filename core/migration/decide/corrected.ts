@@ -39,12 +39,17 @@ export function fingerprintOf(desired: MigrationArgs, operation: Operation): str
       return { id, host, kind, args: Object.fromEntries(what) };
     }),
   );
-  // Steps only name the ensembles.
+  // Steps only name the ensembles, and do not have the roots.
   const places = [desired.source, desired.target].map(({ dataDir, dataLogDir = dataDir }) => [
     dataDir,
     dataLogDir,
   ]);
-  return fingerprint([asked, places]);
+  const { strategy } = desired;
+  return fingerprint([
+    asked,
+    places,
+    typeof strategy !== "string" && strategy.kind === "tree" ? strategy.roots : [],
+  ]);
 }
 
 /** The run with its steps as they would be carried out, or undone, with the current arguments. */

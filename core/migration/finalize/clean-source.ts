@@ -1,37 +1,34 @@
 /** Removes the old ensemble's data from one of its hosts, if the user asked for it. The server stays disabled. */
+import { z } from "zod";
 import { MigrationError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { defineStep } from "../../zookeeper/define-step";
+import { defineServerStep } from "../../zookeeper/define-step";
+import type { Server } from "../../zookeeper/ensemble";
 import { NO_LOG } from "../../zookeeper/files/file-name";
-import { observeStopped, PATIENCE_MS } from "../../zookeeper/service/stopped";
-import type { Side } from "../../zookeeper/side";
+import { PATIENCE_MS } from "../../zookeeper/service/stopped";
 
-type Args = Pick<Side, "dataDir" | "dataLogDir" | "clientPort">;
-
-export function cleanSourceStep({ dataDir, dataLogDir, clientPort }: Side, host: string): Step {
-  return cleanSource.step({
-    id: `clean ${host}`,
-    host,
-    args: { dataDir, dataLogDir, clientPort },
-    says: "remove the old ensemble's data",
-    pointOfNoReturn: true,
-  });
+export function cleanSourceStep(server: Server): Step {
+  return cleanSource.step({ server }, { id: `clean ${server.name}`, params: {}, pointOfNoReturn: true });
 }
 
-export const cleanSource = defineStep<Args>({
+export const cleanSource = defineServerStep({
   kind: "zk.cleanSource",
-  async observe({ host, args }) {
-    const { stdout } = await host.script(`${DATA}\ndata -print`, [args.dataDir, args.dataLogDir]);
+  role: "cleanup",
+  params: z.object({}),
+  describe: () => ({ action: "remove the old ensemble's data" }),
+  async observe({ server: { host, folders } }) {
+    const { stdout } = await host.script(`${DATA}\ndata -print`, [folders.data, folders.log]);
     return { done: stdout.trim() === "", found: stdout.trim() || "no data" };
   },
-  async apply({ world, host, args }) {
-    const { done, found } = await observeStopped(world, { host, port: args.clientPort }, PATIENCE_MS.preview);
+  async apply({ server }) {
+    const { host, folders } = server;
+    const { done, found } = await server.observeStopped(PATIENCE_MS.preview);
     if (!done) {
       throw new MigrationError(
         `${host.name}: somebody has started the server again (${found}). Nothing was removed there. Run pulumi up again: it checks for new writes first.`,
       );
     }
-    await host.script(`${DATA}\ndata -exec rm -rf {} +`, [args.dataDir, args.dataLogDir]);
+    await host.script(`${DATA}\ndata -exec rm -rf {} +`, [folders.data, folders.log]);
   },
 });
 

@@ -2,17 +2,15 @@
  * Closes the rollback: proves that the target is active and whole, makes sure that the old servers stay down, removes
  * their data if the user asked for it, and marks the hosts of the target.
  */
-import { namesOf } from "../../arguments/hosts";
 import type { Problem } from "../../engine/errors";
 import { describeSteps } from "../../engine/plan-text";
 import type { Plan, Stage } from "../../engine/step";
 import { joinedStep } from "../../zookeeper/service/joined";
-import { sideOfManaged } from "../../zookeeper/side";
+import { ensembleOf } from "../../zookeeper/ensemble-of";
 import { formatWrites, writesSinceLeft } from "../preflight/left-behind";
 import type { Context } from "../context";
 import type { History } from "../decide/history";
 import { migrationId, type MigrationArgs } from "../args";
-import { sideOf } from "../sides";
 import { askedRoute, hasStoppedSource } from "../route";
 import { cleanSourceStep } from "./clean-source";
 import { disableSourceStep } from "./disable-source";
@@ -51,21 +49,19 @@ export async function checkFinalize(context: Context): Promise<Problem[]> {
 export function planFinalize(desired: MigrationArgs, history?: History): Plan {
   const isStopped =
     !askedRoute(desired, "target").fromKeepsServing && (!history || hasStoppedSource(history));
-  const target = sideOfManaged(desired.target);
-  const source = sideOf(desired.source);
+  const target = ensembleOf("target", desired.target);
+  const source = ensembleOf("source", desired.source);
   const first = target.servers[0];
   const stages: Stage[] = [
     { phase: "clean up", steps: first ? [joinedStep(target, first, 60_000)] : [] },
     { phase: "clean up", steps: first && isStopped ? [disableSourceStep(source, first)] : [] },
     {
       phase: "clean up",
-      steps: desired.cleanUpSource
-        ? namesOf(desired.source.hosts).map((host) => cleanSourceStep(source, host))
-        : [],
+      steps: desired.cleanUpSource ? source.servers.map(cleanSourceStep) : [],
     },
     {
       phase: "clean up",
-      steps: namesOf(desired.target.hosts).map((host) => markFinalizedStep(migrationId(desired), host)),
+      steps: target.servers.map(markFinalizedStep),
     },
   ];
   return {

@@ -2,32 +2,27 @@
  * Marks a host of the target: the rollback is closed. `pulumi destroy` then removes the resources and touches no host,
  * even if Pulumi's state was lost.
  */
+import { z } from "zod";
 import type { Step } from "../../engine/step";
 import { FINALIZED_MARK, folderOf } from "../../journal/folder";
-import { defineStep } from "../../zookeeper/define-step";
+import { defineServerStep } from "../../zookeeper/define-step";
+import type { Server } from "../../zookeeper/ensemble";
 
-interface Args {
-  readonly migration: string;
+export function markFinalizedStep(server: Server): Step {
+  return markFinalized.step({ server }, { id: `mark ${server.name}`, params: {}, pointOfNoReturn: true });
 }
 
-export function markFinalizedStep(migration: string, host: string): Step {
-  return markFinalized.step({
-    id: `mark ${host}`,
-    host,
-    args: { migration },
-    says: "mark the rollback as closed",
-    pointOfNoReturn: true,
-  });
-}
-
-export const markFinalized = defineStep<Args>({
+export const markFinalized = defineServerStep({
   kind: "zk.finalize",
+  role: "cleanup",
+  params: z.object({}),
+  describe: () => ({ action: "mark the rollback as closed" }),
   async observe({ host }) {
     const done = (await host.readFile(FINALIZED_MARK)) !== undefined;
     return { done, found: done ? "marked" : "not marked" };
   },
-  async apply({ world, host, args }) {
-    const mark = { migration: args.migration, journal: folderOf(world.migration) };
+  async apply({ world, host }) {
+    const mark = { migration: world.migration, journal: folderOf(world.migration) };
     await host.writeFile(FINALIZED_MARK, `${JSON.stringify(mark)}\n`, { mode: "0600" });
   },
 });

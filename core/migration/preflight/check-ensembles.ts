@@ -4,7 +4,6 @@ import { checkMembers } from "../../zookeeper/check-members";
 import { checkConfigsKnown, checkVisible } from "../../zookeeper/check-visible";
 import { parseFileName } from "../../zookeeper/files/file-name";
 import type { EnsembleFacts } from "../../zookeeper/observe";
-import { sideOfManaged } from "../../zookeeper/side";
 import { checkNoClients, checkNoZnodes } from "../../zookeeper/snapshot/check-unused";
 import { distribute } from "../../zookeeper/snapshot/distribute";
 import type { Context } from "../context";
@@ -21,14 +20,14 @@ export async function checkBeforeMove(
   clients: ForwardFacts["clients"],
 ): Promise<Problem[]> {
   const { world, desired, history } = context;
-  const { clientPort } = desired.source;
-  const target = sideOfManaged(desired.target);
+  const source = world.ensemble("source");
+  const target = world.ensemble("target");
   const replaces = movesAll(askedRoute(desired, "target"));
   const isOurs = holdsOurCopy(history, ensembles.target);
   const problems = await Promise.all([
-    checkVisible(world, ensembles.source, clientPort),
-    checkMembers(world, ensembles.source, { side: "source", clientPort }),
-    checkStoppable({ world, desired }, ensembles, "target"),
+    checkVisible(source, ensembles.source),
+    checkMembers(source, ensembles.source),
+    checkStoppable(context, ensembles, "target"),
     replaces ? checkNoClients(world, { ...target, ...ensembles.target }, isOurs ? clients : new Set()) : [],
     replaces && !isOurs ? checkNoZnodes(world, target, ensembles.target) : [],
     replaces && isOurs ? checkReplaced(context, "target") : [],
@@ -43,14 +42,14 @@ export async function checkBeforeRollback(context: Context, ensembles: Ensembles
 }
 
 async function checkStoppable(
-  { world, desired }: Pick<Context, "world" | "desired">,
+  { world }: Context,
   ensembles: Ensembles,
   side: keyof Ensembles,
 ): Promise<Problem[]> {
-  const { clientPort } = desired[side];
+  const ensemble = world.ensemble(side);
   const problems = await Promise.all([
-    checkVisible(world, ensembles[side], clientPort),
-    checkMembers(world, ensembles[side], { side, clientPort, onlyUndeclared: true }),
+    checkVisible(ensemble, ensembles[side]),
+    checkMembers(ensemble, ensembles[side], { onlyUndeclared: true }),
   ]);
   return problems.flat();
 }

@@ -3,12 +3,13 @@
  * or address that goes into the consumer's configuration. New hosts are often in no security group yet, and a name may
  * resolve only for the operator.
  *
- * If nobody listens on a port yet, the answer is "refused". This shows that the way is open.
+ * If nobody listens on a port yet, the answer is "refused". This shows that the port can be reached.
  */
-import { HostUnreachable, type Problem } from "../../engine/errors";
-import type { DialFailure, Endpoint, HostAccess, World } from "../../transports/contract";
-import { DialFailed, formatEndpoint } from "../../transports/contract";
-import { endpointsOf, sideOfManaged } from "../../zookeeper/side";
+import type { Problem } from "../../engine/errors";
+import type { World } from "../../transports/contract";
+import { formatEndpoint } from "../../transports/contract";
+import { tryPort, type Dialled } from "../../zookeeper/client/try-port";
+import type { Server } from "../../zookeeper/ensemble";
 import { clientsOf } from "../repoint/consumers";
 import type { MigrationArgs } from "../args";
 
@@ -18,36 +19,29 @@ export interface Reachability {
   readonly untried: readonly string[];
 }
 
-/** The result of one dial. It is `untried` if the host has no means for it. */
-interface Dialled {
-  readonly kind: DialFailure | "open" | "untried";
-  readonly reason: string;
-}
-
 export async function observeReachability(
   world: World,
-  { consumers, target }: Pick<MigrationArgs, "consumers" | "target">,
+  { consumers }: Pick<MigrationArgs, "consumers">,
 ): Promise<Reachability> {
-  const side = sideOfManaged(target);
-  const { clientPort: port } = side;
-  const there = await Promise.all(endpointsOf(world, side).map(stateOf));
+  const { servers } = world.ensemble("target");
+  const there = await Promise.all(servers.map(stateOf));
   const hosts = [...new Set(consumers.flatMap(clientsOf).map(({ name }) => name))];
-  const looked = await Promise.all(hosts.map((name) => lookFrom(name)));
+  const tried = await Promise.all(hosts.map((name) => tryFrom(name)));
   return {
-    problems: looked.flatMap(({ problems }) => problems),
-    untried: looked.flatMap(({ untried }) => untried),
+    problems: tried.flatMap(({ problems }) => problems),
+    untried: tried.flatMap(({ untried }) => untried),
   };
 
-  async function lookFrom(name: string): Promise<Reachability> {
-    const ways = await Promise.all(
-      side.servers.map(async ({ address }, at) => {
+  async function tryFrom(name: string): Promise<Reachability> {
+    const dials = await Promise.all(
+      servers.map(async ({ address, endpoint: { port } }, at) => {
         const server = { host: world.host(name), port, address };
-        const dialled = await dial(server);
+        const dialled = await tryPort(server);
         return { ...dialled, to: formatEndpoint(server), isShut: isShut(dialled.kind, there[at]) };
       }),
     );
-    const shut = ways.filter((way) => way.isShut);
-    const untried = ways.filter(({ kind }) => kind === "untried");
+    const shut = dials.filter((one) => one.isShut);
+    const untried = dials.filter(({ kind }) => kind === "untried");
     return {
       problems: shut.length > 0 ? [checkShut(name, shut)] : [],
       untried: untried.length > 0 ? [`${name}: ${untried[0]?.reason}`] : [],
@@ -74,65 +68,8 @@ function isShut(kind: Dialled["kind"], server: ServerState | undefined): boolean
   return (kind === "unanswered" || kind === "failed") && server !== "out of reach";
 }
 
-async function stateOf(server: Endpoint<HostAccess>): Promise<ServerState> {
-  const { kind } = await dial(server);
+async function stateOf({ endpoint }: Server): Promise<ServerState> {
+  const { kind } = await tryPort(endpoint);
   if (kind === "open") return "listens";
   return kind === "untried" ? "out of reach" : "silent";
 }
-
-async function dial(server: Endpoint<HostAccess>): Promise<Dialled> {
-  const { host, port, address } = server;
-  try {
-    (await host.dial(port, address)).destroy();
-    return { kind: "open", reason: "" };
-  } catch (error) {
-    if (error instanceof DialFailed) {
-      const told = { kind: error.kind, reason: error.reason.replace(/^.*?: /, "") };
-      if (told.kind === "refused" || told.kind === "unanswered") return told;
-      // sshd forwards no connections, or does not say why one failed. So a program on the host dials.
-      const dialled = await dialByProgram(server);
-      return dialled.kind === "untried" && told.kind === "failed" ? told : dialled;
-    }
-    if (error instanceof HostUnreachable) return { kind: "untried", reason: error.message };
-    throw error;
-  }
-}
-
-async function dialByProgram({ host, port, address = host.address }: Endpoint<HostAccess>): Promise<Dialled> {
-  const { stdout } = await host.script(DIAL, [address, String(port)]);
-  const [kind, reason] = stdout.trim().split(/ (.*)/s);
-  switch (kind) {
-    case "open":
-      return { kind, reason: "" };
-    case "shut": {
-      const said = reason ?? "";
-      if (/refused/i.test(said)) return { kind: "refused", reason: said };
-      return { kind: /timed out|no answer/i.test(said) ? "unanswered" : "failed", reason: said };
-    }
-    default:
-      return {
-        kind: "untried",
-        reason:
-          "the connection to the target was not tested: sshd forwards no connections, and there is no bash, nc or perl",
-      };
-  }
-}
-
-/** Prints `open`, `shut REASON`, or nothing if no program can dial. */
-const DIAL = `
-export LC_ALL=C
-try() {
-  code=0
-  said=$(timeout 10 "$@" 2>&1 >/dev/null) || code=$?
-  case $code in
-    0) echo open ;;
-    124) echo "shut no answer within 10 s" ;;
-    *) said=$(printf '%s\\n' "$said" | head -n 1); echo "shut \${said##*: }" ;;
-  esac
-}
-if command -v bash >/dev/null; then try bash --norc -c 'exec 3<>"/dev/tcp/$1/$2"' bash "$1" "$2"
-elif command -v nc >/dev/null; then try nc -z -v -w 10 "$1" "$2" </dev/null
-elif command -v perl >/dev/null; then
-  try perl -MIO::Socket -e 'IO::Socket::INET->new(PeerAddr => $ARGV[0], PeerPort => $ARGV[1]) or die "$@\\n"' "$1" "$2"
-fi
-`;

@@ -1,12 +1,12 @@
 /** Checks in every preview after a move that nobody has enabled the old ensemble again. */
 import { ifReachable, type Problem } from "../../engine/errors";
 import { isPastReturn } from "../../engine/execute";
-import { askEach, askPatiently, isLed } from "../../zookeeper/ask";
+import { isLed } from "../../zookeeper/ask";
+import type { ServerStatus } from "../../zookeeper/ensemble";
 import { isPortClosed } from "../../zookeeper/live/port-rule";
 import { stopAgainByHand } from "../../zookeeper/snapshot/stayed-fenced";
 import { formatSupervisors } from "../../zookeeper/supervisor";
 import type { Context } from "../context";
-import { sideOf } from "../sides";
 import { askedRoute, routeOfRun } from "../route";
 import { formatWrites, writesSinceLeft } from "./left-behind";
 
@@ -19,11 +19,10 @@ export async function checkSourceStopped(context: Context): Promise<Problem[]> {
   // The user may have started it again for others, and said so in the arguments.
   const mayServe = routeOfRun(move)?.fromKeepsServing || askedRoute(desired, "target").fromKeepsServing;
   if (!hasTakenOver || mayServe || history.finalized) return [];
-  const source = sideOf(desired.source);
-  const isOpen = async ({ name }: { readonly name: string }) =>
-    !standby ||
-    (await ifReachable(isPortClosed({ host: world.host(name), port: source.clientPort }))) === false;
-  const serving = (await askEach(world, source, askPatiently)).filter(isLed);
+  const source = world.ensemble("source");
+  const isOpen = async ({ server }: ServerStatus) =>
+    !standby || (await ifReachable(isPortClosed(server.endpoint))) === false;
+  const serving = (await source.status()).filter(isLed);
   const open = (await Promise.all(serving.map(async (one) => ((await isOpen(one)) ? one.name : [])))).flat();
   if (open.length === 0) return [];
   const changes = pendingMove ? undefined : await writesSinceLeft(context, "source");

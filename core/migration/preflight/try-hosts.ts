@@ -33,7 +33,7 @@ async function problemFor(host: HostAccess): Promise<readonly Problem[]> {
 /** Uses the same scripts that move data and edit files, in a turn as in a run. */
 async function useFiles(host: HostAccess, folder: string): Promise<void> {
   try {
-    const mine = host.inTurn({ file: `${folder}/turn`, owner: "rehearsal" });
+    const mine = host.inTurn({ file: `${folder}/turn`, owner: "preflight" });
     await mine.writeFile(`${folder}/file`, `tried${"\0".repeat(100)}`);
     const stream = await mine.readStream(`${folder}/file`, { start: 1, withoutPadding: true });
     for await (const _ of stream);

@@ -2,7 +2,6 @@
 import type { Problem } from "../../engine/errors";
 import { Refusal } from "../../engine/errors";
 import type { Plan } from "../../engine/step";
-import { endpointsOf } from "../../zookeeper/side";
 import { checkQuorumServes } from "../../zookeeper/snapshot/observe";
 import { digestsIn, endpointOn, refuseMasked, surveyTree } from "../../zookeeper/tree";
 import { planTreeMove } from "../../zookeeper/tree/plan";
@@ -22,8 +21,8 @@ export const tree: Strategy = {
       plan: (move) => planPart(move, silentIn(source, target)),
     };
   },
-  async review({ world }, { source, consumers }, { roots = [] }) {
-    const servers = endpointsOf(world, source);
+  async review({ world }, { consumers }, { roots = [] }) {
+    const { servers } = world.ensemble("source");
     const endpoint = endpointOn({ name: "source", servers, digest: digestsIn(world) });
     const left = new Set(consumers.flatMap(({ excluded }) => excluded));
     const survey = await surveyTree(endpoint, roots, { excluded: (path) => left.has(path) });

@@ -13,16 +13,16 @@ import { FOLDER_ARGUMENTS, isIn, isSystemFolder, OWN_NAMES } from "./own-folders
  * only keep the ensemble from being repaired.
  * @param host must be root there
  */
-export async function checkFolders(host: HostAccess, desired: EnsembleArgs): Promise<Problem[]> {
-  const given = [homeOf(desired), ...FOLDER_ARGUMENTS.map((argument) => desired[argument])];
+export async function checkFolders(host: HostAccess, args: EnsembleArgs): Promise<Problem[]> {
+  const given = [homeOf(args), ...FOLDER_ARGUMENTS.map((argument) => args[argument])];
   const lines = [
-    `dataDir=${desired.dataDir}`,
-    `dataLogDir=${desired.dataLogDir}`,
-    `export ZOO_LOG_DIR=${quote(desired.logDir)}`,
+    `dataDir=${args.dataDir}`,
+    `dataLogDir=${args.dataLogDir}`,
+    `export ZOO_LOG_DIR=${quote(args.logDir)}`,
   ];
   const said = (await host.script(RESOLVE, [...given, ...lines])).stdout.split("\n");
-  const [home = homeOf(desired), ...real] = given.map((path, at) => said[at] || path);
-  const folders = FOLDER_ARGUMENTS.map((argument, at) => ({ argument, real: real[at] ?? desired[argument] }));
+  const [home = homeOf(args), ...real] = given.map((path, at) => said[at] || path);
+  const folders = FOLDER_ARGUMENTS.map((argument, at) => ({ argument, real: real[at] ?? args[argument] }));
   const fresh = folders.filter((_, at) => !said.includes(lines[at] ?? ""));
   const found = await Promise.all(
     fresh.map(async (folder): Promise<Problem[]> => {
@@ -31,9 +31,9 @@ export async function checkFolders(host: HostAccess, desired: EnsembleArgs): Pro
       const { argument } = folder;
       return [
         {
-          where: `${host.name}:${desired[argument]}`,
+          where: `${host.name}:${args[argument]}`,
           found: reason,
-          expected: `a folder for this ensemble alone: it is given to ${desired.runAs}, and closed to everybody else`,
+          expected: `a folder for this ensemble alone: it is given to ${args.runAs}, and closed to everybody else`,
           fix: `Set ${argument} to a new folder, such as /srv/zookeeper/${argument.replace(/Dir$/, "")}.`,
         },
       ];

@@ -11,18 +11,18 @@ const NEEDED_KIB = 1024 * 1024;
 const CLOCK_TOLERANCE_MS = 30_000;
 
 /** All reasons not to install, from every host. Empty if there are none. */
-export function checkPreflight(desired: EnsembleArgs, facts: readonly HostFacts[]): Problem[] {
+export function checkPreflight(args: EnsembleArgs, facts: readonly HostFacts[]): Problem[] {
   const hosts = facts.flatMap(({ name, seen, unreachable }) =>
-    seen ? checkHost(desired, name, seen) : [unreachableHost(name, unreachable ?? "no answer")],
+    seen ? checkHost(args, name, seen) : [unreachableHost(name, unreachable ?? "no answer")],
   );
-  return [...foldersInHome(desired).map((argument) => checkFolder(desired, argument)), ...hosts];
+  return [...foldersInHome(args).map((argument) => checkFolder(args, argument)), ...hosts];
 }
 
-function checkFolder(desired: EnsembleArgs, argument: "dataDir" | "dataLogDir" | "logDir"): Problem {
+function checkFolder(args: EnsembleArgs, argument: "dataDir" | "dataLogDir" | "logDir"): Problem {
   return {
     where: argument,
-    found: desired[argument],
-    expected: `a folder outside of ${homeOf(desired)}, which is replaced and removed with its release`,
+    found: args[argument],
+    expected: `a folder outside of ${homeOf(args)}, which is replaced and removed with its release`,
     fix: `Choose another ${argument}.`,
   };
 }
@@ -36,7 +36,7 @@ function unreachableHost(name: string, why: string): Problem {
   };
 }
 
-function checkHost(desired: EnsembleArgs, name: string, seen: SeenHost): Problem[] {
+function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] {
   const problems: Problem[] = [];
   const check = (problem: Omit<Problem, "where"> & { readonly where?: string }) =>
     problems.push({ where: name, ...problem });
@@ -68,7 +68,7 @@ function checkHost(desired: EnsembleArgs, name: string, seen: SeenHost): Problem
   if (seen.otherVersion !== undefined) {
     check({
       found: `ZooKeeper ${seen.otherVersion} installed, with this dataDir`,
-      expected: `${desired.version}, or none: the version of an ensemble stays`,
+      expected: `${args.version}, or none: the version of an ensemble stays`,
       fix:
         `Keep version: ${seen.otherVersion}; or make a second ZooKeeperEnsemble on other hosts, move to it with a ` +
         "ZkDataMigration, then remove this one.",
@@ -84,19 +84,19 @@ function checkHost(desired: EnsembleArgs, name: string, seen: SeenHost): Problem
   for (const [path, owner] of seen.foreignFiles) {
     check({
       found: `older data that belongs to ${owner}`,
-      expected: `${desired.runAs}, as whom the server runs and reads it`,
-      fix: `Remove it if nobody needs it; or: chown -R ${desired.runAs}: ${path.replace(/(\/version-2)\/.*/, "$1")}`,
+      expected: `${args.runAs}, as whom the server runs and reads it`,
+      fix: `Remove it if nobody needs it; or: chown -R ${args.runAs}: ${path.replace(/(\/version-2)\/.*/, "$1")}`,
       where: `${name}:${path}`,
     });
   }
   // A folder that is named inside the release, or that another version has, is refused for that reason already.
-  if (foldersInHome(desired).length === 0 && seen.otherVersion === undefined)
+  if (foldersInHome(args).length === 0 && seen.otherVersion === undefined)
     problems.push(...(seen.folders ?? []));
   const { otherServer } = seen;
   if (otherServer && seen.otherVersion === undefined) {
     const { pid, znodes } = otherServer;
     check({
-      found: `another ZooKeeper on port ${desired.clientPort} (pid ${pid}${znodes === undefined ? "" : `, ${znodes} znodes`})`,
+      found: `another ZooKeeper on port ${args.clientPort} (pid ${pid}${znodes === undefined ? "" : `, ${znodes} znodes`})`,
       expected: "a host for the new ensemble",
       fix:
         "This host serves ZooKeeper with data: are the sides swapped? Then exchange source and target. " +
@@ -104,9 +104,9 @@ function checkHost(desired: EnsembleArgs, name: string, seen: SeenHost): Problem
     });
   }
   // If another version is installed, its own server may be the one that listens.
-  for (const [argument, port] of seen.otherVersion === undefined ? portsOf(desired) : []) {
+  for (const [argument, port] of seen.otherVersion === undefined ? portsOf(args) : []) {
     const listener = seen.listeners.get(port);
-    if (listener && listener.pid !== otherServer?.pid && !isOurs(desired, listener)) {
+    if (listener && listener.pid !== otherServer?.pid && !isOurs(args, listener)) {
       check({
         found: `port ${port} taken by ${formatListener(listener)}`,
         expected: `${argument} free`,
@@ -124,10 +124,10 @@ function checkHost(desired: EnsembleArgs, name: string, seen: SeenHost): Problem
       });
     }
   }
-  if (seen.memoryKiB < kibibytesOf(desired.jvm.maxHeap)) {
+  if (seen.memoryKiB < kibibytesOf(args.jvm.maxHeap)) {
     check({
       found: `${Math.floor(seen.memoryKiB / 1024)} MiB of memory`,
-      expected: `more than jvm.maxHeap, which is ${desired.jvm.maxHeap}`,
+      expected: `more than jvm.maxHeap, which is ${args.jvm.maxHeap}`,
       fix: "Set jvm: { initialHeap: …, maxHeap: … } to less, or take a larger host.",
     });
   }

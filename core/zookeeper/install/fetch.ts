@@ -1,63 +1,47 @@
 /** Copies a release's archive to a host and checks its SHA-512 there. Nothing is unpacked before that. */
 import { createReadStream } from "node:fs";
+import { z } from "zod";
 import { Refusal } from "../../engine/errors";
 import type { Observation, Step } from "../../engine/step";
-import { defineStep } from "../define-step";
 import type { HostAccess } from "../../transports/contract";
 import { localPath } from "../../transports/local-path";
 import { homeOf, type EnsembleArgs } from "../args";
+import { defineInstallStep } from "./define";
 import { archiveOf, isUnpacked } from "./release";
-
-interface Args {
-  /** Where the host downloads it from. */
-  readonly url?: string;
-  /** Or a file on the machine that runs Pulumi. */
-  readonly path?: string;
-  readonly sha512: string;
-  readonly installDir: string;
-  /** Where it will be unpacked. */
-  readonly home: string;
-  readonly archive: string;
-}
 
 const FETCH_TIMEOUT_MS = 600_000;
 
-export function fetchStep(desired: EnsembleArgs, name: string): Step {
-  const { url, path, sha512 } = desired.distribution;
-  return fetchRelease.step({
-    id: `fetch ${name}`,
-    host: name,
-    args: {
-      url,
-      path,
-      sha512: sha512.toLowerCase(),
-      installDir: desired.installDir,
-      home: homeOf(desired),
-      archive: archiveOf(desired),
-    },
-    says: `${url === undefined ? `receive ${path}` : `fetch ${url}`}, check its SHA-512`,
-  });
+export function fetchStep(installed: EnsembleArgs, name: string): Step {
+  return fetchRelease.step({ installed }, { id: `fetch ${name}`, host: name, params: {} });
 }
 
-export const fetchRelease = defineStep<Args>({
+export const fetchRelease = defineInstallStep({
   kind: "zk.fetch",
-  async observe({ host, args }) {
-    if (await isUnpacked(host, args.home)) return { done: true, found: `${args.home} is there` };
-    return archiveIs(host, args);
+  role: "prepare",
+  params: z.object({}),
+  describe({ installed }) {
+    const { url, path } = installed.distribution;
+    return { action: `${url === undefined ? `receive ${path}` : `fetch ${url}`}, check its SHA-512` };
   },
-  async apply({ host, args }) {
-    const { url, path = "", sha512, archive } = args;
-    await host.run(["mkdir", "-p", args.installDir]);
+  async observe({ host, installed }) {
+    const home = homeOf(installed);
+    if (await isUnpacked(host, home)) return { done: true, found: `${home} is there` };
+    return archiveIs(host, installed);
+  },
+  async apply({ host, installed }) {
+    const { url, path = "", sha512 } = installed.distribution;
+    const archive = archiveOf(installed);
+    await host.run(["mkdir", "-p", installed.installDir]);
     if (url !== undefined) await download(host, url, archive);
     else await host.writeStream(archive, createReadStream(localPath(path)), { mode: "0600" });
-    const observation = await archiveIs(host, args);
+    const observation = await archiveIs(host, installed);
     if (observation.done) return;
     await host.run(["rm", "-f", archive]);
     throw new Refusal([
       {
         where: `${host.name}: ${url ?? path}`,
         found: observation.found,
-        expected: `SHA-512 ${sha512}`,
+        expected: `SHA-512 ${sha512.toLowerCase()}`,
         fix: "Compare distribution.sha512 with the .sha512 file published beside the release. Nothing was installed.",
       },
     ]);
@@ -72,9 +56,12 @@ async function download(host: HostAccess, url: string, archive: string): Promise
   await host.script(text, [url, archive], { timeoutMs: FETCH_TIMEOUT_MS });
 }
 
-async function archiveIs(host: HostAccess, { archive, sha512 }: Args): Promise<Observation<never>> {
-  const { code, stdout } = await host.run(["sha512sum", archive], { accept: "any", timeoutMs: 120_000 });
+async function archiveIs(host: HostAccess, installed: EnsembleArgs): Promise<Observation<never>> {
+  const { code, stdout } = await host.run(["sha512sum", archiveOf(installed)], {
+    accept: "any",
+    timeoutMs: 120_000,
+  });
   if (code !== 0) return { done: false, found: "no archive" };
   const found = stdout.trim().split(/\s+/)[0] ?? "";
-  return { done: found === sha512, found: `SHA-512 ${found}` };
+  return { done: found === installed.distribution.sha512.toLowerCase(), found: `SHA-512 ${found}` };
 }

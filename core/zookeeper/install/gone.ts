@@ -7,20 +7,17 @@
  */
 import type { Problem } from "../../engine/errors";
 import { ifReachable, Refusal } from "../../engine/errors";
-import type { HostAccess, World } from "../../transports/contract";
-import { askSrvr, runs } from "../ask";
-import type { Server, Side } from "../side";
+import { runs } from "../ask";
+import type { Ensemble, Server } from "../ensemble";
 
 /** @throws Refusal if a server still runs on a host that we cannot reach */
-export async function findGone(world: World, side: Side): Promise<readonly Server[]> {
-  const answers = await Promise.all(
-    side.servers.map(({ name }) => ifReachable(world.host(name).script("true"))),
-  );
-  const gone = side.servers.filter((_, index) => answers[index] === undefined);
-  const others = side.servers.filter((server) => !gone.includes(server));
+export async function findGone({ servers }: Ensemble): Promise<readonly Server[]> {
+  const answers = await Promise.all(servers.map(({ host }) => ifReachable(host.script("true"))));
+  const gone = servers.filter((_, index) => answers[index] === undefined);
+  const others = servers.filter((server) => !gone.includes(server));
   const problems = await Promise.all(
     gone.map(async (server) => {
-      const seenBy = await Promise.all(others.map(({ name }) => sees(world.host(name), side, server)));
+      const seenBy = await Promise.all(others.map((other) => sees(other, server)));
       const names = others.filter((_, index) => seenBy[index]).map(({ name }) => name);
       return names.length > 0 ? [checkRunning(server, names)] : [];
     }),
@@ -30,8 +27,8 @@ export async function findGone(world: World, side: Side): Promise<readonly Serve
 }
 
 /** Whether the server answers to another host. */
-async function sees(host: HostAccess, { clientPort }: Side, { name, address }: Server): Promise<boolean> {
-  return runs({ answer: await ifReachable(askSrvr({ host, port: clientPort, address })) });
+async function sees(other: Server, server: Server): Promise<boolean> {
+  return runs({ answer: await ifReachable(server.status({ quick: true, from: other.host })) });
 }
 
 function checkRunning({ name }: Server, seenBy: readonly string[]): Problem {

@@ -2,36 +2,37 @@
  * Waits until a started server serves its metrics. Otherwise dashboards and alerts would miss it, and nobody would
  * notice.
  */
+import { z } from "zod";
 import type { Observation, Step } from "../../engine/step";
 import { orNotYet, waitFor } from "../../engine/wait";
-import { defineStep } from "../define-step";
-import type { Endpoint } from "../../transports/contract";
+import type { HostAccess } from "../../transports/contract";
 import { getText } from "../../transports/http";
+import type { EnsembleArgs } from "../args";
+import { defineInstallStep } from "./define";
 
-interface Args {
-  readonly port: number;
+export function metricsStep(installed: EnsembleArgs, name: string): Step {
+  return metrics.step({ installed }, { id: `metrics ${name}`, host: name, params: {} });
 }
 
-export function metricsStep(name: string, port: number): Step {
-  return metrics.step({
-    id: `metrics ${name}`,
-    host: name,
-    args: { port },
-    says: `metrics answer on port ${port}`,
-  });
-}
-
-export const metrics = defineStep<Args>({
+export const metrics = defineInstallStep({
   kind: "zk.metrics",
-  observe: ({ host, args }) => metricsAnswer({ host, port: args.port }),
-  async apply({ host, args }) {
-    await waitFor(() => metricsAnswer({ host, port: args.port }), { timeoutMs: 30_000 });
+  role: "check",
+  params: z.object({}),
+  describe: ({ installed }) => ({ action: `metrics answer on port ${portOf(installed)}` }),
+  observe: ({ host, installed }) => metricsAnswer(host, portOf(installed)),
+  async apply({ host, installed }) {
+    await waitFor(() => metricsAnswer(host, portOf(installed)), { timeoutMs: 30_000 });
   },
 });
 
-function metricsAnswer(metrics: Endpoint): Promise<Observation<never>> {
+function portOf(installed: EnsembleArgs): number {
+  if (installed.metrics) return installed.metrics.port;
+  throw new Error("a step waits for metrics that the arguments do not ask for");
+}
+
+function metricsAnswer(host: HostAccess, port: number): Promise<Observation<never>> {
   return orNotYet(async () => {
-    const { status } = await getText(metrics, "/metrics");
-    return { done: status === 200, found: `HTTP ${status} from port ${metrics.port}` };
+    const { status } = await getText({ host, port }, "/metrics");
+    return { done: status === 200, found: `HTTP ${status} from port ${port}` };
   });
 }

@@ -1,6 +1,6 @@
 /** Observes the servers of a managed ensemble: which of its files are on each host, and what each server answers. */
 import type { World } from "../../transports/contract";
-import { askPatiently } from "../ask";
+import type { SrvrAnswer } from "../ask";
 import { configFiles } from "../config-files";
 import type { EnsembleArgs } from "../args";
 import { RENAMED_MYID } from "../disable";
@@ -24,22 +24,22 @@ export interface EnsembleObserved {
 /** @param hosts from a preflight without problems: every host was reached and has Java */
 export async function observeServers(
   world: World,
-  desired: EnsembleArgs,
+  args: EnsembleArgs,
   hosts: readonly HostFacts[],
 ): Promise<EnsembleObserved> {
-  return { servers: await Promise.all(hosts.map((facts) => observeServer(world, desired, facts))) };
+  return { servers: await Promise.all(hosts.map((facts) => observeServer(world, args, facts))) };
 }
 
 async function observeServer(
   world: World,
-  desired: EnsembleArgs,
+  args: EnsembleArgs,
   { name, seen }: HostFacts,
 ): Promise<ServerState> {
   const javaMajor = seen?.java?.major ?? 0;
   const host = world.host(name);
-  const paths = configFiles(desired, name, javaMajor).map((file) => file.path);
+  const paths = configFiles(args, name, javaMajor).map((file) => file.path);
   const [answer, ...contents] = await Promise.all([
-    askPatiently({ host, port: desired.clientPort }),
+    world.ensemble("target").server(name).status(),
     ...paths.map((path) => host.readFile(path)),
   ]);
   const mode = modeOf(answer);
@@ -49,13 +49,13 @@ async function observeServer(
     if (content !== undefined && path !== undefined) files.set(path, content.toString("utf8"));
   });
   // A move that continued without this server has renamed its myid. Starting the server renames it back.
-  const myid = `${desired.dataDir}/myid`;
-  const renamed = files.has(myid) ? undefined : await host.readFile(`${desired.dataDir}/${RENAMED_MYID}`);
+  const myid = `${args.dataDir}/myid`;
+  const renamed = files.has(myid) ? undefined : await host.readFile(`${args.dataDir}/${RENAMED_MYID}`);
   if (renamed && mode === "down") files.set(myid, renamed.toString("utf8"));
   return { name, javaMajor, unpacked: seen?.unpacked ?? false, mode, files };
 }
 
-function modeOf(answer: Awaited<ReturnType<typeof askPatiently>>): ServerState["mode"] {
+function modeOf(answer: SrvrAnswer): ServerState["mode"] {
   if (answer.kind === "notServing") return "no quorum";
   if (answer.kind === "refused") return "down";
   if (answer.kind !== "serving") return "no answer";

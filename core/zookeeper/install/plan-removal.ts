@@ -1,39 +1,31 @@
 /** Plans the removal of an ensemble: stop the followers, then the leader, then remove what was installed. Pure. */
 import type { Plan, Stage } from "../../engine/step";
-import { UNIT_PATH } from "../config-files";
 import type { EnsembleArgs } from "../args";
-import { homeOf } from "../args";
+import type { Ensemble } from "../ensemble";
 import type { EnsembleFacts } from "../observe";
 import { stopStep } from "../service/stop";
-import { formatServers, type Side } from "../side";
-import { FOLDER_ARGUMENTS, OWN_NAMES } from "./own-folders";
+import { formatServers } from "../side";
 import { removeStep } from "./remove";
 
-export function planRemoval(desired: EnsembleArgs, side: Side, facts: EnsembleFacts): Plan {
+/** @param ensemble without the hosts that are gone */
+export function planRemoval(args: EnsembleArgs, ensemble: Ensemble, facts: EnsembleFacts): Plan {
   const isLeader = (name: string) => facts.leader?.name === name;
   const stops = (leader: boolean): Stage => ({
     phase: "clean up",
-    steps: side.servers
+    steps: ensemble.servers
       .filter(({ name }) => isLeader(name) === leader)
-      .map((server) => stopStep(side, server, { says: leader ? "stop (leader)" : "stop" })),
+      .map((server) => stopStep(ensemble, server, { note: leader ? "leader" : undefined })),
   });
-  const paths = [homeOf(desired), ...(desired.service === "systemd" ? [UNIT_PATH] : [])];
-  const folders = FOLDER_ARGUMENTS.map((argument) => ({
-    path: desired[argument],
-    names: OWN_NAMES[argument],
-  }));
   const stages: Stage[] = [
     stops(false),
     stops(true),
     {
       phase: "clean up",
-      steps: side.servers.map((server) =>
-        removeStep(server, { paths, folders: desired.removeData ? folders : [] }),
-      ),
+      steps: ensemble.servers.map(({ name }) => removeStep(args, name)),
     },
   ];
   return {
-    title: `remove ZooKeeper ${desired.version} from ${formatServers(side)}`,
+    title: `remove ZooKeeper ${args.version} from ${formatServers(ensemble)}`,
     operation: { kind: "remove" },
     stages: stages.filter((stage) => stage.steps.length > 0),
   };

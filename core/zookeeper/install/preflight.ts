@@ -4,7 +4,7 @@ import type { Problem } from "../../engine/errors";
 import { CommandFailed, HostUnreachable, Refusal } from "../../engine/errors";
 import type { HostAccess, World } from "../../transports/contract";
 import { listenersOnPorts, type Listener } from "../../transports/sockets";
-import { askSrvr } from "../ask";
+import type { Server } from "../ensemble";
 import type { EnsembleArgs } from "../args";
 import { homeOf } from "../args";
 import { NO_LOG } from "../files/file-name";
@@ -68,25 +68,26 @@ for dir in "$@"; do
 done
 true`;
 
-export async function preflight(world: World, desired: EnsembleArgs): Promise<HostFacts[]> {
-  return Promise.all(namesOf(desired.hosts).map((name) => lookAtHost(world, desired, name)));
+export async function preflight(world: World, args: EnsembleArgs): Promise<HostFacts[]> {
+  return Promise.all(namesOf(args.hosts).map((name) => observeHost(world, args, name)));
 }
 
-async function lookAtHost(world: World, desired: EnsembleArgs, name: string): Promise<HostFacts> {
+async function observeHost(world: World, args: EnsembleArgs, name: string): Promise<HostFacts> {
   try {
-    const folders = [desired.installDir, desired.dataDir, desired.dataLogDir, desired.logDir];
-    const host = world.host(name);
+    const folders = [args.installDir, args.dataDir, args.dataLogDir, args.logDir];
+    const server = world.ensemble("target").server(name);
+    const { host } = server;
     const asked = new Date();
-    const given = [homeOf(desired), desired.dataDir, desired.runAs, ...folders];
+    const given = [homeOf(args), args.dataDir, args.runAs, ...folders];
     const { stdout } = await host.script(LOOK, given, { timeoutMs: 20_000 });
     const seen = readLook(stdout, asked.getTime(), new Date().getTime());
     const [listeners, java, unfit] = await Promise.all([
       // Without root, we may not see which process uses a port. That problem comes first.
-      seen.isRoot ? portsTaken(host, desired) : new Map<number, Listener>(),
-      lookAtJava(host, desired.jvm.flags),
-      seen.isRoot ? checkFolders(host, desired) : [],
+      seen.isRoot ? portsTaken(host, args) : new Map<number, Listener>(),
+      lookAtJava(host, args.jvm.flags),
+      seen.isRoot ? checkFolders(host, args) : [],
     ]);
-    const otherServer = await lookAtOther(host, desired, listeners.get(desired.clientPort));
+    const otherServer = await observeOther(server, args, listeners.get(server.endpoint.port));
     return { name, seen: { ...seen, ...java, listeners, otherServer, folders: unfit } };
   } catch (error) {
     if (error instanceof HostUnreachable || error instanceof Refusal || error instanceof CommandFailed) {
@@ -97,23 +98,23 @@ async function lookAtHost(world: World, desired: EnsembleArgs, name: string): Pr
 }
 
 /** Those of the ensemble's ports that somebody listens on. */
-async function portsTaken(host: HostAccess, desired: EnsembleArgs): Promise<Map<number, Listener>> {
+async function portsTaken(host: HostAccess, args: EnsembleArgs): Promise<Map<number, Listener>> {
   const taken = await listenersOnPorts(
     host,
-    portsOf(desired).map(([, port]) => port),
+    portsOf(args).map(([, port]) => port),
   );
   // If several processes share a port, the first one counts.
   return new Map(taken.reverse().map((listener) => [listener.port, listener]));
 }
 
-async function lookAtOther(
-  host: HostAccess,
-  desired: EnsembleArgs,
+async function observeOther(
+  server: Server,
+  args: EnsembleArgs,
   listener: Listener | undefined,
 ): Promise<SeenHost["otherServer"]> {
   const isServer = listener?.args.some((arg) => /^org\.apache\.zookeeper\.server\./.test(arg));
-  if (!listener || !isServer || isOurs(desired, listener)) return undefined;
-  const answer = await askSrvr({ host, port: desired.clientPort });
+  if (!listener || !isServer || isOurs(args, listener)) return undefined;
+  const answer = await server.status({ quick: true });
   return { pid: listener.pid, znodes: answer.kind === "serving" ? answer.nodeCount : undefined };
 }
 
@@ -140,19 +141,19 @@ function readLook(text: string, asked: number, answered: number): Omit<SeenHost,
 }
 
 /** Whether this is the server that we manage: it runs with the configuration in our own folder. */
-export function isOurs(desired: EnsembleArgs, { args }: Listener): boolean {
-  const home = homeOf(desired);
-  return args.some((arg) => arg === `${home}/bin/../conf/zoo.cfg` || arg === `${home}/conf/zoo.cfg`);
+export function isOurs(args: EnsembleArgs, listener: Listener): boolean {
+  const home = homeOf(args);
+  return listener.args.some((arg) => arg === `${home}/bin/../conf/zoo.cfg` || arg === `${home}/conf/zoo.cfg`);
 }
 
 /** The ports that the ensemble needs, each with the argument that sets it. */
-export function portsOf(desired: EnsembleArgs): [string, number][] {
+export function portsOf(args: EnsembleArgs): [string, number][] {
   const ports: [string, number][] = [
-    ["clientPort", desired.clientPort],
-    ["peerPort", desired.peerPort],
-    ["electionPort", desired.electionPort],
+    ["clientPort", args.clientPort],
+    ["peerPort", args.peerPort],
+    ["electionPort", args.electionPort],
   ];
-  if (desired.metrics !== false) ports.push(["metrics.port", desired.metrics.port]);
+  if (args.metrics !== false) ports.push(["metrics.port", args.metrics.port]);
   return ports;
 }
 

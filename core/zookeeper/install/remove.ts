@@ -1,41 +1,52 @@
 /** Removes what was installed on a host, after its server is stopped. Removes its data too, if that is asked for. */
+import { z } from "zod";
 import type { Step } from "../../engine/step";
-import { defineStep } from "../define-step";
 import type { HostAccess } from "../../transports/contract";
+import { homeOf, type EnsembleArgs } from "../args";
 import { UNIT_PATH } from "../config-files";
-import type { Server } from "../side";
+import { defineInstallStep } from "./define";
+import { FOLDER_ARGUMENTS, OWN_NAMES } from "./own-folders";
 
-interface Args {
+interface Removed {
   /** Removed with everything in them. */
   readonly paths: readonly string[];
-  /** Only what has these names is removed from each, and then the folder if it is empty. @default none */
-  readonly folders?: readonly { readonly path: string; readonly names: readonly string[] }[];
+  /** Only what has these names is removed from each, and then the folder if it is empty. */
+  readonly folders: readonly { readonly path: string; readonly names: readonly string[] }[];
 }
 
-export function removeStep({ name }: Server, args: Required<Args>): Step {
-  const folders = [...new Set(args.folders.map(({ path }) => path))];
-  const data = folders.length > 0 ? `, and ZooKeeper's files in ${folders.join(", ")}` : "";
-  return remove.step({
-    id: `remove ${name}`,
-    host: name,
-    args,
-    says: `remove ${args.paths.join(", ")}${data}`,
-  });
+function removedOf(installed: EnsembleArgs): Removed {
+  const folders = FOLDER_ARGUMENTS.map((one) => ({ path: installed[one], names: OWN_NAMES[one] }));
+  return {
+    paths: [homeOf(installed), ...(installed.service === "systemd" ? [UNIT_PATH] : [])],
+    folders: installed.removeData ? folders : [],
+  };
 }
 
-export const remove = defineStep<Args>({
+export function removeStep(installed: EnsembleArgs, name: string): Step {
+  return remove.step({ installed }, { id: `remove ${name}`, host: name, params: {} });
+}
+
+export const remove = defineInstallStep({
   kind: "zk.remove",
-  async observe({ host, args }) {
-    const { stdout } = await host.script(LEFT, await pathsOf(host, args));
+  role: "cleanup",
+  params: z.object({}),
+  describe({ installed }) {
+    const removed = removedOf(installed);
+    const folders = [...new Set(removed.folders.map(({ path }) => path))];
+    const data = folders.length > 0 ? `, and ZooKeeper's files in ${folders.join(", ")}` : "";
+    return { action: `remove ${removed.paths.join(", ")}${data}` };
+  },
+  async observe({ host, installed }) {
+    const { stdout } = await host.script(LEFT, await pathsOf(host, removedOf(installed)));
     const left = stdout.trim().replaceAll("\n", ", ");
     return { done: left === "", found: left === "" ? "nothing is left" : `${left} left` };
   },
-  async apply({ host, args }) {
-    const { paths, folders = [] } = args;
+  async apply({ host, installed }) {
+    const { paths, folders } = removedOf(installed);
     const unit = paths.includes(UNIT_PATH);
     // An ensemble that was only partly created or removed may have no unit.
     if (unit) await host.script('[ ! -e "$1" ] || systemctl disable zookeeper', [UNIT_PATH]);
-    await host.script(REMOVE, await pathsOf(host, args), { timeoutMs: 120_000 });
+    await host.script(REMOVE, await pathsOf(host, { paths, folders }), { timeoutMs: 120_000 });
     // One may lie in another, so the longest comes first.
     const emptied = folders.map(({ path }) => path).sort((a, b) => b.length - a.length);
     if (emptied.length > 0) await host.script('rmdir -- "$@" 2>/dev/null; true', emptied);
@@ -43,7 +54,7 @@ export const remove = defineStep<Args>({
   },
 });
 
-async function pathsOf(host: HostAccess, { paths, folders = [] }: Args): Promise<string[]> {
+async function pathsOf(host: HostAccess, { paths, folders }: Removed): Promise<string[]> {
   const pairs = folders.flatMap(({ path, names }) => names.flatMap((name) => [path, name]));
   const found = pairs.length > 0 ? (await host.script(MATCHING, pairs)).stdout.split("\0") : [];
   return [...new Set([...paths, ...found.filter((path) => path !== "")])];

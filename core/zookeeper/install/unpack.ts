@@ -2,43 +2,33 @@
  * Unpacks a release under a name that starts with a dot, and renames it when it is complete. So an interrupted run
  * leaves nothing that looks installed.
  */
+import { z } from "zod";
 import type { Step } from "../../engine/step";
-import { defineStep } from "../define-step";
 import { homeOf, type EnsembleArgs } from "../args";
+import { defineInstallStep } from "./define";
 import { archiveOf, isUnpacked } from "./release";
 
-interface Args {
-  readonly archive: string;
-  /** Folder that holds bin/, conf/ and lib/. */
-  readonly home: string;
-  readonly version: string;
-  /** The user that the server runs as. Created if it does not exist. */
-  readonly runAs: string;
+export function unpackStep(installed: EnsembleArgs, name: string): Step {
+  return unpack.step({ installed }, { id: `unpack ${name}`, host: name, params: {} });
 }
 
-export function unpackStep(desired: EnsembleArgs, name: string): Step {
-  const { version, runAs } = desired;
-  const home = homeOf(desired);
-  return unpack.step({
-    id: `unpack ${name}`,
-    host: name,
-    args: { archive: archiveOf(desired), home, version, runAs },
-    says: `unpack into ${home}, run as ${runAs}`,
-  });
-}
-
-export const unpack = defineStep<Args>({
+export const unpack = defineInstallStep({
   kind: "zk.unpack",
-  async observe({ host, args: { home } }) {
+  role: "prepare",
+  params: z.object({}),
+  describe: ({ installed }) => ({ action: `unpack into ${homeOf(installed)}, run as ${installed.runAs}` }),
+  async observe({ host, installed }) {
+    const home = homeOf(installed);
     const done = await isUnpacked(host, home);
     return { done, found: done ? `${home} is there` : `no ${home}` };
   },
-  async apply({ host, args: { archive, home, version, runAs }, run }) {
-    await host.script(UNPACK, [archive, home, version, runAs, run], { timeoutMs: 120_000 });
+  async apply({ host, installed, run }) {
+    const given = [archiveOf(installed), homeOf(installed), installed.version, installed.runAs, run];
+    await host.script(UNPACK, given, { timeoutMs: 120_000 });
   },
 });
 
-/** $1 archive $2 home $3 version $4 user $5 run. */
+/** $1 archive $2 home $3 version $4 user, who is created if missing $5 run. */
 const UNPACK = `
 set -e
 archive=$1 home=$2 version=$3 user=$4 fresh="$(dirname "$2")/.unpack-$5"

@@ -3,8 +3,9 @@ import { MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import type { World } from "../../transports/contract";
-import { askEach, isLed, runs, formatEach, type Answered } from "../ask";
-import { quorumOf, votersOf, type Ensemble } from "../side";
+import { isLed, runs, formatEach, type Answered } from "../ask";
+import { ensembleFrom } from "../ensemble-of";
+import { quorumOf, type Ensemble } from "../side";
 
 /** Two servers of 3.4.14 were seen to take 42 s when the third was dead. That is more than one initLimit. */
 const LEADER_TIMEOUT_MS = 120_000;
@@ -33,7 +34,7 @@ export async function waitForLeader(world: World, ensemble: Ensemble): Promise<v
 
 /** Whether so many servers are known to be down that the others are no quorum. */
 export async function isQuorumDown(world: World, ensemble: Ensemble): Promise<boolean> {
-  const answers = await askEach(world, votersOf(ensemble));
+  const answers = await ensembleFrom(ensemble, world).voters.status({ quick: true });
   const maybeUp = answers.filter((one) => mayRun(one) || one.answer === undefined);
   return maybeUp.length < quorumOf(ensemble);
 }
@@ -47,7 +48,7 @@ async function findQuorum(
   ensemble: Ensemble,
   isStarted: (one: Answered) => boolean,
 ): Promise<Observation & { readonly serves: boolean }> {
-  const answers = await askEach(world, votersOf(ensemble));
+  const answers = await ensembleFrom(ensemble, world).voters.status({ quick: true });
   const quorum = quorumOf(ensemble);
   const serves = answers.filter(isLed).length >= quorum;
   const done = serves || answers.filter(isStarted).length < quorum;

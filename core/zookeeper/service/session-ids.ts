@@ -9,54 +9,61 @@
  * A restart gives a follower new ids. We never restart the leader, because then all servers would join together again.
  */
 import { lt } from "semver";
+import { z } from "zod";
 import { MigrationError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
-import { defineStep, runsOnce, type Work } from "../define-step";
-import { askEach, askPatiently, isLead, isLed, runs, formatAnswer, formatEach, type Answered } from "../ask";
+import { defineEnsembleStep, nameParam, runsOnce, versionParam, type ContextOf } from "../define-step";
+import { isLead, isLed, runs, formatAnswer, formatEach } from "../ask";
+import { namesIn, observersIn, type Ensemble, type Server, type ServerStatus } from "../ensemble";
+import { ensembleFrom } from "../ensemble-of";
 import { probeSessionId } from "../probe";
-import type { Server, Side } from "../side";
+import type { Side } from "../side";
 import { servesWithQuorum } from "./quorum";
-import { serviceOf, type Service } from "./service";
-import { startServer } from "./start-server";
-import { stopServer } from "./stop-server";
 
-interface Args extends Service {
-  readonly servers: readonly Server[];
+const params = z.object({
+  servers: z.array(nameParam),
+  observers: z.array(nameParam),
+  version: versionParam,
   /**
    * Whether the move is live. Then we cannot open a session to see the ids: the relay would take its end for a write by
    * somebody else. So we restart the followers without looking. No writer waits for that.
    */
-  readonly follows?: boolean;
-}
+  follows: z.boolean().optional(),
+});
+
+type Context = ContextOf<typeof params, { readonly ensemble: Ensemble }>;
 
 /** For servers that a plan has started. Empty if their ids cannot be the same. */
 export function sessionIdsSteps(side: Side, follows?: boolean): Step[] {
-  const says = follows ? "restart the followers one by one, so that their session ids differ" : RESTART;
-  return plannedFor(side, follows).map((planned) => sessionIds.step({ ...planned, says }));
+  return stepsFor(sessionIds, ensembleFrom(side), follows);
 }
 
 /** For servers that a plan is about to stop. If it is undone, this runs after they were started again. */
 export function sessionIdsOnUndoSteps(side: Side): Step[] {
-  const says = `nothing to do now: if ${side.version} is started again, its session ids are checked`;
-  return plannedFor(side).map((planned) => sessionIdsOnUndo.step({ ...planned, says, undo: RESTART }));
+  return stepsFor(sessionIdsOnUndo, ensembleFrom(side));
+}
+
+function stepsFor(kind: typeof sessionIds, ensemble: Ensemble, follows?: boolean): Step[] {
+  const { servers, version } = ensemble;
+  if (servers.length < 2 || version === undefined || !lt(version, "3.4.6")) return [];
+  const found = { servers: namesIn(ensemble), observers: observersIn(ensemble), version };
+  return [kind.step({ ensemble }, { params: { ...found, follows } })];
 }
 
 const RESTART = "restart followers that give out the same session ids";
 
-function plannedFor(side: Side, follows?: boolean): { host: string; args: Args }[] {
-  const { servers, version } = side;
-  const [first, second] = servers;
-  if (!first || !second || version === undefined || !lt(version, "3.4.6")) return [];
-  return [{ host: first.name, args: { ...serviceOf(side), servers, follows } }];
-}
-
-export const sessionIds = defineStep<Args>({
+export const sessionIds = defineEnsembleStep({
   kind: "zk.sessionIds",
   id: "session ids",
-  async observe(work) {
-    if (work.args.follows) return runsOnce("restarted", "not restarted yet")(work);
-    const names = await toRestart(work);
+  role: "prepare",
+  params,
+  describe: ({ params: { follows } }) => ({
+    action: follows ? "restart the followers one by one, so that their session ids differ" : RESTART,
+  }),
+  async observe(context) {
+    if (context.params.follows) return runsOnce("restarted", "not restarted yet")(context);
+    const names = namesIn({ servers: await toRestart(context) });
     return names.length === 0
       ? { done: true, found: "no two serving servers give out the same session ids" }
       : { done: false, found: `another server gives out the same session ids as ${names.join(", ")}` };
@@ -64,25 +71,31 @@ export const sessionIds = defineStep<Args>({
   apply: restartFollowers,
 });
 
-export const sessionIdsOnUndo = defineStep<Args>({
+export const sessionIdsOnUndo = defineEnsembleStep({
   kind: "zk.sessionIdsOnUndo",
   id: "session ids on undo",
+  role: "prepare",
+  params,
+  describe: ({ params: { version } }) => ({
+    action: `nothing to do now: if ${version} is started again, its session ids are checked`,
+    undo: RESTART,
+  }),
   observe: async () => ({ done: true, found: "nothing to do" }),
   apply: async () => undefined,
   undo: restartFollowers,
-  canSkipUndo: ({ world, args }) => servesWithQuorum(world, args),
+  canSkipUndo: ({ world, ensemble, params: { observers } }) =>
+    servesWithQuorum(world, ensemble.with({ observers })),
 });
 
 const JOIN_TIMEOUT_MS = 120_000;
 
-async function restartFollowers(work: Work<Args>): Promise<void> {
-  const { world, args } = work;
-  for (const name of await toRestart(work)) {
-    const host = world.host(name);
-    await stopServer(host, args);
-    await startServer(host, args);
+async function restartFollowers(context: Context): Promise<void> {
+  for (const server of await toRestart(context)) {
+    const { name } = server;
+    await server.stop();
+    await server.start({ follows: context.params.follows });
     const observe = async () => {
-      const answer = await askPatiently({ host, port: args.clientPort });
+      const answer = await server.status();
       return { done: isLed({ answer }), found: formatAnswer(answer) };
     };
     const { done, found } = await waitFor(observe, { timeoutMs: JOIN_TIMEOUT_MS });
@@ -97,28 +110,24 @@ async function restartFollowers(work: Work<Args>): Promise<void> {
 const COUNTER_BITS = 16n;
 
 /** Of two followers with the same ids, both are restarted. Either may already have a client that cannot write. */
-async function toRestart(work: Work<Args>): Promise<string[]> {
-  const { world, args } = work;
-  const serving = await findServing(work);
-  const followers = serving.filter((one) => !leads(one)).map(({ name }) => name);
+async function toRestart(context: Context): Promise<Server[]> {
+  const serving = await findServing(context);
+  const followers = serving.filter((one) => !leads(one)).map(({ server }) => server);
   // A single follower has no other to join with, and its leader needs it for the quorum.
-  if (args.follows) return followers.length > 1 ? followers : [];
+  if (context.params.follows) return followers.length > 1 ? followers : [];
   const joinedAt = new Map<string, bigint>();
-  for (const { name } of serving) {
-    const id = await probeSessionId({ host: world.host(name), port: args.clientPort });
-    joinedAt.set(name, id >> COUNTER_BITS);
-  }
+  for (const { server } of serving) joinedAt.set(server.name, (await probeSessionId(server)) >> COUNTER_BITS);
   const all = [...joinedAt.values()];
-  return followers.filter((name) => all.filter((at) => at === joinedAt.get(name)).length > 1);
+  return followers.filter(({ name }) => all.filter((at) => at === joinedAt.get(name)).length > 1);
 }
 
 /** The time that a follower needs to sync once there is a leader. Writers may be waiting, so it is short. */
 const SYNCS_WITHIN_MS = 10_000;
 
 /** Waits for servers that run but do not serve yet. A server that is down gets new ids when it comes back. */
-async function findServing({ world, args, say }: Work<Args>): Promise<Answered[]> {
+async function findServing({ ensemble, params: { servers }, say }: Context): Promise<ServerStatus[]> {
   const observe = async () => {
-    const answers = await askEach(world, args, askPatiently);
+    const answers = await ensemble.only(servers).status();
     return { done: answers.filter(runs).every(isLed), found: formatEach(answers), answers };
   };
   const { answers } = await waitFor(observe, { timeoutMs: SYNCS_WITHIN_MS });
@@ -128,6 +137,6 @@ async function findServing({ world, args, say }: Work<Args>): Promise<Answered[]
   return answers.filter(isLed);
 }
 
-function leads({ answer }: Answered): boolean {
+function leads({ answer }: ServerStatus): boolean {
   return answer?.kind === "serving" && isLead(answer.mode);
 }

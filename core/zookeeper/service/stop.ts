@@ -2,121 +2,123 @@
  * Stops one server. If its ensemble is left for good, the server is also kept from starting again: what it wrote after
  * its files were copied would be lost.
  */
+import { z } from "zod";
 import { HostUnreachable, ifReachable, MigrationError } from "../../engine/errors";
 import type { Observation, Step } from "../../engine/step";
-import type { Work } from "../define-step";
-import { defineStep } from "../define-step";
-import { askSrvr } from "../ask";
-import { isKeptDown, disableServer, enableByHand, type StoppedServer } from "../disable";
-import type { Server, Side } from "../side";
+import type { ContextOf } from "../define-step";
+import { defineServerStep, nameParam, stepIdParam, zxidParam } from "../define-step";
+import { enableByHand } from "../disable";
+import { observersIn, type Server } from "../ensemble";
+import { ensembleFrom } from "../ensemble-of";
+import type { Side } from "../side";
 import { hasBackup } from "../snapshot/backup";
 import { isQuorumDown, servesWithQuorum, waitForLeader } from "./quorum";
-import { serviceOf, type Service } from "./service";
-import { startServer } from "./start-server";
-import { stopServer } from "./stop-server";
-import { observeStopped, PATIENCE_MS } from "./stopped";
+import { PATIENCE_MS } from "./stopped";
 
-interface Args extends Service {
-  /** All servers of its ensemble. */
-  readonly servers: readonly Server[];
+const params = z.object({
+  /** What the reviewer is told of the server. */
+  note: z
+    .string()
+    .regex(
+      /^(leader|follower|standalone|no quorum|no answer|or whichever leads then|last zxid 0x[\da-f]+|its data is replaced)$/,
+    )
+    .optional(),
   /** Id of a step. Once that step is done, this host may be out of reach, as long as the other servers are down. */
-  readonly mayBeLostAfter?: string;
-  readonly atOnce?: boolean;
-}
+  mayBeLostAfter: stepIdParam.optional(),
+  /** Whether to kill its process, as a power cut does, before the stop command runs. Used when clients wait. */
+  kill: z.boolean().optional(),
+  /** Whether it runs for other clients, too. Then an undo starts it again. */
+  servesOthers: z.boolean().optional(),
+  /** Whether its ensemble is left for good. */
+  disable: z.boolean().optional(),
+  observers: z.array(nameParam),
+});
 
-export interface Stopped {
-  /** The last zxid of the server. The step that copies its files checks that they reach this far. */
-  readonly zxid?: string;
-}
-
-interface Stop {
-  readonly says: string;
-  readonly mayBeLostAfter?: string;
-  /**
-   * Whether to kill its process, as a power cut does, before the stop command runs. Used when clients wait. @default
-   * false
-   */
-  readonly atOnce?: boolean;
-}
+type How = Omit<z.output<typeof params>, "observers">;
+type Context = ContextOf<typeof params, { readonly server: Server }>;
 
 /** The server may start again when its host boots. So we keep checking until the plan itself starts it. */
-export function stopStep(side: Side, server: Server, { says, ...how }: Stop): Step {
-  return stop.step({
-    id: stopId(server),
-    host: server.name,
-    args: { ...serviceOf(side), servers: side.servers, ...how },
-    says,
-    holdsUntil: `start ${server.name}`,
-  });
+export function stopStep(side: Side, { name }: Pick<Server, "name">, how: How): Step {
+  const server = ensembleFrom(side).server(name);
+  return stop.step(
+    { server },
+    {
+      id: stopId(server),
+      params: { ...how, observers: observersIn(server.ensemble) },
+      ...(how.disable ? { lasting: true } : { holdsUntil: `start ${name}` }),
+    },
+  );
 }
 
 /**
  * Stops one server of the ensemble that is left, and keeps it from starting again. Undoing this starts it, and
  * waits for a leader once a majority is started.
  */
-export function fenceStep(side: Side, server: Server, how: Stop): Step {
-  const { holdsUntil: _, ...step } = stopStep(side, server, how);
-  return { ...step, undo: "start", lasting: true };
+export function fenceStep(side: Side, server: Pick<Server, "name">, how: How = {}): Step {
+  return stopStep(side, server, { ...how, disable: true });
 }
 
-export function stopId({ name }: Server): string {
+export function stopId({ name }: Pick<Server, "name">): string {
   return `stop ${name}`;
 }
 
-export const stop = defineStep<Args, Stopped>({
+export const stop = defineServerStep({
   kind: "zk.stop",
+  role: "fence",
+  params,
+  /** The last zxid of the server. The step that copies its files checks that they reach this far. */
+  result: z.object({ zxid: zxidParam.optional() }),
+  describe: ({ params: { note, disable, servesOthers } }) => ({
+    action: note === undefined ? "stop" : `stop (${note})`,
+    undo: disable || servesOthers ? "start" : undefined,
+  }),
   observe: stayedStopped,
-  async apply({ step, host, args }) {
-    const [answer] = await Promise.all([
-      askSrvr({ host, port: args.clientPort }),
-      step.lasting && disableServer(host, stoppedOf(args)),
-    ]);
-    await stopServer(host, args, { atOnce: args.atOnce });
+  async apply({ server, params: { disable, kill } }) {
+    const [answer] = await Promise.all([server.status({ quick: true }), disable && server.disable()]);
+    await server.stop({ kill });
     return answer.kind === "serving" ? { zxid: answer.zxid.toString() } : {};
   },
-  async undo({ step, world, host, args, run }) {
+  async undo(context) {
+    const { world, server, run } = context;
+    const { disable } = context.params;
+    const { dataDir, dataLogDir, servers, start } = server.ensemble;
     try {
-      if (!step.lasting && (await hasBackup(host, { ...args, run })))
-        throw new MigrationError(`${host.name}: not started, because its own version-2 is not restored yet.`);
-      await startServer(host, args);
+      if (!disable && (await hasBackup(server.host, { dataDir, dataLogDir, run })))
+        throw new MigrationError(
+          `${server.name}: not started, because its own version-2 is not restored yet.`,
+        );
+      await server.start();
     } catch (error) {
-      if (!step.lasting || !(error instanceof HostUnreachable)) throw error;
-      const byHand = `${enableByHand(stoppedOf(args))} && ${args.start}`;
+      if (!disable || !(error instanceof HostUnreachable)) throw error;
+      const byHand = `${enableByHand({ dataDir, dataLogDir, alone: servers.length === 1 })} && ${start}`;
       throw new HostUnreachable(
         error.host,
         error.reason,
         `${error.fix} Then start its server there: ${byHand}`,
       );
     }
-    await waitForLeader(world, args);
+    await waitForLeader(world, ensembleIn(context));
   },
   // One server may be missing if the others serve. Its host may be gone for good.
-  canSkipUndo: ({ world, args }) => servesWithQuorum(world, args),
+  canSkipUndo: (context) => servesWithQuorum(context.world, ensembleIn(context)),
 });
 
-async function stayedStopped({
-  step,
-  world,
-  host,
-  args,
-  has,
-  applied,
-  say,
-}: Work<Args>): Promise<Observation<never>> {
-  const patienceMs = args.atOnce ? PATIENCE_MS.cutover : PATIENCE_MS.step;
-  const looked = observeStopped(world, { host, port: args.clientPort }, patienceMs);
-  const now = await ifReachable(looked);
+async function stayedStopped(context: Context): Promise<Observation<never>> {
+  const { world, server, has, applied, say } = context;
+  const { kill, disable, mayBeLostAfter } = context.params;
+  const observed = server.observeStopped(kill ? PATIENCE_MS.cutover : PATIENCE_MS.step);
+  const now = await ifReachable(observed);
   // For servers that nobody can see, it is enough that they cannot serve by themselves.
-  const mayBeLost = args.mayBeLostAfter !== undefined && has(args.mayBeLostAfter);
-  if (!now && mayBeLost && (await isQuorumDown(world, args)))
+  const mayBeLost = mayBeLostAfter !== undefined && has(mayBeLostAfter);
+  if (!now && mayBeLost && (await isQuorumDown(world, ensembleIn(context))))
     return { done: true, found: "out of reach, and the others are down", outOfReach: true };
-  if (!now?.done || !step.lasting || (await isKeptDown(host, stoppedOf(args)))) return looked;
+  if (!now?.done || !disable || (await server.isDisabled())) return observed;
   if (!applied) return { done: false, found: "stopped, but free to start: it may have run since" };
   // For example because its disk cannot be written. That must not keep anybody from rolling back.
   say("stopped, but it could not be kept from starting again: make sure that nobody starts it");
   return now;
 }
 
-function stoppedOf(args: Args): StoppedServer {
-  return { ...args, alone: args.servers.length === 1 };
+function ensembleIn({ server, params: { observers } }: Context) {
+  return server.ensemble.with({ observers });
 }

@@ -50,10 +50,11 @@ import { undoGuardStep } from "./undo-guard";
 export function planMove(desired: MoveArgs, facts: MoveFacts): Plan {
   const { origin, destination } = desired;
   const targets = facts.reachableDestination;
-  const stop = (server: Server): Step => {
-    const step = stopStep(destination, server, stopping("stop (its data is replaced)"));
-    return servesOthers(desired, facts, server) ? { ...step, undo: "start" } : step;
-  };
+  const stop = (server: Server): Step =>
+    stopStep(destination, server, {
+      ...stopping("its data is replaced"),
+      servesOthers: servesOthers(desired, facts, server),
+    });
   const since = (server: Server) => (runs(facts, server) ? facts.destinationUnchangedSince : undefined);
   const stages: Stage[] = [
     { phase: "prepare", steps: targets.map(stop) },
@@ -203,7 +204,7 @@ export function planOwnFiles(desired: MoveArgs, hosts: ReachableHosts): Plan {
     ...desired.consumerFence,
     {
       phase: "fence",
-      steps: reachableOrigin.map((server) => fenceStep(origin, server, { says: "stop" })),
+      steps: reachableOrigin.map((server) => fenceStep(origin, server)),
     },
     { phase: "start", steps: reachableDestination.map(start) },
     ...joinStages({ ...destination, servers: reachableDestination }),
@@ -220,16 +221,16 @@ function stopStages(desired: MoveArgs, facts: MoveFacts): Stage[] {
   const { origin } = desired;
   const others = facts.reachableOrigin.filter((server) => server.name !== facts.from.name);
   // Clients that keep their sessions are waiting, so we stop the servers at once.
-  const stop = (server: Server, says: string) =>
-    fenceStep(origin, server, { ...stopping(says), atOnce: follows(desired) });
+  const stop = (server: Server, note: string) =>
+    fenceStep(origin, server, { ...stopping(note), kill: follows(desired) });
   return [
     { phase: "fence", steps: sessionIdsOnUndoSteps(origin) },
-    { phase: "fence", steps: others.map((server) => stop(server, "stop (follower)")) },
-    { phase: "fence", steps: [stop(facts.from, `stop (${facts.fromIs})`)] },
+    { phase: "fence", steps: others.map((server) => stop(server, "follower")) },
+    { phase: "fence", steps: [stop(facts.from, facts.fromIs)] },
   ];
 }
 
 /** Once the tail is copied, we need nothing more from a stopped server. */
-function stopping(says: string) {
-  return { says, mayBeLostAfter: tail.id };
+function stopping(note: string) {
+  return { note, mayBeLostAfter: tail.id };
 }

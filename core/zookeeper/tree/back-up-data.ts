@@ -1,33 +1,35 @@
 /** Keeps what the destination has below the roots as a dump beside the journal, because the copy overwrites it. */
+import { z } from "zod";
 import type { Step } from "../../engine/step";
-import { defineStep } from "../define-step";
 import { dumpTree } from "./dump";
 import { isKept, keepDump } from "./keep-dump";
 import { surveyTree } from "./survey";
-import { treeOf, type TreeArgs } from "./tree-args";
+import { defineTreeStep, treeIn, treeParams, type TreePart } from "./tree-args";
 
-export function backUpDataStep(host: string, args: TreeArgs): Step {
-  return backUpData.step({
-    host,
-    args,
-    says: `keep a dump of ${args.roots.join(", ")} as found, beside the journal`,
-  });
+export function backUpDataStep({ excluded, ...part }: TreePart): Step {
+  return backUpData.step(part, { params: { excluded: [...excluded] } });
 }
 
-export const backUpData = defineStep<TreeArgs>({
+export const backUpData = defineTreeStep({
   kind: "tree.setAside",
   id: "set aside what is there",
-  async observe({ world, host, args, run, applied }) {
-    if (applied) return { done: true, found: "set aside" };
-    const { destination, roots } = treeOf(world, args);
-    const { znodes } = await surveyTree(destination, roots);
+  role: "prepare",
+  params: treeParams,
+  result: z.object({ znodes: z.number(), path: z.string(), bytes: z.number(), sha256: z.string() }).partial(),
+  describe: ({ roots }) => ({ action: `keep a dump of ${roots.join(", ")} as found, beside the journal` }),
+  async observe(context) {
+    const { world, host, run, applied } = context;
+    if (applied) return { done: true, found: "backed up" };
+    const { to, roots } = treeIn(context);
+    const { znodes } = await surveyTree(to, roots);
     if (znodes === 0) return { done: true, found: "nothing is there", result: { znodes } };
     const done = await isKept(world, host, dumpOf(run));
-    return { done, found: done ? "set aside" : `${znodes} znodes` };
+    return { done, found: done ? "backed up" : `${znodes} znodes` };
   },
-  async apply({ world, host, args, run, say }) {
-    const { destination, roots, excluded } = treeOf(world, args);
-    const dump = dumpTree(destination, roots, { excluded });
+  async apply(context) {
+    const { world, host, run, say } = context;
+    const { to, roots, excluded } = treeIn(context);
+    const dump = dumpTree(to, roots, { excluded });
     const kept = await keepDump(world, { host, name: dumpOf(run) }, dump);
     say(`what was there is kept in ${kept.path}`);
     return { ...kept };

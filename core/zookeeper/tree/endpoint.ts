@@ -6,8 +6,8 @@
  */
 import { createHash } from "node:crypto";
 import { HostUnreachable, MigrationError } from "../../engine/errors";
-import type { Endpoint } from "../../transports/contract";
-import { connectZooKeeper, type ConnectOptions, type ZooKeeperClient } from "../client/zkwire";
+import type { ConnectOptions, ZooKeeperClient } from "../client/zkwire";
+import type { Server } from "../ensemble";
 
 export interface TreeEndpoint {
   /** Names the ensemble in errors: `zk-old`. */
@@ -28,7 +28,7 @@ export interface Identity {
 export interface TreeEndpointOptions {
   readonly name: string;
   /** Sessions are spread over them in turn. A server that cannot be reached is left out from then on. */
-  readonly servers: readonly Endpoint[];
+  readonly servers: readonly Pick<Server, "connect">[];
   readonly chroot?: string;
   /** `user:password` for each digest identity. Called for each session. The result is never stored. */
   readonly digest?: () => readonly string[] | Promise<readonly string[]>;
@@ -41,14 +41,14 @@ export function endpointOn(options: TreeEndpointOptions): TreeEndpoint {
   const chroot = options.chroot?.replace(/\/+$/, "") ?? "";
   if (chroot !== "" && !isPath(chroot))
     throw new MigrationError(`${name}: found the chroot ${chroot}; expected a path such as /clickhouse.`);
-  const dead = new Set<Endpoint>();
+  const dead = new Set<Pick<Server, "connect">>();
   let turn = 0;
   const connect = async (): Promise<ZooKeeperClient> => {
     const alive = servers.filter((server) => !dead.has(server));
     const server = alive[turn++ % alive.length];
     if (!server) throw new MigrationError(`${name}: found no server to ask; expected at least one.`);
     try {
-      return await connectZooKeeper(server, options.connect);
+      return await server.connect(options.connect);
     } catch (error) {
       if (!(error instanceof HostUnreachable)) throw error;
       dead.add(server);

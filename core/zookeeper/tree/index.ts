@@ -10,4 +10,4 @@ export { copyAndVerify } from "./verify-copy";
 export { refuseMasked } from "./refuse";
 export { removeTree } from "./remove";
 export { surveyTree } from "./survey";
-export { DIGESTS, digestsIn, treeArgs, type TreeArgs } from "./tree-args";
+export { DIGESTS, digestsIn, treeOf } from "./tree-args";

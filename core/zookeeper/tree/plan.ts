@@ -3,19 +3,20 @@
  * ensembles keep serving other clients.
  *
  * Order: both serve → save the destination's old content as a dump → copy the bulk while the consumers work → they stop
- * → copy the difference, read both sides again and prove them equal. The bulk copy makes the pause short. Only what is
+ * → copy the difference, read both sides again and verify that they are equal. The bulk copy makes the pause short. Only what is
  * copied after the stop counts.
  *
  * The rollback is the same plan with the sides swapped. Pure.
  */
 import type { Move } from "../../engine/operation";
 import type { Plan, Stage, Step } from "../../engine/step";
+import { namesIn } from "../ensemble";
+import { ensembleFrom } from "../ensemble-of";
 import { joinedStep } from "../service/joined";
 import { formatServers, type Server, type Side } from "../side";
 import { copyBulkStep } from "./copy-bulk";
 import { verifyCopyStep } from "./verify-copy";
 import { backUpDataStep } from "./back-up-data";
-import { treeArgs } from "./tree-args";
 
 export interface TreeMoveArgs {
   readonly operation: Move;
@@ -33,10 +34,10 @@ export interface TreeMoveArgs {
 
 export function planTreeMove(whole: TreeMoveArgs): Plan {
   const serves = ({ name }: Server) => !whole.silent?.has(name);
-  const serving = (side: Side) => ({ ...side, servers: side.servers.filter(serves) });
+  const serving = (side: Side) => ensembleFrom(side).only(namesIn({ servers: side.servers.filter(serves) }));
   const { roots, excluded, fence, operation } = whole;
   const [origin, destination] = [serving(whole.origin), serving(whole.destination)];
-  const args = treeArgs({ origin, destination, roots, excluded });
+  const part = { from: origin, to: destination, roots, excluded };
   const copies = roots.length > 0;
   const via = destination.servers[0];
   if (!via) throw new Error("an ensemble without servers");
@@ -44,10 +45,10 @@ export function planTreeMove(whole: TreeMoveArgs): Plan {
   const stages: Stage[] = [
     { phase: "prepare", steps: [joinedStep(destination, via, 60_000)] },
     ...fence.check,
-    { phase: "prepare", steps: when([backUpDataStep(via.name, args)]) },
-    { phase: "prepare", steps: when([copyBulkStep(via.name, args)]) },
+    { phase: "prepare", steps: when([backUpDataStep(part)]) },
+    { phase: "prepare", steps: when([copyBulkStep(part)]) },
     ...fence.stop,
-    { phase: "copy", steps: when([verifyCopyStep(via.name, args)]) },
+    { phase: "copy", steps: when([verifyCopyStep(part)]) },
   ];
   const asked = [...(copies ? whole.origin.servers : []), ...whole.destination.servers];
   const servers = asked.filter((server) => !serves(server));

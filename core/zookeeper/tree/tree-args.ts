@@ -1,35 +1,45 @@
-/** Which parts of a tree are copied, and from where to where. Steps store `TreeArgs` and work with `Tree`. */
+/** Which parts of a tree are copied, and from where to where. */
+import { z } from "zod";
 import type { World } from "../../transports/contract";
-import type { Side } from "../side";
+import type { ContextOf, FromTo } from "../define-step";
+import { nameParam, sideParam, stepDefiner } from "../define-step";
+import { namesIn, type Ensemble } from "../ensemble";
 import { endpointOn, type TreeEndpoint } from "./endpoint";
 
-export interface TreeArgs {
-  readonly origin: Servers;
-  readonly destination: Servers;
+/** With only the servers that are used. */
+export interface TreePart extends FromTo {
   /** Paths on the servers, without any chroot. */
   readonly roots: readonly string[];
   /** Left out on both sides, with everything below, for example where clients queue for a lock. */
   readonly excluded: readonly string[];
 }
 
-/** Endpoints as the journal stores them: the names of their hosts, and the port. */
-type Servers = { readonly servers: readonly string[]; readonly port: number };
-
-interface Tree {
-  readonly origin: TreeEndpoint;
-  readonly destination: TreeEndpoint;
+export interface Tree {
+  readonly from: TreeEndpoint;
+  readonly to: TreeEndpoint;
   readonly roots: readonly string[];
   readonly excluded: (path: string) => boolean;
 }
 
-export function treeArgs({
-  origin,
-  destination,
-  roots,
-  excluded,
-}: Pick<TreeArgs, "roots" | "excluded"> & Readonly<Record<"origin" | "destination", Side>>): TreeArgs {
-  const ends = (side: Side) => ({ servers: side.servers.map(({ name }) => name), port: side.clientPort });
-  return { origin: ends(origin), destination: ends(destination), roots, excluded };
+type Subject = Omit<TreePart, "excluded">;
+
+/** The roots come from the arguments: a copy removes what only one side has below them. */
+export const defineTreeStep = stepDefiner({
+  names: z.object({ to: sideParam, fromServers: z.array(nameParam), toServers: z.array(nameParam) }),
+  name: ({ from, to }: Subject) => ({ to: to.side, fromServers: namesIn(from), toServers: namesIn(to) }),
+  host: ({ to }) => to.servers[0]?.name,
+  find: ({ to, fromServers, toServers }, args) => ({
+    from: args.ensemble(to === "target" ? "source" : "target").only(fromServers),
+    to: args.ensemble(to).only(toServers),
+    roots: args.treeRoots(),
+  }),
+});
+
+/** These znodes were found in the consumers' files. They are only compared, and can only leave something out. */
+export const treeParams = z.object({ excluded: z.array(z.string()) });
+
+export function treeIn({ world, from, to, roots, params }: ContextOf<typeof treeParams, Subject>): Tree {
+  return treeOf(world, { from, to, roots, excluded: params.excluded });
 }
 
 /** The name of the secret that has one `user:password` in each line. */
@@ -40,13 +50,9 @@ export function digestsIn(world: Pick<World, "secret">): () => string[] {
   return () => world.secret(DIGESTS)?.split("\n") ?? [];
 }
 
-export function treeOf(world: World, { origin, destination, roots, excluded }: TreeArgs): Tree {
-  const end = ({ servers, port }: Servers) =>
-    endpointOn({
-      name: servers.join(","),
-      servers: servers.map((name) => ({ host: world.host(name), port })),
-      digest: digestsIn(world),
-    });
+export function treeOf(world: Pick<World, "secret">, { from, to, roots, excluded }: TreePart): Tree {
+  const end = (ensemble: Ensemble) =>
+    endpointOn({ name: namesIn(ensemble).join(","), servers: ensemble.servers, digest: digestsIn(world) });
   const left = new Set(excluded);
-  return { origin: end(origin), destination: end(destination), roots, excluded: (path) => left.has(path) };
+  return { from: end(from), to: end(to), roots, excluded: (path) => left.has(path) };
 }

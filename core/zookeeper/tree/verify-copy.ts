@@ -1,42 +1,42 @@
 /**
- * Copies what has changed since the first copy, once nobody writes any more, and proves that both sides are equal. This
+ * Copies what has changed since the first copy, once nobody writes any more, and verifies that both sides are equal. This
  * is one step: if the sides differ because somebody still wrote, the next run must copy that before it compares.
  */
+import { z } from "zod";
 import { MigrationError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { defineStep, runsOnce } from "../define-step";
-import type { World } from "../../transports/contract";
+import { runsOnce } from "../define-step";
 import { compareTrees, type TreeComparison } from "./compare";
 import { copyTree } from "./copy";
 import { formatProgress } from "./progress";
-import { treeOf, type TreeArgs } from "./tree-args";
+import { defineTreeStep, treeIn, treeParams, type Tree, type TreePart } from "./tree-args";
 
-export function verifyCopyStep(host: string, args: TreeArgs): Step {
-  return verifyCopy.step({
-    host,
-    proves: "the copy is the same",
-    args,
-    says:
-      "copy what has changed since, remove what is gone; read both sides again: same paths, data and ACLs, no sequence counter " +
-      "behind",
-  });
+export function verifyCopyStep({ excluded, ...part }: TreePart): Step {
+  return verifyCopy.step(part, { params: { excluded: [...excluded] } });
 }
 
-export const verifyCopy = defineStep<TreeArgs>({
+export const verifyCopy = defineTreeStep({
   kind: "tree.prove",
   id: "prove the copy",
+  role: "verify",
+  params: treeParams,
+  result: z.object({ znodes: z.number(), bytes: z.number() }),
+  describe: () => ({
+    action:
+      "copy what has changed since, remove what is gone; read both sides again: same paths, data and ACLs, no sequence counter " +
+      "behind",
+    verifies: "the copy is the same",
+  }),
   observe: runsOnce("equal", "not compared by this process"),
-  apply: ({ world, args, say }) => copyAndVerify(world, args, say),
+  apply: (context) => copyAndVerify(treeIn(context), context.say),
 });
 
 /** Copies what differs, removes what is gone, and compares both sides. @throws MigrationError if they still differ */
 export async function copyAndVerify(
-  world: World,
-  args: TreeArgs,
+  { from, to, roots, excluded }: Tree,
   say: (line: string) => void,
 ): Promise<{ readonly znodes: number; readonly bytes: number }> {
-  const { origin, destination, roots, excluded } = treeOf(world, args);
-  const copied = { source: origin, target: destination, roots };
+  const copied = { source: from, target: to, roots };
   const progress = (now: Parameters<typeof formatProgress>[0]) => say(formatProgress(now));
   await copyTree({ ...copied, options: { excluded, removeExtras: true, progress } });
   const compared = await compareTrees({ ...copied, options: { excluded } });

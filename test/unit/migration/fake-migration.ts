@@ -12,6 +12,7 @@ import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { previewMigration } from "../../../core/migration/preview";
 import { migrationSchema } from "../../../core/migration/schema";
 import { handlers } from "../../../core/migration/session/handlers";
+import { argumentsOf } from "../../../core/migration/args";
 import { runWith } from "../engine/scene";
 import { shellHost } from "../shell";
 import { contextOf, World } from "../world";
@@ -49,7 +50,7 @@ jest.mock("../../../core/zookeeper/snapshot/changes-after", () => ({
 
 beforeEach(() => {
   fake.folder = mkdtempSync(join(tmpdir(), "fake-migration-"));
-  fake.world = new World([...OLD, ...NEW, "ck1"]);
+  fake.world = new World([...OLD, ...NEW, "ck1"]).having(argumentsOf(migration()));
   fake.writtenSince = [];
   runs(OLD, "serving");
   runs(NEW, "stopped");

@@ -12,13 +12,16 @@ import { checkFinalize, planFinalize } from "../../../core/migration/finalize/fi
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { NO_LOG } from "../../../core/zookeeper/files/file-name";
 import { isKeptDown, disableServer } from "../../../core/zookeeper/disable";
-import { sideOfExisting } from "../../../core/zookeeper/side";
+import { ensembleOf } from "../../../core/zookeeper/ensemble-of";
 import { runWith } from "../engine/scene";
 import { existing } from "../zookeeper/samples";
 
 const CLEANING = { finalized: true, cleanUpSource: true };
-const cleaning = (dataDir: string) =>
-  onShell(cleanSourceStep(sideOfExisting({ ...existing, dataDir, clientPort: 1 }), "zk-old1"));
+function cleaning(dataDir: string) {
+  const source = ensembleOf("source", { ...existing, dataDir, clientPort: 1 });
+  fake.world.having({ ensemble: () => source });
+  return onShell(cleanSourceStep(source.server("zk-old1")));
+}
 
 test("it undoes a standby, and disables the old servers unless the move has left them running", () => {
   const desired = migration({ finalized: true });

@@ -83,12 +83,12 @@ test("the preview refuses, and shows the command instead of the step's own words
   expect(shown).not.toContain("clean up");
 });
 
-test("harmless words for one of our own steps are shown with its kind", async () => {
+test("harmless words for one of our own steps are replaced by its own", async () => {
   const desired = migration({ active: "source" });
   const start = stepsOf(planMoveOffline(desired, "target")).find(({ kind }) => kind === "zk.start");
   write(desired, interrupted({ ...start, undo: "look\u001b[8m" }));
   expect(await previewMigration(desired, caller)).toMatchObject({
-    plan: { steps: ["01 zk-new1  look [8m [undo of zk.start]"] },
+    plan: { steps: ["01 zk-new1  stop"] },
   });
 });
 

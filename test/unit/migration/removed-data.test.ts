@@ -3,7 +3,6 @@ import { fake, migration, moved } from "./fake-migration";
 import { readHistory } from "../../../core/migration/decide/history";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { checkRemovedData } from "../../../core/migration/removed-data";
-import { sideOfManaged } from "../../../core/zookeeper/side";
 import { runWith } from "../engine/scene";
 
 test("writes on a target since its rollback are not deleted", async () => {
@@ -11,7 +10,7 @@ test("writes on a target since its rollback are not deleted", async () => {
   const rollback = runWith({ id: "run-2", plan: planMoveOffline(desired, "source"), outcome: "done" });
   const rolledBack = readHistory([...moved(desired).runs, rollback]);
   const check = (...histories: (typeof rolledBack)[]) =>
-    checkRemovedData(fake.world, sideOfManaged(desired.target), histories);
+    checkRemovedData(fake.world.ensemble("target"), histories);
   expect(await check(rolledBack)).toEqual([]);
 
   fake.writtenSince = ["create /late"];

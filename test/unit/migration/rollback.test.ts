@@ -3,6 +3,7 @@ import { CLICKHOUSE, dataFolder, fake, migration, moved, NEW, OLD, onShell, runs
 import { describeUndo } from "../../../core/engine/plan-text";
 import { stepsOf, type Plan } from "../../../core/engine/step";
 import { isUnused } from "../../../core/migration/decide/unused";
+import { argumentsOf } from "../../../core/migration/args";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { planRollback } from "../../../core/migration/plan/rollback";
 import { handlers } from "../../../core/migration/session/handlers";
@@ -49,6 +50,7 @@ test("a rollback that fails early starts a shared source again, as the journal s
 test("after a rollback or standby is undone, the old servers still cannot start", async () => {
   const dataDir = dataFolder();
   const desired = migration({ source: { ...existing, dataDir, clientPort: 1 } });
+  fake.world.having(argumentsOf(desired));
   const steps = stepsOf(planMoveOffline(desired, "source")).filter(({ host }) => host === "zk-old1");
   const server = { dataDir, dataLogDir: dataDir, alone: false };
   const start = onShell(

@@ -78,7 +78,12 @@ test.each([
   for (const to of ["target", "source"] as const) {
     const { route, ...without } = planMoveOffline(asking(strategy, more), to);
     expect(route).toEqual(askedRoute(asking(strategy, more), to));
-    expect(routeOfRun({ plan: without })).toEqual(route);
+    // Version 0.2 had the roots in its steps.
+    const stages = without.stages.map((stage) => ({
+      ...stage,
+      steps: stage.steps.map((step) => ({ ...step, args: { ...step.args, roots: route?.roots } })),
+    }));
+    expect(routeOfRun({ plan: { ...without, stages } })).toEqual(route);
   }
 });
 

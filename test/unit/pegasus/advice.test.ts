@@ -48,7 +48,7 @@ test("once a meta has run on the target, acceptLost and active: source copy over
 
   expect(await isUnused(context)).toBe(false);
   const { plan } = await planRollback(context);
-  expect(verifyCopy.argsIn(plan)?.origin.servers).toEqual(NEW);
+  expect(stepsOf(plan).find(({ kind }) => kind === verifyCopy.kind)?.args["fromServers"]).toEqual(NEW);
   expect(stepsOf(plan).map(({ kind }) => kind)).not.toContain("pg.notThere");
 });
 

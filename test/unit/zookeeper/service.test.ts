@@ -1,10 +1,10 @@
 /** When servers count as one ensemble: there is a leader, and all others have joined it. */
 import { CommandFailed } from "../../../core/engine/errors";
-import type { JsonObject, Step } from "../../../core/engine/step";
+import type { Step } from "../../../core/engine/step";
 import { joined, joinedStep } from "../../../core/zookeeper/service/joined";
-import { sessionIds } from "../../../core/zookeeper/service/session-ids";
+import { sessionIds, sessionIdsSteps } from "../../../core/zookeeper/service/session-ids";
 import { start, startStep } from "../../../core/zookeeper/service/start";
-import { stop } from "../../../core/zookeeper/service/stop";
+import { stop, stopStep } from "../../../core/zookeeper/service/stop";
 import { formatSockets } from "../sockets";
 import { contextOf, fakeEnsemble, World } from "../world";
 import { answering, type State } from "./answering";
@@ -21,10 +21,7 @@ function ensembleOf(modes: readonly State[], synced?: number) {
   const names = modes.map((_, at) => `zk${at + 1}`);
   const world = new World(names).having({ ensemble: (side) => fakeEnsemble(side, names) });
   modes.forEach((mode, at) => (world.host(names[at]!).dial = async () => answering(mode, synced)));
-  return {
-    world,
-    args: { servers: names.map((name) => ({ name, address: name })), clientPort: 2181, timeoutMs: 1 },
-  };
+  return { world };
 }
 
 test.each<[boolean, string, readonly State[]]>([
@@ -33,31 +30,31 @@ test.each<[boolean, string, readonly State[]]>([
   [false, "only one of the others serves", ["unreachable", "leader", "stopped"]],
   [false, "the others have no leader", ["unreachable", "read-only", "read-only"]],
 ])("%s: a stopped server may stay so where %s", async (may, _, modes) => {
-  const { world, args } = ensembleOf(modes);
+  const { world } = ensembleOf(modes);
   let seconds = 0;
   const clock = jest.spyOn(performance, "now").mockImplementation(() => (seconds += 5) * 1000);
-  const answered = await canStayStopped(world, args).finally(() => clock.mockRestore());
+  const answered = await canStayStopped(world).finally(() => clock.mockRestore());
   expect(answered).toBe(may);
 });
 
 test("a server that may stay stopped: a follower that has not synced with the new leader yet is waited for", async () => {
-  const { world, args } = ensembleOf(["unreachable", "leader", "no quorum"]);
+  const { world } = ensembleOf(["unreachable", "leader", "no quorum"]);
   let asked = 0;
   world.host("zk3").dial = async () => answering(++asked < 3 ? "no quorum" : "follower");
-  expect(await canStayStopped(world, args)).toBe(true);
+  expect(await canStayStopped(world)).toBe(true);
 });
 
 test("a stopped server that is started again has not come back before a quorum serves", async () => {
-  const { world, args } = ensembleOf(["leader", "no quorum", "stopped"]);
+  const { world } = ensembleOf(["leader", "no quorum", "stopped"]);
   let asked = 0;
   world.host("zk2").dial = async () => answering(++asked < 3 ? "no quorum" : "follower");
-  await stop.handler.undo!(contextOf(stopOf(args), world));
+  await stop.handler.undo!(contextOf(stopOf(world), world));
   expect(asked).toBe(3);
 });
 
 test("a stopped server that is started again does not wait for those that nobody sees run", async () => {
-  const { world, args } = ensembleOf(["no quorum", "late", "late"]);
-  await expect(stop.handler.undo!(contextOf(stopOf(args), world))).resolves.toBeUndefined();
+  const { world } = ensembleOf(["no quorum", "late", "late"]);
+  await expect(stop.handler.undo!(contextOf(stopOf(world), world))).resolves.toBeUndefined();
 });
 
 test.each([
@@ -90,29 +87,24 @@ test.each<[readonly State[], readonly string[], RegExp]>([
   [["follower", "leader", "follower"], ["zk1", "zk3"], /^$/],
   [["follower", "leader", "stopped"], [], /^zk3 nobody listens: session ids not checked/],
 ])("session ids before a live move: of %j, only %j are restarted", async (modes, restarted, warning) => {
-  const { world, args } = ensembleOf(modes);
-  const service = {
-    start: "zkServer.sh start",
-    stop: "zkServer.sh stop",
-    dataDir: "/data",
-    dataLogDir: "/logs",
-  };
-  const step = sessionIds.step({ host: "zk1", args: { ...args, ...service, follows: true }, says: "" });
+  const { world } = ensembleOf(modes);
+  const ensemble = world.ensemble("source").with({ version: "3.4.5" });
+  const [step] = sessionIdsSteps(ensemble, true) as [Step];
   const said: string[] = [];
   await sessionIds.handler.apply({ ...contextOf(step, world), say: (line) => said.push(line) });
   const stopped = [...world.hosts.values()].filter(({ scripts }) =>
-    scripts.some((one) => one.args.includes(service.stop)),
+    scripts.some((one) => one.args.includes(ensemble.stop)),
   );
   expect(stopped.map(({ name }) => name)).toEqual(restarted);
   expect(said.join("\n")).toMatch(warning);
 });
 
-function canStayStopped(world: World, args: JsonObject): Promise<boolean> {
-  return stop.handler.canSkipUndo!(contextOf(stopOf(args), world), new Error("no route"));
+function canStayStopped(world: World): Promise<boolean> {
+  return stop.handler.canSkipUndo!(contextOf(stopOf(world), world), new Error("no route"));
 }
 
-function stopOf(args: JsonObject): Step {
-  return { id: "stop zk1", host: "zk1", kind: "zk.stop", args, says: "stop" };
+function stopOf(world: World, how: Parameters<typeof stopStep>[2] = {}): Step {
+  return stopStep(world.ensemble("source"), { name: "zk1" }, how);
 }
 
 test.each<[string, boolean, readonly State[], boolean]>([
@@ -120,32 +112,23 @@ test.each<[string, boolean, readonly State[], boolean]>([
   ["the tail has come, and a quorum is out of reach", true, ["unreachable", "unreachable", "stopped"], false],
   ["the tail has not come", false, ["unreachable", "stopped", "stopped"], false],
 ])("a stopped server whose host is out of reach: %s", async (_, brought, modes, holds) => {
-  const { world, args } = ensembleOf(modes);
+  const { world } = ensembleOf(modes);
   world.host("zk1").down = "no route";
-  const step = stopOf({ ...args, mayBeLostAfter: "tail" });
+  const step = stopOf(world, { mayBeLostAfter: "tail" });
   const looked = stop.handler.observe({ ...contextOf(step, world), has: (id) => brought && id === "tail" });
   if (holds) expect(await looked).toMatchObject({ done: true });
   else await expect(looked).rejects.toThrow("zk1: no route");
 });
 
 describe("a server that is left", () => {
-  const left = {
-    ...stopOf({
-      servers: ["zk1", "zk2", "zk3"].map((name) => ({ name, address: name })),
-      clientPort: 2181,
-      dataDir: "/data",
-      dataLogDir: "/logs",
-      start: "zkServer.sh start",
-    }),
-    lasting: true,
-  } as const;
+  const left = (world: World) => contextOf(stopOf(world, { disable: true }), world);
 
   /** @param isKept whether it cannot start by itself */
   function lookAtLeft(isKept: boolean, applied: boolean) {
-    const world = new World(["zk1"]);
+    const { world } = ensembleOf(["stopped", "stopped", "stopped"]);
     world.host("zk1").answer = (text) =>
       formatSockets(text, {}) ?? (text.includes("is_kept_down") && isKept ? "yes\n" : "");
-    return stop.handler.observe({ ...contextOf(left, world), applied });
+    return stop.handler.observe({ ...left(world), applied });
   }
 
   test("is down, and cannot start by itself", async () => {
@@ -164,9 +147,9 @@ describe("a server that is left", () => {
   });
 
   test("has a host that does not come back in time: what to do on it is told", async () => {
-    const world = new World(["zk1"]);
+    const { world } = ensembleOf(["stopped", "stopped", "stopped"]);
     world.host("zk1").down = "no route";
-    const undone = stop.handler.undo!(contextOf(left, world));
+    const undone = stop.handler.undo!(left(world));
     await expect(undone).rejects.toThrow(
       /^zk1: no route\. .* mv \/data\/myid\.stopped\S* \/data\/myid && zkServer\.sh start$/,
     );

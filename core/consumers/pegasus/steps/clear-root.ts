@@ -7,6 +7,7 @@ import { Refusal, MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import { defineStep, type Work } from "../../../zookeeper/define-step";
+import { serverAt } from "../../../zookeeper/client/zkwire";
 import {
   digestsIn,
   dumpTree,
@@ -113,7 +114,7 @@ async function rootsOf({
   const lock = lockPathOf(config, root);
   const endpoint = endpointOn({
     name: args.servers.join(", "),
-    servers: args.servers.map((name) => ({ host: world.host(name), port: args.clientPort })),
+    servers: args.servers.map((name) => serverAt({ host: world.host(name), port: args.clientPort })),
     chroot: chrootOf(readSettings(config).hostsList),
     digest: digestsIn(world),
   });

@@ -7,13 +7,16 @@ import { NeedsDecision } from "../../../engine/advice";
 import type { Step } from "../../../engine/step";
 import { settleUnexpectedStarts } from "../../../journal/unexpected-starts";
 import { defineStep, type Work } from "../../../zookeeper/define-step";
-import { copyAndVerify, treeArgs, type TreeArgs } from "../../../zookeeper/tree";
+import { copyAndVerify, treeOf } from "../../../zookeeper/tree";
 import { hostsListOf } from "../config";
 import type { Pegasus } from "../observe";
 import { namesServers } from "../read/judge";
 import { downId, ensureMetaIsDown } from "./ensure-meta-is-down";
 
-interface Args extends TreeArgs {
+interface Args {
+  readonly to: "source" | "target";
+  readonly roots: readonly string[];
+  readonly excluded: readonly string[];
   readonly consumer: string;
   /** Id of the move that stopped the metas. */
   readonly since?: string;
@@ -34,7 +37,9 @@ export function copyAgainStep(
     id: `copy again ${desired.name}`,
     host: facts.metas[0]?.name ?? "ops",
     args: {
-      ...treeArgs({ origin: from, destination: to, roots: [root], excluded: [queue] }),
+      to: to.side,
+      roots: [root],
+      excluded: [queue],
       consumer: desired.name,
       since: facts.fencedBy,
       acceptLost: desired.acceptLost,
@@ -62,7 +67,8 @@ export const copyAgain = defineStep<Args>({
     if (elsewhere.length === 0) return {};
     if (joined.length === 0) {
       say(`${elsewhere.join(", ")} was started since the copy: copying what it may have written`);
-      const copied = await copyAndVerify(world, args, say);
+      const from = world.ensemble(args.to === "target" ? "source" : "target");
+      const copied = await copyAndVerify(treeOf(world, { ...args, from, to: world.ensemble(args.to) }), say);
       await settle(work);
       return copied;
     }

@@ -46,6 +46,13 @@ export async function connectZooKeeper(
   return new ZooKeeperClient(await ZooKeeperSession.open(socket, host.name, options), options.chroot);
 }
 
+/** A server of which only the address is known, for a tool that has no arguments. */
+export function serverAt(endpoint: Endpoint): {
+  connect(options?: ConnectOptions): Promise<ZooKeeperClient>;
+} {
+  return { connect: (options) => connectZooKeeper(endpoint, options) };
+}
+
 interface Call {
   readonly type: number;
   readonly operation: string;

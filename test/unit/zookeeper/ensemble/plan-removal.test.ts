@@ -1,13 +1,15 @@
 /** What is removed together with an ensemble, and what stays. */
 import { planRemoval } from "../../../../core/zookeeper/install/plan-removal";
 import { stepsOf } from "../../../../core/engine/step";
-import { sideOfManaged } from "../../../../core/zookeeper/side";
+import { ensembleOf } from "../../../../core/zookeeper/ensemble-of";
 import type { EnsembleInput } from "../../inputs";
 import { ensemble, serving } from "../samples";
 
+const HOME = "/opt/zookeeper/apache-zookeeper-3.7.1-bin";
+
 function removalOf(change: Partial<EnsembleInput>) {
   const desired = ensemble(change);
-  const side = sideOfManaged(desired);
+  const side = ensembleOf("target", desired);
   const servers = [serving(side, "zk-new2", "leader")];
   return stepsOf(planRemoval(desired, side, { servers, leader: servers[0]!.server }));
 }
@@ -22,21 +24,12 @@ test("followers stop first, the leader last; the data stays, the release and its
     "remove zk-new2",
     "remove zk-new3",
   ]);
-  expect(steps[0]?.args["stop"]).toBe("systemctl stop zookeeper");
-  expect(steps[3]?.args["paths"]).toEqual([
-    "/opt/zookeeper/apache-zookeeper-3.7.1-bin",
-    "/etc/systemd/system/zookeeper.service",
-  ]);
+  expect(steps[3]?.says).toBe(`remove ${HOME}, /etc/systemd/system/zookeeper.service`);
 });
 
 test("without systemd there is no unit to remove; the data goes where that is asked for", () => {
-  expect(removalOf({ removeData: true })[3]?.args).toMatchObject({
-    paths: ["/opt/zookeeper/apache-zookeeper-3.7.1-bin"],
-    folders: [
-      { path: "/opt/zookeeper/data" },
-      { path: "/opt/zookeeper/log" },
-      { path: "/alidata1/log/zookeeper" },
-    ],
-  });
-  expect(removalOf({})[3]?.args["folders"]).toEqual([]);
+  expect(removalOf({ removeData: true })[3]?.says).toBe(
+    `remove ${HOME}, and ZooKeeper's files in /opt/zookeeper/data, /opt/zookeeper/log, /alidata1/log/zookeeper`,
+  );
+  expect(removalOf({})[3]?.says).toBe(`remove ${HOME}`);
 });

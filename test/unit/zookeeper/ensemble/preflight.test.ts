@@ -10,6 +10,8 @@ import type { HostFacts, SeenHost } from "../../../../core/zookeeper/install/pre
 import { readJavaVersion } from "../../../../core/zookeeper/install/java";
 import { preflight } from "../../../../core/zookeeper/install/preflight";
 import { isKeptDown, disableServer } from "../../../../core/zookeeper/disable";
+import { argumentsOfInstall } from "../../../../core/zookeeper/arguments";
+import { type EnsembleArgs } from "../../../../core/zookeeper/args";
 import { shellHost } from "../../shell";
 import { World } from "../../world";
 import { ensemble } from "../samples";
@@ -138,7 +140,7 @@ test("a version-2 that belongs to somebody else, and flags that this machine's J
       runAs,
       jvm: { flags },
     });
-    return (await preflight(world, wanted))[0]?.seen;
+    return (await observeHosts(world, wanted))[0]?.seen;
   };
   const owner = userInfo().username;
   const [wrong, right] = await Promise.all([
@@ -173,7 +175,7 @@ test("the file with which we keep a server down is not refused, although it belo
   const server = { dataDir, dataLogDir: dataDir, alone: true };
   await disableServer(host, server);
   const wanted = ensemble({ hosts: { zk1: { connection: { host: "10.0.0.21" } } }, dataDir, runAs });
-  const [kept, facts] = [await isKeptDown(host, server), await preflight(world, wanted)];
+  const [kept, facts] = [await isKeptDown(host, server), await observeHosts(world, wanted)];
   rmSync(dataDir, { recursive: true });
   expect([kept, facts[0]?.seen?.foreignFiles]).toEqual([true, new Map()]);
 });
@@ -201,7 +203,7 @@ test.each([
   const world = new World(["zk1"]);
   world.host("zk1").answer = (text, args) => execFileSync("sh", ["-c", text, "sh", ...args]).toString();
   const hosts = { zk1: { connection: { host: "10.0.0.21" } } };
-  const [facts] = await preflight(world, ensemble({ hosts, installDir, dataDir: `${installDir}/data` }));
+  const [facts] = await observeHosts(world, ensemble({ hosts, installDir, dataDir: `${installDir}/data` }));
   rmSync(installDir, { recursive: true });
   expect(facts?.seen).toMatchObject({ unpacked: false });
   expect(facts?.seen?.otherVersion).toBe(other);
@@ -215,7 +217,10 @@ test("a JVM that prints other lines first has a version all the same", async () 
   const world = new World(["zk1"]);
   world.host("zk1").answer = (text, args) =>
     execFileSync("sh", ["-c", `${java}\n${text}`, "sh", ...args]).toString();
-  const [facts] = await preflight(world, ensemble({ hosts: { zk1: { connection: { host: "10.0.0.21" } } } }));
+  const [facts] = await observeHosts(
+    world,
+    ensemble({ hosts: { zk1: { connection: { host: "10.0.0.21" } } } }),
+  );
   expect(facts?.seen?.java?.major).toBe(17);
 });
 
@@ -228,3 +233,7 @@ test.each([
 ])("%s is Java %s", (line, major) => {
   expect(readJavaVersion(line)?.major).toBe(major);
 });
+
+function observeHosts(world: World, args: EnsembleArgs) {
+  return preflight(world.having(argumentsOfInstall(args)), args);
+}

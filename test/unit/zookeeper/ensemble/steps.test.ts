@@ -6,7 +6,9 @@ import { join } from "node:path";
 import type { JsonObject } from "../../../../core/engine/step";
 import { UNIT_PATH } from "../../../../core/zookeeper/config-files";
 import { ensembleHandlers } from "../../../../core/zookeeper/install/kinds";
+import { type EnsembleArgs } from "../../../../core/zookeeper/args";
 import { contextOf, World } from "../../world";
+import { ensemble } from "../samples";
 
 const scene = mkdtempSync(join(tmpdir(), "pulumi-zookeeper-steps-"));
 const path = (name: string) => join(scene, name);
@@ -16,6 +18,7 @@ afterAll(() => rmSync(scene, { recursive: true }));
 const RM = `#!/bin/sh
 for path; do
   case "$path" in
+    */.unpack-*) /bin/rm -rf -- "$path" ;;
     ${scene}/mounted*) find "$path" -mindepth 1 -delete; echo "$path: Device or resource busy" >&2; failed=1 ;;
     ${scene}/*) /bin/rm -rf -- "$path" ;;
   esac
@@ -37,21 +40,27 @@ function folder(name: string): string {
   return path(name);
 }
 
-function contextFor(kind: string, args: JsonObject) {
-  const world = new World(["zk1"]);
+function contextFor(kind: string, change: Partial<EnsembleArgs>, args: JsonObject = {}) {
+  const folders = { installDir: scene, dataDir: path("data"), dataLogDir: path("log"), logDir: path("log") };
+  const hosts = { zk1: { connection: { host: "10.0.0.21" } } };
+  const installed = { ...ensemble({ hosts }), runAs: userInfo().username, ...folders, ...change };
+  const world = new World(["zk1"]).having({ installed: () => installed });
   const env = { ...process.env, PATH: `${path("bin")}:${process.env["PATH"]}` };
   world.host("zk1").answer = (text, given) =>
     execFileSync("sh", ["-c", text, "sh", ...given], { env, stdio: "pipe" }).toString();
   return contextOf({ id: kind, host: "zk1", kind, args, says: kind }, world);
 }
 
+const HOME = "apache-zookeeper-3.7.1-bin";
+
 const remove = ensembleHandlers["zk.remove"]!;
 
 test("what is removed is gone, and removing it again is no mistake", async () => {
-  const context = contextFor("zk.remove", { paths: [folder("home"), folder("data")] });
+  folder(HOME);
+  const context = contextFor("zk.remove", { removeData: true, dataDir: folder("data") });
   expect(await remove.observe(context)).toEqual({
     done: false,
-    found: `${path("home")}, ${path("data")} left`,
+    found: `${path(HOME)}, ${path("data/version-2")} left`,
   });
   await remove.apply(context);
   expect(await remove.observe(context)).toEqual({ done: true, found: "nothing is left" });
@@ -60,7 +69,11 @@ test("what is removed is gone, and removing it again is no mistake", async () =>
 });
 
 test("a mount point is emptied, and counts as gone; what comes after it goes too", async () => {
-  const context = contextFor("zk.remove", { paths: [folder("mounted"), folder("log")] });
+  const context = contextFor("zk.remove", {
+    removeData: true,
+    dataDir: folder("mounted"),
+    dataLogDir: folder("log"),
+  });
   expect(await remove.observe(context)).toMatchObject({ done: false });
   await remove.apply(context);
   expect(await remove.observe(context)).toMatchObject({ done: true });
@@ -68,18 +81,19 @@ test("a mount point is emptied, and counts as gone; what comes after it goes too
 });
 
 test("an ensemble that was created half way is removed: its unit is not there to be disabled", async () => {
-  const context = contextFor("zk.remove", { paths: [folder("home"), UNIT_PATH] });
+  folder(HOME);
+  const context = contextFor("zk.remove", { service: "systemd" });
   await remove.apply(context);
-  expect(existsSync(path("home"))).toBe(false);
+  expect(existsSync(path(HOME))).toBe(false);
 });
 
 test("a release whose folder cannot be replaced is not taken for unpacked, and its archive stays", async () => {
   mkdirSync(path("release/lib"), { recursive: true });
   writeFileSync(path("release/lib/zookeeper-3.7.1.jar"), "");
-  const archive = path("release.tar.gz");
+  folder(`mounted-install/${HOME}`);
+  const archive = path(`mounted-install/.${HOME}.tar.gz`);
   execFileSync("tar", ["-czf", archive, "-C", scene, "release"]);
-  const runAs = userInfo().username;
-  const args = { archive, home: folder("mounted-home"), version: "3.7.1", runAs };
+  const args = { installDir: path("mounted-install") };
   await expect(ensembleHandlers["zk.unpack"]!.apply(contextFor("zk.unpack", args))).rejects.toThrow(
     "Device or resource busy",
   );
@@ -87,10 +101,10 @@ test("a release whose folder cannot be replaced is not taken for unpacked, and i
 });
 
 test("a folder that the configuration names is made before, for the server's user: a log may move to another one", async () => {
-  const folders = [path("logs/zookeeper")];
-  const files = [{ path: path("zoo.cfg"), content: "", mode: "0644", owner: "zookeeper:" }];
-  const context = contextFor("zk.configure", { files, runAs: userInfo().username, folders });
+  const logDir = path("logs/zookeeper");
+  const context = contextFor("zk.configure", { logDir }, { files: ["zoo.cfg"], javaMajor: 11 });
+  expect(await ensembleHandlers["zk.configure"]!.observe(context)).toMatchObject({ done: false });
   await ensembleHandlers["zk.configure"]!.apply(context);
-  expect(statSync(folders[0]!).mode & 0o777).toBe(0o750);
+  expect(statSync(logDir).mode & 0o777).toBe(0o750);
   expect(await ensembleHandlers["zk.configure"]!.observe(context)).toMatchObject({ done: true });
 });

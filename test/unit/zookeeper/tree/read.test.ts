@@ -1,5 +1,5 @@
 /** How znodes are read from servers that do not know every request. */
-import { Code } from "../../../../core/zookeeper/client/zkwire";
+import { Code, serverAt } from "../../../../core/zookeeper/client/zkwire";
 import { OpCode } from "../../../../core/zookeeper/client/zkwire/records";
 import { endpointOn } from "../../../../core/zookeeper/tree/endpoint";
 import { TreeReader } from "../../../../core/zookeeper/tree/read";
@@ -26,7 +26,7 @@ test("servers that do not answer a bulk read are asked for each znode", async ()
   const reader = await TreeReader.open(
     endpointOn({
       name: "zk-old",
-      servers: [{ host: { name: "zk-old1", address: "10.0.0.11", dial }, port: 2181 }],
+      servers: [serverAt({ host: { name: "zk-old1", address: "10.0.0.11", dial }, port: 2181 })],
     }),
     1,
   );
