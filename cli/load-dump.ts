@@ -13,9 +13,15 @@ import { endpointOn, loadTree } from "../core/zookeeper/tree";
 export async function loadDump(dump: string, server: string): Promise<string> {
   const [, address, port] = /^\[?(.+?)\]?:(\d+)$/.exec(server) ?? [];
   if (address === undefined)
-    throw new MigrationError(`--server: found ${server}, expected an address and a port, as in zk1:2181.`);
+    throw new MigrationError(
+      "server-option-invalid",
+      `--server: found ${server}, expected an address and a port, as in zk1:2181.`,
+    );
   if (!existsSync(dump))
-    throw new MigrationError(`${dump}: found no such file. Copy the dump to this machine first.`);
+    throw new MigrationError(
+      "dump-file-missing",
+      `${dump}: found no such file. Copy the dump to this machine first.`,
+    );
   const target = endpointOn({
     name: server,
     servers: [serverAt({ host: directlyTo(address), port: Number(port) })],

@@ -34,9 +34,11 @@ function exportStack(stack: string | undefined): string {
   });
   if (error)
     throw new MigrationError(
+      "pulumi-cli-missing",
       `pulumi: ${error.message}. Install the Pulumi CLI, and run this in the project's folder.`,
     );
-  if (status !== 0) throw new MigrationError(`pulumi ${args.join(" ")}: ${stderr.trim()}`);
+  if (status !== 0)
+    throw new MigrationError("stack-export-failed", `pulumi ${args.join(" ")}: ${stderr.trim()}`);
   return stdout;
 }
 
@@ -51,6 +53,7 @@ export function migrationIn(state: string): Readonly<Record<string, unknown>> {
   if (migration?.inputs && found.length === 1) return migration.inputs;
   const names = found.map(({ urn }) => urn).join(", ") || "none";
   throw new MigrationError(
+    "stack-without-one-migration",
     `the stack: found ${found.length} migrations (${names}), expected one. Run pulumi up first, or name another stack with --stack.`,
   );
 }

@@ -118,6 +118,7 @@ function jumpOf(jumps: readonly string[], host: unknown): Plain | undefined {
 
 function checkCommand(where: string, command: string): Problem {
   return {
+    code: "proxy-command-unsupported",
     where: `${where}.proxy`,
     found: `a ProxyCommand in the configuration of SSH, which is not supported: ${command}`,
     expected: "a jump host",

@@ -40,6 +40,7 @@ function checkRemote(connection: Connection, where: string): Problem[] {
   return [
     ...problems,
     {
+      code: "jump-hosts-nested",
       where: `${where}.proxy`,
       found: "a jump host behind another one",
       expected: "at most one jump host, which is the limit of @pulumi/command",

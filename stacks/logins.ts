@@ -42,6 +42,7 @@ function checkKeys(connections: readonly unknown[]): Problem[] {
   if (places.length === 0) return [];
   return [
     {
+      code: "host-key-unknown",
       where: places.join(", "),
       found: "no host key",
       expected: "the public key of every host in ~/.ssh/known_hosts, or as its hostKey",

@@ -18,6 +18,7 @@ export function checkMisplaced(folder: string, stack: string, project: string): 
   return Object.keys(settings)
     .filter((key) => key.startsWith(`${project}:`))
     .map((key) => ({
+      code: "setting-misplaced",
       where: `${file}: ${key}`,
       found: "this setting beside `config:`, where Pulumi ignores it",
       expected: "all settings below `config:`",

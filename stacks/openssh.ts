@@ -42,7 +42,10 @@ export type AskSsh = (asked: AskedHost) => SshEntry | undefined;
 export function openSsh(configFile?: string): AskSsh {
   const files = configFile === undefined ? ["~/.ssh/config", "/etc/ssh/ssh_config"] : [localPath(configFile)];
   if (configFile !== undefined && configFile !== "none" && !existsSync(localPath(configFile)))
-    throw new MigrationError(`ssh.configFile: found no file ${localPath(configFile)}. Correct the path.`);
+    throw new MigrationError(
+      "ssh-config-missing",
+      `ssh.configFile: found no file ${localPath(configFile)}. Correct the path.`,
+    );
   const includes = configFile === "none" ? "" : files.map((file) => `Include "${file}"\n`).join("");
   const entries = new Map<string, SshEntry | undefined>();
   return (asked) => {
@@ -104,6 +107,7 @@ function settingsOf(
     if (error) return undefined;
     if (status !== 0)
       throw new MigrationError(
+        "ssh-config-invalid",
         `ssh cannot read its own configuration: ${stderr.trim()}. Correct it, or set ssh.configFile: none.`,
       );
     const lines = stdout.split("\n");

@@ -75,7 +75,8 @@ export function providerOf(lifecycles: Lifecycles, { version, schema }: Package)
 
     async read(id, urn, kept: Properties = {}) {
       const { lifecycle, schema } = find(urn);
-      if (Object.keys(kept).length === 0) throw plainError(new MigrationError(NO_IMPORT));
+      if (Object.keys(kept).length === 0)
+        throw plainError(new MigrationError("import-unsupported", NO_IMPORT));
       const { props } = await lifecycle.read(id, plain(kept));
       return { id, props: wrap(props, { schema, came: kept }) };
     },

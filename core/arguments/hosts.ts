@@ -119,6 +119,9 @@ function checkAddress(written: string): OwnWords | undefined {
     `host: ${host ?? afterUser}`,
     port === undefined ? "" : `port: ${port}`,
   ].filter(Boolean);
-  if (parts.length > 1) return { found, expected, fix: `Write ${parts.join(", ")}.` };
-  return /[\s/]/.test(written) ? { found, expected, fix: "Remove everything else." } : undefined;
+  if (parts.length > 1)
+    return { code: "address-with-other-parts", found, expected, fix: `Write ${parts.join(", ")}.` };
+  return /[\s/]/.test(written)
+    ? { code: "address-invalid", found, expected, fix: "Remove everything else." }
+    : undefined;
 }

@@ -62,6 +62,7 @@ function check(place: Place, rule?: string): Problem {
   const about = aboutOf(place.schema);
   const at = meantFor(place.schema, place.value);
   return {
+    code: isNothing(place.value) ? "argument-missing" : "argument-invalid",
     where: place.where || "arguments",
     found: formatFound(place.value, about),
     expected: formatExpected(at, about, rule ?? (isNothing(place.value) ? about.description : undefined)),
@@ -102,6 +103,7 @@ function checkKey(place: Place, key: string): Problem {
   });
   const meant = nearestName(key, known) ?? (deeper === undefined ? undefined : `${deeper}.${key}`);
   return {
+    code: "argument-unknown",
     where: place.where === "" ? key : `${place.where}.${key}`,
     found: "an argument that does not exist",
     expected: known.length > 0 ? `one of ${known.join(", ")}` : "no such argument",
@@ -139,6 +141,7 @@ function checkWord(place: Place, words: readonly string[], rule = formatList(wor
 /** The user chooses this key, but this name has characters that are not allowed. */
 function checkName(place: Place, issue: z.core.$ZodIssueInvalidKey): Problem {
   return {
+    code: "argument-name-invalid",
     where: place.where,
     found: "a name that cannot be used",
     expected: issue.issues[0]?.message ?? "another name",

@@ -5,7 +5,7 @@
  * overlap are refused, because the result would depend on their order.
  */
 import { structuredPatch } from "diff";
-import { EditsCollide } from "./errors";
+import { editsCollide } from "./errors";
 
 /** Replaces `length` characters at `offset` by `content`; a length of 0 inserts. */
 export interface Edit {
@@ -35,7 +35,7 @@ export const MASK = "******";
 /**
  * Applies all edits at once. Their offsets refer to the original text. Several insertions at one place keep their
  * order, and come before a replacement that starts there.
- * @throws EditsCollide when two edits overlap or one lies outside the text.
+ * @throws `edits-collide` when two edits overlap or one lies outside the text.
  */
 export function applyEdits(text: string, edits: readonly Edit[]): string {
   const sorted = [...edits].sort(
@@ -45,9 +45,9 @@ export function applyEdits(text: string, edits: readonly Edit[]): string {
   let done = 0;
   for (const { offset, length, content } of sorted) {
     if (!Number.isInteger(offset) || !Number.isInteger(length) || length < 0 || offset < 0)
-      throw new EditsCollide(offset, "an edit with an invalid position");
-    if (offset < done) throw new EditsCollide(offset, "two edits of the same text");
-    if (offset + length > text.length) throw new EditsCollide(offset, "an edit beyond the end");
+      throw editsCollide(offset, "an edit with an invalid position");
+    if (offset < done) throw editsCollide(offset, "two edits of the same text");
+    if (offset + length > text.length) throw editsCollide(offset, "an edit beyond the end");
     parts.push(text.slice(done, offset), content);
     done = offset + length;
   }

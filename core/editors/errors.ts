@@ -1,184 +1,165 @@
 /**
- * What an editor refuses: one type for each reason.
+ * What an editor refuses: one code for each reason.
  *
  * Editors do not know which host and path the text is from. So these errors hold a problem without its place, and the
  * caller adds it: `new Refusal([{ where: "ck1:/etc/…", ...error.problem }])`. No error quotes a value from the file,
  * because a line that does not parse may hold a password.
  */
 
-/** Base of all errors that editors throw on purpose. Any other error is a bug in our code. */
-export abstract class EditError extends Error {
-  constructor(
-    readonly found: string,
-    readonly expected: string,
-    readonly fix: string,
-  ) {
-    super(`found ${found}; expected ${expected}. ${fix}`);
-    this.name = new.target.name;
-  }
+/** As in `engine/errors.ts`, which editors do not import. */
+type ErrorCode = `${string}-${string}`;
 
+interface Words {
+  readonly found: string;
+  readonly expected: string;
+  readonly fix: string;
+}
+
+/** All errors that editors throw on purpose. Any other error is a bug in our code. */
+export class EditError extends Error {
   /** A problem without its place. */
-  get problem(): { readonly found: string; readonly expected: string; readonly fix: string } {
-    return { found: this.found, expected: this.expected, fix: this.fix };
+  readonly problem: Words & { readonly code: ErrorCode };
+
+  constructor(
+    readonly code: ErrorCode,
+    words: Words,
+  ) {
+    super(`found ${words.found}; expected ${words.expected}. ${words.fix} [${code}]`);
+    this.name = new.target.name;
+    this.problem = { code, ...words };
   }
 }
 
 /** Two edits change the same characters, or an edit lies outside the text. */
-export class EditsCollide extends EditError {
-  constructor(offset: number, found: string) {
-    super(`${found} at offset ${offset}`, "edits that do not overlap", "Ask for one change at a time.");
-  }
+export function editsCollide(offset: number, found: string): EditError {
+  return new EditError("edits-collide", {
+    found: `${found} at offset ${offset}`,
+    expected: "edits that do not overlap",
+    fix: "Ask for one change at a time.",
+  });
 }
 
 /** The text holds a character that the file's encoding cannot write. */
-export class NotEncodable extends EditError {
-  constructor(codePoint: number) {
-    super(
-      `the character U+${codePoint.toString(16).toUpperCase().padStart(4, "0")}`,
-      "only characters of a single byte: the file is not UTF-8, and its encoding is not known",
-      "Use the host's ASCII name, or convert the file to UTF-8 first.",
-    );
-  }
+export function notEncodable(codePoint: number): EditError {
+  return new EditError("text-not-encodable", {
+    found: `the character U+${codePoint.toString(16).toUpperCase().padStart(4, "0")}`,
+    expected: "only characters of a single byte: the file is not UTF-8, and its encoding is not known",
+    fix: "Use the host's ASCII name, or convert the file to UTF-8 first.",
+  });
 }
 
 /** The format cannot hold this value: the program would read another one. */
-export class NotExpressible extends EditError {
-  constructor(
-    readonly what: string,
-    expected: string,
-  ) {
-    super(what, expected, "Correct the argument.");
-  }
+export function notExpressible(what: string, expected: string): EditError {
+  return new EditError("value-not-expressible", { found: what, expected, fix: "Correct the argument." });
 }
 
 /** The edited text was read back, and holds something else than was asked for. It must not be written. */
-export class EditNotVerified extends EditError {
-  constructor(reader: string, found: string) {
-    super(
-      `${found}, when the edited text was read back by ${reader}`,
-      "only the change that was asked for",
-      "Nothing was changed. Edit this file by hand, or simplify this part of it.",
-    );
-  }
+export function editNotVerified(reader: string, found: string): EditError {
+  return new EditError("edit-not-verified", {
+    found: `${found}, when the edited text was read back by ${reader}`,
+    expected: "only the change that was asked for",
+    fix: "Nothing was changed. Edit this file by hand, or simplify this part of it.",
+  });
 }
 
 /** The text is not well-formed XML. */
-export class MalformedXml extends EditError {
-  constructor(
-    readonly line: number,
-    found: string,
-  ) {
-    super(
-      `line ${line}: ${found}`,
-      "well-formed XML",
-      "ClickHouse would not load this file either: repair it first.",
-    );
-  }
+export function malformedXml(line: number, found: string): EditError {
+  return new EditError("xml-malformed", {
+    found: `line ${line}: ${found}`,
+    expected: "well-formed XML",
+    fix: "ClickHouse would not load this file either: repair it first.",
+  });
 }
 
 /** The text is not well-formed YAML. */
-export class MalformedYaml extends EditError {
-  constructor(
-    readonly line: number,
-    found: string,
-  ) {
-    super(
-      `line ${line}: ${found}`,
-      "well-formed YAML",
-      "ClickHouse would not load this file either: repair it first.",
-    );
-  }
+export function malformedYaml(line: number, found: string): EditError {
+  return new EditError("yaml-malformed", {
+    found: `line ${line}: ${found}`,
+    expected: "well-formed YAML",
+    fix: "ClickHouse would not load this file either: repair it first.",
+  });
 }
 
 /** No element of that name. */
-export class ElementNotFound extends EditError {
-  constructor(element: string, ensembles: readonly string[]) {
-    super(
-      `no element <${element}>`,
-      "exactly one",
+export function elementNotFound(element: string, ensembles: readonly string[]): EditError {
+  return new EditError("element-not-found", {
+    found: `no element <${element}>`,
+    expected: "exactly one",
+    fix:
       ensembles.length > 0
         ? `Elements with ZooKeeper nodes in this file: ${ensembles.join(", ")}.`
         : "No element of this file holds ZooKeeper nodes: name the file that <include_from> or config.d points at.",
-    );
-  }
+  });
 }
 
 /** There is more than one element of that name, so it is not clear which one ClickHouse uses. */
-export class ElementFoundTwice extends EditError {
-  constructor(
-    element: string,
-    readonly lines: readonly number[],
-  ) {
-    super(
-      `<${element}> on lines ${lines.join(" and ")}`,
-      "exactly one",
-      "Remove the one that is not used, or name its path, as in auxiliary_zookeepers/zookeeper2.",
-    );
-  }
+export function elementFoundTwice(element: string, lines: readonly number[]): EditError {
+  return new EditError("element-found-twice", {
+    found: `<${element}> on lines ${lines.join(" and ")}`,
+    expected: "exactly one",
+    fix: "Remove the one that is not used, or name its path, as in auxiliary_zookeepers/zookeeper2.",
+  });
 }
 
 /** The element has no nodes. */
-export class NoNodes extends EditError {
-  constructor(element: string, line: number) {
-    super(`<${element}> on line ${line} without a <node>`, "at least one <node>", "Is this the file in use?");
-  }
+export function noNodes(element: string, line: number): EditError {
+  return new EditError("element-without-nodes", {
+    found: `<${element}> on line ${line} without a <node>`,
+    expected: "at least one <node>",
+    fix: "Is this the file in use?",
+  });
 }
 
 /** ClickHouse takes the element's content from another place. */
-export class NodesElsewhere extends EditError {
-  constructor(
-    element: string,
-    line: number,
-    { name, value }: { readonly name: string; readonly value: string },
-  ) {
-    super(
-      `<${element}> with ${name}="${value}" on line ${line}`,
-      "the nodes themselves",
+export function nodesElsewhere(
+  element: string,
+  line: number,
+  { name, value }: { readonly name: string; readonly value: string },
+): EditError {
+  return new EditError("nodes-elsewhere", {
+    found: `<${element}> with ${name}="${value}" on line ${line}`,
+    expected: "the nodes themselves",
+    fix:
       name === "incl"
         ? `Name the file of <include_from> (default /etc/metrika.xml) and the element "${value}".`
         : "Change the nodes at the place that it names.",
-    );
-  }
+  });
 }
 
 /** A node without exactly one host, or with a port that is not a number. */
 export class MalformedNode extends EditError {
   constructor(line: number, found: string) {
-    super(
-      `line ${line}: ${found}`,
-      "<host> once and <port> at most once, as plain text",
-      "Repair this node first.",
-    );
+    super("node-malformed", {
+      found: `line ${line}: ${found}`,
+      expected: "<host> once and <port> at most once, as plain text",
+      fix: "Repair this node first.",
+    });
   }
 }
 
 /** Pegasus would refuse to load this file. */
-export class MalformedIni extends EditError {
-  constructor(
-    readonly line: number,
-    found: string,
-  ) {
-    super(
-      `line ${line}: ${found}`,
-      "a file that Pegasus loads",
-      "Pegasus would not start with it: repair it first.",
-    );
-  }
+export function malformedIni(line: number, found: string): EditError {
+  return new EditError("ini-malformed", {
+    found: `line ${line}: ${found}`,
+    expected: "a file that Pegasus loads",
+    fix: "Pegasus would not start with it: repair it first.",
+  });
 }
 
 /** There is no such section, and the caller did not ask to add it. */
-export class SectionNotFound extends EditError {
-  constructor(section: string) {
-    super(`no section [${section}]`, "the section", "Is this the server's own config.ini?");
-  }
+export function sectionNotFound(section: string): EditError {
+  return new EditError("section-not-found", {
+    found: `no section [${section}]`,
+    expected: "the section",
+    fix: "Is this the server's own config.ini?",
+  });
 }
 
 /** `java.util.Properties` would refuse to load this file. */
-export class MalformedProperties extends EditError {
-  constructor(
-    readonly line: number,
-    found: string,
-  ) {
-    super(`line ${line}: ${found}`, "a file that java.util.Properties loads", "Repair it first.");
-  }
+export function malformedProperties(line: number, found: string): EditError {
+  return new EditError("properties-malformed", {
+    found: `line ${line}: ${found}`,
+    expected: "a file that java.util.Properties loads",
+    fix: "Repair it first.",
+  });
 }

@@ -9,7 +9,7 @@
  * first character.
  */
 import { type Edit, applyEdits } from "./edit";
-import { NotEncodable } from "./errors";
+import { notEncodable } from "./errors";
 
 export type Encoding = "utf8" | "latin1";
 
@@ -25,12 +25,12 @@ export function decodeText(bytes: Buffer): FileText {
   return { text: bytes.toString("latin1"), encoding: "latin1" };
 }
 
-/** @throws NotEncodable when a Latin-1 text holds a character above U+00FF, which Latin-1 does not have. */
+/** @throws `text-not-encodable` when a Latin-1 text holds a character above U+00FF, which Latin-1 does not have. */
 export function encodeText({ text, encoding }: FileText): Buffer {
   if (encoding === "latin1") {
     for (const character of text) {
       const codePoint = character.codePointAt(0) ?? 0;
-      if (codePoint > 0xff) throw new NotEncodable(codePoint);
+      if (codePoint > 0xff) throw notEncodable(codePoint);
     }
   }
   return Buffer.from(text, encoding);

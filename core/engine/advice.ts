@@ -2,18 +2,17 @@
  * Keeps the advice of nested errors from contradicting each other. Usually a step says what is wrong, and the ending
  * around it says which command to run. docs/advice.md lists the advice, with the tests that follow it.
  */
-import { MigrationError } from "./errors";
+import { MigrationError, type ErrorCode } from "./errors";
 import type { ActiveSide } from "./operation";
 
 /** The last error of a run that has failed: the cause, how things stand now, and what to do next. */
 export class Ending extends MigrationError {
-  /** @param facts the message without the advice, for an ending that is wrapped in another one */
-  constructor(
-    readonly facts: string,
-    advice: string,
-    cause: Error,
-  ) {
-    super(`${facts} ${advice}`.trimEnd(), { cause });
+  /** The message without the advice, for an ending that is wrapped in another one. */
+  readonly facts: string;
+
+  constructor(code: ErrorCode, { facts, advice, cause }: { facts: string; advice: string; cause: Error }) {
+    super(code, `${facts} ${advice}`.trimEnd(), { cause });
+    this.facts = facts;
   }
 }
 

@@ -67,13 +67,20 @@ export class MigrationError extends Error {
 
   /** The message without the code at its end, for quoting it inside a sentence. */
   get text(): string {
-    const end = ` [${this.code}]`;
-    return this.message.endsWith(end) ? this.message.slice(0, -end.length) : this.message;
+    return this.message.replace(new RegExp(`\\s\\[${this.code}\\]$`), "");
   }
 }
 
+/** {@link MigrationError.text}, or the message of any other error. */
+export function textOf(error: unknown): string {
+  if (error instanceof MigrationError) return error.text;
+  return error instanceof Error ? error.message : String(error);
+}
+
 function withCode(text: string, code: ErrorCode | undefined): string {
-  return code === undefined || code === "no-code" || text.endsWith(`[${code}]`) ? text : `${text} [${code}]`;
+  if (code === undefined || code === "no-code" || text.endsWith(`[${code}]`)) return text;
+  // An indented line is a command to copy, so nothing is added to it.
+  return `${text}${/\n .*$/.test(text) ? "\n" : " "}[${code}]`;
 }
 
 /**
@@ -86,14 +93,24 @@ export class Refusal extends MigrationError {
   }
 }
 
+interface Unreachable {
+  readonly code: ErrorCode;
+  readonly reason: string;
+  readonly fix: string;
+}
+
 /** The host refused the connection, or stopped answering. */
 export class HostUnreachable extends MigrationError {
+  readonly reason: string;
+  readonly fix: string;
+
   constructor(
     readonly host: string,
-    readonly reason: string,
-    readonly fix: string,
+    { code, reason, fix }: Unreachable,
   ) {
-    super(`${host}: ${reason}. ${fix}`);
+    super(code, `${host}: ${reason}. ${fix}`);
+    this.reason = reason;
+    this.fix = fix;
   }
 }
 
@@ -105,6 +122,7 @@ export class UnknownHost extends Refusal {
   ) {
     super([
       {
+        code: "host-not-declared",
         where: host,
         found: "no host of that name",
         expected: `one of ${known.join(", ")}`,
@@ -124,7 +142,10 @@ export class CommandFailed extends MigrationError {
     readonly command: string,
     { code, output }: { readonly code: number; readonly output: string },
   ) {
-    super(`${host}: ${command} ended with exit code ${code}: ${lastLines(output) || "(no output)"}`);
+    super(
+      "command-failed",
+      `${host}: ${command} ended with exit code ${code}: ${lastLines(output) || "(no output)"}`,
+    );
     this.exitCode = code;
     this.output = output;
   }
@@ -132,6 +153,12 @@ export class CommandFailed extends MigrationError {
 
 export function formatProblem({ code, where, found, expected, fix }: Problem): string {
   return withCode(`${where}: found ${found}; expected ${expected}. ${fix}`, code);
+}
+
+/** `a, b and 3 more` */
+export function formatSome(items: readonly string[], limit: number): string {
+  const more = items.length > limit ? ` and ${items.length - limit} more` : "";
+  return items.slice(0, limit).join(", ") + more;
 }
 
 function lastLines(text: string): string {

@@ -16,14 +16,14 @@ import { emit, show } from "./progress";
 import type { Handlers, JsonObject, Phase, Plan, Observation, Stage, Step, StepContext } from "./step";
 import { stepsOf } from "./step";
 
-/** A step that failed, or that did not have the expected effect. */
+/** A step that failed, or that did not have the expected effect. It has the code of its cause. */
 export class StepFailed extends MigrationError {
   constructor(
     readonly failed: Step,
-    reason: string,
-    options?: ErrorOptions,
+    cause: MigrationError,
   ) {
-    super(`${failed.host}: ${failed.says}: ${reason}`, options);
+    const { code, message, problems } = cause;
+    super(code, `${failed.host}: ${failed.says}: ${message}`, { cause, problems, step: failed.id });
   }
 }
 
@@ -197,7 +197,7 @@ export class UndoFailed extends MigrationError {
   constructor(readonly failures: readonly Failure[]) {
     const each = failures.map(({ step, error }) => `${step.undo ?? step.says}: ${error.message}`);
     const isLost = failures.some(({ error }) => error instanceof HostUnreachable);
-    super([...each, ...(isLost ? [WITHOUT_IT] : [])].join("\n"));
+    super("undo-failed", [...each, ...(isLost ? [WITHOUT_IT] : [])].join("\n"));
   }
 }
 
@@ -244,7 +244,7 @@ async function whereToResume<World>(
     const { step, observation } = broken;
     const because = `${step.host}: "${step.says}" is no longer in effect: ${observation.found}`;
     const unreachable = checked.filter((one) => one.observation.outOfReach);
-    if (unreachable.length > 0) throw new CannotStartOver(because, unreachable);
+    if (unreachable.length > 0) throw cannotStartOver(because, unreachable);
     await passGuards(earlier, execution);
     execution.progress.say(`${because}; starting over`);
     await execution.journal.write([{ event: "rewound", because }]);
@@ -259,14 +259,13 @@ async function whereToResume<World>(
 /**
  * If the run started over, it would remove what it has copied. It could then not repeat its steps on the missing host.
  */
-class CannotStartOver extends MigrationError {
-  constructor(because: string, unreachable: readonly CheckedStep[]) {
-    const hosts = unreachable.map(({ step }) => step.host).join(", ");
-    super(
-      `${because}. The run would have to start over, but cannot reach ${hosts}. ` +
-        "Bring the host back and run the same command again. Or run pulumi up with the other side active: that keeps what was written there.",
-    );
-  }
+function cannotStartOver(because: string, unreachable: readonly CheckedStep[]): MigrationError {
+  const hosts = unreachable.map(({ step }) => step.host).join(", ");
+  return new MigrationError(
+    "cannot-start-over",
+    `${because}. The run would have to start over, but cannot reach ${hosts}. ` +
+      "Bring the host back and run the same command again. Or run pulumi up with the other side active: that keeps what was written there.",
+  );
 }
 
 interface CheckedStep {
@@ -319,7 +318,11 @@ async function runStep<World>(pass: Pass<World>, step: Step): Promise<Event> {
     const before = startedOver && !looksAtPresent ? LEFT_OVER : await handler.observe(context);
     const applied = before.done ? undefined : await handler.apply(context);
     const after = before.done ? before : await handler.observe({ ...context, applied: true });
-    if (!after.done) throw new StepFailed(step, `did not have the expected effect: ${after.found}`);
+    if (!after.done)
+      throw new StepFailed(
+        step,
+        new MigrationError("step-without-effect", `did not have the expected effect: ${after.found}`),
+      );
     const result = applied ?? after.result ?? {};
     results.set(step.id, result);
     const state = before.done ? "already done" : "done";
@@ -329,7 +332,7 @@ async function runStep<World>(pass: Pass<World>, step: Step): Promise<Event> {
     const reason = asError(error);
     await journal.write([{ event: "failed", step: step.id, reason: reason.message }]);
     if (reason instanceof StepFailed) throw reason;
-    throw reason instanceof MigrationError ? new StepFailed(step, reason.message, { cause: reason }) : reason;
+    throw reason instanceof MigrationError ? new StepFailed(step, reason) : reason;
   }
 }
 

@@ -1,6 +1,6 @@
 /** Waits for a condition on a host: checks it again and again, until it is true or the time is up. */
 import { setTimeout as pause } from "node:timers/promises";
-import { MigrationError } from "./errors";
+import { MigrationError, textOf } from "./errors";
 import type { Observation } from "./step";
 
 export interface WaitOptions {
@@ -30,7 +30,7 @@ export async function orNotYet(
   try {
     return await observe();
   } catch (error) {
-    if (error instanceof expected) return { done: false, found: error.message };
+    if (error instanceof expected) return { done: false, found: textOf(error) };
     throw error;
   }
 }

@@ -11,7 +11,7 @@
  *
  * A run that may last for weeks gives the lock to every other run that asks for it.
  */
-import { MigrationError } from "../engine/errors";
+import { MigrationError, textOf } from "../engine/errors";
 import type { Held, HostAccess } from "../transports/contract";
 import { STATE_FOLDER } from "./folder";
 import { isQuorum } from "./quorum";
@@ -23,6 +23,7 @@ export class LockHeld extends MigrationError {
     readonly owner: string,
   ) {
     super(
+      "lock-held",
       `${host}: another run is in progress: ${owner}. ` +
         "Nothing was changed. Wait for it to end, or stop it: its lock is released when its process ends.",
     );
@@ -70,8 +71,9 @@ export async function lockHosts(
   await release();
   if (refused) throw refused;
   throw new MigrationError(
+    "lock-without-majority",
     `cannot lock a majority of ${hosts.map((host) => host.name).join(", ")}: ` +
-      `${failures.map((failure) => failure.message).join("; ")}. Nothing was changed.`,
+      `${failures.map(textOf).join("; ")}. Nothing was changed.`,
   );
 }
 
@@ -79,20 +81,19 @@ function lossOf(holders: readonly (Held | undefined)[], sourceHosts: number): Ab
   const losing = new AbortController();
   const observe = () => {
     const held = holders.map((one) => one !== undefined && one.lost?.aborted !== true);
-    if (!isQuorum(held, sourceHosts)) losing.abort(new LockLost());
+    if (!isQuorum(held, sourceHosts)) losing.abort(lockLost());
   };
   for (const holder of holders) holder?.lost?.addEventListener("abort", observe, { once: true });
   observe();
   return losing.signal;
 }
 
-class LockLost extends MigrationError {
-  constructor() {
-    super(
-      "the lock was lost on a majority of the hosts. This run stops, because another one may have begun. " +
-        "Run the same command again: it continues where this run stopped.",
-    );
-  }
+function lockLost(): MigrationError {
+  return new MigrationError(
+    "lock-lost",
+    "the lock was lost on a majority of the hosts. This run stops, because another one may have begun. " +
+      "Run the same command again: it continues where this run stopped.",
+  );
 }
 
 async function lockHost(host: HostAccess, owner: string, { yields }: LockOptions): Promise<Held> {

@@ -43,7 +43,9 @@ export async function readEdited(file: EditedFile, what: string): Promise<Buffer
   const content = (await readCutOff(file)) ?? (await host.readFile(path));
   if (content) return content;
   const where = `${host.name}:${path}`;
-  throw new Refusal([{ where, found: "no such file", expected: what, fix: "Put it back." }]);
+  throw new Refusal([
+    { code: "edited-file-missing", where, found: "no such file", expected: what, fix: "Put it back." },
+  ]);
 }
 
 /** Replaces the content of a file. Mode and owner stay. Does nothing when the file has that content already. */

@@ -10,7 +10,7 @@
  * It also writes to each host what that host has missed while it was down. This matters when an ensemble is removed:
  * only its own hosts are read then, and they might show an old state. Lines that may be forged are not copied (`copied.ts`).
  */
-import { MigrationError } from "../engine/errors";
+import { MigrationError, textOf } from "../engine/errors";
 import type { Entry, JournalStore } from "../engine/journal";
 import { readEntry } from "../engine/read-entry";
 import type { HostAccess } from "../transports/contract";
@@ -72,7 +72,11 @@ export class RemoteJournal implements JournalStore {
   async spread(missed: MissedLines): Promise<void> {
     await this.onMajority("write", async (host) => {
       const lines = missed.get(host.name);
-      if (!lines) throw new MigrationError(`${host.name}: did not answer when the journal was read`);
+      if (!lines)
+        throw new MigrationError(
+          "journal-host-silent",
+          `${host.name}: did not answer when the journal was read`,
+        );
       // A host that has all lines only has to answer.
       if (lines.length > 0) await this.appendTo(host, lines);
       else await host.script("true");
@@ -101,10 +105,9 @@ export class RemoteJournal implements JournalStore {
     ) {
       return settled.map((one) => (one.status === "fulfilled" ? one.value : undefined));
     }
-    const reasons = settled.flatMap((one) =>
-      one.status === "rejected" ? [(one.reason as Error).message] : [],
-    );
+    const reasons = settled.flatMap((one) => (one.status === "rejected" ? [textOf(one.reason)] : []));
     throw new MigrationError(
+      "journal-without-majority",
       `cannot ${what} the journal on a majority of ${this.hosts.map((host) => host.name).join(", ")}: ` +
         `${reasons.join("; ")}. Bring the hosts back and run the same command again.`,
     );

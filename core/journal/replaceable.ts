@@ -17,24 +17,29 @@ export async function checkReplace(host: HostAccess, path: string): Promise<Prob
   });
 }
 
-const OBSTACLES: Readonly<Record<string, (detail: string) => Pick<Problem, "found" | "fix">>> = {
+const OBSTACLES: Readonly<Record<string, (detail: string) => Pick<Problem, "code" | "found" | "fix">>> = {
   file: (reason) => ({
+    code: "file-not-writable",
     found: `a file that cannot be opened for writing: ${reason}`,
     fix: "Make it writable: change its mode or how its disk is mounted, or set sudo: true for this host.",
   }),
   attributes: (flags) => ({
+    code: "file-immutable",
     found: `a file with the attributes ${flags}, so it cannot be replaced`,
     fix: "Remove them with `chattr -i -a`, from this file and from its folder.",
   }),
   folder: (folder) => ({
+    code: "folder-not-writable",
     found: `no permission to create a file in ${folder}`,
     fix: "The new file is written there and then renamed. Allow it, or set sudo: true for this host.",
   }),
   owner: (owner) => ({
+    code: "file-owner-differs",
     found: `a file that belongs to ${owner}, and a login that may not change owners of files`,
     fix: "The new file must belong to the same user. Set sudo: true for this host.",
   }),
   space: (kilobytes) => ({
+    code: "file-disk-full",
     found: `${kilobytes} KiB free on its disk`,
     fix: "Free some space: the new file is written next to the old one.",
   }),

@@ -213,6 +213,7 @@ export function gatherHosts(maps: readonly Hosts[]): { hosts: Hosts; problems: P
     const other = hosts[name];
     if (other && other.connection.host !== host.connection.host) {
       problems.push({
+        code: "host-name-used-twice",
         where: `hosts.${name}`,
         found: `two hosts of that name: ${other.connection.host} and ${host.connection.host}`,
         expected: "one name for one machine, in all ensembles and consumers together",

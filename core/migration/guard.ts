@@ -11,7 +11,7 @@
  * Nothing is undone once clients may write on the side that is joined.
  */
 import { adviseDataLoss, commandFor, Ending, needsDecision, otherSide } from "../engine/advice";
-import { Refusal, MigrationError } from "../engine/errors";
+import { textOf, Refusal, MigrationError } from "../engine/errors";
 import { CannotUndo, isPastReturn, StepFailed, UndoFailed } from "../engine/execute";
 import type { Run } from "../engine/journal";
 import type { ActiveSide } from "../engine/operation";
@@ -43,25 +43,25 @@ export async function guard(
     if (!failed) throw error;
     // If only the writes of clients keep it from being undone, the user may give them up.
     const mayGiveUp = !isPastReturn({ ...failed, kept: false });
-    if (isPastReturn(failed)) throw new PastReturn(error, to, mayGiveUp);
-    if (to === "source" && hasFenced(failed) && !isRefusal(error)) throw new StoppedFenced(error);
-    session.progress.say(`${error.message}; undoing what was done`);
+    if (isPastReturn(failed)) throw pastReturn(error, to, mayGiveUp);
+    if (to === "source" && hasFenced(failed) && !isRefusal(error)) throw stoppedFenced(error);
+    session.progress.say(`${error.text}; undoing what was done`);
     const leftOvers = await undoHarmless(session, failed, destinationHosts).catch((second: Error) => {
-      if (!(second instanceof CannotUndo)) throw new NotUndone(error, second, to);
-      throw new PastReturn(
-        new MigrationError(`${error.message}\n${second.message}`, { cause: error }),
+      if (!(second instanceof CannotUndo)) throw notUndone(error, second, to);
+      throw pastReturn(
+        new MigrationError(second.code, `${error.message}\n${second.message}`, { cause: error }),
         to,
         true,
       );
     });
     const { awaitsRepointing } = readHistory(await session.runs());
-    const Failed = to === "source" ? RollbackRefused : MoveUndone;
-    throw new Failed({
+    const undone = {
       cause: error,
       leftOvers,
       fenced: consumers.filter(awaitsRepointing),
       hadFenced: hasFenced(failed),
-    });
+    };
+    throw to === "source" ? new RollbackRefused(undone) : moveUndone(undone);
   }
 }
 
@@ -84,7 +84,7 @@ export async function undoHarmless(
     ) {
       throw error;
     }
-    const leftOvers = error.failures.map(({ error: failure }) => failure.message);
+    const leftOvers = error.failures.map(({ error: failure }) => textOf(failure));
     session.progress.say(`left for the next run to clean up: ${leftOvers.join("; ")}`);
     return [...new Set(leftOvers)];
   }
@@ -95,17 +95,17 @@ export function isRefusal(error: MigrationError): boolean {
   return error instanceof Refusal || (error instanceof StepFailed && error.cause instanceof Refusal);
 }
 
-/** The move failed after clients had been let in on the side that is joined. */
-export class PastReturn extends Ending {
-  /** @param mayGiveUp whether `acceptDataLoss` lets the user undo it all the same */
-  constructor(cause: Error, to: ActiveSide, mayGiveUp: boolean) {
-    const giveUp = mayGiveUp ? ` If the ${to} cannot be repaired, ${adviseDataLoss(to)}` : "";
-    super(
-      `${cause.message}\nThe ${to} has all the data, and clients may write there already. So nothing is undone.`,
-      `Fix the cause, start each of its servers that is down, and run the same command again.${giveUp}`,
-      cause,
-    );
-  }
+/**
+ * The move failed after clients had been let in on the side that is joined.
+ * @param mayGiveUp whether `acceptDataLoss` lets the user undo it all the same
+ */
+function pastReturn(cause: Error, to: ActiveSide, mayGiveUp: boolean): Ending {
+  const giveUp = mayGiveUp ? ` If the ${to} cannot be repaired, ${adviseDataLoss(to)}` : "";
+  return new Ending("past-point-of-no-return", {
+    facts: `${cause.message}\nThe ${to} has all the data, and clients may write there already. So nothing is undone.`,
+    advice: `Fix the cause, start each of its servers that is down, and run the same command again.${giveUp}`,
+    cause,
+  });
 }
 
 interface Undone {
@@ -118,21 +118,19 @@ interface Undone {
 }
 
 /** The move failed, and everything is as it was before. */
-export class MoveUndone extends Ending {
-  constructor({ cause, leftOvers, fenced }: Undone) {
-    const [consumers, advice] =
-      fenced.length === 0
-        ? ["were released", "Fix the cause and run pulumi up again."]
-        : [
-            `are as they were before: ${fenced.join(", ")} fenced by a rollback that did not end`,
-            `Go on: fix the cause and run pulumi up again. Roll back: ${commandFor("source")} releases them there.`,
-          ];
-    super(
-      `${cause.message}\nNo consumer was repointed: the source serves again, untouched, and its consumers ${consumers}.`,
-      `${advice}${formatLeftOvers(leftOvers)}`,
-      cause,
-    );
-  }
+export function moveUndone({ cause, leftOvers, fenced }: Undone): Ending {
+  const [consumers, advice] =
+    fenced.length === 0
+      ? ["were released", "Fix the cause and run pulumi up again."]
+      : [
+          `are as they were before: ${fenced.join(", ")} fenced by a rollback that did not end`,
+          `Go on: fix the cause and run pulumi up again. Roll back: ${commandFor("source")} releases them there.`,
+        ];
+  return new Ending("move-undone", {
+    facts: `${cause.message}\nNo consumer was repointed: the source serves again, untouched, and its consumers ${consumers}.`,
+    advice: `${advice}${formatLeftOvers(leftOvers)}`,
+    cause,
+  });
 }
 
 /** The rollback would lose something, or cannot be planned as things are. The target keeps serving. */
@@ -144,38 +142,35 @@ export class RollbackRefused extends Ending {
       fenced.length === 0
         ? ""
         : `Still fenced since the move forward: ${fenced.join(", ")}; pulumi up with active: target releases them there. `;
-    super(
-      `${cause.message}\nNothing was moved: the target still serves, with all its data, and the writers that this run paused go on.`,
-      `${stay}Decide as described above, then run the same command again.${formatLeftOvers(leftOvers)}`,
+    super("rollback-refused", {
+      facts: `${cause.message}\nNothing was moved: the target still serves, with all its data, and the writers that this run paused go on.`,
+      advice: `${stay}Decide as described above, then run the same command again.${formatLeftOvers(leftOvers)}`,
       cause,
-    );
+    });
     this.hadFenced = hadFenced;
   }
 }
 
 /** A repointing failed, and the user had chosen to roll back in this case. */
-export class RolledBack extends Ending {
-  constructor(cause: Error) {
-    super(
+export function rolledBack(cause: Error): Ending {
+  return new Ending("rolled-back", {
+    facts:
       `${reasonOf(cause)}\nRolled back, as onFailure: rollBack asks for: the source serves again with everything that was written ` +
-        "since, every consumer works with it, and its writers go on.",
-      "Fix the cause and run pulumi up again.",
-      cause,
-    );
-  }
+      "since, every consumer works with it, and its writers go on.",
+    advice: "Fix the cause and run pulumi up again.",
+    cause,
+  });
 }
 
 /** A repointing failed, and the rollback that the user had chosen for this case failed too. */
-export class NotRolledBack extends Ending {
-  constructor(cause: Error, second: Error) {
-    // The arguments still say `active: target`, so here the same command does not go on with the rollback.
-    const why = second instanceof Ending ? second.facts : second.message;
-    super(
-      `${reasonOf(cause)}\nRolling back, as onFailure: rollBack asks for, failed too: ${why}\nConsumers may still be fenced.`,
-      `Fix the cause. Then go on with the rollback: ${commandFor("source")}. Or try the target again: pulumi up.`,
-      cause,
-    );
-  }
+export function notRolledBack(cause: Error, second: Error): Ending {
+  // The arguments still say `active: target`, so here the same command does not go on with the rollback.
+  const why = second instanceof Ending ? second.facts : second.message;
+  return new Ending("not-rolled-back", {
+    facts: `${reasonOf(cause)}\nRolling back, as onFailure: rollBack asks for, failed too: ${why}\nConsumers may still be fenced.`,
+    advice: `Fix the cause. Then go on with the rollback: ${commandFor("source")}. Or try the target again: pulumi up.`,
+    cause,
+  });
 }
 
 /** What failed, without the advice for users who do not roll back. */
@@ -184,30 +179,26 @@ function reasonOf(error: Error): string {
 }
 
 /** The move failed, and so did undoing it. */
-export class NotUndone extends Ending {
-  constructor(cause: Error, second: Error, to: ActiveSide) {
-    const other = otherSide(to);
-    const advice = `Fix that first. Then the same command goes on to the ${to}, and ${commandFor(other)} stays on the ${other}.`;
-    super(
-      `${cause.message}\nTaking it back failed too: ${second.message}\nConsumers may still be fenced.`,
-      needsDecision(second) ? "" : advice,
-      second,
-    );
-  }
+function notUndone(cause: Error, second: Error, to: ActiveSide): Ending {
+  const other = otherSide(to);
+  const advice = `Fix that first. Then the same command goes on to the ${to}, and ${commandFor(other)} stays on the ${other}.`;
+  return new Ending("not-undone", {
+    facts: `${cause.message}\nUndoing it failed too: ${second.message}\nConsumers may still be fenced.`,
+    advice: needsDecision(second) ? "" : advice,
+    cause: second,
+  });
 }
 
 /** The rollback failed while the only complete copy of the data was being moved. */
-export class StoppedFenced extends Ending {
-  constructor(cause: Error) {
-    const advice =
-      "The same command again goes on with the rollback; pulumi up with active: target makes the target serve again, " +
-      "even if a host is gone for good; then rolling back is planned without it.";
-    super(
-      `${cause.message}\nThe consumers stay fenced, nothing is lost.`,
-      needsDecision(cause) ? "" : advice,
-      cause,
-    );
-  }
+function stoppedFenced(cause: Error): Ending {
+  const advice =
+    "The same command again goes on with the rollback; pulumi up with active: target makes the target serve again, " +
+    "even if a host is gone for good; then rolling back is planned without it.";
+  return new Ending("rollback-stopped-fenced", {
+    facts: `${cause.message}\nThe consumers stay fenced, nothing is lost.`,
+    advice: needsDecision(cause) ? "" : advice,
+    cause,
+  });
 }
 
 function formatLeftOvers(leftOvers: readonly string[]): string {

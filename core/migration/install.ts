@@ -186,6 +186,7 @@ function refuseUnsettled(migrations: readonly FoundMigration[]): void {
 
 function checkUnsettled({ folder, history: { pendingMove } }: FoundMigration): Problem {
   return {
+    code: "ensemble-in-migration",
     where: folder,
     found: pendingMove
       ? `a migration whose ${formatOperation(pendingMove.plan.operation)}, begun ${pendingMove.begun}, is half done`
@@ -250,6 +251,7 @@ async function isDisabled({ servers, quorum }: Ensemble): Promise<boolean> {
 
 function checkClient(address: string, connections: number): Problem {
   return {
+    code: "ensemble-has-clients",
     where: address,
     found: `${connections} connection${connections === 1 ? "" : "s"} to the ensemble`,
     expected: "no clients, before the servers are removed",

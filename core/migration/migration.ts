@@ -39,7 +39,7 @@ import { goalOf } from "./decide/goal";
 import type { MigrationArgs, RepointArgs } from "./args";
 import { checkFinalize, planFinalize } from "./finalize/finalize";
 import type { Guarded } from "./guard";
-import { guard, NotRolledBack, RolledBack, undoHarmless } from "./guard";
+import { guard, notRolledBack, rolledBack, undoHarmless } from "./guard";
 import { chooseForward, observeForward, planForward } from "./plan/forward";
 import { foundOf } from "./plan/review";
 import { planRollback, refuseNewClients } from "./plan/rollback";
@@ -79,7 +79,7 @@ export async function rollBack(desired: MigrationArgs, caller: Caller): Promise<
 /**
  * Repoints one consumer to the active side. If that fails and the user chose `onFailure: "rollBack"`, data and
  * consumers roll back to the source at once, including what was written on the target.
- * @throws RolledBack once they are there, or the repointing's own error if the user chose to stop
+ * @throws `rolled-back` once they are there, or the repointing's own error if the user chose to stop
  */
 export async function repointOrRollBack(desired: RepointArgs, caller: Caller): Promise<Repointed> {
   const wanted = wantedOf(desired);
@@ -96,9 +96,9 @@ export async function repointOrRollBack(desired: RepointArgs, caller: Caller): P
       const isShared = !hasStoppedSource(readHistory(await session.runs()));
       const accepted = { acceptForeignClients: true, acceptDataLoss: migration.acceptDataLoss && !isShared };
       await returnToSource(session, { ...migration, ...accepted }).catch((second: Error) => {
-        throw new NotRolledBack(error, second);
+        throw notRolledBack(error, second);
       });
-      throw new RolledBack(error);
+      throw rolledBack(error);
     }
   });
 }
@@ -238,7 +238,7 @@ async function undoPending(session: Session, desired: MigrationArgs, run: RunOf<
     if (!isAnother || !(error instanceof UndoFailed) || (await serves(session.world, desired.target)))
       throw error;
     session.progress.say(
-      `${error.message}; the target cannot serve any more, the rollback is planned from what is left`,
+      `${error.text}; the target cannot serve any more, the rollback is planned from what is left`,
     );
   }
 }

@@ -34,6 +34,7 @@ export async function checkRemovedData(
   if (changes?.length === 0) return [];
   return [
     {
+      code: "writes-would-be-removed",
       where: formatServers(ensemble),
       found: formatWrites(changes, side),
       expected: "only data that the other ensemble got, since removeData leaves no copy",

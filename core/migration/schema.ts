@@ -14,7 +14,14 @@ export const migrationSchema = commonSchema
     for (const name of Object.keys(verify).filter((one) => !names.includes(one))) {
       const expected = `the name of a consumer: ${formatList(names) || "there is none"}`;
       const fix = "Correct the name.";
-      context.addIssue(problemIn(["verify", name], { found: "no consumer of that name", expected, fix }));
+      context.addIssue(
+        problemIn(["verify", name], {
+          code: "verify-names-no-consumer",
+          found: "no consumer of that name",
+          expected,
+          fix,
+        }),
+      );
     }
   })
   .refine(({ strategy, fence }) => strategy !== "live" || fence === "stopSource", {

@@ -79,7 +79,8 @@ async function followUntilTaken(session: Session, { source }: MigrationArgs): Pr
   const { world, progress } = session;
   const following = sideOf(source);
   const relay = runningRelay(world);
-  if (!relay) throw new MigrationError("the source no longer follows. Run the same command again.");
+  if (!relay)
+    throw new MigrationError("standby-stopped", "the source no longer follows. Run the same command again.");
   const ended = relay.ended();
   ended.catch(() => undefined);
   for (;;) {
@@ -110,6 +111,7 @@ function seenNow(relay: Relay) {
 
 function halfDone(operation: Move): Problem {
   return {
+    code: "standby-during-move",
     where: "standby",
     found: `a ${formatOperation(operation)} that is half done`,
     expected: "a target that serves",
@@ -118,6 +120,7 @@ function halfDone(operation: Move): Problem {
 }
 
 const UNUSED: Problem = {
+  code: "standby-target-unused",
   where: "standby",
   found: "a target that nobody has used yet",
   expected: "consumers that write there",
@@ -125,6 +128,7 @@ const UNUSED: Problem = {
 };
 
 const CANNOT_FOLLOW: Problem = {
+  code: "standby-not-possible",
   where: "standby",
   found:
     "a migration that was moved by snapshot, a target without a leader, or a host that cannot be reached",

@@ -165,6 +165,7 @@ function sideProblems(desired: MonitoringArgs): Problem[] {
     const where = `monitoring.${side.side}`;
     if (Object.keys(side.servers).length === 0)
       problems.push({
+        code: "monitoring-without-servers",
         where: `${where}.servers`,
         found: "no server",
         expected: "at least one",
@@ -173,6 +174,7 @@ function sideProblems(desired: MonitoringArgs): Problem[] {
     for (const [host, address] of Object.entries(side.servers))
       if (!/^[\w.:-]+$/.test(address))
         problems.push({
+          code: "monitoring-address-invalid",
           where: `${where}.servers.${host}`,
           found: JSON.stringify(address),
           expected: "a host name or an address, without a port",
@@ -180,6 +182,7 @@ function sideProblems(desired: MonitoringArgs): Problem[] {
         });
     if (side.metrics.kind === "textfile" && side.nodeExporter === false)
       problems.push({
+        code: "monitoring-without-node-exporter",
         where,
         found: "metrics by textfile without a node exporter",
         expected: "a node exporter, which serves the text file",
@@ -188,6 +191,7 @@ function sideProblems(desired: MonitoringArgs): Problem[] {
   }
   if (desired.old?.ensemble === desired.new.ensemble)
     problems.push({
+      code: "monitoring-same-ensemble-name",
       where: "monitoring.old.ensemble",
       found: `${desired.new.ensemble} on both sides`,
       expected: "two names",
@@ -195,6 +199,7 @@ function sideProblems(desired: MonitoringArgs): Problem[] {
     });
   if (desired.old?.role === "serving" && desired.new.role === "serving" && !desired.bothServe)
     problems.push({
+      code: "monitoring-both-serving",
       where: "monitoring",
       found: "both sides serving",
       expected: "one serving side",
@@ -209,6 +214,7 @@ function contactProblems(onCall: readonly OnCall[]): Problem[] {
     name.trim() === "" || /\{\{|[\r\n]/.test(name + contact)
       ? [
           {
+            code: "monitoring-contact-invalid",
             where: `monitoring.onCall[${index}]`,
             found: JSON.stringify({ name, contact }),
             expected: "a name, one line, without {{",

@@ -7,7 +7,7 @@
  * stopped before it checked its files. The previous files are kept in memory during this call.
  */
 import { posix } from "node:path";
-import { Refusal, MigrationError } from "../engine/errors";
+import { textOf, Refusal, MigrationError } from "../engine/errors";
 import type { HostAccess, RunResult } from "../transports/contract";
 import { type MonitoringFile, RULES } from "./files";
 
@@ -33,21 +33,22 @@ export interface Delivery {
   readonly changed: readonly string[];
 }
 
-/** The previous files could not be restored. The host has a mix of old and new files. */
-export class DeliveryLeftBehind extends MigrationError {
-  /** @param failures.reason why the new files could not stay; `cause` why the previous ones could not be restored */
-  constructor(
-    readonly host: string,
-    readonly paths: readonly string[],
-    { reason, cause }: { readonly reason: unknown; readonly cause: unknown },
-  ) {
-    super(
-      `${host}: the new monitoring files failed: ${formatError(reason)}. ` +
-        `The previous files could not be restored: ${formatError(cause)}. ` +
-        `Look at ${paths.join(", ")} before you restart Prometheus.`,
-      { cause },
-    );
-  }
+/**
+ * The previous files could not be restored. The host has a mix of old and new files.
+ * @param failures.reason why the new files could not stay; `cause` why the previous ones could not be restored
+ */
+function deliveryLeftBehind(
+  host: string,
+  paths: readonly string[],
+  { reason, cause }: { readonly reason: unknown; readonly cause: unknown },
+): MigrationError {
+  return new MigrationError(
+    "monitoring-files-mixed",
+    `${host}: the new monitoring files failed: ${textOf(reason)}. ` +
+      `The previous files could not be restored: ${textOf(cause)}. ` +
+      `Look at ${paths.join(", ")} before you restart Prometheus.`,
+    { cause },
+  );
 }
 
 /**
@@ -55,7 +56,7 @@ export class DeliveryLeftBehind extends MigrationError {
  * @throws {@link Refusal} when promtool refuses the files, or the configuration does not name our rules. Nothing has
  * changed.
  * @throws {@link CommandFailed} when the reload fails. The previous files are restored and reloaded.
- * @throws {@link DeliveryLeftBehind} when the previous files could not be restored.
+ * @throws `monitoring-files-mixed` when the previous files could not be restored.
  */
 export async function deliverMonitoring(
   host: HostAccess,
@@ -127,7 +128,9 @@ function check(host: HostAccess, { promtool, config }: Required<PrometheusHost>)
 function refuseIfBroken(where: string, { code, stdout, stderr }: RunResult, fix: string): void {
   if (code === 0) return;
   const found = `promtool refuses it: ${`${stdout}\n${stderr}`.trim()}`;
-  throw new Refusal([{ where, found, expected: "a valid configuration", fix }]);
+  throw new Refusal([
+    { code: "prometheus-config-invalid", where, found, expected: "a valid configuration", fix },
+  ]);
 }
 
 /** promtool names every rule file that it finds through the configuration. */
@@ -140,6 +143,7 @@ function refuseIfUnnamed(
   if (`${checked.stdout}\n${checked.stderr}`.includes(rules)) return;
   throw new Refusal([
     {
+      code: "prometheus-config-without-rules",
       where: `${host.name}:${config}`,
       found: `no rule_files entry for ${rules}`,
       expected: "our rules and scrape jobs in the configuration",
@@ -162,14 +166,10 @@ async function restore(
     }
     if (reload) await host.run(reload, { accept: "any" });
   } catch (cause) {
-    throw new DeliveryLeftBehind(
+    throw deliveryLeftBehind(
       host.name,
       previous.map(({ path }) => path),
       { reason, cause },
     );
   }
-}
-
-function formatError(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

@@ -139,9 +139,21 @@ function checkFixed(old: EnsembleArgs, wanted: EnsembleArgs): Problem[] {
   const fix =
     "Create a second ZooKeeperEnsemble on the new hosts, move the data to it with a ZkDataMigration, then remove this one.";
   if (hosts(old) !== hosts(wanted)) {
-    problems.push({ where: "hosts", found: hosts(wanted), expected: `${hosts(old)}, as installed`, fix });
+    problems.push({
+      code: "installed-hosts-changed",
+      where: "hosts",
+      found: hosts(wanted),
+      expected: `${hosts(old)}, as installed`,
+      fix,
+    });
   } else if (ids(old) !== ids(wanted)) {
-    problems.push({ where: "myIds", found: ids(wanted), expected: `${ids(old)}, as installed`, fix });
+    problems.push({
+      code: "installed-ids-changed",
+      where: "myIds",
+      found: ids(wanted),
+      expected: `${ids(old)}, as installed`,
+      fix,
+    });
   }
   for (const key of [
     "dataDir",
@@ -154,7 +166,13 @@ function checkFixed(old: EnsembleArgs, wanted: EnsembleArgs): Problem[] {
     "service",
   ] as const) {
     if (old[key] === wanted[key]) continue;
-    problems.push({ where: key, found: String(wanted[key]), expected: `${old[key]}, as installed`, fix });
+    problems.push({
+      code: "installed-argument-changed",
+      where: key,
+      found: String(wanted[key]),
+      expected: `${old[key]}, as installed`,
+      fix,
+    });
   }
   return problems;
 }

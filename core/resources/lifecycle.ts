@@ -7,7 +7,7 @@
 import type { z } from "zod";
 import { needsDecision } from "../engine/advice";
 import type { Problem } from "../engine/errors";
-import { MigrationError, formatProblem } from "../engine/errors";
+import { MigrationError, Refusal, formatProblem } from "../engine/errors";
 import { fingerprint } from "../engine/plan-text";
 import { readArguments, readStored } from "../arguments/read";
 import { callerOf } from "../migration/session/progress";
@@ -73,7 +73,7 @@ export function urnOf(properties: Properties): string | undefined {
 export function readArgs<T extends z.ZodType>(schema: T, properties: Properties): z.output<T> {
   const result = readStored(schema, argumentsOf(properties));
   if ("desired" in result) return result.desired;
-  throw new MigrationError(result.problems.map(formatProblem).join("\n"));
+  throw new Refusal(result.problems);
 }
 
 /** The first part of every `check`. If the arguments are wrong or not known yet, it returns the answer of `check`. */
@@ -169,6 +169,7 @@ export function refuseNewerState(properties: Properties): void {
   const version = properties["schemaVersion"];
   if (version === undefined || (typeof version === "number" && version <= SCHEMA_VERSION)) return;
   throw new MigrationError(
+    "state-too-new",
     `the state was written by a newer version of pulumi-zookeeper (schema ${JSON.stringify(version)}, known: ${SCHEMA_VERSION}). ` +
       "Nothing was changed. Install the newer version.",
   );

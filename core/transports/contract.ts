@@ -6,7 +6,7 @@
  * (`ssh/`).
  */
 import type { Duplex, Readable } from "node:stream";
-import { HostUnreachable } from "../engine/errors";
+import { HostUnreachable, type ErrorCode } from "../engine/errors";
 
 /**
  * How to reach a host over SSH. The names are those of `@pulumi/command`'s `remote.ConnectionArgs` 1.2. Without a key,
@@ -181,6 +181,13 @@ export interface HostAccess {
  */
 export type DialFailure = "refused" | "unanswered" | "forbidden" | "failed";
 
+const DIAL_CODES: Readonly<Record<DialFailure, ErrorCode>> = {
+  refused: "port-refused",
+  unanswered: "port-unanswered",
+  forbidden: "ssh-forwarding-forbidden",
+  failed: "port-unreachable",
+};
+
 /** The host could not connect. `kind` shows whether the server is stopped or the network is blocked. */
 export class DialFailed extends HostUnreachable {
   constructor(
@@ -188,7 +195,7 @@ export class DialFailed extends HostUnreachable {
     readonly kind: DialFailure,
     { reason, fix }: { readonly reason: string; readonly fix: string },
   ) {
-    super(host, reason, fix);
+    super(host, { code: DIAL_CODES[kind], reason, fix });
   }
 }
 

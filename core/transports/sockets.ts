@@ -46,7 +46,8 @@ export async function listeningUids({ host, port }: Endpoint<HostAccess>): Promi
 /** Whether the port accepts a connection within that many milliseconds. Nothing is sent. */
 export async function accepts(server: Endpoint, timeoutMs: number): Promise<boolean> {
   try {
-    const late = () => new HostUnreachable(server.host.name, "no answer", "");
+    const late = () =>
+      new HostUnreachable(server.host.name, { code: "port-accepts-too-late", reason: "no answer", fix: "" });
     (await dialWithin(server, new Deadline(timeoutMs), late)).on("error", () => {}).destroy();
     return true;
   } catch (error) {

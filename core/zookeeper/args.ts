@@ -69,7 +69,12 @@ export const ensembleSchema = z
         if ((url === undefined) !== (path === undefined)) return;
         const found = url === undefined ? "neither url nor path" : "both url and path";
         context.addIssue(
-          problemIn([], { found, expected: "one of them", fix: "Say where the release comes from." }),
+          problemIn([], {
+            code: "distribution-source-unclear",
+            found,
+            expected: "one of them",
+            fix: "Say where the release comes from.",
+          }),
         );
       })
       .describe("the release to install and its checksum")
@@ -199,7 +204,8 @@ export function homeOf(args: Pick<EnsembleArgs, "installDir" | "version">): stri
 /** Previews print the configuration files and journals keep them, so they must not contain secrets. */
 function secretsIn(args: Pick<EnsembleArgs, "zooCfg" | "jvm">): Mistake[] {
   const isSecret = (key: string) => /passw|secret|passphrase|superDigest/i.test(key);
-  const words = {
+  const words: Omit<OwnWords, "found"> = {
+    code: "secret-in-configuration",
     expected: "no secret, since this is printed in previews",
     fix: "Put it into a file that only the server reads.",
   };
@@ -219,6 +225,7 @@ function systemFoldersIn(args: Pick<EnsembleArgs, FolderArgument>): Mistake[] {
   // A path of the wrong form has its own problem.
   const isRefused = (path: string) => installedPath.safeParse(path).success && isSystemFolder(path);
   return FOLDER_ARGUMENTS.filter((argument) => isRefused(args[argument])).map((argument) => ({
+    code: "system-folder",
     path: [argument],
     found: `the system's folder ${args[argument]}`,
     expected:
@@ -247,6 +254,7 @@ function problemsOf(args: EnsembleDesiredBase): Mistake[] {
     if (names.includes(name)) continue;
     const expected = `the short name of a host: ${formatList(names)}`;
     problems.push({
+      code: "myid-of-unknown-host",
       path: ["myIds", name],
       found: "no host of that name",
       expected,
@@ -257,6 +265,7 @@ function problemsOf(args: EnsembleDesiredBase): Mistake[] {
     const twin = names.find((other) => other !== name && ids.get(other) === ids.get(name));
     if (twin !== undefined && twin > name) {
       problems.push({
+        code: "myid-used-twice",
         path: ["myIds"],
         found: `the id ${ids.get(name)} for both ${name} and ${twin}`,
         expected: "a different id for every server",
@@ -267,6 +276,7 @@ function problemsOf(args: EnsembleDesiredBase): Mistake[] {
     const double = names.find((other) => other !== name && addressOf(args.hosts, other) === address);
     if (double !== undefined && double > name) {
       problems.push({
+        code: "address-used-twice",
         path: ["hosts", double],
         found: `${address}, which is the address of ${name} too`,
         expected: "a different address for every server",
@@ -275,6 +285,7 @@ function problemsOf(args: EnsembleDesiredBase): Mistake[] {
     }
     if (names.length > 1 && isIP(address) !== 0 && isLoopback(address)) {
       problems.push({
+        code: "address-is-loopback",
         path: ["hosts", name],
         found: `the address ${address}, which always means the machine itself`,
         expected: "an address that the other servers can dial",
@@ -288,6 +299,7 @@ function problemsOf(args: EnsembleDesiredBase): Mistake[] {
     const argument = argumentOf(key);
     if (argument === undefined) continue;
     problems.push({
+      code: "zoo-cfg-key-reserved",
       path: ["zooCfg", key],
       found: "a line that another argument writes",
       expected: `${argument} alone, since more than zoo.cfg depends on it`,
@@ -296,6 +308,7 @@ function problemsOf(args: EnsembleDesiredBase): Mistake[] {
   }
   if (new Set(ports).size !== ports.length) {
     problems.push({
+      code: "port-used-twice",
       path: ["clientPort"],
       found: `${ports.join(", ")} for clientPort, peerPort, electionPort and metrics.port`,
       expected: "four different ports",

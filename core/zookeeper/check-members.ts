@@ -6,7 +6,7 @@
  * allowed everywhere. The leader's connections show only the members that run.
  */
 import { readProperties } from "../editors/properties/parse-properties";
-import { ifReachable, type Problem } from "../engine/errors";
+import { defineProblem, ifReachable, type Problem } from "../engine/errors";
 import { connectionsOf } from "../transports/sockets";
 import { parseMntr } from "./client/fourlw";
 import { observersIn, type Ensemble, type Server } from "./ensemble";
@@ -128,17 +128,20 @@ function checkUndeclared(
   });
   return problems
     .filter(({ id }, at) => problems.findIndex((first) => first.id === id) === at)
-    .map(({ where, found }) => ({ where, found, ...allDeclared(side) }));
+    .map(({ where, found }) => undeclaredMember(where, found, side));
 }
 
-function allDeclared(side: Declaration["side"]): Pick<Problem, "expected" | "fix"> {
-  return {
+const undeclaredMember = defineProblem(
+  "member-undeclared",
+  (where: string, found: string, side: Declaration["side"]) => ({
+    where,
+    found,
     expected: `every member in ${side}.hosts, observers too: any other would not be stopped, and its clients not be seen`,
     fix:
       `Before the move, add it to ${side}.hosts. If it is not needed, or the data has moved already: stop it, take it out ` +
       "of every server's configuration, and restart them one by one.",
-  };
-}
+  }),
+);
 
 /** A voter must be in every server's configuration. An observer works even if only its own names it. */
 function checkUnlisted(views: readonly View[], hosts: readonly Declared[], { side }: Declaration): Problem[] {
@@ -153,6 +156,7 @@ function checkUnlisted(views: readonly View[], hosts: readonly Declared[], { sid
     if (!view) return [];
     const myid = host.seen?.myid === undefined ? "no myid" : `myid ${host.seen.myid}`;
     return {
+      code: "member-not-listed",
       where: view.where,
       found: `no line for ${host.server.name} (${host.server.address}, ${myid})`,
       expected: `the same members in ${side}.hosts and in every server's configuration`,
@@ -172,7 +176,7 @@ async function checkLeader(leader: Declared, hosts: readonly Declared[]): Promis
     server.ask("mntr"),
   ]);
   const mntr = answer.kind === "answered" ? parseMntr(answer.text) : undefined;
-  const check = (found: string) => [{ where: server.name, found, ...allDeclared(side) }];
+  const check = (found: string) => [undeclaredMember(server.name, found, side)];
   // Our own relay joins from the leader's host.
   const peers = [...new Set(connections.map(({ peer }) => peer.address))].filter(
     (one) => !isLoopback(one) && !addresses.has(one),

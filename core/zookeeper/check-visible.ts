@@ -16,6 +16,7 @@ export async function checkVisible(ensemble: Ensemble, facts: EnsembleFacts): Pr
     const found = reasons[at];
     if (found === undefined) return [];
     return {
+      code: "server-not-visible",
       where: server.name,
       found,
       expected: "a server whose process, clients and files can be seen on this host",
@@ -42,6 +43,7 @@ export function checkConfigsKnown({ servers }: EnsembleFacts): Problem[] {
   return servers.flatMap(({ server, seen }) => {
     if (seen?.unknownConfig === undefined || seen.hidden !== undefined) return [];
     return {
+      code: "server-config-unknown",
       where: server.name,
       found: seen.unknownConfig,
       expected:

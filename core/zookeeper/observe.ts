@@ -100,7 +100,7 @@ async function observeServer(world: World, side: Observed, server: Server): Prom
     return { server, seen: await lookAt(world.host(server.name), side) };
   } catch (error) {
     if (error instanceof HostUnreachable || error instanceof Refusal || error instanceof CommandFailed) {
-      return { server, unreachable: error.message };
+      return { server, unreachable: error.text };
     }
     throw error;
   }

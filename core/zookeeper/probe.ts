@@ -52,7 +52,7 @@ async function onceSettled<Result>(probe: () => Promise<Result>): Promise<Result
       }, ConnectionLost),
     { timeoutMs: SETTLES_WITHIN_MS, everyMs: 500 },
   );
-  if (!done) throw new MigrationError(found);
+  if (!done) throw new MigrationError("probe-write-failed", found);
   return result as Result;
 }
 
@@ -85,6 +85,7 @@ async function expectApplied(server: Endpoint, zxid: bigint): Promise<void> {
   const { done } = await waitFor(observe, { timeoutMs: SEEN_WITHIN_MS });
   if (done) return;
   throw new MigrationError(
+    "probe-write-not-seen",
     `${server.host.name}: a write acknowledged by the ensemble was not there ${SEEN_WITHIN_MS / 1000} s later`,
   );
 }
@@ -92,5 +93,9 @@ async function expectApplied(server: Endpoint, zxid: bigint): Promise<void> {
 async function lastZxid(server: Endpoint): Promise<bigint> {
   const answer = await askPatiently(server);
   if (answer.kind === "serving") return answer.zxid;
-  throw new ConnectionLost(server.host.name, formatAnswer(answer), "Check its log.");
+  throw new ConnectionLost(server.host.name, {
+    code: "probe-server-not-serving",
+    reason: formatAnswer(answer),
+    fix: "Check its log.",
+  });
 }

@@ -73,6 +73,7 @@ export function checkSupervisors(
     seen?.supervisor
       ? [
           {
+            code: "supervisor-restarts-server",
             where: server.name,
             found: `a server that ${seen.supervisor.name} starts again after "${stop}"`,
             expected: "the supervisor's own commands",

@@ -5,7 +5,6 @@
 import { existsSync, readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { CommandFailed } from "../../core/engine/errors";
 import type { HostAccess, TurnOptions } from "../../core/transports/contract";
-import { StillRunning } from "../../core/transports/ssh/turn";
 import { until } from "../lab/wait";
 import { rejection } from "./rejection";
 import { sshScene } from "./ssh-scene";
@@ -53,7 +52,7 @@ test("a command that does not end is named, and nothing is done", async () => {
   await beginAndBeKilled(await runOf("first", "turn-2"), gate);
   const { host } = await runOf("second", "turn-2", { patienceSeconds: 0.2 });
   const error = await rejection(host.writeFile(path("untouched"), "second"));
-  expect(error).toBeInstanceOf(StillRunning);
+  expect(error).toMatchObject({ code: "earlier-command-running" });
   expect(error.message).toMatch(
     /^zk1: a command of an earlier run is still running after 0.2 s: \d+ sh -c echo.*done nothing on that host/s,
   );

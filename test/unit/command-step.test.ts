@@ -34,10 +34,10 @@ async function resumeAll(fails: Readonly<Record<string, Error>>) {
 }
 
 test("every command runs, also where one fails, and the failure is told", async () => {
-  const gone = new HostUnreachable("ck2", "no route", "Start it.");
+  const gone = new HostUnreachable("ck2", { code: "ssh-unreachable", reason: "no route", fix: "Start it." });
   expect(await resumeAll({ ck2: gone })).toEqual({
     ran: ["resume on ck1"],
-    said: ["ck2: no route. Start it."],
+    said: ["ck2: no route. Start it. [ssh-unreachable]"],
     failed: gone,
   });
   const refused = new CommandFailed("ck1", "resume", { code: 1, output: "no such writer" });

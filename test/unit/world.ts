@@ -104,7 +104,8 @@ export class FakeHost implements HostAccess {
   }
 
   private reach(): void {
-    if (this.down !== undefined) throw new HostUnreachable(this.name, this.down, "Start it.");
+    if (this.down !== undefined)
+      throw new HostUnreachable(this.name, { code: "ssh-unreachable", reason: this.down, fix: "Start it." });
   }
 }
 

@@ -46,7 +46,7 @@ export async function observeBlockable(server: Endpoint<HostAccess>): Promise<Bl
     const [failure = ""] = stdout.trim().split("\n");
     return failure === "" ? { uid } : { whyNot: `the firewall cannot be used: ${failure}` };
   } catch (error) {
-    if (error instanceof MigrationError) return { whyNot: error.message };
+    if (error instanceof MigrationError) return { whyNot: error.text };
     throw error;
   }
 }

@@ -58,7 +58,9 @@ export function checkFiles({ name, configuration }: Configured, { unloaded }: Pr
       if (!content) return [missing(where)];
       const expected =
         "every file of the configuration to load: with a broken one, ClickHouse takes no new ZooKeeper nodes";
-      return error ? [{ where, found: error.found, expected, fix: "Repair or remove the file." }] : [];
+      return error
+        ? [{ where, found: error.problem.found, expected, fix: "Repair or remove the file." }]
+        : [];
     },
   );
 }

@@ -125,5 +125,5 @@ export function explainSilence(
     const https = error instanceof DialFailed ? "" : " If this port speaks HTTPS, set query.https.";
     return { found: error.reason, fix: `${error.fix}${https}`, mayPass: false };
   }
-  return { found: error.message, fix: "Correct query.port and query.user.", mayPass: false };
+  return { found: error.text, fix: "Correct query.port and query.user.", mayPass: false };
 }

@@ -53,7 +53,7 @@ export async function readLoaded(server: ClickHouseServer): Promise<Loaded> {
     });
     return { ensembles: new Map(used), files };
   } catch (error) {
-    throw error instanceof EditError ? unreadable(error.found) : error;
+    throw error instanceof EditError ? unreadable(error.problem.found) : error;
   }
 }
 

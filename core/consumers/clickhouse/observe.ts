@@ -126,7 +126,7 @@ async function observeServer(server: ClickHouseServer, looking: Looking): Promis
     ]);
     return { ...known, obstacles: new Map(obstacles), blockable, ...answers };
   } catch (error) {
-    if (error instanceof MigrationError) return { name, unreachable: error.message };
+    if (error instanceof MigrationError) return { name, unreachable: error.text };
     throw error;
   }
 }

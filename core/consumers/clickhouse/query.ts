@@ -20,7 +20,7 @@ export class QueryFailed extends MigrationError {
     readonly query: string,
     readonly reason: string,
   ) {
-    super(`${host}: ClickHouse refused "${query}": ${reason}`);
+    super("clickhouse-query-failed", `${host}: ClickHouse refused "${query}": ${reason}`);
   }
 
   /** Whether ClickHouse's error has one of these names. */

@@ -153,9 +153,9 @@ async function firstOf(world: World, names: readonly string[]): Promise<HostAcce
       else throw error;
     }
   }
-  throw new HostUnreachable(
-    names.join(", "),
-    `cannot run Pegasus's shell on any host (${found.join("; ")}); expected one that accepts the login and runs it`,
-    "Bring one of them back, or declare it again, and run the same command again.",
-  );
+  throw new HostUnreachable(names.join(", "), {
+    code: "pegasus-shell-unreachable",
+    reason: `cannot run Pegasus's shell on any host (${found.join("; ")}); expected one that accepts the login and runs it`,
+    fix: "Bring one of them back, or declare it again, and run the same command again.",
+  });
 }

@@ -13,10 +13,10 @@
  * is compared only where `ini` has read the old one as Pegasus does.
  */
 import { decode } from "ini";
-import { EditNotVerified } from "../errors";
+import { editNotVerified } from "../errors";
 import { type IniChange, getIniValue } from "./parse-ini";
 
-/** @throws EditNotVerified */
+/** @throws `edit-not-verified` */
 export function crossCheckWithIni(before: string, after: string, changes: readonly IniChange[]): void {
   const was = flatten(decode(before));
   const is = flatten(decode(after));
@@ -28,11 +28,11 @@ export function crossCheckWithIni(before: string, after: string, changes: readon
     const seen = is.get(path);
     if (!change) {
       if (seen === was.get(path) || unseen.some((key) => path === key || path.endsWith(`.${key}`))) continue;
-      throw new EditNotVerified("npm's ini", "a change of another key");
+      throw editNotVerified("npm's ini", "a change of another key");
     }
     const understood = was.has(path) && was.get(path) === getIniValue(before, change.section, change.key);
     if (understood && seen !== change.value && !DIALECT.test(change.value))
-      throw new EditNotVerified("npm's ini", "another value");
+      throw editNotVerified("npm's ini", "another value");
   }
 }
 

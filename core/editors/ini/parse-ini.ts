@@ -9,7 +9,7 @@
  * section, or a line starts with `[` and holds `=`; these are errors here too. The value `%name%` reads as empty.
  * `%{name}` is a placeholder of the deployment tools and stays as it is.
  */
-import { MalformedIni } from "../errors";
+import { malformedIni } from "../errors";
 
 export interface IniEntry {
   readonly key: string;
@@ -44,22 +44,21 @@ export interface IniChange {
   readonly value: string;
 }
 
-/** @throws MalformedIni where Pegasus would not load the file. */
+/** @throws `ini-malformed` where Pegasus would not load the file. */
 export function parseIni(text: string): IniSection[] {
-  if (text === "") throw new MalformedIni(1, "an empty file");
+  if (text === "") throw malformedIni(1, "an empty file");
   const sections = new Map<string, Growing>();
   let current: Growing | undefined;
   for (const line of linesOf(text)) {
     const content = text.slice(line.from, line.to);
     if (content.startsWith("[")) {
-      if (content.includes("=")) throw new MalformedIni(line.number, "a line that starts with [ and holds =");
+      if (content.includes("=")) throw malformedIni(line.number, "a line that starts with [ and holds =");
       const name = sectionName(content, line.number);
-      if (sections.has(name))
-        throw new MalformedIni(line.number, `the section [${name}] for the second time`);
+      if (sections.has(name)) throw malformedIni(line.number, `the section [${name}] for the second time`);
       current = { name, line: line.number, headerEnd: line.end, entries: [], keys: new Set() };
       sections.set(name, current);
     } else {
-      if (!current) throw new MalformedIni(line.number, "a key before any section (or a byte order mark)");
+      if (!current) throw malformedIni(line.number, "a key before any section (or a byte order mark)");
       const entry = readEntry(text, line, current.keys);
       current.keys.add(entry.key);
       current.entries.push(entry);
@@ -75,7 +74,7 @@ export function parseIni(text: string): IniSection[] {
 
 /**
  * The value that the server reads; undefined when section or key is not there.
- * @throws MalformedIni
+ * @throws `ini-malformed`
  */
 export function getIniValue(text: string, section: string, key: string): string | undefined {
   const found = parseIni(text).find(({ name }) => name === section);
@@ -135,9 +134,9 @@ function contentOf(text: string, start: number, end: number): [from: number, to:
 
 function sectionName(content: string, line: number): string {
   const right = unescape(content).indexOf("]");
-  if (right < 0) throw new MalformedIni(line, "a [ without ]");
+  if (right < 0) throw malformedIni(line, "a [ without ]");
   const name = trimIni(unescape(content).slice(1, right));
-  if (name === "") throw new MalformedIni(line, "a section without a name");
+  if (name === "") throw malformedIni(line, "a section without a name");
   return name;
 }
 
@@ -148,7 +147,7 @@ function readEntry(text: string, line: Line, earlier: ReadonlySet<string>): IniE
   let keyEnd = equals ?? to;
   while (keyEnd > from && " \t\r".includes(text[keyEnd - 1] ?? "x")) keyEnd--;
   const key = trimIni(unescape(text.slice(from, keyEnd)));
-  if (key === "") throw new MalformedIni(line.number, "a = without a key");
+  if (key === "") throw malformedIni(line.number, "a = without a key");
   let valueStart = equals === undefined ? keyEnd : equals + 1;
   while (valueStart < to && " \t\r".includes(text[valueStart] ?? "x")) valueStart++;
   const empty = equals === undefined || valueStart === to;

@@ -7,7 +7,7 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import { type Edit, applyEdits } from "../edit";
-import { EditNotVerified, NotExpressible, SectionNotFound } from "../errors";
+import { editNotVerified, notExpressible, sectionNotFound } from "../errors";
 import { lineEnding } from "../text";
 import { crossCheckWithIni } from "./cross-check";
 import { type IniChange, type IniEntry, type IniSection, evaluateIni, parseIni, trimIni } from "./parse-ini";
@@ -23,7 +23,7 @@ export interface IniEdits {
  *
  * The result has been read back by our own reader and by npm's `ini`.
  * @param options.createSections adds a missing section at the end of the file. Default: refuse.
- * @throws MalformedIni, SectionNotFound, NotExpressible, EditNotVerified
+ * @throws `ini-malformed`, `section-not-found`, `value-not-expressible`, `edit-not-verified`
  */
 export function setIniValues(
   text: string,
@@ -43,7 +43,7 @@ export function setIniValues(
       edits.push(...wanted.flatMap((change) => replace(text, section, change)));
       edits.push(...insert(text, section, wanted));
     } else if (options.createSections) appended.push(newSection(name, wanted, lineEnding(text)));
-    else throw new SectionNotFound(name);
+    else throw sectionNotFound(name);
   }
   if (appended.length > 0) edits.push(atEnd(text, appended));
   if (edits.length > 0) verifyTree(text, applyEdits(text, edits), changes);
@@ -118,11 +118,11 @@ function escape(value: string): string {
 function refuseUnfit({ section, key, value }: IniChange): void {
   const unfit = /[\0-\x1f\x7f]/;
   if (section !== trimIni(section) || section === "" || unfit.test(section) || /[\]=#;]/.test(section))
-    throw new NotExpressible("such a section name", "a name without ], =, #, ; and control characters");
+    throw notExpressible("such a section name", "a name without ], =, #, ; and control characters");
   if (key !== trimIni(key) || key === "" || unfit.test(key) || /^\[|[=#;]/.test(key))
-    throw new NotExpressible(`such a key in [${section}]`, "a name without =, #, ; and control characters");
+    throw notExpressible(`such a key in [${section}]`, "a name without =, #, ; and control characters");
   if (unfit.test(value) || evaluateIni(escape(value)) !== value)
-    throw new NotExpressible(
+    throw notExpressible(
       `the value for [${section}] ${key}`,
       "one line without space around it, control characters, or % on both sides (Pegasus reads that as empty)",
     );
@@ -132,8 +132,7 @@ function refuseTwice(changes: readonly IniChange[]): void {
   const seen = new Set<string>();
   for (const { section, key } of changes) {
     const name = JSON.stringify([section, key]);
-    if (seen.has(name))
-      throw new NotExpressible(`two values for [${section}] ${key}`, "one value for each key");
+    if (seen.has(name)) throw notExpressible(`two values for [${section}] ${key}`, "one value for each key");
     seen.add(name);
   }
 }
@@ -148,8 +147,7 @@ function verifyTree(before: string, after: string, changes: readonly IniChange[]
   const expected = read(before);
   for (const { section, key, value } of changes)
     expected.set(section, (expected.get(section) ?? new Map<string, string>()).set(key, value));
-  if (!isDeepStrictEqual(read(after), expected))
-    throw new EditNotVerified("our own reader", "something else");
+  if (!isDeepStrictEqual(read(after), expected)) throw editNotVerified("our own reader", "something else");
   crossCheckWithIni(before, after, changes);
 }
 

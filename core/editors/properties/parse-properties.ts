@@ -5,13 +5,13 @@
  * Text that was decoded as UTF-8 gives the same entries, with readable values.
  */
 import { Pair, parseLines } from "dot-properties";
-import { MalformedProperties } from "../errors";
+import { malformedProperties } from "../errors";
 import { lineAt } from "../text";
 
 /**
  * The entries as the program sees them, in the order in which their keys first appear. Of two equal keys, the last
  * one counts.
- * @throws MalformedProperties for a `\u` without four hexadecimal digits, which `load` refuses.
+ * @throws `properties-malformed` for a `\u` without four hexadecimal digits, which `load` refuses.
  */
 export function readProperties(text: string): Map<string, string> {
   // The library continues a key only after a line feed.
@@ -23,7 +23,7 @@ export function readProperties(text: string): Map<string, string> {
     const written = lines.slice(start, node.range[3]);
     if (NO_ENTRY.test(written)) continue;
     if (hasBrokenEscape(written))
-      throw new MalformedProperties(lineAt(lines, start), "a \\u without four hexadecimal digits");
+      throw malformedProperties(lineAt(lines, start), "a \\u without four hexadecimal digits");
     entries.set(node.key, node.value);
   }
   return entries;

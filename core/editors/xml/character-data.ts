@@ -6,7 +6,7 @@
  * the characters themselves.
  */
 import type { Edit } from "../edit";
-import { MalformedNode, NotExpressible } from "../errors";
+import { MalformedNode, notExpressible } from "../errors";
 import { lineAt } from "../text";
 import { type Element, type Piece, type TextRange, isElement } from "./tree";
 
@@ -35,7 +35,7 @@ export function replaceText(text: string, element: Element, value: string): Edit
     return { offset: contentStart, length: contentEnd - contentStart, content: escapeText(value) };
   }
   if (first === last && first.kind === "cdata") {
-    if (value.includes("]]>")) throw new NotExpressible("]]> in a CDATA section", "a host name or address");
+    if (value.includes("]]>")) throw notExpressible("]]> in a CDATA section", "a host name or address");
     return replaceInside(text, { start: first.start + 9, end: first.end - 3 }, value);
   }
   return replaceInside(text, { start: first.start, end: last.end }, escapeText(value));

@@ -8,11 +8,11 @@
 import { isDeepStrictEqual } from "node:util";
 import { Parser } from "xml2js";
 import type { TextChange } from "../edit";
-import { EditNotVerified } from "../errors";
+import { editNotVerified } from "../errors";
 import { type Element, children } from "./tree";
 import { type WantedNode, findEnsemble, isNode } from "./find-ensemble";
 
-/** @throws EditNotVerified unless only the nodes of `path` have changed, and they are the wanted ones. */
+/** @throws `edit-not-verified` unless only the nodes of `path` have changed, and they are the wanted ones. */
 export function crossCheckNodes(
   { before, after }: TextChange,
   path: string,
@@ -24,19 +24,18 @@ export function crossCheckNodes(
     const node = wanted[at];
     return node?.host === host && node.port === port && (node.secure ?? secure) === secure;
   });
-  if (is.nodes.length !== wanted.length || !asWanted)
-    throw new EditNotVerified("our own reader", "other nodes");
+  if (is.nodes.length !== wanted.length || !asWanted) throw editNotVerified("our own reader", "other nodes");
 
   const location = pathTo(was.element);
   if (!isDeepStrictEqual(location, pathTo(is.element)))
-    throw new EditNotVerified("our own reader", "another element");
+    throw editNotVerified("our own reader", "another element");
   const sameCount = was.nodes.length === is.nodes.length;
   const [seenBefore] = split(read(before), location, sameCount);
   const [seenAfter, nodes] = split(read(after), location, sameCount);
   if (!isDeepStrictEqual(seenBefore, seenAfter))
-    throw new EditNotVerified("xml2js", "a change outside the nodes");
+    throw editNotVerified("xml2js", "a change outside the nodes");
   const asked = wanted.map(({ host, port }) => `${host} ${port}`).sort();
-  if (!isDeepStrictEqual([...nodes].sort(), asked)) throw new EditNotVerified("xml2js", "other nodes");
+  if (!isDeepStrictEqual([...nodes].sort(), asked)) throw editNotVerified("xml2js", "other nodes");
 }
 
 interface PathPart {
@@ -68,7 +67,7 @@ function read(text: string): Reading {
     result = parsed;
   });
   // Its message is left out: it may quote the file.
-  if (failed || !isReading(result)) throw new EditNotVerified("xml2js", "text that it cannot read");
+  if (failed || !isReading(result)) throw editNotVerified("xml2js", "text that it cannot read");
   return result;
 }
 
@@ -87,13 +86,13 @@ function split(
     const siblings: unknown = isReading(ensemble) ? ensemble[name] : undefined;
     ensemble = Array.isArray(siblings) ? siblings[at] : undefined;
   }
-  if (!isReading(ensemble)) throw new EditNotVerified("xml2js", "no such element");
+  if (!isReading(ensemble)) throw editNotVerified("xml2js", "no such element");
 
   const nodes: string[] = [];
   for (const name of Object.keys(ensemble).filter((key) => isNode({ name: key }))) {
     const group: unknown = ensemble[name];
     for (const node of Array.isArray(group) ? group : []) {
-      if (!isReading(node)) throw new EditNotVerified("xml2js", "a node without content");
+      if (!isReading(node)) throw editNotVerified("xml2js", "a node without content");
       nodes.push(`${content(node["host"]) ?? ""} ${content(node["port"]) ?? "2181"}`);
       for (const changed of ["host", "port", "secure"]) delete node[changed];
     }

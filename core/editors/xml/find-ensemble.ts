@@ -6,7 +6,7 @@
  * looked for everywhere below. Every child whose name starts with `node` is a node (ZooKeeperArgs: `node`, but also
  * `node1`, `node2`). By default its port is 2181 and its `secure` is false.
  */
-import { ElementFoundTwice, ElementNotFound, MalformedNode, NoNodes, NodesElsewhere } from "../errors";
+import { elementFoundTwice, elementNotFound, MalformedNode, noNodes, nodesElsewhere } from "../errors";
 import { lineAt } from "../text";
 import { readText } from "./character-data";
 import { type Element, attribute, children, descendants, parseXml } from "./tree";
@@ -39,14 +39,14 @@ export interface FoundEnsemble {
 
 /**
  * @param path the element's name, or a path like `auxiliary_zookeepers/zookeeper2`.
- * @throws ElementNotFound, ElementFoundTwice, NoNodes, NodesElsewhere, MalformedNode, MalformedXml
+ * @throws `element-not-found`, `element-found-twice`, `element-without-nodes`, `nodes-elsewhere`, MalformedNode, `xml-malformed`
  */
 export function findEnsemble(text: string, path: string): FoundEnsemble {
   const root = parseXml(text);
   const element = findElement(text, root, path);
   refuseElsewhere(text, element);
   const nodes = children(element).filter(isNode);
-  if (nodes.length === 0) throw new NoNodes(path, lineAt(text, element.start));
+  if (nodes.length === 0) throw noNodes(path, lineAt(text, element.start));
   return { element, nodes: nodes.map((node) => readNode(text, node)) };
 }
 
@@ -64,9 +64,9 @@ function findElement(text: string, root: Element, path: string): Element {
   const found =
     fromRoot.length > 0 ? fromRoot : [...descendants(root)].filter((element) => endsWith(element, names));
   const [only] = found;
-  if (!only) throw new ElementNotFound(path, ensembles(root));
+  if (!only) throw elementNotFound(path, ensembles(root));
   if (found.length > 1)
-    throw new ElementFoundTwice(
+    throw elementFoundTwice(
       path,
       found.map((element) => lineAt(text, element.start)),
     );
@@ -106,7 +106,7 @@ function refuseElsewhere(text: string, element: Element): void {
 function refuseSubstitution(text: string, element: Element): void {
   for (const name of ELSEWHERE) {
     const found = attribute(element, name);
-    if (found) throw new NodesElsewhere(element.name, lineAt(text, element.start), found);
+    if (found) throw nodesElsewhere(element.name, lineAt(text, element.start), found);
   }
 }
 

@@ -6,7 +6,7 @@ import { children, descendants, parseXml, type Element } from "./tree";
 /**
  * The servers of each ensemble, by the path of its element below the root. Nodes that cannot be read are left out:
  * `findEnsemble` says what is wrong with them.
- * @throws MalformedXml
+ * @throws `xml-malformed`
  */
 export function listEnsembles(text: string): Map<string, { host: string; port: number }[]> {
   const found = new Map<string, { host: string; port: number }[]>();

@@ -29,7 +29,7 @@ export interface ZooKeeperEnsembleConfig {
 /**
  * Reads the nodes of `element`, in file order, and the settings beside them.
  * @param element name or path of the ensemble's element; see {@link findEnsemble} for how it is looked for.
- * @throws ElementNotFound, ElementFoundTwice, NoNodes, NodesElsewhere, MalformedNode, MalformedXml
+ * @throws `element-not-found`, `element-found-twice`, `element-without-nodes`, `nodes-elsewhere`, MalformedNode, `xml-malformed`
  */
 export function readZooKeeperNodes(text: string, element: string): ZooKeeperEnsembleConfig {
   const ensemble = findEnsemble(text, element);

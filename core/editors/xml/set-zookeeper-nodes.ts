@@ -9,7 +9,7 @@
  * and the old values were plain: no character references, no missing `<port>`, no `<secure>` that was removed.
  */
 import { type Edit, applyEdits } from "../edit";
-import { NotExpressible } from "../errors";
+import { notExpressible } from "../errors";
 import { replaceText, spaceBefore } from "./character-data";
 import { crossCheckNodes } from "./cross-check";
 import { DEFAULT_PORT, type FoundNode, type WantedNode, findEnsemble } from "./find-ensemble";
@@ -21,12 +21,12 @@ import { attributeRange, isElement } from "./tree";
  * The result has been read back by our own reader and by `xml2js`. It has exactly the wanted nodes, and nothing else
  * has changed.
  * @param element as for `readZooKeeperNodes`.
- * @throws what `readZooKeeperNodes` throws; NotExpressible for an invalid host or port; EditNotVerified.
+ * @throws what `readZooKeeperNodes` throws; `value-not-expressible` for an invalid host or port; `edit-not-verified`.
  */
 export function setZooKeeperNodes(text: string, element: string, wanted: readonly WantedNode[]): Edit[] {
   wanted.forEach(refuseUnfit);
   const { nodes } = findEnsemble(text, element);
-  if (wanted.length === 0) throw new NotExpressible("an empty list of nodes", "at least one server");
+  if (wanted.length === 0) throw notExpressible("an empty list of nodes", "at least one server");
 
   const edits = [
     ...nodes.flatMap((node, at) => {
@@ -120,13 +120,10 @@ function withSpace(text: string, { start, end }: { readonly start: number; reado
 function refuseUnfit({ host, port }: WantedNode): void {
   // \p{C}: control, format and unassigned characters, and halves of surrogate pairs.
   if (host === "" || /[\s\p{C}]/u.test(host))
-    throw new NotExpressible(
+    throw notExpressible(
       "a host that is empty or holds white space or control characters",
       "a host name or address",
     );
   if (!Number.isInteger(port) || port < 1 || port > 65535)
-    throw new NotExpressible(
-      `the port ${port} of ${host}`,
-      `a number from 1 to 65535, such as ${DEFAULT_PORT}`,
-    );
+    throw notExpressible(`the port ${port} of ${host}`, `a number from 1 to 65535, such as ${DEFAULT_PORT}`);
 }

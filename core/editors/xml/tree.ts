@@ -8,7 +8,7 @@
  * One kind of well-formed file is refused: the library ends a `<!DOCTYPE` at its first `]>`, even in a comment.
  */
 import { XmlCdata, XmlElement, XmlError, type XmlNode, XmlText, parseXml as parse } from "@rgrove/parse-xml";
-import { MalformedXml } from "../errors";
+import { type EditError, malformedXml } from "../errors";
 import { lineAt } from "../text";
 
 export interface TextRange {
@@ -47,7 +47,7 @@ const TOO_DEEP = `more than ${DEPTH_LIMIT} levels`;
 /** The library knows a byte order mark, but not the three characters that it is when read as Latin-1. */
 const LATIN1_MARK = "\u00ef\u00bb\u00bf";
 
-/** @throws MalformedXml with the line of the first mistake. */
+/** @throws `xml-malformed` with the line of the first mistake. */
 export function parseXml(text: string): Element {
   const skipped = text.startsWith(LATIN1_MARK) ? LATIN1_MARK.length : 0;
   // In a text with characters beyond U+FFFF, the library gives Infinity for its end.
@@ -58,7 +58,7 @@ export function parseXml(text: string): Element {
 
   function toElement(node: XmlElement, parent: Element | undefined, depth: number): Element {
     const { start, end } = rangeOf(node);
-    if (depth > DEPTH_LIMIT) throw new MalformedXml(lineAt(text, start), TOO_DEEP);
+    if (depth > DEPTH_LIMIT) throw malformedXml(lineAt(text, start), TOO_DEEP);
     const [first] = node.children;
     const contentEnd = text.endsWith("/>", end) ? end : text.lastIndexOf("<", end - 1);
     const contentStart = first ? rangeOf(first).start : contentEnd;
@@ -112,7 +112,7 @@ function toPiece(node: XmlNode, range: TextRange): Piece {
 
 function parseRoot(text: string): XmlElement {
   const nul = text.indexOf("\0");
-  if (nul >= 0) throw new MalformedXml(lineAt(text, nul), "a NUL (is the file UTF-16?)");
+  if (nul >= 0) throw malformedXml(lineAt(text, nul), "a NUL (is the file UTF-16?)");
   try {
     // The library copies a text once for each carriage return in it. A line feed in its place keeps the offsets.
     const { root } = parse(text.replaceAll("\r", "\n"), {
@@ -122,12 +122,12 @@ function parseRoot(text: string): XmlElement {
       // A DTD may define them. `readText` refuses them in the values that we need.
       ignoreUndefinedEntities: true,
     });
-    if (!root) throw new MalformedXml(1, "no root element");
+    if (!root) throw malformedXml(1, "no root element");
     return root;
   } catch (error) {
     if (error instanceof XmlError) throw malformed(text, error);
     // The library calls itself for each level. The error may come from another realm, so `instanceof` would miss it.
-    if ((error as Error).name === "RangeError") throw new MalformedXml(1, TOO_DEEP);
+    if ((error as Error).name === "RangeError") throw malformedXml(1, TOO_DEEP);
     throw error;
   }
 }
@@ -148,9 +148,9 @@ const MISTAKES: readonly (readonly [RegExp, string])[] = [
   [/^Extra content/, "text or a second element after the root element"],
 ];
 
-function malformed(text: string, { message, pos }: XmlError): MalformedXml {
+function malformed(text: string, { message, pos }: XmlError): EditError {
   // `pos` counts code points. The library's own `line` takes it for an offset, and is too low after an emoji.
   const offset = Array.from(text).slice(0, pos).join("").length;
   const found = MISTAKES.find(([beginning]) => beginning.test(message))?.[1];
-  return new MalformedXml(lineAt(text, offset), found ?? "markup that XML does not allow");
+  return malformedXml(lineAt(text, offset), found ?? "markup that XML does not allow");
 }

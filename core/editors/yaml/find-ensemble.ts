@@ -16,12 +16,12 @@ import {
   type YAMLMap,
 } from "yaml";
 import {
-  ElementNotFound,
+  elementNotFound,
   MalformedNode,
-  MalformedYaml,
-  NoNodes,
-  NodesElsewhere,
-  NotExpressible,
+  malformedYaml,
+  noNodes,
+  nodesElsewhere,
+  notExpressible,
 } from "../errors";
 import { lineAt } from "../text";
 
@@ -41,7 +41,7 @@ export interface FoundYamlNode {
 
 /**
  * @param path the element's name, or a path like `auxiliary_zookeepers/zookeeper2`.
- * @throws MalformedYaml, ElementNotFound, NoNodes, NodesElsewhere, MalformedNode
+ * @throws `yaml-malformed`, `element-not-found`, `element-without-nodes`, `nodes-elsewhere`, MalformedNode
  */
 export function findYamlEnsemble(text: string, path: string): readonly FoundYamlNode[] {
   const element = findElement(text, readYaml(text), path);
@@ -52,14 +52,14 @@ export function findYamlEnsemble(text: string, path: string): readonly FoundYaml
     const items = inList ? value.items : [value];
     return items.map((item) => ({ ...readNode(text, item, line), inList }));
   });
-  if (nodes.length === 0) throw new NoNodes(path, line);
+  if (nodes.length === 0) throw noNodes(path, line);
   return nodes;
 }
 
 /**
  * The servers of each ensemble, by the path of its element. Nodes that cannot be read are left out:
  * {@link findYamlEnsemble} says what is wrong with them.
- * @throws MalformedYaml
+ * @throws `yaml-malformed`
  */
 export function listYamlEnsembles(text: string): Map<string, { host: string; port: number }[]> {
   const found = new Map<string, { host: string; port: number }[]>();
@@ -88,15 +88,15 @@ function serverOf(text: string, node: unknown): { host: string; port: number }[]
   }
 }
 
-/** @throws MalformedYaml */
+/** @throws `yaml-malformed` */
 export function readYaml(text: string): YAMLMap {
   const lines = new LineCounter();
   const document = parseDocument(text, { lineCounter: lines });
   const [error] = document.errors;
   // Its message is left out: it may quote the file.
   if (error)
-    throw new MalformedYaml(lines.linePos(error.pos[0]).line, error.code.toLowerCase().replaceAll("_", " "));
-  if (!isMap(document.contents)) throw new MalformedYaml(1, "no mapping at the top");
+    throw malformedYaml(lines.linePos(error.pos[0]).line, error.code.toLowerCase().replaceAll("_", " "));
+  if (!isMap(document.contents)) throw malformedYaml(1, "no mapping at the top");
   return document.contents;
 }
 
@@ -111,9 +111,9 @@ function findElement(text: string, root: YAMLMap, path: string): YAMLMap {
     const value = at.items.find(({ key }) => nameOf(key) === name)?.value;
     if (isSeq(value)) {
       const line = lineAt(text, value.range?.[0] ?? 0);
-      throw new NotExpressible(`a list at ${name} on line ${line}`, "a mapping, which is one element");
+      throw notExpressible(`a list at ${name} on line ${line}`, "a mapping, which is one element");
     }
-    if (!isMap(value)) throw new ElementNotFound(path, ensembles(root));
+    if (!isMap(value)) throw elementNotFound(path, ensembles(root));
     at = value;
   }
   return at;
@@ -129,7 +129,7 @@ function refuseElsewhere(element: string, map: YAMLMap, line: number): void {
   for (const { key, value } of map.items) {
     const name = nameOf(key);
     if (ELSEWHERE.includes(name))
-      throw new NodesElsewhere(element, line, {
+      throw nodesElsewhere(element, line, {
         name: name.slice(1),
         value: isScalar(value) ? String(value.value) : "…",
       });

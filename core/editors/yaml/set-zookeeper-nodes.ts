@@ -7,7 +7,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { isMap, type Scalar } from "yaml";
 import { applyEdits, type TextChange, type Edit } from "../edit";
-import { EditNotVerified, NotExpressible } from "../errors";
+import { editNotVerified, notExpressible } from "../errors";
 import { findYamlEnsemble, readYaml, type FoundYamlNode } from "./find-ensemble";
 
 interface Node {
@@ -18,19 +18,16 @@ interface Node {
 /**
  * The edits that make `wanted` the nodes of `element`; none when they already are. The result has been read back: it
  * has exactly the wanted nodes, and nothing else has changed.
- * @throws what {@link findYamlEnsemble} throws; NotExpressible, EditNotVerified
+ * @throws what {@link findYamlEnsemble} throws; `value-not-expressible`, `edit-not-verified`
  */
 export function setYamlNodes(text: string, element: string, wanted: readonly Node[]): Edit[] {
   if (wanted.some(({ host }) => !/^[^\s\p{C}"'\\]+$/u.test(host)))
-    throw new NotExpressible(
-      "a host with quotes, white space or control characters",
-      "a host name or address",
-    );
+    throw notExpressible("a host with quotes, white space or control characters", "a host name or address");
   const nodes = findYamlEnsemble(text, element);
   const last = nodes.at(-1);
-  if (wanted.length === 0 || !last) throw new NotExpressible("an empty list of nodes", "at least one server");
+  if (wanted.length === 0 || !last) throw notExpressible("an empty list of nodes", "at least one server");
   if (wanted.length !== nodes.length && !nodes.every(({ inList }) => inList))
-    throw new NotExpressible(
+    throw notExpressible(
       `${wanted.length} servers for ${nodes.length} nodes that are not a list`,
       "the nodes as a list, `node:` with an item `- host: …` for each",
     );
@@ -49,7 +46,7 @@ function rewrite({ host, port, hostValue, portValue }: FoundYamlNode, wanted: No
   if (wanted.host !== host) edits.push(replace(hostValue, wanted.host));
   if (wanted.port === port) return edits;
   if (!portValue)
-    throw new NotExpressible(`the port ${wanted.port} for a node without port`, "a port in every node");
+    throw notExpressible(`the port ${wanted.port} for a node without port`, "a port in every node");
   return [...edits, replace(portValue, String(wanted.port))];
 }
 
@@ -98,9 +95,9 @@ function verifyTree({ before, after }: TextChange, element: string, wanted: read
       wanted.map(({ host, port }) => ({ host, port })),
     )
   )
-    throw new EditNotVerified("the yaml package", "other nodes");
+    throw editNotVerified("the yaml package", "other nodes");
   if (!isDeepStrictEqual(besideNodes(before, element), besideNodes(after, element)))
-    throw new EditNotVerified("the yaml package", "a change outside the nodes");
+    throw editNotVerified("the yaml package", "a change outside the nodes");
 }
 
 /** The whole file without the ensemble's nodes. */

@@ -121,6 +121,7 @@ function checkFinalized(history: History, { active, finalized, consumers }: Goal
   const found = whyNotYet(history, active, consumers);
   if (found === undefined) return undefined;
   return {
+    code: "finalized-too-early",
     where: "finalized",
     found: `true, while ${found}`,
     expected: "true only once the data and every consumer are on the target",
@@ -141,6 +142,7 @@ function whyNotYet(history: History, active: ActiveSide, consumers: readonly str
 }
 
 const ROLLBACK_CLOSED: Problem = {
+  code: "rollback-after-finalize",
   where: "active",
   found: "source, in a migration that is finalized",
   expected: "target: finalizing closed the rollback for good",

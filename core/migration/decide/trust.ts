@@ -7,7 +7,7 @@
  */
 import { userCommand } from "../../consumers/steps/command";
 import type { Problem } from "../../engine/errors";
-import { Refusal, MigrationError } from "../../engine/errors";
+import { formatSome, Refusal, MigrationError } from "../../engine/errors";
 import { stepsAhead } from "../../engine/execute";
 import type { Entry, Run } from "../../engine/journal";
 import { formatRun, withSteps } from "../../engine/journal";
@@ -129,10 +129,10 @@ function formatValue({ name, value }: Value): string {
 const SHOWN = 10;
 
 function foreignRun(run: Run, desired: MigrationArgs, values: readonly string[]): Problem {
-  const more = values.length > SHOWN ? `, and ${values.length - SHOWN} more` : "";
   return {
+    code: "journal-not-trusted",
     where: `${folderOf(migrationId(desired))}/journal.jsonl`,
-    found: `${values.slice(0, SHOWN).join(", ")}${more}, in the run ${run.id} (${formatRun(run)})`,
+    found: `${formatSome(values, SHOWN)}, in the run ${run.id} (${formatRun(run)})`,
     expected: "only commands and paths that the current arguments have",
     fix:
       "None of it was run. If these were your arguments, put them back and run pulumi up; change them again once this run is " +

@@ -37,6 +37,7 @@ export async function checkFinalize(context: Context): Promise<Problem[]> {
   ];
   return [
     {
+      code: "source-has-other-data",
       where: "cleanUpSource",
       found: `true, and ${found.join(", and ")}`,
       expected: "a source that has nothing but what the target got",

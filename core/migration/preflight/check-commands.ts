@@ -42,6 +42,7 @@ function formatMissing(missing: readonly Missing[]): Problem[] {
         .filter((other) => keyOf(other) === keyOf(one))
         .map(({ on }) => on ?? "this machine");
       return {
+        code: "command-cannot-run",
         where: one.where,
         found: `${one.why} on ${places.join(", ")}`,
         expected: `that \`${one.run}\` can run there`,

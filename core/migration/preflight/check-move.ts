@@ -15,6 +15,7 @@ export function checkForeign(
   const mayServeOn = left === "source";
   if (acceptForeignClients || (mayServeOn && fence === "consumersOnly")) return [];
   return [...foreign].map(([address, connections]) => ({
+    code: "foreign-clients",
     where: address,
     found: `${connections} connection${connections === 1 ? "" : "s"} to the ${left}, and no consumer at that address`,
     expected: `only the consumers' clients, since the ${left} will be stopped`,
@@ -32,6 +33,7 @@ export function checkNewer(
   if (version === undefined || !gt(version, desired.target.version)) return [];
   return [
     {
+      code: "target-version-older",
       where: "target.version",
       found: `${desired.target.version}, while the source runs ${version}`,
       expected: "the source's version or a newer one",
@@ -52,6 +54,7 @@ export function checkSessions({ target }: Pick<MigrationArgs, "target">, ensembl
   if (target.zooCfg["extendedTypesEnabled"] !== "true" || !(isOld || is255)) return [];
   return [
     {
+      code: "session-ids-incompatible",
       where: "target.zooCfg.extendedTypesEnabled",
       found: `true, while ${isOld ? `the source runs ${version}` : "the source has a server of the id 255"}: the ids of its sessions begin with 0xff`,
       expected:
@@ -67,6 +70,7 @@ export function checkQuorum(side: Side, reachable: readonly Server[]): Problem[]
   if (reached.length >= quorumOf(side)) return [];
   return [
     {
+      code: "hosts-without-quorum",
       where: voters.map((server) => server.name).join(", "),
       found: `${reached.length} of ${voters.length} hosts reachable`,
       expected: `at least ${quorumOf(side)}, a quorum`,

@@ -70,6 +70,7 @@ export async function checkReplaced(context: Context, side: ActiveSide): Promise
   if (changes?.length === 0) return [];
   return [
     {
+      code: "writes-would-be-replaced",
       where: formatServers(sideOf(context.desired[side])),
       found: formatWrites(changes, side),
       expected: `a ${side} as it was left: the move replaces its data`,

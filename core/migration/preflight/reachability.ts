@@ -52,6 +52,7 @@ export async function observeReachability(
 function checkShut(name: string, shut: readonly { to: string; reason: string }[]): Problem {
   const reasons = [...new Set(shut.map(({ reason }) => reason))].join("; ");
   return {
+    code: "consumer-cannot-reach-target",
     where: name,
     found: `no connection to ${shut.map(({ to }) => to).join(", ")}: ${reasons}`,
     expected: "a connection to every server of the target: the consumer will use these names or addresses",

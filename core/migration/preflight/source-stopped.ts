@@ -30,6 +30,7 @@ export async function checkSourceStopped(context: Context): Promise<Problem[]> {
   const stopIt = `${await formatSupervisors(world, source)}${stopAgainByHand(source)}`;
   return [
     {
+      code: "source-serves-again",
       where: open.join(", "),
       found: `the old ensemble serving again${changes?.length ? `, and ${formatWrites(changes, "source")}` : ""}`,
       expected: standby

@@ -44,6 +44,7 @@ async function useFiles(host: HostAccess, folder: string): Promise<void> {
 
 function notRoot(where: string, user: string): Problem {
   return {
+    code: "login-not-root",
     where,
     found: `a login as ${user}, who is not root`,
     expected: "root, or a user with sudo",
@@ -54,6 +55,7 @@ function notRoot(where: string, user: string): Problem {
 function toolFailed({ host, exitCode: code, output }: CommandFailed): Problem {
   const said = output.trim().split("\n").at(-1);
   return {
+    code: "host-tools-broken",
     where: host,
     found: `writing and reading a small file failed: ${said || `exit code ${code}`}`,
     expected: "GNU coreutils 8.20 or newer, diffutils, findutils, procps and util-linux",

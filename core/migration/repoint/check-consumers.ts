@@ -8,6 +8,7 @@ export function checkNames({ consumers }: Pick<MigrationArgs, "consumers">): Pro
   const names = consumers.map(({ name }) => name);
   const repeated = new Set(names.filter((name, at) => names.indexOf(name) !== at));
   return [...repeated].map((name) => ({
+    code: "consumer-name-used-twice",
     where: "consumers",
     found: `${names.filter((one) => one === name).length} consumers with the name ${name}`,
     expected: "a different name for each consumer",
@@ -22,6 +23,7 @@ export function checkUnknown({ consumer, migration }: RepointArgs): Problem[] {
     const names = migration.consumers.map(({ name }) => name).join(", ");
     return [
       {
+        code: "consumer-unknown",
         where: "consumer.name",
         found: `${consumer.name}, which the migration does not know`,
         expected: names === "" ? "a consumer of the migration, which has none" : `one of ${names}`,
@@ -35,6 +37,7 @@ export function checkUnknown({ consumer, migration }: RepointArgs): Problem[] {
   if (differing.length === 0) return [];
   return [
     {
+      code: "consumer-differs",
       where: `consumer ${consumer.name}`,
       found: `other values than the migration has for the same consumer: ${differing.join(", ")}`,
       expected: "the same consumer in both",

@@ -105,7 +105,7 @@ export async function repointConsumer(session: Session, wanted: Wanted): Promise
   const { consumer, to } = wanted;
   const { world, progress } = session;
   const history = readHistory(await session.runs());
-  if (!history.isSettledOn(to)) throw new MigrationNotThere(to, history);
+  if (!history.isSettledOn(to)) throw migrationNotThere(to, history);
   const act = nextOf(wanted, history);
   if (act.kind === "nothing") return repair(session, wanted, history);
   try {
@@ -125,7 +125,7 @@ export async function repointConsumer(session: Session, wanted: Wanted): Promise
     if (!(error instanceof MigrationError) || !history.awaitsRepointing(consumer.name)) throw error;
     const runs = await session.runs().catch(() => history.runs);
     throw readHistory(runs).isReleased(consumer.name)
-      ? new NotRestarted(consumer.name, to, error)
+      ? notRestarted(consumer.name, to, error)
       : new StaysFenced(consumer.name, to, error);
   }
 }
@@ -153,13 +153,12 @@ function nextOf({ consumer, migration, to }: Wanted, history: History): RepointA
 }
 
 /** The consumer was to be repointed, but its data is not there yet. */
-export class MigrationNotThere extends MigrationError {
-  constructor(to: string, history: History) {
-    super(
-      `the migration's active side is ${history.active}${history.pendingMove ? `, with a ${formatOperation(history.pendingMove.plan.operation)} left half done` : ""}; ` +
-        `expected ${to}. Run pulumi up to finish the move first. No consumer was touched.`,
-    );
-  }
+function migrationNotThere(to: string, history: History): MigrationError {
+  return new MigrationError(
+    "migration-not-there",
+    `the migration's active side is ${history.active}${history.pendingMove ? `, with a ${formatOperation(history.pendingMove.plan.operation)} left half done` : ""}; ` +
+      `expected ${to}. Run pulumi up to finish the move first. No consumer was touched.`,
+  );
 }
 
 /** Repointing failed after the data was moved. */
@@ -167,19 +166,21 @@ export class StaysFenced extends Ending {
   constructor(consumer: string, to: ActiveSide, cause: Error) {
     const isOpen = !needsDecision(cause);
     const lost = isOpen && to === "target" ? "; nothing is lost" : "";
-    super(`${cause.message}\n${consumer} stays fenced${lost}.`, isOpen ? OPEN[to] : "", cause);
+    super("consumer-stays-fenced", {
+      facts: `${cause.message}\n${consumer} stays fenced${lost}.`,
+      advice: isOpen ? OPEN[to] : "",
+      cause,
+    });
   }
 }
 
 /** Repointing failed after the consumer had gone over by itself. Its writers continue. */
-class NotRestarted extends Ending {
-  constructor(consumer: string, to: ActiveSide, cause: Error) {
-    super(
-      `${cause.message}\n${consumer} works with the ${to} already, and its writers go on.`,
-      "Fix the cause and run the same command again.",
-      cause,
-    );
-  }
+function notRestarted(consumer: string, to: ActiveSide, cause: Error): Ending {
+  return new Ending("consumer-not-restarted", {
+    facts: `${cause.message}\n${consumer} works with the ${to} already, and its writers go on.`,
+    advice: "Fix the cause and run the same command again.",
+    cause,
+  });
 }
 
 /** Which commands the user can run next. `pulumi destroy` cannot undo a rollback. */

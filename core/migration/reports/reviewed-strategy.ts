@@ -36,6 +36,7 @@ function pathOf(desired: MigrationArgs): string {
 
 function unusable(desired: MigrationArgs, { message }: Error): MigrationError {
   return new MigrationError(
+    "reviewed-strategy-unusable",
     `${pathOf(desired)}: found ${message}; expected a file that keeps the choice of strategy auto from the preview until ` +
       "pulumi up. Set reports to a folder that you can write, or set strategy to live or snapshot.",
   );

@@ -49,7 +49,7 @@ export function concealedProgress(caller: Caller, secrets: readonly string[]): C
 /** Changes the error itself and its causes, so that callers still know them by their classes. */
 export function concealError(error: unknown, secrets: readonly string[]): void {
   if (!(error instanceof Error)) return;
-  for (const name of ["message", "stack", "problems", "output", "command", "reason"]) {
+  for (const name of ["message", "stack", "problems", "output", "command", "reason", "fix", "facts"]) {
     if (name in error) Reflect.set(error, name, conceal(Reflect.get(error, name), secrets));
   }
   concealError(error.cause, secrets);

@@ -82,6 +82,7 @@ function checkAnother({ folder, hosts, history: { pendingMove, runs } }: FoundMi
     ({ plan, outcome }) => plan.operation.kind === "move" && outcome !== "taken back",
   );
   return {
+    code: "another-migration",
     where: `${folder} on ${hosts.join(", ")}`,
     found:
       `another migration of these hosts, ${pendingMove ? "half done" : "whose data is on its target"}: ` +

@@ -93,6 +93,7 @@ function formatWhatIsLost(
   return [
     ...choice.problems,
     {
+      code: "rollback-without-complete-data",
       where: "target",
       found: "no server with a complete set of data files",
       expected: "one at least, to bring back what was written since the move",

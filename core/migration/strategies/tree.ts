@@ -27,7 +27,7 @@ export const tree: Strategy = {
     const left = new Set(consumers.flatMap(({ excluded }) => excluded));
     const survey = await surveyTree(endpoint, roots, { excluded: (path) => left.has(path) });
     if (survey.masked.length > 0)
-      throw new Refusal(survey.masked.map((path) => refuseMasked(endpoint, path).problem));
+      throw new Refusal(survey.masked.flatMap((path) => refuseMasked(endpoint, path).problems));
     const copy = Math.ceil(8 + upperBound(survey.znodes) / 20_000);
     const size = `under ${formatCount(survey.znodes)} znodes, under ${formatBytes(survey.bytes)}`;
     return {

@@ -41,7 +41,7 @@ export class TlsFailed extends MigrationError {
     endpoint: Endpoint,
     readonly reason: string,
   ) {
-    super(`${endpoint.host.name}: https://${formatEndpoint(endpoint)}: ${reason}`);
+    super("tls-failed", `${endpoint.host.name}: https://${formatEndpoint(endpoint)}: ${reason}`);
   }
 }
 
@@ -138,5 +138,9 @@ async function read(incoming: IncomingMessage, maxBytes: number): Promise<string
 /** Without the query, which may hold credentials. */
 function broken(endpoint: Endpoint, path: string, reason: string): HostUnreachable {
   const url = `http://${formatEndpoint(endpoint)}${path.split("?")[0]}`;
-  return new HostUnreachable(endpoint.host.name, `${url}: ${reason}`, `Try \`curl -v ${url}\` on the host.`);
+  return new HostUnreachable(endpoint.host.name, {
+    code: "http-failed",
+    reason: `${url}: ${reason}`,
+    fix: `Try \`curl -v ${url}\` on the host.`,
+  });
 }

@@ -41,7 +41,13 @@ export class HostConnection {
    */
   open(): Promise<Link> {
     if (this.closing.signal.aborted) {
-      return Promise.reject(new HostUnreachable(this.name, "the access was closed", "Open it again."));
+      return Promise.reject(
+        new HostUnreachable(this.name, {
+          code: "ssh-closed",
+          reason: "the access was closed",
+          fix: "Open it again.",
+        }),
+      );
     }
     if (this.givenUp && performance.now() - this.givenUp.at < GIVEN_UP_MS)
       return Promise.reject(this.givenUp.error);

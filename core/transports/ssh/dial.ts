@@ -131,35 +131,35 @@ function denied(connection: Connection, { name, where }: DialContext): HostUnrea
   const tried = waysIn(connection)
     .map(({ said }) => said)
     .join(", ");
-  return new HostUnreachable(
-    name,
-    `${place(connection)} refuses the login of ${user} (tried ${tried})`,
-    `Try \`ssh -p ${connection.port ?? 22} ${user}@${connection.host}\` by hand, then fix ${where}.`,
-  );
+  return new HostUnreachable(name, {
+    code: "ssh-login-refused",
+    reason: `${place(connection)} refuses the login of ${user} (tried ${tried})`,
+    fix: `Try \`ssh -p ${connection.port ?? 22} ${user}@${connection.host}\` by hand, then fix ${where}.`,
+  });
 }
 
 function disagreed(connection: Connection, { name }: DialContext, error: Error): HostUnreachable {
-  return new HostUnreachable(
-    name,
-    `${place(connection)} and this program have no SSH algorithm in common: ${error.message}`,
-    "Look at KexAlgorithms, Ciphers and HostKeyAlgorithms in its sshd_config.",
-  );
+  return new HostUnreachable(name, {
+    code: "ssh-no-common-algorithm",
+    reason: `${place(connection)} and this program have no SSH algorithm in common: ${error.message}`,
+    fix: "Look at KexAlgorithms, Ciphers and HostKeyAlgorithms in its sshd_config.",
+  });
 }
 
 function agentFailed(connection: Connection, { name, where }: DialContext, error: Error): HostUnreachable {
-  return new HostUnreachable(
-    name,
-    `the SSH agent at ${agentOf(connection)} failed: ${error.message}`,
-    `Try \`SSH_AUTH_SOCK=${agentOf(connection)} ssh-add -l\`, or set ${where}.privateKey instead.`,
-  );
+  return new HostUnreachable(name, {
+    code: "ssh-agent-failed",
+    reason: `the SSH agent at ${agentOf(connection)} failed: ${error.message}`,
+    fix: `Try \`SSH_AUTH_SOCK=${agentOf(connection)} ssh-add -l\`, or set ${where}.privateKey instead.`,
+  });
 }
 
 function unreachable(connection: Connection, { name, where }: DialContext, why: string): HostUnreachable {
-  return new HostUnreachable(
-    name,
-    `cannot connect over SSH to ${place(connection)} ${why}`,
-    `Check that the host is up and that its SSH port can be reached from here, or correct ${where}.`,
-  );
+  return new HostUnreachable(name, {
+    code: "ssh-unreachable",
+    reason: `cannot connect over SSH to ${place(connection)} ${why}`,
+    fix: `Check that the host is up and that its SSH port can be reached from here, or correct ${where}.`,
+  });
 }
 
 function place(connection: Connection): string {

@@ -36,6 +36,7 @@ export function checkHostKey(connection: Connection, where: string): Problem[] {
   if (connection.hostKey !== undefined && parseHostKey(connection.hostKey)) return [];
   return [
     {
+      code: "host-key-invalid",
       where: `${where}.hostKey`,
       found: connection.hostKey === undefined ? "nothing" : "text that is not a public key",
       expected: "the host's public key as in known_hosts, for example ssh-ed25519 AAAA…",
@@ -48,6 +49,7 @@ export function checkHostKey(connection: Connection, where: string): Problem[] {
 export function checkMismatch(connection: Connection, where: string, shown: Buffer): Problem {
   const expected = parseHostKey(connection.hostKey ?? "");
   return {
+    code: "host-key-mismatch",
     where: `${where}.hostKey`,
     found: `${connection.host} shows ${keyType(shown)} ${fingerprint(shown)}`,
     expected: expected ? `${expected.type} ${fingerprint(expected.blob)}` : "a host key",

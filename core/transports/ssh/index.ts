@@ -87,6 +87,12 @@ function absolute(name: string, path: string): string {
   if (path.startsWith("/") && !path.endsWith("/")) return path;
   const fix = "Give the full path of a file.";
   throw new Refusal([
-    { where: `${name}:${path}`, found: "not the full path of a file", expected: "/…", fix },
+    {
+      code: "path-not-absolute",
+      where: `${name}:${path}`,
+      found: "not the full path of a file",
+      expected: "/…",
+      fix,
+    },
   ]);
 }

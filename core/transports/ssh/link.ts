@@ -175,26 +175,26 @@ export class Link {
 
   private lose(cause: string): void {
     const fix = "The running commands may or may not have ended: check before you run them again.";
-    this.losing.abort(new HostUnreachable(this.name, cause, fix));
+    this.losing.abort(new HostUnreachable(this.name, { code: "ssh-connection-lost", reason: cause, fix }));
     for (const each of this.dialled.through) each.destroy();
     for (const waiting of this.waiting.splice(0)) waiting();
   }
 
   private late(what: string, deadline: Deadline): HostUnreachable {
-    return new HostUnreachable(
-      this.name,
-      `${what} within ${formatMs(deadline.ms)}`,
-      "Check the load on the host, and the programs that run there.",
-    );
+    return new HostUnreachable(this.name, {
+      code: "ssh-timeout",
+      reason: `${what} within ${formatMs(deadline.ms)}`,
+      fix: "Check the load on the host, and the programs that run there.",
+    });
   }
 
   private notStarted(error: unknown, said: string): Error {
     if (!(error instanceof Error) || error instanceof HostUnreachable) return error as Error;
-    return new HostUnreachable(
-      this.name,
-      `the SSH server did not start \`${said}\`: ${error.message}`,
-      "Check MaxSessions (at least 10) and ForceCommand in sshd_config.",
-    );
+    return new HostUnreachable(this.name, {
+      code: "ssh-session-refused",
+      reason: `the SSH server did not start \`${said}\`: ${error.message}`,
+      fix: "Check MaxSessions (at least 10) and ForceCommand in sshd_config.",
+    });
   }
 
   private dialFailed(kind: DialFailure, target: string, reason: string): DialFailed {

@@ -60,12 +60,15 @@ function checkCredentials(connection: Connection, where: string): Problem[] {
     const found = checkKey(privateKey, privateKeyPassword);
     const expected = "the text of a private key in PEM or OpenSSH form (not a path)";
     const fix = "Set the key's text, and privateKeyPassword if it has one.";
-    return found === undefined ? [] : [{ where: `${where}.privateKey`, found, expected, fix }];
+    return found === undefined
+      ? []
+      : [{ code: "private-key-invalid", where: `${where}.privateKey`, found, expected, fix }];
   }
   if (privateKeyFile !== undefined) return checkKeyFile(privateKeyFile, connection, where);
   if (waysIn(connection).length > 0) return [];
   return [
     {
+      code: "ssh-no-login-method",
       where,
       found: "no login method: no key in ~/.ssh that opens without a passphrase, and no SSH agent",
       expected: "one of them, or privateKeyFile, privateKey or password",
@@ -85,6 +88,7 @@ function checkKeyFile(file: string, connection: Connection, where: string): Prob
   if (found === undefined || (isForAgent && agentOf(connection) !== undefined)) return [];
   return [
     {
+      code: "private-key-file-invalid",
       where: `${where}.privateKeyFile`,
       found,
       expected: "the file of a private key on the machine that runs Pulumi",

@@ -1,5 +1,5 @@
 /** Explains why a host did not start a program, from what sudo or the login shell has printed. */
-import { Refusal, type Problem } from "../../engine/errors";
+import { Refusal, type ErrorCode, type Problem } from "../../engine/errors";
 
 export interface Login {
   /** The host's short name. */
@@ -15,14 +15,15 @@ export function neverRan(login: Login, code: number, said: string): Refusal {
   return new Refusal([{ where: login.name, ...reason }]);
 }
 
-function bySudo(user: string, { found, fix }: SudoAnswer): Reason {
+function bySudo(user: string, { code, found, fix }: SudoAnswer): Reason {
   const expected = `that ${user} may run \`sudo -n sh\` over SSH`;
-  return { found: found(user), expected, fix: fix(user) };
+  return { code, found: found(user), expected, fix: fix(user) };
 }
 
 function byShell(user: string, code: number, said: string): Reason {
   const last = said.trim().split("\n").slice(-3).join("; ");
   return {
+    code: "login-shell-broken",
     found: `that the login shell of ${user} ended with exit code ${code} and did not run the command: ${last || "(no output)"}`,
     expected: "a login shell that runs the command it is given (sh, bash, dash, ksh or zsh)",
     fix: `Try \`ssh\` with a command by hand. Look at ${user}'s shell, its start-up files (~/.bashrc), and ForceCommand in sshd_config.`,
@@ -30,6 +31,7 @@ function byShell(user: string, code: number, said: string): Reason {
 }
 
 interface SudoAnswer {
+  readonly code: ErrorCode;
   readonly says: RegExp;
   found(user: string): string;
   fix(user: string): string;
@@ -41,32 +43,38 @@ const ALLOW = (user: string) =>
 /** These messages are in English, because `commandLine` sets LANGUAGE. */
 const SUDO: readonly SudoAnswer[] = [
   {
+    code: "sudo-needs-terminal",
     says: /^sudo: .*must have a tty/m,
     found: () => "that sudo wants a terminal (requiretty)",
     fix: (user) =>
       `Add this line to sudoers (\`visudo\`): \`Defaults:${user} !requiretty\`, or log in as root.`,
   },
   {
+    code: "sudo-account-locked",
     says: /^sudo: account validation failure/m,
     found: (user) => `that the account of ${user} is locked or expired, according to sudo`,
     fix: (user) => `Check it with \`chage -l ${user}\` as root.`,
   },
   {
+    code: "sudo-needs-password",
     says: /^sudo: .*(password is required|authentication is required)/m,
     found: (user) => `that sudo asks ${user} for a password`,
     fix: ALLOW,
   },
   {
+    code: "sudo-not-allowed",
     says: /not allowed to (execute|run)|is not in the sudoers file|may not run sudo/m,
     found: (user) => `that sudo does not allow ${user} to run it`,
     fix: ALLOW,
   },
   {
+    code: "sudo-missing",
     says: /sudo: (command )?not found|not found: sudo/m,
     found: () => "no sudo",
     fix: () => "Install it, or log in as root without `sudo: true`.",
   },
   {
+    code: "sudo-broken",
     says: /^sudo: /m,
     found: () => "that sudo does not work",
     fix: () => "Try `sudo -n sh -c id` there by hand.",

@@ -124,11 +124,11 @@ export async function launch(
       started.free();
     },
     late: ({ ms }) =>
-      new HostUnreachable(
-        connection.name,
-        `\`${said}\` did not end within ${formatMs(ms)}`,
-        "It may still run there: check with ps before you run it again.",
-      ),
+      new HostUnreachable(connection.name, {
+        code: "command-timeout",
+        reason: `\`${said}\` did not end within ${formatMs(ms)}`,
+        fix: "It may still run there: check with ps before you run it again.",
+      }),
   };
   return { program, deadline };
 
@@ -170,11 +170,11 @@ function ending({ started, link, streams: { out, err }, login, said }: Running):
       else if (link.lost.aborted) reject(link.lost.reason);
       else
         reject(
-          new HostUnreachable(
-            login.name,
-            `the SSH server closed the channel of \`${said}\``,
-            "Check on the host whether it has run.",
-          ),
+          new HostUnreachable(login.name, {
+            code: "ssh-channel-closed",
+            reason: `the SSH server closed the channel of \`${said}\``,
+            fix: "Check on the host whether it has run.",
+          }),
         );
     });
   });

@@ -31,7 +31,9 @@ export async function readFile(host: Starter, path: string, stallMs: number): Pr
   if (stdout.length <= LIMIT) return stdout;
   const where = `${host.connection.name}:${path}`;
   const fix = "Check the path.";
-  throw new Refusal([{ where, found: "a file above 64 MiB", expected: "a configuration file", fix }]);
+  throw new Refusal([
+    { code: "file-too-large", where, found: "a file above 64 MiB", expected: "a configuration file", fix },
+  ]);
 }
 
 /**
@@ -149,9 +151,9 @@ class RemoteReadable extends Readable {
 }
 
 function shortened(host: string, path: string, received: string): HostUnreachable {
-  return new HostUnreachable(
-    host,
-    `${path} became shorter while it was read: received ${received} bytes`,
-    "A program on the host truncates the file. Run the same command again when that program has ended.",
-  );
+  return new HostUnreachable(host, {
+    code: "file-shortened",
+    reason: `${path} became shorter while it was read: received ${received} bytes`,
+    fix: "A program on the host truncates the file. Run the same command again when that program has ended.",
+  });
 }

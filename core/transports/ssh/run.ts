@@ -134,9 +134,9 @@ function line(program: Program): Promise<string> {
 }
 
 function tooMuch(name: string, program: Program, limit: number): HostUnreachable {
-  return new HostUnreachable(
-    name,
-    `\`${program.said}\` printed more than ${limit / 1024 / 1024} MiB`,
-    "That is more than such a command should print, so it was stopped.",
-  );
+  return new HostUnreachable(name, {
+    code: "command-output-too-large",
+    reason: `\`${program.said}\` printed more than ${limit / 1024 / 1024} MiB`,
+    fix: "That is more than such a command should print, so it was stopped.",
+  });
 }

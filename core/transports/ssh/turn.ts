@@ -21,14 +21,13 @@ const PATIENCE_SECONDS = 120;
 const AT_ONCE_SECONDS = 2;
 
 /** A command of an earlier run does not end. */
-export class StillRunning extends MigrationError {
-  constructor(host: string, what: string, seconds: number) {
-    super(
-      `${host}: a command of an earlier run is still running after ${seconds} s: ${what}. ` +
-        "This run has done nothing on that host. Wait for the command to end, or stop it there (kill PID). " +
-        "Then run the same command again.",
-    );
-  }
+function stillRunning(host: string, what: string, seconds: number): MigrationError {
+  return new MigrationError(
+    "earlier-command-running",
+    `${host}: a command of an earlier run is still running after ${seconds} s: ${what}. ` +
+      "This run has done nothing on that host. Wait for the command to end, or stop it there (kill PID). " +
+      "Then run the same command again.",
+  );
 }
 
 export class HostTurn implements Turn {
@@ -59,7 +58,7 @@ export class HostTurn implements Turn {
     if (first === undefined) return;
     say?.(`${name}  waiting for a command of an earlier run that is still running: ${first}`);
     const second = await this.tryTake(patienceSeconds);
-    if (second !== undefined) throw new StillRunning(name, second, patienceSeconds);
+    if (second !== undefined) throw stillRunning(name, second, patienceSeconds);
   }
 
   /** @returns the commands that still run; undefined when it is our turn */

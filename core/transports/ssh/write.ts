@@ -127,6 +127,7 @@ async function pump(
 function damaged(where: string, { bytes, sha256 }: Written, found: string): Refusal {
   return new Refusal([
     {
+      code: "file-damaged-in-writing",
       where,
       found: `SHA-256 ${found || "nothing"} after writing ${bytes} bytes`,
       expected: sha256,

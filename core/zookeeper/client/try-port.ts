@@ -22,7 +22,7 @@ export async function tryPort(server: Endpoint<HostAccess>): Promise<Dialled> {
       const dialled = await dialByProgram(server);
       return dialled.kind === "untried" && told.kind === "failed" ? told : dialled;
     }
-    if (error instanceof HostUnreachable) return { kind: "untried", reason: error.message };
+    if (error instanceof HostUnreachable) return { kind: "untried", reason: error.text };
     throw error;
   }
 }

@@ -26,7 +26,7 @@ export class BrokenFile extends MigrationError {
   readonly offset: number;
 
   constructor({ file, kind, offset, found, expected }: BrokenPlace) {
-    super(`${file}: ${kind} at byte ${offset}: found ${found}; expected ${expected}`);
+    super("data-file-broken", `${file}: ${kind} at byte ${offset}: found ${found}; expected ${expected}`);
     this.kind = kind;
     this.offset = offset;
   }

@@ -82,7 +82,7 @@ class Chaining {
   add({ name, verdict }: LogFacts): void {
     const { firstZxid, lastZxid, end } = verdict;
     if (end.kind === "corrupt") {
-      this.check(name, end.broken.message, "a log without damage");
+      this.check(name, end.broken.text, "a log without damage");
       return;
     }
     if (firstZxid === undefined || lastZxid === undefined) {
@@ -147,7 +147,13 @@ class Chaining {
   }
 
   private check(name: string, found: string, expected: string): void {
-    this.problems.push({ where: `${this.where}/${name}`, found, expected, fix: FIX });
+    this.problems.push({
+      code: "log-chain-broken",
+      where: `${this.where}/${name}`,
+      found,
+      expected,
+      fix: FIX,
+    });
   }
 }
 

@@ -67,7 +67,7 @@ export function chooseSet(listing: Listing, atLeast: bigint | undefined): FileSe
   const logs = byZxid(listing.logs);
   const best = snapshots.findIndex((snapshot) => snapshot.whole);
   const broken = snapshots.slice(0, best < 0 ? undefined : best);
-  const notes = broken.flatMap((file) => (file.whole ? [] : [`skipped ${file.broken.message}`]));
+  const notes = broken.flatMap((file) => (file.whole ? [] : [`skipped ${file.broken.text}`]));
   const snapshot = snapshots[best];
   if (!snapshot?.whole) return fromNothing({ ...listing, logs }, notes, atLeast);
 
@@ -117,7 +117,10 @@ function fromNothing(listing: Listing, notes: readonly string[], atLeast: bigint
     const expected = "a whole snapshot, or logs from 0x1 or 0x100000001 on";
     return {
       ok: false,
-      problems: [{ where, found, expected, fix }, ...problemFor(where, listing.snapshots)],
+      problems: [
+        { code: "snapshot-missing", where, found, expected, fix },
+        ...problemFor(where, listing.snapshots),
+      ],
     };
   }
   const chain = chainLogs(where, { name: "an empty tree", zxid: first - 1n }, logs);
@@ -140,6 +143,7 @@ function reachesTree(
   if (maxZxid <= lastZxid) return [];
   return [
     {
+      code: "logs-end-before-snapshot",
       where: `${where}/${name}`,
       found: `a tree with changes up to ${showZxid(maxZxid)}, and logs that end at ${showZxid(lastZxid)}`,
       expected: `logs up to ${showZxid(maxZxid)} at least: the snapshot was taken while they were written`,
@@ -158,6 +162,7 @@ export function reachesServer(
   if ((atLeast & 0xffff_ffffn) === 0n && atLeast >> 32n > lastZxid >> 32n) return [];
   return [
     {
+      code: "logs-end-before-server",
       where,
       found: `transactions up to ${showZxid(lastZxid)}`,
       expected: `${showZxid(atLeast)}, which the server has reached`,
@@ -173,10 +178,22 @@ function badNames(listing: Listing): readonly Problem[] {
     const where = `${listing.where}/${name}`;
     if (parseFileName(name)?.kind !== kind) {
       const fix = "Leave other files out of the listing.";
-      problems.push({ where, found: `a ${kind} by that name`, expected: `${kind}.<zxid in hex>`, fix });
+      problems.push({
+        code: "data-file-name-invalid",
+        where,
+        found: `a ${kind} by that name`,
+        expected: `${kind}.<zxid in hex>`,
+        fix,
+      });
     } else if (seen.has(name)) {
       const fix = "Find out which one the server writes to (dataDir, dataLogDir) and move the other away.";
-      problems.push({ where, found: "two files by that name", expected: "one", fix });
+      problems.push({
+        code: "data-file-found-twice",
+        where,
+        found: "two files by that name",
+        expected: "one",
+        fix,
+      });
     }
     seen.add(name);
   };
@@ -191,8 +208,9 @@ function problemFor(where: string, snapshots: readonly SnapshotFacts[]): readonl
       ? []
       : [
           {
+            code: "snapshot-broken",
             where: `${where}/${file.name}`,
-            found: file.broken.message,
+            found: file.broken.text,
             expected: "a whole snapshot",
             fix: "It was skipped. Move it away only after the server runs from another snapshot.",
           },

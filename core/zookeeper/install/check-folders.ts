@@ -31,6 +31,7 @@ export async function checkFolders(host: HostAccess, args: EnsembleArgs): Promis
       const { argument } = folder;
       return [
         {
+          code: "folder-not-exclusive",
           where: `${host.name}:${args[argument]}`,
           found: reason,
           expected: `a folder for this ensemble alone: it is given to ${args.runAs}, and closed to everybody else`,

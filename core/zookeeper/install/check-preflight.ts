@@ -20,6 +20,7 @@ export function checkPreflight(args: EnsembleArgs, facts: readonly HostFacts[]):
 
 function checkFolder(args: EnsembleArgs, argument: "dataDir" | "dataLogDir" | "logDir"): Problem {
   return {
+    code: "folder-inside-release",
     where: argument,
     found: args[argument],
     expected: `a folder outside of ${homeOf(args)}, which is replaced and removed with its release`,
@@ -29,6 +30,7 @@ function checkFolder(args: EnsembleArgs, argument: "dataDir" | "dataLogDir" | "l
 
 function unreachableHost(name: string, why: string): Problem {
   return {
+    code: "install-host-unreachable",
     where: name,
     found: `no SSH connection: ${why}`,
     expected: "every host of the ensemble reachable over SSH",
@@ -43,6 +45,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] 
   if (!seen.isRoot) {
     // Other users would see less, because programs in sbin are not on their PATH. So the other checks are skipped.
     check({
+      code: "install-needs-root",
       found: "a login that is not root",
       expected: "root, or a user with sudo",
       fix: `Set hosts.${name}.sudo: true, or connection.user. In a stack's configuration, ssh: { sudo: true } is for all hosts.`,
@@ -51,6 +54,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] 
   }
   if (seen.missingTools.length > 0) {
     check({
+      code: "install-tools-missing",
       found: `no ${seen.missingTools.join(", ")}`,
       expected: "coreutils, tar and util-linux installed",
       fix: "Install them.",
@@ -58,15 +62,22 @@ function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] 
   }
   if (!seen.java) {
     check({
+      code: "java-missing",
       found: "no java on the PATH",
       expected: "a Java 8, 11 or 17 runtime",
       fix: "Install one, for example openjdk-17-jre-headless. The stack in stacks/prepare-hosts does that: see docs/getting-started.md.",
     });
   } else if (seen.java.major < 8) {
-    check({ found: `Java ${seen.java.version}`, expected: "Java 8 or newer", fix: "Install one." });
+    check({
+      code: "java-too-old",
+      found: `Java ${seen.java.version}`,
+      expected: "Java 8 or newer",
+      fix: "Install one.",
+    });
   }
   if (seen.otherVersion !== undefined) {
     check({
+      code: "other-version-installed",
       found: `ZooKeeper ${seen.otherVersion} installed, with this dataDir`,
       expected: `${args.version}, or none: the version of an ensemble stays`,
       fix:
@@ -76,6 +87,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] 
   }
   if (seen.java && seen.refusedFlags !== undefined) {
     check({
+      code: "jvm-flags-refused",
       found: `jvm.flags with which Java ${seen.java.version} does not start: ${seen.refusedFlags}`,
       expected: "flags that it knows",
       fix: "Remove it from jvm.flags. You need no flags for a log of the garbage collection: there is one.",
@@ -83,9 +95,10 @@ function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] 
   }
   for (const [path, owner] of seen.foreignFiles) {
     check({
+      code: "old-data-owner-differs",
       found: `older data that belongs to ${owner}`,
       expected: `${args.runAs}, as whom the server runs and reads it`,
-      fix: `Remove it if nobody needs it; or: chown -R ${args.runAs}: ${path.replace(/(\/version-2)\/.*/, "$1")}`,
+      fix: `Remove it if nobody needs it; or run \`chown -R ${args.runAs}: ${path.replace(/(\/version-2)\/.*/, "$1")}\`.`,
       where: `${name}:${path}`,
     });
   }
@@ -96,6 +109,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] 
   if (otherServer && seen.otherVersion === undefined) {
     const { pid, znodes } = otherServer;
     check({
+      code: "host-serves-another-ensemble",
       found: `another ZooKeeper on port ${args.clientPort} (pid ${pid}${znodes === undefined ? "" : `, ${znodes} znodes`})`,
       expected: "a host for the new ensemble",
       fix:
@@ -108,6 +122,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] 
     const listener = seen.listeners.get(port);
     if (listener && listener.pid !== otherServer?.pid && !isOurs(args, listener)) {
       check({
+        code: "port-taken",
         found: `port ${port} taken by ${formatListener(listener)}`,
         expected: `${argument} free`,
         fix: `Stop that process or choose another ${argument}.`,
@@ -117,6 +132,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] 
   for (const [dir, free] of seen.freeKiB) {
     if (free < NEEDED_KIB) {
       check({
+        code: "install-disk-full",
         found: `${Math.floor(free / 1024)} MiB free`,
         expected: `at least ${NEEDED_KIB / 1024} MiB`,
         fix: "Free some space, or choose another folder.",
@@ -126,6 +142,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] 
   }
   if (seen.memoryKiB < kibibytesOf(args.jvm.maxHeap)) {
     check({
+      code: "heap-too-large",
       found: `${Math.floor(seen.memoryKiB / 1024)} MiB of memory`,
       expected: `more than jvm.maxHeap, which is ${args.jvm.maxHeap}`,
       fix: "Set jvm: { initialHeap: …, maxHeap: … } to less, or take a larger host.",
@@ -133,6 +150,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] 
   }
   if (Math.abs(seen.clockOffsetMs) > CLOCK_TOLERANCE_MS) {
     check({
+      code: "clock-offset",
       found: `a clock ${Math.round(seen.clockOffsetMs / 1000)} s away from the operator's`,
       expected: `within ${CLOCK_TOLERANCE_MS / 1000} s`,
       fix: "Set the clock (chrony, ntpd).",

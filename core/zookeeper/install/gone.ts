@@ -33,6 +33,7 @@ async function sees(other: Server, server: Server): Promise<boolean> {
 
 function checkRunning({ name }: Server, seenBy: readonly string[]): Problem {
   return {
+    code: "running-host-unreachable",
     where: name,
     found: `cannot connect over SSH, though its server runs, as ${seenBy.join(" and ")} can see`,
     expected: "a host that we can reach over SSH, or one that is gone for good",

@@ -16,6 +16,7 @@ export function checkReleaseFile({ distribution }: Pick<EnsembleArgs, "distribut
   if (found === wanted) return [];
   return [
     {
+      code: "release-file-invalid",
       where: "distribution.path",
       found: found === undefined ? `no file ${path} that can be read` : `SHA-512 ${found} of ${path}`,
       expected: `SHA-512 ${wanted}`,

@@ -22,6 +22,7 @@ export function checkQuorumPorts(source: EnsembleFacts, target: Target): Problem
     Object.keys(target.hosts).length === 1 ? "one host" : asksForLogin((key) => settingOf(target, key));
   if (why !== undefined) closed.push({ where: "target", found: why });
   return closed.map((one) => ({
+    code: "live-takes-no-observer",
     ...one,
     expected: "for strategy live, an ensemble whose leader takes observers without a login",
     fix: FIX,
@@ -46,6 +47,7 @@ export function checkSecurePorts(source: EnsembleFacts, { zooCfg }: Target): Pro
   return ports
     .filter(([, port]) => port !== undefined)
     .map(([where, port]) => ({
+      code: "live-secure-port",
       where,
       found: `secureClientPort=${port}`,
       expected:
@@ -60,6 +62,7 @@ export function checkQuotas(source: EnsembleFacts, target: Target): Problem[] {
   if (enforces || settingOf(target, "enforceQuota") !== "true") return [];
   return [
     {
+      code: "live-quotas-differ",
       where: "target.zooCfg.enforceQuota",
       found: "true, while the source does not enforce quotas",
       expected: "for strategy live, a target that takes every write of the source",
@@ -82,6 +85,7 @@ export function checkOwnClock(where: string, { containers, ttls, ttls353 }: Tree
   return kinds
     .filter(({ count }) => count > 0)
     .map(({ kind, count, paths }) => ({
+      code: "live-expiring-znodes",
       where,
       found: `${count} ${kind} znodes, for example ${paths[0]}`,
       expected: "for strategy live, none: each ensemble deletes them at a time of its own",
@@ -98,6 +102,7 @@ function checkSchemes(where: string, { aclSchemes }: TreeSummary, target: Target
   return [...aclSchemes]
     .filter(([scheme]) => !providers.includes(scheme.toLowerCase()))
     .map(([scheme, { count, paths }]) => ({
+      code: "live-acl-scheme-unknown",
       where,
       found: `${count} znodes with an ACL of the scheme ${scheme}, for example ${paths[0] || "/"}`,
       expected: `for strategy live, a target with a provider for ${scheme}: without one it refuses new ACLs of that kind`,

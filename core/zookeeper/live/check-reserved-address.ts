@@ -28,6 +28,7 @@ export async function checkReservedAddress(
     ? []
     : [{ where: "target.zooCfg.clientPortAddress", found: bound }];
   return [...unreached.flat(), ...ofTarget].map((one) => ({
+    code: "live-reserved-address-closed",
     ...one,
     expected: `for strategy live, a server that its own host reaches at ${RESERVED_ADDRESS}: while it follows, all other addresses are closed`,
     fix: "Use strategy snapshot. Or let it listen on all addresses (no clientPortAddress), and allow that one in the host's firewall and in sshd's PermitOpen.",

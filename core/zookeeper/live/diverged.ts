@@ -35,7 +35,7 @@ export function expired(session: bigint): Refusal {
 }
 
 function diverged(found: string, expected: string): Refusal {
-  return new Refusal([{ where: "new ensemble", found, expected, fix: FIX }]);
+  return new Refusal([{ code: "live-diverged", where: "new ensemble", found, expected, fix: FIX }]);
 }
 
 /** `setData /a of 0x100000005` */

@@ -117,6 +117,7 @@ async function logNames({ host, dataLogDir }: LiveServer, from: string | bigint)
 function lost(where: string, after: bigint, found: bigint): Refusal {
   return new Refusal([
     {
+      code: "live-log-gap",
       where,
       found: `${showZxid(found)} as the next transaction after ${showZxid(after)}`,
       expected: "a log without a gap",
@@ -128,6 +129,7 @@ function lost(where: string, after: bigint, found: bigint): Refusal {
 function late(where: string, last: bigint, upTo: bigint): Refusal {
   return new Refusal([
     {
+      code: "live-log-late",
       where,
       found: `a log that ends at ${showZxid(last)}`,
       expected: `${showZxid(upTo)}, which the server has committed`,

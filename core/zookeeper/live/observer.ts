@@ -56,6 +56,7 @@ export class Ahead extends Refusal {
   constructor(leader: string, after: bigint, leaderAt: bigint) {
     super([
       {
+        code: "live-leader-behind",
         where: leader,
         found: `a leader that goes on after ${showZxid(leaderAt)}`,
         expected: `one that has ${showZxid(after)}, as the ensemble that was followed so far`,
@@ -227,6 +228,7 @@ async function expectPacket(reader: JuteStream, types: readonly number[]): Promi
   if (types.includes(packet.type)) return packet;
   throw new Refusal([
     {
+      code: "live-packet-unexpected",
       where: reader.file,
       found: `a packet of type ${packet.type} for an observer`,
       expected: `type ${types.join(" or ")}`,

@@ -55,6 +55,7 @@ export async function checkFirewalls(hosts: readonly HostAccess[]): Promise<Prob
 
 function withoutFirewall(where: string, why: string): Problem {
   return {
+    code: "live-without-firewall",
     where,
     found: why,
     expected: "for strategy live, a firewall that keeps clients out of this server until the switch",

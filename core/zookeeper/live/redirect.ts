@@ -57,7 +57,7 @@ export const redirect = defineStep<Args, { readonly isSentOn: boolean }>({
   observe: runsOnce("redirected", "not redirected yet"),
   async apply({ host, args, say }) {
     const why = await addRedirect(host, args).catch((error: Error) => {
-      if (error instanceof MigrationError) return error.message;
+      if (error instanceof MigrationError) return error.text;
       throw error;
     });
     if (why !== "") say(`its connections cannot be sent on: ${why}; it is restarted instead`);

@@ -85,17 +85,18 @@ export const stop = defineServerStep({
     try {
       if (!disable && (await hasBackup(server.host, { dataDir, dataLogDir, run })))
         throw new MigrationError(
+          "undo-start-before-restore",
           `${server.name}: not started, because its own version-2 is not restored yet.`,
         );
       await server.start();
     } catch (error) {
       if (!disable || !(error instanceof HostUnreachable)) throw error;
       const byHand = `${enableByHand({ dataDir, dataLogDir, alone: servers.length === 1 })} && ${start}`;
-      throw new HostUnreachable(
-        error.host,
-        error.reason,
-        `${error.fix} Then start its server there: ${byHand}`,
-      );
+      throw new HostUnreachable(error.host, {
+        code: "undo-start-host-unreachable",
+        reason: error.reason,
+        fix: `${error.fix} Then start its server there:\n  ${byHand}`,
+      });
     }
     await waitForLeader(world, ensembleIn(context));
   },

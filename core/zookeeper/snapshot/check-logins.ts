@@ -11,6 +11,7 @@ const KEYS = ["sessionRequireClientSASLAuth", "enforce.auth.enabled"];
 export function checkLogins(source: EnsembleFacts, target: Pick<EnsembleArgs, "zooCfg" | "jvm">): Problem[] {
   const check = (where: string, setting: (key: string) => string | undefined): Problem[] =>
     KEYS.filter((key) => setting(key) === "true").map((key) => ({
+      code: "snapshot-needs-login",
       where,
       found: `${key}=true`,
       expected: "for a move by snapshot, servers that take a session without a login",

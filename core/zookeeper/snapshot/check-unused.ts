@@ -3,7 +3,7 @@
  * on them, and works whether the servers run or not.
  */
 import { setTimeout as pause } from "node:timers/promises";
-import { ifReachable, type Problem } from "../../engine/errors";
+import { formatSome, ifReachable, type Problem } from "../../engine/errors";
 import type { Endpoint, HostAccess, World } from "../../transports/contract";
 import { connectionsOf } from "../../transports/sockets";
 import { drain } from "../files/drain";
@@ -34,8 +34,9 @@ export async function checkNoClients(
     const clients = [...new Set(lists[at])].filter((address) => !mayConnect.has(address));
     if (clients.length === 0) return [];
     return {
+      code: "target-has-clients",
       where: server.name,
-      found: `clients of the target at ${formatList(clients)}`,
+      found: `clients of the target at ${formatSome(clients, LISTED)}`,
       expected: EXPECTED,
       fix: `${USE_TREE} Or stop these clients. If they only wait for the move, stop the target's servers and set strategy: live.`,
     };
@@ -83,8 +84,9 @@ export async function checkNoZnodes(
   const folders = [...new Set([target.dataDir, target.dataLogDir])].map((one) => `${one}/version-2`);
   return [
     {
+      code: "target-has-data",
       where: formatServers({ servers: holders.map(({ server }) => server) }),
-      found: `znodes that this migration did not put there: ${formatList(paths) || `${holders[0]?.more} by its own count`}`,
+      found: `znodes that this migration did not put there: ${formatSome(paths, LISTED) || `${holders[0]?.more} by its own count`}`,
       expected: EXPECTED,
       fix: `${USE_TREE} If nobody needs them, stop the target's servers and rename ${folders.join(" and ")} on each.`,
     },
@@ -93,6 +95,7 @@ export async function checkNoZnodes(
 
 function unknownData(target: Side, reached: number): Problem {
   return {
+    code: "target-data-unknown",
     where: formatServers(target),
     found: `${reached} of ${target.servers.length} hosts reachable, too few to tell whether the target has data`,
     expected: EXPECTED,
@@ -137,8 +140,3 @@ async function readTopZnodes(host: HostAccess, folders: Folders): Promise<string
 }
 
 const LISTED = 10;
-
-function formatList(items: readonly string[]): string {
-  const more = items.length > LISTED ? ` and ${items.length - LISTED} more` : "";
-  return `${items.slice(0, LISTED).join(", ")}${more}`;
-}

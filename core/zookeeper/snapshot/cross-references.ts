@@ -31,6 +31,7 @@ async function referencesOf(world: World, { server, seen }: ServerFacts, other: 
   return members
     .filter(({ hosts }) => hosts.some(isOther))
     .map(({ line }) => ({
+      code: "ensembles-know-each-other",
       where: `${server.name}:${seen?.configPath ?? "zoo.cfg"}`,
       found: `${line}, a server of the other ensemble`,
       expected: "two ensembles that do not know each other",

@@ -1,4 +1,5 @@
 /** Finds what clients have written on an ensemble, from the logs of its servers. */
+import { formatSome } from "../../engine/errors";
 import { ifReachable } from "../../engine/errors";
 import type { HostAccess } from "../../transports/contract";
 
@@ -23,6 +24,5 @@ const SHOWN = 5;
 
 /** `create /app, setData /clickhouse and 3 more` */
 export function formatChanges(changes: readonly string[]): string {
-  const more = changes.length > SHOWN ? ` and ${changes.length - SHOWN} more` : "";
-  return `${changes.slice(0, SHOWN).join(", ")}${more}`;
+  return formatSome(changes, SHOWN);
 }

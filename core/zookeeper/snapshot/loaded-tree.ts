@@ -110,5 +110,11 @@ function compareSums(where: string, tree: TreeSums, sums: TreeSums): Problem[] {
 }
 
 function check(where: string, found: string, expected: string): Problem {
-  return { where, found, expected, fix: "The copy is not what was handed over: nothing may go on from it." };
+  return {
+    code: "loaded-tree-differs",
+    where,
+    found,
+    expected,
+    fix: "The copy is not what was handed over: nothing may go on from it.",
+  };
 }

@@ -45,6 +45,7 @@ export function checkQuorumServes(facts: EnsembleFacts): Problem[] {
   return [
     ...checkUnreachable(facts),
     {
+      code: "ensemble-without-leader",
       where: facts.servers.map(({ server }) => server.name).join(", "),
       found: `${facts.leader ? "no quorum" : "no single leader"}: ${facts.servers.map(formatMode).join(", ")}`,
       expected: "one leader and its followers",
@@ -109,6 +110,7 @@ export async function chooseAnyhow(
     problems: [
       ...unusable,
       {
+        code: "too-few-usable-disks",
         where: missing.map((server) => server.name).join(", "),
         found: `${usable.length} usable disk${usable.length === 1 ? "" : "s"} of ${side.servers.length} (${best.server.name}, ${origin.fromIs})`,
         expected: `at least ${needed}: acknowledged writes may be on the others alone`,
@@ -127,6 +129,7 @@ export async function chooseAnyhow(
  */
 function checkUnusable(server: Server, why: string, leader: Server | undefined): Problem {
   return {
+    code: "data-files-unusable",
     where: server.name,
     found: why,
     expected: "a snapshot and logs that can be read",
@@ -159,6 +162,7 @@ export function checkFolders(facts: EnsembleFacts, side: Side): Problem[] {
     return [["dataDir", dataDir, side.dataDir] as const, ["dataLogDir", dataLogDir, side.dataLogDir] as const]
       .filter(([, found, expected]) => trimSlash(found) !== trimSlash(expected))
       .map(([key, found, expected]) => ({
+        code: "data-folder-differs",
         where: `${server.name}:${seen.configPath ?? "zoo.cfg"}`,
         found: `${key}=${found}`,
         expected: `${key}=${expected}, as the arguments say`,
@@ -175,6 +179,7 @@ function checkUnreachable({ servers }: EnsembleFacts): Problem[] {
   return servers
     .filter(({ seen }) => !seen)
     .map(({ server, unreachable }) => ({
+      code: "server-host-unreachable",
       where: server.name,
       found: `no SSH connection: ${unreachable ?? "no answer"}`,
       expected: "every server of the ensemble reachable",

@@ -81,6 +81,7 @@ function checkLargest(
   if (needed <= limits.juteMaxBuffer) return [];
   return [
     {
+      code: "znode-too-large",
       where: path,
       found: `${what} of ${bytes} bytes`,
       expected: `less than jute.maxbuffer of ${where}, which are to load it (${limits.juteMaxBuffer})`,
@@ -101,6 +102,7 @@ function checkDeleted(
   return found
     .filter(([kind, , { count }]) => deleted.has(kind) && count > 0)
     .map(([, name, { count, paths }]) => ({
+      code: "znode-kind-unsupported",
       where,
       found: `${count} ${name} znode${count === 1 ? "" : "s"} to load, for example ${paths.join(", ")}`,
       expected: "only kinds that these servers keep: they would delete them as they start",

@@ -87,6 +87,7 @@ export class Carrier {
 export function refuseTakenName(parent: string, children: readonly string[]): void {
   if (!children.includes(CHILD)) return;
   throw new TreeStopped({
+    code: "tree-counter-name-taken",
     where: childPath(parent, CHILD),
     found: "a znode of this name",
     expected: "the name to be free: the copy creates and deletes it to carry sequence counters",

@@ -13,7 +13,7 @@
  * kept. The result is only a true copy if nobody else writes on either side. `compareTrees` reads both sides again and
  * checks that.
  */
-import { Refusal } from "../../engine/errors";
+import { Refusal, type Problem } from "../../engine/errors";
 import { TreeCopy } from "./copy-visitor";
 import type { CopyCounts } from "./copy-counts";
 import type { TreeEndpoint } from "./endpoint";
@@ -77,10 +77,11 @@ export async function copyTree({
 
 async function refuseMissingRoots(from: TreeReader, roots: readonly string[]): Promise<void> {
   const described = await from.describe(roots);
-  const problems = roots.flatMap((root, index) => {
+  const problems = roots.flatMap((root, index): Problem | [] => {
     const stat = described[index]?.stat;
     if (stat && stat.ephemeralOwner === 0n) return [];
     return {
+      code: "tree-root-missing",
       where: `${from.endpoint.name}: ${root}`,
       found: stat ? "an ephemeral znode" : "no such znode",
       expected: "the root of the tree to copy",
@@ -98,7 +99,8 @@ async function refuseSequences(
   const { sequences } = await surveyTree(source, roots, { ...options, progress: undefined });
   if (sequences.parents === 0) return;
   const others = sequences.parents - sequences.examples.length;
-  const problems = sequences.examples.map((path, index) => ({
+  const problems = sequences.examples.map((path, index): Problem => ({
+    code: "tree-counters-not-carried",
     where: `${source.name}: ${path}`,
     found:
       "sequential children, or children that have been deleted and may have been" +

@@ -40,13 +40,20 @@ export function endpointOn(options: TreeEndpointOptions): TreeEndpoint {
   const { name, servers, digest = () => [] } = options;
   const chroot = options.chroot?.replace(/\/+$/, "") ?? "";
   if (chroot !== "" && !isPath(chroot))
-    throw new MigrationError(`${name}: found the chroot ${chroot}; expected a path such as /clickhouse.`);
+    throw new MigrationError(
+      "tree-chroot-invalid",
+      `${name}: found the chroot ${chroot}; expected a path such as /clickhouse.`,
+    );
   const dead = new Set<Pick<Server, "connect">>();
   let turn = 0;
   const connect = async (): Promise<ZooKeeperClient> => {
     const alive = servers.filter((server) => !dead.has(server));
     const server = alive[turn++ % alive.length];
-    if (!server) throw new MigrationError(`${name}: found no server to ask; expected at least one.`);
+    if (!server)
+      throw new MigrationError(
+        "tree-without-servers",
+        `${name}: found no server to ask; expected at least one.`,
+      );
     try {
       return await server.connect(options.connect);
     } catch (error) {

@@ -7,11 +7,8 @@ import type { TreeEndpoint } from "./endpoint";
 
 /** The work stopped part way. What was written stays, and a second run continues from there. */
 export class TreeStopped extends MigrationError {
-  constructor(
-    readonly problem: Problem,
-    cause?: Error,
-  ) {
-    super(formatProblem(problem), { cause });
+  constructor(problem: Problem, cause?: Error) {
+    super(problem.code ?? "no-code", formatProblem(problem), { cause, problems: [problem] });
   }
 }
 
@@ -33,30 +30,36 @@ export function explain(endpoint: TreeEndpoint, error: unknown): unknown {
   return new Stopped({ where, found: `${error.codeName} to ${error.operation}`, ...advice }, error);
 }
 
-type Advice = Pick<Problem, "expected" | "fix">;
+type Advice = Pick<Problem, "code" | "expected" | "fix">;
 
 const ADVICE: Readonly<Record<number, Advice>> = {
   [Code.noAuth]: {
+    code: "tree-access-denied",
     expected: "the right to read, create, delete and administer every znode of the tree",
     fix: GIVE_DIGEST,
   },
   [Code.nodeExists]: {
+    code: "tree-znode-created",
     expected: "nobody else to write into the copied tree",
     fix: "Stop what writes there, and run it again: it copies only what differs.",
   },
   [Code.noNode]: {
+    code: "tree-znode-deleted",
     expected: "nobody else to delete from the copied tree",
     fix: "Stop what writes there, and run it again: it copies only what differs.",
   },
   [Code.notEmpty]: {
+    code: "tree-child-created",
     expected: "no new children below what is being removed",
     fix: "Stop what writes there (a live client's ephemerals count too), and run it again.",
   },
   [Code.invalidAcl]: {
+    code: "tree-acl-scheme-unknown",
     expected: "a server that knows the schemes of the copied ACLs",
     fix: "Configure the authentication provider (sasl, x509) on the target's servers as on the source's.",
   },
   [Code.noChildrenForEphemerals]: {
+    code: "tree-parent-ephemeral",
     expected: "a persistent znode",
     fix: "It belongs to a live client of the target: end that client, and run it again.",
   },

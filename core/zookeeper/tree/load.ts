@@ -8,7 +8,7 @@
 import { createHash } from "node:crypto";
 import { Readable } from "node:stream";
 import { createGunzip } from "node:zlib";
-import { Refusal } from "../../engine/errors";
+import { Refusal, type Problem } from "../../engine/errors";
 import type { Acl, MultiOp } from "../client/zkwire";
 import { letsIn, openedFor } from "./acl";
 import { Carrier } from "./carry";
@@ -53,6 +53,7 @@ async function checkDump(name: string, open: OpenDump): Promise<DumpContents> {
   if (header && end && found === "") return { ...header, znodes: end.znodes, bytes: end.bytes };
   throw new Refusal([
     {
+      code: "dump-broken",
       where: name,
       found,
       expected: "a whole tree dump",
@@ -152,7 +153,7 @@ class Load {
 async function presentRoots(writer: TreeWriter, roots: readonly string[]): Promise<Map<string, number>> {
   const stats = await Promise.all(roots.map((root) => writer.stat(root)));
   const present = new Map<string, number>();
-  const problems = roots.flatMap((root, index) => {
+  const problems = roots.flatMap((root, index): Problem | [] => {
     const stat = stats[index];
     if (!stat) return [];
     const top = at(writer.endpoint, root) === "/";
@@ -160,6 +161,7 @@ async function presentRoots(writer: TreeWriter, roots: readonly string[]): Promi
     // `/` cannot be removed, and always has the server's own child.
     if (top && stat.numChildren <= 1) return [];
     return {
+      code: "dump-root-not-empty",
       where: `${writer.endpoint.name}: ${at(writer.endpoint, root)}`,
       found: `a znode with ${stat.numChildren} children`,
       expected: top ? "no children but /zookeeper" : "nothing there",

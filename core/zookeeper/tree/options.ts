@@ -33,7 +33,10 @@ export const WALK: WalkOptions = { batch: 500, workers: 10 };
 /** @throws MigrationError for a root that is not a path, or that lies within another */
 export function checkRoots(endpoint: TreeEndpoint, roots: readonly string[]): void {
   const say = (root: string, found: string, expected: string) =>
-    new MigrationError(`${endpoint.name}: root ${root}: found ${found}; expected ${expected}.`);
+    new MigrationError(
+      "tree-root-invalid",
+      `${endpoint.name}: root ${root}: found ${found}; expected ${expected}.`,
+    );
   if (roots.length === 0) throw say("(none)", "no root", "at least one, such as /pegasus/onebox");
   for (const root of roots) {
     if (!isPath(root)) throw say(root, "no path", "one such as /pegasus/onebox, without a slash at its end");

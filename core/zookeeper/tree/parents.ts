@@ -44,6 +44,7 @@ function ancestors(path: string): string[] {
 
 function maskedAbove(name: string, path: string): StoppedByAcl {
   return new StoppedByAcl({
+    code: "tree-parent-acl-hidden",
     where: `${name}: ${path}`,
     found: "an ACL with a digest that the server hides from us",
     expected: "to read it, because the parents of the copied root are created with the ACLs they have",

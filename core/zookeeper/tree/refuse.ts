@@ -4,6 +4,7 @@ import { GIVE_DIGEST, StoppedByAcl, TreeStopped } from "./errors";
 
 export function refuseMasked(endpoint: TreeEndpoint, path: string): TreeStopped {
   return new StoppedByAcl({
+    code: "tree-acl-hidden",
     where: `${endpoint.name}: ${at(endpoint, path)}`,
     found: "an ACL with a digest that the server hides from us",
     expected: "to read it: the hidden one, written elsewhere, would lock its owner out",
@@ -13,6 +14,7 @@ export function refuseMasked(endpoint: TreeEndpoint, path: string): TreeStopped 
 
 export function refuseEphemeral(endpoint: TreeEndpoint, path: string): TreeStopped {
   return new TreeStopped({
+    code: "tree-ephemeral-in-the-way",
     where: `${endpoint.name}: ${at(endpoint, path)}`,
     found: "an ephemeral znode of a live client",
     expected: "a persistent one, as it is on the other side, or none",
@@ -22,6 +24,7 @@ export function refuseEphemeral(endpoint: TreeEndpoint, path: string): TreeStopp
 
 export function refuseReserved(endpoint: TreeEndpoint, path: string): TreeStopped {
   return new TreeStopped({
+    code: "tree-path-reserved",
     where: `${endpoint.name}: ${at(endpoint, path)}`,
     found: "data of the other side that would have to go to the server's own part of the tree",
     expected: "a target for it outside /zookeeper",

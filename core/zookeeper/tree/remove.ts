@@ -26,6 +26,7 @@ export async function removeTree(
   if (ephemerals > 0) {
     throw new Refusal([
       {
+        code: "tree-has-ephemerals",
         where: `${endpoint.name}: ${roots.join(", ")}`,
         found: `${ephemerals} ephemeral znodes of live clients`,
         expected: "none below what is to be removed",

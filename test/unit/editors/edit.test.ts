@@ -2,7 +2,6 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { applyEdits, maskSecrets, unifiedDiff } from "../../../core/editors/edit";
-import { EditsCollide, NotEncodable } from "../../../core/editors/errors";
 import { lineSecrets, xmlSecrets } from "../../../core/editors/secrets";
 import { decodeText, editBytes, encodeText } from "../../../core/editors/text";
 
@@ -36,14 +35,16 @@ test.each([
   [[{ offset: 0.5, length: 1, content: "" }]],
   [[{ offset: 0, length: NaN, content: "" }]],
 ])("refuses %j", (edits) => {
-  expect(() => applyEdits("abc", edits)).toThrow(EditsCollide);
+  expect(() => applyEdits("abc", edits)).toThrow("[edits-collide]");
 });
 
 test("bytes that are no UTF-8 take no character above U+00FF", () => {
   const bytes = Buffer.from("k=\xd6\xd0", "latin1");
   expect(decodeText(bytes).encoding).toBe("latin1");
   expect(encodeText(decodeText(bytes)).equals(bytes)).toBe(true);
-  expect(() => editBytes(bytes, () => [{ offset: 2, length: 0, content: "中" }])).toThrow(NotEncodable);
+  expect(() => editBytes(bytes, () => [{ offset: 2, length: 0, content: "中" }])).toThrow(
+    "[text-not-encodable]",
+  );
 });
 
 test("a diff as diff -u gives it", () => {

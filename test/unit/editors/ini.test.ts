@@ -2,7 +2,6 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { applyEdits } from "../../../core/editors/edit";
-import { EditNotVerified, MalformedIni, NotExpressible, SectionNotFound } from "../../../core/editors/errors";
 import { crossCheckWithIni } from "../../../core/editors/ini/cross-check";
 import { getIniValue, parseIni } from "../../../core/editors/ini/parse-ini";
 import { setIniValues } from "../../../core/editors/ini/set-ini-values";
@@ -109,31 +108,35 @@ test.each([
   ["a byte order mark", "\ufeff[a]\n"],
   ["a value without a key", "[a]\n = 1\n"],
 ])("refuses what Pegasus does not load: %s", (_, text) => {
-  expect(() => parseIni(text)).toThrow(MalformedIni);
+  expect(() => parseIni(text)).toThrow("[ini-malformed]");
 });
 
 test.each(["a\nb = 1", "a\r", " a", "a ", "%a%", "a\0", "\t"])("refuses the value %j", (value) => {
-  expect(() => set("[a]\nk = 1\n", "a", "k", value)).toThrow(NotExpressible);
+  expect(() => set("[a]\nk = 1\n", "a", "k", value)).toThrow("[value-not-expressible]");
 });
 
 test.each(["a=b", "[a", "a#", " a", "", "a\nb"])("refuses the key %j", (key) => {
-  expect(() => set("[a]\nk = 1\n", "a", key, "1")).toThrow(NotExpressible);
+  expect(() => set("[a]\nk = 1\n", "a", key, "1")).toThrow("[value-not-expressible]");
 });
 
 test.each(["a]", "a=", "", "a\n[b"])("refuses the section %j", (section) => {
-  expect(() => set("[a]\nk = 1\n", section, "k", "1", true)).toThrow(NotExpressible);
+  expect(() => set("[a]\nk = 1\n", section, "k", "1", true)).toThrow("[value-not-expressible]");
 });
 
 test("refuses a missing section unless asked, and two values for one key", () => {
-  expect(() => set("[a]\nk = 1\n", "b", "k", "1")).toThrow(SectionNotFound);
+  expect(() => set("[a]\nk = 1\n", "b", "k", "1")).toThrow("[section-not-found]");
   const change = { section: "a", key: "k", value: "1" };
-  expect(() => setIniValues("[a]\n", [change, change])).toThrow(NotExpressible);
+  expect(() => setIniValues("[a]\n", [change, change])).toThrow("[value-not-expressible]");
 });
 
 test("the other reader sees a change that was not asked for", () => {
   const change = { section: "a", key: "k", value: "2" };
   expect(() => crossCheckWithIni("[a]\nk=1\nj=1\n", "[a]\nk=2\nj=1\n", [change])).not.toThrow();
-  expect(() => crossCheckWithIni("[a]\nk=1\nj=1\n", "[a]\nk=2\nj=3\n", [change])).toThrow(EditNotVerified);
-  expect(() => crossCheckWithIni("[a]\nk=1\nj=1\n", "[a]\nk=2\n", [change])).toThrow(EditNotVerified);
-  expect(() => crossCheckWithIni("[a]\nk=1\nj=1\n", "[a]\nk=3\nj=1\n", [change])).toThrow(EditNotVerified);
+  expect(() => crossCheckWithIni("[a]\nk=1\nj=1\n", "[a]\nk=2\nj=3\n", [change])).toThrow(
+    "[edit-not-verified]",
+  );
+  expect(() => crossCheckWithIni("[a]\nk=1\nj=1\n", "[a]\nk=2\n", [change])).toThrow("[edit-not-verified]");
+  expect(() => crossCheckWithIni("[a]\nk=1\nj=1\n", "[a]\nk=3\nj=1\n", [change])).toThrow(
+    "[edit-not-verified]",
+  );
 });

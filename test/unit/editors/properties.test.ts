@@ -1,5 +1,4 @@
 /** zoo.cfg, read as Java does. */
-import { MalformedProperties } from "../../../core/editors/errors";
 import { readProperties } from "../../../core/editors/properties/parse-properties";
 
 const zooCfg = `# The number of milliseconds of each tick
@@ -51,6 +50,6 @@ test.each<[string, Record<string, string>]>([
 });
 
 test("refuses a broken \\u, with its line", () => {
-  expect(() => readProperties("a=b\\\nc\n\nd=\\u12g4")).toThrow(MalformedProperties);
+  expect(() => readProperties("a=b\\\nc\n\nd=\\u12g4")).toThrow("[properties-malformed]");
   expect(() => readProperties("a=b\\\nc\n\nd=\\u12g4")).toThrow("line 4");
 });

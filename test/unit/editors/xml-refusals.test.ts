@@ -2,16 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { applyEdits } from "../../../core/editors/edit";
-import {
-  EditError,
-  EditNotVerified,
-  ElementFoundTwice,
-  ElementNotFound,
-  MalformedNode,
-  MalformedXml,
-  NodesElsewhere,
-  NoNodes,
-} from "../../../core/editors/errors";
+import { EditError } from "../../../core/editors/errors";
 import { crossCheckNodes } from "../../../core/editors/xml/cross-check";
 import { readZooKeeperNodes } from "../../../core/editors/xml/read-zookeeper-nodes";
 import { setZooKeeperNodes } from "../../../core/editors/xml/set-zookeeper-nodes";
@@ -20,46 +11,56 @@ const metrika = readFileSync(join(__dirname, "samples/metrika.xml"), "utf8");
 const fresh = ["172.26.53.28", "172.26.64.167", "172.26.64.168"].map((host) => ({ host, port: 2182 }));
 const wrap = (inner: string) => `<clickhouse><zookeeper>${inner}</zookeeper></clickhouse>`;
 
-test.each<[string, string, new (...args: never[]) => EditError]>([
-  ["no element", "<a/>", ElementNotFound],
-  ["only in a comment", "<a><!-- <zookeeper><node/></zookeeper> --></a>", ElementNotFound],
-  ["only in CDATA", "<a><![CDATA[<zookeeper></zookeeper>]]></a>", ElementNotFound],
-  ["twice", `<a>${"<zookeeper><node><host>a</host></node></zookeeper>".repeat(2)}</a>`, ElementFoundTwice],
-  ["twice below", `<a><b><zookeeper/></b><c><zookeeper/></c></a>`, ElementFoundTwice],
-  ["no nodes", wrap("<root>/x</root>"), NoNodes],
-  ["incl", `<a><zookeeper incl="x"/></a>`, NodesElsewhere],
-  ["incl on a parent", `<a incl="y"><zookeeper><node><host>a</host></node></zookeeper></a>`, NodesElsewhere],
-  ["from_zk", `<a><zookeeper from_zk="/x"/></a>`, NodesElsewhere],
-  ["from_env host", wrap(`<node><host from_env="ZK"/></node>`), NodesElsewhere],
-  ["include element", wrap(`<include from_zk="/x"/><node><host>a</host></node>`), NodesElsewhere],
-  ["no host", wrap("<node><port>1</port></node>"), MalformedNode],
-  ["two hosts", wrap("<node><host>a</host><host>b</host></node>"), MalformedNode],
-  ["empty host", wrap("<node><host> </host></node>"), MalformedNode],
-  ["port of words", wrap("<node><host>a</host><port>zk</port></node>"), MalformedNode],
-  ["port 0", wrap("<node><host>a</host><port>0</port></node>"), MalformedNode],
-  ["an element in host", wrap("<node><host><b/></host></node>"), MalformedNode],
-  ["an unknown entity", wrap("<node><host>&zk;</host></node>"), MalformedNode],
-  ["empty", "", MalformedXml],
-  ["unclosed", "<a><zookeeper>", MalformedXml],
-  ["crossed", "<a><b></a></b>", MalformedXml],
-  ["unclosed comment", "<a><!-- </a>", MalformedXml],
-  ["-- in a comment", "<a><!-- -- --></a>", MalformedXml],
-  ["unclosed CDATA", "<a><![CDATA[</a>", MalformedXml],
-  ["unclosed doctype", "<!DOCTYPE a [", MalformedXml],
-  ["attribute without quotes", "<a b=c/>", MalformedXml],
-  ["attribute twice", `<a b="1" b="2"/>`, MalformedXml],
-  ["two roots", "<a/><b/>", MalformedXml],
-  ["text outside", "<a/>x", MalformedXml],
-  ["UTF-16", "\ufffd<\0a\0/\0>\0", MalformedXml],
-  ["a bottomless pit", "<a>".repeat(200_000), MalformedXml],
-])("refuses: %s", (_, text, type) => {
-  expect(() => readZooKeeperNodes(text, "zookeeper")).toThrow(type);
-  expect(() => setZooKeeperNodes(text, "zookeeper", [{ host: "b", port: 2181 }])).toThrow(type);
+test.each<[string, string, string]>([
+  ["no element", "<a/>", "element-not-found"],
+  ["only in a comment", "<a><!-- <zookeeper><node/></zookeeper> --></a>", "element-not-found"],
+  ["only in CDATA", "<a><![CDATA[<zookeeper></zookeeper>]]></a>", "element-not-found"],
+  [
+    "twice",
+    `<a>${"<zookeeper><node><host>a</host></node></zookeeper>".repeat(2)}</a>`,
+    "element-found-twice",
+  ],
+  ["twice below", `<a><b><zookeeper/></b><c><zookeeper/></c></a>`, "element-found-twice"],
+  ["no nodes", wrap("<root>/x</root>"), "element-without-nodes"],
+  ["incl", `<a><zookeeper incl="x"/></a>`, "nodes-elsewhere"],
+  [
+    "incl on a parent",
+    `<a incl="y"><zookeeper><node><host>a</host></node></zookeeper></a>`,
+    "nodes-elsewhere",
+  ],
+  ["from_zk", `<a><zookeeper from_zk="/x"/></a>`, "nodes-elsewhere"],
+  ["from_env host", wrap(`<node><host from_env="ZK"/></node>`), "nodes-elsewhere"],
+  ["include element", wrap(`<include from_zk="/x"/><node><host>a</host></node>`), "nodes-elsewhere"],
+  ["no host", wrap("<node><port>1</port></node>"), "node-malformed"],
+  ["two hosts", wrap("<node><host>a</host><host>b</host></node>"), "node-malformed"],
+  ["empty host", wrap("<node><host> </host></node>"), "node-malformed"],
+  ["port of words", wrap("<node><host>a</host><port>zk</port></node>"), "node-malformed"],
+  ["port 0", wrap("<node><host>a</host><port>0</port></node>"), "node-malformed"],
+  ["an element in host", wrap("<node><host><b/></host></node>"), "node-malformed"],
+  ["an unknown entity", wrap("<node><host>&zk;</host></node>"), "node-malformed"],
+  ["empty", "", "xml-malformed"],
+  ["unclosed", "<a><zookeeper>", "xml-malformed"],
+  ["crossed", "<a><b></a></b>", "xml-malformed"],
+  ["unclosed comment", "<a><!-- </a>", "xml-malformed"],
+  ["-- in a comment", "<a><!-- -- --></a>", "xml-malformed"],
+  ["unclosed CDATA", "<a><![CDATA[</a>", "xml-malformed"],
+  ["unclosed doctype", "<!DOCTYPE a [", "xml-malformed"],
+  ["attribute without quotes", "<a b=c/>", "xml-malformed"],
+  ["attribute twice", `<a b="1" b="2"/>`, "xml-malformed"],
+  ["two roots", "<a/><b/>", "xml-malformed"],
+  ["text outside", "<a/>x", "xml-malformed"],
+  ["UTF-16", "\ufffd<\0a\0/\0>\0", "xml-malformed"],
+  ["a bottomless pit", "<a>".repeat(200_000), "xml-malformed"],
+])("refuses: %s", (_, text, code) => {
+  expect(() => readZooKeeperNodes(text, "zookeeper")).toThrow(`[${code}]`);
+  expect(() => setZooKeeperNodes(text, "zookeeper", [{ host: "b", port: 2181 }])).toThrow(`[${code}]`);
 });
 
 test("refuses what xml2js cannot read, though we could", () => {
   const text = wrap("<node><host>a</host></node><root>&zk;</root>");
-  expect(() => setZooKeeperNodes(text, "zookeeper", [{ host: "b", port: 2181 }])).toThrow(EditNotVerified);
+  expect(() => setZooKeeperNodes(text, "zookeeper", [{ host: "b", port: 2181 }])).toThrow(
+    "[edit-not-verified]",
+  );
 });
 
 test("a refusal names the line, the ensembles that are there, and no secret", () => {
@@ -105,7 +106,7 @@ test("the other reader sees an edit that went elsewhere", () => {
   ];
   for (const text of wrong)
     expect(() => crossCheckNodes({ before: metrika, after: text }, "zookeeper-servers", fresh)).toThrow(
-      EditNotVerified,
+      "[edit-not-verified]",
     );
 });
 

@@ -2,7 +2,6 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { applyEdits } from "../../../core/editors/edit";
-import { MalformedXml, NodesElsewhere, NotExpressible } from "../../../core/editors/errors";
 import { decodeText, editBytes } from "../../../core/editors/text";
 import { readZooKeeperNodes } from "../../../core/editors/xml/read-zookeeper-nodes";
 import { setZooKeeperNodes } from "../../../core/editors/xml/set-zookeeper-nodes";
@@ -133,7 +132,7 @@ test("secure is added where asked, and taken away again to the same bytes", () =
 
 test("CDATA stays CDATA, references are read, an attribute may hold anything", () => {
   const text = `<clickhouse><a b="<node" /></clickhouse>`;
-  expect(() => readZooKeeperNodes(text, "zookeeper")).toThrow(MalformedXml);
+  expect(() => readZooKeeperNodes(text, "zookeeper")).toThrow("[xml-malformed]");
   const cdata = `<clickhouse><a b="zookeeper>"/><zookeeper replace="1"><node><host><![CDATA[a]]></host></node></zookeeper></clickhouse>`;
   expect(set(cdata, "zookeeper", [{ host: "b", port: 2181 }])).toBe(cdata.replace("[a]", "[b]"));
   expect(hosts(wrap("<node><host>zk&#45;&#x31;</host></node>"), "zookeeper")).toEqual(["zk-1"]);
@@ -148,18 +147,20 @@ test.each(["</host><host>evil", "<!--", "a&b", "]]>", '"><incl', "&lt;", "a;b`$(
 );
 
 test.each(["", " ", "a b", "a\nb", "a\0", "a\u200b", "\ud800"])("a host name %j is refused", (host) => {
-  expect(() => setZooKeeperNodes(metrika, "zookeeper-servers", [{ host, port: 1 }])).toThrow(NotExpressible);
+  expect(() => setZooKeeperNodes(metrika, "zookeeper-servers", [{ host, port: 1 }])).toThrow(
+    "[value-not-expressible]",
+  );
 });
 
 test.each([0, 65536, 1.5, NaN])("port %p is refused", (port) => {
   expect(() => setZooKeeperNodes(metrika, "zookeeper-servers", [{ host: "a", port }])).toThrow(
-    NotExpressible,
+    "[value-not-expressible]",
   );
 });
 
 test("the recorded config.xml says where its nodes are", () => {
   const text = readFileSync(join(__dirname, "recorded/clickhouse-config-18.16.xml"), "utf8");
-  expect(() => readZooKeeperNodes(text, "zookeeper")).toThrow(NodesElsewhere);
+  expect(() => readZooKeeperNodes(text, "zookeeper")).toThrow("[nodes-elsewhere]");
   expect(() => readZooKeeperNodes(text, "zookeeper")).toThrow(/element "zookeeper-servers"/);
   const filled = text.replace(
     '<zookeeper incl="zookeeper-servers" optional="true" />',
@@ -177,5 +178,5 @@ test("passes over a document type with brackets in quotes and comments", () => {
 
 test("refuses a document type with ]> in a comment, which the library ends too early", () => {
   const text = `<!DOCTYPE clickhouse [<!-- ]> -->]>${wrap("<node><host>a</host></node>")}`;
-  expect(() => readZooKeeperNodes(text, "zookeeper")).toThrow(MalformedXml);
+  expect(() => readZooKeeperNodes(text, "zookeeper")).toThrow("[xml-malformed]");
 });

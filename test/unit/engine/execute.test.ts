@@ -57,7 +57,9 @@ test("a step that changes nothing fails with what was seen, an error for users k
   const execution = await begin(planOf([step("a")]), new Settings(), new MemoryStore());
   const error = await execute({ ...execution, handlers: idle }).catch((reason: unknown) => reason);
   expect(error).toBeInstanceOf(StepFailed);
-  expect((error as StepFailed).message).toBe("zk1: set a: did not have the expected effect: nothing");
+  expect((error as StepFailed).message).toBe(
+    "zk1: set a: did not have the expected effect: nothing [step-without-effect]",
+  );
 
   const cause = new MigrationError("the disk is full");
   const refusing = { ...handlers, set: { ...handlers["set"]!, apply: () => Promise.reject(cause) } };

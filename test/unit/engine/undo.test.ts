@@ -55,7 +55,9 @@ test("goes on after a failure, tells all of them, and does the rest the next tim
   const execution = another(world, store);
   const error = await undoRun(execution.earlier, execution).catch((reason: unknown) => reason);
   expect(error).toBeInstanceOf(UndoFailed);
-  expect((error as UndoFailed).message).toBe("unset b2: undo b2 failed\nunset a: undo a failed");
+  expect((error as UndoFailed).message).toBe(
+    "unset b2: undo b2 failed\nunset a: undo a failed [undo-failed]",
+  );
   expect(world.only("undo")).toEqual(["c", "b1", "b2", "a"]);
   expect(store.runs[0]?.outcome).toBeUndefined();
 
@@ -94,10 +96,13 @@ describe("what a host that never comes back cannot undo", () => {
   });
 
   test("is a failure where its handler says that it may not stay, with the two ways out", async () => {
-    const { store, takeBackWith } = await failing("b2", new HostUnreachable("zk1", "no route", "Start it."));
+    const { store, takeBackWith } = await failing(
+      "b2",
+      new HostUnreachable("zk1", { code: "ssh-unreachable", reason: "no route", fix: "Start it." }),
+    );
     await expect(takeBackWith(async () => false)).rejects.toThrow(
-      "unset b2: zk1: no route. Start it.\nBring the host back and run the same command again. If it is a consumer's " +
-        "host that is gone for good, remove it from the consumer's arguments first.",
+      "unset b2: zk1: no route. Start it. [ssh-unreachable]\nBring the host back and run the same command again. If it is a consumer's " +
+        "host that is gone for good, remove it from the consumer's arguments first. [undo-failed]",
     );
     expect(store.runs[0]?.outcome).toBeUndefined();
   });

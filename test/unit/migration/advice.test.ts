@@ -120,7 +120,9 @@ test("a consumer is repointed before its data is there: up moves first", async (
 
 test("a repointing fails after the writers were resumed: the same command finishes it", async () => {
   failing = { restart: BROKEN };
-  expect(await up("target")).toMatch(/writers go on.*same command again.\nWrites are not paused.$/);
+  expect(await up("target")).toMatch(
+    /writers go on.*same command again. \[consumer-not-restarted\]\nWrites are not paused.$/,
+  );
   await follow("target");
 });
 
@@ -132,7 +134,9 @@ test("after an automatic rollback, up moves again", async () => {
 
 test("a step that needs a decision is the only one to give advice", async () => {
   failing = { target: new NeedsDecision("Only rolling back keeps it.") };
-  expect(await up("target")).toMatch(/keeps it.\ntoy stays fenced.\nWRITES ARE PAUSED: [^\n]*$/);
+  expect(await up("target")).toMatch(
+    /keeps it.\ntoy stays fenced. \[consumer-stays-fenced\]\nWRITES ARE PAUSED: [^\n]*$/,
+  );
   await follow("source");
 });
 
@@ -179,7 +183,10 @@ describe.each(SIDES)("up with active: %s", (side) => {
 
   test.each(SIDES)("after a move to the %s that could not be undone", async (to) => {
     if (to === "source") await follow("target");
-    failing = { pause: refusal(), undo: new HostUnreachable("toy1", "no answer", "Start it.") };
+    failing = {
+      pause: refusal(),
+      undo: new HostUnreachable("toy1", { code: "ssh-unreachable", reason: "no answer", fix: "Start it." }),
+    };
     expect(await up(to)).toMatch(
       new RegExp(`Bring the host back.*the same command goes on to the ${to}`, "s"),
     );

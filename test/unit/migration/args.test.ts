@@ -33,10 +33,10 @@ test("the published procedure's arguments are the defaults", () => {
 test.each([
   [
     { dataDri: "/data" },
-    /^dataDri: found an argument that does not exist; expected one of .* Did you mean dataDir\?$/,
+    /^dataDri: found an argument that does not exist; expected one of .* Did you mean dataDir\? \[argument-unknown\]$/,
   ],
-  [{ jvm: { maxheap: "1g" } }, /^jvm\.maxheap: .* Did you mean maxHeap\?$/],
-  [{ nonsenseAltogether: 1 }, /^nonsenseAltogether: .* Remove it\.$/],
+  [{ jvm: { maxheap: "1g" } }, /^jvm\.maxheap: .* Did you mean maxHeap\? \[argument-unknown\]$/],
+  [{ nonsenseAltogether: 1 }, /^nonsenseAltogether: .* Remove it\. \[argument-unknown\]$/],
   [{ clientPort: 70000 }, /^clientPort: .*65535/],
   [{ dataDir: "data" }, /^dataDir: .*an absolute path/],
   [{ dataDir: "/data/../etc" }, /^dataDir: .*a path without \.\./],
@@ -106,7 +106,7 @@ test("one name for two machines is a problem; one machine under one name is not"
   ]);
   expect(found.map(formatProblem)).toEqual([
     "hosts.ck1: found two hosts of that name: 10.0.0.1 and 10.0.0.2; expected one name for one machine, " +
-      "in all ensembles and consumers together. Rename one of them.",
+      "in all ensembles and consumers together. Rename one of them. [host-name-used-twice]",
   ]);
 });
 

@@ -65,7 +65,7 @@ test.each([
 ])("%s: %s", async (stop, why) => {
   await expect(problems({ stop })).resolves.toEqual([
     `source.stop: found ${why} on zk-old1, zk-old2, zk-old3; expected that \`${stop}\` can run there. ` +
-      "Correct the command, or install what it needs.",
+      "Correct the command, or install what it needs. [command-cannot-run]",
   ]);
 });
 

@@ -18,7 +18,7 @@ test("two consumers without a name would both be `clickhouse`: refused", () => {
   const { migration } = repointing(clickhouse("ck1"), [clickhouse("ck1"), clickhouse("ck2")]);
   expect(checkNames(migration).map(formatProblem)).toEqual([
     "consumers: found 2 consumers with the name clickhouse; expected a different name for each consumer. " +
-      "Set name in each of them, or write consumers as a map by name.",
+      "Set name in each of them, or write consumers as a map by name. [consumer-name-used-twice]",
   ]);
 });
 

@@ -58,7 +58,7 @@ test("another migration's data on the target is a refusal: where its journal lie
       "move to the target, begun 2026-01-02T03:04:05Z; expected the source and target of that migration, or one that is back on " +
       "its source or finalized. Nothing was changed. Set the hosts and ports of source and target back to what they were, and run " +
       "the same command again. Or, if you no longer need the rollback, first finalize that migration: set finalized: true " +
-      "with its hosts.",
+      "with its hosts. [another-migration]",
   );
 });
 

@@ -1,7 +1,7 @@
 /** Which route each operation takes, and what `auto` chooses. */
-import { HostUnreachable, Refusal } from "../../../core/engine/errors";
+import { HostUnreachable, type MigrationError, Refusal } from "../../../core/engine/errors";
 import { StepFailed } from "../../../core/engine/execute";
-import { MoveUndone, RollbackRefused } from "../../../core/migration/guard";
+import { moveUndone, RollbackRefused } from "../../../core/migration/guard";
 import { migrationSchema } from "../../../core/migration/schema";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { followOrigin } from "../../../core/zookeeper/live/follow-step";
@@ -115,23 +115,27 @@ test.each([
 
 describe("auto after a failure", () => {
   const impossible = new Refusal([{ where: "zk-old2", found: "no firewall", expected: "one", fix: "" }]);
-  const lost = new HostUnreachable("zk-new2", "connection lost", "");
+  const lost = new HostUnreachable("zk-new2", {
+    code: "ssh-connection-lost",
+    reason: "connection lost",
+    fix: "",
+  });
   const retry = ({
     asked = "auto",
     planned = "live",
     kind = followOrigin.kind,
     hadFenced = false,
-    reason = impossible as Error,
-    Failed = RollbackRefused as typeof MoveUndone,
+    reason = impossible as MigrationError,
+    ending = (undone: Parameters<typeof moveUndone>[0]): Error => new RollbackRefused(undone),
   }) => {
-    const cause = new StepFailed(step("one", { kind }), "failed", { cause: reason });
-    const error = new Failed({ cause, leftOvers: [], fenced: [], hadFenced });
+    const cause = new StepFailed(step("one", { kind }), reason);
+    const error = ending({ cause, leftOvers: [], fenced: [], hadFenced });
     const route = askedRoute(asking(planned), "source");
     return mayFallBack(asking(asked), route) && onlyFollowingFailed(error);
   };
 
   test.each([lost, impossible])("never turns a live move forward into one by snapshot: %s", (reason) => {
-    expect(retry({ Failed: MoveUndone, kind: "zk.handOver", reason })).toBe(false);
+    expect(retry({ ending: moveUndone, kind: "zk.handOver", reason })).toBe(false);
   });
 
   test("goes on with a rollback by snapshot only if following is impossible, before the fence", () => {

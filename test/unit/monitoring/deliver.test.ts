@@ -1,5 +1,5 @@
 import { CommandFailed, Refusal } from "../../../core/engine/errors";
-import { deliverMonitoring, DeliveryLeftBehind } from "../../../core/monitoring/deliver";
+import { deliverMonitoring } from "../../../core/monitoring/deliver";
 import type { HostAccess, RunResult } from "../../../core/transports/contract";
 
 const CONFIG = "/etc/prometheus/prometheus.yml";
@@ -97,7 +97,7 @@ test("when the rollback fails too, both causes and the paths are said", async ()
     },
   );
   const left = deliverMonitoring(host.access(), FILES);
-  await expect(left).rejects.toBeInstanceOf(DeliveryLeftBehind);
+  await expect(left).rejects.toMatchObject({ code: "monitoring-files-mixed" });
   await expect(left).rejects.toThrow(/parse error.*read-only file system.*zookeeper-servers\.yml/s);
 });
 

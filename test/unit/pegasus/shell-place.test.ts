@@ -72,7 +72,11 @@ test("what was under way when its host was lost is not asked again on another", 
   world.host("pg-meta1").answer = (text) => {
     const sockets = formatSockets(text, { listener: 7 });
     if (sockets !== undefined || text === "true") return sockets ?? "";
-    throw new HostUnreachable("pg-meta1", "the connection was lost", "Try again.");
+    throw new HostUnreachable("pg-meta1", {
+      code: "ssh-unreachable",
+      reason: "the connection was lost",
+      fix: "Try again.",
+    });
   };
   await expect(ask(world, ANYWHERE)).rejects.toThrow("pg-meta1: the connection was lost");
   expect(askedOn(world).map(({ name }) => name)).toEqual(["pg-meta1"]);

@@ -6,7 +6,11 @@ import { formatSockets } from "../sockets";
 import { contextOf, World } from "../world";
 import { PREAMBLE, recordedRun } from "./recorded";
 
-const GONE = new HostUnreachable("pg-meta2", "no route", "Start it.");
+const GONE = new HostUnreachable("pg-meta2", {
+  code: "ssh-unreachable",
+  reason: "no route",
+  fix: "Start it.",
+});
 const METAS = ["pg-meta1", "pg-meta2"].map((name) => ({ name, port: 34601, names: [`${name}:34601`] }));
 const SHELL: JsonObject = { run: "run.sh shell", on: "pg-meta1", metas: METAS };
 

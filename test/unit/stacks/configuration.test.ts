@@ -122,12 +122,12 @@ test("everything that is wrong is told at once, and what many hosts share once",
   const keys =
     "name, active, finalized, ssh, source, target, consumers, verify, monitoring, grafana, reports, onCall, options, sshPrivateKey, sshPrivateKeyPassword, sshPassword, clickhousePassword, grafanaToken";
   expect(problems).toEqual([
-    'options.onFailure: found "rollback"; expected stop or rollBack. Did you mean rollBack?',
-    `opttions: found an argument that does not exist; expected one of ${keys}. Did you mean options?`,
-    `actve: found an argument that does not exist; expected one of ${keys}. Did you mean active?`,
-    "target: found nothing; expected the ensemble to install. Add target.",
-    "bastion:2222, zk1: found no host key; expected the public key of every host in ~/.ssh/known_hosts, or as its hostKey. Run `npm run host-keys`. It prints the keys, and says how to compare them.",
-    "ssh.privateKeyFile: found no file /nowhere that can be read; expected the file of a private key on the machine that runs Pulumi. Correct the path, set privateKeyPassword if the key has one, or add the key to an SSH agent: `ssh-add FILE`.",
+    'options.onFailure: found "rollback"; expected stop or rollBack. Did you mean rollBack? [argument-invalid]',
+    `opttions: found an argument that does not exist; expected one of ${keys}. Did you mean options? [argument-unknown]`,
+    `actve: found an argument that does not exist; expected one of ${keys}. Did you mean active? [argument-unknown]`,
+    "target: found nothing; expected the ensemble to install. Add target. [argument-missing]",
+    "bastion:2222, zk1: found no host key; expected the public key of every host in ~/.ssh/known_hosts, or as its hostKey. Run `npm run host-keys`. It prints the keys, and says how to compare them. [host-key-unknown]",
+    "ssh.privateKeyFile: found no file /nowhere that can be read; expected the file of a private key on the machine that runs Pulumi. Correct the path, set privateKeyPassword if the key has one, or add the key to an SSH agent: `ssh-add FILE`. [private-key-file-invalid]",
   ]);
 });
 

@@ -28,7 +28,7 @@ function problemsOf(file: string): string[] {
 
 test("the example wants nothing but the checksum", () => {
   expect(problemsOf("Pulumi.example.yaml")).toEqual([
-    "target.distribution.sha512: found an empty text; expected 128 hexadecimal digits (SHA-512). Correct target.distribution.sha512.",
+    "target.distribution.sha512: found an empty text; expected 128 hexadecimal digits (SHA-512). Correct target.distribution.sha512. [argument-invalid]",
   ]);
 });
 

@@ -17,7 +17,7 @@ test("pasted at the end of the file, at the beginning of a line", () => {
   const config = "config:\n  pulumi-zookeeper:active: source\n";
   expect(found(`${config}pulumi-zookeeper:verify:\n  clickhouse:\n    - run: check\n`)).toEqual([
     "Pulumi.production.yaml: pulumi-zookeeper:verify: found this setting beside `config:`, where Pulumi ignores it; " +
-      "expected all settings below `config:`. Indent it by two spaces, and move it there.",
+      "expected all settings below `config:`. Indent it by two spaces, and move it there. [setting-misplaced]",
   ]);
   expect(found(`${config}encryptionsalt: v1:abc\n`)).toEqual([]);
 });

@@ -151,7 +151,11 @@ describe("a connection that ends before there was an answer", () => {
   });
 
   test("the link to the host is lost: that is what is said", async () => {
-    const lost = new HostUnreachable("zk1", "the connection is gone", "Look.");
+    const lost = new HostUnreachable("zk1", {
+      code: "ssh-unreachable",
+      reason: "the connection is gone",
+      fix: "Look.",
+    });
     await expect(asked(lost)).rejects.toBe(lost);
   });
 });

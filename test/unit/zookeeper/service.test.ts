@@ -151,7 +151,7 @@ describe("a server that is left", () => {
     world.host("zk1").down = "no route";
     const undone = stop.handler.undo!(left(world));
     await expect(undone).rejects.toThrow(
-      /^zk1: no route\. .* mv \/data\/myid\.stopped\S* \/data\/myid && zkServer\.sh start$/,
+      /^zk1: no route\. .*\n .* mv \/data\/myid\.stopped\S* \/data\/myid && zkServer\.sh start\n\[undo-start-host-unreachable\]$/,
     );
   });
 });

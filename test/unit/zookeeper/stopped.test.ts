@@ -46,7 +46,7 @@ test("another host that never connects is not waited for", async () => {
   let giveUp = (_: Error): void => undefined;
   onlyFromZk2(() => new Promise((_, reject) => (giveUp = reject)));
   expect(await observe(PATIENCE_MS.cutover)).toMatchObject({ done: true });
-  giveUp(new HostUnreachable("zk2", "no answer", ""));
+  giveUp(new HostUnreachable("zk2", { code: "ssh-unreachable", reason: "no answer", fix: "" }));
 });
 
 test("a port that accepts and says nothing runs, unless its server was just killed", async () => {

@@ -70,7 +70,7 @@ test("a stop command that the supervisor does not know of is refused, with those
   };
   expect(checkSupervisors(facts, side).map(formatProblem)).toEqual([
     'zk-old1: found a server that systemd (zk.service, Restart=always) starts again after "zkServer.sh stop"; expected ' +
-      "the supervisor's own commands. Set source.stop: systemctl stop zk; and source.start: systemctl start zk.",
+      "the supervisor's own commands. Set source.stop: systemctl stop zk; and source.start: systemctl start zk. [supervisor-restarts-server]",
   ]);
   expect(checkSupervisors(facts, { ...side, stop: "systemctl stop zk" })).toEqual([]);
 });

@@ -52,11 +52,11 @@ export async function ask(endpoint: Endpoint, word: Word, options: AskOptions = 
   const deadline = new Deadline(options.timeoutMs ?? 10_000);
   const place = `${name}: ${formatEndpoint(endpoint)}`;
   const late = () =>
-    new HostUnreachable(
-      name,
-      `no answer to \`${word}\` from ${place} within ${formatMs(deadline.ms)}`,
-      "The server may be stuck (long GC, full disk). Check its log and its load.",
-    );
+    new HostUnreachable(name, {
+      code: "four-letter-word-timeout",
+      reason: `no answer to \`${word}\` from ${place} within ${formatMs(deadline.ms)}`,
+      fix: "The server may be stuck (long GC, full disk). Check its log and its load.",
+    });
   let socket: Duplex;
   try {
     socket = await dialWithin(endpoint, deadline, late);
@@ -92,7 +92,12 @@ async function readAll(socket: Duplex, word: Word, place: string): Promise<strin
   socket.on("data", (chunk: Buffer) => {
     size += chunk.length;
     if (size > LIMIT)
-      socket.destroy(new MigrationError(`${place}: more than ${LIMIT} bytes in answer to ${word}`));
+      socket.destroy(
+        new MigrationError(
+          "four-letter-word-answer-too-large",
+          `${place}: more than ${LIMIT} bytes in answer to ${word}`,
+        ),
+      );
     chunks.push(chunk);
   });
   // Our side of the connection stays open: some versions do not answer when the client has closed it.

@@ -18,7 +18,7 @@ export class KeeperError extends MigrationError {
     { operation, path }: FailedOperation,
     readonly keeperCode: number,
   ) {
-    super(`${host}: ${operation} ${path}: ${codeName(keeperCode)} (${keeperCode})`);
+    super("request-refused", `${host}: ${operation} ${path}: ${codeName(keeperCode)} (${keeperCode})`);
     this.operation = operation;
     this.path = path;
   }
@@ -59,6 +59,7 @@ export class RequestTooLarge extends MigrationError {
     readonly limit: number,
   ) {
     super(
+      "request-too-large",
       `${host}: a request of ${bytes} bytes exceeds the limit of ${limit}. ` +
         "Send fewer operations at once, or raise -Djute.maxbuffer on every server and here.",
     );

@@ -70,7 +70,11 @@ export async function shakeHands(
   });
   try {
     const late = () =>
-      new RequestTimedOut(host, `no session within ${formatMs(requestTimeoutMs)}`, NEXT_SLOW);
+      new RequestTimedOut(host, {
+        code: "session-timeout",
+        reason: `no session within ${formatMs(requestTimeoutMs)}`,
+        fix: NEXT_SLOW,
+      });
     return readGrant(await deadline.race(answered, late), host);
   } catch (error) {
     socket.destroy();
@@ -98,17 +102,17 @@ function readGrant(packet: Buffer, host: string): Granted {
   const sessionId = from.long();
   const password = Buffer.from(from.buffer() ?? Buffer.alloc(16));
   if (timeoutMs > 0) return { timeoutMs, sessionId, password };
-  throw new SessionExpired(
-    host,
-    "the server no longer knows the session",
-    "Open a new one. Its ephemeral znodes are gone.",
-  );
+  throw new SessionExpired(host, {
+    code: "session-expired",
+    reason: "the server no longer knows the session",
+    fix: "Open a new one. Its ephemeral znodes are gone.",
+  });
 }
 
 function notServing(host: string, reason: string): ConnectionLost {
-  return new ConnectionLost(
-    host,
-    `no session: ${reason}`,
-    "The server has no quorum, has too many connections from one address, or has older data than another server. Ask it for `srvr`.",
-  );
+  return new ConnectionLost(host, {
+    code: "session-refused",
+    reason: `no session: ${reason}`,
+    fix: "The server has no quorum, has too many connections from one address, or has older data than another server. Ask it for `srvr`.",
+  });
 }

@@ -170,7 +170,14 @@ export class ZooKeeperSession {
   private send(requests: Requests): void {
     const { type, said, count, expectedBytes = 128, resolve, reject } = requests;
     if (this.lost) return reject(this.lost);
-    if (this.closing) return reject(new ConnectionLost(this.host, "the session was closed", NEXT_LOST));
+    if (this.closing)
+      return reject(
+        new ConnectionLost(this.host, {
+          code: "session-closed",
+          reason: "the session was closed",
+          fix: NEXT_LOST,
+        }),
+      );
     const authenticates = type === OpCode.auth;
     const first = authenticates ? AUTH_XID : xidAfter(this.xid);
     let last = first;
@@ -270,13 +277,13 @@ export class ZooKeeperSession {
       if (waiting.settled) continue;
       waiting.settled = true;
       const reason = `no answer to ${waiting.said} within ${formatMs(this.terms.requestTimeoutMs)}`;
-      waiting.reject(new RequestTimedOut(this.host, reason, NEXT_SLOW));
+      waiting.reject(new RequestTimedOut(this.host, { code: "request-timeout", reason, fix: NEXT_SLOW }));
     }
   }
 
   private lose(reason: string): void {
     if (this.lost) return;
-    this.lost = new ConnectionLost(this.host, reason, NEXT_LOST);
+    this.lost = new ConnectionLost(this.host, { code: "session-connection-lost", reason, fix: NEXT_LOST });
     clearInterval(this.clock);
     this.socket.destroy();
     for (const waiting of [...this.inFlight.splice(0), ...this.authentications.splice(0)]) {

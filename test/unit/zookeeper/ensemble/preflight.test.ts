@@ -51,7 +51,7 @@ test("a folder in the release's is named with the argument to change", () => {
   const logDir = "/opt/zookeeper/apache-zookeeper-3.7.1-bin/logs";
   expect(checkPreflight(ensemble({ logDir }), []).map(formatProblem)).toEqual([
     "logDir: found /opt/zookeeper/apache-zookeeper-3.7.1-bin/logs; expected a folder outside of " +
-      "/opt/zookeeper/apache-zookeeper-3.7.1-bin, which is replaced and removed with its release. Choose another logDir.",
+      "/opt/zookeeper/apache-zookeeper-3.7.1-bin, which is replaced and removed with its release. Choose another logDir. [folder-inside-release]",
   ]);
 });
 
@@ -60,34 +60,37 @@ const java = (line: string) => ({ java: readJavaVersion(line) });
 test.each<[string, Partial<SeenHost>]>([
   [
     "zk1: found a login that is not root; expected root, or a user with sudo. Set hosts.zk1.sudo: true, or connection.user. " +
-      "In a stack's configuration, ssh: { sudo: true } is for all hosts.",
+      "In a stack's configuration, ssh: { sudo: true } is for all hosts. [install-needs-root]",
     // The PATH of such a user has no sbin, where runuser is.
     { isRoot: false, missingTools: ["runuser"] },
   ],
   [
-    "zk1: found no tar, flock; expected coreutils, tar and util-linux installed. Install them.",
+    "zk1: found no tar, flock; expected coreutils, tar and util-linux installed. Install them. [install-tools-missing]",
     { missingTools: ["tar", "flock"] },
   ],
   [
-    "zk1: found no java on the PATH; expected a Java 8, 11 or 17 runtime. Install one, for example openjdk-17-jre-headless. The stack in stacks/prepare-hosts does that: see docs/getting-started.md.",
+    "zk1: found no java on the PATH; expected a Java 8, 11 or 17 runtime. Install one, for example openjdk-17-jre-headless. The stack in stacks/prepare-hosts does that: see docs/getting-started.md. [java-missing]",
     { java: undefined },
   ],
-  ["zk1: found Java 1.7.0_80; expected Java 8 or newer. Install one.", java('java version "1.7.0_80"')],
   [
-    "zk1: found port 3181 taken by pid 9 (java); expected peerPort free. Stop that process or choose another peerPort.",
+    "zk1: found Java 1.7.0_80; expected Java 8 or newer. Install one. [java-too-old]",
+    java('java version "1.7.0_80"'),
+  ],
+  [
+    "zk1: found port 3181 taken by pid 9 (java); expected peerPort free. Stop that process or choose another peerPort. [port-taken]",
     { listeners: new Map([[3181, { pid: 9, args: ["/usr/bin/java", "-jar", "other.jar"] }]]) },
   ],
   [
-    "zk1:/alidata1: found 512 MiB free; expected at least 1024 MiB. Free some space, or choose another folder.",
+    "zk1:/alidata1: found 512 MiB free; expected at least 1024 MiB. Free some space, or choose another folder. [install-disk-full]",
     { freeKiB: new Map([["/alidata1", 512 << 10]]) },
   ],
   [
     "zk1: found 3921 MiB of memory; expected more than jvm.maxHeap, which is 5120m. " +
-      "Set jvm: { initialHeap: …, maxHeap: … } to less, or take a larger host.",
+      "Set jvm: { initialHeap: …, maxHeap: … } to less, or take a larger host. [heap-too-large]",
     { memoryKiB: 4_015_104 },
   ],
   [
-    "zk1: found a clock -31 s away from the operator's; expected within 30 s. Set the clock (chrony, ntpd).",
+    "zk1: found a clock -31 s away from the operator's; expected within 30 s. Set the clock (chrony, ntpd). [clock-offset]",
     { clockOffsetMs: -31_000 },
   ],
 ])("%s", (message, change) => {
@@ -103,7 +106,7 @@ test("a host that cannot be reached, and every problem of every host at once", (
   ]).map(formatProblem);
   expect(all[0]).toBe(
     "zk1: found no SSH connection: connection refused; expected every host of the ensemble reachable over SSH. " +
-      "Check hosts.zk1.connection for a typo, and the host itself.",
+      "Check hosts.zk1.connection for a typo, and the host itself. [install-host-unreachable]",
   );
   expect(all.map((message) => message.slice(0, 3))).toEqual(["zk1", "zk2", "zk2", "zk3", "zk3"]);
 });
@@ -123,7 +126,7 @@ test("source and target are swapped: nobody is told to stop the server that has 
   const listeners = new Map([2181, 7000].map((port) => [port, listener]));
   expect(problems({ listeners, otherServer: { pid: 9, znodes: 4711 } })).toEqual([
     "zk1: found another ZooKeeper on port 2181 (pid 9, 4711 znodes); expected a host for the new ensemble. This host serves " +
-      "ZooKeeper with data: are the sides swapped? Then exchange source and target. Leave that server running: others may work with it.",
+      "ZooKeeper with data: are the sides swapped? Then exchange source and target. Leave that server running: others may work with it. [host-serves-another-ensemble]",
   ]);
 });
 
@@ -158,7 +161,7 @@ test("a version-2 that belongs to somebody else, and flags that this machine's J
       /^zk1: found jvm\.flags with which Java 17\.0\.15 does not start: Unrecognized VM option 'X'; /,
     ),
     expect.stringMatching(
-      /version-2: found older data that belongs to \w+; expected zookeeper, .* chown -R zookeeper: .*version-2$/,
+      /version-2: found older data that belongs to \w+; expected zookeeper, .*`chown -R zookeeper: .*version-2`/,
     ),
   ]);
 });
@@ -184,7 +187,7 @@ test("another version is refused, and nobody is told to stop the server that it 
   const listeners = new Map([[2181, { pid: 9, args: ["java"] }]]);
   expect(problems({ otherVersion: "3.6.4", listeners })).toEqual([
     "zk1: found ZooKeeper 3.6.4 installed, with this dataDir; expected 3.7.1, or none: the version of an ensemble stays. " +
-      "Keep version: 3.6.4; or make a second ZooKeeperEnsemble on other hosts, move to it with a ZkDataMigration, then remove this one.",
+      "Keep version: 3.6.4; or make a second ZooKeeperEnsemble on other hosts, move to it with a ZkDataMigration, then remove this one. [other-version-installed]",
   ]);
 });
 
