@@ -1,5 +1,5 @@
 /**
- * Carries out every plan, and undoes runs.
+ * Carries out every plan. `undo.ts` undoes a run.
  *
  * For each step: write to the journal that it begins, look whether it is done already, apply it, look again, write that
  * it is done. The journal says which step comes next. The hosts say whether earlier steps still hold.
@@ -9,12 +9,14 @@
  * no longer count as done. If a server that the run started has stopped since, the run does not start over. It
  * continues from the step that starts this server.
  */
-import { HostUnreachable, MigrationError } from "./errors";
-import type { Event, Journal, Run } from "./journal";
-import type { Progress } from "./progress";
-import { emit, show } from "./progress";
-import type { Handlers, JsonObject, Phase, Plan, Observation, Stage, Step, StepContext } from "./step";
+import { MigrationError } from "./errors";
+import type { Execution } from "./execution";
+import { asError, contextOf, handlerOf, secondsSince } from "./execution";
+import type { Event, Run } from "./journal";
+import { emit } from "./progress";
+import type { JsonObject, Phase, Observation, Stage, Step } from "./step";
 import { stepsOf } from "./step";
+import { passGuards } from "./undo";
 
 /** A step that failed, or that did not have the expected effect. It has the code of its cause. */
 export class StepFailed extends MigrationError {
@@ -25,23 +27,6 @@ export class StepFailed extends MigrationError {
     const { code, message, problems } = cause;
     super(code, `${failed.host}: ${failed.says}: ${message}`, { cause, problems, step: failed.id });
   }
-}
-
-/** Thrown by the undo of a guard ({@link Step.guardsUndo}), once it has left everything as it was before. */
-export class CannotUndo extends MigrationError {}
-
-export interface Execution<World> {
-  readonly plan: Plan;
-  readonly journal: Journal;
-  /** The same run, as an earlier process has left it. */
-  readonly earlier?: Run;
-  readonly handlers: Handlers<World>;
-  readonly world: World;
-  readonly progress: Progress;
-  /** Stops before the first step of this phase. The run stays unfinished. @default carries out the whole plan */
-  readonly before?: Phase;
-  /** Whether an undo goes on although its guard has failed. @default false */
-  readonly acceptDataLoss?: boolean;
 }
 
 /** One pass through the stages of a plan. */
@@ -81,124 +66,6 @@ export async function execute<World>(execution: Execution<World>): Promise<Map<s
   }
   await journal.write([{ event: "end", outcome: "done" }]);
   return results;
-}
-
-/**
- * Undoes every step that the run has begun, the latest first.
- *
- * Steps of one stage are undone at the same time: servers that are started one by one would wait for each other.
- * After a failure it goes on, so that one dead host does not keep the others fenced. At the end it throws all failures,
- * except those that can stay as they are (see {@link Handler.canSkipUndo}). Every step gets the results that were
- * written when the steps were done, even if the run has started over since, or was already half undone.
- *
- * @throws CannotUndo, or another error of a guard, before any other step is undone
- */
-export async function undoRun<World>(
-  run: Run,
-  execution: Omit<Execution<World>, "plan" | "earlier">,
-): Promise<void> {
-  await passGuards(run, execution);
-  const failures: Failure[] = [];
-  const hasUndo = (step: Step) =>
-    step.undo !== undefined && !step.guardsUndo && handlerOf(execution, step).undo !== undefined;
-  for (const steps of begunTogether(run).reverse()) {
-    const todo = steps.filter(hasUndo);
-    if (todo.length === 0) continue;
-    const undoing = execution.journal.write(todo.map(({ id }) => ({ event: "undoing", step: id })));
-    const one = async (step: Step) => {
-      const began = performance.now();
-      try {
-        await undoing;
-        await handlerOf(execution, step).undo?.(contextOf(execution, step, run.found));
-        await execution.journal.write([{ event: "undone", step: step.id }]);
-        emit(execution.progress, { step, state: "undone", plan: run.plan, seconds: secondsSince(began) });
-      } catch (error) {
-        failures.push({ step, error: asError(error) });
-      }
-    };
-    await Promise.all(todo.map(one));
-  }
-  const serious = await withoutSkippable(run, execution, failures);
-  if (serious.length > 0) throw new UndoFailed(serious);
-  await execution.journal.write([{ event: "end", outcome: "taken back" }]);
-}
-
-/** See {@link Step.guardsUndo}. */
-async function passGuards<World>(run: Run, execution: Omit<Execution<World>, "plan">): Promise<void> {
-  const { journal, progress } = execution;
-  for (const step of run.begunSteps.filter(({ guardsUndo, undo }) => guardsUndo && undo !== undefined)) {
-    const began = performance.now();
-    await journal.write([{ event: "undoing", step: step.id }]);
-    try {
-      await handlerOf(execution, step).undo?.(contextOf(execution, step, run.found));
-      emit(progress, { step, state: "undone", plan: run.plan, seconds: secondsSince(began) });
-    } catch (error) {
-      if (!execution.acceptDataLoss || !(error instanceof MigrationError)) {
-        if (error instanceof CannotUndo) await journal.write([{ event: "kept", because: error.message }]);
-        throw error;
-      }
-      progress.say(`${step.host}  going on, since acceptDataLoss is set, in spite of this: ${error.message}`);
-    }
-    await journal.write([{ event: "undone", step: step.id }]);
-  }
-}
-
-interface Failure {
-  readonly step: Step;
-  readonly error: Error;
-}
-
-async function withoutSkippable<World>(
-  run: Run,
-  execution: Omit<Execution<World>, "plan" | "earlier">,
-  failures: readonly Failure[],
-): Promise<readonly Failure[]> {
-  const judged = await Promise.all(
-    failures.map(async (failure) => ({ ...failure, stays: await canSkipUndo(run, execution, failure) })),
-  );
-  const staying = judged.filter(({ stays }) => stays);
-  if (staying.length > 0)
-    await execution.journal.write(staying.map(({ step }) => ({ event: "undone", step: step.id })));
-  for (const { step, error } of staying)
-    execution.progress.say(`${step.host}  could not ${step.undo}; continuing without it: ${error.message}`);
-  return judged.filter(({ stays }) => !stays);
-}
-
-/** If we cannot find out, the answer is no. */
-async function canSkipUndo<World>(
-  run: Run,
-  execution: Omit<Execution<World>, "plan" | "earlier">,
-  { step, error }: Failure,
-): Promise<boolean> {
-  try {
-    const context = contextOf(execution, step, run.found);
-    return (await handlerOf(execution, step).canSkipUndo?.(context, error)) ?? false;
-  } catch (reason) {
-    if (!(reason instanceof MigrationError)) throw reason;
-    return false;
-  }
-}
-
-/** The steps that were begun, by stage, in the order in which the stages began. */
-function begunTogether({ plan, begunSteps }: Run): Step[][] {
-  const together = new Map<Stage | undefined, Step[]>();
-  for (const step of begunSteps) {
-    const stage = plan.stages.find(({ steps }) => steps.includes(step));
-    together.set(stage, [...(together.get(stage) ?? []), step]);
-  }
-  return [...together.values()];
-}
-
-const WITHOUT_IT =
-  "Bring the host back and run the same command again. If it is a consumer's host that is gone for good, remove it from the consumer's arguments first.";
-
-/** Some steps could not be undone. All others were. */
-export class UndoFailed extends MigrationError {
-  constructor(readonly failures: readonly Failure[]) {
-    const each = failures.map(({ step, error }) => `${step.undo ?? step.says}: ${error.message}`);
-    const isLost = failures.some(({ error }) => error instanceof HostUnreachable);
-    super("undo-failed", [...each, ...(isLost ? [WITHOUT_IT] : [])].join("\n"));
-  }
 }
 
 /** Whether the run can no longer be undone step by step: the rollback then needs its own plan. */
@@ -338,37 +205,3 @@ async function runStep<World>(pass: Pass<World>, step: Step): Promise<Event> {
 
 /** Used instead of a look after the run has started over, so that the step is applied again. */
 const LEFT_OVER: Observation = { done: false, found: "left from before the run started over" };
-
-function contextOf<World>(
-  execution: Pick<Execution<World>, "world" | "journal" | "progress">,
-  step: Step,
-  results: ReadonlyMap<string, JsonObject>,
-): StepContext<World> {
-  return {
-    step,
-    world: execution.world,
-    run: execution.journal.run,
-    applied: false,
-    result(stepId) {
-      const result = results.get(stepId);
-      if (!result) throw new Error(`step "${step.id}" needs the result of "${stepId}", which has none`);
-      return result;
-    },
-    has: (stepId) => results.has(stepId),
-    say: (line) => show(execution.progress, `${step.host}  ${line}`),
-  };
-}
-
-function handlerOf<World>(execution: Pick<Execution<World>, "handlers">, step: Step) {
-  const handler = execution.handlers[step.kind];
-  if (!handler) throw new Error(`no handler for steps of kind "${step.kind}"`);
-  return handler;
-}
-
-function secondsSince(began: number): number {
-  return (performance.now() - began) / 1000;
-}
-
-function asError(error: unknown): Error {
-  return error instanceof Error ? error : new Error(String(error));
-}

@@ -12,7 +12,8 @@
  */
 import { adviseDataLoss, commandFor, Ending, needsDecision, otherSide } from "../engine/advice";
 import { textOf, Refusal, MigrationError } from "../engine/errors";
-import { CannotUndo, isPastReturn, StepFailed, UndoFailed } from "../engine/execute";
+import { isPastReturn, StepFailed } from "../engine/execute";
+import { CannotUndo, UndoFailed } from "../engine/undo";
 import type { Run } from "../engine/journal";
 import type { ActiveSide } from "../engine/operation";
 import type { Session } from "./session/session";

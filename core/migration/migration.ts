@@ -6,7 +6,7 @@
  */
 import { namesOf } from "../arguments/hosts";
 import { Refusal } from "../engine/errors";
-import { CannotUndo, UndoFailed } from "../engine/execute";
+import { CannotUndo, UndoFailed } from "../engine/undo";
 import { show } from "../engine/progress";
 import type { Run } from "../engine/journal";
 import type { ActiveSide, Move } from "../engine/operation";

@@ -6,9 +6,10 @@
  */
 import { randomBytes } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
-import type { Execution } from "../../engine/execute";
+import type { Execution } from "../../engine/execution";
 import type { Progress } from "../../engine/progress";
-import { execute, undoRun } from "../../engine/execute";
+import { execute } from "../../engine/execute";
+import { undoRun } from "../../engine/undo";
 import { inOrder } from "../../engine/in-order";
 import type { Entry, JournalStore, Run } from "../../engine/journal";
 import { Journal, ownedBy, ownerOf, runsOf, formatRun } from "../../engine/journal";

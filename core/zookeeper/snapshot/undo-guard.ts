@@ -7,7 +7,7 @@
  */
 import { adviseDataLoss, NeedsDecision } from "../../engine/advice";
 import { MigrationError } from "../../engine/errors";
-import { CannotUndo } from "../../engine/execute";
+import { CannotUndo } from "../../engine/undo";
 import type { ActiveSide } from "../../engine/operation";
 import type { Step } from "../../engine/step";
 import { defineStep, type Work } from "../define-step";

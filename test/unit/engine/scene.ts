@@ -2,7 +2,7 @@
  * Settings and a journal in memory, for tests of only the loop. They replace the hosts, but cannot show a host that
  * answers late or wrongly.
  */
-import type { Execution } from "../../../core/engine/execute";
+import type { Execution } from "../../../core/engine/execution";
 import type { Entry, JournalStore, Run } from "../../../core/engine/journal";
 import { Journal, runsOf } from "../../../core/engine/journal";
 import { moveTo } from "../../../core/engine/operation";

@@ -1,6 +1,7 @@
 /** A step whose undo decides whether anything may be undone. */
 import { MigrationError } from "../../../core/engine/errors";
-import { CannotUndo, execute, isPastReturn, undoRun } from "../../../core/engine/execute";
+import { execute, isPastReturn } from "../../../core/engine/execute";
+import { CannotUndo, undoRun } from "../../../core/engine/undo";
 import { describeUndo } from "../../../core/engine/plan-text";
 import type { Handlers } from "../../../core/engine/step";
 import { another, begin, handlers, MemoryStore, planOf, Settings, step } from "./scene";

@@ -1,7 +1,8 @@
 /** Undoes a run along its journal: the latest step first, past every failure, and again until nothing is left. */
 import fc from "fast-check";
 import { HostUnreachable, isTakenOut, UnknownHost, MigrationError } from "../../../core/engine/errors";
-import { execute, isPastReturn, undoRun, UndoFailed } from "../../../core/engine/execute";
+import { execute, isPastReturn } from "../../../core/engine/execute";
+import { undoRun, UndoFailed } from "../../../core/engine/undo";
 import { another, begin, MemoryStore, planOf, Settings, step } from "./scene";
 
 const PLAN = planOf([step("a")], [step("b1"), step("b2")], [step("kept", { undo: undefined })], [step("c")]);

@@ -30,7 +30,7 @@ export function fakeSteps(current: () => Process): Readonly<Record<string, Fake>
     const process = current();
     const { cluster } = process;
     const side = cluster.machines.find(({ backups }) => `version-2.aside-${run}` in backups)?.side;
-    if (!side) throw new MigrationError("faked", "no server was made ready for the data");
+    if (!side) throw new MigrationError("fake-failed", "no server was made ready for the data");
     const from = mostAdvanced(cluster.machines.filter((one) => one.side !== side));
     return { process, cluster, from, to: cluster.machines.filter((one) => one.side === side) };
   };
@@ -68,7 +68,7 @@ export function fakeSteps(current: () => Process): Readonly<Record<string, Fake>
 }
 
 function stagedIn({ staged }: Cluster): readonly Write[] {
-  if (!staged) throw new MigrationError("faked", "nothing is staged");
+  if (!staged) throw new MigrationError("fake-failed", "nothing is staged");
   return staged;
 }
 
@@ -81,7 +81,8 @@ function distribute({ cluster, to }: Move): JsonObject {
   const writes = stagedIn(cluster);
   const zxid = zxidOf({ writes });
   for (const machine of to) {
-    if (machine.runs) throw new MigrationError("faked", `${machine.name}: got a snapshot while it runs`);
+    if (machine.runs)
+      throw new MigrationError("fake-failed", `${machine.name}: got a snapshot while it runs`);
     machine.data = { writes, snapshot: zxid, noLog: machine.data.noLog };
   }
   const counts = { dataBytes: 1, sessions: 0, ephemerals: 0 };
@@ -97,7 +98,7 @@ function distribute({ cluster, to }: Move): JsonObject {
 function tail({ from, to }: Move): JsonObject {
   for (const machine of to) {
     if (machine.runs || !hasData(machine))
-      throw new MigrationError("faked", `${machine.name}: not ready for a log`);
+      throw new MigrationError("fake-failed", `${machine.name}: not ready for a log`);
     machine.data.writes = from.data.writes;
   }
   const [snapshot, zxid] = [mostAdvanced(to).data.snapshot ?? 0, zxidOf(from.data)];
@@ -108,9 +109,10 @@ function tail({ from, to }: Move): JsonObject {
 /** Like the real relay, it stops at a write that it has not made itself. */
 function relay({ process, cluster, from, to }: Move): void {
   const { side, data } = mostAdvanced(to);
-  if (cluster.leaders[side] === undefined) throw new MigrationError("faked", `the ${side} does not serve`);
+  if (cluster.leaders[side] === undefined)
+    throw new MigrationError("fake-failed", `the ${side} does not serve`);
   if (data.writes.some(({ id }, at) => from.data.writes[at]?.id !== id))
-    throw new MigrationError("faked", `somebody else has written on the ${side}`);
+    throw new MigrationError("fake-failed", `somebody else has written on the ${side}`);
   const missing = from.data.writes.slice(data.writes.length).map((one) => ({ ...one, relayed: true }));
   const writes = [...data.writes, ...missing];
   for (const machine of to) if (machine.runs) machine.data.writes = writes;
@@ -119,7 +121,7 @@ function relay({ process, cluster, from, to }: Move): void {
 
 function verify({ to }: Move): JsonObject {
   if (!to.every((one) => one.runs && hasData(one)))
-    throw new MigrationError("faked", "a server lacks the data");
+    throw new MigrationError("fake-failed", "a server lacks the data");
   const zxid = zxidOf(mostAdvanced(to).data);
   const names = to.map(({ name }) => name);
   const follows = to.some(({ portClosed }) => portClosed);

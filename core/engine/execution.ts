@@ -1,0 +1,53 @@
+/** What carrying out a plan (`execute.ts`) and undoing a run (`undo.ts`) both work with. */
+import type { Journal, Run } from "./journal";
+import type { Progress } from "./progress";
+import { show } from "./progress";
+import type { Handlers, JsonObject, Phase, Plan, Step, StepContext } from "./step";
+
+export interface Execution<World> {
+  readonly plan: Plan;
+  readonly journal: Journal;
+  /** The same run, as an earlier process has left it. */
+  readonly earlier?: Run;
+  readonly handlers: Handlers<World>;
+  readonly world: World;
+  readonly progress: Progress;
+  /** Stops before the first step of this phase. The run stays unfinished. @default carries out the whole plan */
+  readonly before?: Phase;
+  /** Whether an undo goes on although its guard has failed. @default false */
+  readonly acceptDataLoss?: boolean;
+}
+
+export function contextOf<World>(
+  execution: Pick<Execution<World>, "world" | "journal" | "progress">,
+  step: Step,
+  results: ReadonlyMap<string, JsonObject>,
+): StepContext<World> {
+  return {
+    step,
+    world: execution.world,
+    run: execution.journal.run,
+    applied: false,
+    result(stepId) {
+      const result = results.get(stepId);
+      if (!result) throw new Error(`step "${step.id}" needs the result of "${stepId}", which has none`);
+      return result;
+    },
+    has: (stepId) => results.has(stepId),
+    say: (line) => show(execution.progress, `${step.host}  ${line}`),
+  };
+}
+
+export function handlerOf<World>(execution: Pick<Execution<World>, "handlers">, step: Step) {
+  const handler = execution.handlers[step.kind];
+  if (!handler) throw new Error(`no handler for steps of kind "${step.kind}"`);
+  return handler;
+}
+
+export function secondsSince(began: number): number {
+  return (performance.now() - began) / 1000;
+}
+
+export function asError(error: unknown): Error {
+  return error instanceof Error ? error : new Error(String(error));
+}
