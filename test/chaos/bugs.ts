@@ -33,9 +33,9 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a fence is skipped: the source's servers count as stopped, and serve on",
     file: "core/zookeeper/service/stop.ts",
-    text: "  const looked = observeStopped(world, { host, port: args.clientPort }, patienceMs);",
+    text: "  const observed = server.observeStopped(",
     instead:
-      '  if (step.lasting) return { done: true, found: "stopped" };\n' +
-      "  const looked = observeStopped(world, { host, port: args.clientPort }, patienceMs);",
+      '  if (disable) return { done: true, found: "stopped" };
+' + "  const observed = server.observeStopped(",
   },
 ];
