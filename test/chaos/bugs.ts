@@ -35,7 +35,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "core/zookeeper/service/stop.ts",
     text: "  const observed = server.observeStopped(",
     instead:
-      '  if (disable) return { done: true, found: "stopped" };
-' + "  const observed = server.observeStopped(",
+      '  if (disable) return { done: true, found: "stopped" };\n' +
+      "  const observed = server.observeStopped(",
   },
 ];
