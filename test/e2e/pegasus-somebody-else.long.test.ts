@@ -22,6 +22,8 @@ import { PegasusScene, type ClusterLook, type Method } from "./direct/pegasus";
 import type { OnStep } from "./direct/scene";
 import { faultsOf, impatient } from "./direct/pegasus-faults";
 
+const SOMEBODY_ELSES = `${PEGASUS_ROOT}/somebody-elses`;
+
 let pegasus: PegasusScene;
 let before: ClusterLook;
 let originals: string[];
@@ -110,6 +112,10 @@ test("somebody writes on the side that is left: once they are gone, the same com
 
   expect(await within(pegasus.scene.up(desired))).toMatchObject({ failed: "" });
   await pegasus.expectOn("old", before);
+  // It came along, and a recovery would lose it.
+  expect((await within(pegasus.scene.up(by("recover", "target")))).failed).toContain(SOMEBODY_ELSES);
+  const client = await connectZooKeeper({ host: dialDirectly(pegasus.lab.oldEnsemble[0]), port: 2181 });
+  await client.delete(SOMEBODY_ELSES).finally(() => client.close());
 });
 
 test("a meta is started before it shall recover: the run starts over, and keeps the root as it was set aside at first", async () => {
@@ -244,11 +250,11 @@ async function dumpBefore(host: string, second: string): Promise<string> {
 /** Writes below the cluster's root as fast as the server accepts it, to a znode that no meta server reads. */
 async function writeOn(server: HostSpec | undefined): Promise<{ stop: () => Promise<void> }> {
   const client = await connectZooKeeper({ host: dialDirectly(server), port: 2181 });
-  const path = `${PEGASUS_ROOT}/somebody-elses`;
-  await client.create(path, Buffer.from("0"));
+  await client.create(SOMEBODY_ELSES, Buffer.from("0"));
   let stopped = false;
   const writing = (async () => {
-    for (let n = 0; !stopped; n++) await client.setData(path, Buffer.from(String(n).padStart(9, "0")));
+    for (let n = 0; !stopped; n++)
+      await client.setData(SOMEBODY_ELSES, Buffer.from(String(n).padStart(9, "0")));
   })();
   return {
     async stop() {
