@@ -28,7 +28,7 @@ export const disableSource = defineEnsembleStep({
       if (done && (await server.isDisabled())) return true;
       const why = done ? "its folders cannot be written" : found;
       throw new MigrationError(
-        `${name}: could not be stopped and disabled: ${why}. Fix that, and run pulumi up again.`,
+        "source-not-disabled", `${name}: could not be stopped and disabled: ${why}. Fix that, and run pulumi up again.`,
       );
     };
     const disabled = await Promise.all(ensemble.servers.map((one) => ifReachable(disable(one))));

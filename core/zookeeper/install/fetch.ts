@@ -39,7 +39,7 @@ export const fetchRelease = defineInstallStep({
     await host.run(["rm", "-f", archive]);
     throw new Refusal([
       {
-        where: `${host.name}: ${url ?? path}`,
+        code: "release-checksum-differs", where: `${host.name}: ${url ?? path}`,
         found: observation.found,
         expected: `SHA-512 ${sha512.toLowerCase()}`,
         fix: "Compare distribution.sha512 with the .sha512 file published beside the release. Nothing was installed.",

@@ -30,7 +30,7 @@ export const joined = defineEnsembleStep({
   async apply({ ensemble, params: { servers, timeoutMs } }) {
     const observation = await waitFor(() => haveJoined(ensemble.only(servers)), { timeoutMs });
     if (!observation.done)
-      throw new MigrationError(`${observation.found}. Check the servers' logs for the reason.`);
+      throw new MigrationError("server-not-joined", `${observation.found}. Check the servers' logs for the reason.`);
   },
 });
 

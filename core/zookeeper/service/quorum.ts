@@ -27,7 +27,7 @@ export async function waitForLeader(world: World, ensemble: Ensemble): Promise<v
   });
   if (!observation.done) {
     throw new MigrationError(
-      `${observation.found} ${LEADER_TIMEOUT_MS / 1000} s after the start, expected a leader. Check the servers' logs for the reason.`,
+      "leader-not-elected", `${observation.found} ${LEADER_TIMEOUT_MS / 1000} s after the start, expected a leader. Check the servers' logs for the reason.`,
     );
   }
 }

@@ -101,7 +101,7 @@ async function restartFollowers(context: Context): Promise<void> {
     const { done, found } = await waitFor(observe, { timeoutMs: JOIN_TIMEOUT_MS });
     if (!done)
       throw new MigrationError(
-        `${name}: ${found} ${JOIN_TIMEOUT_MS / 1000} s after its restart. Check its log.`,
+        "follower-not-rejoined", `${name}: ${found} ${JOIN_TIMEOUT_MS / 1000} s after its restart. Check its log.`,
       );
   }
 }

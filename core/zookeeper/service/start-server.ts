@@ -35,7 +35,7 @@ export async function startServer(host: HostAccess, service: Service): Promise<v
   await command;
   if (!observation.done) {
     throw new MigrationError(
-      `${host.name}: ${observation.found} ${START_TIMEOUT_MS / 1000} s after "${service.start}". Check the server's log.`,
+      "server-start-timeout", `${host.name}: ${observation.found} ${START_TIMEOUT_MS / 1000} s after "${service.start}". Check the server's log.`,
     );
   }
 }
@@ -53,7 +53,7 @@ async function unlessStarted(
   if (!(failure instanceof CommandFailed)) throw failure;
   if (await hasStarted()) return;
   throw new MigrationError(
-    `${host.name}: "${start}" ended with exit code ${failure.exitCode}, and no server runs. Check the server's log, or run it there by hand.`,
+    "server-start-failed", `${host.name}: "${start}" ended with exit code ${failure.exitCode}, and no server runs. Check the server's log, or run it there by hand.`,
     { cause: failure },
   );
 }

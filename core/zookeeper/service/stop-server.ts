@@ -32,7 +32,7 @@ export async function stopServer(
   const { stdout } = await host.command(STOP_SERVER, args, { timeoutMs: (seconds + 30) * 1000 });
   if (stdout.trim() === "") return;
   throw new MigrationError(
-    `${host.name}: still runs ${seconds} s after "${service.stop}": ${stdout.trim().replaceAll("\n", "; ")}`,
+    "server-still-runs", `${host.name}: still runs ${seconds} s after "${service.stop}": ${stdout.trim().replaceAll("\n", "; ")}`,
   );
 }
 

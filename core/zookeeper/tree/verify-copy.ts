@@ -40,7 +40,7 @@ export async function copyAndVerify(
   const progress = (now: Parameters<typeof formatProgress>[0]) => say(formatProgress(now));
   await copyTree({ ...copied, options: { excluded, removeExtras: true, progress } });
   const compared = await compareTrees({ ...copied, options: { excluded } });
-  if (!compared.equal) throw new MigrationError(formatDifferences(compared));
+  if (!compared.equal) throw new MigrationError("tree-differs", formatDifferences(compared));
   return { znodes: compared.znodes, bytes: compared.bytes };
 }
 
