@@ -1,4 +1,4 @@
-/** `npm run bench -- …`: makes sure that the lab's parts are there, then hands over to test/bench/main.ts. */
+/** `npm run bench -- …`: makes sure that the lab's parts are there, then runs test/bench/main.ts. */
 import { spawn } from "node:child_process";
 import { join } from "node:path";
 import { CHECKOUT } from "./setup/paths.mjs";

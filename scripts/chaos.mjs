@@ -1,5 +1,5 @@
 /**
- * `npm run chaos -- …`: makes sure that the lab's parts are there, then hands over to test/chaos/main.ts, or for
+ * `npm run chaos -- …`: makes sure that the lab's parts are there, then runs test/chaos/main.ts, or for
  * `npm run chaos -- mutants` to test/chaos/mutants.ts.
  */
 import { spawn } from "node:child_process";

@@ -1,5 +1,5 @@
 /**
- * `npm run lab -- …`: makes sure that the lab's parts are there, then hands over to test/lab/cli.ts.
+ * `npm run lab -- …`: makes sure that the lab's parts are there, then runs test/lab/cli.ts.
  *
  * Only `up` checks the parts. The other commands must work at once, even when something has gone wrong.
  */

@@ -36,7 +36,7 @@ export class Connections {
 
   /**
    * @param where its path in the arguments
-   * @param written as the user has written it. If it is not a map, it is returned as it is: the schema complains about
+   * @param written as the user has written it. If it is not a map, it is returned as it is: the schema refuses
    * it later.
    */
   complete(where: string, written: unknown): unknown {

@@ -18,7 +18,7 @@ export interface Completed {
 /** @param shared the settings for all connections, from the stack's `ssh` and its secrets */
 export function checkLogins(all: readonly Completed[], shared: Plain): Problem[] {
   const problems = all.flatMap(({ where, written, connection }) => {
-    // For other mistakes, the schema complains.
+    // The schema reports other mistakes.
     const { data } = connectionSchema.safeParse(connection);
     const found = data ? checkConnection(data, where) : [];
     return found

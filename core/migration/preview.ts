@@ -109,7 +109,7 @@ async function previewRollback(context: Context, progress: Progress): Promise<Pr
 
 function undoRun(read: Run, desired: MigrationArgs, then: string): Preview {
   const run = withKinds(checkUndo(read, desired).run, desired);
-  const summary = [["Takes back", `the ${formatRun(run)}`] as const, ["Then", then] as const];
+  const summary = [["Undoes", `the ${formatRun(run)}`] as const, ["Then", then] as const];
   return shown(summary, describeUndo(run));
 }
 

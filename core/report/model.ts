@@ -19,7 +19,7 @@ export interface NamedInterval extends Interval {
 }
 
 /** How a step ended. */
-export type StepState = "done" | "failed" | "taken back" | "not finished" | "not begun";
+export type StepState = "done" | "failed" | "undone" | "not finished" | "not begun";
 
 export interface ReportedStep {
   readonly phase: Phase;
@@ -46,7 +46,7 @@ export interface ReportedRun {
   readonly operation: string;
   readonly owner: string;
   readonly begun: string;
-  readonly outcome: "done" | "taken back" | "not finished";
+  readonly outcome: "done" | "undone" | "not finished";
   /** Phases of the plan, and "undo" if the run was undone. */
   readonly phases: readonly NamedInterval[];
   readonly steps: readonly ReportedStep[];
@@ -85,7 +85,7 @@ export interface ReportContext {
 
 export interface Report extends ReportContext {
   readonly title: string;
-  readonly outcome: "done" | "taken back" | "not finished";
+  readonly outcome: "done" | "undone" | "not finished";
   readonly whole: Interval;
   /** From the first fence until the last writer was released. Absent if no writer was fenced. */
   readonly writePause?: Interval;
@@ -118,7 +118,7 @@ export function reportOf(
     verifications: switchover.flatMap(verificationsOf),
     diffs: switchover.flatMap(diffsOf),
     before: earlier.map(
-      (run) => `${run.begun}  ${run.plan.title}: ${run.outcome ?? "not finished"} (${personOf(run.owner)})`,
+      (run) => `${run.begun}  ${run.plan.title}: ${outcomeOf(run)} (${personOf(run.owner)})`,
     ),
   };
 }
@@ -129,7 +129,7 @@ function reportRun(run: Run): ReportedRun {
     operation: formatOperation(run.plan.operation),
     owner: personOf(run.owner),
     begun: run.begun,
-    outcome: run.outcome ?? "not finished",
+    outcome: outcomeOf(run),
     phases: [...timelineOf(run).map(({ phase, ...span }) => ({ ...span, name: phase })), ...undoOf(run)],
     steps: run.plan.stages.flatMap(({ phase, steps }) =>
       steps.map((step) => ({ phase, host: step.host, says: step.says, ...lastOf(run, step.id) })),
@@ -158,7 +158,7 @@ function lastOf(run: Run, id: string): Pick<ReportedStep, "state" | "found" | "t
     }
     if (entry.event === "done") last = { state: "done", found: entry.found, took };
     if (entry.event === "failed") last = { state: "failed", found: entry.reason, took };
-    if (entry.event === "undone") last = { ...last, state: "taken back" };
+    if (entry.event === "undone") last = { ...last, state: "undone" };
   }
   return last;
 }
@@ -223,4 +223,8 @@ function formatJson(value: Json): string {
 function spanning(times: readonly string[]): Interval {
   const sorted = [...times].sort();
   return interval(sorted[0] ?? "", sorted[sorted.length - 1] ?? "");
+}
+
+function outcomeOf({ outcome }: Run): Report["outcome"] {
+  return outcome === "taken back" ? "undone" : (outcome ?? "not finished");
 }

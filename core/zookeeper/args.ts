@@ -235,7 +235,7 @@ function systemFoldersIn(args: Pick<EnsembleArgs, FolderArgument>): Mistake[] {
 }
 
 /**
- * Arguments whose folder is inside the release's own folder. The preflight complains about them, not the schema: older
+ * Arguments whose folder is inside the release's own folder. The preflight refuses them, not the schema: older
  * Pulumi states may have such folders, and must stay readable so that they can be destroyed.
  */
 export function foldersInHome(args: EnsembleArgs): FolderArgument[] {

@@ -66,7 +66,10 @@ export async function startEnsemble(name: string): Promise<Ensemble> {
   if (observation.done) return ensemble;
   const log = readFileSync(join(directory, "1", "log"), "utf8").slice(-2000);
   await ensemble.stop();
-  throw new MigrationError(`The bench's ensemble ${name} did not start: found ${observation.found}. ${log}`);
+  throw new MigrationError(
+    "bench-ensemble-not-started",
+    `The bench's ensemble ${name} did not start: found ${observation.found}. ${log}`,
+  );
 }
 
 function startServer(

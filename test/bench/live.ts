@@ -125,6 +125,9 @@ async function pauseOf(servers: readonly string[], move: () => Promise<unknown>)
   await move();
   const { missing, lost, longestGapMs } = await writer.end();
   if (missing.length > 0 || lost)
-    throw new MigrationError(`${missing.length} acknowledged writes missing; ${lost}`);
+    throw new MigrationError(
+      "bench-writes-missing",
+      `${missing.length} acknowledged writes missing; ${lost}`,
+    );
   return longestGapMs;
 }

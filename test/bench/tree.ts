@@ -128,13 +128,18 @@ async function timedCopy(
 ): Promise<number> {
   const began = performance.now();
   const { created } = await copyTree({ source, target, roots: [root] });
-  if (created !== znodes) throw new MigrationError(`The copy made ${created} znodes; expected ${znodes}.`);
+  if (created !== znodes)
+    throw new MigrationError("bench-copy-incomplete", `The copy made ${created} znodes; expected ${znodes}.`);
   return (performance.now() - began) / 1000;
 }
 
 async function proveEqual(source: TreeEndpoint, target: TreeEndpoint): Promise<void> {
   const { equal, counts } = await compareTrees({ source, target, roots: ["/bench"] });
-  if (!equal) throw new MigrationError(`The copy is not equal to its source: ${JSON.stringify(counts)}.`);
+  if (!equal)
+    throw new MigrationError(
+      "bench-copy-differs",
+      `The copy is not equal to its source: ${JSON.stringify(counts)}.`,
+    );
 }
 
 async function measureMemory(old: Ensemble, fresh: Ensemble, znodes: number): Promise<boolean> {
@@ -145,7 +150,7 @@ async function measureMemory(old: Ensemble, fresh: Ensemble, znodes: number): Pr
   });
   const [message] = (await Promise.race([once(child, "message"), once(child, "exit")])) as [unknown];
   if (typeof message !== "object" || message === null)
-    throw new MigrationError("The copy for the memory failed.");
+    throw new MigrationError("bench-copy-failed", "The copy for the memory failed.");
   const report = message as MemoryReport;
   console.log(
     `a copy of ${report.znodes} znodes in ${report.seconds.toFixed(0)} s, ${rate(report.znodes / report.seconds)}`,

@@ -23,6 +23,7 @@ async function tryVersions(words: readonly string[], { sample }: { sample: boole
   const chosen = cases.filter((one) => words.every((word) => nameOf(one).includes(word)));
   if (chosen.length === 0)
     throw new MigrationError(
+      "bench-case-unknown",
       `found no case with "${words.join(" ")}" in its name. There are:\n${cases.map(nameOf).join("\n")}`,
     );
   const rows: Row[] = [];

@@ -28,6 +28,7 @@ export async function installZkShell(): Promise<string> {
       });
     } catch (error) {
       throw new MigrationError(
+        "zk-shell-not-installed",
         `zk-shell ${VERSION} could not be installed from PyPI: ${(error as Error).message}`,
       );
     }
@@ -49,6 +50,6 @@ export async function zkShellCopy(program: string, from: string, to: string, roo
   const seconds = (performance.now() - began) / 1000;
   const { stdout: children } = await run(program, ["--run-once", `child_count ${root}`, to]);
   if (!/\d/.test(children))
-    throw new MigrationError(`zk-shell copied nothing: ${stdout}${stderr}${children}`);
+    throw new MigrationError("zk-shell-failed", `zk-shell copied nothing: ${stdout}${stderr}${children}`);
   return seconds;
 }

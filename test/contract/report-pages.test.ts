@@ -11,7 +11,7 @@ import type { Browser, Page } from "playwright-core";
 import { reportOf } from "../../core/report/model";
 import { planPage } from "../../core/report/page/plan-page";
 import { reportPage } from "../../core/report/page/report-page";
-import { context, forward, refusal, repointed, review, takenBack } from "../unit/report/sample";
+import { context, forward, refusal, repointed, review, undone } from "../unit/report/sample";
 import { openBrowser } from "../lab/browser";
 
 // A browser starts slowly on a busy machine.
@@ -21,14 +21,14 @@ const SHOTS = join(__dirname, "../../reports/screenshots");
 const THEMES = ["light", "dark"] as const;
 const WIDTHS = { desktop: { width: 1280, height: 900 }, phone: { width: 375, height: 740 } } as const;
 
-const done = reportOf([forward, repointed], [takenBack], {
+const done = reportOf([forward, repointed], [undone], {
   ...context,
   accepted: ["acceptForeignClients: clients that are not consumers are cut off"],
 });
 const PAGES: Readonly<Record<string, string>> = {
   "report-done": reportPage(done),
   "report-taken-back": reportPage(
-    reportOf([takenBack], [], { ...context, error: "zk-new1: fold the set: no space left on device" }),
+    reportOf([undone], [], { ...context, error: "zk-new1: fold the set: no space left on device" }),
   ),
   plan: planPage(review),
   "plan-refused": planPage({ ...review, refused: [refusal], chapters: [], diffs: [] }),

@@ -58,7 +58,7 @@ describe("run", () => {
     const error = await rejection(scene.zk1.script("echo out; echo oops >&2; exit 3"));
     expect(error).toBeInstanceOf(CommandFailed);
     expect(error).toMatchObject({ host: "zk1", exitCode: 3 });
-    expect(error.message).toMatch(/^zk1: sh -c .* ended with exit code 3: oops$/);
+    expect(error.message).toMatch(/^zk1: sh -c .* ended with exit code 3: oops \[command-failed\]$/);
   });
 
   test("accepted codes are results; a signal is 128 + its number", async () => {

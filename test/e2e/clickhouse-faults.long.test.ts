@@ -124,7 +124,7 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
     const begun = expect.stringMatching(/^(with )?the move to the target, begun \S+ by /);
     expect(await previewOf("target")).toMatchObject({ plan: { "Goes on": begun } });
     expect(await previewOf("source")).toMatchObject({
-      plan: { "Takes back": begun, Then: "the source serves as before" },
+      plan: { Undoes: begun, Then: "the source serves as before" },
     });
     expect(await within(scene.up(desired("source")))).toMatchObject({ failed: "" });
 

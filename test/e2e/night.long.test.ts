@@ -151,9 +151,7 @@ test("a check that fails already is a refusal: nobody is fenced, and the report 
   expect(said).not.toMatch(/pause writers|stop \(/);
   expect(await noted()).toBe("");
   expect(await servesOld()).toBe(true);
-  expect(reportsWritten()).toMatchObject([
-    { outcome: "taken back", error: expect.stringContaining("0 rows") },
-  ]);
+  expect(reportsWritten()).toMatchObject([{ outcome: "undone", error: expect.stringContaining("0 rows") }]);
 });
 
 test("onFailure rollBack: data and consumer roll back by themselves, with what was written since", async () => {

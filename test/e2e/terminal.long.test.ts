@@ -156,7 +156,7 @@ test("a second operator is refused while a run goes on; its CLI is killed alone,
     say: () => undefined,
   });
   await expect(held).rejects.toThrow(
-    /^zk-\w+\d: another run is in progress: \S+@\S+, pid \d+, since \d{4}-\d\d-\d\dT[\d:.]+Z\. Nothing was changed\. Wait for it to end, or stop it: its lock is released when its process ends\.$/,
+    /^zk-\w+\d: another run is in progress: \S+@\S+, pid \d+, since \d{4}-\d\d-\d\dT[\d:.]+Z\. .* \[lock-held\]$/,
   );
 
   const provider = providersOf(up.pid);

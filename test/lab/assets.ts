@@ -43,7 +43,10 @@ export function findAssets(versions: Versions = {}): Assets {
     (path) => !existsSync(path),
   );
   if (missing !== undefined)
-    throw new MigrationError(`The lab's servers are not there: ${missing}. Run: npm run setup`);
+    throw new MigrationError(
+      "lab-servers-missing",
+      `The lab's servers are not there: ${missing}. Run: npm run setup`,
+    );
   return { ...found, pulumiBin: found.pulumiBin || undefined };
 }
 
@@ -80,7 +83,7 @@ export async function makeClickHouse(
       join(checkout(), "scripts/setup/clickhouse.mjs"),
       version,
     ]);
-    if (code !== 0) throw new MigrationError(stderr.trim());
+    if (code !== 0) throw new MigrationError("lab-clickhouse-missing", stderr.trim());
   }
 }
 

@@ -31,7 +31,7 @@ export function newCrashes(): MigrationError | undefined {
     appendFileSync(reportedFile, `${lines.join("\n")}\n`);
     return [`${host}: ClickHouse has crashed. From ${ERROR_LOG}:`, ...lines.slice(0, LINES_SHOWN)];
   });
-  return found.length === 0 ? undefined : new MigrationError(found.join("\n"));
+  return found.length === 0 ? undefined : new MigrationError("lab-clickhouse-crashed", found.join("\n"));
 }
 
 /**

@@ -52,6 +52,7 @@ export function chooseServers(
   const versions = [clickhouseVersion].flat();
   if (versions.includes("18.16") && new Set(versions).size > 1)
     throw new MigrationError(
+      "lab-versions-incompatible",
       "ClickHouse 18.16 cannot share a table with a modern server. Mix 24.8 and 25.8.",
     );
   const replicas = hosts.map(({ name }, at) => {
@@ -59,6 +60,7 @@ export function chooseServers(
     if (version !== undefined && versions.length <= hosts.length)
       return [name, { version, folder: folders[version] }] as const;
     throw new MigrationError(
+      "lab-versions-miscounted",
       `Found ${versions.length} versions of ClickHouse; expected one, or one for each of the ${hosts.length} replicas.`,
     );
   });

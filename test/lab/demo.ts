@@ -68,6 +68,7 @@ async function move({ lab, stack, load }: Demo, command: Move["command"]): Promi
     const server = await serverInUse(host);
     if (!ensemble.split(",").includes(server))
       throw new MigrationError(
+        "demo-not-repointed",
         `${host.name}: found ClickHouse connected to ${server}; expected one of ${ensemble}.`,
       );
   }
@@ -91,6 +92,7 @@ async function pulumi(stack: PulumiStack, command: "preview" | Move["command"]):
   if (code !== 0) {
     const end = output.trimEnd().split("\n").slice(-LINES_OF_AN_ERROR).join("\n");
     throw new MigrationError(
+      "demo-pulumi-failed",
       `pulumi ${command} ended with exit code ${code}. The end of ${STEPS_SHOWN}:\n${end}`,
     );
   }
@@ -108,7 +110,10 @@ async function logResult({ lab, load }: Demo, moves: readonly Move[]): Promise<v
   const wrong = [...missing, ...failures];
   if (wrong.length === 0 && moves.every(({ restarts }) => restarts === 0)) return;
   const expected = "Expected no failed statement, no restart, and every row once.";
-  throw new MigrationError([expected, ...wrong.slice(0, LINES_OF_AN_ERROR)].join("\n"));
+  throw new MigrationError(
+    "demo-writes-missing",
+    [expected, ...wrong.slice(0, LINES_OF_AN_ERROR)].join("\n"),
+  );
 }
 
 function throwIfCrashed(): void {

@@ -29,11 +29,13 @@ const recordFile = () => join(stateDir(), "lab.json");
 export function refuseWithoutRoot(): void {
   if (process.platform !== "linux") {
     throw new MigrationError(
+      "lab-needs-linux",
       `The lab needs Linux, this is ${process.platform}. Run it in a Linux virtual machine.`,
     );
   }
   if (process.getuid?.() !== 0) {
     throw new MigrationError(
+      "lab-needs-root",
       "The lab needs root, for network namespaces and overlay mounts. Run it again with sudo.",
     );
   }
@@ -64,6 +66,7 @@ export async function takeGround(record: LabRecord, replace: boolean): Promise<b
       ? `is being booted by process ${found.bootedBy}`
       : `runs (scenario ${found?.scenario})`;
     throw new MigrationError(
+      "lab-taken",
       `A lab ${state}. One at a time for each PULUMI_ZOOKEEPER_LAB: npm run lab -- down, or up --replace.`,
     );
   }
@@ -74,7 +77,7 @@ export async function takeGround(record: LabRecord, replace: boolean): Promise<b
   try {
     writeRecord(record, "wx");
   } catch (cause) {
-    throw new MigrationError("Another process has just begun to boot a lab.", { cause });
+    throw new MigrationError("lab-booting", "Another process has just begun to boot a lab.", { cause });
   }
   return cleared;
 }

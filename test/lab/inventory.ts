@@ -83,7 +83,10 @@ export function writeInventory(inventory: Inventory): void {
 /** @throws MigrationError when there is none */
 export function readInventory(file = layout.inventoryFile()): Inventory {
   if (!existsSync(file))
-    throw new MigrationError(`There is no lab: ${file} does not exist. Run: npm run lab -- up`);
+    throw new MigrationError(
+      "lab-inventory-missing",
+      `There is no lab: ${file} does not exist. Run: npm run lab -- up`,
+    );
   return JSON.parse(readFileSync(file, "utf8")) as Inventory;
 }
 

@@ -95,7 +95,8 @@ export async function bootLab(options: LabOptions = {}): Promise<Lab> {
  */
 export function attachLab(): Lab {
   const record = readRecord();
-  if (!record?.ready) throw new MigrationError("No lab is running. Run: npm run lab -- up");
+  if (!record?.ready)
+    throw new MigrationError("lab-not-running", "No lab is running. Run: npm run lab -- up");
   return new Lab(hostsOf(record.scenario), readInventory(), record.znodes);
 }
 
@@ -123,6 +124,7 @@ export class Lab {
     const host = this.hosts.get(name);
     if (!host)
       throw new MigrationError(
+        "lab-host-unknown",
         `There is no host ${name} in the lab. There are: ${[...this.hosts.keys()].join(", ")}`,
       );
     return host;
@@ -164,7 +166,8 @@ export class Lab {
 
   /** Restores the disks from {@link save} and boots. Every host is then as it was when it was saved. */
   async restore(name: string): Promise<void> {
-    if (!existsSync(savedDir(name))) throw new MigrationError(`Nothing was saved as ${name}.`);
+    if (!existsSync(savedDir(name)))
+      throw new MigrationError("lab-state-unknown", `Nothing was saved as ${name}.`);
     const putBack = async (host: LabHost) => {
       await host.kill();
       for (const part of ["upper", "work"]) {

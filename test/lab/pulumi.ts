@@ -41,7 +41,8 @@ export function pulumiFolders(folder: string): { readonly home: string; readonly
  */
 export function pulumiEnvironment(folder: string, path: readonly string[] = []): Record<string, string> {
   const bin = findAssets().pulumiBin;
-  if (bin === undefined) throw new MigrationError("Pulumi's CLI is not there. Run: npm run setup");
+  if (bin === undefined)
+    throw new MigrationError("lab-pulumi-missing", "Pulumi's CLI is not there. Run: npm run setup");
   const { home, state } = pulumiFolders(folder);
   return {
     PATH: [...path, bin, process.env.PATH].join(":"),

@@ -1,4 +1,4 @@
-/** The report as an HTML page: first the outcome, then the proofs, then every step. */
+/** The report as an HTML page: first the outcome, then what was verified, then every step. */
 import type { Report, ReportedRun, StepState } from "../model";
 import { documentOf } from "./document";
 import { Diffs, Facts, Figures, Lines, OnCall, formatDuration, formatTime, Section, Rollback } from "./parts";
@@ -76,13 +76,11 @@ function Outcome({ report }: { report: Report }) {
   const { outcome } = report;
   const says = {
     done: "done",
-    "taken back": "undone: nothing was moved",
+    undone: "undone: nothing was moved",
     "not finished": "not finished",
   }[outcome];
   return (
-    <span class={`badge ${outcome === "done" ? "good" : outcome === "taken back" ? "warn" : "bad"}`}>
-      {says}
-    </span>
+    <span class={`badge ${outcome === "done" ? "good" : outcome === "undone" ? "warn" : "bad"}`}>{says}</span>
   );
 }
 
@@ -167,7 +165,7 @@ function Run({ run }: { run: ReportedRun }) {
 const TONES: Readonly<Record<StepState, string>> = {
   done: "soft",
   failed: "bad",
-  "taken back": "warn",
+  undone: "warn",
   "not finished": "bad",
   "not begun": "soft",
 };

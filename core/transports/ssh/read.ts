@@ -111,7 +111,7 @@ class RemoteReadable extends Readable {
   private received = 0;
   private stalled: NodeJS.Timeout | undefined;
 
-  /** @param complain returns the error for a stream that ended after `received` bytes; undefined if it is complete */
+  /** @param check returns the error for a stream that ended after `received` bytes; undefined if it is complete */
   constructor(
     private readonly program: Program,
     private readonly stallMs: number,

@@ -1,5 +1,5 @@
 /**
- * Follows the logs from a snapshot on, transaction by transaction, and complains about every break in the sequence.
+ * Follows the logs from a snapshot on, transaction by transaction, and reports every break in the sequence.
  *
  * It starts with the last log whose name is not above the snapshot's zxid + 1, because the log rolls before the
  * snapshot is taken, and not always exactly at its zxid. Breaks among transactions that the snapshot already holds do

@@ -1,7 +1,7 @@
 /**
  * Rewrites a folded snapshot in the layout that every server reads, with a new seal.
  *
- * The new snapshot holds the whole tree, including sessions and ephemerals. The log that we hand over with it ends them
+ * The new snapshot holds the whole tree, including sessions and ephemerals. The log that we distribute with it ends them
  * (`tail-writer.ts`), unless the new servers follow the old ones live. We seal the output only after the input's own
  * seals have been verified, so a truncated copy can never become a snapshot that loads.
  */

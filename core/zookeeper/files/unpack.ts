@@ -4,7 +4,7 @@
  *     gz     = one gzip stream
  *     snappy = 0x82 "SNAPPY" 0x00 · int version · int oldest version that can read it · { int length, block }…
  *
- * Both are unpacked as a stream, block by block. The files that we stage or hand over are uncompressed, so no server
+ * Both are unpacked as a stream, block by block. The files that we stage or distribute are uncompressed, so no server
  * needs snappy's native library to read them.
  */
 import { Readable } from "node:stream";

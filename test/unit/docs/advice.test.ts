@@ -15,7 +15,7 @@ test("every test that docs/advice.md names exists", () => {
 test.each(["core/migration/guard.ts", "core/migration/repoint/repoint.ts"])(
   "every error of %s has a row in docs/advice.md",
   (path) => {
-    const errors = [...read(path).matchAll(/class (\w+) extends/g)].map(([, name]) => name);
+    const errors = [...read(path).matchAll(/(?:super|new \w+)\(\s*"([a-z-]+)"/g)].map(([, name]) => name);
     expect(errors).not.toEqual([]);
     expect(errors.filter((name) => !page.includes(`| \`${name}\``))).toEqual([]);
   },

@@ -4,7 +4,7 @@ import { conceal, secretsIn } from "../../../core/report/conceal";
 import { switchoversOf } from "../../../core/report/switchovers";
 import { reportOf } from "../../../core/report/model";
 import { reportPage } from "../../../core/report/page/report-page";
-import { context, forward, repointed, sampleRun, takenBack } from "./sample";
+import { context, forward, repointed, sampleRun, undone } from "./sample";
 
 const run = (operation: Operation, at: string) =>
   sampleRun({ title: formatOperation(operation), operation }, [], `2026-11-28T0${at}:00.000Z`);
@@ -34,7 +34,7 @@ test("the write pause runs from the first fence to the last step of the last run
 });
 
 test("proofs, diffs and every step's own duration come from the journal", () => {
-  const report = reportOf([forward, repointed], [takenBack], context);
+  const report = reportOf([forward, repointed], [undone], context);
   expect(report.outcome).toBe("done");
   expect(report.verifications.map(({ shows, compared }) => [shows, compared])).toEqual([
     ["ClickHouse's own work goes through", {}],
@@ -46,19 +46,19 @@ test("proofs, diffs and every step's own duration come from the journal", () => 
   ]);
   expect(report.diffs).toMatchObject([{ where: "ck1:/etc/metrika.xml" }]);
   expect(report.runs[0]?.steps[1]).toMatchObject({ state: "done", took: { seconds: 3.4 } });
-  expect(report.before).toEqual([expect.stringMatching(/taken back \(ops@bastion/)]);
+  expect(report.before).toEqual([expect.stringMatching(/undone \(ops@bastion/)]);
 });
 
 test("the page writes what was compared in words, and a zxid as ZooKeeper's logs do", () => {
-  const page = reportPage(reportOf([forward, repointed], [takenBack], context));
+  const page = reportPage(reportOf([forward, repointed], [undone], context));
   expect(page).toContain("<dt>exit code</dt>");
   expect(page).toContain(">0x100000bba<");
 });
 
 test("a move that was undone: what failed, what was undone, and nothing proven", () => {
-  const report = reportOf([takenBack], [], { ...context, error: "no space left" });
-  expect(report.outcome).toBe("taken back");
-  expect(report.runs[0]?.steps.map(({ state }) => state)).toEqual(["taken back", "taken back", "failed"]);
+  const report = reportOf([undone], [], { ...context, error: "no space left" });
+  expect(report.outcome).toBe("undone");
+  expect(report.runs[0]?.steps.map(({ state }) => state)).toEqual(["undone", "undone", "failed"]);
   expect(report.runs[0]?.phases.at(-1)).toMatchObject({ name: "undo", seconds: 1.4 });
   expect(report.verifications).toEqual([]);
 });
@@ -70,16 +70,13 @@ test("secret arguments are struck out of every text, a key line by line", () => 
     },
     user: "root",
   };
-  const report = conceal(
-    reportOf([takenBack], [], { ...context, error: "AAAAsecretline?" }),
-    secretsIn(args),
-  );
+  const report = conceal(reportOf([undone], [], { ...context, error: "AAAAsecretline?" }), secretsIn(args));
   const text = JSON.stringify(report) + reportPage(report);
   expect(text).not.toMatch(/hunter22|AAAAsecretline/);
   expect(text).toContain("password ••• was refused");
 });
 
 test("text of commands and hosts is shown as text, never as markup", () => {
-  const report = reportOf([takenBack], [], { ...context, error: "<script>alert(1)</script>" });
+  const report = reportOf([undone], [], { ...context, error: "<script>alert(1)</script>" });
   expect(reportPage(report)).toContain("&lt;script>alert(1)&lt;/script>");
 });

@@ -192,7 +192,7 @@ export const repointed = sampleRun(
 );
 
 /** A move whose fold failed, with everything undone. */
-export const takenBack = sampleRun(
+export const undone = sampleRun(
   { title: forward.plan.title, operation: moveTo("target") },
   [
     {

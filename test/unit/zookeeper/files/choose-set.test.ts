@@ -157,7 +157,7 @@ describe("epochs", () => {
     );
   });
 
-  it("may begin right after a snapshot that was handed over without logs", async () => {
+  it("may begin right after a snapshot that was distributed without logs", async () => {
     const set = choose([whole(0x1_0000_0050n)], [await log(range(0x2_0000_0001n, 0x2_0000_0003n))]);
     expect(names(set)).toEqual(["log.200000001"]);
     expect(choose([whole(0x1_0000_0050n)], [])).toMatchObject({ lastZxid: 0x1_0000_0050n, logs: [] });
