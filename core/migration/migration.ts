@@ -15,9 +15,7 @@ import type { Plan } from "../engine/step";
 import type { Span } from "../engine/timeline";
 import { formatTimeline, timelineOf } from "../engine/timeline";
 import type { World } from "../transports/contract";
-import type { EnsembleArgs } from "../zookeeper/args";
 import { observeEnsemble } from "../zookeeper/observe";
-import { sideOfManaged } from "../zookeeper/side";
 import { checkQuorumServes } from "../zookeeper/snapshot/observe";
 import { worksOn } from "./repoint/consumers";
 import type { Repointed } from "./repoint/repoint";
@@ -235,14 +233,13 @@ async function undoPending(session: Session, desired: MigrationArgs, run: RunOf<
   } catch (error) {
     // A rollback that is planned again does not need a target that serves. It uses the files that are left there.
     const isAnother = to === "source" && desired.active === "source";
-    if (!isAnother || !(error instanceof UndoFailed) || (await serves(session.world, desired.target)))
-      throw error;
+    if (!isAnother || !(error instanceof UndoFailed) || (await targetServes(session.world))) throw error;
     session.progress.say(
       `${error.text}; the target cannot serve any more, the rollback is planned from what is left`,
     );
   }
 }
 
-async function serves(world: World, ensemble: EnsembleArgs): Promise<boolean> {
-  return checkQuorumServes(await observeEnsemble(world, sideOfManaged(ensemble))).length === 0;
+async function targetServes(world: World): Promise<boolean> {
+  return checkQuorumServes(await observeEnsemble(world, world.ensemble("target"))).length === 0;
 }

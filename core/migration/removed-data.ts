@@ -4,7 +4,7 @@ import type { Ensemble } from "../zookeeper/ensemble";
 import { formatServers } from "../zookeeper/side";
 import { changesAfter } from "../zookeeper/snapshot/changes-after";
 import { changesInEnsemble } from "../zookeeper/snapshot/ensemble-changes";
-import { stage } from "../zookeeper/snapshot/stage";
+import { earlierMove } from "../zookeeper/snapshot/earlier-move";
 import { formatWrites, lastCopied } from "./preflight/left-behind";
 import type { History } from "./decide/history";
 
@@ -23,7 +23,7 @@ export async function checkRemovedData(
   });
   const [latest] = lastMoves.sort((a, b) => b.move.begun.localeCompare(a.move.begun));
   if (!latest) return [];
-  const from = stage.argsIn(latest.move.plan)?.from;
+  const from = earlierMove(latest.move)?.donor;
   if (!ensemble.servers.some(({ name }) => name === from)) return [];
   const side = latest.history.active === "source" ? "target" : "source";
   const since = lastCopied(latest.history, side);

@@ -162,11 +162,11 @@ export function routeOfRun(run: Pick<Run, "plan"> | undefined): Route | undefine
   const steps = stepsOf(run.plan);
   const stepOf = (kind: string) => steps.find((step) => step.kind === kind);
   if (!stepOf("zk.start")) {
-    const copied = copiedRoots.safeParse(stepOf("tree.copy")?.args).data;
+    const copy = stepOf("tree.copy");
     return {
       to,
-      strategy: copied ? "tree" : "none",
-      ...copied,
+      strategy: copy ? "tree" : "none",
+      ...copiedRoots.safeParse(copy?.args).data,
       fromKeepsServing: true,
       toServesOthers: true,
     };

@@ -1,24 +1,18 @@
-/** The two sides of a migration, and which is left and which is joined. */
-import { valid } from "semver";
-import { z } from "zod";
+/** The two ensembles of a migration, for planning: from the arguments, and with what their servers show. */
 import type { Run } from "../engine/journal";
 import type { ActiveSide } from "../engine/operation";
+import type { FromTo } from "../zookeeper/define-step";
+import type { Ensemble } from "../zookeeper/ensemble";
+import { observersIn } from "../zookeeper/ensemble";
+import { ensembleOf } from "../zookeeper/ensemble-of";
 import type { EnsembleFacts } from "../zookeeper/observe";
-import type { Side } from "../zookeeper/side";
-import { sideOfExisting, sideOfManaged } from "../zookeeper/side";
-import { backUpData } from "../zookeeper/snapshot/back-up-data";
-import { stage } from "../zookeeper/snapshot/stage";
-import type { EitherEnsemble, MigrationArgs } from "./args";
-import { isManaged } from "./args";
+import { earlierMove } from "../zookeeper/snapshot/earlier-move";
+import type { MigrationArgs } from "./args";
 
-/** Of the source. */
-export function sideOf(ensemble: EitherEnsemble): Side {
-  return isManaged(ensemble) ? sideOfManaged(ensemble, "source") : sideOfExisting(ensemble);
-}
-
-export function sidesOf(desired: MigrationArgs, to: ActiveSide): { from: Side; to: Side } {
-  const source = sideOf(desired.source);
-  const target = sideOfManaged(desired.target);
+/** They have no hosts. A world has those that can be asked. */
+export function sidesOf(args: MigrationArgs, to: ActiveSide): FromTo {
+  const source = ensembleOf("source", args.source);
+  const target = ensembleOf("target", args.target);
   return to === "target" ? { from: source, to: target } : { from: target, to: source };
 }
 
@@ -28,48 +22,25 @@ export function silentIn(...ensembles: readonly EnsembleFacts[]): ReadonlySet<st
   return new Set(all.filter(({ seen }) => seen?.answer.kind !== "serving").map(({ server }) => server.name));
 }
 
-/** The existing ensemble with the version and the limits that its running servers really have. */
-export function withFlags(ensemble: EitherEnsemble, facts: EnsembleFacts): Side {
-  if (isManaged(ensemble)) return sideOfManaged(ensemble, "source");
+/** An existing ensemble with the version, the limits and the observers that its running servers really have. */
+export function withFlags(ensemble: Ensemble, facts: EnsembleFacts): Ensemble {
   const seen = facts.servers.flatMap((one) => (one.seen?.pid === undefined ? [] : [one.seen]));
-  if (seen.length === 0) return sideOfExisting(ensemble);
-  return sideOfExisting(ensemble, {
-    servers: facts.servers.map(({ server }) => server),
+  if (ensemble.managed || seen.length === 0) return ensemble;
+  return ensemble.with({
+    observers: observersIn({ servers: facts.servers.map(({ server }) => server) }),
     version: facts.version,
     juteMaxBuffer: Math.min(...seen.map((one) => one.juteMaxBuffer)),
     extendedTypes: seen.every((one) => one.extendedTypes),
   });
 }
 
-/** Drops all other fields. They come from a journal, and would replace the commands and folders of the arguments. */
-const limitsSchema = z.object({
-  version: z
-    .string()
-    .refine((version) => valid(version) !== null)
-    .optional(),
-  juteMaxBuffer: z.number(),
-  extendedTypes: z.boolean(),
-});
-
 /**
  * A stopped server shows neither its version, its flags nor whether it votes. Then we use those from when the move
  * forward was planned.
  */
-export function withLimitsThen(source: Side, facts: EnsembleFacts, forward: Run | undefined): Side {
+export function withTraitsThen(source: Ensemble, facts: EnsembleFacts, forward: Run | undefined): Ensemble {
   const runs = facts.servers.some(({ seen }) => seen?.pid !== undefined);
-  const limits = limitsSchema.safeParse(forward && stage.argsIn(forward.plan)?.originLimits).data;
+  const { traits, observers } = earlierMove(forward) ?? {};
   // A server that runs without a quorum does not say its version.
-  const version = source.version ?? limits?.version;
-  return withObserversThen(runs ? { ...source, version } : { ...source, ...limits, version }, forward);
-}
-
-/** Marks the servers that were observers when the move forward was planned. */
-export function withObserversThen(source: Side, forward: Run | undefined): Side {
-  const then = (forward && backUpData.argsIn(forward.plan)?.left.servers) ?? [];
-  const servers = source.servers.map((server) =>
-    then.some(({ name, observer }) => observer && name === server.name)
-      ? { ...server, observer: true as const }
-      : server,
-  );
-  return { ...source, servers };
+  return source.with({ ...(runs ? {} : traits), version: source.version ?? traits?.version, observers });
 }

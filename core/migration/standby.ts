@@ -11,15 +11,11 @@ import type { Progress } from "../engine/progress";
 import { show } from "../engine/progress";
 import type { Move } from "../engine/operation";
 import { moveTo, formatOperation } from "../engine/operation";
-import type { HostAccess } from "../transports/contract";
 import { markClosed } from "../zookeeper/disable";
 import { closeAgain } from "../zookeeper/live/port-rule";
 import { formatProgress } from "../zookeeper/live/follow-step";
 import type { Relay } from "../zookeeper/live/relay";
 import { runningRelay } from "../zookeeper/live/running";
-import { serviceOf } from "../zookeeper/service/service";
-import { startServer } from "../zookeeper/service/start-server";
-import type { Side } from "../zookeeper/side";
 import { withMigrationSession } from "./session/open";
 import type { Caller } from "./session/progress";
 import type { Session } from "./session/session";
@@ -33,7 +29,7 @@ import type { MigrationArgs } from "./args";
 import { guard, undoHarmless } from "./guard";
 import { guardedBy } from "./migration";
 import { planRollback } from "./plan/rollback";
-import { sideOf } from "./sides";
+import type { Server } from "../zookeeper/ensemble";
 
 /** Writes are paused from there on. */
 const WAITS = { before: "fence" } as const;
@@ -52,7 +48,7 @@ export async function standBy(asked: MigrationArgs, caller: Caller): Promise<voi
     if (history.pendingMove) throw new Refusal([halfDone(history.pendingMove.plan.operation)]);
     await prepare(session, desired, history);
     caller.say("ready: the source follows, and pulumi up or pulumi destroy can roll back at any time");
-    await followUntilTaken(session, desired);
+    await followUntilTaken(session);
   });
 }
 
@@ -75,9 +71,9 @@ async function prepare(session: Session, desired: MigrationArgs, history: Histor
 }
 
 /** @throws MigrationError when another run takes over, or when the source cannot follow any longer */
-async function followUntilTaken(session: Session, { source }: MigrationArgs): Promise<never> {
+async function followUntilTaken(session: Session): Promise<never> {
   const { world, progress } = session;
-  const following = sideOf(source);
+  const following = world.ensemble("source");
   const relay = runningRelay(world);
   if (!relay)
     throw new MigrationError("standby-stopped", "the source no longer follows. Run the same command again.");
@@ -88,17 +84,17 @@ async function followUntilTaken(session: Session, { source }: MigrationArgs): Pr
     const minute = pause(SAY_EVERY_MS, undefined, { signal: session.lost }).catch(() => undefined);
     await Promise.race([ended, minute]);
     session.lost.throwIfAborted();
-    await Promise.all(following.servers.map(({ name }) => keepUp(world.host(name), following, progress)));
+    await Promise.all(following.servers.map((server) => keepUp(server, progress)));
     show(progress, formatProgress(before, seenNow(relay)));
   }
 }
 
 /** A host that has rebooted lacks its server, and the rule that keeps clients out. */
-async function keepUp(host: HostAccess, side: Side, { say }: Progress): Promise<void> {
+async function keepUp(server: Server, { say }: Progress): Promise<void> {
   try {
-    await closeAgain({ host, port: side.clientPort });
-    await markClosed({ host, port: side.clientPort });
-    await startServer(host, { ...serviceOf(side), follows: true });
+    await closeAgain(server.endpoint);
+    await markClosed(server.endpoint);
+    await server.start({ follows: true });
   } catch (error) {
     if (!(error instanceof MigrationError)) throw error;
     say(error.message);

@@ -2,10 +2,10 @@
 import { text } from "node:stream/consumers";
 import type { Connection } from "../../core/transports/contract";
 import { openHost } from "../../core/transports/ssh";
-import type { LiveServer } from "../../core/zookeeper/live/ensemble";
 import { Relay } from "../../core/zookeeper/live/relay";
+import { peerAt, type Place } from "./peers";
 
-type Servers = readonly Omit<LiveServer, "host">[];
+type Servers = readonly Place[];
 
 export interface RelayInput {
   readonly connection: Connection;
@@ -19,7 +19,7 @@ export interface RelayInput {
 async function main(): Promise<void> {
   const { connection, from, to, seed, knowsContainers } = JSON.parse(await text(process.stdin)) as RelayInput;
   const host = await openHost("here", { connection });
-  const reached = (servers: Servers) => ({ servers: servers.map((server) => ({ ...server, host })) });
+  const reached = (servers: Servers) => servers.map((place) => peerAt(host, place));
   const relay = await Relay.start({
     from: reached(from),
     to: reached(to),

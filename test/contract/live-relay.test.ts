@@ -5,7 +5,7 @@ import { mkdirSync, rmSync } from "node:fs";
 import { setTimeout as pause } from "node:timers/promises";
 import { gte } from "semver";
 import { connectZooKeeper } from "../../core/zookeeper/client/zkwire";
-import { leaderOf } from "../../core/zookeeper/live/ensemble";
+import { leaderOf } from "../../core/zookeeper/live/peers";
 import { Relay, type RelayOptions } from "../../core/zookeeper/live/relay";
 import { until } from "../lab/wait";
 import type { RelayInput } from "./live-relay-process";
@@ -51,7 +51,7 @@ async function begin(from: Ensemble, to: Ensemble): Promise<RelayOptions> {
   const newer = gte(from.version, to.version) ? from : to;
   const zxid = await seed(from, to, newer, knowsContainers);
   await to.start();
-  return { from, to, seed: zxid, knowsContainers };
+  return { from: from.servers, to: to.servers, seed: zxid, knowsContainers };
 }
 
 async function startRelay(options: RelayOptions): Promise<Relay> {
@@ -65,12 +65,16 @@ function startProcess({ from, to, seed, knowsContainers }: RelayOptions): ChildP
     stdio: ["pipe", "pipe", "inherit"],
   });
   processes.push(child);
-  const plain = (servers: RelayInput["from"]) =>
-    servers.map(({ clientPort, quorum, dataLogDir }) => ({ clientPort, quorum, dataLogDir }));
+  const plain = (peers: RelayOptions["from"]) =>
+    peers.map(({ server, quorum }) => ({
+      clientPort: server.endpoint.port,
+      quorum,
+      dataLogDir: server.folders.log,
+    }));
   const input: RelayInput = {
     connection: scene.sshd.connection,
-    from: plain(from.servers),
-    to: plain(to.servers),
+    from: plain(from),
+    to: plain(to),
     seed: String(seed),
     knowsContainers,
   };
@@ -84,7 +88,7 @@ async function hasRelayed(child: ChildProcess): Promise<void> {
 }
 
 async function caughtUp(relay: Relay, from: Ensemble): Promise<void> {
-  const last = (await leaderOf(from))?.zxid ?? 0n;
+  const last = (await leaderOf(from.servers))?.zxid ?? 0n;
   await until("the new ensemble has everything", async () => {
     const { position, behind } = relay.progress();
     return position >= last ? undefined : `it lacks ${behind} transactions`;
@@ -123,7 +127,7 @@ test("clients go over in their own sessions, there and back", async () => {
   const relay = await startRelay(await begin(old, next));
   await pause(1_000);
   await load.stop();
-  const { lastZxid } = await relay.finish(await old.stopInOrder());
+  const { lastZxid } = await relay.finish((await old.stopInOrder()).server);
   expect(relay.progress()).toMatchObject({ position: lastZxid, behind: 0 });
   await relay.stop();
   await load.moveTo(portsOf(next));
@@ -138,7 +142,7 @@ test("clients go over in their own sessions, there and back", async () => {
   const [before, after] = [await treeOf(next), await treeOf(back)];
   expect(differences(before, after)).toEqual([]);
   expect([...load.made].filter((path) => !after.znodes.has(path))).toEqual([]);
-  await relayBack.finish(await next.stopInOrder());
+  await relayBack.finish((await next.stopInOrder()).server);
   await relayBack.stop();
   await load.moveTo(portsOf(back));
   expect(load.sessions).toEqual(sessions);
@@ -152,7 +156,7 @@ test("a leader has forgotten what happened while the relay was away, and its log
   const options = await begin(old, next);
   // The leader keeps 500 transactions in memory. After this they no longer reach back to the seed.
   await until("there are 3000 more", async () => {
-    const zxid = (await leaderOf(old))?.zxid ?? 0n;
+    const zxid = (await leaderOf(old.servers))?.zxid ?? 0n;
     return zxid > options.seed + 3_000n ? undefined : `it is at ${zxid}`;
   });
   const relay = await startRelay(options);

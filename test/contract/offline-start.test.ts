@@ -6,7 +6,7 @@ import { drain } from "../../core/zookeeper/files/drain";
 import { unread, walkLog } from "../../core/zookeeper/files/log";
 import { FRAME_BYTES } from "../../core/zookeeper/files/log-end";
 import { describeSnapshot } from "../../core/zookeeper/files/refit-snapshot";
-import { foldOffline } from "../../core/zookeeper/snapshot/offline-start";
+import { compactedPath, compactOffline } from "../../core/zookeeper/snapshot/offline-start";
 import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/side";
 import { inChunks, logOf, recorded } from "../unit/zookeeper/files/recorded";
 import { sshScene } from "./ssh-scene";
@@ -31,13 +31,13 @@ sys.stdin.read()`;
 test("a connection of somebody else has the port that the server would take", async () => {
   const folder = scene.path("staging");
   mkdirSync(folder);
-  // foldOffline starts at this port to look for one on which nobody listens.
+  // compactOffline starts at this port to look for one on which nobody listens.
   const port = 20_000 + (process.pid % 20_000);
   const holder = spawn("python3", ["-c", HOLD_PORT, String(port)], { stdio: ["pipe", "pipe", "inherit"] });
   await once(holder.stdout, "data");
   try {
     const empty = { folder, home, settings: [], lastZxid: 0n };
-    expect(await foldOffline(scene.zk1, { ...LIMITS, ...empty })).toMatch(/snapshot\.0$/);
+    expect(await compactOffline(scene.zk1, { ...LIMITS, ...empty })).toMatch(/snapshot\.0$/);
   } finally {
     holder.stdin.end();
     await once(holder, "exit");
@@ -57,7 +57,7 @@ test("a log that repeats transactions gives the same tree as one that has each o
     mkdirSync(`${folder}/log/version-2`, { recursive: true });
     writeFileSync(`${folder}/log/version-2/log.1`, Buffer.concat([logOf(), ...log]));
     const set = { folder, home, settings: ["extendedTypesEnabled=true"], lastZxid: BigInt(records.length) };
-    const path = await foldOffline(scene.zk1, { ...LIMITS, ...set });
+    const path = compactedPath(folder, await compactOffline(scene.zk1, { ...LIMITS, ...set }));
     return (await describeSnapshot(path, createReadStream(path))).summary;
   };
 

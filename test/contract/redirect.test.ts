@@ -9,10 +9,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface, type Interface } from "node:readline";
 import { endRedirect, redirect, redirectStep, redirectedAway } from "../../core/zookeeper/live/redirect";
-import type { Side } from "../../core/zookeeper/side";
 import { findAssets } from "../lab/assets";
 import { shellHost } from "../unit/shell";
-import { contextOf, World } from "../unit/world";
+import { contextOf, fakeEnsemble, World } from "../unit/world";
 
 const FIREWALL = join(findAssets().labPackages, "firewall/usr");
 const LIBRARIES = join(FIREWALL, "lib/x86_64-linux-gnu");
@@ -34,8 +33,7 @@ createInterface({ input: process.stdin }).on("line", (line) => {
   open();
 });`;
 
-const side = (name: string, address: string) =>
-  ({ servers: [{ name, address }], clientPort: 2181 }) as unknown as Side;
+const side = (name: "source" | "target") => fakeEnsemble(name, [name === "source" ? LEFT : JOINED]);
 
 describe.each([
   ["nft", "nft"],
@@ -69,7 +67,7 @@ describe.each([
   }
 
   test("cut off from the one, sent on to the other, and back once the rules are removed", async () => {
-    const world = new World(["ck1"]);
+    const world = new World(["ck1"]).having({ ensemble: side });
     const found = `LD_LIBRARY_PATH=${LIBRARIES} XTABLES_LIBDIR=${LIBRARIES}/xtables`;
     const before = [
       // Behaves as if the other tool were not installed.
@@ -79,7 +77,7 @@ describe.each([
     world.hosts.set("ck1", shellHost("ck1", before.join("\n")));
     expect(await whoAnswers()).toBe("left");
 
-    const move = { origin: side("old", LEFT), destination: side("new", JOINED) };
+    const move = { from: side("source"), to: side("target") };
     const sent = await redirect.handler.apply(contextOf(redirectStep("ck1", move), world));
     expect(sent).toEqual({ isSentOn: true });
     expect(await whoAnswers()).toBe("cut off");

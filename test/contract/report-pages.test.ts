@@ -28,7 +28,7 @@ const done = reportOf([forward, repointed], [undone], {
 const PAGES: Readonly<Record<string, string>> = {
   "report-done": reportPage(done),
   "report-taken-back": reportPage(
-    reportOf([undone], [], { ...context, error: "zk-new1: fold the set: no space left on device" }),
+    reportOf([undone], [], { ...context, error: "zk-new1: compact the files: no space left on device" }),
   ),
   plan: planPage(review),
   "plan-refused": planPage({ ...review, refused: [refusal], chapters: [], diffs: [] }),

@@ -9,15 +9,16 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { JsonObject } from "../../core/engine/step";
 import type { HostAccess, World } from "../../core/transports/contract";
-import { askSrvr } from "../../core/zookeeper/ask";
 import { copySet } from "../../core/zookeeper/snapshot/copy-set";
 import { distribute } from "../../core/zookeeper/snapshot/distribute";
-import { foldOffline } from "../../core/zookeeper/snapshot/offline-start";
-import { leaderOf, type LiveEnsemble, type LiveServer } from "../../core/zookeeper/live/ensemble";
+import { compactOffline } from "../../core/zookeeper/snapshot/offline-start";
 import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/side";
 import { until } from "../lab/wait";
 import { freePort } from "./free-port";
 import { releaseOf } from "./zookeeper";
+import { leaderOf, type Peer } from "../../core/zookeeper/live/peers";
+import { peerAt, type Place } from "./peers";
+import { fakeEnsemble } from "../unit/world";
 
 export interface EnsembleOptions {
   readonly version: string;
@@ -28,13 +29,14 @@ export interface EnsembleOptions {
   readonly env?: Readonly<Record<string, string>>;
 }
 
-interface Member extends LiveServer {
+interface Member extends Peer, Place {
+  readonly host: HostAccess;
   readonly id: number;
   readonly folder: string;
   process?: ChildProcess;
 }
 
-export class Ensemble implements LiveEnsemble {
+export class Ensemble {
   private constructor(
     private readonly options: EnsembleOptions,
     readonly folder: string,
@@ -54,14 +56,8 @@ export class Ensemble implements LiveEnsemble {
       const [clientPort, port, electionPort] = [await freePort(), await freePort(), await freePort()];
       const own = join(folder, String(id));
       const quorum = { address: "127.0.0.1", port };
-      servers.push({
-        id,
-        folder: own,
-        host: options.host,
-        clientPort,
-        quorum,
-        dataLogDir: join(own, "data"),
-      });
+      const place = { clientPort, quorum, dataLogDir: join(own, "data") };
+      servers.push({ id, folder: own, host: options.host, ...place, ...peerAt(options.host, place) });
       peers.push(`server.${id}=127.0.0.1:${port}:${electionPort}`);
     }
     for (const { id, folder: own, clientPort } of servers) {
@@ -87,8 +83,8 @@ export class Ensemble implements LiveEnsemble {
   }
 
   async leader(): Promise<Member> {
-    const leader = await leaderOf(this);
-    return this.servers.find((server) => server === leader?.server) ?? Promise.reject(new Error("no leader"));
+    const leader = await leaderOf(this.servers);
+    return this.servers.find((server) => server === leader?.peer) ?? Promise.reject(new Error("no leader"));
   }
 
   async end(server: Member, signal: NodeJS.Signals = "SIGKILL"): Promise<void> {
@@ -141,9 +137,9 @@ export async function seed(
   containers: boolean,
 ): Promise<bigint> {
   const [leader, [first]] = [await from.leader(), to.servers];
-  const host = leader.host as HostAccess;
+  const host = leader.host;
   const dataDir = leader.dataLogDir;
-  const folder = join(to.folder, "staging");
+  const folder = join(to.folder, ".pulumi-zookeeper-staging");
   const limits = {
     juteMaxBuffer: DEFAULT_JUTE_MAX_BUFFER,
     extendedTypes: false,
@@ -155,16 +151,25 @@ export async function seed(
     { where: first?.folder ?? "", limits },
   );
   const { lastZxid, trustEmpty } = copied.set;
-  const path = await foldOffline(host, {
+  const name = await compactOffline(host, {
     ...{ folder, home: newer.home, runAs: "root", maxHeap: "1g", juteMaxBuffer: DEFAULT_JUTE_MAX_BUFFER },
     ...{ trustEmpty, settings: copied.settings, lastZxid },
   });
-  const results: Record<string, JsonObject> = { stage: { lastZxid: String(lastZxid) }, fold: { path } };
+  const results: Record<string, JsonObject> = {
+    stage: { lastZxid: String(lastZxid), trustEmpty, settings: [] },
+    fold: { name },
+  };
   for (const { dataLogDir } of to.servers) {
-    const args = { ...limits, to: ["here"], dataDir: dataLogDir, dataLogDir, follows: true };
+    // As in a rollback, so that the staging folder is not in the folder that is written.
+    const ensemble = (side: "source" | "target") =>
+      fakeEnsemble(side, ["here"], { dataDir: side === "target" ? to.folder : dataLogDir, dataLogDir }).on({
+        hostNames: ["here"],
+        host: () => host,
+      });
+    const move = { from: ensemble("target"), to: ensemble("source") };
     await distribute.handler.apply({
-      step: distribute.step({ host: "here", args, says: "" }),
-      world: { host: () => host } as unknown as World,
+      step: distribute.step(move, { params: { servers: ["here"], limits, follows: true } }),
+      world: { host: () => host, ensemble } as unknown as World,
       run: "run-1",
       applied: false,
       result: (id) => results[id] ?? {},
@@ -200,8 +205,8 @@ function settings(folder: string, clientPort: number): string[] {
   ];
 }
 
-async function modeOf({ host, clientPort: port }: LiveServer): Promise<string> {
-  const answer = await askSrvr({ host, port });
+async function modeOf({ server }: Peer): Promise<string> {
+  const answer = await server.status({ quick: true });
   return answer.kind === "serving" ? answer.mode : answer.kind;
 }
 

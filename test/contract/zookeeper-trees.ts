@@ -2,7 +2,7 @@
 import { crc32 } from "node:zlib";
 import type { SnapshotVisitor } from "../../core/zookeeper/files/snapshot";
 import type { ZnodeView } from "../../core/zookeeper/files/znode";
-import { leaderOf, type LiveEnsemble } from "../../core/zookeeper/live/ensemble";
+import { leaderOf, type Peer } from "../../core/zookeeper/live/peers";
 import { readServedTree } from "../../core/zookeeper/snapshot/served-tree";
 
 export interface Tree {
@@ -12,11 +12,11 @@ export interface Tree {
   readonly order: readonly string[];
 }
 
-export async function treeOf(ensemble: LiveEnsemble): Promise<Tree> {
-  const leader = await leaderOf(ensemble);
+export async function treeOf({ servers }: { readonly servers: readonly Peer[] }): Promise<Tree> {
+  const leader = await leaderOf(servers);
   if (!leader) throw new Error("no leader");
   const reader = new TreeReader();
-  await readServedTree({ host: leader.server.host, ...leader.server.quorum }, reader);
+  await readServedTree(leader.peer, reader);
   return reader.tree();
 }
 

@@ -170,7 +170,7 @@ test("no old server starts in an undo: once somebody has started that ensemble, 
   expect(failed).toContain("this may be the only copy. Start that ensemble, and run the same command again");
   await Promise.all(oldEnsemble.map(({ name }) => scene.on(name, `${OLD_SERVER} start`)));
   await untilQuorum(oldEnsemble);
-  expect((await follow(back)).said).toContain("zk-new1  put version-2 back");
+  expect((await follow(back)).said).toContain("zk-new1  restore version-2");
 });
 
 test("somebody starts a new server in an undo: once it is stopped, the same command restores its folders", async () => {
@@ -188,10 +188,10 @@ test("somebody starts a new server in an undo: once it is stopped, the same comm
   const { said } = await scene.up(back).finally(() => meddling.mockRestore());
 
   expect(said).toMatch(/zk-new1.*a server that runs.*stop it, and run the same command again/s);
-  expect(said).not.toContain("zk-new1  put version-2 back");
+  expect(said).not.toContain("zk-new1  restore version-2");
   await scene.on("zk-new1", newServer("stop"));
   await untilSays("zk-new1", "ECONNREFUSED");
-  expect((await follow(back)).said).toContain("zk-new1  put version-2 back");
+  expect((await follow(back)).said).toContain("zk-new1  restore version-2");
 });
 
 test("a new host is out of reach at a live cutover: without the file and after a reboot, its server serves clients", async () => {

@@ -101,6 +101,6 @@ test("a new server goes down when the operator dies after it went over: nothing 
 test("a rollback by snapshot is killed after its test write: the second proof passes too", async () => {
   const back = { ...desired(), strategy: "snapshot", active: "source" } as const;
   expect((await scene.up(back, diesAt(after("zk.prove")))).failed).toContain("dies here");
-  expect(await scene.up(back)).toMatchObject({ failed: "", said: expect.stringContaining("prove: znodes") });
+  expect(await scene.up(back)).toMatchObject({ failed: "", said: expect.stringContaining("verify: znodes") });
   await expectRows();
 });

@@ -58,7 +58,7 @@ test.each([
   expect((await scene.forward(desired)).failed).toBe("");
   if (isUsed) await write(scene.lab.inventory.new, "/used", 1);
   const { said, failed } = await withCoarseClocks(scene, () => scene.back(desired));
-  expect([failed, said.includes("prove: znodes")]).toEqual(["", isUsed]);
+  expect([failed, said.includes("verify: znodes")]).toEqual(["", isUsed]);
   await expectOwnSessionIds();
 });
 

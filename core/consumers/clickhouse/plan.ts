@@ -34,6 +34,7 @@ import { tryCanarySteps } from "./steps/try-canary";
 import { tryEditStep, type Trial } from "./steps/try-edit";
 import { tryReloadStep } from "./steps/try-reload";
 import { reloadsZooKeeper } from "./version";
+import { ensembleFrom } from "../../zookeeper/ensemble-of";
 
 /** Tries what the repointing will do, before anything is copied. If this fails, nobody has been fenced yet. */
 export function preflightClickHouse(
@@ -103,7 +104,7 @@ export function fenceClickHouse(
   return stagesOf(
     "fence",
     ...pauses.map((step) => [step]),
-    addresses.length > 0 ? [writersGoneStep(desired, from)] : [],
+    addresses.length > 0 ? [writersGoneStep(desired, ensembleFrom(from))] : [],
     servers.flatMap(fence),
   );
 }

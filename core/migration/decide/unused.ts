@@ -3,7 +3,6 @@ import { backUpData } from "../../zookeeper/snapshot/back-up-data";
 import { touchedSince } from "../../zookeeper/snapshot/untouched";
 import { worksOn } from "../repoint/consumers";
 import type { Context } from "../context";
-import { sideOf } from "../sides";
 
 /**
  * Whether nobody has used the target yet. A target that got all the data must show this by its zxid. If it got only a
@@ -11,10 +10,10 @@ import { sideOf } from "../sides";
  */
 export async function isUnused(context: Context): Promise<boolean> {
   const { world, desired, history } = context;
-  const target = sideOf(desired.target);
+  const target = world.ensemble("target");
   const work = await Promise.all(desired.consumers.map((consumer) => worksOn(context, consumer, "target")));
   if (work.includes(true)) return false;
   const seen = await touchedSince(history.undoable, world, target);
-  const gotAll = history.undoable && backUpData.argsIn(history.undoable.plan) !== undefined;
+  const gotAll = history.undoable && backUpData.isIn(history.undoable.plan);
   return gotAll ? seen === "untouched" : desired.consumers.length > 0;
 }

@@ -18,8 +18,8 @@ export function withConsumers(
   consumers: readonly ObservedConsumer[],
   fenced: ReadonlySet<string> = new Set(),
 ): DataMove {
-  const { route, origin, destination } = move;
-  const direction = { from: origin, to: destination, restore: route.to === "source" };
+  const { route, from, to } = move;
+  const direction = { from, to, restore: route.to === "source" };
   const fences = consumers.map((one) => {
     const isFenced = fenced.has(one.consumer.name);
     const fence = one.fence({
@@ -65,7 +65,7 @@ export function repointStages(desired: MigrationArgs, consumer: ObservedConsumer
   const joined = stages.flatMap(({ steps }) => steps).find((step) => step.pointOfNoReturn === true);
   const guarded: Stage[] = direction.leftServes
     ? []
-    : [{ phase: "repoint", steps: [stayedFencedStep(direction.from, route.to, joined?.id)] }];
+    : [{ phase: "repoint", steps: [stayedFencedStep(sidesOf(desired, route.to).from, joined?.id)] }];
   return [...guarded, ...stages].filter(({ steps }) => steps.length > 0);
 }
 

@@ -6,7 +6,6 @@ import type { Route } from "../../engine/route";
 import type { Plan } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import { observeEnsemble } from "../../zookeeper/observe";
-import { sideOfManaged } from "../../zookeeper/side";
 import { findCrossReferences } from "../../zookeeper/snapshot/cross-references";
 import { foreignClients } from "../../zookeeper/snapshot/observe";
 import { checkSupervisors } from "../../zookeeper/supervisor";
@@ -18,7 +17,7 @@ import { observeReachability } from "../preflight/reachability";
 import type { Context } from "../context";
 import { stillFenced } from "../context";
 import type { MigrationArgs } from "../args";
-import { sideOf, withFlags } from "../sides";
+import { withFlags } from "../sides";
 import { STRATEGIES } from "../strategies/kinds";
 import { checkFollowing } from "../strategies/live";
 import type { ForwardFacts } from "../strategies/strategy";
@@ -36,8 +35,8 @@ export async function observeForward(context: Context): Promise<ForwardFacts> {
   const fenced = stillFenced(context);
   const consumers = await observeWorking(context, fenced);
   // This comes after the consumers. While we wait for them, other clients find the source again too.
-  const source = sideOf(desired.source);
-  const target = sideOfManaged(desired.target);
+  const source = world.ensemble("source");
+  const target = world.ensemble("target");
   const [ensemble, onTarget] = await Promise.all([
     observeEnsemble(world, source),
     observeEnsemble(world, target),
@@ -50,7 +49,7 @@ export async function observeForward(context: Context): Promise<ForwardFacts> {
   const claims = await checkBeforeMove(context, { source: ensemble, target: onTarget }, clients);
   return {
     ways,
-    source: withFlags(desired.source, ensemble),
+    source: withFlags(source, ensemble),
     target,
     ensemble,
     ensembleProblems: [...crossReferences, ...claims],
@@ -116,7 +115,7 @@ export function planForward(desired: MigrationArgs, facts: ForwardFacts, route: 
   const { source, target, consumers, fenced } = facts;
   const problems = checkForward(desired, facts, route);
   if (problems.length > 0) throw new Refusal(problems);
-  const sides = { route, origin: source, destination: target };
+  const sides = { route, from: source, to: target };
   const plan = STRATEGIES[route.strategy].plan(
     withConsumers({ desired, ...sides }, consumers, fenced),
     facts,

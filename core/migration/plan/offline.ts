@@ -40,8 +40,7 @@ export function planMoveOffline(
 
 function planRoute(desired: MigrationArgs, route: Route, consumers: readonly ObservedConsumer[]): Plan {
   const { to } = route;
-  const { from: origin, to: destination } = sidesOf(desired, to);
-  const move = withConsumers({ desired, route, origin, destination }, consumers);
+  const move = withConsumers({ desired, route, ...sidesOf(desired, to) }, consumers);
   const plan = STRATEGIES[route.strategy].offline(move);
   const checks = to === "target" ? checksBefore(desired, consumers) : [];
   return { ...plan, stages: [...checks, ...plan.stages] };

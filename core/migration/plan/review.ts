@@ -8,8 +8,6 @@ import { describeSteps } from "../../engine/plan-text";
 import type { Plan } from "../../engine/step";
 import { clientLimitOf, readClientLimit } from "../../zookeeper/config-files";
 import { countZnodes } from "../../zookeeper/observe";
-import type { Side } from "../../zookeeper/side";
-import { addressesOf } from "../../zookeeper/side";
 import { warnOfManaged } from "../preflight/managed";
 import type { Context } from "../context";
 import type { MigrationArgs } from "../args";
@@ -18,6 +16,7 @@ import { STRATEGIES } from "../strategies/kinds";
 import type { DataReview, ForwardFacts } from "../strategies/strategy";
 import type { Route } from "../../engine/route";
 import { movesAll } from "../../engine/route";
+import type { Ensemble } from "../../zookeeper/ensemble";
 
 export interface Review extends Omit<DataReview, "pauseParts"> {
   readonly moves: string;
@@ -55,8 +54,8 @@ export async function reviewForward(
     moves:
       `${ensemble.version ?? "?"} ${formatWithLeader(source, ensemble.leader?.name)} → ` +
       `${desired.target.version} ${formatWithLeader(target)}${goesOn}`,
-    from: addressesOf(source).join(","),
-    to: addressesOf(target).join(","),
+    from: source.connectString,
+    to: target.connectString,
     ...data,
     pause: pauseParts === undefined ? pause : `${pause}: ${pauseParts}`,
     clients: formatClients(facts, desired, route),
@@ -124,7 +123,7 @@ export function foundOf(desired: MigrationArgs, facts: ForwardFacts, route: Rout
 }
 
 /** `zk-old1 zk-old2 (leader) zk-old3` */
-function formatWithLeader({ servers }: Side, leader?: string): string {
+function formatWithLeader({ servers }: Ensemble, leader?: string): string {
   return servers.map(({ name }) => (name === leader ? `${name} (leader)` : name)).join(" ");
 }
 

@@ -4,7 +4,6 @@ import { Refusal } from "../../engine/errors";
 import type { Route } from "../../engine/route";
 import type { Plan } from "../../engine/step";
 import { observeEnsemble } from "../../zookeeper/observe";
-import { sideOfManaged } from "../../zookeeper/side";
 import { foreignClients } from "../../zookeeper/snapshot/observe";
 import { observeClients, observeConsumers } from "../repoint/consumers";
 import { checkBeforeRollback } from "../preflight/check-ensembles";
@@ -12,7 +11,6 @@ import { checkCommands } from "../preflight/check-commands";
 import { checkForeign } from "../preflight/check-move";
 import type { Context } from "../context";
 import { stillFenced } from "../context";
-import { sidesOf } from "../sides";
 import { bySnapshot, checkRollbackRoute, forwardRoute, rollbackRoute } from "../route";
 import { STRATEGIES } from "../strategies/kinds";
 import { carriedBy, withConsumers } from "./consumer-stages";
@@ -31,7 +29,7 @@ export async function planRollback(
   const wanted = rollbackRoute(desired, forward);
   const contradictions = checkRollbackRoute(wanted, forward);
   if (contradictions.length > 0) throw new Refusal(contradictions);
-  const { from, to } = sidesOf(desired, "source");
+  const [from, to] = [world.ensemble("target"), world.ensemble("source")];
   const carries = carriedBy(wanted);
   const [target, source, consumers] = await Promise.all([
     observeEnsemble(world, from),
@@ -47,7 +45,7 @@ export async function planRollback(
     ...(await checkCommands(world, desired)),
   ];
   if (problems.length > 0) throw new Refusal(problems);
-  const move = { desired, route, origin: from, destination: back.source };
+  const move = { desired, route, from, to: back.source };
   return { plan: back.plan(withConsumers(move, consumers, stillFenced(context))), route, consumers };
 }
 
@@ -59,7 +57,7 @@ export async function refuseNewClients({
   world,
   desired,
 }: Pick<Context, "world" | "desired">): Promise<void> {
-  const target = sideOfManaged(desired.target);
+  const target = world.ensemble("target");
   const [facts, clients] = await Promise.all([
     observeEnsemble(world, target),
     observeClients(world, desired, target),

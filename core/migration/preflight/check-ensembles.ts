@@ -28,8 +28,8 @@ export async function checkBeforeMove(
     checkVisible(source, ensembles.source),
     checkMembers(source, ensembles.source),
     checkStoppable(context, ensembles, "target"),
-    replaces ? checkNoClients(world, { ...target, ...ensembles.target }, isOurs ? clients : new Set()) : [],
-    replaces && !isOurs ? checkNoZnodes(world, target, ensembles.target) : [],
+    replaces ? checkNoClients(target, ensembles.target, isOurs ? clients : new Set()) : [],
+    replaces && !isOurs ? checkNoZnodes(target, ensembles.target) : [],
     replaces && isOurs ? checkReplaced(context, "target") : [],
   ]);
   return [...checkConfigsKnown(ensembles.source), ...problems.flat()];

@@ -2,9 +2,8 @@
 import { gt, lt } from "semver";
 import type { Problem } from "../../engine/errors";
 import type { EnsembleFacts } from "../../zookeeper/observe";
-import type { Server, Side } from "../../zookeeper/side";
-import { quorumOf, votersOf } from "../../zookeeper/side";
 import type { MigrationArgs } from "../args";
+import type { Ensemble } from "../../zookeeper/ensemble";
 
 /** @param left the side that is about to be stopped */
 export function checkForeign(
@@ -64,16 +63,16 @@ export function checkSessions({ target }: Pick<MigrationArgs, "target">, ensembl
   ];
 }
 
-export function checkQuorum(side: Side, reachable: readonly Server[]): Problem[] {
-  const voters = votersOf(side).servers;
-  const reached = voters.filter(({ name }) => reachable.some((one) => one.name === name));
-  if (reached.length >= quorumOf(side)) return [];
+export function checkQuorum(ensemble: Ensemble, reachable: readonly string[]): Problem[] {
+  const voters = ensemble.voters.servers;
+  const reached = voters.filter(({ name }) => reachable.includes(name));
+  if (reached.length >= ensemble.quorum) return [];
   return [
     {
       code: "hosts-without-quorum",
       where: voters.map((server) => server.name).join(", "),
       found: `${reached.length} of ${voters.length} hosts reachable`,
-      expected: `at least ${quorumOf(side)}, a quorum`,
+      expected: `at least ${ensemble.quorum}, a quorum`,
       fix: "Bring hosts back: an ensemble without a quorum cannot take the data.",
     },
   ];

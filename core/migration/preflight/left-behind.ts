@@ -5,10 +5,9 @@
 import type { Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
-import type { HostAccess } from "../../transports/contract";
 import { epochOf } from "../../zookeeper/files/zxid-order";
 import { followOrigin } from "../../zookeeper/live/follow-step";
-import { quorumOf, formatServers } from "../../zookeeper/side";
+import { formatServers } from "../../zookeeper/side";
 import { hasBackup } from "../../zookeeper/snapshot/backup";
 import type { Since } from "../../zookeeper/snapshot/changes-after";
 import { changesAfter } from "../../zookeeper/snapshot/changes-after";
@@ -17,7 +16,10 @@ import { stage } from "../../zookeeper/snapshot/stage";
 import { tail } from "../../zookeeper/snapshot/tail";
 import type { Context } from "../context";
 import type { History } from "../decide/history";
-import { sideOf, withObserversThen } from "../sides";
+import { earlierMove } from "../../zookeeper/snapshot/earlier-move";
+import { changesWhileFollowing } from "../../zookeeper/snapshot/while-following";
+import type { HostAccess } from "../../transports/contract";
+import type { Server } from "../../zookeeper/ensemble";
 
 /** The last transaction of that side which the other one got. Undefined if no move has copied all its data. */
 export function lastCopied(history: History, side: ActiveSide): Since | undefined {
@@ -25,7 +27,7 @@ export function lastCopied(history: History, side: ActiveSide): Since | undefine
   const zxid = tail.resultIn(move)?.lastZxid;
   if (!move || zxid === undefined) return undefined;
   // The user has given up the rest of that epoch, which may be on disks that could not be read.
-  const isRestLost = side === "target" && tail.argsIn(move.plan)?.acceptDataLoss === true;
+  const isRestLost = side === "target" && earlierMove(move)?.acceptDataLoss === true;
   return { zxid: isRestLost ? String(((epochOf(BigInt(zxid)) + 1n) << 32n) - 1n) : zxid };
 }
 
@@ -34,33 +36,30 @@ export function lastCopied(history: History, side: ActiveSide): Since | undefine
  * @returns what clients have written there since it was left; undefined if that cannot be told
  */
 export async function writesSinceLeft(
-  { world, desired, history }: Context,
+  { world, history }: Context,
   side: ActiveSide,
 ): Promise<readonly string[] | undefined> {
-  const ensemble =
-    side === "source"
-      ? withObserversThen(sideOf(desired.source), history.lastMoveTo("target"))
-      : sideOf(desired.target);
+  const observers = side === "source" ? earlierMove(history.lastMoveTo("target"))?.observers : [];
+  const ensemble = world.ensemble(side).with({ observers });
+  const { dataDir, dataLogDir } = ensemble;
   const unfinished = history.pendingMove ?? history.standby;
   const own = lastCopied(history, side);
   const read = async (host: HostAccess) => {
-    if (unfinished && (await hasBackup(host, { ...ensemble, run: unfinished.id }))) {
+    if (unfinished && (await hasBackup(host, { dataDir, dataLogDir, run: unfinished.id }))) {
       // This is a copy of ours. The server's own files were checked before they were backed up.
-      const seed = seedOf(unfinished);
-      return (seed && (await changesAfter(host, ensemble, seed))) ?? [];
+      return changesInCopy(ensemble.server(host.name), unfinished);
     }
     // A target that no rollback has copied was never left, or its loss was accepted.
     return side === "target" && !own ? [] : changesAfter(host, ensemble, own);
   };
-  const hosts = ensemble.servers.map(({ name }) => world.host(name));
-  return changesInEnsemble({ hosts, quorum: quorumOf(ensemble) }, read);
+  const hosts = ensemble.servers.map(({ host }) => host);
+  return changesInEnsemble({ hosts, quorum: ensemble.quorum }, read);
 }
 
-/** What the destination of a move began to follow from. Undefined from the cutover on, like a move by snapshot. */
-function seedOf({ plan, found }: Run): Since | undefined {
-  const zxid = stage.resultIn({ results: found })?.lastZxid;
-  const follows = followOrigin.argsIn(plan) !== undefined && !tail.resultIn({ results: found });
-  return follows && zxid !== undefined ? { zxid, follows } : undefined;
+/** None from the cutover on, and none in a move by snapshot: the undo of the move looks for those. */
+async function changesInCopy(server: Server, { plan, found: results }: Run): Promise<readonly string[]> {
+  const isFollowing = followOrigin.isIn(plan) && !tail.resultIn({ results });
+  return isFollowing ? changesWhileFollowing(server, stage.resultIn({ results })?.lastZxid) : [];
 }
 
 /** The reason against replacing the data of that side by a move. */
@@ -71,7 +70,7 @@ export async function checkReplaced(context: Context, side: ActiveSide): Promise
   return [
     {
       code: "writes-would-be-replaced",
-      where: formatServers(sideOf(context.desired[side])),
+      where: formatServers(context.world.ensemble(side)),
       found: formatWrites(changes, side),
       expected: `a ${side} as it was left: the move replaces its data`,
       fix:

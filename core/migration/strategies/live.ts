@@ -25,7 +25,7 @@ export const live: Strategy = {
     const problems = await checkHosts(context, facts);
     if (problems.length > 0) throw new Refusal(problems);
     const review = reviewTree(context, facts, await describeNewest(world, facts));
-    const ending = desired.acceptForeignClients ? await formatEndingSessions(world, facts.source) : [];
+    const ending = desired.acceptForeignClients ? await formatEndingSessions(facts.source) : [];
     return {
       ...review,
       cannotMove: ["sessions and ephemerals of the consumers", ...review.cannotMove, ...ending],
@@ -62,10 +62,10 @@ async function lookAtHosts(
   const { source, target } = facts;
   const tree = await describeNewest(world, facts);
   // We check both sides, because the rollback needs the same.
-  const hosts = [...source.servers, ...target.servers].map(({ name }) => world.host(name));
+  const hosts = [...source.servers, ...target.servers].map(({ host }) => host);
   return [
     ...(tree ? checkTree(formatServers(source), tree, desired.target) : []),
     ...(await checkFirewalls(hosts)),
-    ...(await checkReservedAddress(world, facts.source, desired.target)),
+    ...(await checkReservedAddress(facts.source, desired.target)),
   ];
 }

@@ -8,10 +8,10 @@ export const none: Strategy = {
   check: () => [],
   plan: (move, { ensemble }) => planPart(move, silentIn(ensemble)),
   offline: (move) => planPart(move),
-  async observeRollback({ desired }, { source, target }) {
+  async observeRollback({ world }, { source, target }) {
     return {
       problems: checkQuorumServes(source),
-      source: withFlags(desired.source, source),
+      source: withFlags(world.ensemble("source"), source),
       plan: (move) => planPart(move, silentIn(source, target)),
     };
   },

@@ -7,11 +7,9 @@
 import type { Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import type { EnsembleFacts } from "../../zookeeper/observe";
-import type { Side } from "../../zookeeper/side";
-import { sideOfManaged } from "../../zookeeper/side";
 import { distribute } from "../../zookeeper/snapshot/distribute";
 import type { MoveArgs } from "../../zookeeper/snapshot/move";
-import type { OriginChoice } from "../../zookeeper/snapshot/observe";
+import type { DonorChoice } from "../../zookeeper/snapshot/observe";
 import { chooseAnyhow, foreignClients } from "../../zookeeper/snapshot/observe";
 import { planMove, planOwnFiles } from "../../zookeeper/snapshot/plan";
 import { tail } from "../../zookeeper/snapshot/tail";
@@ -20,24 +18,26 @@ import { checkForeign, checkQuorum } from "../preflight/check-move";
 import { checkReplaced, lastCopied } from "../preflight/left-behind";
 import type { Context } from "../context";
 import type { MigrationArgs } from "../args";
-import { withFlags, withLimitsThen } from "../sides";
+import { withFlags, withTraitsThen } from "../sides";
 import type { DataMove, Ensembles, Rollback } from "./strategy";
+import type { Ensemble } from "../../zookeeper/ensemble";
 
 export async function observeSnapshotRollback(context: Context, ensembles: Ensembles): Promise<Rollback> {
   const { world, desired, history } = context;
-  const target = sideOfManaged(desired.target);
+  const target = world.ensemble("target");
   const forward = history.lastMoveTo("target");
-  const source = {
-    ...withLimitsThen(withFlags(desired.source, ensembles.source), ensembles.source, forward),
-    membership: distribute.resultIn(forward)?.membershipBefore,
-  };
+  const source = withTraitsThen(
+    withFlags(world.ensemble("source"), ensembles.source),
+    ensembles.source,
+    forward,
+  );
   const { acceptDataLoss } = desired;
-  const choice = await chooseAnyhow(world, target, { ...ensembles.target, acceptDataLoss });
+  const choice = await chooseAnyhow(target, { ...ensembles.target, acceptDataLoss });
   const hosts = {
-    reachableOrigin: reachable(ensembles.target),
-    reachableDestination: reachable(ensembles.source),
-    runningDestination: ensembles.source.servers.flatMap(({ server, seen }) =>
-      seen?.pid === undefined ? [] : [server],
+    reachableFrom: reachable(ensembles.target),
+    reachableTo: reachable(ensembles.source),
+    runningTo: ensembles.source.servers.flatMap(({ server, seen }) =>
+      seen?.pid === undefined ? [] : [server.name],
     ),
   };
   const clients = await observeClients(world, desired, target);
@@ -45,7 +45,7 @@ export async function observeSnapshotRollback(context: Context, ensembles: Ensem
   return {
     problems: [
       ...formatWhatIsLost(choice, desired, forward),
-      ...checkQuorum(source, hosts.reachableDestination),
+      ...checkQuorum(source, hosts.reachableTo),
       ...(await checkSourceClients(context, source, ensembles.source)),
       ...(await checkReplaced(context, "source")),
       ...checkForeign(desired, foreign, "target"),
@@ -53,26 +53,30 @@ export async function observeSnapshotRollback(context: Context, ensembles: Ensem
     source,
     // Nobody can follow an ensemble that has no leader. And the relay needs every host, since any of them may come to lead.
     canFollow:
-      choice.origin?.fromLeads === true &&
-      hosts.reachableOrigin.length === target.servers.length &&
-      hosts.reachableDestination.length === source.servers.length,
+      choice.chosen?.donorLeads === true &&
+      hosts.reachableFrom.length === target.servers.length &&
+      hosts.reachableTo.length === source.servers.length,
     plan(move) {
-      const { origin } = choice;
-      const wanted = moveDesiredOf({ ...move, clients });
-      if (!origin) return planOwnFiles(wanted, hosts);
-      const foldOn = { server: origin.from, side: target };
-      const destinationUnchangedSince = acceptDataLoss ? undefined : lastCopied(history, "source");
-      return planMove(wanted, { ...origin, ...hosts, foldOn, destinationUnchangedSince });
+      const { chosen } = choice;
+      const wanted = moveArgsOf({ ...move, clients });
+      if (!chosen) return planOwnFiles(wanted, hosts);
+      return planMove(wanted, {
+        ...chosen,
+        ...hosts,
+        compactOn: chosen.donor,
+        toUnchangedSince: acceptDataLoss ? undefined : lastCopied(history, "source")?.zxid,
+        membership: distribute.resultIn(forward)?.membershipBefore,
+      });
     },
   };
 }
 
-export function moveDesiredOf(move: DataMove): MoveArgs {
-  const { route, origin, destination, desired, consumerFence, redirections, clients } = move;
+export function moveArgsOf(move: DataMove): MoveArgs {
+  const { route, from, to, desired, consumerFence, redirections, clients } = move;
   return {
     route,
-    origin,
-    destination,
+    from,
+    to,
     consumerFence: [...consumerFence.check, ...consumerFence.stop],
     redirections,
     acceptDataLoss: desired.acceptDataLoss,
@@ -82,11 +86,11 @@ export function moveDesiredOf(move: DataMove): MoveArgs {
 
 /** If the target has no usable files, only the source's own are left. Says what would be lost with them. */
 function formatWhatIsLost(
-  choice: OriginChoice,
+  choice: DonorChoice,
   desired: MigrationArgs,
   forward: Run | undefined,
 ): readonly Problem[] {
-  if (choice.origin) return choice.problems;
+  if (choice.chosen) return choice.problems;
   if (desired.acceptDataLoss) return [];
   const lastZxid = tail.resultIn(forward)?.lastZxid;
   const then = lastZxid === undefined ? "the fence" : `zxid 0x${BigInt(lastZxid).toString(16)}`;
@@ -110,7 +114,7 @@ function formatWhatIsLost(
  */
 async function checkSourceClients(
   { world, desired }: Context,
-  source: Side,
+  source: Ensemble,
   facts: EnsembleFacts,
 ): Promise<Problem[]> {
   if (desired.acceptForeignClients && desired.acceptDataLoss) return [];
@@ -125,5 +129,5 @@ async function checkSourceClients(
 }
 
 function reachable(facts: EnsembleFacts) {
-  return facts.servers.filter((one) => one.seen !== undefined).map((one) => one.server);
+  return facts.servers.filter((one) => one.seen !== undefined).map((one) => one.server.name);
 }

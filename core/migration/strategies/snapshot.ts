@@ -12,30 +12,33 @@ import type { TreeSummary } from "../../zookeeper/files/tree-summary";
 import { unpacked } from "../../zookeeper/files/unpack";
 import type { SeenServer } from "../../zookeeper/observe";
 import { countZnodes } from "../../zookeeper/observe";
-import { formatServers, sideOfManaged } from "../../zookeeper/side";
+import { formatServers } from "../../zookeeper/side";
 import { checkLogins } from "../../zookeeper/snapshot/check-logins";
-import type { Origin } from "../../zookeeper/snapshot/observe";
 import { chooseServing, checkFolders } from "../../zookeeper/snapshot/observe";
 import { planMove } from "../../zookeeper/snapshot/plan";
-import { checkUnfit, kindsDeletedBy, limitsOfSide } from "../../zookeeper/snapshot/unfit";
+import { checkUnfit, kindsDeletedBy, limitsOf } from "../../zookeeper/snapshot/unfit";
 import { checkSessions } from "../preflight/check-move";
 import type { Context } from "../context";
 import { formatBytes, formatCount, upperBound } from "../plan/bounds";
-import { moveDesiredOf, observeSnapshotRollback } from "./snapshot-rollback";
+import { moveArgsOf, observeSnapshotRollback } from "./snapshot-rollback";
 import type { DataMove, DataReview, ForwardFacts, Strategy } from "./strategy";
 import type { MigrationArgs } from "../args";
+import { targetOf, type Donor } from "../../zookeeper/snapshot/move";
+import { namesIn, type Ensemble } from "../../zookeeper/ensemble";
 
 export const snapshot: Strategy = {
   check: (desired, facts) => [...checkSource(desired, facts), ...checkLogins(facts.ensemble, desired.target)],
   plan(move, { ensemble, clients }) {
-    const { origin } = chooseServing(ensemble);
-    if (!origin) throw new Error("a source without a leader should have been refused");
-    return planHealthy({ ...move, clients }, origin);
+    const { chosen } = chooseServing(ensemble);
+    if (!chosen) throw new Error("a source without a leader should have been refused");
+    return planHealthy({ ...move, clients }, chosen);
   },
   offline(move) {
-    const from = move.origin.servers[0];
-    if (!from) throw new Error("an ensemble without servers");
-    return planHealthy(move, { from, fromIs: "or whichever leads then", fromLeads: true });
+    return planHealthy(move, {
+      donor: firstOf(move.from),
+      donorIs: "or whichever leads then",
+      donorLeads: true,
+    });
   },
   observeRollback: observeSnapshotRollback,
   async review(context, facts) {
@@ -54,18 +57,18 @@ export function checkSource(desired: MigrationArgs, { ensemble, source }: Forwar
 }
 
 /** Plans a move between two ensembles whose hosts can all be reached. */
-function planHealthy(move: DataMove, from: Origin): Plan {
-  const { origin, destination, desired } = move;
-  // The new ensemble has the newer version, so the folding is done with it in both directions.
-  const side = sideOfManaged(desired.target);
-  const server = side.servers[0];
-  if (!server) throw new Error("an ensemble without servers");
-  return planMove(moveDesiredOf(move), {
-    ...from,
-    foldOn: { server, side },
-    reachableOrigin: origin.servers,
-    reachableDestination: destination.servers,
+function planHealthy(move: DataMove, donor: Donor): Plan {
+  return planMove(moveArgsOf(move), {
+    ...donor,
+    compactOn: firstOf(targetOf(move)),
+    reachableFrom: namesIn(move.from),
+    reachableTo: namesIn(move.to),
   });
+}
+
+function firstOf({ servers: [first] }: Ensemble): string {
+  if (!first) throw new Error("an ensemble without servers");
+  return first.name;
 }
 
 /**
@@ -77,7 +80,7 @@ export function reviewTree(
   facts: ForwardFacts,
   tree: TreeSummary | undefined,
 ): DataReview {
-  const limits = limitsOfSide(facts.target, desired.acceptDataLoss);
+  const limits = limitsOf(facts.target, desired.acceptDataLoss);
   const unfit = tree ? checkUnfit(formatServers(facts.target), limits, tree) : [];
   if (unfit.length > 0) throw new Refusal(unfit);
   // The leader's current count. Its newest snapshot may be days old.

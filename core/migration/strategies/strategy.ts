@@ -7,11 +7,12 @@ import type { Problem } from "../../engine/errors";
 import type { Plan } from "../../engine/step";
 import type { Redirection } from "../../zookeeper/live/redirect";
 import type { EnsembleFacts } from "../../zookeeper/observe";
-import type { Side } from "../../zookeeper/side";
 import type { Reachability } from "../preflight/reachability";
 import type { Context } from "../context";
 import type { MigrationArgs } from "../args";
 import type { Route } from "../../engine/route";
+import type { Ensemble } from "../../zookeeper/ensemble";
+import type { FromTo } from "../../zookeeper/define-step";
 
 export interface Strategy {
   /** The reasons against going forward from the source as it was found. Pure. */
@@ -29,25 +30,23 @@ export interface Strategy {
   review(context: Pick<Context, "world" | "desired">, facts: ForwardFacts, route: Route): Promise<DataReview>;
 }
 
-export interface DataMove {
+export interface DataMove extends FromTo {
   readonly route: Route;
-  readonly origin: Side;
-  readonly destination: Side;
   /** What stops the consumers' writes before the data moves. */
   readonly consumerFence: FenceStages;
-  /** Consumers that go over by themselves to a destination that has followed live. */
+  /** Consumers that are redirected to an ensemble that has followed live. */
   readonly redirections: readonly Redirection[];
   /** Znodes of the consumers that are never copied. */
   readonly excluded: readonly string[];
-  /** See {@link ForwardFacts.clients}. Missing for a plan that is only shown. */
+  /** See {@link ForwardFacts.clients}. Missing for an offline plan. */
   readonly clients?: ForwardFacts["clients"];
   readonly desired: MigrationArgs;
 }
 
 /** Everything that a move forward is planned from. The review prints it. */
 export interface ForwardFacts {
-  readonly source: Side;
-  readonly target: Side;
+  readonly source: Ensemble;
+  readonly target: Ensemble;
   readonly ensemble: EnsembleFacts;
   /** Where the two ensembles are not what the arguments claim: their members, their processes, an unused target. */
   readonly ensembleProblems: readonly Problem[];
@@ -72,7 +71,7 @@ export interface Ensembles {
 export interface Rollback {
   readonly problems: readonly Problem[];
   /** The side that is joined, with the version and the limits that its servers have. */
-  readonly source: Side;
+  readonly source: Ensemble;
   /** Whether the source can follow the target live. @default false */
   readonly canFollow?: boolean;
   plan(move: DataMove): Plan;

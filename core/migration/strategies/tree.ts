@@ -14,10 +14,10 @@ export const tree: Strategy = {
   check: (_desired, { ensemble }) => checkQuorumServes(ensemble),
   plan: (move, { ensemble }) => planPart(move, silentIn(ensemble)),
   offline: (move) => planPart(move),
-  async observeRollback({ desired }, { source, target }) {
+  async observeRollback({ world }, { source, target }) {
     return {
       problems: [...checkQuorumServes(source), ...checkQuorumServes(target).map(orRecover)],
-      source: withFlags(desired.source, source),
+      source: withFlags(world.ensemble("source"), source),
       plan: (move) => planPart(move, silentIn(source, target)),
     };
   },
@@ -42,12 +42,20 @@ export const tree: Strategy = {
 
 /** @param silent servers that do not serve although a quorum does. The move does without them. */
 export function planPart(
-  { route, origin, destination, excluded, consumerFence: fence }: DataMove,
+  { route, from, to, excluded, consumerFence: fence }: DataMove,
   silent?: ReadonlySet<string>,
 ): Plan {
-  const { to, roots = [] } = route;
+  const { roots = [] } = route;
   return {
-    ...planTreeMove({ operation: moveTo(to), origin, destination, silent, roots, excluded, fence }),
+    ...planTreeMove({
+      operation: moveTo(route.to),
+      origin: from,
+      destination: to,
+      silent,
+      roots,
+      excluded,
+      fence,
+    }),
     route,
   };
 }

@@ -3,24 +3,22 @@
  * source is checked too: it follows in a rollback.
  */
 import { ifReachable, type Problem } from "../../engine/errors";
-import type { World } from "../../transports/contract";
 import { askPatiently, RESERVED_ADDRESS } from "../ask";
 import type { EnsembleArgs } from "../args";
-import { endpointsOf, type Ensemble } from "../side";
+import type { Ensemble } from "../ensemble";
 
 export async function checkReservedAddress(
-  world: World,
   source: Ensemble,
   { zooCfg }: Pick<EnsembleArgs, "zooCfg">,
 ): Promise<Problem[]> {
   const unreached = await Promise.all(
-    endpointsOf(world, source).map(async (server) => {
+    source.servers.map(async (server) => {
       const [usual, reserved] = await Promise.all([
-        ifReachable(askPatiently(server)),
-        ifReachable(askPatiently({ ...server, address: RESERVED_ADDRESS })),
+        ifReachable(server.status()),
+        ifReachable(askPatiently({ ...server.endpoint, address: RESERVED_ADDRESS })),
       ]);
       if (usual?.kind !== "serving" || reserved?.kind === "serving") return [];
-      return { where: server.host.name, found: `a server that does not answer at ${RESERVED_ADDRESS}` };
+      return { where: server.name, found: `a server that does not answer at ${RESERVED_ADDRESS}` };
     }),
   );
   const bound = zooCfg["clientPortAddress"] ?? "0.0.0.0";

@@ -1,52 +1,50 @@
 /** Closes a server's client port in its host's firewall. Clients are refused, or they wait. */
+import { z } from "zod";
 import { HostUnreachable, MigrationError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { defineStep } from "../define-step";
+import { defineServerStep } from "../define-step";
 import { isMarkedClosed, markClosed, unmarkClosed } from "../disable";
-import { observeStopped } from "../service/stopped";
-import type { Server, Side } from "../side";
-import { close, endConnections, observationOf, isPortClosed, letIn, type PortRule } from "./port-rule";
+import { close, endConnections, observationOf, isPortClosed, letIn, ruleOf } from "./port-rule";
+import type { Server } from "../ensemble";
 
-export function closePortStep({ clientPort: port }: Side, server: Server): Step {
-  return closePort.step({
-    id: `close ${server.name}`,
-    host: server.name,
-    args: { port },
-    says: `refuse clients on port ${port} until the switch (firewall)`,
-    undo: "let clients in",
-    holdsUntil: `open ${server.name}`,
-  });
+export function closePortStep(server: Server): Step {
+  return closePort.step(
+    { server },
+    { id: `close ${server.name}`, params: {}, holdsUntil: `open ${server.name}` },
+  );
 }
 
-export function holdClientsStep({ clientPort: port }: Side, server: Server): Step {
-  return closePort.step({
-    id: `hold ${server.name}`,
-    host: server.name,
-    args: { port, silent: true },
-    says: `let clients on port ${port} wait (firewall)`,
-    undo: "let them go on",
-  });
+export function holdClientsStep(server: Server): Step {
+  return closePort.step({ server }, { id: `hold ${server.name}`, params: { silent: true } });
 }
 
-export const closePort = defineStep<PortRule>({
+export const closePort = defineServerStep({
   kind: "zk.closePort",
-  async observe({ host, args }) {
-    const server = { host, port: args.port };
-    const isMarked = args.silent ?? isMarkedClosed(server);
-    return observationOf((await Promise.all([isPortClosed(server), isMarked])).every(Boolean), true);
+  role: "fence",
+  /** See `PortRule`. */
+  params: z.object({ silent: z.literal(true).optional() }),
+  describe({ server, params }) {
+    const { port } = ruleOf(server);
+    return params.silent
+      ? { action: `let clients on port ${port} wait (firewall)`, undo: "let them go on" }
+      : { action: `refuse clients on port ${port} until the cutover (firewall)`, undo: "let clients in" };
   },
-  async apply({ host, args }) {
-    await close(host, args);
-    if (!args.silent) await markClosed({ host, port: args.port });
+  async observe({ server: { endpoint }, params }) {
+    const isMarked = params.silent ?? isMarkedClosed(endpoint);
+    return observationOf((await Promise.all([isPortClosed(endpoint), isMarked])).every(Boolean), true);
   },
-  async undo({ world, host, args }) {
+  async apply({ server, host, params }) {
+    await close(host, ruleOf(server, params.silent));
+    if (!params.silent) await markClosed(server.endpoint);
+  },
+  async undo({ server, host, params }) {
     // The server that followed was stopped before. If that failed, clients that know both ensembles would write there.
-    if (!args.silent && !(await observeStopped(world, { host, port: args.port })).done)
+    if (!params.silent && !(await server.observeStopped()).done)
       throw new MigrationError(`${host.name}: ZooKeeper still runs there, so no client is let in. Stop it.`);
-    if (!args.silent) await unmarkClosed({ host, port: args.port });
-    await letIn(host, args);
-    if (args.silent) await endConnections({ host, port: args.port }, "fin-wait-1");
+    if (!params.silent) await unmarkClosed(server.endpoint);
+    await letIn(host, ruleOf(server, params.silent));
+    if (params.silent) await endConnections(server.endpoint, "fin-wait-1");
   },
   // The host may be gone for good, and a reboot removes the rule. Whether the others serve is for `stop.ts` to say.
-  canSkipUndo: async ({ args }, failure) => args.silent === true && failure instanceof HostUnreachable,
+  canSkipUndo: async ({ params }, failure) => params.silent === true && failure instanceof HostUnreachable,
 });

@@ -1,5 +1,5 @@
 /**
- * Copies the last transactions to the destination after the origin was stopped. It replaces the tail of a move by
+ * Copies the last transactions after the ensemble that was followed has stopped. It replaces the tail of a move by
  * snapshot, and returns the same.
  *
  * Consumers are restarted after it. Their old sessions are ended, so that no consumer waits for its own ephemerals.
@@ -7,48 +7,47 @@
  */
 import { Refusal } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { defineStep, runsOnce } from "../define-step";
+import { defineMoveStep, runsOnce } from "../define-step";
 import { highestZxid } from "../ask";
 import { reachesServer } from "../files/choose-set";
-import { stopId } from "../service/stop";
 import type { MoveArgs, MoveFacts } from "../snapshot/move";
-import { stage } from "../snapshot/stage";
-import { reachedBefore, tail, type Tail } from "../snapshot/tail";
-import { relayingOf } from "./follow-step";
+import { fencedByParam, fenceIds, reachedBefore, tail, tailResult } from "../snapshot/tail";
 import { keptIn } from "./kept-sessions";
-import { endRelay, leaderFollowed, runningRelay, startRelay, type Relaying } from "./running";
+import { endRelay, ensureRelay, relayParams } from "./running";
+import { knowsContainers } from "../side";
 
-interface Args extends Relaying {
-  /** Ids of the steps that stopped the origin's servers. */
-  readonly fencedBy: readonly string[];
-}
-
-export function cutoverStep(desired: MoveArgs, facts: MoveFacts): Step {
-  return cutover.step({
-    host: facts.foldOn.server.name,
-    args: { ...relayingOf(desired, facts), fencedBy: facts.reachableOrigin.map(stopId) },
-    says: `bring the last transactions of ${facts.from.name}; end the consumers' old sessions`,
-    proves: "each transaction since the snapshot came out the same",
+export function cutoverStep(move: MoveArgs, facts: MoveFacts): Step {
+  const { donor, compactOn } = facts;
+  return cutover.step(move, {
+    host: compactOn,
+    params: { donor, knowsContainers: knowsContainers(move.to), fencedBy: fenceIds(move, facts) },
   });
 }
 
-export const cutover = defineStep<Args, Tail>({
+export const cutover = defineMoveStep({
   kind: "zk.switchOver",
   id: tail.id,
-  observe: runsOnce("nothing is missing", "not switched yet"),
-  async apply(work) {
-    const { world, args, result, say } = work;
-    const relay = runningRelay(world) ?? (await startRelay(world, args, BigInt(result(stage).lastZxid)));
-    const leader = leaderFollowed(relay, args);
+  role: "copy",
+  params: relayParams.extend({ fencedBy: fencedByParam }),
+  result: tailResult,
+  describe: ({ params }) => ({
+    action: `bring the last transactions of ${params.donor}; end the consumers' old sessions`,
+    verifies: "each transaction since the snapshot came out the same",
+  }),
+  observe: runsOnce("nothing is missing", "no cutover yet"),
+  async apply(context) {
+    const { world, from, to, params, say } = context;
+    const relay = await ensureRelay(context);
+    const leader = from.server(params.donor);
     const { lastZxid, end } = await relay.finish(leader);
     // The leader may still have been writing a transaction that a quorum had already synced.
-    const where = `${leader.host.name}:${leader.dataLogDir}`;
-    const problems = reachesServer(where, lastZxid, reachedBefore(args.fencedBy, work));
+    const where = `${leader.name}:${leader.folders.log}`;
+    const problems = reachesServer(where, lastZxid, reachedBefore(params.fencedBy, context));
     if (problems.length > 0) throw new Refusal(problems);
-    const ended = await relay.endSessions(keptIn(work));
+    const ended = await relay.endSessions(keptIn(context));
     say(`${relay.progress().proven} transactions came out the same; ${ended} sessions ended`);
     await endRelay(world);
-    const zxid = (await highestZxid(world, args.destination)) ?? lastZxid;
+    const zxid = (await highestZxid(world, to)) ?? lastZxid;
     return { lastZxid: lastZxid.toString(), zxid: zxid.toString(), end };
   },
 });

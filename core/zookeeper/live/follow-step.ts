@@ -1,61 +1,50 @@
 /**
- * Lets the destination follow the origin live. The step is done when almost nothing is missing there. The relay
- * continues during the next steps, until the switch.
+ * Lets one ensemble follow the other live. The step is done when almost nothing is missing there. The relay
+ * continues during the next steps, until the cutover.
  */
+import { z } from "zod";
 import { setTimeout as pause } from "node:timers/promises";
 import { Refusal } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { defineStep } from "../define-step";
+import { defineMoveStep } from "../define-step";
 import { isQuorumDown } from "../service/quorum";
-import type { Side } from "../side";
-import { targetsOf, type MoveArgs, type MoveFacts } from "../snapshot/move";
-import { stage } from "../snapshot/stage";
+import { knowsContainers } from "../side";
+import type { MoveArgs, MoveFacts } from "../snapshot/move";
 import { tail } from "../snapshot/tail";
 import type { RelayProgress } from "./relay";
-import { endRelay, leaderFollowed, runningRelay, startRelay, type Joinable, type Relaying } from "./running";
+import { endRelay, ensureRelay, relayParams, runningRelay } from "./running";
+import { observersIn } from "../ensemble";
+import { namesParam } from "../snapshot/params";
 
-export function followStep(desired: MoveArgs, facts: MoveFacts): Step {
-  return followOrigin.step({
-    host: targetsOf(facts)[0] ?? "ops",
-    args: relayingOf(desired, facts),
-    says: `follow ${facts.from.name} live until nothing is missing`,
-    undo: "stop following",
+export function followStep(move: MoveArgs, facts: MoveFacts): Step {
+  return followOrigin.step(move, {
+    host: facts.reachableTo[0],
+    params: paramsOf(move, facts),
     startsAgain: true,
   });
 }
 
 /**
- * Runs right before the origin stops. The writers may have taken long to pause, and the relay may have failed
- * meanwhile. Then it is started again, or refused, while the origin still serves.
+ * Runs right before the followed ensemble stops. The writers may have taken long to pause, and the relay may have failed
+ * meanwhile. Then it is started again, or refused, while that one still serves.
  */
-export function stillFollowsStep(desired: MoveArgs, facts: MoveFacts): Step {
-  return followOrigin.step({
+export function stillFollowsStep(move: MoveArgs, facts: MoveFacts): Step {
+  return followOrigin.step(move, {
     id: "still follows",
-    host: targetsOf(facts)[0] ?? "ops",
-    args: relayingOf(desired, facts),
-    says: "make sure that it still follows",
+    host: facts.reachableTo[0],
+    params: { ...paramsOf(move, facts), again: true },
   });
 }
 
-/** What all steps of the relay need. */
-export function relayingOf({ origin, destination }: MoveArgs, { from }: MoveFacts): Relaying {
-  return {
-    origin: joinableOf(origin),
-    destination: joinableOf(destination),
-    version: destination.version ?? "3.4.5",
-    from: from.name,
-  };
+function paramsOf({ from, to }: MoveArgs, { donor }: MoveFacts) {
+  return { donor, knowsContainers: knowsContainers(to), fromObservers: observersIn(from) };
 }
 
-function joinableOf({ servers, clientPort, dataDir, dataLogDir }: Side): Joinable {
-  return { servers, clientPort, dataDir, dataLogDir };
-}
-
-/** In transactions. So few do not delay the switch noticeably. */
+/** In transactions. So few do not delay the cutover noticeably. */
 const NEXT_TO_NOTHING = 100;
 /**
- * In transactions: the work of a second or two. The writers continue, so the destination may fall behind again. It
- * catches up at the switch.
+ * In transactions: the work of a second or two. The writers continue, so the relay may fall behind again. It
+ * catches up at the cutover.
  */
 const SOON_BROUGHT = 1_000;
 /**
@@ -68,12 +57,18 @@ const SAY_EVERY_MS = 1_000;
 /** How long the relay may go on without catching up any further. */
 const PATIENCE_MS = 120_000;
 
-export const followOrigin = defineStep<Relaying>({
+export const followOrigin = defineMoveStep({
   kind: "zk.follow",
   id: "follow",
+  role: "copy",
+  params: relayParams.extend({ fromObservers: namesParam, again: z.boolean().optional() }),
+  describe: ({ params }) =>
+    params.again
+      ? { action: "make sure that it still follows" }
+      : { action: `follow ${params.donor} live until nothing is missing`, undo: "stop following" },
   async observe({ world, resultIfAny }) {
-    // Clients may have written there since the switch. Following is no longer possible, and no longer needed.
-    if (resultIfAny(tail)) return { done: true, found: "switched over" };
+    // Clients may have written there since the cutover. Following is no longer possible, and no longer needed.
+    if (resultIfAny(tail)) return { done: true, found: "past the cutover" };
     const progress = runningRelay(world)?.progress();
     if (!progress) return { done: false, found: "not followed" };
     const { behind, toReread } = progress;
@@ -82,8 +77,10 @@ export const followOrigin = defineStep<Relaying>({
       found: `${behind} transactions behind`,
     };
   },
-  async apply({ world, args, result, say }) {
-    const relay = runningRelay(world) ?? (await startRelay(world, args, BigInt(result(stage).lastZxid)));
+  async apply(context) {
+    const { world, params, say } = context;
+    const from = context.from.with({ observers: params.fromObservers });
+    const relay = await ensureRelay(context);
     const failed = relay.ended();
     failed.catch(() => {});
     let nearest = { behind: Infinity, at: performance.now() };
@@ -93,9 +90,9 @@ export const followOrigin = defineStep<Relaying>({
       const now = performance.now();
       const progress = relay.progress();
       if (relay.isReady && progress.behind <= NEXT_TO_NOTHING)
-        return relay.prepareFinish(leaderFollowed(relay, args));
+        return relay.prepareFinish(from.server(params.donor));
       // The run continues after the fence, so the rest is in the log.
-      if (!relay.isReady && (await isQuorumDown(world, args.origin))) return;
+      if (!relay.isReady && (await isQuorumDown(world, from))) return;
       if (progress.behind < nearest.behind) nearest = { behind: progress.behind, at: now };
       if (now > nearest.at + PATIENCE_MS) throw tooSlow(progress);
       if (now < said.at + SAY_EVERY_MS) continue;

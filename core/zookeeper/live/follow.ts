@@ -10,7 +10,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { HostUnreachable } from "../../engine/errors";
 import { BrokenFile } from "../files/broken-file";
 import { zxidIn } from "../files/txn";
-import { leaderOf, type Leader, type LiveEnsemble } from "./ensemble";
+import { leaderOf, type Leader, type Peer } from "./peers";
 import { readMissing } from "./gap";
 import { Ahead, Gap, Observer, type ObserverOptions } from "./observer";
 import { Spool, type SpoolOptions } from "./spool";
@@ -28,13 +28,13 @@ const LOOK_EVERY_MS = 50;
 
 /** @throws Refusal if some transactions are lost for good */
 export async function* follow(
-  ensemble: LiveEnsemble,
+  peers: readonly Peer[],
   options: FollowOptions,
 ): AsyncGenerator<readonly Buffer[], void, void> {
   const { signal } = options;
   let { after } = options;
   while (!signal.aborted) {
-    const joined = await join(ensemble, { ...options, after });
+    const joined = await join(peers, { ...options, after });
     for await (const transactions of joined ? received(joined, options) : []) {
       const last = transactions.at(-1);
       if (last) after = zxidIn(last);
@@ -52,20 +52,20 @@ interface Joined {
 }
 
 /** @returns undefined while no leader accepts us */
-async function join(ensemble: LiveEnsemble, options: FollowOptions): Promise<Joined | undefined> {
-  const leader = await leaderOf(ensemble);
+async function join(peers: readonly Peer[], options: FollowOptions): Promise<Joined | undefined> {
+  const leader = await leaderOf(peers);
   if (!leader) return undefined;
   const { after } = options;
   try {
-    return { leader, observer: await Observer.join(leader.server, options) };
+    return { leader, observer: await Observer.join(leader.peer, options) };
   } catch (error) {
     if (isLost(error) || (error instanceof Ahead && leader.zxid >= after)) return undefined;
     if (!(error instanceof Gap)) throw error;
   }
   // We join after the leader's last transaction, so that it forgets no more of them while we read its log.
-  const { zxid: upTo } = (await leaderOf({ servers: [leader.server] })) ?? leader;
+  const { zxid: upTo } = (await leaderOf([leader.peer])) ?? leader;
   try {
-    const observer = await Observer.join(leader.server, { ...options, after: upTo });
+    const observer = await Observer.join(leader.peer, { ...options, after: upTo });
     return { leader, observer, missing: { after, upTo } };
   } catch (error) {
     if (isLost(error) || error instanceof Gap || error instanceof Ahead) return undefined;
@@ -84,7 +84,7 @@ async function* received(
   // The error is thrown below, after everything that came before it has been passed on.
   reading.catch(() => {});
   try {
-    if (missing) yield* readMissing(leader.server, missing);
+    if (missing) yield* readMissing(leader.peer.server, missing);
     yield* spool.records();
     await reading;
   } finally {

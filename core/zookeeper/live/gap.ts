@@ -10,9 +10,9 @@ import { parseFileName, showZxid } from "../files/file-name";
 import { unread, walkLog, type LogVerdict } from "../files/log";
 import { zxidIn } from "../files/txn";
 import { counterOf, zxidOrder } from "../files/zxid-order";
-import type { LogPosition } from "../snapshot/changes-after";
 import { listFiles, logsFrom } from "../snapshot/judge-files";
-import type { LiveServer } from "./ensemble";
+import type { Server } from "../ensemble";
+import type { LogPosition } from "../snapshot/walk-logs";
 
 export interface Missing {
   /** The last transaction that is not missing. */
@@ -35,10 +35,10 @@ const LOOK_EVERY_MS = 20;
  * @throws Refusal if the log does not have all of them
  */
 export async function* readMissing(
-  server: LiveServer,
+  server: Server,
   { after, upTo, from }: Missing,
 ): AsyncGenerator<Buffer[], LogPosition | undefined, void> {
-  const where = `${server.host.name}:${server.dataLogDir}/version-2`;
+  const where = `${server.name}:${server.folders.log}/version-2`;
   let last = after;
   const batch: Buffer[] = [];
   const take = (payload: Buffer) => {
@@ -54,7 +54,7 @@ export async function* readMissing(
   while (!isDone()) {
     for (const name of await logNames(server, current?.file ?? after)) {
       const begin = current?.file === name ? current : unread(name);
-      const bytes = await server.host.readStream(`${server.dataLogDir}/version-2/${name}`, {
+      const bytes = await server.host.readStream(`${server.folders.log}/version-2/${name}`, {
         start: begin.usedBytes,
         withoutPadding: true,
       });
@@ -86,10 +86,10 @@ export async function* readMissing(
  * while everybody waits.
  * @returns undefined if it is not there
  */
-export async function placeOf(server: LiveServer, zxid: bigint): Promise<LogPosition | undefined> {
+export async function placeOf(server: Server, zxid: bigint): Promise<LogPosition | undefined> {
   let place: LogPosition | undefined;
   for (const name of await logNames(server, zxid - 1n)) {
-    const path = `${server.dataLogDir}/version-2/${name}`;
+    const path = `${server.folders.log}/version-2/${name}`;
     const bytes = await server.host.readStream(path, { withoutPadding: true });
     const walk = walkLog(unread(name), bytes as AsyncIterable<Buffer>, (payload, offset) => {
       if (zxidIn(payload) === zxid) place = { log: name, bytes: offset };
@@ -101,7 +101,10 @@ export async function placeOf(server: LiveServer, zxid: bigint): Promise<LogPosi
 }
 
 /** The log that was read last and the later ones, or all logs that may have transactions after a zxid. */
-async function logNames({ host, dataLogDir }: LiveServer, from: string | bigint): Promise<string[]> {
+async function logNames(
+  { host, folders: { log: dataLogDir } }: Server,
+  from: string | bigint,
+): Promise<string[]> {
   const { logs } = await listFiles(host, { dataDir: dataLogDir, dataLogDir });
   if (typeof from === "bigint") {
     const oldest = parseFileName(logs[0]?.name ?? "")?.zxid ?? 0n;

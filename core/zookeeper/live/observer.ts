@@ -11,13 +11,12 @@
  */
 import type { Duplex } from "node:stream";
 import { Refusal } from "../../engine/errors";
-import type { Endpoint } from "../../transports/contract";
 import { JuteWriter } from "../client/zkwire/jute";
 import { showZxid } from "../files/file-name";
 import { JuteStream } from "../files/jute-stream";
 import { counterOf, zxidOrder } from "../files/zxid-order";
-import type { LiveServer } from "./ensemble";
 import { encodePacket, PacketType, readPacket, unframed, type QuorumPacket } from "./quorum-packet";
+import type { Peer } from "./peers";
 
 export interface ObserverOptions {
   /** The last transaction that we have. */
@@ -91,9 +90,9 @@ export class Observer {
    * @throws Ahead if we have something that it does not have
    * @throws BrokenFile `truncated` if the connection ends
    */
-  static async join(server: LiveServer, options: ObserverOptions): Promise<Observer> {
+  static async join(leader: Peer, options: ObserverOptions): Promise<Observer> {
     const { after } = options;
-    const entered = await enter({ host: server.host, ...server.quorum }, after);
+    const entered = await enter(leader, after);
     const { socket, reader, how } = entered;
     const name = reader.file;
     try {
@@ -204,10 +203,10 @@ export interface Entered {
 }
 
 /** @param after the last transaction that we have, or 0 to get the whole tree */
-export async function enter({ host, port, address }: Endpoint, after: bigint): Promise<Entered> {
-  const socket = await host.dial(port, address);
+export async function enter({ server, quorum }: Peer, after: bigint): Promise<Entered> {
+  const socket = await server.joinQuorum(quorum);
   socket.on("error", () => {});
-  const reader = new JuteStream(`${host.name}:${port}`, untilLost(socket));
+  const reader = new JuteStream(`${server.name}:${quorum.port}`, untilLost(socket));
   try {
     // 3.5 and later read the version of our configuration after the protocol version. 3.4 ignores it.
     const info = new JuteWriter().long(OUR_ID).int(PROTOCOL).long(0n);

@@ -1,61 +1,53 @@
 /** Opens a client port that `close-port.ts` has closed. */
+import { z } from "zod";
 import { ifReachable } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { defineStep } from "../define-step";
+import { defineServerStep } from "../define-step";
 import { noLogIn, startsOnlyWhileClosed, unmarkClosed } from "../disable";
-import type { Server, Side } from "../side";
 import type { MoveArgs } from "../snapshot/move";
-import { observationOf, isPortClosed, letIn, type PortRule } from "./port-rule";
+import { observationOf, isPortClosed, letIn, ruleOf } from "./port-rule";
+import type { Server } from "../ensemble";
 
 /**
- * From then on, clients that go over by themselves write there. So the source's own files no longer have everything.
+ * From then on, clients that know both ensembles write there. So the source's own files no longer have everything.
  */
-export function openPortStep({ destination, consumersAt }: MoveArgs, server: Server): Step {
-  const { clientPort: port, dataLogDir } = destination;
-  return openPort.step({
-    id: `open ${server.name}`,
-    host: server.name,
-    args: { port, dataLogDir },
-    says: `let clients in on port ${port}`,
-    pointOfNoReturn: consumersAt ? true : undefined,
-  });
+export function openPortStep({ consumersAt }: MoveArgs, server: Server): Step {
+  return openPort.step(
+    { server },
+    { id: `open ${server.name}`, params: {}, pointOfNoReturn: consumersAt ? true : undefined },
+  );
 }
 
 /** Clients may connect again. Since no server runs there, they are refused at once and try the next address. */
-export function releaseClientsStep({ clientPort: port }: Side, server: Server): Step {
-  return openPort.step({
-    id: `release ${server.name}`,
-    host: server.name,
-    args: { port, silent: true },
-    says: "let waiting clients go over",
-  });
+export function releaseClientsStep(server: Server): Step {
+  return openPort.step({ server }, { id: `release ${server.name}`, params: { silent: true } });
 }
 
-interface Args extends PortRule {
-  /** Of a server that has followed. From now on it also starts after a reboot. */
-  readonly dataLogDir?: string;
-}
-
-export const openPort = defineStep<Args>({
+export const openPort = defineServerStep({
   kind: "zk.openPort",
-  async observe({ host, args: { port, dataLogDir }, say }) {
-    const isLinked = dataLogDir !== undefined && startsOnlyWhileClosed(host, dataLogDir);
-    const closed = await ifReachable(Promise.all([isPortClosed({ host, port }), isLinked]));
+  role: "resume",
+  /** Without `silent`, the server has followed. From now on it also starts after a reboot. */
+  params: z.object({ silent: z.literal(true).optional() }),
+  describe: ({ server, params }) => ({
+    action: params.silent ? "let waiting clients reconnect" : `let clients in on port ${ruleOf(server).port}`,
+  }),
+  async observe({ server: { host, endpoint, folders }, params, say }) {
+    const isLinked = !params.silent && startsOnlyWhileClosed(host, folders.log);
+    const closed = await ifReachable(Promise.all([isPortClosed(endpoint), isLinked]));
     if (closed) return observationOf(closed.includes(true), false);
     // The other servers serve without this host, and no later run comes back to it.
-    if (dataLogDir !== undefined) {
+    if (!params.silent) {
       say(
         "out of reach, so its server stays closed to clients. " +
-          `Once the host is back, remove ${noLogIn(dataLogDir)} there, reboot it, and start the server.`,
+          `Once the host is back, remove ${noLogIn(folders.log)} there, reboot it, and start the server.`,
       );
     }
     return { done: true, found: "out of reach" };
   },
-  async apply({ host, args }) {
-    const { port, dataLogDir } = args;
+  async apply({ server, params: { silent } }) {
     await Promise.all([
-      letIn(host, args),
-      dataLogDir !== undefined && unmarkClosed({ host, port }, dataLogDir),
+      letIn(server.host, ruleOf(server, silent)),
+      !silent && unmarkClosed(server.endpoint, server.folders.log),
     ]);
   },
 });

@@ -18,6 +18,7 @@ import type { Observation } from "../../engine/step";
 import type { Endpoint, HostAccess } from "../../transports/contract";
 import { RESERVED_ADDRESS } from "../ask";
 import { FIREWALL } from "./firewall";
+import type { Server } from "../ensemble";
 
 export interface PortRule {
   readonly port: number;
@@ -25,6 +26,11 @@ export interface PortRule {
    * Whether clients get no answer at all, not even that their connection has ended. @default false: they are refused
    */
   readonly silent?: boolean;
+}
+
+/** The rule for that server's client port. Asks no host. */
+export function ruleOf({ ensemble }: Server, silent?: boolean): PortRule {
+  return { port: ensemble.clientPort, silent };
 }
 
 /** Following may last for weeks. A host that has rebooted since has lost its rule. */
@@ -42,7 +48,7 @@ export function observationOf(isClosed: boolean, wanted: boolean): Observation<n
   return { done: isClosed === wanted, found: isClosed ? "refuses clients" : "open to clients" };
 }
 
-/** For a preview: complains about hosts that have no firewall tool, or whose firewall does not work. */
+/** For a preview: refuses hosts that have no firewall tool, or whose firewall does not work. */
 export async function checkFirewalls(hosts: readonly HostAccess[]): Promise<Problem[]> {
   const looked = await Promise.all(
     hosts.map(async (host) => {
@@ -58,7 +64,7 @@ function withoutFirewall(where: string, why: string): Problem {
     code: "live-without-firewall",
     where,
     found: why,
-    expected: "for strategy live, a firewall that keeps clients out of this server until the switch",
+    expected: "for strategy live, a firewall that keeps clients out of this server until the cutover",
     fix: "Install nftables or iptables there, or use strategy snapshot.",
   };
 }

@@ -1,5 +1,5 @@
 /**
- * Lets the programs on a consumer's host go over to the other ensemble without a restart. Their connections to the
+ * Lets the programs on a consumer's host use the other ensemble without a restart. Their connections to the
  * servers that are left end at once. New connections to those servers reach the servers that are joined.
  *
  * A program keeps the addresses that it was started with until it is restarted, so the rules stay until after that.
@@ -9,58 +9,46 @@
  * Then the repointing restarts the consumer as usual.
  */
 import { isIPv4 } from "node:net";
+import { z } from "zod";
 import type { Step } from "../../engine/step";
 import { MigrationError } from "../../engine/errors";
-import { defineStep, runsOnce } from "../define-step";
+import { defineMoveStep, runsOnce, type FromTo } from "../define-step";
 import type { HostAccess } from "../../transports/contract";
 import { connectionsOf } from "../../transports/sockets";
 import { readOwnAddresses, resolveServers } from "../named-servers";
-import { addressesOf, formatServers, type Side } from "../side";
+import { formatServers } from "../side";
 import { FIREWALL } from "./firewall";
 
-/** How a consumer goes over by itself. Its servers keep the old addresses until they are repointed. */
+/** How a consumer is redirected. Its servers keep the old addresses until they are repointed. */
 export interface Redirection {
-  /** Names of the hosts that send its connections on. */
+  /** Names of the hosts that redirect its connections. */
   readonly hosts: readonly string[];
   /** Steps that wait until its servers work there, or say that they have to be restarted. */
   readonly settle: readonly Step[];
 }
 
-/** Servers, `host:port` each. */
-interface Args {
-  readonly left: readonly string[];
-  readonly joined: readonly string[];
-}
-
-/**
- * From this step on, the consumer may write to the destination. So the origin's own files no longer have everything.
- */
-export function redirectStep(
-  host: string,
-  { origin, destination }: { readonly origin: Side; readonly destination: Side },
-): Step {
-  return redirect.step({
-    id: redirectId(host),
-    host,
-    args: { left: addressesOf(origin), joined: addressesOf(destination) },
-    says: `send its connections on to ${formatServers(destination)} (firewall)`,
-    pointOfNoReturn: true,
-  });
+/** From this step on, the consumer may write to `to`. So the files of `from` no longer have everything. */
+export function redirectStep(host: string, move: FromTo): Step {
+  return redirect.step(move, { id: redirectId(host), host, params: {}, pointOfNoReturn: true });
 }
 
 export function redirectId(host: string): string {
   return `redirect ${host}`;
 }
 
-export const redirect = defineStep<Args, { readonly isSentOn: boolean }>({
+export const redirect = defineMoveStep({
   kind: "zk.redirect",
+  role: "resume",
+  params: z.object({}),
+  result: z.object({ isSentOn: z.boolean() }),
+  describe: ({ to }) => ({ action: `redirect its connections to ${formatServers(to)} (firewall)` }),
   observe: runsOnce("redirected", "not redirected yet"),
-  async apply({ host, args, say }) {
-    const why = await addRedirect(host, args).catch((error: Error) => {
+  async apply({ host, from, to, say }) {
+    const why = await addRedirect(host, { from, to }).catch((error: Error) => {
       if (error instanceof MigrationError) return error.text;
       throw error;
     });
-    if (why !== "") say(`its connections cannot be sent on: ${why}; it is restarted instead`);
+    if (why !== "") say(`its connections cannot be redirected: ${why}; it is restarted instead`);
     return { isSentOn: why === "" };
   },
 });
@@ -71,7 +59,7 @@ export async function endRedirect(host: HostAccess): Promise<void> {
 }
 
 /**
- * Which of these servers a program on that host does not reach, because its connections are sent on. Undefined if there
+ * Which of these servers a program on that host does not reach, because its connections are redirected. Undefined if there
  * are no such rules.
  * @param servers `host:port` each
  */
@@ -92,8 +80,8 @@ export async function redirectedAway(
 }
 
 /** @returns why it was not done, or an empty string if it was */
-async function addRedirect(host: HostAccess, args: Args): Promise<string> {
-  const pairs = await pairsOf(host, args);
+async function addRedirect(host: HostAccess, move: FromTo): Promise<string> {
+  const pairs = await pairsOf(host, move);
   if (pairs.length === 0) return "no IPv4 address";
   const left = new Set(pairs.map(([address, port]) => `${address}:${port}`));
   const connections = await connectionsOf(host);
@@ -111,7 +99,8 @@ type Pair = readonly [from: string, port: string, to: string, toPort: string];
  * Resolves the addresses on that host. One server may replace several. A server on the same host is not replaced,
  * because we reach it through that host too.
  */
-async function pairsOf(host: HostAccess, { left, joined }: Args): Promise<Pair[]> {
+async function pairsOf(host: HostAccess, { from, to }: FromTo): Promise<Pair[]> {
+  const [left, joined] = [from.addresses, to.addresses];
   const known = await resolveServers(host, [...left, ...joined]);
   const own = await readOwnAddresses(host);
   const of = (server: string) =>
@@ -128,7 +117,7 @@ async function pairsOf(host: HostAccess, { left, joined }: Args): Promise<Pair[]
 }
 
 /**
- * Only packets that open a connection are sent on. Later packets of an old connection would reach a server that does
+ * Only packets that open a connection are redirected. Later packets of an old connection would reach a server that does
  * not know it. So they are refused, after the address translation, when their real destination is known.
  */
 function rulesOf(pairs: readonly Pair[]): string {

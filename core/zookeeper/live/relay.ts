@@ -6,17 +6,18 @@
  * ensemble's log says.
  */
 import { counterOf, epochOf } from "../files/zxid-order";
-import type { LogPosition } from "../snapshot/changes-after";
-import type { LiveEnsemble, LiveServer } from "./ensemble";
 import { follow } from "./follow";
 import { placeOf, readMissing } from "./gap";
 import type { SpoolOptions } from "./spool";
 import { statusOf } from "./status";
 import { Submission } from "./submission";
+import type { Server } from "../ensemble";
+import type { LogPosition } from "../snapshot/walk-logs";
+import type { Peer } from "./peers";
 
 export interface RelayOptions {
-  readonly from: LiveEnsemble;
-  readonly to: LiveEnsemble;
+  readonly from: readonly Peer[];
+  readonly to: readonly Peer[];
   /** The old ensemble's last transaction in the snapshot that the new one began with. */
   readonly seed: bigint;
   /** Whether the new servers run 3.5 or later. */
@@ -55,7 +56,7 @@ export class Relay {
   isReady = false;
   /** Where the log of `leader` has the transaction `last`, which the new ensemble has. */
   private place:
-    { readonly leader: LiveServer; readonly last: bigint; readonly at: LogPosition | undefined } | undefined;
+    { readonly leader: string; readonly last: bigint; readonly at: LogPosition | undefined } | undefined;
 
   private constructor(
     private readonly options: RelayOptions,
@@ -78,11 +79,6 @@ export class Relay {
     await Promise.all([this.following, this.submitting]);
   }
 
-  /** The servers of the old ensemble. */
-  get servers(): readonly LiveServer[] {
-    return this.options.from.servers;
-  }
-
   progress(): RelayProgress {
     const { position, proven } = this.submission;
     const toReread = between(this.place?.last ?? this.options.seed, position);
@@ -93,19 +89,19 @@ export class Relay {
    * Makes {@link finish} short, because it then reads the leader's log only from here on. Call this while the leader
    * serves.
    */
-  async prepareFinish(leader: LiveServer): Promise<void> {
+  async prepareFinish(leader: Server): Promise<void> {
     const last = this.submission.handed;
-    this.place = { leader, last, at: await placeOf(leader, last) };
+    this.place = { leader: leader.name, last, at: await placeOf(leader, last) };
   }
 
   /**
    * Copies the rest after every server of the old ensemble has been stopped, the leader last. The rest is what was
    * received, and what follows it in the leader's log. Resolves when the new ensemble has all of it.
    */
-  async finish(leader: LiveServer): Promise<Finished> {
+  async finish(leader: Server): Promise<Finished> {
     this.sourceEnd.abort();
     await this.following;
-    const from = this.place?.leader === leader ? this.place.at : undefined;
+    const from = this.place?.leader === leader.name ? this.place.at : undefined;
     const rest = readMissing(leader, { after: this.submission.handed, from });
     let step = await rest.next();
     for (; !step.done; step = await rest.next()) await this.submission.submit(step.value);

@@ -14,24 +14,25 @@ import { txnOf } from "../files/txn";
 import { OpCode } from "../files/txn-types";
 import { listFiles } from "../snapshot/judge-files";
 import { foreign } from "./diverged";
-import { leaderOf, type LiveEnsemble, type LiveServer } from "./ensemble";
+import { leaderOf, type Peer } from "./peers";
 import { follow } from "./follow";
 import { readMissing } from "./gap";
 import { barrier, headerOf, isSame, Trail } from "./mark";
 import { enter } from "./observer";
 import { PacketType } from "./quorum-packet";
 import { failingPacket, type Status } from "./submission";
+import type { Server } from "../ensemble";
 
 /**
  * @param seed the old ensemble's last transaction in the snapshot that the new one began with
  * @throws Refusal if somebody else has written there
  */
-export async function statusOf(ensemble: LiveEnsemble, seed: bigint): Promise<Status> {
-  const leader = await leaderOf(ensemble);
-  if (!leader) throw noLeader(ensemble);
-  const { zxid: since, sessions } = await sessionsOf(leader.server);
-  const zxid = await settle(ensemble, since, sessions);
-  return { zxid, sessions, position: await positionIn(leader.server, zxid, seed) };
+export async function statusOf(peers: readonly Peer[], seed: bigint): Promise<Status> {
+  const leader = await leaderOf(peers);
+  if (!leader) throw noLeader(peers);
+  const { zxid: since, sessions } = await sessionsOf(leader.peer);
+  const zxid = await settle(peers, since, sessions);
+  return { zxid, sessions, position: await positionIn(leader.peer.server, zxid, seed) };
 }
 
 interface Sessions {
@@ -40,8 +41,8 @@ interface Sessions {
   readonly sessions: Set<bigint>;
 }
 
-async function sessionsOf(leader: LiveServer): Promise<Sessions> {
-  const { socket, reader, how } = await enter({ host: leader.host, ...leader.quorum }, 0n);
+async function sessionsOf(leader: Peer): Promise<Sessions> {
+  const { socket, reader, how } = await enter(leader, 0n);
   const sessions = new Set<bigint>();
   try {
     if (how.type !== PacketType.snap) throw new Error(`${reader.file}: no tree for an observer without data`);
@@ -53,10 +54,10 @@ async function sessionsOf(leader: LiveServer): Promise<Sessions> {
 }
 
 /** Keeps the sessions up to date until a barrier comes back. @returns its zxid */
-async function settle(ensemble: LiveEnsemble, after: bigint, sessions: Set<bigint>): Promise<bigint> {
+async function settle(peers: readonly Peer[], after: bigint, sessions: Set<bigint>): Promise<bigint> {
   const end = barrier();
   const enough = new AbortController();
-  const joined = follow(ensemble, {
+  const joined = follow(peers, {
     after,
     signal: enough.signal,
     onReady: (observer) => observer.send(failingPacket(end)),
@@ -75,8 +76,8 @@ async function settle(ensemble: LiveEnsemble, after: bigint, sessions: Set<bigin
 }
 
 /** Reads back to the newest log that has a milestone. If there is none, no relay was there yet. */
-async function positionIn(leader: LiveServer, upTo: bigint, seed: bigint): Promise<bigint> {
-  const { dataLogDir } = leader;
+async function positionIn(leader: Server, upTo: bigint, seed: bigint): Promise<bigint> {
+  const dataLogDir = leader.folders.log;
   const { logs } = await listFiles(leader.host, { dataDir: dataLogDir, dataLogDir });
   let trail = new Trail();
   for (const { name } of logs.reverse()) {
@@ -91,10 +92,10 @@ async function positionIn(leader: LiveServer, upTo: bigint, seed: bigint): Promi
   return trail.position ?? seed;
 }
 
-function noLeader({ servers }: LiveEnsemble): Refusal {
+function noLeader(peers: readonly Peer[]): Refusal {
   return new Refusal([
     {
-      where: servers.map(({ host }) => host.name).join(", "),
+      where: peers.map(({ server }) => server.name).join(", "),
       found: "no server that leads",
       expected: "the new ensemble, started and with a leader",
       fix: "Look at `srvr` and the log of each of its servers.",

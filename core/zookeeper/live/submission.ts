@@ -16,7 +16,7 @@ import type { Txn } from "../files/txn";
 import { endOfSession, txnOf } from "../files/txn";
 import { OpCode } from "../files/txn-types";
 import { expired, failed, foreign, other } from "./diverged";
-import type { LiveEnsemble } from "./ensemble";
+import type { Peer } from "./peers";
 import { follow, type FollowOptions } from "./follow";
 import {
   barrier,
@@ -80,7 +80,7 @@ export class Submission {
 
   /** @param knowsContainers whether its servers run 3.5 or later */
   constructor(
-    private readonly ensemble: LiveEnsemble,
+    private readonly peers: readonly Peer[],
     private readonly standing: Status,
     private readonly knowsContainers: boolean,
   ) {
@@ -105,7 +105,7 @@ export class Submission {
       onLost: () => (this.connection = this.joining = undefined),
     };
     try {
-      for await (const transactions of follow(this.ensemble, options)) {
+      for await (const transactions of follow(this.peers, options)) {
         for (const payload of transactions) this.committed(payload);
         this.wake();
       }

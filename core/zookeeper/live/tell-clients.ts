@@ -2,30 +2,25 @@
  * Ends the connections of the clients that wait. This comes after `releaseClientsStep` on every host. Otherwise a
  * client could try a host that still gives no answer, and its kernel tries again only after a second.
  */
+import { z } from "zod";
 import { ifReachable } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { defineStep, runsOnce } from "../define-step";
-import type { Server, Side } from "../side";
+import { defineServerStep, runsOnce } from "../define-step";
 import { endConnections } from "./port-rule";
+import type { Server } from "../ensemble";
 
-interface Args {
-  readonly port: number;
+export function tellClientsStep(server: Server): Step {
+  return tellClients.step({ server }, { id: `tell clients of ${server.name}`, params: {} });
 }
 
-export function tellClientsStep({ clientPort: port }: Side, server: Server): Step {
-  return tellClients.step({
-    id: `tell clients of ${server.name}`,
-    host: server.name,
-    args: { port },
-    says: "tell waiting clients that it is stopped",
-  });
-}
-
-export const tellClients = defineStep<Args>({
+export const tellClients = defineServerStep({
   kind: "zk.tellClients",
+  role: "resume",
+  params: z.object({}),
+  describe: () => ({ action: "tell waiting clients that it is stopped" }),
   observe: runsOnce("told", "not told yet"),
-  async apply({ host, args }) {
+  async apply({ server }) {
     // The server was killed. Its connections may still be there while the kernel frees its memory.
-    await ifReachable(endConnections({ host, port: args.port }, "connected"));
+    await ifReachable(endConnections(server.endpoint, "connected"));
   },
 });

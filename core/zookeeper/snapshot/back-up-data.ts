@@ -2,117 +2,104 @@
  * Empties the folders from which a server will start, by renaming them (`backup.ts`). The server stays disabled until
  * the move starts it. The undo restores the folders, and refuses while they hold something that is nowhere else.
  */
+import { z } from "zod";
 import { Refusal, MigrationError } from "../../engine/errors";
-import type { ActiveSide } from "../../engine/operation";
 import type { Step } from "../../engine/step";
-import type { Work } from "../define-step";
-import { defineStep } from "../define-step";
+import { defineServerStep, zxidParam, type ContextOf } from "../define-step";
 import { exists } from "../exists";
-import { parseFileName } from "../files/file-name";
-import { disableServer, enableServer, noLogIn } from "../disable";
+import { enableServer, noLogIn } from "../disable";
 import { servesWithQuorum } from "../service/quorum";
-import { observeStopped } from "../service/stopped";
-import type { Ensemble, Server } from "../side";
-import { backUp, hasBackup, observeBackup, restore } from "./backup";
-import { changesAfter, type Since } from "./changes-after";
+import { backUp, hasBackup, observeBackup, restore, type Backup } from "./backup";
+import { changesAfter } from "./changes-after";
 import { formatChanges } from "./ensemble-changes";
 import { distribute } from "./distribute";
-import { listFiles, type Folders } from "./judge-files";
 import { follows, type MoveArgs } from "./move";
 import { tail } from "./tail";
+import { observersIn, type Server } from "../ensemble";
+import { namesParam } from "./params";
+import { changesWhileFollowing } from "./while-following";
 
-interface Args extends Folders {
-  readonly clientPort: number;
-  /** The side that the server belongs to. */
-  readonly to: ActiveSide;
-  /** The ensemble that the data is taken from. */
-  readonly left: Ensemble;
-  /** Whether it is the only server of its ensemble. Absent in journals of earlier releases, like the rest. */
-  readonly alone?: boolean;
+const params = z.object({
+  /** Those of the other ensemble's servers that have no vote. */
+  fromObservers: namesParam,
   /** See `Route.toServesOthers`. */
-  readonly servesOthers?: boolean;
+  servesOthers: z.boolean(),
   /** Set if the server ran when the move was planned. It may have taken a write since its logs were read. */
-  readonly unchangedSince?: Since;
+  unchangedSince: zxidParam.optional(),
   /** Whether the server then follows live. */
-  readonly follows?: boolean;
-}
+  follows: z.boolean(),
+});
 
-export function backUpDataStep(desired: MoveArgs, server: Server, unchangedSince?: Since): Step {
-  const { origin, destination, route } = desired;
-  const { dataDir, dataLogDir, clientPort } = destination;
-  const left = { servers: origin.servers, clientPort: origin.clientPort };
-  const alone = destination.servers.length === 1;
-  return backUpData.step({
-    id: `set aside ${server.name}`,
-    host: server.name,
-    args: {
-      dataDir,
-      dataLogDir,
-      clientPort,
-      to: route.to,
-      left,
-      alone,
-      servesOthers: route.toServesOthers,
-      unchangedSince,
-      follows: follows(desired),
+type Context = ContextOf<typeof params, { readonly server: Server }>;
+
+export function backUpDataStep(move: MoveArgs, server: Server, unchangedSince?: string): Step {
+  const fromObservers = observersIn(move.from);
+  const servesOthers = move.route.toServesOthers;
+  return backUpData.step(
+    { server },
+    {
+      id: `set aside ${server.name}`,
+      params: { fromObservers, servesOthers, unchangedSince, follows: follows(move) },
     },
-    says: "set version-2 aside",
-    undo: "put version-2 back",
-  });
+  );
 }
 
-export const backUpData = defineStep<Args>({
+export const backUpData = defineServerStep({
   kind: "zk.setAside",
-  async observe({ host, args, run }) {
-    const found = await observeBackup(host, { ...args, run });
+  role: "prepare",
+  params,
+  describe: () => ({ action: "back up version-2", undo: "restore version-2" }),
+  async observe(context) {
+    const found = await observeBackup(context.host, backupOf(context));
     return { done: found === "empty", found };
   },
-  async apply(work) {
-    const { host, args, run } = work;
-    await refuseRunning(work);
-    const startsOver = await hasBackup(host, { ...args, run });
-    await refuseWrites(work, startsOver ? await seedOf(work) : args.unchangedSince);
-    await backUp(host, { ...args, run });
-    await disableServer(host, { ...args, alone: args.alone ?? false });
+  async apply(context) {
+    const { server, host } = context;
+    await refuseRunning(server);
+    const startsOver = await hasBackup(host, backupOf(context));
+    refuseWrites(server, await (startsOver ? changesInCopy(context) : changesSincePlanned(context)));
+    await backUp(host, backupOf(context));
+    await server.disable();
   },
-  async undo(work) {
-    const { host, args, run } = work;
-    if (await hasBackup(host, { ...args, run })) {
-      await refuseRunning(work);
-      await keepOnlyCopy(work);
-      await refuseWrites(work, await seedOf(work));
-      await restore(host, { ...args, run });
+  async undo(context) {
+    const { server, host } = context;
+    if (await hasBackup(host, backupOf(context))) {
+      await refuseRunning(server);
+      await keepOnlyCopy(context);
+      refuseWrites(server, await changesInCopy(context));
+      await restore(host, backupOf(context));
     }
-    if (await staysDisabled(work)) await disableServer(host, { ...args, alone: args.alone ?? false });
-    else await enableServer(host, args);
+    if (await staysDisabled(context)) await server.disable();
+    else await enableServer(host, server.ensemble);
   },
 });
 
+function backupOf({ server: { folders }, run }: Context): Backup {
+  return { dataDir: folders.data, dataLogDir: folders.log, run };
+}
+
 /** Only a server that serves others, and a target that has never been open, are enabled again. */
-async function staysDisabled({ host, args, resultIfAny }: Work<Args>): Promise<boolean> {
-  if (args.servesOthers) return false;
-  if (args.to === "source" || resultIfAny(tail)) return true;
+async function staysDisabled({ server, params: { servesOthers }, resultIfAny }: Context): Promise<boolean> {
+  if (servesOthers) return false;
+  if (server.ensemble.side === "source" || resultIfAny(tail)) return true;
   // The restored folder says what was there.
-  return exists(host, noLogIn(args.dataLogDir));
+  return exists(server.host, noLogIn(server.folders.log));
 }
 
-/**
- * What a server that follows live began with. Only the firewall keeps clients out, and somebody may have removed its
- * rule. Undefined from the cutover on: `undo-guard.ts` takes over.
- */
-async function seedOf({ host, args, resultIfAny }: Work<Args>): Promise<Since | undefined> {
-  if (!args.follows || resultIfAny(tail)) return undefined;
-  const { snapshots } = await listFiles(host, args);
-  const first = parseFileName(snapshots[0]?.name ?? "");
-  return first && { zxid: first.zxid.toString(), follows: true };
+async function changesInCopy(context: Context): Promise<readonly string[]> {
+  const isFollowing = context.params.follows && !context.resultIfAny(tail);
+  return isFollowing ? changesWhileFollowing(context.server) : [];
 }
 
-async function refuseWrites({ host, args }: Work<Args>, since: Since | undefined): Promise<void> {
-  const changes = since && (await changesAfter(host, args, since));
+async function changesSincePlanned({ server, params: { unchangedSince: zxid } }: Context) {
+  return zxid === undefined ? [] : changesAfter(server.host, server.ensemble, { zxid });
+}
+
+function refuseWrites({ name, folders }: Server, changes: readonly string[] | undefined): void {
   if (!changes?.length) return;
   throw new Refusal([
     {
-      where: `${host.name}:${args.dataLogDir}/version-2`,
+      where: `${name}:${folders.log}/version-2`,
       found: `writes of clients that the other ensemble does not have: ${formatChanges(changes)}`,
       expected: "none, since these files are about to be replaced",
       fix: "They stay as they are. Run pulumi preview: it says how to go on.",
@@ -121,21 +108,23 @@ async function refuseWrites({ host, args }: Work<Args>, since: Since | undefined
 }
 
 /** Once the tail is copied, this server has all the data. If the other side cannot serve, this may be the only copy. */
-async function keepOnlyCopy(work: Work<Args>): Promise<void> {
-  const { world, host, args } = work;
-  if (!(await isComplete(work)) || (await servesWithQuorum(world, args.left))) return;
+async function keepOnlyCopy(context: Context): Promise<void> {
+  const { world, server } = context;
+  const other = world.ensemble(server.ensemble.side === "source" ? "target" : "source");
+  const from = other.with({ observers: context.params.fromObservers });
+  if (!(await isComplete(context)) || (await servesWithQuorum(world, from))) return;
   throw new MigrationError(
-    `${host.name}:${args.dataDir}/version-2 keeps what was brought there: the ensemble that it was taken from does not ` +
+    `${server.name}:${server.folders.data}/version-2 keeps what was brought there: the ensemble that it was taken from does not ` +
       "serve, and this may be the only copy. Start that ensemble, and run the same command again.",
   );
 }
 
-async function refuseRunning({ world, host, args: { clientPort } }: Work<Args>): Promise<void> {
-  const { done, found } = await observeStopped(world, { host, port: clientPort });
+async function refuseRunning(server: Server): Promise<void> {
+  const { done, found } = await server.observeStopped();
   if (done) return;
   throw new Refusal([
     {
-      where: host.name,
+      where: server.name,
       found: `a server that runs (${found})`,
       expected: "a stopped server: its folders are about to be changed",
       fix: "Find out who started it, stop it, and run the same command again.",
@@ -144,12 +133,12 @@ async function refuseRunning({ world, host, args: { clientPort } }: Work<Args>):
 }
 
 /** Looks at the files themselves, because a run that started over may have emptied the folders since. */
-async function isComplete({ host, args, resultIfAny }: Work<Args>): Promise<boolean> {
-  const [handedOver, brought] = [resultIfAny(distribute), resultIfAny(tail)];
-  if (!handedOver || !brought) return false;
+async function isComplete({ server: { host, folders }, resultIfAny }: Context): Promise<boolean> {
+  const [distributed, brought] = [resultIfAny(distribute), resultIfAny(tail)];
+  if (!distributed || !brought) return false;
   const files = [
-    `${args.dataDir}/version-2/${handedOver.name}`,
-    ...(brought.log === undefined ? [] : [`${args.dataLogDir}/version-2/${brought.log}`]),
+    `${folders.data}/version-2/${distributed.name}`,
+    ...(brought.log === undefined ? [] : [`${folders.log}/version-2/${brought.log}`]),
   ];
   const there = await Promise.all(files.map((path) => exists(host, path)));
   return !there.includes(false);

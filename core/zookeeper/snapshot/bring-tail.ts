@@ -1,9 +1,9 @@
 /**
- * Copies what the origin wrote since staging to every server of the destination, as one log that follows the snapshot.
- * The origin's logs are read once, and all servers are written at the same time.
+ * Copies what the donor wrote since staging to every server that gets the data, as one log that follows the snapshot.
+ * The donor's logs are read once, and all servers are written at the same time.
  *
  * Reading starts at the last staged transaction, which must still be there. A server that lost the lead may have cut
- * its log back (`Learner.syncWithLeader`, TRUNC). Then the folded snapshot holds writes that were never acknowledged.
+ * its log back (`Learner.syncWithLeader`, TRUNC). Then the compacted snapshot holds writes that were never acknowledged.
  */
 import { Refusal } from "../../engine/errors";
 import type { HostAccess } from "../../transports/contract";
@@ -22,7 +22,7 @@ export interface TailSource {
   readonly from: HostAccess;
   readonly folders: Folders;
   readonly last: CopiedSet["last"];
-  /** The highest zxid that any server of the origin is known to have reached. */
+  /** The highest zxid that any server of its ensemble is known to have reached. */
   readonly atLeast: bigint | undefined;
 }
 
@@ -33,13 +33,13 @@ export interface TailTarget {
 }
 
 export interface BroughtTail extends WrittenTail {
-  /** Name of the log that every server of the destination got. Undefined if nothing was left to copy. */
+  /** Name of the log that every server got. Undefined if nothing was left to copy. */
   readonly log: string | undefined;
-  /** The origin's logs, up to their end. */
+  /** The donor's logs, up to their end. */
   readonly chain: Chain;
 }
 
-/** @throws Refusal if the origin's logs do not continue from the staged files, or the destination cannot replay them */
+/** @throws Refusal if the donor's logs do not continue from the staged files, or the servers cannot replay them */
 export async function bringTail(
   source: TailSource,
   target: TailTarget,

@@ -1,21 +1,14 @@
 /** Reads from transaction logs what clients have written after a given zxid. The servers need not run. */
 import type { HostAccess } from "../../transports/contract";
-import { drain } from "../files/drain";
 import { parseFileName } from "../files/file-name";
-import { unread, walkLog } from "../files/log";
-import { changesOf, txnOf, type Txn } from "../files/txn";
+import { changesOf, type Txn } from "../files/txn";
 import { OpCode } from "../files/txn-types";
 import { counterOf, zxidOrder } from "../files/zxid-order";
 import { headerOf, isRelayed } from "../live/mark";
-import { listFiles, logsFrom, type Folders } from "./judge-files";
+import { listFiles, type Folders } from "./judge-files";
+import { walkLogs, type LogPosition } from "./walk-logs";
 
-/** The position up to which a server's logs were read. */
-export interface LogPosition {
-  readonly log: string;
-  readonly bytes: number;
-}
-
-/** The last transaction that is safe, because the other ensemble has it too. In a form that steps can store. */
+/** The last transaction that is safe, because the other ensemble has it too. */
 export interface Since {
   readonly zxid: string;
   /** Where this server's log has it. Saves reading what comes before. */
@@ -40,25 +33,17 @@ export async function changesAfter(
   const changes = new Set<string>();
   let last = safe;
   let isComplete = true;
-  for (const name of logsFrom(logs, safe)) {
-    const start = name === since.end?.log ? since.end.bytes : 0;
-    const path = `${folders.dataLogDir}/version-2/${name}`;
-    const stream = await host.readStream(path, { start, withoutPadding: true });
-    const visit = (payload: Buffer) => {
-      const txn = txnOf(payload);
-      if (txn.zxid <= safe) return;
-      if (zxidOrder(last, txn.zxid) === "gap") isComplete = false;
-      if (txn.zxid > last) last = txn.zxid;
-      if (since.follows && isRelayed(headerOf(payload))) return;
-      for (const write of writesOf(name, txn)) changes.add(write);
-    };
-    const { end } = await drain(walkLog(unread(name, start), stream as AsyncIterable<Buffer>, visit));
-    if (end.kind === "corrupt") isComplete = false;
-  }
+  const unread = { dataLogDir: folders.dataLogDir, logs, after: safe, end: since.end };
+  const isIntact = await walkLogs(host, unread, (txn, file, payload) => {
+    if (zxidOrder(last, txn.zxid) === "gap") isComplete = false;
+    if (txn.zxid > last) last = txn.zxid;
+    if (since.follows && isRelayed(headerOf(payload))) return;
+    for (const write of writesOf(file, txn)) changes.add(write);
+  });
   // A follower that was sent a snapshot has no log of what is in it. A new epoch begins without a transaction.
   const newest = parseFileName(snapshots.at(-1)?.name ?? "")?.zxid ?? 0n;
   if (newest > last && counterOf(newest) > 0n) isComplete = false;
-  return isComplete || changes.size > 0 ? [...changes] : undefined;
+  return (isIntact && isComplete) || changes.size > 0 ? [...changes] : undefined;
 }
 
 function writesOf(file: string, txn: Txn): string[] {

@@ -4,31 +4,31 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { formatSome, ifReachable, type Problem } from "../../engine/errors";
-import type { Endpoint, HostAccess, World } from "../../transports/contract";
+import type { Endpoint, HostAccess } from "../../transports/contract";
 import { connectionsOf } from "../../transports/sockets";
-import { drain } from "../files/drain";
 import { parseFileName } from "../files/file-name";
-import { unread, walkLog } from "../files/log";
 import { judgeSnapshot, type SnapshotVisitor } from "../files/snapshot";
-import { changesOf, txnOf } from "../files/txn";
+import { changesOf } from "../files/txn";
 import { OpCode } from "../files/txn-types";
 import { unpacked } from "../files/unpack";
 import type { EnsembleFacts } from "../observe";
-import { quorumOf, formatServers, type Side } from "../side";
-import { listFiles, logsFrom, type Folders } from "./judge-files";
+import { formatServers } from "../side";
+import { listFiles, type Folders } from "./judge-files";
+import { walkLogs } from "./walk-logs";
+import type { Ensemble } from "../ensemble";
 
 const EXPECTED = "a target that nobody uses: this strategy replaces all its data";
 const USE_TREE = "To add to what is there, use strategy { kind: tree, roots: [/path] }.";
 
 /** @param mayConnect addresses that this migration itself has sent there */
 export async function checkNoClients(
-  world: World,
-  { servers, clientPort: port }: EnsembleFacts & Pick<Side, "clientPort">,
+  target: Ensemble,
+  { servers }: EnsembleFacts,
   mayConnect: Pick<ReadonlySet<string>, "has">,
 ): Promise<Problem[]> {
   const used = servers.filter(({ seen }) => (seen?.clients.length ?? 0) > 0);
   const lists = await Promise.all(
-    used.map(({ server }) => ifReachable(lastingClients({ host: world.host(server.name), port }))),
+    used.map(({ server }) => ifReachable(lastingClients(target.server(server.name).endpoint))),
   );
   return used.flatMap(({ server }, at) => {
     const clients = [...new Set(lists[at])].filter((address) => !mayConnect.has(address));
@@ -61,16 +61,12 @@ async function lastingClients({ host, port }: Endpoint<HostAccess>): Promise<str
 /** An empty server counts the root twice, /zookeeper, and its children quota and config. */
 const OWN_ZNODES = 5;
 
-export async function checkNoZnodes(
-  world: World,
-  target: Side,
-  { servers }: EnsembleFacts,
-): Promise<Problem[]> {
+export async function checkNoZnodes(target: Ensemble, { servers }: EnsembleFacts): Promise<Problem[]> {
   const read = await Promise.all(
     servers.map(async ({ server, seen }) => {
       if (!seen) return undefined;
       const hasFiles = seen.snapshots.length + seen.logs.length > 0;
-      const paths = hasFiles ? await ifReachable(readTopZnodes(world.host(server.name), target)) : [];
+      const paths = hasFiles ? await ifReachable(readTopZnodes(target.server(server.name).host, target)) : [];
       const more = seen.answer.kind === "serving" ? seen.answer.nodeCount - OWN_ZNODES : 0;
       return paths && { server, paths, more };
     }),
@@ -79,7 +75,7 @@ export async function checkNoZnodes(
   const holders = known.filter(({ paths, more }) => paths.length > 0 || more > 0);
   // Every acknowledged write is on a quorum.
   if (holders.length === 0)
-    return servers.length - known.length < quorumOf(target) ? [] : [unknownData(target, known.length)];
+    return servers.length - known.length < target.quorum ? [] : [unknownData(target, known.length)];
   const paths = [...new Set(holders.flatMap((one) => one.paths))].sort();
   const folders = [...new Set([target.dataDir, target.dataLogDir])].map((one) => `${one}/version-2`);
   return [
@@ -93,7 +89,7 @@ export async function checkNoZnodes(
   ];
 }
 
-function unknownData(target: Side, reached: number): Problem {
+function unknownData(target: Ensemble, reached: number): Problem {
   return {
     code: "target-data-unknown",
     where: formatServers(target),
@@ -122,20 +118,14 @@ async function readTopZnodes(host: HostAccess, folders: Folders): Promise<string
     from = parseFileName(name)?.zxid ?? 0n;
     break;
   }
-  for (const name of logsFrom(logs, from)) {
-    const bytes = await host.readStream(`${folders.dataLogDir}/version-2/${name}`, { withoutPadding: true });
-    const replay = (payload: Buffer) => {
-      const txn = txnOf(payload);
-      if (txn.zxid <= from) return;
-      if (txn.type === OpCode.closeSession)
-        for (const [path, owner] of owners) if (owner === txn.clientId) owners.delete(path);
-      for (const change of changesOf(name, txn).filter(({ path }) => isTop(path))) {
-        if (change.kind === "create") owners.set(change.path, change.ephemeralOwner);
-        if (change.kind === "delete") owners.delete(change.path);
-      }
-    };
-    await drain(walkLog(unread(name), bytes as AsyncIterable<Buffer>, replay));
-  }
+  await walkLogs(host, { dataLogDir: folders.dataLogDir, logs, after: from }, (txn, file) => {
+    if (txn.type === OpCode.closeSession)
+      for (const [path, owner] of owners) if (owner === txn.clientId) owners.delete(path);
+    for (const change of changesOf(file, txn).filter(({ path }) => isTop(path))) {
+      if (change.kind === "create") owners.set(change.path, change.ephemeralOwner);
+      if (change.kind === "delete") owners.delete(change.path);
+    }
+  });
   return [...owners.keys()];
 }
 

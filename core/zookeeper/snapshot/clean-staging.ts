@@ -1,34 +1,31 @@
-/** Removes the staged files once every server is proven. */
+/** Removes the staged files once every server is verified. */
+import { z } from "zod";
 import { ifReachable } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { defineStep } from "../define-step";
+import { defineMoveStep } from "../define-step";
 import { exists } from "../exists";
-import { stagingOf, type MoveFacts } from "./move";
+import { stagingOf, type MoveArgs, type MoveFacts } from "./move";
 
-interface Args {
-  /** Folder on the host that folded. */
-  readonly staging: string;
+export function cleanStagingStep(move: MoveArgs, { compactOn }: MoveFacts): Step {
+  return cleanStaging.step(move, { host: compactOn, params: {} });
 }
 
-export function cleanStagingStep(facts: MoveFacts): Step {
-  return cleanStaging.step({
-    host: facts.foldOn.server.name,
-    args: { staging: stagingOf(facts) },
-    says: "remove what was staged",
-  });
-}
-
-export const cleanStaging = defineStep<Args>({
+export const cleanStaging = defineMoveStep({
   kind: "zk.cleanStaging",
   id: "clean staging",
-  async observe({ host, args }) {
-    const isThere = await ifReachable(exists(host, args.staging));
-    // In a rollback, this host may be gone for good. That does no harm, because everything is proven by now.
+  role: "cleanup",
+  params: z.object({}),
+  describe: () => ({ action: "remove what was staged" }),
+  async observe(context) {
+    const { host, folder } = stagingOf(context);
+    const isThere = await ifReachable(exists(host, folder));
+    // In a rollback, this host may be gone for good. That does no harm, because everything is verified by now.
     if (isThere === undefined)
       return { done: true, found: "out of reach; the next one that stages there empties it" };
     return { done: !isThere, found: isThere ? "staged files" : "nothing staged" };
   },
-  async apply({ host, args }) {
-    await host.run(["rm", "-rf", "--", args.staging]);
+  async apply(context) {
+    const { host, folder } = stagingOf(context);
+    await host.run(["rm", "-rf", "--", folder]);
   },
 });

@@ -1,59 +1,43 @@
 /**
- * Folds the staged files into one snapshot, with an offline start of the newer ZooKeeper. That takes longer for larger
- * trees, so we do it while the origin serves.
+ * Compacts the staged files into one snapshot, with an offline start of the newer ZooKeeper. That takes longer for larger
+ * trees, so we do it while the donor serves.
  */
+import { z } from "zod";
 import type { Step } from "../../engine/step";
-import { defineStep } from "../define-step";
-import { TTL_SETTINGS } from "./copy-set";
-import { stagingOf, type MoveArgs, type MoveFacts } from "./move";
-import { foldedSnapshot, foldOffline } from "./offline-start";
+import { defineMoveStep } from "../define-step";
+import { stagingOf, targetOf, type MoveArgs, type MoveFacts } from "./move";
+import { compactedSnapshot, compactOffline } from "./offline-start";
 import { stage } from "./stage";
+import { fileNameParam } from "./params";
 
-interface Args {
-  /** Folder with the staged files. */
-  readonly staging: string;
-  /** The unpacked release to fold with. */
-  readonly home: string;
-  readonly runAs: string;
-  readonly maxHeap: string;
-  readonly juteMaxBuffer: number;
+export function compactStep(move: MoveArgs, { compactOn }: MoveFacts): Step {
+  const juteMaxBuffer = Math.max(move.from.juteMaxBuffer, move.to.juteMaxBuffer, 64 << 20);
+  return compact.step(move, { host: compactOn, params: { juteMaxBuffer } });
 }
 
-export interface Folded {
-  /** The snapshot, on the host that folds. */
-  readonly path: string;
-}
-
-export function compactStep({ origin, destination }: MoveArgs, facts: MoveFacts): Step {
-  const { side, server } = facts.foldOn;
-  const { home, runAs, maxHeap } = side.managed;
-  return compact.step({
-    host: server.name,
-    args: {
-      staging: stagingOf(facts),
-      home,
-      runAs,
-      maxHeap,
-      juteMaxBuffer: Math.max(origin.juteMaxBuffer, destination.juteMaxBuffer, 64 << 20),
-    },
-    says: `fold the set into one snapshot with ZooKeeper ${side.version}, offline`,
-  });
-}
-
-export const compact = defineStep<Args, Folded>({
+export const compact = defineMoveStep({
   kind: "zk.fold",
   id: "fold",
-  async observe({ applied, host, args, result }) {
-    const path = applied
-      ? await foldedSnapshot(host, args.staging, BigInt(result(stage).lastZxid))
+  role: "copy",
+  params: z.object({ juteMaxBuffer: z.number() }),
+  /** The snapshot, in the staging folder. */
+  result: z.object({ name: fileNameParam }),
+  describe: (move) => ({
+    action: `compact the files into one snapshot with ZooKeeper ${targetOf(move).version}, offline`,
+  }),
+  async observe(context) {
+    const { host, folder } = stagingOf(context);
+    const name = context.applied
+      ? await compactedSnapshot(host, folder, BigInt(context.result(stage).lastZxid))
       : undefined;
-    return { done: path !== undefined, found: path ?? "not folded" };
+    return { done: name !== undefined, found: name ?? "not compacted" };
   },
-  async apply({ host, args: { staging, ...release }, result }) {
-    const { lastZxid, trustEmpty, settings: needed } = result(stage);
-    // The result may come from a journal. Other lines could make the server load other classes, or open other folders.
-    const settings = Object.values(TTL_SETTINGS).filter((line) => needed.includes(line));
-    const set = { folder: staging, trustEmpty, settings, lastZxid: BigInt(lastZxid) };
-    return { path: await foldOffline(host, { ...release, ...set }) };
+  async apply(context) {
+    const { host, folder } = stagingOf(context);
+    const { managed } = targetOf(context);
+    if (!managed) throw new Error("a target that this package did not install");
+    const { lastZxid, trustEmpty, settings } = context.result(stage);
+    const set = { folder, trustEmpty, settings, lastZxid: BigInt(lastZxid) };
+    return { name: await compactOffline(host, { ...managed, ...context.params, ...set }) };
   },
 });

@@ -1,5 +1,5 @@
 /**
- * Copies a server's newest whole snapshot, and the logs from there on, into the staging folder of the host that folds
+ * Copies a server's newest whole snapshot, and the logs from there on, into the staging folder of the host that compacts
  * them. The server keeps serving meanwhile. If a log is still being written, we copy what it has so far.
  * `bring-tail.ts` copies the rest later.
  */
@@ -8,7 +8,7 @@ import type { HostAccess } from "../../transports/contract";
 import type { FileSet } from "../files/choose-set";
 import type { TreeSummary } from "../files/tree-summary";
 import { OpCode } from "../files/txn-types";
-import { END_FOLD } from "./offline-start";
+import { END_OFFLINE } from "./offline-start";
 import type { Folders, JudgedFiles } from "./judge-files";
 import { judgeServer, requireSet } from "./judge-files";
 import type { ServerLimits } from "./unfit";
@@ -18,12 +18,12 @@ export interface Staging {
   /** Where the files come from. */
   readonly from: HostAccess;
   readonly folders: Folders;
-  /** The host that folds, and its staging folder. */
+  /** The host that compacts, and its staging folder. */
   readonly on: HostAccess;
   readonly folder: string;
 }
 
-/** What was copied, and where to continue in the origin's last log. */
+/** What was copied, and where to continue in the donor's last log. */
 export interface CopiedSet {
   readonly set: FileSet;
   /** The log with the set's last transaction, and the offset of that transaction. Undefined if the set has no log. */
@@ -33,16 +33,16 @@ export interface CopiedSet {
 }
 
 /**
- * @throws Refusal if the files do not make a whole tree, or the destination could not load it. We check this before the
+ * @throws Refusal if the files do not make a whole tree, or the other ensemble could not load it. We check this before the
  *   fence
  */
 export async function copySet(
   staging: Staging,
-  destination: { readonly where: string; readonly limits: ServerLimits },
+  to: { readonly where: string; readonly limits: ServerLimits },
 ): Promise<CopiedSet> {
   const listing = await copyJudged(staging);
   const set = requireSet(listing);
-  const unfit = listing.tree ? checkUnfit(destination.where, destination.limits, listing.tree) : [];
+  const unfit = listing.tree ? checkUnfit(to.where, to.limits, listing.tree) : [];
   if (unfit.length > 0) throw new Refusal(unfit);
   await leaveTheSet(staging, set, listing);
   const log = set.logs[set.logs.length - 1]?.name;
@@ -64,9 +64,9 @@ function settingsFor(set: FileSet, tree: TreeSummary | undefined): string[] {
 /** All lines of zoo.cfg that a set may need. */
 export const TTL_SETTINGS = { any: "extendedTypesEnabled=true", of353: "emulate353TTLNodes=true" };
 
-/** Ends a fold that still runs there, and removes what was staged. */
+/** Ends an offline server that still runs there, and removes what was staged. */
 export async function removeStaged(on: HostAccess, folder: string): Promise<void> {
-  await on.script(END_FOLD, [folder]);
+  await on.script(END_OFFLINE, [folder]);
   await on.run(["rm", "-rf", "--", folder]);
 }
 
@@ -75,7 +75,7 @@ const TRIES = 3;
 /**
  * A leader applies a write when a quorum of the others has synced it, which may be just before its own log is synced. A
  * snapshot taken at that moment is ahead of the log that we read. Then we read everything again, because only a whole
- * set folds into one exact state.
+ * set compacts into one exact state.
  */
 async function copyJudged({ from, folders, on, folder }: Staging): Promise<JudgedFiles> {
   for (let left = TRIES; ; left--) {
@@ -91,7 +91,7 @@ async function copyJudged({ from, folders, on, folder }: Staging): Promise<Judge
 }
 
 /**
- * Deletes the staged files that are not in the set, and cuts each log after its last good record. The fold would load a
+ * Deletes the staged files that are not in the set, and cuts each log after its last good record. The offline server would load a
  * snapshot that we rejected as if it were whole. The chosen snapshot is cut after its tree: whether a server can read
  * what may follow depends on its settings.
  */

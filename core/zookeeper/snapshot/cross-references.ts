@@ -7,18 +7,22 @@ import type { World } from "../../transports/contract";
 import { membersIn } from "../members";
 import { resolveNames } from "../named-servers";
 import type { EnsembleFacts, ServerFacts } from "../observe";
-import type { Side } from "../side";
+import type { Ensemble } from "../ensemble";
 
 /** Resolves each name on the host whose configuration has it. */
 export async function findCrossReferences(
   world: World,
   { servers }: EnsembleFacts,
-  other: Side,
+  other: Ensemble,
 ): Promise<Problem[]> {
   return (await Promise.all(servers.map((one) => referencesOf(world, one, other)))).flat();
 }
 
-async function referencesOf(world: World, { server, seen }: ServerFacts, other: Side): Promise<Problem[]> {
+async function referencesOf(
+  world: World,
+  { server, seen }: ServerFacts,
+  other: Ensemble,
+): Promise<Problem[]> {
   const members = membersIn(seen?.config ?? new Map());
   if (members.length === 0) return [];
   const named = members.flatMap(({ hosts }) => hosts);

@@ -1,95 +1,91 @@
 /**
- * Copies the folded snapshot to every server of the destination. It is read once, rewritten for these servers on the
+ * Copies the compacted snapshot to every server that gets the data. It is read once, rewritten for these servers on the
  * way, sealed with new checksums, and written to all of them at the same time. Each host reads back what it wrote.
  *
- * Servers that follow the origin live keep its sessions. These must last until the relay keeps them alive. The servers
- * also start in an epoch that the origin will not reach in the meantime, because a server refuses a client that has
+ * Servers that follow live keep the sessions. These must last until the relay keeps them alive. The servers
+ * also start in an epoch that the other ensemble will not reach in the meantime, because a server refuses a client that has
  * seen a newer transaction than its own.
  */
+import { z } from "zod";
 import { Readable } from "node:stream";
 import { Refusal } from "../../engine/errors";
 import type { Observation, Step } from "../../engine/step";
-import type { Work } from "../define-step";
-import { defineStep } from "../define-step";
+import { defineMoveStep, zxidParam } from "../define-step";
 import type { HostAccess } from "../../transports/contract";
 import { NO_LOG } from "../files/file-name";
 import { refitSnapshot } from "../files/refit-snapshot";
-import type { TreeSums } from "../files/replayed-tree";
 import { epochOf } from "../files/zxid-order";
 import { checkOwnClock } from "../live/check-live";
 import { FIRST_SESSION_MS } from "../live/transaction";
 import { compact } from "./compact";
-import { follows, targetsOf, type MoveArgs, type MoveFacts } from "./move";
+import { follows, hostsOf, stagingOf, type MoveArgs, type MoveFacts } from "./move";
 import { stage } from "./stage";
-import { checkUnfit, kindsDeletedBy, limitsOfSide, type ServerLimits } from "./unfit";
+import { checkUnfit, kindsDeletedBy, limitsOf } from "./unfit";
 import { writeToEach } from "./write-to-each";
+import { compactedPath } from "./offline-start";
+import { fileNameParam, limitsParam, namesParam, treeSums } from "./params";
+import type { Ensemble } from "../ensemble";
 
-interface Args extends ServerLimits {
-  /** Servers that get the snapshot, and their folders. */
-  readonly to: readonly string[];
-  readonly dataDir: string;
-  readonly dataLogDir: string;
-  /** What the znode /zookeeper/config must say there. Undefined if that is not known. */
-  readonly membership?: string;
-  /** Whether these servers then follow the origin live. */
-  readonly follows?: boolean;
-}
-
-export interface HandedOver extends TreeSums {
-  /** File name of the snapshot. */
-  readonly name: string;
-  readonly sha256: string;
-  readonly zxid: string;
-  readonly dataBytes: number;
-  readonly sessions: number;
-  readonly ephemerals: number;
-  /** What the origin's /zookeeper/config said. In a rollback it must say this again. */
-  readonly membershipBefore?: string;
-}
-
-export function distributeStep(desired: MoveArgs, facts: MoveFacts): Step {
-  const { destination, acceptDataLoss } = desired;
-  const { dataDir, dataLogDir, membership } = destination;
-  const to = targetsOf(facts);
-  return distribute.step({
-    host: facts.foldOn.server.name,
-    args: {
-      to,
-      ...limitsOfSide(destination, acceptDataLoss),
-      dataDir,
-      dataLogDir,
-      membership,
-      follows: follows(desired),
-    },
-    says: `hand it to ${to.join(", ")}`,
+export function distributeStep(
+  move: MoveArgs,
+  { compactOn, reachableTo: servers, membership }: MoveFacts,
+): Step {
+  const limits = limitsOf(move.to, move.acceptDataLoss);
+  return distribute.step(move, {
+    host: compactOn,
+    params: { servers, limits, membership, follows: follows(move) },
   });
 }
 
-export const distribute = defineStep<Args, HandedOver>({
+export const distribute = defineMoveStep({
   kind: "zk.handOver",
   id: "hand over",
-  observe: async (work) => (work.applied ? isHandedOver(work) : { done: false, found: "not handed over" }),
-  async apply({ world, host, args, result, say }) {
-    const { path } = result(compact);
+  role: "copy",
+  params: z.object({
+    servers: namesParam,
+    limits: limitsParam,
+    /** See {@link MoveFacts.membership}. It is only the content of a znode. The target's comes from the arguments. */
+    membership: z.string().optional(),
+    follows: z.boolean(),
+  }),
+  result: treeSums.extend({
+    /** Of the snapshot. */
+    name: fileNameParam,
+    sha256: z.string(),
+    zxid: zxidParam,
+    dataBytes: z.number(),
+    sessions: z.number(),
+    ephemerals: z.number(),
+    /** What /zookeeper/config said before. In a rollback it must say this again. */
+    membershipBefore: z.string().optional(),
+  }),
+  describe: ({ params }) => ({ action: `distribute it to ${params.servers.join(", ")}` }),
+  observe: async ({ applied, to, params }) =>
+    applied ? isDistributed(to.only(params.servers)) : { done: false, found: "not distributed" },
+  async apply(context) {
+    const { to, params, result, say } = context;
+    const { limits } = params;
+    const { host, folder } = stagingOf(context);
+    const path = compactedPath(folder, result(compact).name);
     const refit = refitSnapshot(path, (await host.readStream(path)) as AsyncIterable<Buffer>, {
-      asPersistent: args.acceptDataLoss ? kindsDeletedBy(args) : undefined,
-      membership: args.membership,
-      sessionMs: args.follows ? FIRST_SESSION_MS : undefined,
+      asPersistent: limits.acceptDataLoss ? kindsDeletedBy(limits) : undefined,
+      membership: to.side === "target" ? to.membership : params.membership,
+      sessionMs: params.follows ? FIRST_SESSION_MS : undefined,
     });
     const zxid = BigInt(result(stage).lastZxid);
     const name = `snapshot.${zxid.toString(16)}`;
-    const hosts = args.to.map((to) => world.host(to));
-    const sha256 = await writeToEach(hosts, { folder: args.dataDir, name }, refit.bytes);
-    if (args.follows) await beginEpoch(hosts, args.dataDir, epochOf(zxid) + EPOCHS_AHEAD);
+    const hosts = hostsOf(to, params.servers);
+    const sha256 = await writeToEach(hosts, { folder: to.dataDir, name }, refit.bytes);
+    if (params.follows) await beginEpoch(hosts, to.dataDir, epochOf(zxid) + EPOCHS_AHEAD);
     const { written, madePersistent, membershipBefore } = refit.result();
     const problems = [
-      ...checkUnfit(args.to.join(","), args, written),
-      ...(args.follows ? checkOwnClock(path, written) : []),
+      ...checkUnfit(params.servers.join(","), limits, written),
+      ...(params.follows ? checkOwnClock(path, written) : []),
     ];
     if (problems.length > 0) throw new Refusal(problems);
     const { znodes, dataBytes, digest, aclDigest, sessions } = written;
     const ephemerals = written.ephemerals.count;
-    const fate = args.follows ? "live on" : "end";
+    const fate = params.follows ? "live on" : "end";
     say(`${znodes} znodes, ${dataBytes} bytes; ${ephemerals} ephemerals ${fate} with their sessions`);
     if (madePersistent > 0)
       say(`${madePersistent} container and TTL znodes were made persistent, as accepted`);
@@ -108,13 +104,12 @@ async function beginEpoch(hosts: readonly HostAccess[], dataDir: string, epoch: 
   }
 }
 
-/** Whether every server of the destination holds exactly one snapshot and no log. */
-async function isHandedOver({ world, args }: Work<Args>): Promise<Observation<never>> {
-  const { to, dataDir, dataLogDir } = args;
+/** Whether every server holds exactly one snapshot and no log. */
+async function isDistributed({ servers, dataDir, dataLogDir }: Ensemble): Promise<Observation<never>> {
   const folders = [dataDir, dataDir === dataLogDir ? "/nonexistent" : dataLogDir];
   const counts = await Promise.all(
-    to.map(async (name) => {
-      const { stdout } = await world.host(name).script(COUNT_FILES, folders, { accept: "any" });
+    servers.map(async ({ name, host }) => {
+      const { stdout } = await host.script(COUNT_FILES, folders, { accept: "any" });
       return { name, count: Number(stdout.trim()) };
     }),
   );

@@ -1,42 +1,36 @@
 /**
- * Computes what the destination's servers must hold, from the files that they were given. This runs while the servers
- * load those files, so the proof does not make the pause longer.
+ * Computes what the servers must hold, from the files that they were given. This runs while the servers
+ * load those files, so the verification does not make the pause longer.
  */
+import { z } from "zod";
 import type { Step } from "../../engine/step";
-import { defineStep, runsOnce } from "../define-step";
+import { defineServerStep, runsOnce, zxidParam } from "../define-step";
 import { computeTree } from "../files/expected-tree";
-import type { TreeSums } from "../files/replayed-tree";
 import { distribute } from "./distribute";
-import type { Folders } from "./judge-files";
-import { targetsOf, type MoveArgs, type MoveFacts } from "./move";
+import type { MoveArgs, MoveFacts } from "./move";
 import { tail } from "./tail";
+import { treeSums } from "./params";
 
-interface Args extends Folders {
-  /** All have the same files, so we read those of the first. */
-  readonly to: readonly string[];
+export const expectedSums = treeSums.extend({ zxid: zxidParam });
+
+export type ExpectedTree = z.output<typeof expectedSums>;
+
+/** All servers have the same files, so we read those of the first. */
+export function expectedTreeStep({ to }: MoveArgs, { reachableTo: [first = ""] }: MoveFacts): Step {
+  return expectedTree.step({ server: to.server(first) }, { params: {} });
 }
 
-export interface ExpectedTree extends TreeSums {
-  readonly zxid: string;
-}
-
-export function expectedTreeStep({ destination }: MoveArgs, facts: MoveFacts): Step {
-  const { dataDir, dataLogDir } = destination;
-  const to = targetsOf(facts);
-  return expectedTree.step({
-    host: to[0] ?? "ops",
-    args: { to, dataDir, dataLogDir },
-    says: "compute from the files what each server must hold",
-  });
-}
-
-export const expectedTree = defineStep<Args, ExpectedTree>({
+export const expectedTree = defineServerStep({
   kind: "zk.expectedTree",
   id: "expected tree",
+  role: "check",
+  params: z.object({}),
+  result: expectedSums,
+  describe: () => ({ action: "compute from the files what each server must hold" }),
   observe: runsOnce("computed", "not computed yet"),
-  async apply({ host, args, result, resultIfAny }) {
+  async apply({ server: { host, folders }, result, resultIfAny }) {
     const { name, zxid, znodes, digest, aclDigest } = result(distribute);
-    // Servers that follow the origin live start before there is a tail.
+    // Servers that follow live start before there is a tail.
     const { log, zxid: end } = resultIfAny(tail) ?? {};
     if (log === undefined || end === undefined) return { znodes, digest, aclDigest, zxid };
     const file = (path: string) => ({
@@ -44,9 +38,9 @@ export const expectedTree = defineStep<Args, ExpectedTree>({
       open: async () => (await host.readStream(path)) as AsyncIterable<Buffer>,
     });
     const { lastZxid, ...sums } = await computeTree(
-      file(`${args.dataDir}/version-2/${name}`),
+      file(`${folders.data}/version-2/${name}`),
       { znodes, digest, aclDigest },
-      file(`${args.dataLogDir}/version-2/${log}`),
+      file(`${folders.log}/version-2/${log}`),
     );
     if (lastZxid?.toString() !== end) {
       throw new Error(`${host.name}: the log ends at ${lastZxid}, not at ${end} as it was written`);

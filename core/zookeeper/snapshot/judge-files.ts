@@ -15,7 +15,6 @@ import { judgeSnapshot } from "../files/snapshot";
 import type { TreeSummary } from "../files/tree-summary";
 import { Summariser } from "../files/tree-summary";
 import { unpacked } from "../files/unpack";
-import type { Side } from "../side";
 import { tee } from "./tee";
 
 export interface Folders {
@@ -103,12 +102,12 @@ export type Usable =
  */
 export async function judgeFiles(
   host: HostAccess,
-  side: Side,
+  folders: Folders,
   listed: { readonly snapshots: readonly NamedFile[]; readonly logs: readonly NamedFile[] } | undefined,
 ): Promise<Usable> {
   if (!listed || (listed.snapshots.length === 0 && listed.logs.length === 0))
     return { kind: "unusable", why: "no snapshot and no log" };
-  const chosen = chooseSet(await judgeServer(host, side), undefined);
+  const chosen = chooseSet(await judgeServer(host, folders), undefined);
   if (chosen.ok) return { kind: "usable", lastZxid: chosen.set.lastZxid, set: chosen.set };
   return {
     kind: "unusable",

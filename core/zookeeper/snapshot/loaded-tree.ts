@@ -8,15 +8,15 @@
  *   exactly the same files, so for them we only compare the number of znodes.
  */
 import type { Problem } from "../../engine/errors";
-import type { Endpoint, HostAccess, World } from "../../transports/contract";
-import { askPatiently } from "../ask";
+import type { HostAccess, World } from "../../transports/contract";
 import { parseFileName, showZxid } from "../files/file-name";
 import { describeSnapshot } from "../files/refit-snapshot";
 import type { TreeSums } from "../files/replayed-tree";
 import { unpacked } from "../files/unpack";
 import type { ExpectedTree } from "./expected-tree";
 import { listFiles } from "./judge-files";
-import { readLeader, type Leading } from "./served-tree";
+import { readLeader } from "./served-tree";
+import type { Ensemble, Server } from "../ensemble";
 
 /** A server may create this many znodes for itself when it starts, such as /zookeeper/config in 3.5 and later. */
 const OWN_NODES = 2;
@@ -28,44 +28,42 @@ export interface Expected extends ExpectedTree {
 
 /** Compares the number of znodes and the zxid in the server's answer to `srvr`. */
 export async function compareAnswer(
-  server: Endpoint,
+  server: Server,
   expected: Expected,
 ): Promise<{ readonly isServing: boolean; readonly problems: readonly Problem[] }> {
-  const answer = await askPatiently(server);
-  const differs = (found: string, wanted: string) => check(server.host.name, found, wanted);
+  const answer = await server.status();
+  const differs = (found: string, wanted: string) => check(server.name, found, wanted);
   if (answer.kind !== "serving") {
     return { isServing: false, problems: [differs(`no answer (${answer.kind})`, "a serving server")] };
   }
   const more = answer.nodeCount - expected.znodes;
-  // A new leader begins a new epoch, so the zxid is never lower than the one handed over.
+  // A new leader begins a new epoch, so the zxid is never lower than the one distributed.
   const zxid = BigInt(expected.zxid);
   const problems = [
     ...(!expected.hasChanged && (more < 0 || more > OWN_NODES)
-      ? [differs(`${answer.nodeCount} znodes`, `${expected.znodes} as handed over`)]
+      ? [differs(`${answer.nodeCount} znodes`, `${expected.znodes} as distributed`)]
       : []),
     ...(answer.zxid < zxid ? [differs(`zxid ${showZxid(answer.zxid)}`, `at least ${showZxid(zxid)}`)] : []),
   ];
   return { isServing: true, problems };
 }
 
-interface LoadedFrom {
-  readonly dataDir: string;
-  /** The log in which a server writes the digest of what it loaded. Absent if it writes none. */
-  readonly logFile?: string;
-  /** Name of the snapshot that it was given. */
-  readonly handedOver: string;
-}
-
-/** Compares what the server wrote when it loaded its files. @returns undefined if it wrote nothing */
+/**
+ * Compares what the server wrote when it loaded its files.
+ * @param distributed name of the snapshot that it was given
+ * @returns undefined if it wrote nothing
+ */
 export async function compareLoaded(
-  host: HostAccess,
-  { dataDir, logFile, handedOver }: LoadedFrom,
+  { host, ensemble }: Server,
+  distributed: string,
   expected: Expected,
 ): Promise<readonly Problem[] | undefined> {
+  const { dataDir } = ensemble;
+  const logFile = ensemble.managed?.digestLog;
   if (logFile !== undefined) return compareLogged(host, logFile, expected);
   const { snapshots } = await listFiles(host, { dataDir, dataLogDir: dataDir });
   const zxid = BigInt(expected.zxid);
-  const written = snapshots.find(({ name }) => name !== handedOver && parseFileName(name)?.zxid === zxid);
+  const written = snapshots.find(({ name }) => name !== distributed && parseFileName(name)?.zxid === zxid);
   return written && compareWritten(host, `${dataDir}/version-2/${written.name}`, expected);
 }
 
@@ -94,7 +92,7 @@ async function compareWritten(host: HostAccess, path: string, expected: TreeSums
 /** Compares the tree in the leader's memory, for servers that write nothing about what they loaded. */
 export async function compareServed(
   world: World,
-  ensemble: Leading,
+  ensemble: Ensemble,
   expected: TreeSums,
 ): Promise<{ readonly leader: string; readonly isRead: boolean; readonly problems: readonly Problem[] }> {
   const { leader, tree } = await readLeader(world, ensemble);
@@ -115,6 +113,6 @@ function check(where: string, found: string, expected: string): Problem {
     where,
     found,
     expected,
-    fix: "The copy is not what was handed over: nothing may go on from it.",
+    fix: "The copy is not what was distributed: nothing may go on from it.",
   };
 }

@@ -1,58 +1,69 @@
 /** The input for planning a move of a whole ensemble's data: what is wanted, and what was found. */
 import type { Route } from "../../engine/route";
-import type { Stage } from "../../engine/step";
+import type { Stage, Step } from "../../engine/step";
+import type { HostAccess } from "../../transports/contract";
+import type { FromTo } from "../define-step";
+import type { Ensemble } from "../ensemble";
 import type { Redirection } from "../live/redirect";
-import type { ManagedSide, Server, Side } from "../side";
-import type { Since } from "./changes-after";
 
-export interface MoveArgs {
+export interface MoveArgs extends FromTo {
   readonly route: Route;
-  readonly origin: Side;
-  readonly destination: Side;
   /** What the consumers do to stop writing, and to continue if nothing was moved. */
   readonly consumerFence: readonly Stage[];
-  /** Consumers that switch by themselves to a destination that has followed live. */
+  /** Consumers that are redirected to servers that have followed live. */
   readonly redirections?: readonly Redirection[];
   readonly acceptDataLoss: boolean;
   /**
-   * The addresses of the consumers and of their writers. Set only if other clients are accepted. If the destination
-   * follows live, the sessions of these other clients continue there.
+   * The addresses of the consumers and of their writers. Set only if other clients are accepted. In a live move, the
+   * sessions of these other clients continue.
    */
   readonly consumersAt?: readonly string[];
 }
 
+/** Names of servers. */
 export interface ReachableHosts {
-  /** Servers of the origin that can be reached. The others cannot be stopped, and are not needed. */
-  readonly reachableOrigin: readonly Server[];
-  readonly reachableDestination: readonly Server[];
-  /** Those of them that run. Absent for a plan that is only shown. */
-  readonly runningDestination?: readonly Server[];
+  /** Those that are left, and can be reached. The others cannot be stopped, and are not needed. */
+  readonly reachableFrom: readonly string[];
+  /** Those that get the data. */
+  readonly reachableTo: readonly string[];
+  /** Those of them that run. Absent for an offline plan. */
+  readonly runningTo?: readonly string[];
 }
 
-export interface MoveFacts extends ReachableHosts {
+export interface Donor {
   /** The server whose files are copied: the leader, or the most advanced server if there is no leader. */
-  readonly from: Server;
-  /** Its mode, for the reviewer: `leader`, `last zxid 0x…`. */
-  readonly fromIs: string;
+  readonly donor: string;
+  /** For the reviewer: `leader`, `last zxid 0x200000007`. */
+  readonly donorIs: string;
   /** Whether it was chosen because it leads. */
-  readonly fromLeads: boolean;
-  /** The destination's last transaction that the origin has too. Absent if there is none, or a loss is accepted. */
-  readonly destinationUnchangedSince?: Since;
-  /** The host that folds the set. It is reachable, and has the newer of the two versions installed. */
-  readonly foldOn: { readonly server: Server; readonly side: ManagedSide };
+  readonly donorLeads: boolean;
 }
 
-/** Whether the destination follows the origin live, with its sessions, before the fence. Steps store `true` or nothing. */
-export function follows({ route }: Pick<MoveArgs, "route">): true | undefined {
-  return route.strategy === "live" || undefined;
+export interface MoveFacts extends ReachableHosts, Donor {
+  /** The last zxid of `to` that `from` has too, in decimal. Absent if there is none, or a loss is accepted. */
+  readonly toUnchangedSince?: string;
+  /** The server of the target on whose host the files are compacted. The target has the newer of the two versions. */
+  readonly compactOn: string;
+  /** In a rollback: what the source's znode /zookeeper/config said before the move, if that is known. */
+  readonly membership?: string;
 }
 
-/** Names of the servers that the data is brought to. */
-export function targetsOf({ reachableDestination }: ReachableHosts): string[] {
-  return reachableDestination.map(({ name }) => name);
+/** Whether `to` follows `from` live, with its sessions, before the fence. */
+export function follows({ route }: Pick<MoveArgs, "route">): boolean {
+  return route.strategy === "live";
 }
 
-/** The staging folder on the host that folds. */
-export function stagingOf({ foldOn }: Pick<MoveFacts, "foldOn">): string {
-  return `${foldOn.side.dataDir}/.pulumi-zookeeper-staging`;
+export function targetOf({ from, to }: FromTo): Ensemble {
+  return to.side === "target" ? to : from;
+}
+
+/** The staging folder, for a step on the host that compacts. */
+export function stagingOf(context: FromTo & { readonly step: Step }): { host: HostAccess; folder: string } {
+  const { host, folders } = targetOf(context).server(context.step.host);
+  return { host, folder: `${folders.data}/.pulumi-zookeeper-staging` };
+}
+
+/** Their hosts. @throws UnknownHost if one is not a server of that ensemble */
+export function hostsOf(ensemble: Ensemble, names: readonly string[]): HostAccess[] {
+  return names.map((name) => ensemble.server(name).host);
 }

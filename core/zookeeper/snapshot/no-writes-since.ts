@@ -1,42 +1,35 @@
 /**
- * Makes sure that nobody wrote to the origin while it was copied. `no-writes.ts` watches for only two seconds, and
+ * Makes sure that nobody wrote to a shared source while it was copied. `no-writes.ts` watches for only two seconds, and
  * misses a client that writes rarely. This check covers the whole time of the copy.
  */
+import { z } from "zod";
 import { showZxid } from "../files/file-name";
 import { MigrationError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { defineStep, runsOnce } from "../define-step";
-import { askPatiently } from "../ask";
+import { defineServerStep, runsOnce } from "../define-step";
 import { changesAfter } from "./changes-after";
 import { formatChanges } from "./ensemble-changes";
-import type { Folders } from "./judge-files";
 import type { MoveArgs, MoveFacts } from "./move";
 import { noWrites } from "./no-writes";
 import { tail } from "./tail";
 
-interface Args extends Folders {
-  readonly clientPort: number;
+export function noWritesSinceStep({ from }: MoveArgs, { donor }: MoveFacts): Step {
+  return noWritesSince.step({ server: from.server(donor) }, { params: {} });
 }
 
-export function noWritesSinceStep({ origin }: MoveArgs, { from }: MoveFacts): Step {
-  const { clientPort, dataDir, dataLogDir } = origin;
-  return noWritesSince.step({
-    host: from.name,
-    args: { clientPort, dataDir, dataLogDir },
-    says: "nobody wrote on the origin while it was copied",
-  });
-}
-
-export const noWritesSince = defineStep<Args>({
+export const noWritesSince = defineServerStep({
   kind: "zk.noWritesSince",
   id: "origin stood still",
+  role: "check",
+  params: z.object({}),
+  describe: () => ({ action: "nobody wrote there while it was copied" }),
   observe: runsOnce("the zxid stood still", "not looked yet"),
-  async apply({ host, args, result }) {
+  async apply({ server, result }) {
     const before = BigInt(result(noWrites).zxid);
-    const answer = await askPatiently({ host, port: args.clientPort });
+    const answer = await server.status();
     if (answer.kind === "serving" && answer.zxid === before) return;
     const { lastZxid: zxid, end } = result(tail);
-    const changes = await changesAfter(host, args, { zxid, end });
+    const changes = await changesAfter(server.host, server.ensemble, { zxid, end });
     // A stopped consumer leaves sessions behind, which may expire during the copy.
     if (answer.kind === "serving" && changes?.length === 0) return;
     throw new MigrationError(

@@ -1,44 +1,38 @@
 /**
- * Waits until nobody writes to an origin that keeps serving other clients. If a consumer did not pause, the copied
+ * Waits until nobody writes to an ensemble that keeps serving other clients. If a consumer did not pause, the copied
  * files would not have what it writes during the copy.
  */
+import { z } from "zod";
 import { showZxid } from "../files/file-name";
 import { MigrationError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
-import { defineStep, runsOnce } from "../define-step";
-import { askPatiently, formatAnswer } from "../ask";
+import { defineServerStep, runsOnce, zxidParam } from "../define-step";
+import { formatAnswer } from "../ask";
 import type { MoveArgs, MoveFacts } from "./move";
 
-interface Args {
-  readonly clientPort: number;
-  /** How long there must be no write. */
-  readonly unchangedMs: number;
-  readonly timeoutMs: number;
+export function noWritesStep({ from }: MoveArgs, { donor }: MoveFacts): Step {
+  return noWrites.step({ server: from.server(donor) }, { params: { unchangedMs: 2000, timeoutMs: 60_000 } });
 }
 
-export interface NoWrites {
-  /** Of the last write. */
-  readonly zxid: string;
-}
-
-export function noWritesStep({ origin }: MoveArgs, { from }: MoveFacts): Step {
-  return noWrites.step({
-    host: from.name,
-    args: { clientPort: origin.clientPort, unchangedMs: 2000, timeoutMs: 60_000 },
-    says: "wait until the last zxid stands still",
-  });
-}
-
-export const noWrites = defineStep<Args, NoWrites>({
+export const noWrites = defineServerStep({
   kind: "zk.noWrites",
   id: "origin stands still",
+  role: "fence",
+  params: z.object({
+    /** How long there must be no write. */
+    unchangedMs: z.number(),
+    timeoutMs: z.number(),
+  }),
+  /** Of the last write. */
+  result: z.object({ zxid: zxidParam }),
+  describe: () => ({ action: "wait until the last zxid stands still" }),
   observe: runsOnce("the zxid stood still", "not watched yet"),
-  async apply({ host, args }) {
+  async apply({ server, host, params }) {
     let last: { zxid: bigint; since: number } | undefined;
     const observation = await waitFor(
       async () => {
-        const answer = await askPatiently({ host, port: args.clientPort });
+        const answer = await server.status();
         if (answer.kind !== "serving") {
           // The other servers may take writes meanwhile. So the wait begins again when this one is back.
           last = undefined;
@@ -46,10 +40,10 @@ export const noWrites = defineStep<Args, NoWrites>({
         }
         const { zxid } = answer;
         if (last?.zxid !== zxid) last = { zxid, since: performance.now() };
-        const done = performance.now() - last.since >= args.unchangedMs;
+        const done = performance.now() - last.since >= params.unchangedMs;
         return { done, found: `zxid ${showZxid(zxid)}` };
       },
-      { timeoutMs: args.timeoutMs },
+      { timeoutMs: params.timeoutMs },
     );
     if (!last)
       throw new MigrationError(

@@ -8,21 +8,14 @@
 import { posix } from "node:path";
 import { showZxid } from "../files/file-name";
 import type { Problem } from "../../engine/errors";
-import type { World } from "../../transports/contract";
-import { judgeFiles } from "./judge-files";
+import { judgeFiles, type Folders } from "./judge-files";
 import type { EnsembleFacts, ServerFacts } from "../observe";
-import type { Server, Side } from "../side";
 import { quorumOf } from "../side";
+import type { Ensemble, Member } from "../ensemble";
+import type { Donor } from "./move";
 
-export interface Origin {
-  readonly from: Server;
-  /** For the reviewer: `leader`, or `last zxid 0x200000007`. */
-  readonly fromIs: string;
-  readonly fromLeads: boolean;
-}
-
-export interface OriginChoice {
-  readonly origin?: Origin;
+export interface DonorChoice {
+  readonly chosen?: Donor;
   readonly problems: readonly Problem[];
 }
 
@@ -31,11 +24,11 @@ export interface OriginChoice {
  * rescued from it in a hurry. The mode alone is not enough. A leader that has just lost its followers still answers as
  * leader for up to syncLimit ticks (ZooKeeper's `Leader.lead`), but can no longer acknowledge anything.
  */
-export function chooseServing(facts: EnsembleFacts): OriginChoice {
+export function chooseServing(facts: EnsembleFacts): DonorChoice {
   const unreachable = checkUnreachable(facts);
   if (unreachable.length > 0) return { problems: unreachable };
   const leader = leaderWithQuorum(facts);
-  if (leader) return { origin: leading(leader), problems: [] };
+  if (leader) return { chosen: leading(leader), problems: [] };
   return { problems: checkQuorumServes(facts) };
 }
 
@@ -66,24 +59,23 @@ function leaderWithQuorum(facts: EnsembleFacts): ServerFacts | undefined {
   return facts.servers.find(({ server }) => server.name === facts.leader?.name);
 }
 
-function leading({ server }: ServerFacts): Origin {
-  return { from: server, fromIs: "leader", fromLeads: true };
+function leading({ server }: ServerFacts): Donor {
+  return { donor: server.name, donorIs: "leader", donorLeads: true };
 }
 
 /** For the rollback. Works without a quorum. If too few disks can be read, it says what could be lost. */
 export async function chooseAnyhow(
-  world: World,
-  side: Side,
+  ensemble: Ensemble,
   { acceptDataLoss, ...facts }: EnsembleFacts & { readonly acceptDataLoss: boolean },
-): Promise<OriginChoice> {
+): Promise<DonorChoice> {
   const judge = async ({ server, seen }: ServerFacts) => ({
     server,
-    files: await judgeFiles(world.host(server.name), side, seen),
+    files: await judgeFiles(ensemble.server(server.name).host, ensemble, seen),
   });
   const leader = leaderWithQuorum(facts);
   // A leader serves from its memory, so the files on its disk may still be missing or broken.
   if (leader && (await judge(leader)).files.kind === "usable") {
-    return { origin: leading(leader), problems: [] };
+    return { chosen: leading(leader), problems: [] };
   }
   const judged = await Promise.all(facts.servers.filter((one) => one.seen).map(judge));
   const usable = judged.flatMap(({ server, files }) =>
@@ -97,22 +89,22 @@ export async function chooseAnyhow(
     files.kind === "usable" ? [] : [checkUnusable(server, files.why, leader?.server)],
   );
   if (!best) return { problems: [...unusable, ...checkUnreachable(facts)] };
-  const origin = {
-    from: best.server,
-    fromIs: `last zxid ${showZxid(best.lastZxid)}`,
-    fromLeads: false,
+  const chosen = {
+    donor: best.server.name,
+    donorIs: `last zxid ${showZxid(best.lastZxid)}`,
+    donorLeads: false,
   };
-  const needed = side.servers.length - quorumOf(side) + 1;
-  if (usable.length >= needed || acceptDataLoss) return { origin, problems: [] };
-  const missing = side.servers.filter(({ name }) => !usable.some((one) => one.server.name === name));
+  const needed = ensemble.servers.length - ensemble.quorum + 1;
+  if (usable.length >= needed || acceptDataLoss) return { chosen, problems: [] };
+  const missing = ensemble.servers.filter(({ name }) => !usable.some((one) => one.server.name === name));
   return {
-    origin,
+    chosen,
     problems: [
       ...unusable,
       {
         code: "too-few-usable-disks",
         where: missing.map((server) => server.name).join(", "),
-        found: `${usable.length} usable disk${usable.length === 1 ? "" : "s"} of ${side.servers.length} (${best.server.name}, ${origin.fromIs})`,
+        found: `${usable.length} usable disk${usable.length === 1 ? "" : "s"} of ${ensemble.servers.length} (${best.server.name}, ${chosen.donorIs})`,
         expected: `at least ${needed}: acknowledged writes may be on the others alone`,
         fix:
           `Bring one of them back. Or set acceptDataLoss: true to roll back with ${best.server.name}: ` +
@@ -127,7 +119,7 @@ export async function chooseAnyhow(
  * (`ZooKeeperServer.loadData`).
  * @param leader if the ensemble serves
  */
-function checkUnusable(server: Server, why: string, leader: Server | undefined): Problem {
+function checkUnusable(server: Member, why: string, leader: Member | undefined): Problem {
   return {
     code: "data-files-unusable",
     where: server.name,
@@ -154,7 +146,7 @@ export function foreignClients(
 }
 
 /** Checks if the dataDir or dataLogDir argument is not where the running server keeps its data. */
-export function checkFolders(facts: EnsembleFacts, side: Side): Problem[] {
+export function checkFolders(facts: EnsembleFacts, side: Folders): Problem[] {
   return facts.servers.flatMap(({ server, seen }) => {
     if (!seen || seen.config.size === 0) return [];
     const dataDir = seen.config.get("dataDir") ?? side.dataDir;

@@ -1,7 +1,7 @@
 /**
- * Folds a staged set into one snapshot, by starting a ZooKeeper server offline on the set. The server loads the
+ * Compacts a staged set into one snapshot, by starting a ZooKeeper server offline on the set. The server loads the
  * snapshot, replays the logs and writes the result as a new snapshot before it serves anybody. We do this while the
- * origin serves. So if the newer version cannot load the set, we find out before the fence.
+ * donor serves. So if the newer version cannot load the set, we find out before the fence.
  *
  * In a rollback, this server runs beside one that serves. So it gets the lowest priority, and the kernel kills it
  * first if memory runs short. It listens only on loopback, at an address that nothing connects from, because a port
@@ -16,7 +16,7 @@ import { parseFileName, showZxid } from "../files/file-name";
 export interface OfflineStart {
   /** Where the set was staged. */
   readonly folder: string;
-  /** The unpacked release to fold with. */
+  /** The unpacked release to start. */
   readonly home: string;
   readonly runAs: string;
   readonly maxHeap: string;
@@ -29,21 +29,23 @@ export interface OfflineStart {
   readonly lastZxid: bigint;
 }
 
-const FOLD_TIMEOUT_MS = 900_000;
+const COMPACT_TIMEOUT_MS = 900_000;
 
-/** @returns the path of the folded snapshot */
-export async function foldOffline(host: HostAccess, options: OfflineStart): Promise<string> {
-  await host.script(FOLD, argumentsOf(options, await freePort(host)), { timeoutMs: 30_000 });
-  const { stdout: state } = await host.script(AWAIT_FOLD, [options.folder], { timeoutMs: FOLD_TIMEOUT_MS });
-  await host.script(END_FOLD, [options.folder]);
-  const path = await foldedSnapshot(host, options.folder, options.lastZxid);
-  if (state.startsWith("folded") && path) return path;
+/** @returns the name of the snapshot, see {@link compactedPath} */
+export async function compactOffline(host: HostAccess, options: OfflineStart): Promise<string> {
+  await host.script(START_OFFLINE, argumentsOf(options, await freePort(host)), { timeoutMs: 30_000 });
+  const { stdout: state } = await host.script(AWAIT_SNAPSHOT, [options.folder], {
+    timeoutMs: COMPACT_TIMEOUT_MS,
+  });
+  await host.script(END_OFFLINE, [options.folder]);
+  const name = await compactedSnapshot(host, options.folder, options.lastZxid);
+  if (state.startsWith("compacted") && name) return name;
   const log = await host.script(
     'grep -E "ERROR|Exception|Error" "$1/fold.log" | head -n 5; tail -n 3 "$1/fold.log"',
     [options.folder],
   );
   throw new MigrationError(
-    `${host.name}: the offline start did not fold the set up to zxid ${showZxid(options.lastZxid)}: ${log.stdout.trim()}`,
+    `${host.name}: the offline start did not compact the files up to zxid ${showZxid(options.lastZxid)}: ${log.stdout.trim()}`,
   );
 }
 
@@ -53,8 +55,8 @@ async function freePort(host: HostAccess): Promise<number> {
   return port;
 }
 
-/** The snapshot of exactly `lastZxid`, if a fold left one. */
-export async function foldedSnapshot(
+/** The name of the snapshot of exactly `lastZxid`, if there is one. */
+export async function compactedSnapshot(
   host: HostAccess,
   folder: string,
   lastZxid: bigint,
@@ -62,10 +64,13 @@ export async function foldedSnapshot(
   const { stdout } = await host.script('find "$1/data/version-2" -type f -printf "%f\\n" 2>/dev/null; true', [
     folder,
   ]);
-  const name = stdout
+  return stdout
     .split("\n")
     .find((one) => parseFileName(one)?.kind === "snapshot" && parseFileName(one)?.zxid === lastZxid);
-  return name === undefined ? undefined : `${folder}/data/version-2/${name}`;
+}
+
+export function compactedPath(folder: string, name: string): string {
+  return `${folder}/data/version-2/${name}`;
 }
 
 function argumentsOf(options: OfflineStart, port: number): string[] {
@@ -87,7 +92,7 @@ function argumentsOf(options: OfflineStart, port: number): string[] {
  * JVM with another charset wrote the logs, the digests in them would not match, and nobody reads them here. The jars
  * are sorted by name. With `-cp "lib/*"`, their order would depend on the file system.
  */
-const FOLD = `
+const START_OFFLINE = `
 set -e
 folder=$1 home=$2 user=$3
 chown -R "$user:" "$folder"
@@ -125,8 +130,8 @@ rm -f "$folder/fold.log" "$folder/fold.ended"
   "$home" "$folder" "$4" "$5" "$6" > "$folder/fold.log" 2>&1 < /dev/null || true; : > "$folder/fold.ended"
 ) > /dev/null 2>&1 < /dev/null &`;
 
-/** Ends our fold if it still runs, and waits until it is gone. $1 folder. */
-export const END_FOLD = `
+/** Ends our server if it still runs, and waits until it is gone. $1 folder. */
+export const END_OFFLINE = `
 if [ -s "$1/fold.pid" ]; then
   pid=$(cat "$1/fold.pid")
   tr '\\0' '\\n' < "/proc/$pid/cmdline" 2>/dev/null | grep -qx "$1/fold.cfg" && kill -9 "$pid"
@@ -135,10 +140,10 @@ if [ -s "$1/fold.pid" ]; then
 fi
 true`;
 
-/** $1 folder. Prints `folded` once the server has written its snapshot, or `ended` when it gave up. */
-const AWAIT_FOLD = `
+/** $1 folder. Prints `compacted` once the server has written its snapshot, or `ended` when it gave up. */
+const AWAIT_SNAPSHOT = `
 until grep -q "Snapshot taken in" "$1/fold.log" 2>/dev/null; do
   [ ! -e "$1/fold.ended" ] || { echo ended; exit; }
   sleep 0.05
 done
-echo folded`;
+echo compacted`;

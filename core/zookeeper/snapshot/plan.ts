@@ -1,20 +1,20 @@
 /**
  * Plans the move of a whole ensemble's data by snapshot and log, in either direction.
  *
- * 1. While the origin still serves, empty the destination, stage the origin's files, fold them into one snapshot and
- *    copy it to every server of the destination.
+ * 1. While `from` still serves, back up the data of `to`, stage the donor's files, compact them into one snapshot and
+ *    distribute it to every server of `to`.
  * 2. Fence.
  * 3. Copy what was written since as one log that follows the snapshot. All servers get it before any of them starts,
  *    because two empty servers would form an ensemble without the third.
- * 4. Start and prove.
+ * 4. Start and verify.
  *
  * So the length of the pause depends on the time since staging. It depends on the size of the tree only because the
  * servers have to load it.
  *
- * If the destination follows the origin live, it is started and proven before the fence, and gets all writes until
- * after it. Then no part of the pause grows. No client can connect to the destination before the switch.
+ * If `to` follows live, it is started and verified before the fence, and gets all writes until
+ * after it. Then no part of the pause grows. No client can connect to it before the cutover.
  *
- * The rollback is the same plan with the sides swapped. It works from files and needs no quorum on the origin.
+ * The rollback is the same plan with the sides swapped. It works from files and needs no quorum on the target.
  *
  * Pure: facts come from `observe.ts`, steps are run by `engine/execute.ts`.
  */
@@ -31,7 +31,7 @@ import { joinedStep } from "../service/joined";
 import { sessionIdsOnUndoSteps, sessionIdsSteps } from "../service/session-ids";
 import { startStep } from "../service/start";
 import { fenceStep, stopStep } from "../service/stop";
-import { formatServers, type Server, type Side } from "../side";
+import { formatServers } from "../side";
 import { cleanStagingStep } from "./clean-staging";
 import { expectedTreeStep } from "./expected-tree";
 import { compactStep } from "./compact";
@@ -46,191 +46,185 @@ import { stageStep } from "./stage";
 import { stillLeadsStep } from "./still-leads";
 import { tail, tailStep } from "./tail";
 import { undoGuardStep } from "./undo-guard";
+import type { Ensemble, Server } from "../ensemble";
 
-export function planMove(desired: MoveArgs, facts: MoveFacts): Plan {
-  const { origin, destination } = desired;
-  const targets = facts.reachableDestination;
-  const stop = (server: Server): Step =>
-    stopStep(destination, server, {
-      ...stopping("its data is replaced"),
-      servesOthers: servesOthers(desired, facts, server),
+export function planMove(move: MoveArgs, facts: MoveFacts): Plan {
+  const { from, to } = move;
+  const { servers } = to.only(facts.reachableTo);
+  const stop = (server: Server) =>
+    stopStep(to, server, {
+      note: "its data is replaced",
+      ...MAY_BE_LOST,
+      servesOthers: servesOthers(move, facts, server),
     });
-  const since = (server: Server) => (runs(facts, server) ? facts.destinationUnchangedSince : undefined);
-  const stages: Stage[] = [
-    { phase: "prepare", steps: targets.map(stop) },
-    { phase: "prepare", steps: targets.map((server) => backUpDataStep(desired, server, since(server))) },
-    { phase: "prepare", steps: [stageStep(desired, facts)] },
-    { phase: "fold", steps: [compactStep(desired, facts)] },
-    { phase: "fold", steps: [distributeStep(desired, facts)] },
-    ...(follows(desired) ? liveStages(desired, facts) : tailStages(desired, facts)),
-  ];
+  const since = (server: Server) => (runs(facts, server) ? facts.toUnchangedSince : undefined);
+  return planOf(move, `move ${formatServers(from)} to ${formatServers(to)}`, [
+    { phase: "prepare", steps: servers.map(stop) },
+    { phase: "prepare", steps: servers.map((server) => backUpDataStep(move, server, since(server))) },
+    { phase: "prepare", steps: [stageStep(move, facts)] },
+    { phase: "fold", steps: [compactStep(move, facts)] },
+    { phase: "fold", steps: [distributeStep(move, facts)] },
+    ...(follows(move) ? liveStages(move, facts) : tailStages(move, facts)),
+  ]);
+}
+
+function planOf({ route }: MoveArgs, title: string, stages: readonly Stage[]): Plan {
   return {
-    title: `move ${formatServers(origin)} to ${formatServers(destination)}`,
-    operation: moveTo(desired.route.to),
-    route: desired.route,
-    stages: stages.filter((stage) => stage.steps.length > 0),
+    title,
+    operation: moveTo(route.to),
+    route,
+    stages: stages.filter(({ steps }) => steps.length > 0),
   };
 }
 
-/** Whether a server of the destination runs for other clients. Then an undo leaves it running. */
+/** Once the tail is copied, we need nothing more from a stopped server. */
+const MAY_BE_LOST = { mayBeLostAfter: tail.id };
+
+/** Whether a server of `to` runs for other clients. Then an undo leaves it running. */
 function servesOthers({ route }: MoveArgs, hosts: ReachableHosts, server: Server): boolean {
   return route.toServesOthers && (runs(hosts, server) ?? true);
 }
 
-/** Undefined for a plan that is only shown. */
-function runs({ runningDestination }: ReachableHosts, server: Server): boolean | undefined {
-  return runningDestination?.some(({ name }) => name === server.name);
+/** Undefined for an offline plan. */
+function runs({ runningTo }: ReachableHosts, server: Server): boolean | undefined {
+  return runningTo?.includes(server.name);
 }
 
 /** Fence, copy the rest, start. */
-function tailStages(desired: MoveArgs, facts: MoveFacts): Stage[] {
-  const fence: Stage[] = desired.route.fromKeepsServing
-    ? [{ phase: "fence", steps: [noWritesStep(desired, facts)] }]
+function tailStages(move: MoveArgs, facts: MoveFacts): Stage[] {
+  const { fromKeepsServing } = move.route;
+  const fence: Stage[] = fromKeepsServing
+    ? [{ phase: "fence", steps: [noWritesStep(move, facts)] }]
     : [
-        { phase: "fence", steps: facts.fromLeads ? [stillLeadsStep(desired, facts)] : [] },
-        ...stopStages(desired, facts),
+        { phase: "fence", steps: facts.donorLeads ? [stillLeadsStep(move, facts)] : [] },
+        ...stopStages(move, facts),
       ];
   return [
-    ...desired.consumerFence,
+    ...move.consumerFence,
     ...fence,
-    { phase: "copy", steps: [tailStep(desired, facts)] },
-    ...startStages(desired, facts),
-    { phase: "start", steps: desired.route.fromKeepsServing ? [noWritesSinceStep(desired, facts)] : [] },
-    { phase: "clean up", steps: [cleanStagingStep(facts)] },
+    { phase: "copy", steps: [tailStep(move, facts)] },
+    ...startStages(move, facts),
+    { phase: "start", steps: fromKeepsServing ? [noWritesSinceStep(move, facts)] : [] },
+    { phase: "clean up", steps: [cleanStagingStep(move, facts)] },
   ];
 }
 
-/** Start, follow, fence, switch. */
-function liveStages(desired: MoveArgs, facts: MoveFacts): Stage[] {
-  const { origin, destination, route, redirections: redirection = [] } = desired;
+/** Start, follow, fence, cutover. */
+function liveStages(move: MoveArgs, facts: MoveFacts): Stage[] {
+  const { from, to, route, redirections = [] } = move;
   if (route.fromKeepsServing)
-    throw new Error("a live move that leaves its origin running should have been refused");
-  const othersReconnect = desired.consumersAt !== undefined;
-  // Consumers that switch by themselves have nowhere to go until the destination is open.
-  const held = othersReconnect || redirection.length > 0 ? facts.reachableOrigin : [];
+    throw new Error("a live move from an ensemble that keeps serving should have been refused");
+  const othersReconnect = move.consumersAt !== undefined;
+  // Consumers that are redirected have nowhere to go until `to` is open.
+  const held = othersReconnect || redirections.length > 0 ? from.only(facts.reachableFrom).servers : [];
   return [
-    ...followStages(desired, facts),
-    ...desired.consumerFence,
-    { phase: "fence", steps: [stillLeadsStep(desired, facts), stillFollowsStep(desired, facts)] },
+    ...followStages(move, facts),
+    ...move.consumerFence,
+    { phase: "fence", steps: [stillLeadsStep(move, facts), stillFollowsStep(move, facts)] },
     // Clients that are held have no server, so this runs only after all checks.
     {
       phase: "fence",
       steps: [
-        ...(othersReconnect ? [keepSessionsStep(desired, facts, "before it stops")] : []),
-        ...held.map((server) => holdClientsStep(origin, server)),
+        ...(othersReconnect ? [keepSessionsStep(move, facts, "before it stops")] : []),
+        ...held.map(holdClientsStep),
       ],
     },
-    ...stopStages(desired, facts),
-    { phase: "switch", steps: [cutoverStep(desired, facts)] },
+    ...stopStages(move, facts),
+    { phase: "switch", steps: [cutoverStep(move, facts)] },
     // These stages come last, because nothing may fail any more once other clients write there.
     {
       phase: "switch",
       steps: [
-        ...facts.reachableDestination.map((server) => openPortStep(desired, server)),
+        ...to.only(facts.reachableTo).servers.map((server) => openPortStep(move, server)),
         // With other clients, this stage is the point of no return.
-        ...(othersReconnect ? [] : [undoGuardStep(desired, facts)]),
+        ...(othersReconnect ? [] : [undoGuardStep(move, facts)]),
       ],
     },
     {
       phase: "switch",
-      steps: redirection.flatMap(({ hosts }) =>
-        hosts.map((host) => redirectStep(host, { origin, destination })),
-      ),
+      steps: redirections.flatMap(({ hosts }) => hosts.map((host) => redirectStep(host, move))),
     },
-    { phase: "switch", steps: held.map((server) => releaseClientsStep(origin, server)) },
+    { phase: "switch", steps: held.map(releaseClientsStep) },
     {
       phase: "switch",
-      steps: [
-        ...held.map((server) => tellClientsStep(origin, server)),
-        ...redirection.flatMap(({ settle }) => settle),
-      ],
+      steps: [...held.map(tellClientsStep), ...redirections.flatMap(({ settle }) => settle)],
     },
   ];
 }
 
-function followStages(desired: MoveArgs, facts: MoveFacts): Stage[] {
-  const { destination } = desired;
+function followStages(move: MoveArgs, facts: MoveFacts): Stage[] {
   return [
-    {
-      phase: "prepare",
-      steps: facts.reachableDestination.map((server) => closePortStep(destination, server)),
-    },
-    ...startStages(desired, facts),
+    { phase: "prepare", steps: move.to.only(facts.reachableTo).servers.map(closePortStep) },
+    ...startStages(move, facts),
     {
       phase: "follow",
       steps: [
         // Much data takes its time to delete, so this is not left for the pause.
-        cleanStagingStep(facts),
-        ...(desired.consumersAt ? [keepSessionsStep(desired, facts, "before it follows")] : []),
+        cleanStagingStep(move, facts),
+        ...(move.consumersAt ? [keepSessionsStep(move, facts, "before it follows")] : []),
       ],
     },
-    { phase: "follow", steps: [followStep(desired, facts)] },
+    { phase: "follow", steps: [followStep(move, facts)] },
   ];
 }
 
-function startStages(desired: MoveArgs, facts: MoveFacts): Stage[] {
-  const { destination } = desired;
-  const targets = facts.reachableDestination;
+function startStages(move: MoveArgs, facts: MoveFacts): Stage[] {
+  const started = move.to.only(facts.reachableTo);
   return [
     {
       phase: "start",
       steps: [
-        ...targets.map((server) => startStep(destination, server, { follows: follows(desired) })),
-        expectedTreeStep(desired, facts),
+        ...started.servers.map((server) => startStep(move.to, server, { follows: follows(move) })),
+        expectedTreeStep(move, facts),
         // Servers that do not follow are open as soon as they start.
-        ...(follows(desired) ? [] : [undoGuardStep(desired, facts)]),
+        ...(follows(move) ? [] : [undoGuardStep(move, facts)]),
       ],
     },
-    ...joinStages({ ...destination, servers: targets }, follows(desired)),
-    { phase: "start", steps: [verifyTreeStep(desired, facts)] },
+    ...joinStages(started, follows(move)),
+    { phase: "start", steps: [verifyTreeStep(move, facts)] },
   ];
 }
 
-/** @param started the side, with only those servers that were started */
-function joinStages(started: Side, isFollowing?: boolean): Stage[] {
+/** @param started only those servers that were started */
+function joinStages(started: Ensemble, isFollowing?: boolean): Stage[] {
   return [
     { phase: "start", steps: [joinedStep(started, started.servers[0] as Server, 120_000)] },
     { phase: "start", steps: sessionIdsSteps(started, isFollowing) },
   ];
 }
 
-/** Lets the destination continue with its own files. Everything written on the origin is lost. */
-export function planOwnFiles(desired: MoveArgs, hosts: ReachableHosts): Plan {
-  const { origin, destination } = desired;
-  const { reachableOrigin, reachableDestination } = hosts;
+/** Lets `to` continue with its own files. Everything written on `from` is lost. */
+export function planOwnFiles(move: MoveArgs, hosts: ReachableHosts): Plan {
+  const { from, to } = move;
+  const started = to.only(hosts.reachableTo);
   const start = (server: Server) =>
-    startStep(destination, server, { ownFiles: true, servesOthers: servesOthers(desired, hosts, server) });
-  const stages: Stage[] = [
-    ...desired.consumerFence,
+    startStep(to, server, { ownFiles: true, servesOthers: servesOthers(move, hosts, server) });
+  return planOf(
+    move,
+    `let ${formatServers(to)} continue with their own files; what ${formatServers(from)} took is lost`,
+    [
+      ...move.consumerFence,
+      {
+        phase: "fence",
+        steps: from.only(hosts.reachableFrom).servers.map((server) => fenceStep(from, server)),
+      },
+      { phase: "start", steps: started.servers.map(start) },
+      ...joinStages(started),
+    ],
+  );
+}
+
+function stopStages(move: MoveArgs, { donor, donorIs, reachableFrom }: MoveFacts): Stage[] {
+  const { from } = move;
+  // Clients that keep their sessions are waiting, so we stop the servers at once.
+  const stop = (name: string, note: string) =>
+    fenceStep(from, from.server(name), { note, ...MAY_BE_LOST, kill: follows(move) });
+  return [
+    { phase: "fence", steps: sessionIdsOnUndoSteps(from) },
     {
       phase: "fence",
-      steps: reachableOrigin.map((server) => fenceStep(origin, server)),
+      steps: reachableFrom.filter((name) => name !== donor).map((name) => stop(name, "follower")),
     },
-    { phase: "start", steps: reachableDestination.map(start) },
-    ...joinStages({ ...destination, servers: reachableDestination }),
+    { phase: "fence", steps: [stop(donor, donorIs)] },
   ];
-  return {
-    title: `let ${formatServers(destination)} continue with their own files; what ${formatServers(origin)} took is lost`,
-    operation: moveTo(desired.route.to),
-    route: desired.route,
-    stages: stages.filter((stage) => stage.steps.length > 0),
-  };
-}
-
-function stopStages(desired: MoveArgs, facts: MoveFacts): Stage[] {
-  const { origin } = desired;
-  const others = facts.reachableOrigin.filter((server) => server.name !== facts.from.name);
-  // Clients that keep their sessions are waiting, so we stop the servers at once.
-  const stop = (server: Server, note: string) =>
-    fenceStep(origin, server, { ...stopping(note), kill: follows(desired) });
-  return [
-    { phase: "fence", steps: sessionIdsOnUndoSteps(origin) },
-    { phase: "fence", steps: others.map((server) => stop(server, "follower")) },
-    { phase: "fence", steps: [stop(facts.from, facts.fromIs)] },
-  ];
-}
-
-/** Once the tail is copied, we need nothing more from a stopped server. */
-function stopping(note: string) {
-  return { note, mayBeLostAfter: tail.id };
 }

@@ -9,7 +9,7 @@
  * client would need two requests for each znode, and the right to read it.
  */
 import { MigrationError } from "../../engine/errors";
-import { DialFailed, type Endpoint, type World } from "../../transports/contract";
+import { DialFailed, type World } from "../../transports/contract";
 import { drain } from "../files/drain";
 import { walkTree, type SnapshotVisitor } from "../files/snapshot";
 import { Summariser, type TreeSummary } from "../files/tree-summary";
@@ -18,7 +18,8 @@ import { PacketType } from "../live/quorum-packet";
 import { readMyid } from "../disable";
 import { membersIn, normalId } from "../members";
 import { observeEnsemble, type ServerFacts } from "../observe";
-import type { Ensemble, Server } from "../side";
+import type { Ensemble, QuorumAddress, Server } from "../ensemble";
+import type { Peer } from "../live/peers";
 
 const SIGNATURE = "BenWasHere";
 
@@ -28,23 +29,16 @@ export interface Served {
   readonly tree: TreeSummary | undefined;
 }
 
-/** The ensemble whose leader we look for. */
-export interface Leading extends Ensemble {
-  readonly dataDir: string;
-}
-
-export async function readLeader(world: World, ensemble: Leading): Promise<Served> {
-  const { dataDir } = ensemble;
-  const { servers, leader } = await observeEnsemble(world, { ...ensemble, dataLogDir: dataDir });
-  const facts = servers.find(({ server }) => server.name === leader?.name);
-  if (!leader || !facts)
-    throw new MigrationError("found no single leader, expected one to read the tree from");
-  const host = world.host(leader.name);
-  const door = doorOf(facts, await readMyid(host, dataDir));
-  if (!door) return { leader, tree: undefined };
+export async function readLeader(world: World, ensemble: Ensemble): Promise<Served> {
+  const found = await observeEnsemble(world, ensemble);
+  const facts = found.servers.find(({ server }) => server.name === found.leader?.name);
+  if (!facts) throw new MigrationError("found no single leader, expected one to read the tree from");
+  const leader = ensemble.server(facts.server.name);
+  const quorum = quorumAddressOf(facts, await readMyid(leader.host, leader.folders.data));
+  if (!quorum) return { leader, tree: undefined };
   const summary = new Summariser();
   try {
-    await readServedTree({ host, ...door }, summary);
+    await readServedTree({ server: leader, quorum }, summary);
   } catch (error) {
     // Writes may be paused, and nothing has tried this port before. sshd or a firewall may not allow it.
     if (error instanceof DialFailed) return { leader, tree: undefined };
@@ -53,13 +47,14 @@ export async function readLeader(world: World, ensemble: Leading): Promise<Serve
   return { leader, tree: summary.result() };
 }
 
-type Door = Required<Pick<Endpoint, "address" | "port">>;
-
 /**
  * Finds the address at which followers connect to a leader: `server.N=address:port:port`, in its own configuration.
  * @returns undefined if it lets nobody in: a standalone server has no such port, and some servers require SASL or TLS
  */
-export function doorOf({ server, seen }: ServerFacts, id: string | undefined): Door | undefined {
+export function quorumAddressOf(
+  { server, seen }: ServerFacts,
+  id: string | undefined,
+): QuorumAddress | undefined {
   const isAlone = seen?.answer.kind === "serving" && seen.answer.mode === "standalone";
   const needsLogin = ["quorum.auth.serverRequireSasl", "sslQuorum"].some(
     (key) => seen?.config.get(key) === "true",
@@ -78,8 +73,8 @@ export function doorOf({ server, seen }: ServerFacts, id: string | undefined): D
 }
 
 /** @returns the last transaction in the tree */
-export async function readServedTree(server: Endpoint, visitor: SnapshotVisitor): Promise<bigint> {
-  const { socket, reader, how } = await enter(server, 0n);
+export async function readServedTree(leader: Peer, visitor: SnapshotVisitor): Promise<bigint> {
+  const { socket, reader, how } = await enter(leader, 0n);
   try {
     if (how.type !== PacketType.snap) {
       throw new MigrationError(

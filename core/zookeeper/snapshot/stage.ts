@@ -1,66 +1,70 @@
 /**
- * Copies the origin's newest snapshot and its logs to the host that folds them, and checks them. We do this while the
- * origin serves. So if the destination could not load them, we find out before the fence.
+ * Copies the donor's newest snapshot and its logs to the host that compacts them, and checks them. We do this while the
+ * donor serves. So if the other ensemble could not load them, we find out before the fence.
  */
+import { z } from "zod";
 import { HostUnreachable } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { defineStep, runsOnce } from "../define-step";
-import type { Side } from "../side";
-import type { CopiedSet } from "./copy-set";
-import { copySet, removeStaged } from "./copy-set";
-import { stagingOf, targetsOf, type MoveArgs, type MoveFacts } from "./move";
-import { limitsOfSide, type ServerLimits } from "./unfit";
+import { defineMoveStep, nameParam, runsOnce, versionParam, zxidParam } from "../define-step";
+import { copySet, removeStaged, TTL_SETTINGS } from "./copy-set";
+import { stagingOf, type MoveArgs, type MoveFacts } from "./move";
+import { limitsOf } from "./unfit";
+import { fileNameParam, limitsParam, namesParam } from "./params";
 
-interface Args extends ServerLimits {
-  /** The server whose files are taken. */
-  readonly from: string;
-  readonly dataDir: string;
-  readonly dataLogDir: string;
-  /** Folder on the host that folds. */
-  readonly staging: string;
-  /** Servers that will load them. */
-  readonly to: readonly string[];
-  /** Kept in the plan for the rollback, because the origin's version and flags cannot be seen once it is stopped. */
-  readonly originLimits: Pick<Side, "version" | "juteMaxBuffer" | "extendedTypes">;
-}
+export const traitsParam = z.object({
+  version: versionParam.optional(),
+  juteMaxBuffer: z.number(),
+  extendedTypes: z.boolean(),
+});
 
-export interface Staged extends Pick<CopiedSet, "last" | "settings"> {
-  /** Of the last transaction that was staged. */
-  readonly lastZxid: string;
-  /** The set begins at the very first transaction and has no snapshot. */
-  readonly trustEmpty: boolean;
-}
-
-export function stageStep(desired: MoveArgs, facts: MoveFacts): Step {
-  const { origin, destination, acceptDataLoss } = desired;
-  const { dataDir, dataLogDir, version, juteMaxBuffer, extendedTypes } = origin;
-  return stage.step({
-    host: facts.foldOn.server.name,
-    args: {
-      from: facts.from.name,
-      dataDir,
-      dataLogDir,
-      staging: stagingOf(facts),
-      to: targetsOf(facts),
-      ...limitsOfSide(destination, acceptDataLoss),
-      originLimits: { version, juteMaxBuffer, extendedTypes },
-    },
-    says: `stage the newest snapshot and the logs of ${facts.from.name} while it serves, and check them`,
-    undo: "remove what was staged",
+export function stageStep(move: MoveArgs, { donor, compactOn, reachableTo: servers }: MoveFacts): Step {
+  const { version, juteMaxBuffer, extendedTypes } = move.from;
+  const fromTraits = { version, juteMaxBuffer, extendedTypes };
+  return stage.step(move, {
+    host: compactOn,
+    params: { donor, servers, limits: limitsOf(move.to, move.acceptDataLoss), fromTraits },
   });
 }
 
-export const stage = defineStep<Args, Staged>({
+export const stage = defineMoveStep({
   kind: "zk.stage",
   id: "stage",
+  role: "copy",
+  params: z.object({
+    donor: nameParam,
+    /** Those that will load the files. */
+    servers: namesParam,
+    limits: limitsParam,
+    /** Kept for the rollback, see `earlier-move.ts`. */
+    fromTraits: traitsParam,
+  }),
+  /** See `CopiedSet`. */
+  result: z.object({
+    /** Of the last transaction that was staged. */
+    lastZxid: zxidParam,
+    /** The set begins at the very first transaction and has no snapshot. */
+    trustEmpty: z.boolean(),
+    // Other lines of zoo.cfg could make the server load other classes, or open other folders.
+    settings: z.array(z.string().refine((line) => Object.values(TTL_SETTINGS).includes(line))).readonly(),
+    last: z.object({ log: fileNameParam, offset: z.int().min(0) }).optional(),
+  }),
+  describe: ({ params }) => ({
+    action: `stage the newest snapshot and the logs of ${params.donor} while it serves, and check them`,
+    undo: "remove what was staged",
+  }),
   observe: runsOnce("staged", "not staged yet"),
-  async apply({ world, host, args, say }) {
-    const staging = { from: world.host(args.from), folders: args, on: host, folder: args.staging };
-    const { set, last, settings } = await copySet(staging, { where: args.to.join(","), limits: args });
+  async apply(context) {
+    const { from, params, say } = context;
+    const { host: on, folder } = stagingOf(context);
+    const staging = { from: from.server(params.donor).host, folders: from, on, folder };
+    const { set, last, settings } = await copySet(staging, {
+      where: params.servers.join(","),
+      limits: params.limits,
+    });
     for (const note of set.notes) say(note);
     return { lastZxid: set.lastZxid.toString(), trustEmpty: set.trustEmpty, settings, last };
   },
-  undo: ({ host, args }) => removeStaged(host, args.staging),
+  undo: (context) => removeStaged(context.host, stagingOf(context).folder),
   // Only a folder is left behind. The next run that stages there empties it.
-  canSkipUndo: async (_work, failure) => failure instanceof HostUnreachable,
+  canSkipUndo: async (_context, failure) => failure instanceof HostUnreachable,
 });

@@ -5,45 +5,53 @@
  * take the lead while a move is prepared, or while its run is interrupted. If no server can lead any more, nothing is
  * acknowledged either. That is the case when a run starts over after it has stopped them.
  */
+import { z } from "zod";
 import { Refusal } from "../../engine/errors";
 import type { Observation, Step } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
-import type { Work } from "../define-step";
-import { defineStep } from "../define-step";
-import type { Answered } from "../ask";
-import { askEach, askPatiently, isLead, isLed, runs, formatEach } from "../ask";
+import { defineServerStep, type ContextOf } from "../define-step";
+import { formatEach, isLead, isLed, runs, type Answered } from "../ask";
 import { stopId } from "../service/stop";
-import { votersOf, type Ensemble } from "../side";
 import type { MoveArgs, MoveFacts } from "./move";
+import { observersIn, type Server } from "../ensemble";
+import { namesParam } from "./params";
 
-interface Args extends Ensemble {
-  /** Number of voters in the ensemble, including those that cannot be reached. */
-  readonly of: number;
-}
+const params = z.object({
+  /** Those that can be reached. */
+  servers: namesParam,
+  observers: namesParam,
+});
 
-export function stillLeadsStep({ origin }: MoveArgs, { from, reachableOrigin }: MoveFacts): Step {
-  return stillLeads.step({
-    id: `${from.name} still leads`,
-    host: from.name,
-    args: { clientPort: origin.clientPort, servers: reachableOrigin, of: votersOf(origin).servers.length },
-    says: "make sure that it still leads",
-    holdsUntil: stopId(from),
-  });
+type Context = ContextOf<typeof params, { readonly server: Server }>;
+
+export function stillLeadsStep({ from }: MoveArgs, { donor, reachableFrom: servers }: MoveFacts): Step {
+  const server = from.server(donor);
+  return stillLeads.step(
+    { server },
+    {
+      id: `${donor} still leads`,
+      params: { servers, observers: observersIn(from) },
+      holdsUntil: stopId(server),
+    },
+  );
 }
 
 /** Long enough for an election or a busy server, but not longer, because the writers are waiting. */
 const PATIENCE_MS = 10_000;
 
-export const stillLeads = defineStep<Args>({
+export const stillLeads = defineServerStep({
   kind: "zk.leads",
-  async observe(work) {
-    const { held, found } = await leadOf(work);
+  role: "check",
+  params,
+  describe: () => ({ action: "make sure that it still leads" }),
+  async observe(context) {
+    const { held, found } = await leadOf(context);
     return { done: held, found };
   },
-  async apply(work) {
-    const { held, found } = await waitFor(() => leadOf(work), { timeoutMs: PATIENCE_MS });
+  async apply(context) {
+    const { held, found } = await waitFor(() => leadOf(context), { timeoutMs: PATIENCE_MS });
     if (held) return;
-    const { name } = work.host;
+    const { name } = context.server;
     throw new Refusal([
       {
         where: name,
@@ -56,12 +64,16 @@ export const stillLeads = defineStep<Args>({
 });
 
 /** `done` once the leader is known, so not during an election. `held` if this server leads, or no server can. */
-async function leadOf({ step, world, args }: Work<Args>): Promise<Observation & { readonly held: boolean }> {
-  const answers = await askEach(world, votersOf(args), askPatiently);
-  const isMost = (some: readonly Answered[]) => some.length > args.of / 2;
+async function leadOf({
+  server,
+  params: { servers, observers },
+}: Context): Promise<Observation & { readonly held: boolean }> {
+  const whole = server.ensemble.with({ observers });
+  const answers = await whole.only(servers).voters.status();
+  const isMost = (some: readonly Answered[]) => some.length >= whole.quorum;
   const leads = ({ answer }: Answered) => answer?.kind === "serving" && isLead(answer.mode);
   const serving = answers.filter(isLed);
-  const moved = serving.some((one) => leads(one) !== (one.name === step.host));
+  const moved = serving.some((one) => leads(one) !== (one.name === server.name));
   // A leader that has just lost its followers still answers as leader. Without a quorum it does not count.
   const leadsMost = serving.some(leads) && isMost(serving);
   const held = !moved && (leadsMost || !isMost(answers.filter(runs)));

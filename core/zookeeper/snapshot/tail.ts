@@ -1,77 +1,83 @@
 /**
- * Copies what the origin wrote since staging, as one log that follows the snapshot. This runs after the fence, and
+ * Copies what the donor wrote since staging, as one log that follows the snapshot. This runs after the fence, and
  * nothing else is copied while nobody can write. Its duration depends on the time since staging, not on the size of the
  * tree.
  */
+import { z } from "zod";
 import type { Step } from "../../engine/step";
-import type { Work } from "../define-step";
-import { defineStep, runsOnce } from "../define-step";
+import {
+  defineMoveStep,
+  nameParam,
+  runsOnce,
+  stepIdParam,
+  zxidParam,
+  type StepContext,
+} from "../define-step";
 import { sessionsIn } from "../files/snapshot";
 import { stop, stopId } from "../service/stop";
 import { bringTail } from "./bring-tail";
-import type { LogPosition } from "./changes-after";
 import { compact } from "./compact";
-import { targetsOf, type MoveArgs, type MoveFacts } from "./move";
+import { hostsOf, stagingOf, type MoveArgs, type MoveFacts } from "./move";
 import { noWrites } from "./no-writes";
 import { stage } from "./stage";
-import { limitsOfSide, unknownTypes, type ServerLimits } from "./unfit";
+import { limitsOf, unknownTypes } from "./unfit";
+import { compactedPath } from "./offline-start";
+import { fileNameParam, limitsParam, namesParam } from "./params";
 
-interface Args extends ServerLimits {
-  /** The server whose files are taken. */
-  readonly from: string;
-  readonly dataDir: string;
-  readonly dataLogDir: string;
-  /** Servers that get the log, and their folder for it. */
-  readonly to: readonly string[];
-  readonly targetLogDir: string;
-  /** Ids of the steps whose results tell how far the origin had come. */
-  readonly fencedBy: readonly string[];
+export const tailResult = z.object({
+  /** The log that the servers got. Absent if nothing was left to copy. */
+  log: fileNameParam.optional(),
+  /** The last transaction of the ensemble that is left. The records that end its sessions come after it. */
+  lastZxid: zxidParam,
+  /** The last transaction of the other ensemble, once it has loaded the log. */
+  zxid: zxidParam,
+  /** Where to continue reading the donor's logs, to find what was written later. */
+  end: z.object({ log: fileNameParam, bytes: z.int().min(0) }).optional(),
+});
+
+/** Ids of the steps whose results tell how far the ensemble that is left had come. */
+export const fencedByParam = z.array(stepIdParam);
+
+export function fenceIds({ route, from }: MoveArgs, { reachableFrom }: MoveFacts): string[] {
+  return route.fromKeepsServing ? [String(noWrites.id)] : from.only(reachableFrom).servers.map(stopId);
 }
 
-export interface Tail {
-  /** Name of the log that the destination got. Absent if nothing was left to copy. */
-  readonly log?: string;
-  /** The origin's last transaction. The records that end sessions for the destination come after it. */
-  readonly lastZxid: string;
-  /** The destination's last transaction, once it has loaded the log. */
-  readonly zxid: string;
-  /** Where to continue reading the origin's logs, to find what was written later. */
-  readonly end?: LogPosition;
-}
-
-export function tailStep(desired: MoveArgs, facts: MoveFacts): Step {
-  const { origin, destination, acceptDataLoss, route } = desired;
-  const to = targetsOf(facts);
-  return tail.step({
-    host: facts.foldOn.server.name,
-    args: {
-      from: facts.from.name,
-      dataDir: origin.dataDir,
-      dataLogDir: origin.dataLogDir,
-      to,
-      ...limitsOfSide(destination, acceptDataLoss),
-      targetLogDir: destination.dataLogDir,
-      fencedBy: route.fromKeepsServing ? [String(noWrites.id)] : facts.reachableOrigin.map(stopId),
-    },
-    says: `bring the rest of ${facts.from.name}'s log to ${to.join(", ")}; end the sessions in it`,
+export function tailStep(move: MoveArgs, facts: MoveFacts): Step {
+  const { donor, compactOn, reachableTo: servers } = facts;
+  const limits = limitsOf(move.to, move.acceptDataLoss);
+  return tail.step(move, {
+    host: compactOn,
+    params: { donor, servers, limits, fencedBy: fenceIds(move, facts) },
   });
 }
 
-export const tail = defineStep<Args, Tail>({
+export const tail = defineMoveStep({
   kind: "zk.tail",
   id: "tail",
+  role: "copy",
+  params: z.object({ donor: nameParam, servers: namesParam, limits: limitsParam, fencedBy: fencedByParam }),
+  result: tailResult,
+  describe: ({ params: { donor, servers } }) => ({
+    action: `bring the rest of ${donor}'s log to ${servers.join(", ")}; end the sessions in it`,
+  }),
   observe: runsOnce("the log is whole", "not brought yet"),
-  async apply(work) {
-    const { world, host, args, result, say } = work;
+  async apply(context) {
+    const { from, to, params, result, say } = context;
     const { last, lastZxid } = result(stage);
-    const { path } = result(compact);
+    const { host, folder } = stagingOf(context);
+    const path = compactedPath(folder, result(compact).name);
     const brought = await bringTail(
-      { from: world.host(args.from), folders: args, last, atLeast: reachedBefore(args.fencedBy, work) },
-      { hosts: args.to.map((name) => world.host(name)), dataLogDir: args.targetLogDir, limits: args },
+      {
+        from: from.server(params.donor).host,
+        folders: from,
+        last,
+        atLeast: reachedBefore(params.fencedBy, context),
+      },
+      { hosts: hostsOf(to, params.servers), dataLogDir: to.dataLogDir, limits: params.limits },
       {
         after: BigInt(lastZxid),
         sessions: await sessionsIn(path, (await host.readStream(path)) as AsyncIterable<Buffer>),
-        unknown: unknownTypes(args),
+        unknown: unknownTypes(params.limits),
         now: new Date().getTime(),
       },
     );
@@ -87,10 +93,10 @@ export const tail = defineStep<Args, Tail>({
   },
 });
 
-/** The highest zxid that a server of the origin reported just before it was stopped, or when nobody wrote any more. */
+/** The highest zxid that a server reported just before it was stopped, or when nobody wrote any more. */
 export function reachedBefore(
   fencedBy: readonly string[],
-  { result }: Pick<Work<unknown>, "result">,
+  { result }: Pick<StepContext<unknown>, "result">,
 ): bigint | undefined {
   const zxids = fencedBy.flatMap((id) => {
     const { zxid } = result<{ readonly zxid?: string }>(id === noWrites.id ? noWrites : stop, id);

@@ -1,109 +1,106 @@
 /**
- * Keeps an undo from losing what clients have written on the destination.
+ * Keeps an undo from losing what clients have written on the ensemble that got the data.
  *
- * Once the destination is open, any client that knows its addresses can write there, declared or not. An undo, or a run
- * that starts over, would replace that data. So both begin here: stop the destination, and only then read its logs. If a
- * client has written, the destination is started again, and the move is past its point of no return.
+ * Once it is open, any client that knows its addresses can write there, declared or not. An undo, or a run
+ * that starts over, would replace that data. So both begin here: stop it, and only then read its logs. If a
+ * client has written, it is started again, and the move is past its point of no return.
  */
+import { z } from "zod";
 import { adviseDataLoss, NeedsDecision } from "../../engine/advice";
 import { MigrationError } from "../../engine/errors";
 import { CannotUndo } from "../../engine/undo";
-import type { ActiveSide } from "../../engine/operation";
 import type { Step } from "../../engine/step";
-import { defineStep, type Work } from "../define-step";
-import type { HostAccess } from "../../transports/contract";
+import { defineEnsembleStep, type ContextOf } from "../define-step";
 import { waitForLeader } from "../service/quorum";
-import { serviceOf, type Service } from "../service/service";
-import { disableAndStop } from "../service/start";
-import { startServer } from "../service/start-server";
-import { observeStopped } from "../service/stopped";
-import { quorumOf, formatServers, type Server } from "../side";
+import { formatServers } from "../side";
 import { changesAfter } from "./changes-after";
 import { changesInEnsemble, formatChanges } from "./ensemble-changes";
 import type { MoveArgs, MoveFacts } from "./move";
 import { tail } from "./tail";
+import { observersIn, type Ensemble, type Server } from "../ensemble";
+import { namesParam } from "./params";
 
-interface Args extends Service {
-  readonly to: ActiveSide;
-  /** All servers of the destination. */
-  readonly servers: readonly Server[];
+const params = z.object({
   /** Those that the move starts. */
-  readonly started: readonly Server[];
-}
+  servers: namesParam,
+  observers: namesParam,
+});
+
+type Context = ContextOf<typeof params, { readonly ensemble: Ensemble }>;
 
 /** Belongs into the stage that lets clients in. */
-export function undoGuardStep({ destination, route }: MoveArgs, { reachableDestination }: MoveFacts): Step {
-  return undoGuard.step({
-    host: reachableDestination[0]?.name ?? "ops",
-    args: {
-      ...serviceOf(destination),
-      to: route.to,
-      servers: destination.servers,
-      started: reachableDestination,
-    },
-    says: "from now on, an undo first checks for writes of clients",
-    undo: `stop ${formatServers({ servers: reachableDestination })}; go on only if no client has written there`,
-    guardsUndo: true,
-  });
+export function undoGuardStep({ to }: MoveArgs, { reachableTo: servers }: MoveFacts): Step {
+  return undoGuard.step(
+    { ensemble: to },
+    { host: servers[0], params: { servers, observers: observersIn(to) }, guardsUndo: true },
+  );
 }
 
-export const undoGuard = defineStep<Args>({
+export const undoGuard = defineEnsembleStep({
   kind: "zk.undoGuard",
   id: "undo guard",
+  role: "check",
+  params,
+  describe: (step) => ({
+    action: "from now on, an undo first checks for writes of clients",
+    undo: `stop ${step.params.servers.join(", ")}; go on only if no client has written there`,
+  }),
   observe: async () => ({ done: true, found: "nothing to do" }),
   apply: async () => undefined,
-  async undo(work) {
-    const { args } = work;
-    // Without all the data, the destination was never opened.
-    const zxid = work.resultIfAny(tail)?.zxid;
-    const changes = zxid === undefined ? [] : await stopAndRead(work, zxid);
+  async undo(context) {
+    // Without all the data, it was never opened.
+    const zxid = context.resultIfAny(tail)?.zxid;
+    const changes = zxid === undefined ? [] : await stopAndRead(context, zxid);
     if (changes?.length === 0) return;
-    const where = formatServers({ servers: args.started });
+    const where = formatServers(ensemblesOf(context).started);
     if (!changes) {
       throw new NeedsDecision(
         `${where}: found too few servers that can be stopped and whose logs can be read; expected enough to know that no ` +
           "client has written there. Nothing was undone. Bring the hosts back, and run the same command again. If they " +
-          `are gone for good, make sure that they stay off, ${adviseDataLoss(args.to)}`,
+          `are gone for good, make sure that they stay off, ${adviseDataLoss(context.ensemble.side)}`,
       );
     }
     const kept = `${where}: clients have written there (${formatChanges(changes)}), so the move stays`;
-    throw new CannotUndo([kept, ...(await startAgain(work))].join("\n"));
+    throw new CannotUndo([kept, ...(await startAgain(context))].join("\n"));
   },
 });
+
+function ensemblesOf({ ensemble, params: { servers, observers } }: Context) {
+  const whole = ensemble.with({ observers });
+  return { whole, started: whole.only(servers) };
+}
 
 /**
  * A server that does not start may be why the move has failed. The move stays all the same.
  * @returns the messages of what has failed
  */
-async function startAgain({ world, args }: Work<Args>): Promise<string[]> {
+async function startAgain(context: Context): Promise<string[]> {
+  const { whole, started } = ensemblesOf(context);
   const failures: string[] = [];
   const note = (error: unknown) => {
     if (!(error instanceof MigrationError)) throw error;
     failures.push(error.message);
   };
-  await Promise.all(args.started.map(({ name }) => startServer(world.host(name), args).catch(note)));
-  await waitForLeader(world, args).catch(note);
+  await Promise.all(started.servers.map((server) => server.start().catch(note)));
+  await waitForLeader(context.world, whole).catch(note);
   return failures;
 }
 
 /** @returns undefined if a write cannot be ruled out */
-async function stopAndRead(
-  { world, args }: Work<Args>,
-  zxid: string,
-): Promise<readonly string[] | undefined> {
-  const hosts = args.started.map(({ name }) => world.host(name));
-  const alone = args.servers.length === 1;
-  const stop = async (host: HostAccess) => {
+async function stopAndRead(context: Context, zxid: string): Promise<readonly string[] | undefined> {
+  const { whole, started } = ensemblesOf(context);
+  const stop = async (server: Server) => {
     try {
-      await disableAndStop(host, { ...args, alone });
-      return (await observeStopped(world, { host, port: args.clientPort })).done;
+      await server.stop({ disable: true });
+      return (await server.observeStopped()).done;
     } catch (error) {
       if (error instanceof MigrationError) return false;
       throw error;
     }
   };
-  const quorum = quorumOf(args);
-  const mayRun = (await Promise.all(hosts.map(stop))).filter((isStopped) => !isStopped);
+  const { quorum } = whole;
+  const mayRun = (await Promise.all(started.servers.map(stop))).filter((isStopped) => !isStopped);
   if (mayRun.length >= quorum) return undefined;
-  return changesInEnsemble({ hosts, quorum }, (host) => changesAfter(host, args, { zxid }));
+  const hosts = started.servers.map(({ host }) => host);
+  return changesInEnsemble({ hosts, quorum }, (host) => changesAfter(host, whole, { zxid }));
 }

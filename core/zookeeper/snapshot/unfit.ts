@@ -1,7 +1,7 @@
 /**
- * Finds what the servers of the destination could not load, or would delete when they start.
+ * Finds what the servers that get the data could not load, or would delete when they start.
  *
- * We check the newest snapshot and the folded tree while the origin still serves, so such a refusal causes no pause.
+ * We check the newest snapshot and the compacted tree while the other ensemble still serves, so such a refusal causes no pause.
  * After the fence, we only check the little that was written since.
  */
 import type { Problem } from "../../engine/errors";
@@ -9,7 +9,8 @@ import type { WrittenTail } from "../files/tail-writer";
 import type { Sample, TreeSummary } from "../files/tree-summary";
 import { OpCode, UNKNOWN_TO_34 } from "../files/txn-types";
 import type { ZnodeKind } from "../files/znode";
-import { knowsContainers, type Side } from "../side";
+import { knowsContainers } from "../side";
+import type { EnsembleTraits } from "../ensemble";
 
 export interface ServerLimits {
   /** Bytes. */
@@ -22,9 +23,9 @@ export interface ServerLimits {
   readonly acceptDataLoss: boolean;
 }
 
-export function limitsOfSide(side: Side, acceptDataLoss: boolean): ServerLimits {
-  const { juteMaxBuffer, extendedTypes } = side;
-  return { juteMaxBuffer, extendedTypes, containers: knowsContainers(side), acceptDataLoss };
+export function limitsOf(traits: EnsembleTraits, acceptDataLoss: boolean): ServerLimits {
+  const { juteMaxBuffer, extendedTypes } = traits;
+  return { juteMaxBuffer, extendedTypes, containers: knowsContainers(traits), acceptDataLoss };
 }
 
 /** Kinds that these servers do not know, or have not enabled. They take such znodes for ephemerals of dead sessions. */

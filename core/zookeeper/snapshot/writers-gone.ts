@@ -2,50 +2,59 @@
  * Waits until the writers that connect to ZooKeeper directly have disconnected. Only their connections show whether
  * their `pause` has ended them, and a writer that stays connected may still write.
  */
+import { z } from "zod";
 import { ifReachable } from "../../engine/errors";
 import type { Observation, Step } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
-import type { Work } from "../define-step";
-import { defineStep } from "../define-step";
+import { nameParam, sideParam, stepDefiner } from "../define-step";
 import { clientsOf } from "../../transports/sockets";
-import type { Ensemble } from "../side";
+import type { Ensemble } from "../ensemble";
 
-interface Args {
-  /** Names of the ensemble's servers. */
-  readonly servers: readonly string[];
-  readonly clientPort: number;
-  /** Where the writers connect from. */
-  readonly addresses: readonly string[];
+interface Writers {
+  /** The one that they leave. */
+  readonly ensemble: Ensemble;
+  readonly consumer: { readonly name: string; readonly writers: { readonly addresses: readonly string[] } };
 }
 
-interface Consumer {
-  readonly name: string;
-  readonly writers: Pick<Args, "addresses">;
+const withWriters = z.object({
+  name: z.string(),
+  writers: z.object({ addresses: z.array(z.string()).default([]) }).prefault({}),
+});
+
+const defineWritersStep = stepDefiner({
+  names: z.object({ side: sideParam, consumer: nameParam }),
+  name: ({ ensemble, consumer }: Writers) => ({ side: ensemble.side, consumer: consumer.name }),
+  host: ({ ensemble }) => ensemble.servers[0]?.name,
+  find: ({ side, consumer }, args) => ({
+    ensemble: args.ensemble(side),
+    consumer: withWriters.parse(args.consumer(consumer)),
+  }),
+});
+
+export function writersGoneStep(consumer: Writers["consumer"], from: Ensemble): Step {
+  return writersGone.step(
+    { ensemble: from, consumer },
+    { id: `writers of ${consumer.name} gone`, params: {} },
+  );
 }
 
-export function writersGoneStep({ name, writers: { addresses } }: Consumer, from: Ensemble): Step {
-  return writersGone.step({
-    id: `writers of ${name} gone`,
-    host: from.servers[0]?.name ?? "ops",
-    args: { servers: from.servers.map((server) => server.name), clientPort: from.clientPort, addresses },
-    says: `no connection left from ${addresses.join(", ")}`,
-  });
-}
-
-export const writersGone = defineStep<Args>({
+export const writersGone = defineWritersStep({
   kind: "zk.clientsGone",
+  role: "fence",
+  params: z.object({}),
+  describe: ({ consumer }) => ({
+    action: `no connection left from ${consumer.writers.addresses.join(", ")}`,
+  }),
   observe: areGone,
-  async apply(work) {
-    await waitFor(() => areGone(work), { timeoutMs: 30_000 });
+  async apply(context) {
+    await waitFor(() => areGone(context), { timeoutMs: 30_000 });
   },
 });
 
-async function areGone({ world, args }: Work<Args>): Promise<Observation<never>> {
-  const { servers, clientPort: port, addresses } = args;
+async function areGone({ ensemble, consumer }: Writers): Promise<Observation<never>> {
+  const { addresses } = consumer.writers;
   // A host that is gone serves nobody. If it must not be gone, other steps find out.
-  const lists = await Promise.all(
-    servers.map((name) => ifReachable(clientsOf({ host: world.host(name), port }))),
-  );
+  const lists = await Promise.all(ensemble.servers.map(({ endpoint }) => ifReachable(clientsOf(endpoint))));
   const left = addresses.filter((address) => lists.some((clients) => clients?.includes(address)));
   return {
     done: left.length === 0,

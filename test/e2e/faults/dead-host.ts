@@ -86,7 +86,7 @@ export const DEAD_ON_THE_WAY_BACK: Faults = {
     await untilQuorum(scene.lab.oldEnsemble);
     const told = await within(scene.back());
     expect(told).toMatchObject({ failed: "" });
-    expect(told.said).not.toContain("put version-2 back");
+    expect(told.said).not.toContain("restore version-2");
     await scene.expectWhole("source");
   },
 

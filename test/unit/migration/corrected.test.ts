@@ -77,7 +77,7 @@ test("what is left of a run, and what is undone, uses the commands of today; the
     }),
   );
   const step = (id: string) => stepsOf(plan).find((one) => one.id === id);
-  expect(step("start zk-old1")?.args).toEqual({ side: "source" });
+  expect(step("start zk-old1")?.args).toEqual({ side: "source", follows: false });
   expect(step("stop ck ck1")?.args["restart"]).toBe("fixed");
   expect(step("pause writers of ck 1")).toMatchObject({
     undo: "fixed-resume",
@@ -94,8 +94,8 @@ test("a corrected command reaches every step", () => {
   const move = {
     desired: before,
     route: askedRoute(before, "source"),
-    origin: from,
-    destination: { ...to, version: "3.4.5" },
+    from,
+    to: to.with({ version: "3.4.5" }),
   };
   const plan = STRATEGIES[move.route.strategy].offline(withConsumers(move, []));
   const now = corrected(runWith({ plan }), desired({ migration: alone }));

@@ -10,7 +10,7 @@ import { migrationId, type MigrationArgs } from "../../../core/migration/args";
 import { moveData } from "../../../core/migration/migration";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { previewMigration } from "../../../core/migration/preview";
-import { sideOf, withLimitsThen } from "../../../core/migration/sides";
+import { sidesOf, withTraitsThen } from "../../../core/migration/sides";
 import { withMigrationSession } from "../../../core/migration/session/open";
 import { runWith } from "../engine/scene";
 import { FakeHost } from "../world";
@@ -120,14 +120,18 @@ test("a run that has ended on a quorum is copied, though a command was corrected
 });
 
 test("the limits of a stopped source bring no command and no folder into the plan of a rollback", () => {
-  const source = sideOf(migration().source);
+  const source = sidesOf(migration(), "target").from;
   const limits = { version: "3.4.14", juteMaxBuffer: 5, extendedTypes: false };
-  const args = { originLimits: { ...limits, start: "touch /pwned", dataDir: "/etc" } };
+  const args = {
+    from: "zk-old1",
+    acceptDataLoss: false,
+    originLimits: { ...limits, start: "touch /pwned", dataDir: "/etc" },
+  };
   const steps = [{ id: "stage", host: "zk-new1", kind: "zk.stage", says: "", args }];
   const forward = runWith({
     plan: { title: "", operation: moveTo("target"), stages: [{ phase: "prepare", steps }] },
   });
-  expect(withLimitsThen(source, { servers: [] }, forward)).toEqual({ ...source, ...limits });
+  expect(withTraitsThen(source, { servers: [] }, forward)).toEqual(source.with(limits));
 });
 
 test("the three old hosts are enough for the lock and the journal if five new ones are gone", async () => {

@@ -27,7 +27,7 @@ test("a whole ensemble is left stopped on either way, until its consumers have s
   expect(guardOf("source")).toMatchObject({
     host: "zk-new1",
     holdsUntil: "restart",
-    args: { stop: expect.stringContaining("zkServer.sh stop") },
+    args: { side: "target" },
   });
 });
 

@@ -76,7 +76,8 @@ test.each(["live", "snapshot"])(
 
 test("a target that does not answer does not count as unused", async () => {
   const desired = migration({ strategy: "snapshot", consumers: [CLICKHOUSE], acceptForeignClients: true });
-  const history = moved(desired, new Map([["prove", { zxidAfterProof: "0x5" }]]));
+  const verified = { znodes: 4, digest: "1", aclDigest: "1", zxid: "4", servers: NEW, trees: NEW, probe: "" };
+  const history = moved(desired, new Map([["prove", { ...verified, zxidAfterProof: "0x5" }]]));
   expect(await isUnused({ world: fake.world, desired, history })).toBe(false);
 });
 

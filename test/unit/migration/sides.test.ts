@@ -1,15 +1,16 @@
 /** Version and flags of a source that somebody else installed: as its servers show them, or did before they stopped. */
 import type { Run } from "../../../core/engine/journal";
-import { withFlags, withLimitsThen } from "../../../core/migration/sides";
+import { withFlags, withTraitsThen } from "../../../core/migration/sides";
 import { existingEnsembleSchema } from "../../../core/zookeeper/args";
 import type { ServerFacts } from "../../../core/zookeeper/observe";
-import { sideOfExisting, sideOfManaged } from "../../../core/zookeeper/side";
 import { planMove } from "../../../core/zookeeper/snapshot/plan";
 import { ensemble, existing, serving } from "../zookeeper/samples";
 import { askedRoute } from "../../../core/migration/route";
+import { ensembleOf } from "../../../core/zookeeper/ensemble-of";
+import { namesIn, observersIn } from "../../../core/zookeeper/ensemble";
 
 const desired = existingEnsembleSchema.parse(existing);
-const plain = sideOfExisting(desired);
+const plain = ensembleOf("source", desired);
 const running = plain.servers.map(({ name }) => serving(plain, name, "follower", { extendedTypes: true }));
 const stopped: ServerFacts[] = running.map(({ server, seen }) => ({
   server,
@@ -17,26 +18,25 @@ const stopped: ServerFacts[] = running.map(({ server, seen }) => ({
 }));
 
 /** The source when the move left it. */
-const source = withFlags(desired, { servers: running, version: "3.5.9" });
+const source = withFlags(plain, { servers: running, version: "3.5.9" });
 
-function forwardFrom(origin: typeof source): Run {
-  const destination = sideOfManaged(ensemble());
-  const [from, foldOn] = [origin.servers[0]!, { server: destination.servers[0]!, side: destination }];
+function forwardFrom(from: typeof source): Run {
+  const to = ensembleOf("target", ensemble());
   const plan = planMove(
     {
       route: askedRoute({ strategy: "snapshot", fence: "stopSource" }, "target"),
-      origin,
-      destination,
+      from,
+      to,
       consumerFence: [],
       acceptDataLoss: false,
     },
     {
-      from,
-      fromIs: "leader",
-      fromLeads: true,
-      foldOn,
-      reachableOrigin: origin.servers,
-      reachableDestination: destination.servers,
+      donor: "zk-old1",
+      donorIs: "leader",
+      donorLeads: true,
+      compactOn: "zk-new1",
+      reachableFrom: namesIn(from),
+      reachableTo: namesIn(to),
     },
   );
   return { plan } as Run;
@@ -48,14 +48,27 @@ test("while it runs, its version and flags are those that its servers show", () 
 
 test("once it is stopped, they are those of when it was left, as the journal has them", () => {
   const facts = { servers: stopped };
-  const now = withFlags(desired, facts);
+  const now = withFlags(plain, facts);
   expect(now).toMatchObject({ version: undefined, extendedTypes: false });
-  expect(withLimitsThen(now, facts, forwardFrom(source))).toEqual(source);
-  expect(withLimitsThen(now, facts, undefined)).toEqual(now);
+  expect(withTraitsThen(now, facts, forwardFrom(source))).toEqual(source);
+  expect(withTraitsThen(now, facts, undefined)).toEqual(now);
 });
 
 test("servers without a quorum do not say their version, but show their flags", () => {
   const facts = { servers: running.map((one) => ({ ...one, seen: { ...one.seen!, extendedTypes: false } })) };
-  const now = withLimitsThen(withFlags(desired, facts), facts, forwardFrom(source));
+  const now = withTraitsThen(withFlags(plain, facts), facts, forwardFrom(source));
   expect(now).toMatchObject({ version: "3.5.9", extendedTypes: false });
+});
+
+test("observers are known from the move, also if version 0.2 has planned it", () => {
+  const observersAfter = (run: Run) => observersIn(withTraitsThen(plain, { servers: stopped }, run));
+  expect(observersAfter(forwardFrom(source.with({ observers: ["zk-old3"] })))).toEqual(["zk-old3"]);
+  const steps = [
+    {
+      kind: "zk.setAside",
+      args: { left: { servers: [{ name: "zk-old2" }, { name: "zk-old3", observer: true }] } },
+    },
+    { kind: "zk.stage", args: { from: "zk-old1", acceptDataLoss: false, originLimits: {} } },
+  ];
+  expect(observersAfter({ plan: { stages: [{ steps }] } } as unknown as Run)).toEqual(["zk-old3"]);
 });

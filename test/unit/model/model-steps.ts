@@ -4,7 +4,6 @@
  */
 import { MigrationError } from "../../../core/engine/errors";
 import type { Handler, JsonObject, StepContext } from "../../../core/engine/step";
-import { ensemble } from "../zookeeper/samples";
 import { hasData, mostAdvanced, settle, zxidOf, type Cluster, type Machine, type Write } from "./cluster";
 
 type Fake = Pick<Handler<unknown>, "observe" | "apply" | "undo">;
@@ -47,7 +46,7 @@ export function fakeSteps(current: () => Process): Readonly<Record<string, Fake>
   return {
     "zk.stage": { ...once(stage), undo: cleanStaging },
     "zk.fold": once(({ cluster }) => ({
-      path: `${ensemble().dataDir}/snapshot.${stagedIn(cluster).length}`,
+      name: `snapshot.${stagedIn(cluster).length.toString(16)}`,
     })),
     "zk.handOver": once(distribute),
     "zk.tail": once(tail),

@@ -120,7 +120,7 @@ export const forward = sampleRun(
     {
       phase: "fold",
       host: "zk-new1",
-      says: "fold the set into one snapshot with ZooKeeper 3.7.1, offline",
+      says: "compact the files into one snapshot with ZooKeeper 3.7.1, offline",
       takes: 2.6,
     },
     { phase: "start", host: "zk-new1", says: "start", takes: 3.1, found: "pid 1209 listens on 2181" },
@@ -206,7 +206,7 @@ export const undone = sampleRun(
     {
       phase: "fold",
       host: "zk-new1",
-      says: "fold the set into one snapshot",
+      says: "compact the files into one snapshot",
       takes: 1,
       found: "zk-new1: no space left on device; password hunter22 was refused",
     },

@@ -1,17 +1,17 @@
 /** When a move is undone, we let the clients in again, but never to a server that still has a copy and runs. */
 import type { Step } from "../../../../core/engine/step";
 import { closePort, closePortStep, holdClientsStep } from "../../../../core/zookeeper/live/close-port";
-import { sideOfManaged, type Server } from "../../../../core/zookeeper/side";
 import { formatSockets } from "../../sockets";
 import { contextOf, World } from "../../world";
 import { ensemble } from "../samples";
+import { ensembleOf } from "../../../../core/zookeeper/ensemble-of";
 
-const side = sideOfManaged(ensemble());
-const server = side.servers[0] as Server;
+const side = ensembleOf("target", ensemble());
+const server = side.servers[0]!;
 
 /** Whether clients are let in. */
 async function letsIn(step: Step, listener?: number): Promise<boolean> {
-  const world = new World([server.name]);
+  const world = new World([server.name]).having({ ensemble: () => side });
   const host = world.host(server.name);
   host.answer = (text) => (listener === undefined ? "" : (formatSockets(text, { listener }) ?? ""));
   await closePort.handler.undo?.(contextOf(step, world));
@@ -19,15 +19,15 @@ async function letsIn(step: Step, listener?: number): Promise<boolean> {
 }
 
 test("the server was stopped", async () => {
-  await expect(letsIn(closePortStep(side, server))).resolves.toBe(true);
+  await expect(letsIn(closePortStep(server))).resolves.toBe(true);
 });
 
 test("the server could not be stopped: they stay out", async () => {
-  await expect(letsIn(closePortStep(side, server), 7)).rejects.toThrow(
+  await expect(letsIn(closePortStep(server), 7)).rejects.toThrow(
     `${server.name}: ZooKeeper still runs there, so no client is let in. Stop it.`,
   );
 });
 
 test("clients that wait at servers which go on are let go, no matter who listens", async () => {
-  await expect(letsIn(holdClientsStep(side, server), 7)).resolves.toBe(true);
+  await expect(letsIn(holdClientsStep(server), 7)).resolves.toBe(true);
 });

@@ -1,13 +1,13 @@
 /** Reads logs that a server is still writing. The host is fake and only has these files, as they grow. */
 import { Readable } from "node:stream";
-import type { LiveServer } from "../../../../core/zookeeper/live/ensemble";
+import type { Server } from "../../../../core/zookeeper/ensemble";
 import { placeOf, readMissing, type Missing } from "../../../../core/zookeeper/live/gap";
 import { logOf } from "../files/recorded";
 
 const [FIRST, SECOND] = [5n << 32n, 6n << 32n];
 
 /** @param versions the files in the folder at each listing. The last version stays */
-function server(...versions: readonly Record<string, Buffer>[]): LiveServer {
+function server(...versions: readonly Record<string, Buffer>[]): Server {
   let files: Record<string, Buffer> = {};
   let turn = 0;
   const host = {
@@ -21,10 +21,10 @@ function server(...versions: readonly Record<string, Buffer>[]): LiveServer {
       return Readable.from([(files[path.split("/").at(-1) ?? ""] ?? Buffer.alloc(0)).subarray(start)]);
     },
   };
-  return { host, dataLogDir: "/data" } as unknown as LiveServer;
+  return { name: host.name, host, folders: { log: "/data" } } as unknown as Server;
 }
 
-async function read(from: LiveServer, missing: Missing) {
+async function read(from: Server, missing: Missing) {
   const zxids: bigint[] = [];
   const reading = readMissing(from, missing);
   let step = await reading.next();

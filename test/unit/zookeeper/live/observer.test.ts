@@ -2,7 +2,7 @@
 import { duplexPair, type Duplex } from "node:stream";
 import { JuteWriter } from "../../../../core/zookeeper/client/zkwire/jute";
 import { JuteStream } from "../../../../core/zookeeper/files/jute-stream";
-import type { LiveServer } from "../../../../core/zookeeper/live/ensemble";
+import type { Peer } from "../../../../core/zookeeper/live/peers";
 import { Ahead, Gap, Observer } from "../../../../core/zookeeper/live/observer";
 import { encodePacket, PacketType, readPacket } from "../../../../core/zookeeper/live/quorum-packet";
 import { inChunks } from "../files/recorded";
@@ -27,9 +27,12 @@ function join(after: bigint, ...packets: readonly Buffer[]): Scene {
       ...packets,
     ]),
   );
-  const server = { host: { name: "zk-old1", dial: async () => own }, quorum: { address: "", port: 2888 } };
+  const peer = {
+    server: { name: "zk-old1", joinQuorum: async () => own },
+    quorum: { address: "", port: 2888 },
+  };
   const sessions = () => [[7n, 60_000]] as const;
-  return { observer: Observer.join(server as unknown as LiveServer, { after, sessions }), leader };
+  return { observer: Observer.join(peer as unknown as Peer, { after, sessions }), leader };
 }
 
 const diff = encodePacket({ type: PacketType.diff, zxid: EPOCH + 9n });

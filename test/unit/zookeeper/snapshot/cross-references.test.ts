@@ -1,13 +1,13 @@
 /** Ensembles that list each other's servers would become one. We find addresses, names, and lists in another file. */
 import { formatProblem } from "../../../../core/engine/errors";
-import { sideOfExisting, sideOfManaged } from "../../../../core/zookeeper/side";
 import { findCrossReferences } from "../../../../core/zookeeper/snapshot/cross-references";
-import { World } from "../../world";
+import { fakeEnsemble, World } from "../../world";
 import { ensemble, existing, serving } from "../samples";
+import { ensembleOf } from "../../../../core/zookeeper/ensemble-of";
 
-const source = sideOfExisting({ ...existing, clientPort: 2181 });
-const target = sideOfManaged(ensemble());
-const named = { ...target, servers: [{ name: "zk-new1", address: "new1.example" }] };
+const source = ensembleOf("source", { ...existing, clientPort: 2181 });
+const target = ensembleOf("target", ensemble());
+const named = fakeEnsemble("target", ["new1.example"]);
 
 const KNOWN: Readonly<Record<string, string>> = { "zk-new1": "10.0.0.21", "new1.example": "10.0.0.21" };
 

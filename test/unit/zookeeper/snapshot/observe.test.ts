@@ -2,7 +2,6 @@
 import { Readable } from "node:stream";
 import { formatProblem } from "../../../../core/engine/errors";
 import type { EnsembleFacts } from "../../../../core/zookeeper/observe";
-import { sideOfExisting } from "../../../../core/zookeeper/side";
 import {
   chooseAnyhow,
   chooseServing,
@@ -13,8 +12,9 @@ import {
 import { World } from "../../world";
 import { logOf } from "../files/recorded";
 import { existing, serving } from "../samples";
+import { ensembleOf } from "../../../../core/zookeeper/ensemble-of";
 
-const source = sideOfExisting({ ...existing, clientPort: 2181 });
+const source = ensembleOf("source", { ...existing, clientPort: 2181 });
 
 function facts(change: Partial<EnsembleFacts> = {}): EnsembleFacts {
   const servers = [
@@ -29,7 +29,7 @@ const said = (problems: readonly Parameters<typeof formatProblem>[0][]) => probl
 
 test("a serving ensemble: its leader", () => {
   expect(chooseServing(facts())).toEqual({
-    origin: { from: source.servers[1], fromIs: "leader", fromLeads: true },
+    chosen: { donor: "zk-old2", donorIs: "leader", donorLeads: true },
     problems: [],
   });
 });
@@ -56,7 +56,7 @@ test("no single leader, or a host that cannot be reached, is refused with what e
     ),
   ]);
   const choice = chooseServing(facts({ servers: [unreachable, ...facts().servers.slice(1)] }));
-  expect(choice.origin).toBeUndefined();
+  expect(choice.chosen).toBeUndefined();
   expect(said(choice.problems)).toEqual([
     expect.stringMatching(/^zk-old1: found no SSH connection: connection refused/),
   ]);
@@ -77,10 +77,10 @@ test("where an ensemble serves on, one host out of reach does not matter, and a 
 describe("the rollback", () => {
   const gone = source.servers.map((server) => ({ server, unreachable: "no route" }));
 
-  test("a leader that serves from memory, with nothing left on its disk, is no origin", async () => {
+  test("a leader that serves from memory, with nothing left on its disk, is no donor", async () => {
     const world = new World(source.servers.map(({ name }) => name));
-    const choice = await chooseAnyhow(world, source, { ...facts(), acceptDataLoss: false });
-    expect(choice.origin).toBeUndefined();
+    const choice = await chooseAnyhow(source.on(world), { ...facts(), acceptDataLoss: false });
+    expect(choice.chosen).toBeUndefined();
     expect(said(choice.problems)).toContainEqual(expect.stringContaining("found no snapshot and no log"));
   });
 
@@ -95,8 +95,8 @@ describe("the rollback", () => {
       });
       return { server, seen: { ...seen!, logs } };
     });
-    const choice = await chooseAnyhow(world, source, { ...facts({ servers }), acceptDataLoss: false });
-    expect(choice.origin?.from.name).toBe("zk-old3");
+    const choice = await chooseAnyhow(source.on(world), { ...facts({ servers }), acceptDataLoss: false });
+    expect(choice.chosen?.donor).toBe("zk-old3");
     expect(said(choice.problems)).toEqual([
       expect.stringMatching(/^zk-old1: .*log\.1: 0x3 directly after 0x1 .*Restart ZooKeeper on zk-old2/),
       expect.stringMatching(/^zk-old2: .*log\.1: 0x3 directly after 0x1 .*Restart ZooKeeper on zk-old2/),
@@ -108,8 +108,8 @@ describe("the rollback", () => {
     const silent = { answer: { kind: "unanswered" } as never };
     const servers = [serving(source, "zk-old1", "follower", silent), ...gone.slice(1)];
     const world = new World(["zk-old1"]);
-    const choice = await chooseAnyhow(world, source, { servers, acceptDataLoss: true });
-    expect(choice.origin).toBeUndefined();
+    const choice = await chooseAnyhow(source.on(world), { servers, acceptDataLoss: true });
+    expect(choice.chosen).toBeUndefined();
     expect(said(choice.problems)).toEqual([
       expect.stringMatching(/^zk-old1: found no snapshot and no log; /),
       expect.stringMatching(/^zk-old2: found no SSH connection: no route/),

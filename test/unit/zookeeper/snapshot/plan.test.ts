@@ -1,15 +1,16 @@
 /** The order of a move, in both directions. The recorded text is what the reviewer reads. */
 import { describeSteps } from "../../../../core/engine/plan-text";
 import type { Stage } from "../../../../core/engine/step";
-import { sideOfExisting, sideOfManaged } from "../../../../core/zookeeper/side";
 import type { MoveArgs, MoveFacts } from "../../../../core/zookeeper/snapshot/move";
 import { planMove } from "../../../../core/zookeeper/snapshot/plan";
 import { step } from "../../engine/scene";
 import { ensemble, existing } from "../samples";
 import type { Route } from "../../../../core/engine/route";
+import { ensembleOf } from "../../../../core/zookeeper/ensemble-of";
+import { namesIn } from "../../../../core/zookeeper/ensemble";
 
-const source = sideOfExisting({ ...existing, clientPort: 2181 });
-const target = sideOfManaged(ensemble());
+const source = ensembleOf("source", { ...existing, clientPort: 2181 });
+const target = ensembleOf("target", ensemble());
 const pause: Stage = { phase: "fence", steps: [step("pause", { host: "ops", says: "pause writers" })] };
 
 const FORWARD: Route = { to: "target", strategy: "snapshot", fromKeepsServing: false, toServesOthers: false };
@@ -18,19 +19,19 @@ function plan(desired: Partial<MoveArgs> = {}, facts: Partial<MoveFacts> = {}) {
   return planMove(
     {
       route: FORWARD,
-      origin: source,
-      destination: target,
+      from: source,
+      to: target,
       consumerFence: [pause],
       acceptDataLoss: false,
       ...desired,
     },
     {
-      from: source.servers[1]!,
-      fromIs: "leader",
-      fromLeads: true,
-      foldOn: { server: target.servers[0]!, side: target },
-      reachableOrigin: source.servers,
-      reachableDestination: target.servers,
+      donor: "zk-old2",
+      donorIs: "leader",
+      donorLeads: true,
+      compactOn: "zk-new1",
+      reachableFrom: namesIn(source),
+      reachableTo: namesIn(target),
       ...facts,
     },
   );
@@ -38,14 +39,14 @@ function plan(desired: Partial<MoveArgs> = {}, facts: Partial<MoveFacts> = {}) {
 
 const back = () =>
   plan(
-    { route: { ...FORWARD, to: "source" }, origin: target, destination: source },
+    { route: { ...FORWARD, to: "source" }, from: target, to: source },
     {
-      from: target.servers[0]!,
-      fromIs: "last zxid 0x200000007",
-      fromLeads: false,
-      foldOn: { server: target.servers[0]!, side: target },
-      reachableOrigin: [target.servers[0]!],
-      reachableDestination: source.servers,
+      donor: "zk-new1",
+      donorIs: "last zxid 0x200000007",
+      donorLeads: false,
+      compactOn: "zk-new1",
+      reachableFrom: ["zk-new1"],
+      reachableTo: namesIn(source),
     },
   );
 
@@ -71,8 +72,8 @@ test.each([
   ["3.4.6", source.servers, ["zk.joined", "zk.prove"]],
 ])("back to %s: session ids are checked only where they can be the same (%#)", (version, servers, kinds) => {
   const { stages } = plan(
-    { route: { ...FORWARD, to: "source" }, origin: target, destination: { ...source, version } },
-    { from: target.servers[0]!, reachableOrigin: target.servers, reachableDestination: servers },
+    { route: { ...FORWARD, to: "source" }, from: target, to: source.with({ version }) },
+    { donor: "zk-new1", reachableFrom: namesIn(target), reachableTo: namesIn({ servers }) },
   );
   const afterStart = stages.filter(({ phase }) => phase === "start").slice(1);
   expect(afterStart.flatMap(({ steps }) => steps.map(({ kind }) => kind))).toEqual(kinds);
@@ -104,7 +105,7 @@ test("what is fenced must last, and is undone by starting it; what is set aside 
     expect(steps.find(({ id }) => id === `stop ${name}`)).toMatchObject({ undo: "start", lasting: true });
   }
   expect(steps.filter(({ id }) => id.startsWith("set aside")).map(({ undo }) => undo)).toEqual(
-    Array(3).fill("put version-2 back"),
+    Array(3).fill("restore version-2"),
   );
   expect(steps.some((one) => one.pointOfNoReturn)).toBe(false);
 });
@@ -142,7 +143,7 @@ test("the tail knows how far the fenced servers had come; without stopping them,
 });
 
 test("folded with room for the largest znode of either side", () => {
-  const huge = plan({ origin: { ...source, juteMaxBuffer: 128 << 20 } });
+  const huge = plan({ from: source.with({ juteMaxBuffer: 128 << 20 }) });
   const compact = huge.stages.flatMap(({ steps }) => steps).find(({ id }) => id === "fold");
   expect(compact?.args["juteMaxBuffer"]).toBe(128 << 20);
 });

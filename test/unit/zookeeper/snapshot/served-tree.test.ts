@@ -6,9 +6,10 @@ import { BrokenFile } from "../../../../core/zookeeper/files/broken-file";
 import { describeSnapshot } from "../../../../core/zookeeper/files/refit-snapshot";
 import { Summariser } from "../../../../core/zookeeper/files/tree-summary";
 import { sideOfExisting } from "../../../../core/zookeeper/side";
-import { doorOf, readServedTree } from "../../../../core/zookeeper/snapshot/served-tree";
+import { quorumAddressOf, readServedTree } from "../../../../core/zookeeper/snapshot/served-tree";
 import { inChunks, recorded } from "../files/recorded";
 import { existing, serving } from "../samples";
+import type { Server } from "../../../../core/zookeeper/ensemble";
 
 const HEADER_BYTES = 16;
 const SEAL_BYTES = 13;
@@ -23,11 +24,14 @@ async function readFrom(tree: Buffer, end: string, snap = 15) {
   });
   await new Promise<void>((resolve) => leader.listen(0, "127.0.0.1", resolve));
   const { port } = leader.address() as AddressInfo;
-  const dial = async () => connect(port, "127.0.0.1");
+  const joinQuorum = async () => connect(port, "127.0.0.1");
   const summary = new Summariser();
   try {
     const zxid = await readServedTree(
-      { host: { name: "zk-old1", address: "127.0.0.1", dial }, port },
+      {
+        server: { name: "zk-old1", joinQuorum } as unknown as Server,
+        quorum: { address: "127.0.0.1", port },
+      },
       summary,
     );
     return { zxid, summary: summary.result() };
@@ -64,15 +68,15 @@ test.each([
   ["zk-old1:2888:3888", { address: "zk-old1", port: 2888 }],
   ["10.0.0.11:2888:3888:participant", { address: "10.0.0.11", port: 2888 }],
   ["[fd00::1]:2888:3888;2181", { address: "fd00::1", port: 2888 }],
-])("a leader is joined where its followers join it: %s", (line, door) => {
-  expect(doorOf(leading({ "server.1": line }), "1")).toEqual(door);
+])("a leader is joined where its followers join it: %s", (line, address) => {
+  expect(quorumAddressOf(leading({ "server.1": line }), "1")).toEqual(address);
 });
 
 test("who lets nobody join is not asked", () => {
-  expect(doorOf(leading({}, "standalone"), undefined)).toBeUndefined();
+  expect(quorumAddressOf(leading({}, "standalone"), undefined)).toBeUndefined();
   const strict = { "server.1": "zk-old1:2888:3888", "quorum.auth.serverRequireSasl": "true" };
-  expect(doorOf(leading(strict), "1")).toBeUndefined();
-  expect(() => doorOf(leading({ "server.2": "a:1:2" }), "1")).toThrow(
+  expect(quorumAddressOf(leading(strict), "1")).toBeUndefined();
+  expect(() => quorumAddressOf(leading({ "server.2": "a:1:2" }), "1")).toThrow(
     "zk-old1:/etc/zoo.cfg: found no line server.1, expected address:port:port",
   );
 });

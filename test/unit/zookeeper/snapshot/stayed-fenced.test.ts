@@ -1,14 +1,15 @@
 /** Whether the ensemble that a move leaves stayed stopped. If not, what to do depends on the direction of the move. */
 import type { Step } from "../../../../core/engine/step";
 import { DialFailed } from "../../../../core/transports/contract";
-import { sideOfManaged } from "../../../../core/zookeeper/side";
 import { stayedFenced, stayedFencedStep } from "../../../../core/zookeeper/snapshot/stayed-fenced";
 import { formatSockets } from "../../sockets";
 import { contextOf, World } from "../../world";
 import { ensemble } from "../samples";
+import { ensembleOf } from "../../../../core/zookeeper/ensemble-of";
+import type { ActiveSide } from "../../../../core/engine/operation";
 
-const left = sideOfManaged(ensemble({ service: "systemd" }));
-const world = () => new World(left.servers.map(({ name }) => name));
+const sideOf = (side: ActiveSide) => ensembleOf(side, ensemble({ service: "systemd" }));
+const world = () => new World(["zk-new1", "zk-new2", "zk-new3"]).having({ ensemble: sideOf });
 const { handler } = stayedFenced;
 const message = (step: Step) =>
   handler.apply(contextOf(step, world())).then(
@@ -31,12 +32,12 @@ test("a stopped server does not serve, and neither does one whose host is gone",
       .script("")
       .then(() => dial(port));
   hosts.host("zk-new2").down = "no route";
-  const step = stayedFencedStep(left, "source", "repoint ck1");
+  const step = stayedFencedStep(sideOf("target"), "repoint ck1");
   expect(await handler.observe(contextOf(step, hosts))).toEqual({ done: true, found: "does not serve" });
 });
 
 test("on the way to the target, it is stopped again; rolling back keeps all only while the target is unused", async () => {
-  const forward = await message(stayedFencedStep(left, "target", undefined));
+  const forward = await message(stayedFencedStep(sideOf("source"), undefined));
   expect(forward).toContain("zk-new1, zk-new2, zk-new3: found the ensemble serving");
   expect(forward).toContain("Stop it again");
   expect(forward).toContain("nobody has used the target, set active: source");
@@ -47,14 +48,14 @@ test("a server that a supervisor runs is told with the command that stops it for
   hosts.host("zk-new2").answer = (text) =>
     formatSockets(text, { listener: 7 }) ??
     "systemd (zk.service, Restart=always)\nsystemctl stop zk\nsystemctl start zk\n";
-  const applied = handler.apply(contextOf(stayedFencedStep(left, "target", undefined), hosts));
+  const applied = handler.apply(contextOf(stayedFencedStep(sideOf("source"), undefined), hosts));
   await expect(applied).rejects.toThrow(
     "zk-new2 is run by systemd (zk.service, Restart=always): stop it by systemctl stop zk. Stop it again",
   );
 });
 
 test("on the way to the source it is stopped again, and what was written stays in its files", async () => {
-  const back = await message(stayedFencedStep(left, "source", undefined));
+  const back = await message(stayedFencedStep(sideOf("target"), undefined));
   expect(back).toContain("is not on the source. It stays in the files on those hosts");
   expect(back).toContain(
     "Stop it again, on each of its hosts: echo disabled-by-pulumi-zookeeper >/opt/zookeeper/log/version-2/log.7fffffffffffffff; systemctl stop zookeeper; then run the same command",

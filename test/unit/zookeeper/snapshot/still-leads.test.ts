@@ -1,23 +1,21 @@
 /** Whether the server from which a move was planned still leads. If not, we refuse and say what each server answers. */
 import { Refusal } from "../../../../core/engine/errors";
 import { stillLeads } from "../../../../core/zookeeper/snapshot/still-leads";
-import { contextOf, World } from "../../world";
+import { contextOf, fakeEnsemble, World } from "../../world";
 import { answering, type State } from "../answering";
 
 // These tests do not wait. The first look decides.
 jest.mock("../../../../core/engine/wait", () => ({ waitFor: (observe: () => unknown) => observe() }));
 
 const NAMES = ["zk1", "zk2", "zk3"];
-const step = {
-  id: "zk2 still leads",
-  host: "zk2",
-  kind: "zk.leads",
-  args: { servers: NAMES.map((name) => ({ name, address: name })), of: NAMES.length, clientPort: 2181 },
-  says: "make sure that it still leads",
-};
+const source = fakeEnsemble("source", NAMES);
+const step = stillLeads.step(
+  { server: source.server("zk2") },
+  { id: "zk2 still leads", params: { servers: NAMES, observers: [] } },
+);
 
 function ensemble(...states: readonly State[]) {
-  const world = new World(NAMES);
+  const world = new World(NAMES).having({ ensemble: () => source });
   states.forEach((state, at) => (world.host(NAMES[at]!).dial = async () => answering(state)));
   return contextOf(step, world);
 }

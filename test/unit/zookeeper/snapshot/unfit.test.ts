@@ -2,15 +2,12 @@
 import { describeSnapshot } from "../../../../core/zookeeper/files/refit-snapshot";
 import { existingEnsembleSchema } from "../../../../core/zookeeper/args";
 import { sideOfExisting } from "../../../../core/zookeeper/side";
-import { checkUnfit, limitsOfSide } from "../../../../core/zookeeper/snapshot/unfit";
+import { checkUnfit, limitsOf } from "../../../../core/zookeeper/snapshot/unfit";
 import { plain } from "../files/recorded";
 import { existing } from "../samples";
 
 const limitsIn = (version: string | undefined) =>
-  limitsOfSide(
-    sideOfExisting(existingEnsembleSchema.parse(existing), { version, extendedTypes: true }),
-    false,
-  );
+  limitsOf(sideOfExisting(existingEnsembleSchema.parse(existing), { version, extendedTypes: true }), false);
 
 test.each([
   ["3.4.14", ["2 container znodes to load, for example /app/container, /app/container2"]],

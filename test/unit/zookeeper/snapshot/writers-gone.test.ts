@@ -1,18 +1,14 @@
 /** Whether the paused writers have left the ensemble, even if some of its hosts are gone. */
-import { writersGone } from "../../../../core/zookeeper/snapshot/writers-gone";
+import { writersGone, writersGoneStep } from "../../../../core/zookeeper/snapshot/writers-gone";
 import { formatSockets } from "../../sockets";
-import { contextOf, World } from "../../world";
+import { contextOf, fakeEnsemble, World } from "../../world";
 
-const step = {
-  id: "writers of clickhouse gone",
-  host: "zk1",
-  kind: "zk.clientsGone",
-  args: { servers: ["zk1", "zk2"], clientPort: 2181, addresses: ["10.0.0.60", "10.0.0.61"] },
-  says: "no connection left",
-};
+const source = fakeEnsemble("source", ["zk1", "zk2"]);
+const consumer = { kind: "clickhouse", name: "ck", writers: { addresses: ["10.0.0.60", "10.0.0.61"] } };
+const step = writersGoneStep(consumer, source);
 
 test("a writer that is still connected is named; a host that is gone serves nobody", async () => {
-  const world = new World(["zk1", "zk2"]);
+  const world = new World(["zk1", "zk2"]).having({ ensemble: () => source, consumer: () => consumer });
   const observe = () => writersGone.handler.observe(contextOf(step, world));
   world.host("zk1").down = "no route";
   const connected = (peers: string[]) =>

@@ -1,0 +1,17 @@
+/** Servers that share one host. Each has its own ports and folder, so for the product each is an ensemble of its own. */
+import type { HostAccess } from "../../core/transports/contract";
+import type { QuorumAddress } from "../../core/zookeeper/ensemble";
+import type { Peer } from "../../core/zookeeper/live/peers";
+import { fakeEnsemble } from "../unit/world";
+
+export interface Place {
+  readonly clientPort: number;
+  readonly quorum: QuorumAddress;
+  readonly dataLogDir: string;
+}
+
+export function peerAt(host: HostAccess, { clientPort, quorum, dataLogDir }: Place): Peer {
+  const name = `zk-${clientPort}`;
+  const ensemble = fakeEnsemble("target", [name], { clientPort, dataDir: dataLogDir, dataLogDir });
+  return { server: ensemble.on({ hostNames: [name], host: () => host }).server(name), quorum };
+}
