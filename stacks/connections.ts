@@ -7,7 +7,7 @@
 import { existsSync } from "node:fs";
 import { userInfo } from "node:os";
 import { isMap } from "../core/arguments/place";
-import type { Problem } from "../core/engine/errors";
+import { defineProblem, type Problem } from "../core/engine/errors";
 import { localPath } from "../core/transports/local-path";
 import type { AskSsh, SshEntry } from "./openssh";
 
@@ -116,12 +116,9 @@ function jumpOf(jumps: readonly string[], host: unknown): Plain | undefined {
   }, undefined);
 }
 
-function checkCommand(where: string, command: string): Problem {
-  return {
-    code: "proxy-command-unsupported",
-    where: `${where}.proxy`,
-    found: `a ProxyCommand in the configuration of SSH, which is not supported: ${command}`,
-    expected: "a jump host",
-    fix: "Use ProxyJump there, or set ssh.proxy here.",
-  };
-}
+const checkCommand = defineProblem("proxy-command-unsupported", (where: string, command: string) => ({
+  where: `${where}.proxy`,
+  found: `a ProxyCommand in the configuration of SSH, which is not supported: ${command}`,
+  expected: "a jump host",
+  fix: "Use ProxyJump there, or set ssh.proxy here.",
+}));

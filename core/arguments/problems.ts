@@ -3,7 +3,7 @@
  * what to do. The schema library's own messages are made for programmers, so they are never shown.
  */
 import { z } from "zod";
-import type { Problem } from "../engine/errors";
+import { defineProblem, type Problem } from "../engine/errors";
 import { formatExpected, formatFound, formatList } from "./describe";
 import { aboutOf, isMap, meantFor, nearestOption, schemaUnder } from "./place";
 import { nearestName } from "./suggest";
@@ -93,7 +93,7 @@ function adviceFor({ value, where }: Place, wanted: unknown): string {
   return `Correct ${where || "them"}.`;
 }
 
-function checkKey(place: Place, key: string): Problem {
+const checkKey = defineProblem("argument-unknown", (place: Place, key: string) => {
   const at = meantFor(place.schema, place.value);
   const known = at instanceof z.ZodObject ? Object.keys(at.shape) : [];
   // The most common mistake is a key that is one level too high: `host` belongs into `connection`.
@@ -103,13 +103,12 @@ function checkKey(place: Place, key: string): Problem {
   });
   const meant = nearestName(key, known) ?? (deeper === undefined ? undefined : `${deeper}.${key}`);
   return {
-    code: "argument-unknown",
     where: place.where === "" ? key : `${place.where}.${key}`,
     found: "an argument that does not exist",
     expected: known.length > 0 ? `one of ${known.join(", ")}` : "no such argument",
     fix: meant === undefined ? "Remove it." : `Did you mean ${meant}?`,
   };
-}
+});
 
 /** Checks only about the option that the user most likely meant, not about all options. */
 function checkChoice(
@@ -139,15 +138,15 @@ function checkWord(place: Place, words: readonly string[], rule = formatList(wor
 }
 
 /** The user chooses this key, but this name has characters that are not allowed. */
-function checkName(place: Place, issue: z.core.$ZodIssueInvalidKey): Problem {
-  return {
-    code: "argument-name-invalid",
+const checkName = defineProblem(
+  "argument-name-invalid",
+  (place: Place, issue: z.core.$ZodIssueInvalidKey) => ({
     where: place.where,
     found: "a name that cannot be used",
     expected: issue.issues[0]?.message ?? "another name",
     fix: "Choose another name.",
-  };
-}
+  }),
+);
 
 function isOwn(params: unknown): params is OwnWords {
   return isMap(params) && typeof params["found"] === "string";

@@ -2,7 +2,7 @@
 import { namesOf } from "../arguments/hosts";
 import { unifiedDiff } from "../editors/edit";
 import { lineSecrets } from "../editors/secrets";
-import type { Problem } from "../engine/errors";
+import { defineProblem, type Problem } from "../engine/errors";
 import { ifReachable, Refusal, MigrationError } from "../engine/errors";
 import type { Run } from "../engine/journal";
 import { runsOf } from "../engine/journal";
@@ -184,9 +184,9 @@ function refuseUnsettled(migrations: readonly FoundMigration[]): void {
   if (unsettled.length > 0) throw new Refusal(unsettled.map(checkUnsettled));
 }
 
-function checkUnsettled({ folder, history: { pendingMove } }: FoundMigration): Problem {
-  return {
-    code: "ensemble-in-migration",
+const checkUnsettled = defineProblem(
+  "ensemble-in-migration",
+  ({ folder, history: { pendingMove } }: FoundMigration) => ({
     where: folder,
     found: pendingMove
       ? `a migration whose ${formatOperation(pendingMove.plan.operation)}, begun ${pendingMove.begun}, is half done`
@@ -195,8 +195,8 @@ function checkUnsettled({ folder, history: { pendingMove } }: FoundMigration): P
     fix:
       "Nothing was changed. To go on, run pulumi up. To roll back, run pulumi config set active source && pulumi up, " +
       "then pulumi destroy.",
-  };
-}
+  }),
+);
 
 export function withEnsembleWorld<T>(args: EnsembleArgs, act: (world: World) => Promise<T>): Promise<T> {
   return withWorld({ migration: ensembleId(args), hosts: [args.hosts], args: argumentsOfInstall(args) }, act);
@@ -249,12 +249,9 @@ async function isDisabled({ servers, quorum }: Ensemble): Promise<boolean> {
   return each.filter((disabled) => !disabled).length < quorum;
 }
 
-function checkClient(address: string, connections: number): Problem {
-  return {
-    code: "ensemble-has-clients",
-    where: address,
-    found: `${connections} connection${connections === 1 ? "" : "s"} to the ensemble`,
-    expected: "no clients, before the servers are removed",
-    fix: "Nothing was changed. Stop the client or let it use another ensemble, then run the same command again.",
-  };
-}
+const checkClient = defineProblem("ensemble-has-clients", (address: string, connections: number) => ({
+  where: address,
+  found: `${connections} connection${connections === 1 ? "" : "s"} to the ensemble`,
+  expected: "no clients, before the servers are removed",
+  fix: "Nothing was changed. Stop the client or let it use another ensemble, then run the same command again.",
+}));

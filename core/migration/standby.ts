@@ -5,7 +5,7 @@
  * It can be killed at any moment, as every run. It gives its lock to every other run that asks, and then ends.
  */
 import { setTimeout as pause } from "node:timers/promises";
-import type { Problem } from "../engine/errors";
+import { defineProblem, type Problem } from "../engine/errors";
 import { Refusal, MigrationError } from "../engine/errors";
 import type { Progress } from "../engine/progress";
 import { show } from "../engine/progress";
@@ -105,15 +105,12 @@ function seenNow(relay: Relay) {
   return { ...relay.progress(), at: performance.now() };
 }
 
-function halfDone(operation: Move): Problem {
-  return {
-    code: "standby-during-move",
-    where: "standby",
-    found: `a ${formatOperation(operation)} that is half done`,
-    expected: "a target that serves",
-    fix: "Run pulumi up first.",
-  };
-}
+const halfDone = defineProblem("standby-during-move", (operation: Move) => ({
+  where: "standby",
+  found: `a ${formatOperation(operation)} that is half done`,
+  expected: "a target that serves",
+  fix: "Run pulumi up first.",
+}));
 
 const UNUSED: Problem = {
   code: "standby-target-unused",

@@ -5,7 +5,7 @@
  *
  * If nobody listens on a port yet, the answer is "refused". This shows that the port can be reached.
  */
-import type { Problem } from "../../engine/errors";
+import { defineProblem, type Problem } from "../../engine/errors";
 import type { World } from "../../transports/contract";
 import { formatEndpoint } from "../../transports/contract";
 import { tryPort, type Dialled } from "../../zookeeper/client/try-port";
@@ -49,16 +49,18 @@ export async function observeReachability(
   }
 }
 
-function checkShut(name: string, shut: readonly { to: string; reason: string }[]): Problem {
-  const reasons = [...new Set(shut.map(({ reason }) => reason))].join("; ");
-  return {
-    code: "consumer-cannot-reach-target",
-    where: name,
-    found: `no connection to ${shut.map(({ to }) => to).join(", ")}: ${reasons}`,
-    expected: "a connection to every server of the target: the consumer will use these names or addresses",
-    fix: "Open the port for this host (firewall, security group), or correct the target's hosts.*.address.",
-  };
-}
+const checkShut = defineProblem(
+  "consumer-cannot-reach-target",
+  (name: string, shut: readonly { to: string; reason: string }[]) => {
+    const reasons = [...new Set(shut.map(({ reason }) => reason))].join("; ");
+    return {
+      where: name,
+      found: `no connection to ${shut.map(({ to }) => to).join(", ")}: ${reasons}`,
+      expected: "a connection to every server of the target: the consumer will use these names or addresses",
+      fix: "Open the port for this host (firewall, security group), or correct the target's hosts.*.address.",
+    };
+  },
+);
 
 /** The state as the server's own host sees it. Hosts that cannot be reached are reported elsewhere. */
 type ServerState = "listens" | "silent" | "out of reach";

@@ -2,7 +2,7 @@
  * Tries on every host what a move does there right after the fence, with its own temporary files. So the preview
  * already reports a login without root, or tools that are too old.
  */
-import { CommandFailed, HostUnreachable, Refusal, type Problem } from "../../engine/errors";
+import { defineProblem, CommandFailed, HostUnreachable, Refusal, type Problem } from "../../engine/errors";
 import type { HostAccess, World } from "../../transports/contract";
 import { hostMapsOf } from "../args";
 import type { MigrationArgs } from "../args";
@@ -42,23 +42,19 @@ async function useFiles(host: HostAccess, folder: string): Promise<void> {
   }
 }
 
-function notRoot(where: string, user: string): Problem {
-  return {
-    code: "login-not-root",
-    where,
-    found: `a login as ${user}, who is not root`,
-    expected: "root, or a user with sudo",
-    fix: `Set hosts.${where}.sudo: true, or connection.user: root.`,
-  };
-}
+const notRoot = defineProblem("login-not-root", (where: string, user: string) => ({
+  where,
+  found: `a login as ${user}, who is not root`,
+  expected: "root, or a user with sudo",
+  fix: `Set hosts.${where}.sudo: true, or connection.user: root.`,
+}));
 
-function toolFailed({ host, exitCode: code, output }: CommandFailed): Problem {
+const toolFailed = defineProblem("host-tools-broken", ({ host, exitCode: code, output }: CommandFailed) => {
   const said = output.trim().split("\n").at(-1);
   return {
-    code: "host-tools-broken",
     where: host,
     found: `writing and reading a small file failed: ${said || `exit code ${code}`}`,
     expected: "GNU coreutils 8.20 or newer, diffutils, findutils, procps and util-linux",
     fix: "Install or update them.",
   };
-}
+});

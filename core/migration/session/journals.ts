@@ -3,7 +3,7 @@
  * does not know what was begun there before. Then only the journals on the hosts say where the data is.
  */
 import { namesOf } from "../../arguments/hosts";
-import type { Problem } from "../../engine/errors";
+import { defineProblem } from "../../engine/errors";
 import { gather, ifReachable, Refusal } from "../../engine/errors";
 import { runsOf } from "../../engine/journal";
 import { stepsOf } from "../../engine/step";
@@ -77,22 +77,24 @@ export async function refuseAnother(world: World, desired: MigrationArgs, histor
   if (others.length > 0) throw new Refusal(others.map(checkAnother));
 }
 
-function checkAnother({ folder, hosts, history: { pendingMove, runs } }: FoundMigration): Problem {
-  const move = runs.findLast(
-    ({ plan, outcome }) => plan.operation.kind === "move" && outcome !== "taken back",
-  );
-  return {
-    code: "another-migration",
-    where: `${folder} on ${hosts.join(", ")}`,
-    found:
-      `another migration of these hosts, ${pendingMove ? "half done" : "whose data is on its target"}: ` +
-      `${move?.plan.title}, begun ${move?.begun}`,
-    expected: "the source and target of that migration, or one that is back on its source or finalized",
-    fix:
-      "Nothing was changed. Set the hosts and ports of source and target back to what they were, and run the same command " +
-      "again. Or, if you no longer need the rollback, first finalize that migration: set finalized: true with its hosts.",
-  };
-}
+const checkAnother = defineProblem(
+  "another-migration",
+  ({ folder, hosts, history: { pendingMove, runs } }: FoundMigration) => {
+    const move = runs.findLast(
+      ({ plan, outcome }) => plan.operation.kind === "move" && outcome !== "taken back",
+    );
+    return {
+      where: `${folder} on ${hosts.join(", ")}`,
+      found:
+        `another migration of these hosts, ${pendingMove ? "half done" : "whose data is on its target"}: ` +
+        `${move?.plan.title}, begun ${move?.begun}`,
+      expected: "the source and target of that migration, or one that is back on its source or finalized",
+      fix:
+        "Nothing was changed. Set the hosts and ports of source and target back to what they were, and run the same command " +
+        "again. Or, if you no longer need the rollback, first finalize that migration: set finalized: true with its hosts.",
+    };
+  },
+);
 
 async function journalsOn(world: World, name: string) {
   const said = await ifReachable(world.host(name).script(JOURNALS, [STATE_FOLDER]));

@@ -4,7 +4,7 @@
  */
 import { createHash } from "node:crypto";
 import type { ServerHostKeyAlgorithm } from "ssh2";
-import type { Problem } from "../../engine/errors";
+import { defineProblem, type Problem } from "../../engine/errors";
 import type { Connection } from "../contract";
 
 export interface HostKey {
@@ -46,19 +46,21 @@ export function checkHostKey(connection: Connection, where: string): Problem[] {
 }
 
 /** The problem about a host that has another key than expected. */
-export function checkMismatch(connection: Connection, where: string, shown: Buffer): Problem {
-  const expected = parseHostKey(connection.hostKey ?? "");
-  return {
-    code: "host-key-mismatch",
-    where: `${where}.hostKey`,
-    found: `${connection.host} shows ${keyType(shown)} ${fingerprint(shown)}`,
-    expected: expected ? `${expected.type} ${fingerprint(expected.blob)}` : "a host key",
-    fix:
-      "The host was reinstalled, or another machine answers in its place. No password was sent. Compare the key with " +
-      "`ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub` on the host's console. If it is the same, set " +
-      `hostKey to what \`${keyscan(connection)}\` prints.`,
-  };
-}
+export const checkMismatch = defineProblem(
+  "host-key-mismatch",
+  (connection: Connection, where: string, shown: Buffer) => {
+    const expected = parseHostKey(connection.hostKey ?? "");
+    return {
+      where: `${where}.hostKey`,
+      found: `${connection.host} shows ${keyType(shown)} ${fingerprint(shown)}`,
+      expected: expected ? `${expected.type} ${fingerprint(expected.blob)}` : "a host key",
+      fix:
+        "The host was reinstalled, or another machine answers in its place. No password was sent. Compare the key with " +
+        "`ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub` on the host's console. If it is the same, set " +
+        `hostKey to what \`${keyscan(connection)}\` prints.`,
+    };
+  },
+);
 
 /** As `ssh-keygen -l` prints it: `SHA256:…`. */
 export function fingerprint(blob: Buffer): string {

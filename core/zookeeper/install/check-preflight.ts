@@ -1,5 +1,5 @@
 /** Checks what a host must offer before ZooKeeper is installed on it. Pure. */
-import type { Problem } from "../../engine/errors";
+import { defineProblem, type Problem } from "../../engine/errors";
 import type { Listener } from "../../transports/sockets";
 import type { EnsembleArgs } from "../args";
 import { foldersInHome, homeOf } from "../args";
@@ -18,25 +18,22 @@ export function checkPreflight(args: EnsembleArgs, facts: readonly HostFacts[]):
   return [...foldersInHome(args).map((argument) => checkFolder(args, argument)), ...hosts];
 }
 
-function checkFolder(args: EnsembleArgs, argument: "dataDir" | "dataLogDir" | "logDir"): Problem {
-  return {
-    code: "folder-inside-release",
+const checkFolder = defineProblem(
+  "folder-inside-release",
+  (args: EnsembleArgs, argument: "dataDir" | "dataLogDir" | "logDir") => ({
     where: argument,
     found: args[argument],
     expected: `a folder outside of ${homeOf(args)}, which is replaced and removed with its release`,
     fix: `Choose another ${argument}.`,
-  };
-}
+  }),
+);
 
-function unreachableHost(name: string, why: string): Problem {
-  return {
-    code: "install-host-unreachable",
-    where: name,
-    found: `no SSH connection: ${why}`,
-    expected: "every host of the ensemble reachable over SSH",
-    fix: `Check hosts.${name}.connection for a typo, and the host itself.`,
-  };
-}
+const unreachableHost = defineProblem("install-host-unreachable", (name: string, why: string) => ({
+  where: name,
+  found: `no SSH connection: ${why}`,
+  expected: "every host of the ensemble reachable over SSH",
+  fix: `Check hosts.${name}.connection for a typo, and the host itself.`,
+}));
 
 function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] {
   const problems: Problem[] = [];

@@ -5,7 +5,7 @@
  * A host that only we cannot reach is not gone. The others still see its server, which may have clients that nobody has
  * counted.
  */
-import type { Problem } from "../../engine/errors";
+import { defineProblem } from "../../engine/errors";
 import { ifReachable, Refusal } from "../../engine/errors";
 import { runs } from "../ask";
 import type { Ensemble, Server } from "../ensemble";
@@ -31,12 +31,12 @@ async function sees(other: Server, server: Server): Promise<boolean> {
   return runs({ answer: await ifReachable(server.status({ quick: true, from: other.host })) });
 }
 
-function checkRunning({ name }: Server, seenBy: readonly string[]): Problem {
-  return {
-    code: "running-host-unreachable",
+const checkRunning = defineProblem(
+  "running-host-unreachable",
+  ({ name }: Server, seenBy: readonly string[]) => ({
     where: name,
     found: `cannot connect over SSH, though its server runs, as ${seenBy.join(" and ")} can see`,
     expected: "a host that we can reach over SSH, or one that is gone for good",
     fix: "Fix the SSH connection to it, and run the same command again. Nothing was changed.",
-  };
-}
+  }),
+);

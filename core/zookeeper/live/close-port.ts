@@ -40,7 +40,10 @@ export const closePort = defineServerStep({
   async undo({ server, host, params }) {
     // The server that followed was stopped before. If that failed, clients that know both ensembles would write there.
     if (!params.silent && !(await server.observeStopped()).done)
-      throw new MigrationError(`${host.name}: ZooKeeper still runs there, so no client is let in. Stop it.`);
+      throw new MigrationError(
+        "port-rule-still-needed",
+        `${host.name}: ZooKeeper still runs there, so no client is let in. Stop it.`,
+      );
     if (!params.silent) await unmarkClosed(server.endpoint);
     await letIn(host, ruleOf(server, params.silent));
     if (params.silent) await endConnections(server.endpoint, "fin-wait-1");

@@ -120,6 +120,7 @@ export function formatProgress(before: Seen, now: Seen): string {
 function tooSlow({ behind }: RelayProgress): Refusal {
   return new Refusal([
     {
+      code: "live-relay-too-slow",
       where: "relay",
       found: `${behind} transactions behind, and not fewer for ${PATIENCE_MS / 1000} s: clients write faster than it can be relayed`,
       expected: "an ensemble that catches up",

@@ -13,7 +13,7 @@
  *
  * The rule is separate from the host's own rules, and is gone after a reboot.
  */
-import { ifReachable, Refusal, type Problem } from "../../engine/errors";
+import { defineProblem, ifReachable, Refusal, type Problem } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import type { Endpoint, HostAccess } from "../../transports/contract";
 import { RESERVED_ADDRESS } from "../ask";
@@ -59,15 +59,12 @@ export async function checkFirewalls(hosts: readonly HostAccess[]): Promise<Prob
   return looked.flat();
 }
 
-function withoutFirewall(where: string, why: string): Problem {
-  return {
-    code: "live-without-firewall",
-    where,
-    found: why,
-    expected: "for strategy live, a firewall that keeps clients out of this server until the cutover",
-    fix: "Install nftables or iptables there, or use strategy snapshot.",
-  };
-}
+const withoutFirewall = defineProblem("live-without-firewall", (where: string, why: string) => ({
+  where,
+  found: why,
+  expected: "for strategy live, a firewall that keeps clients out of this server until the cutover",
+  fix: "Install nftables or iptables there, or use strategy snapshot.",
+}));
 
 export async function letIn(host: HostAccess, rule: PortRule): Promise<void> {
   await host.script(OPEN, argsOf(rule));

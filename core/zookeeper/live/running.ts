@@ -77,6 +77,7 @@ async function peersOf(world: World, ensemble: Ensemble): Promise<Peer[]> {
 function closed(server: string): Refusal {
   return new Refusal([
     {
+      code: "live-cannot-join",
       where: server,
       found: "a standalone server, or one that nobody can join without a login",
       expected: "an ensemble whose leader takes observers",

@@ -95,6 +95,7 @@ async function positionIn(leader: Server, upTo: bigint, seed: bigint): Promise<b
 function noLeader(peers: readonly Peer[]): Refusal {
   return new Refusal([
     {
+      code: "live-without-leader",
       where: peers.map(({ server }) => server.name).join(", "),
       found: "no server that leads",
       expected: "the new ensemble, started and with a leader",

@@ -99,6 +99,7 @@ function refuseWrites({ name, folders }: Server, changes: readonly string[] | un
   if (!changes?.length) return;
   throw new Refusal([
     {
+      code: "writes-in-replaced-files",
       where: `${name}:${folders.log}/version-2`,
       found: `writes of clients that the other ensemble does not have: ${formatChanges(changes)}`,
       expected: "none, since these files are about to be replaced",
@@ -114,6 +115,7 @@ async function keepOnlyCopy(context: Context): Promise<void> {
   const from = other.with({ observers: context.params.fromObservers });
   if (!(await isComplete(context)) || (await servesWithQuorum(world, from))) return;
   throw new MigrationError(
+    "only-copy-kept",
     `${server.name}:${server.folders.data}/version-2 keeps what was brought there: the ensemble that it was taken from does not ` +
       "serve, and this may be the only copy. Start that ensemble, and run the same command again.",
   );
@@ -124,6 +126,7 @@ async function refuseRunning(server: Server): Promise<void> {
   if (done) return;
   throw new Refusal([
     {
+      code: "server-runs-during-backup",
       where: server.name,
       found: `a server that runs (${found})`,
       expected: "a stopped server: its folders are about to be changed",

@@ -108,6 +108,7 @@ async function* copyTail(
 function cutBack(where: string, after: bigint, found: bigint | undefined): Refusal {
   return new Refusal([
     {
+      code: "log-cut-back",
       where,
       found:
         found === undefined ? "no transaction where staging ended" : `${showZxid(found)} where staging ended`,

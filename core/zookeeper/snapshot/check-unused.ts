@@ -3,7 +3,7 @@
  * on them, and works whether the servers run or not.
  */
 import { setTimeout as pause } from "node:timers/promises";
-import { formatSome, ifReachable, type Problem } from "../../engine/errors";
+import { defineProblem, formatSome, ifReachable, type Problem } from "../../engine/errors";
 import type { Endpoint, HostAccess } from "../../transports/contract";
 import { connectionsOf } from "../../transports/sockets";
 import { parseFileName } from "../files/file-name";
@@ -89,15 +89,12 @@ export async function checkNoZnodes(target: Ensemble, { servers }: EnsembleFacts
   ];
 }
 
-function unknownData(target: Ensemble, reached: number): Problem {
-  return {
-    code: "target-data-unknown",
-    where: formatServers(target),
-    found: `${reached} of ${target.servers.length} hosts reachable, too few to tell whether the target has data`,
-    expected: EXPECTED,
-    fix: "Bring the hosts back, and run the same command again.",
-  };
-}
+const unknownData = defineProblem("target-data-unknown", (target: Ensemble, reached: number) => ({
+  where: formatServers(target),
+  found: `${reached} of ${target.servers.length} hosts reachable, too few to tell whether the target has data`,
+  expected: EXPECTED,
+  fix: "Bring the hosts back, and run the same command again.",
+}));
 
 /** The children of the root, except /zookeeper. Of a broken file, the part before the break counts. */
 async function readTopZnodes(host: HostAccess, folders: Folders): Promise<string[]> {

@@ -7,7 +7,7 @@
  * - If there is neither, as with 3.4.14, we read the tree from the leader (`served-tree.ts`). The other servers have
  *   exactly the same files, so for them we only compare the number of znodes.
  */
-import type { Problem } from "../../engine/errors";
+import { defineProblem, type Problem } from "../../engine/errors";
 import type { HostAccess, World } from "../../transports/contract";
 import { parseFileName, showZxid } from "../files/file-name";
 import { describeSnapshot } from "../files/refit-snapshot";
@@ -107,12 +107,9 @@ function compareSums(where: string, tree: TreeSums, sums: TreeSums): Problem[] {
   return found === expected ? [] : [check(where, found, expected)];
 }
 
-function check(where: string, found: string, expected: string): Problem {
-  return {
-    code: "loaded-tree-differs",
-    where,
-    found,
-    expected,
-    fix: "The copy is not what was distributed: nothing may go on from it.",
-  };
-}
+const check = defineProblem("loaded-tree-differs", (where: string, found: string, expected: string) => ({
+  where,
+  found,
+  expected,
+  fix: "The copy is not what was distributed: nothing may go on from it.",
+}));

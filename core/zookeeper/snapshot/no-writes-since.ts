@@ -33,6 +33,7 @@ export const noWritesSince = defineServerStep({
     // A stopped consumer leaves sessions behind, which may expire during the copy.
     if (answer.kind === "serving" && changes?.length === 0) return;
     throw new MigrationError(
+      "written-during-copy",
       `zxid ${showZxid(before)} at the fence, ${answer.kind === "serving" ? showZxid(answer.zxid) : answer.kind} ` +
         `after the copy (${changes ? formatChanges(changes) : "its logs do not tell why"}): somebody still writes there. ` +
         "Find the client by `cons`, and pause it.",

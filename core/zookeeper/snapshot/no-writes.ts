@@ -47,11 +47,13 @@ export const noWrites = defineServerStep({
     );
     if (!last)
       throw new MigrationError(
+        "writes-not-observable",
         `${host.name}: the server does not serve (${observation.found}), so it cannot show whether somebody still writes. ` +
           "Check its log, and run the same command again.",
       );
     if (observation.done) return { zxid: last.zxid.toString() };
     throw new MigrationError(
+      "writes-continue",
       `${host.name}: the zxid keeps changing (${observation.found}): somebody still writes. ` +
         "Either a pause command had no effect, or the client is not a consumer. ZooKeeper's `cons` command lists the clients.",
     );

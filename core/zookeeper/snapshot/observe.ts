@@ -7,7 +7,7 @@
  */
 import { posix } from "node:path";
 import { showZxid } from "../files/file-name";
-import type { Problem } from "../../engine/errors";
+import { defineProblem, type Problem } from "../../engine/errors";
 import { judgeFiles, type Folders } from "./judge-files";
 import type { EnsembleFacts, ServerFacts } from "../observe";
 import { quorumOf } from "../side";
@@ -119,17 +119,17 @@ export async function chooseAnyhow(
  * (`ZooKeeperServer.loadData`).
  * @param leader if the ensemble serves
  */
-function checkUnusable(server: Member, why: string, leader: Member | undefined): Problem {
-  return {
-    code: "data-files-unusable",
+const checkUnusable = defineProblem(
+  "data-files-unusable",
+  (server: Member, why: string, leader: Member | undefined) => ({
     where: server.name,
     found: why,
     expected: "a snapshot and logs that can be read",
     fix: leader
       ? `The ensemble serves, so nothing has to be lost. Restart ZooKeeper on ${leader.name}: the next leader writes a new snapshot. Then run the same command again.`
       : "Start a host whose disk is intact.",
-  };
-}
+  }),
+);
 
 /** Counts the connections to the source from addresses that we do not know. */
 export function foreignClients(

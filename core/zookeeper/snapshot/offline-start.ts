@@ -45,6 +45,7 @@ export async function compactOffline(host: HostAccess, options: OfflineStart): P
     [options.folder],
   );
   throw new MigrationError(
+    "compaction-failed",
     `${host.name}: the offline start did not compact the files up to zxid ${showZxid(options.lastZxid)}: ${log.stdout.trim()}`,
   );
 }

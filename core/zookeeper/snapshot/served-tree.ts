@@ -32,7 +32,11 @@ export interface Served {
 export async function readLeader(world: World, ensemble: Ensemble): Promise<Served> {
   const found = await observeEnsemble(world, ensemble);
   const facts = found.servers.find(({ server }) => server.name === found.leader?.name);
-  if (!facts) throw new MigrationError("found no single leader, expected one to read the tree from");
+  if (!facts)
+    throw new MigrationError(
+      "served-tree-without-leader",
+      "found no single leader, expected one to read the tree from",
+    );
   const leader = ensemble.server(facts.server.name);
   const quorum = quorumAddressOf(facts, await readMyid(leader.host, leader.folders.data));
   if (!quorum) return { leader, tree: undefined };
@@ -66,6 +70,7 @@ export function quorumAddressOf(
   if (!own?.hosts[0] || !own.quorumPort) {
     const found = seen?.unknownConfig ?? own?.line ?? `no line server.${id}`;
     throw new MigrationError(
+      "quorum-address-invalid",
       `${server.name}:${seen?.configPath}: found ${found}, expected address:port:port`,
     );
   }
@@ -78,6 +83,7 @@ export async function readServedTree(leader: Peer, visitor: SnapshotVisitor): Pr
   try {
     if (how.type !== PacketType.snap) {
       throw new MigrationError(
+        "served-tree-not-sent",
         `${reader.file}: found a packet of type ${how.type} for an observer, expected ${PacketType.snap}`,
       );
     }

@@ -44,6 +44,7 @@ export const stayedFenced = defineEnsembleStep({
       "If no consumer was repointed yet and nobody has used the target, set active: source and run pulumi up instead: " +
       "the source then goes on with all of it.";
     throw new NeedsDecision(
+      "fenced-ensemble-serves",
       `${formatServers(ensemble)}: found the ensemble serving, expected it stopped since the fence: somebody has enabled its ` +
         `servers again. ${supervisors}${stopAgainByHand(ensemble)} What clients have written there since is not on the ` +
         `${to}. It stays in the files on those hosts.${to === "target" ? ` ${undo}` : ""}`,

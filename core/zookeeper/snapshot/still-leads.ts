@@ -54,6 +54,7 @@ export const stillLeads = defineServerStep({
     const { name } = context.server;
     throw new Refusal([
       {
+        code: "leader-changed",
         where: name,
         found,
         expected: `${name} in the lead, as when the move was planned: its files are taken, and it is stopped last`,

@@ -55,13 +55,14 @@ export const undoGuard = defineEnsembleStep({
     const where = formatServers(ensemblesOf(context).started);
     if (!changes) {
       throw new NeedsDecision(
+        "writes-unknown",
         `${where}: found too few servers that can be stopped and whose logs can be read; expected enough to know that no ` +
           "client has written there. Nothing was undone. Bring the hosts back, and run the same command again. If they " +
           `are gone for good, make sure that they stay off, ${adviseDataLoss(context.ensemble.side)}`,
       );
     }
     const kept = `${where}: clients have written there (${formatChanges(changes)}), so the move stays`;
-    throw new CannotUndo([kept, ...(await startAgain(context))].join("\n"));
+    throw new CannotUndo("clients-have-written", [kept, ...(await startAgain(context))].join("\n"));
   },
 });
 
@@ -79,7 +80,7 @@ async function startAgain(context: Context): Promise<string[]> {
   const failures: string[] = [];
   const note = (error: unknown) => {
     if (!(error instanceof MigrationError)) throw error;
-    failures.push(error.message);
+    failures.push(error.text);
   };
   await Promise.all(started.servers.map((server) => server.start().catch(note)));
   await waitForLeader(context.world, whole).catch(note);

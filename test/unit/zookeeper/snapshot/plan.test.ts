@@ -83,7 +83,7 @@ test.each([
   ["forward", plan()],
   ["back", back()],
 ])(
-  "%s: nothing of the origin is stopped before it is staged, nothing started before all is handed over",
+  "%s: nothing of the origin is stopped before it is staged, nothing started before all is distributed",
   (_, one) => {
     const ids = one.stages.flatMap(({ steps }) => steps.map(({ id }) => id));
     const origin = new Set(
