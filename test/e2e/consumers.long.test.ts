@@ -95,7 +95,7 @@ describe("before a move", () => {
     );
     const { failed } = await scene.forward(wrong);
     expect(failed).toMatch(/ON CLUSTER 'nowhere'.*not found/);
-    expect(failed).toContain("No consumer was repointed");
+    expect(failed).toContain("[move-undone]");
     expect(await writers()).toEqual([""]);
   });
 });
@@ -270,8 +270,8 @@ describe("fence consumersOnly", () => {
       });
       moving = false;
       await writing;
-      expect(failed).toContain("somebody still writes there");
-      expect(failed).toContain("No consumer was repointed");
+      expect(failed).toContain("[written-during-copy]");
+      expect(failed).toContain("[move-undone]");
     });
     await untilWritable(scene.lab.clickhouse);
     const [first] = scene.lab.clickhouse;

@@ -164,7 +164,7 @@ describe("a source that others share", () => {
     expect(await scene.up(shared())).toMatchObject({ failed: "" });
     await withZooKeeper(scene.lab.inventory.old, async (other) => {
       const { failed, said } = await scene.up(back({ acceptForeignClients: true }));
-      expect(failed).toContain("connection to the source, and no consumer at that address");
+      expect(failed).toContain("[foreign-clients]");
       expect(said).toBe("");
       await other.children("/");
     });

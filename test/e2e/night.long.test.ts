@@ -147,7 +147,7 @@ test("a check that fails already is a refusal: nobody is fenced, and the report 
   const { failed, said } = await up(args);
 
   expect(failed).toContain("ck2: echo 0 rows; exit 3 ended with exit code 3: 0 rows");
-  expect(failed).toContain("No consumer was repointed: the source serves again, untouched");
+  expect(failed).toContain("[move-undone]");
   expect(said).not.toMatch(/pause writers|stop \(/);
   expect(await noted()).toBe("");
   expect(await servesOld()).toBe(true);
@@ -162,7 +162,7 @@ test("onFailure rollBack: data and consumer roll back by themselves, with what w
 
   const { failed } = await up(args);
 
-  expect(failed).toContain("Rolled back, as onFailure: rollBack asks for");
+  expect(failed).toContain("[rolled-back]");
   expect(failed).toContain("Fix the cause and run pulumi up again.");
   expect(await servesOld()).toBe(true);
   await untilWritable(scene.lab.clickhouse);
@@ -182,7 +182,7 @@ test("a pause that fails: what was paused is resumed, and the source was not tou
   const { failed, said } = await up(args);
 
   expect(failed).toContain("no such job");
-  expect(failed).toContain("No consumer was repointed");
+  expect(failed).toContain("[move-undone]");
   expect(said).not.toMatch(/stop \((leader|follower)\)/);
   expect((await noted()).split("\n").join(" ")).toBe("checked pause-offline resume-real-time resume-offline");
 });
@@ -229,7 +229,7 @@ test("18.16: a restart fails, and then a check: each time it stays there, says b
   expect(failed).toMatch(/clickhouse stays fenced.*pulumi up again.*pulumi destroy/s);
   expect(await noted()).toBe("checked\npause-offline\npause-real-time");
   expect(reportsWritten()).toMatchObject([
-    { outcome: "not finished", error: expect.stringContaining("stays fenced") },
+    { outcome: "not finished", error: expect.stringContaining("[consumer-stays-fenced]") },
   ]);
 
   await scene.on("ck1", "touch /var/tmp/fixed");

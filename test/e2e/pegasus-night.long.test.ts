@@ -89,7 +89,7 @@ test("a cluster that makes no tables already: refused, and no meta was touched",
   const { failed, said } = await up(night("copy"));
 
   expect(failed).toMatch(/create pulumi_zookeeper_canary_\w+ -p 1 -r 3: .*ERR_STATE_FREEZED/);
-  expect(failed).toContain("No consumer was repointed: the source serves again, untouched");
+  expect(failed).toContain("[move-undone]");
   expect(said).not.toMatch(/set_meta_level blind|stop \(/);
   expect(await Promise.all(pegasus.metas.map(({ name }) => pegasus.processOn(name)))).toEqual(processes);
   await pegasus.shell("set_meta_level steady");
@@ -117,7 +117,7 @@ test("onFailure rollBack: it rolls back by itself", async () => {
 
   const { failed } = await up(desired);
 
-  expect(failed).toContain("Rolled back, as onFailure: rollBack asks for");
+  expect(failed).toContain("[rolled-back]");
   await expectOn("old");
   expect((await up({ ...desired, active: "source" })).failed).toBe("");
 });

@@ -109,7 +109,7 @@ test("a shell that prints an error and ends with 0: refused before, or undone", 
   await formatInstead("set_meta_level", "control meta level got error ERR_TIMEOUT");
   const { failed } = await pegasus.scene.up(wrapped("copy"));
   expect(failed).toContain("set_meta_level blind: control meta level got error ERR_TIMEOUT");
-  expect(failed).toContain("No consumer was repointed");
+  expect(failed).toContain("[move-undone]");
   await formatAgain("set_meta_level");
 });
 
@@ -124,7 +124,7 @@ test("a primary that does not stop: undone, with the level that was there", asyn
   );
 
   expect(failed).toMatch(new RegExp(`${primary}: still runs 30 s after`));
-  expect(failed).toContain("No consumer was repointed");
+  expect(failed).toContain("[move-undone]");
   expect((await pegasus.observe()).level).toBe("lively");
   await pegasus.shell("set_meta_level steady");
 });
@@ -138,7 +138,7 @@ test("recover with ERR_TRY_AGAIN: nothing was written, and the rollback needs no
   expect(failed).toContain(
     "recover: ERR_TRY_AGAIN, nothing was written: node pg-rep3:34801 answered ERR_NETWORK_FAILURE",
   );
-  expect(failed).toContain("pegasus stays fenced");
+  expect(failed).toContain("[consumer-stays-fenced]");
   await pegasus.service("pg-rep3", "start");
   const { said, failed: backFailed } = await pegasus.scene.up({ ...desired, active: "source" });
   expect(backFailed).toBe("");
@@ -187,7 +187,7 @@ test.each(["up with active: source", "destroy"])(
       const { failed } = await betweenSteps(up(desired), after("pg.lease"), () => newEnsemble("stop"));
       expect(failed).toContain("the meta server ended by itself after it was started");
       expect(failed).toContain("ERR_TIMEOUT means an ensemble that it cannot reach");
-      expect(failed).toContain("pegasus stays fenced");
+      expect(failed).toContain("[consumer-stays-fenced]");
       const { said, failed: backFailed } =
         command === "destroy"
           ? await pegasus.scene.destroy(desired)
@@ -226,7 +226,7 @@ test("the wait for the leases, cut short by force: the cluster is broken, and no
   forced.restore();
 
   expect(failed).toMatch(/not healthy 15 s after the metas started: .*partitions are fully healthy/);
-  expect(failed).toContain("pegasus stays fenced");
+  expect(failed).toContain("[consumer-stays-fenced]");
   const died = await Promise.all(
     pegasus.replicaServers.map(({ name }) => pegasus.scene.on(name, `${PEGASUS_SERVICE} status || true`)),
   );

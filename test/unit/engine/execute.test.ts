@@ -82,9 +82,7 @@ test("a step may use what an earlier one left, and nothing that is not there", a
   const world = new Settings();
   world.values.set("b", "other");
   const execution = await begin(plan, world, new MemoryStore());
-  await expect(execute({ ...execution, handlers: reading })).rejects.toThrow(
-    /did not have the expected effect: other/,
-  );
+  await expect(execute({ ...execution, handlers: reading })).rejects.toThrow("other [step-without-effect]");
   const lonely = await begin(planOf([step("b", { kind: "read" })]), new Settings(), new MemoryStore());
   await expect(execute({ ...lonely, handlers: reading })).rejects.toThrow('step "b" needs the result of "a"');
   const unknown = await begin(planOf([step("x", { kind: "nobody's" })]), new Settings(), new MemoryStore());

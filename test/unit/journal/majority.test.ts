@@ -182,5 +182,5 @@ test("a lock that was lost on a majority stops its run", async () => {
   hosts[0]!.lost.abort();
   expect(lock.lost.aborted).toBe(false);
   hosts[1]!.lost.abort();
-  expect(String(lock.lost.reason)).toMatch(/lock was lost on a majority/);
+  expect(lock.lost.reason).toMatchObject({ code: "lock-lost" });
 });

@@ -64,7 +64,7 @@ test("another migration's data on the target is a refusal: where its journal lie
 
 test("also for one that has been there and back itself since", async () => {
   const own = journal([FORWARD, "done"], [BACK, "done"]);
-  expect(await refusal(worldWith("migration-2", THERE), own)).toContain("another migration of these hosts");
+  expect(await refusal(worldWith("migration-2", THERE), own)).toContain("[another-migration]");
 });
 
 test("so is one that is half done, in either direction; a rollback that was undone is not its last move", async () => {
