@@ -67,6 +67,24 @@ test.each(["target", "source"] as const)(
   900_000,
 );
 
+test("a kill at every journal entry of the undo of the stops leaves a meta that serves", async () => {
+  writeFileSync(DESIRED, JSON.stringify(to("source")));
+  writeFileSync(POINTS, "");
+
+  for (;;) {
+    expect(await pegasus.scene.up(to("source"))).toMatchObject({ failed: "" });
+    expect(await pegasus.scene.forward(to("target"))).toMatchObject({ failed: "" });
+    if (!(await isKilled())) break;
+    const point = readFileSync(POINTS, "utf8").trim().split("\n").at(-1) ?? "";
+    const { side, seconds } = await untilOneLeads(point);
+    process.stdout.write(`${point}: a meta leads on the ${side} ensemble after ${seconds} s\n`);
+    expect(side).toBe("old");
+  }
+
+  expect(readFileSync(POINTS, "utf8")).toContain("after undoing stop meta");
+  await expectOn("source");
+}, 900_000);
+
 test.each<[string, ActiveSide, Place]>([
   ["the metas have stopped", "target", PRIMARY_META_STOPPED],
   ["only the backup's file is edited", "target", after("pg.edit")],
