@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /**
  * `npx pulumi-zookeeper plan`: prints what the last preview would do, with every step and every diff.
- * `npx pulumi-zookeeper load`: loads znodes that a move has set aside as a dump.
+ * `npx pulumi-zookeeper load`: loads znodes that a move has backed up as a dump.
  * `npx pulumi-zookeeper standby`: keeps the rollback prepared.
  */
 import { readdirSync, readFileSync, statSync } from "node:fs";

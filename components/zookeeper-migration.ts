@@ -15,7 +15,7 @@ import { ZooKeeperEnsemble } from "../providers/zookeeper-ensemble";
 export interface ZooKeeperMigrationArgs extends Omit<ZkDataMigrationArgs, "target" | "consumers" | "verify"> {
   /** The ensemble to install. */
   readonly target: ZooKeeperEnsembleArgs;
-  /** The consumers by name. Each is fenced, repointed, checked and released. */
+  /** The consumers by name. Each is fenced, repointed, verified and resumed. */
   readonly consumers?: Readonly<Record<string, DeepInput<Consumer>>>;
   /**
    * Monitoring of both sides. `{}` only writes the files. With `host`, they are also delivered.

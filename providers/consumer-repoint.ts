@@ -33,7 +33,7 @@ export class ConsumerRepoint extends OwnResource {
   /** What destroy would do. */
   declare readonly rollbackPlan: pulumi.Output<string>;
   declare readonly timeline: pulumi.Output<TimelineSpan[]>;
-  /** From the fence until the last writer is released. */
+  /** From the fence until the last writer is resumed. */
   declare readonly writePauseSeconds: pulumi.Output<number | undefined>;
 
   /** Page of the report of the last `up`. */

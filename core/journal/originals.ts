@@ -44,7 +44,7 @@ export async function readEdited(file: EditedFile, what: string): Promise<Buffer
   if (content) return content;
   const where = `${host.name}:${path}`;
   throw new Refusal([
-    { code: "edited-file-missing", where, found: "no such file", expected: what, fix: "Put it back." },
+    { code: "edited-file-missing", where, found: "no such file", expected: what, fix: "Restore it." },
   ]);
 }
 

@@ -122,10 +122,10 @@ interface Undone {
 export function moveUndone({ cause, leftOvers, fenced }: Undone): Ending {
   const [consumers, advice] =
     fenced.length === 0
-      ? ["were released", "Fix the cause and run pulumi up again."]
+      ? ["were resumed", "Fix the cause and run pulumi up again."]
       : [
           `are as they were before: ${fenced.join(", ")} fenced by a rollback that did not end`,
-          `Go on: fix the cause and run pulumi up again. Roll back: ${commandFor("source")} releases them there.`,
+          `Go on: fix the cause and run pulumi up again. Roll back: ${commandFor("source")} resumes them there.`,
         ];
   return new Ending("move-undone", {
     facts: `${cause.message}\nNo consumer was repointed: the source serves again, untouched, and its consumers ${consumers}.`,
@@ -142,7 +142,7 @@ export class RollbackRefused extends Ending {
     const stay =
       fenced.length === 0
         ? ""
-        : `Still fenced since the move forward: ${fenced.join(", ")}; pulumi up with active: target releases them there. `;
+        : `Still fenced since the move forward: ${fenced.join(", ")}; pulumi up with active: target resumes them there. `;
     super("rollback-refused", {
       facts: `${cause.message}\nNothing was moved: the target still serves, with all its data, and the writers that this run paused go on.`,
       advice: `${stay}Decide as described above, then run the same command again.${formatLeftOvers(leftOvers)}`,

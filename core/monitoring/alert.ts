@@ -17,7 +17,7 @@ export interface Alert {
   readonly for: string;
   /** One line. It may contain `{{ $labels.host }}` and `{{ $value }}`. */
   readonly summary: string;
-  /** The switchover itself sets it off, if the pause is longer than {@link for}. Silence it before the switchover. */
+  /** The cutover itself sets it off, if the pause is longer than {@link for}. Silence it before the cutover. */
   readonly announced?: boolean;
 }
 

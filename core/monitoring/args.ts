@@ -9,8 +9,8 @@ import { Refusal, type Problem } from "../engine/errors";
 
 /**
  * - `serving`: clients use it, and everything is watched.
- * - `idle`: it runs and must be healthy, but must have no clients (the new side before the switchover).
- * - `stopped`: it must not run (the source after the switchover, with `fence: "stopSource"`).
+ * - `idle`: it runs and must be healthy, but must have no clients (the new side before the cutover).
+ * - `stopped`: it must not run (the source after the cutover, with `fence: "stopSource"`).
  */
 export type Role = "serving" | "idle" | "stopped";
 

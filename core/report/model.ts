@@ -87,7 +87,7 @@ export interface Report extends ReportContext {
   readonly title: string;
   readonly outcome: "done" | "undone" | "not finished";
   readonly whole: Interval;
-  /** From the first fence until the last writer was released. Absent if no writer was fenced. */
+  /** From the first fence until the last writer was resumed. Absent if no writer was fenced. */
   readonly writePause?: Interval;
   /** What was found on the hosts when the plans were made. */
   readonly found: readonly Fact[];
@@ -163,7 +163,7 @@ function lastOf(run: Run, id: string): Pick<ReportedStep, "state" | "found" | "t
   return last;
 }
 
-/** The steps that prove something, with what they have compared. */
+/** The steps that verify something, with what they have compared. */
 function verificationsOf(run: Run): Verification[] {
   return stepsOf(run.plan).flatMap((step) => {
     const done = lastDone(run, step.id);
@@ -194,7 +194,7 @@ function lastDone(run: Run, id: string): Extract<Entry, { event: "done" }> | und
 }
 
 /**
- * Writes are paused from the first fence until the last writer is released. If the move was undone, the pause lasts
+ * Writes are paused from the first fence until the last writer is resumed. If the move was undone, the pause lasts
  * until it is completely undone.
  */
 function pauseOf(switchover: readonly Run[]): Interval | undefined {

@@ -127,8 +127,7 @@ async function carryOut(id: string, inputs: Properties): Promise<Properties> {
       writePauseSeconds,
       drift: [],
       report,
-      rollbackPlan:
-        "the migration's rollback fences the consumer, restores its configuration and releases it",
+      rollbackPlan: "the migration's rollback fences the consumer, restores its configuration and resumes it",
     });
   } catch (error) {
     // The consumer may have been changed. So the resource must exist, and destroy can undo it.

@@ -78,7 +78,7 @@ export interface StepKind<Args, Result> {
   resultOf(done: { readonly result: JsonObject }): Result;
 }
 
-/** @typeParam Result what `apply` returns, for later steps, proofs and the rollback */
+/** @typeParam Result what `apply` returns, for later steps, the report and the rollback */
 export function defineStep<Args extends Storable<Args>, Result extends Storable<Result> = JsonObject>(
   definition: Definition<Args, Result>,
 ): StepKind<Args, Result> {

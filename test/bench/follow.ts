@@ -3,7 +3,7 @@
  * links fail. The memory of the relay and of both leaders must not grow. At the end, every acknowledged write must be
  * there.
  *
- * The writers' pause command delays the switch until the time is over. The clients that write here know both ensembles
+ * The writers' pause command delays the cutover until the time is over. The clients that write here know both ensembles
  * and belong to no consumer, so they keep writing all the time.
  */
 import Table from "cli-table3";

@@ -116,7 +116,7 @@ function desiredOf({ inventory }: Lab): MigrationArgs {
 
 /**
  * The client tries the servers of the ensemble that is left first. With a random order, it may have tried all addresses
- * at the switch. Then the C library pauses for a sixtieth of the session's timeout, and its binding for Node for a third.
+ * at the cutover. Then the C library pauses for a sixtieth of the session's timeout, and its binding for Node for a third.
  *
  * @param servers of the ensemble that is left, and of the one that is joined
  */

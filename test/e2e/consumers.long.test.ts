@@ -136,7 +136,7 @@ describe("the first move", () => {
     expect(said).toContain("undoing what was done");
     expect(failed).toMatch(/zk-new2/);
     expect(failed).toContain(
-      "No consumer was repointed: the source serves again, untouched, and its consumers were released. " +
+      "No consumer was repointed: the source serves again, untouched, and its consumers were resumed. " +
         "Fix the cause and run pulumi up again.",
     );
     expect(await Promise.all(scene.lab.oldEnsemble.map(modeOf))).toContain("leader");

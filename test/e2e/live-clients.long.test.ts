@@ -74,7 +74,7 @@ function clientPortOf({ address }: HostSpec) {
   return { host: directlyTo(address), port: ZK_CLIENT_PORT };
 }
 
-/** Moves, and keeps trying to connect to the destination. It must accept nobody but the relay before the switch. */
+/** Moves, and keeps trying to connect to the destination. It must accept nobody but the relay before the cutover. */
 async function move(
   destination: readonly HostSpec[],
   desired: MigrationArgs,

@@ -79,7 +79,7 @@ test("every name in rules and dashboard is one that these servers answer", async
     ),
   ];
   const answers = await Promise.all(ports.map(async (url) => (await fetch(url)).text()));
-  // Before the switchover, the text file had the numbers of a serving server. Prometheus keeps their names.
+  // Before the cutover, the text file had the numbers of a serving server. Prometheus keeps their names.
   const kept = await prometheus.query(
     'count by (__name__) (last_over_time({__name__=~"zookeeper_srvr_.+"}[1h]))',
   );
@@ -100,7 +100,7 @@ test("every query of the dashboard answers with data", async () => {
   const silent: string[] = [];
   for (const { title, queries } of ROWS.flatMap(({ charts }) => charts)) {
     for (const { expr } of queries) {
-      // Looks back to the start of the test, to include what the old servers answered before the switchover.
+      // Looks back to the start of the test, to include what the old servers answered before the cutover.
       const seen = `last_over_time((${expr.replaceAll("$ensemble", ".*")})[1h:2s])`;
       if ((await prometheus.count(seen)) === 0) silent.push(`${title}: ${expr}`);
     }

@@ -28,7 +28,7 @@ export interface History {
   /** Repointings to the target that stopped before the consumer's servers were started there, latest first. */
   readonly halfRepointed: readonly Run[];
   readonly workedOf: (consumer: string) => Worked;
-  /** Whether a finished rollback left the consumer fenced. A repointing then releases it. */
+  /** Whether a finished rollback left the consumer fenced. A repointing then resumes it. */
   readonly awaitsRelease: (consumer: string) => boolean;
   /**
    * All consumers that a finished rollback left fenced, if they were ever repointed. They may still name the target.

@@ -1,5 +1,5 @@
 /**
- * Closes the rollback: proves that the target is active and whole, makes sure that the old servers stay down, removes
+ * Closes the rollback: verifies that the target is active and whole, makes sure that the old servers stay down, removes
  * their data if the user asked for it, and marks the hosts of the target.
  */
 import type { Problem } from "../../engine/errors";

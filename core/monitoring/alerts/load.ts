@@ -107,7 +107,7 @@ export function jvmAlerts({ thresholds }: Monitoring): Alert[] {
 }
 
 /**
- * Only on the side that serves, since the switchover itself fills the other one.
+ * Only on the side that serves, since the cutover itself fills the other one.
  * @param grown.atLeast smaller trees and data do not count: from three znodes to four is a lot, but does not matter
  */
 function growth(

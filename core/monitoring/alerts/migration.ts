@@ -2,7 +2,7 @@
  * Alerts for the side that is out of use. It must have no clients and no writes, and a stopped server must not run.
  *
  * If both ensembles are in use at once, data is lost: the next copy overwrites what was written on the wrong side. The
- * rules apply to the old side after the switchover, and to the new side before it and after a rollback.
+ * rules apply to the old side after the cutover, and to the new side before it and after a rollback.
  */
 import type { Alert } from "../alert";
 import { sidesOf, type Monitoring } from "../args";
@@ -29,7 +29,7 @@ export function migrationAlerts(monitoring: Monitoring): Alert[] {
     {
       name: "ZooKeeperWritesOnUnusedEnsemble",
       severity: "critical",
-      // `for` is longer than the two minutes of the rate, which may include the time before the switchover. ZooKeeper
+      // `for` is longer than the two minutes of the rate, which may include the time before the cutover. ZooKeeper
       // also writes when the sessions of the fenced clients expire.
       expr: 'zookeeper:writes:rate2m{role!="serving"} > 0',
       for: "5m",

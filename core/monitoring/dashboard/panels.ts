@@ -2,7 +2,7 @@
  * The content of the dashboard as data: rows of charts, each with its queries.
  *
  * dashboard.ts turns it into Grafana's format. So a test can check every query against the metrics of real servers. The
- * migration row comes first, because people look at it during the switchover. It shows the old side on the left and the
+ * migration row comes first, because people look at it during the cutover. It shows the old side on the left and the
  * new side on the right.
  */
 

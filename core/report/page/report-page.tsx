@@ -22,7 +22,7 @@ export function reportPage(report: Report): string {
             : []),
           ["from the first step to the last", formatDuration(report.whole.seconds)],
           ["steps done", `${count(report, "done")}`],
-          ["proofs", `${report.verifications.length}`],
+          ["verified", `${report.verifications.length}`],
         ]}
       />
       {report.error !== undefined && (
@@ -41,7 +41,7 @@ export function reportPage(report: Report): string {
             <p class="warn">Started over: {because}</p>
           ))}
       </Section>
-      <Section title="Proofs">
+      <Section title="Verified">
         <Verifications report={report} />
       </Section>
       {report.diffs.length > 0 && (
@@ -88,19 +88,19 @@ function Verifications({ report }: { report: Report }) {
   if (report.verifications.length === 0) return <p class="soft">None yet.</p>;
   return (
     <>
-      {report.verifications.map((proof) => (
+      {report.verifications.map((one) => (
         <div class="card">
           <p>
-            <b class="good">✓ {proof.shows}</b>{" "}
+            <b class="good">✓ {one.shows}</b>{" "}
             <span class="soft">
-              · {proof.host} · {formatTime(proof.at)}
+              · {one.host} · {formatTime(one.at)}
             </span>
           </p>
-          <p class="soft">{proof.says}</p>
+          <p class="soft">{one.says}</p>
           <dl>
             <dt>found</dt>
-            <dd>{proof.found}</dd>
-            {Object.entries(proof.compared)
+            <dd>{one.found}</dd>
+            {Object.entries(one.compared)
               .map(formatCompared)
               .map(([name, value]) => (
                 <>

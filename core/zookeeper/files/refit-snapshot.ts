@@ -1,5 +1,5 @@
 /**
- * Rewrites a folded snapshot in the layout that every server reads, with a new seal.
+ * Rewrites a compacted snapshot in the layout that every server reads, with a new seal.
  *
  * The new snapshot holds the whole tree, including sessions and ephemerals. The log that we distribute with it ends them
  * (`tail-writer.ts`), unless the new servers follow the old ones live. We seal the output only after the input's own

@@ -4,7 +4,7 @@
  *
  * The rules are those of `DataTree.processTxn`. For each znode we keep only its stat, the CRC of its path and data, and
  * the CRC of its ACL. We keep only the znodes that the log touches, ephemerals, and parents of ephemerals. So memory
- * grows with the log and not with the tree. The snapshot must hold exactly one state (a fold). Every transaction after
+ * grows with the log and not with the tree. The snapshot must hold exactly one state (compacted). Every transaction after
  * it then applies as it is, and one that does not is an error.
  */
 import { showZxid } from "./file-name";

@@ -36,7 +36,7 @@ export interface TreeSummary {
   readonly ttls: Sample;
   /** TTL nodes in the layout of 3.5.3. */
   readonly ttls353: Sample;
-  /** Nodes whose ACL is not in the file: possible in a fuzzy snapshot, never after a fold. */
+  /** Nodes whose ACL is not in the file: possible in a fuzzy snapshot, never in a compacted one. */
   readonly missingAcls: Sample;
   /** Nodes whose ACLs name a scheme that not every server knows, such as `sasl` or `x509`; by scheme. */
   readonly aclSchemes: ReadonlyMap<string, Sample>;

@@ -8,7 +8,7 @@ import { STATE_FOLDER } from "../../journal/folder";
 export const FOLDER_ARGUMENTS = ["dataDir", "dataLogDir", "logDir"] as const;
 export type FolderArgument = (typeof FOLDER_ARGUMENTS)[number];
 
-/** With our own: data that is set aside or staged, a renamed `myid`, and a file whose write was cut off. */
+/** With our own: data that is backed up or staged, a renamed `myid`, and a file whose write was cut off. */
 const DATA = ["version-2*", "myid*", "zookeeper_server.pid", ".pulumi-zookeeper-*", ".*.pulumi-zookeeper-*"];
 
 /** What ZooKeeper, its JVM and we make in each folder, as patterns for a shell. See `config-files.ts` for the logs. */

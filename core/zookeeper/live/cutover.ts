@@ -45,7 +45,7 @@ export const cutover = defineMoveStep({
     const problems = reachesServer(where, lastZxid, reachedBefore(params.fencedBy, context));
     if (problems.length > 0) throw new Refusal(problems);
     const ended = await relay.endSessions(keptIn(context));
-    say(`${relay.progress().proven} transactions came out the same; ${ended} sessions ended`);
+    say(`${relay.progress().verified} transactions came out the same; ${ended} sessions ended`);
     await endRelay(world);
     const zxid = (await highestZxid(world, to)) ?? lastZxid;
     return { lastZxid: lastZxid.toString(), zxid: zxid.toString(), end };

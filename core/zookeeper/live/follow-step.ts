@@ -103,7 +103,7 @@ export const followOrigin = defineMoveStep({
   undo: ({ world }) => endRelay(world),
 });
 
-type Seen = Pick<RelayProgress, "behind" | "proven"> & { /** In milliseconds. */ readonly at: number };
+type Seen = Pick<RelayProgress, "behind" | "verified"> & { /** In milliseconds. */ readonly at: number };
 
 /**
  * `18592 transactions behind, 8000 a second, about 3 s left`. The writers continue, so the relay catches up more slowly
@@ -112,7 +112,7 @@ type Seen = Pick<RelayProgress, "behind" | "proven"> & { /** In milliseconds. */
 export function formatProgress(before: Seen, now: Seen): string {
   const seconds = (now.at - before.at) / 1000;
   const nearer = (before.behind - now.behind) / seconds;
-  const rate = Math.round((now.proven - before.proven) / seconds);
+  const rate = Math.round((now.verified - before.verified) / seconds);
   const left = nearer > 0 ? `, about ${Math.ceil(now.behind / nearer)} s left` : "";
   return `${now.behind} transactions behind, ${rate} a second${left}`;
 }

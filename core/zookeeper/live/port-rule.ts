@@ -1,7 +1,7 @@
 /**
- * Two rules for the hosts' firewalls, so that clients that know both ensembles go over without noticing much.
+ * Two rules for the hosts' firewalls, so that clients that know both ensembles reconnect without noticing much.
  *
- * Servers that follow live refuse clients. Until the switch, a write there would be lost, and would stop the relay.
+ * Servers that follow live refuse clients. Until the cutover, a write there would be lost, and would stop the relay.
  *
  * A server cannot open its client port later without a restart, in any version. So it listens from the beginning, and
  * the host's firewall refuses all connections to it, also those from the host itself. Only ours get in, at

@@ -31,7 +31,7 @@ export interface RelayProgress {
   /** Transactions that it still lacks, including failed ones. */
   readonly behind: number;
   /** Transactions that had the same result on the new ensemble, since this relay began. */
-  readonly proven: number;
+  readonly verified: number;
   /** Transactions that the new one has, but that {@link Relay.finish} would read again from the leader's log. */
   readonly toReread: number;
 }
@@ -80,9 +80,9 @@ export class Relay {
   }
 
   progress(): RelayProgress {
-    const { position, proven } = this.submission;
+    const { position, verified } = this.submission;
     const toReread = between(this.place?.last ?? this.options.seed, position);
-    return { position, behind: between(position, this.newest), proven, toReread };
+    return { position, behind: between(position, this.newest), verified, toReread };
   }
 
   /**

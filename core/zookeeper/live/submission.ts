@@ -76,7 +76,7 @@ export class Submission {
   private wake: () => void = () => {};
   private failure: { readonly error: unknown } | undefined;
   /** Transactions that came back the same. */
-  proven = 0;
+  verified = 0;
 
   /** @param knowsContainers whether its servers run 3.5 or later */
   constructor(
@@ -210,7 +210,7 @@ export class Submission {
     this.pending.delete(header.cxid);
     this.pendingBytes -= packet.length;
     this.confirmed = txn.zxid;
-    this.proven++;
+    this.verified++;
   }
 
   /** Handles a failed request: a barrier, a milestone, or a transaction that has to be sent again or cannot be made. */

@@ -165,7 +165,7 @@ async function presentRoots(writer: TreeWriter, roots: readonly string[]): Promi
       where: `${writer.endpoint.name}: ${at(writer.endpoint, root)}`,
       found: `a znode with ${stat.numChildren} children`,
       expected: top ? "no children but /zookeeper" : "nothing there",
-      fix: "Set what is there aside with a dump of its own, remove it, and load again.",
+      fix: "Back up what is there with a dump of its own, remove it, and load again.",
     };
   });
   if (problems.length > 0) throw new Refusal(problems);

@@ -39,7 +39,7 @@ export const ON_THE_WAY_FORWARD: Faults = {
       );
     const told = await scene.moveWhile("target", scene.places.beforeStart, async () => {
       await route("add");
-      // Asked on their own hosts, because the servers of a live move refuse all others until the switch.
+      // Asked on their own hosts, because the servers of a live move refuse all others until the cutover.
       await until("two of the new servers lead and follow", async () => {
         const answers = await Promise.all(peers.map(({ name }) => scene.on(name, 'bash -c "$1"', SRVR)));
         return answers.some((answer) => answer.includes("Mode: leader")) ? undefined : answers.join("\n");

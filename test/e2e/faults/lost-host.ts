@@ -80,7 +80,7 @@ export function testLostHosts(strategy: SceneStrategy): void {
   });
 }
 
-/** A live move ends without a server that is out of reach at the switch. It says how to open that server later. */
+/** A live move ends without a server that is out of reach at the cutover. It says how to open that server later. */
 async function openAsTold(scene: FaultScene, { said }: Told, name: string): Promise<void> {
   const [, file] = new RegExp(`^${name} .* remove (\\S+) there, reboot it`, "m").exec(said) ?? [];
   if (file === undefined) return;

@@ -33,7 +33,7 @@ test("the write pause runs from the first fence to the last step of the last run
   expect(report.whole.seconds).toBe(19.7);
 });
 
-test("proofs, diffs and every step's own duration come from the journal", () => {
+test("verifications, diffs and every step's own duration come from the journal", () => {
   const report = reportOf([forward, repointed], [undone], context);
   expect(report.outcome).toBe("done");
   expect(report.verifications.map(({ shows, compared }) => [shows, compared])).toEqual([
