@@ -7,29 +7,29 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { defineProblem, type Problem } from "../engine/errors";
 import { Refusal, MigrationError } from "../engine/errors";
-import type { Progress } from "../engine/progress";
-import { show } from "../engine/progress";
 import type { Move } from "../engine/operation";
 import { moveTo, formatOperation } from "../engine/operation";
+import type { Progress } from "../engine/progress";
+import { show } from "../engine/progress";
 import { markClosed } from "../zookeeper/disable";
-import { closeAgain } from "../zookeeper/live/port-rule";
+import type { Server } from "../zookeeper/ensemble";
 import { formatProgress } from "../zookeeper/live/follow-step";
+import { closeAgain } from "../zookeeper/live/port-rule";
 import type { Relay } from "../zookeeper/live/relay";
 import { runningRelay } from "../zookeeper/live/running";
-import { withMigrationSession } from "./session/open";
-import type { Caller } from "./session/progress";
-import type { Session } from "./session/session";
+import type { MigrationArgs } from "./args";
 import { fingerprintOf } from "./decide/corrected";
+import { goalOf } from "./decide/goal";
 import type { History } from "./decide/history";
 import { readHistory } from "./decide/history";
 import { howToMove } from "./decide/next";
 import { isUnused } from "./decide/unused";
-import { goalOf } from "./decide/goal";
-import type { MigrationArgs } from "./args";
 import { guard, undoHarmless } from "./guard";
 import { guardedBy } from "./migration";
 import { planRollback } from "./plan/rollback";
-import type { Server } from "../zookeeper/ensemble";
+import { withMigrationSession } from "./session/open";
+import type { Caller } from "./session/progress";
+import type { Session } from "./session/session";
 
 /** Writes are paused from there on. */
 const WAITS = { before: "fence" } as const;

@@ -5,21 +5,21 @@
 import type { Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
+import type { HostAccess } from "../../transports/contract";
+import type { Server } from "../../zookeeper/ensemble";
 import { epochOf } from "../../zookeeper/files/zxid-order";
 import { followOrigin } from "../../zookeeper/live/follow-step";
 import { formatServers } from "../../zookeeper/side";
 import { hasBackup } from "../../zookeeper/snapshot/backup";
 import type { Since } from "../../zookeeper/snapshot/changes-after";
 import { changesAfter } from "../../zookeeper/snapshot/changes-after";
+import { earlierMove } from "../../zookeeper/snapshot/earlier-move";
 import { changesInEnsemble, formatChanges } from "../../zookeeper/snapshot/ensemble-changes";
 import { stage } from "../../zookeeper/snapshot/stage";
 import { tail } from "../../zookeeper/snapshot/tail";
+import { changesWhileFollowing } from "../../zookeeper/snapshot/while-following";
 import type { Context } from "../context";
 import type { History } from "../decide/history";
-import { earlierMove } from "../../zookeeper/snapshot/earlier-move";
-import { changesWhileFollowing } from "../../zookeeper/snapshot/while-following";
-import type { HostAccess } from "../../transports/contract";
-import type { Server } from "../../zookeeper/ensemble";
 
 /** The last transaction of that side which the other one got. Undefined if no move has copied all its data. */
 export function lastCopied(history: History, side: ActiveSide): Since | undefined {

@@ -7,13 +7,13 @@
  */
 import type { Problem } from "../../engine/errors";
 import { Refusal } from "../../engine/errors";
-import { checkReservedAddress } from "../../zookeeper/live/check-reserved-address";
-import { checkFirewalls } from "../../zookeeper/live/port-rule";
 import { checkSecurePorts, checkQuorumPorts, checkQuotas, checkTree } from "../../zookeeper/live/check-live";
+import { checkReservedAddress } from "../../zookeeper/live/check-reserved-address";
 import { formatEndingSessions } from "../../zookeeper/live/kept-sessions";
+import { checkFirewalls } from "../../zookeeper/live/port-rule";
 import { formatServers } from "../../zookeeper/side";
-import type { Context } from "../context";
 import type { MigrationArgs } from "../args";
+import type { Context } from "../context";
 import { describeNewest, checkSource, oncePerObservation, reviewTree, snapshot } from "./snapshot";
 import type { ForwardFacts, Strategy } from "./strategy";
 

@@ -6,6 +6,7 @@
  */
 import type { Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
+import type { Ensemble } from "../../zookeeper/ensemble";
 import type { EnsembleFacts } from "../../zookeeper/observe";
 import { distribute } from "../../zookeeper/snapshot/distribute";
 import type { MoveArgs } from "../../zookeeper/snapshot/move";
@@ -13,14 +14,13 @@ import type { DonorChoice } from "../../zookeeper/snapshot/observe";
 import { chooseAnyhow, foreignClients } from "../../zookeeper/snapshot/observe";
 import { planMove, planOwnFiles } from "../../zookeeper/snapshot/plan";
 import { tail } from "../../zookeeper/snapshot/tail";
-import { observeClients } from "../repoint/consumers";
+import type { MigrationArgs } from "../args";
+import type { Context } from "../context";
 import { checkForeign, checkQuorum } from "../preflight/check-move";
 import { checkReplaced, lastCopied } from "../preflight/left-behind";
-import type { Context } from "../context";
-import type { MigrationArgs } from "../args";
+import { observeClients } from "../repoint/consumers";
 import { withFlags, withTraitsThen } from "../sides";
 import type { DataMove, Ensembles, Rollback } from "./strategy";
-import type { Ensemble } from "../../zookeeper/ensemble";
 
 export async function observeSnapshotRollback(context: Context, ensembles: Ensembles): Promise<Rollback> {
   const { world, desired, history } = context;

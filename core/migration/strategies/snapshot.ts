@@ -5,6 +5,7 @@
 import type { Problem } from "../../engine/errors";
 import { Refusal } from "../../engine/errors";
 import type { Plan } from "../../engine/step";
+import { namesIn, type Ensemble } from "../../zookeeper/ensemble";
 import { BrokenFile } from "../../zookeeper/files/broken-file";
 import { parseFileName } from "../../zookeeper/files/file-name";
 import { describeSnapshot } from "../../zookeeper/files/refit-snapshot";
@@ -14,17 +15,16 @@ import type { SeenServer } from "../../zookeeper/observe";
 import { countZnodes } from "../../zookeeper/observe";
 import { formatServers } from "../../zookeeper/side";
 import { checkLogins } from "../../zookeeper/snapshot/check-logins";
+import { targetOf, type Donor } from "../../zookeeper/snapshot/move";
 import { chooseServing, checkFolders } from "../../zookeeper/snapshot/observe";
 import { planMove } from "../../zookeeper/snapshot/plan";
 import { checkUnfit, kindsDeletedBy, limitsOf } from "../../zookeeper/snapshot/unfit";
-import { checkSessions } from "../preflight/check-move";
+import type { MigrationArgs } from "../args";
 import type { Context } from "../context";
 import { formatBytes, formatCount, upperBound } from "../plan/bounds";
+import { checkSessions } from "../preflight/check-move";
 import { moveArgsOf, observeSnapshotRollback } from "./snapshot-rollback";
 import type { DataMove, DataReview, ForwardFacts, Strategy } from "./strategy";
-import type { MigrationArgs } from "../args";
-import { targetOf, type Donor } from "../../zookeeper/snapshot/move";
-import { namesIn, type Ensemble } from "../../zookeeper/ensemble";
 
 export const snapshot: Strategy = {
   check: (desired, facts) => [...checkSource(desired, facts), ...checkLogins(facts.ensemble, desired.target)],

@@ -3,8 +3,8 @@
  * source is checked too: it follows in a rollback.
  */
 import { ifReachable, type Problem } from "../../engine/errors";
-import { askPatiently, RESERVED_ADDRESS } from "../ask";
 import type { EnsembleArgs } from "../args";
+import { askPatiently, RESERVED_ADDRESS } from "../ask";
 import type { Ensemble } from "../ensemble";
 
 export async function checkReservedAddress(

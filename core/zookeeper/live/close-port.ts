@@ -4,8 +4,8 @@ import { HostUnreachable, MigrationError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { defineServerStep } from "../define-step";
 import { isMarkedClosed, markClosed, unmarkClosed } from "../disable";
-import { close, endConnections, observationOf, isPortClosed, letIn, ruleOf } from "./port-rule";
 import type { Server } from "../ensemble";
+import { close, endConnections, observationOf, isPortClosed, letIn, ruleOf } from "./port-rule";
 
 export function closePortStep(server: Server): Step {
   return closePort.step(

@@ -7,14 +7,14 @@
  */
 import { Refusal } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { defineMoveStep, runsOnce } from "../define-step";
 import { highestZxid } from "../ask";
+import { defineMoveStep, runsOnce } from "../define-step";
 import { reachesServer } from "../files/choose-set";
+import { knowsContainers } from "../side";
 import type { MoveArgs, MoveFacts } from "../snapshot/move";
 import { fencedByParam, fenceIds, reachedBefore, tail, tailResult } from "../snapshot/tail";
 import { keptIn } from "./kept-sessions";
 import { endRelay, ensureRelay, relayParams } from "./running";
-import { knowsContainers } from "../side";
 
 export function cutoverStep(move: MoveArgs, facts: MoveFacts): Step {
   const { donor, compactOn } = facts;

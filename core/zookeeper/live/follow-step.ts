@@ -2,19 +2,19 @@
  * Lets one ensemble follow the other live. The step is done when almost nothing is missing there. The relay
  * continues during the next steps, until the cutover.
  */
-import { z } from "zod";
 import { setTimeout as pause } from "node:timers/promises";
+import { z } from "zod";
 import { Refusal } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { defineMoveStep } from "../define-step";
+import { observersIn } from "../ensemble";
 import { isQuorumDown } from "../service/quorum";
 import { knowsContainers } from "../side";
 import type { MoveArgs, MoveFacts } from "../snapshot/move";
+import { namesParam } from "../snapshot/params";
 import { tail } from "../snapshot/tail";
 import type { RelayProgress } from "./relay";
 import { endRelay, ensureRelay, relayParams, runningRelay } from "./running";
-import { observersIn } from "../ensemble";
-import { namesParam } from "../snapshot/params";
 
 export function followStep(move: MoveArgs, facts: MoveFacts): Step {
   return followOrigin.step(move, {

@@ -10,9 +10,9 @@ import { setTimeout as pause } from "node:timers/promises";
 import { HostUnreachable } from "../../engine/errors";
 import { BrokenFile } from "../files/broken-file";
 import { zxidIn } from "../files/txn";
-import { leaderOf, type Leader, type Peer } from "./peers";
 import { readMissing } from "./gap";
 import { Ahead, Gap, Observer, type ObserverOptions } from "./observer";
+import { leaderOf, type Leader, type Peer } from "./peers";
 import { Spool, type SpoolOptions } from "./spool";
 
 export interface FollowOptions extends ObserverOptions {

@@ -5,13 +5,13 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { Refusal } from "../../engine/errors";
+import type { Server } from "../ensemble";
 import { drain } from "../files/drain";
 import { parseFileName, showZxid } from "../files/file-name";
 import { unread, walkLog, type LogVerdict } from "../files/log";
 import { zxidIn } from "../files/txn";
 import { counterOf, zxidOrder } from "../files/zxid-order";
 import { listFiles, logsFrom } from "../snapshot/judge-files";
-import type { Server } from "../ensemble";
 import type { LogPosition } from "../snapshot/walk-logs";
 
 export interface Missing {

@@ -11,10 +11,10 @@
 import { z } from "zod";
 import { ifReachable } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { defineServerStep, runsOnce, type StepContext } from "../define-step";
 import { parseCons } from "../client/fourlw";
-import type { MoveArgs, MoveFacts } from "../snapshot/move";
+import { defineServerStep, runsOnce, type StepContext } from "../define-step";
 import type { Ensemble } from "../ensemble";
+import type { MoveArgs, MoveFacts } from "../snapshot/move";
 
 const askedParam = z.enum(["before it follows", "before it stops"]);
 

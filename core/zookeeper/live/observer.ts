@@ -15,8 +15,8 @@ import { JuteWriter } from "../client/zkwire/jute";
 import { showZxid } from "../files/file-name";
 import { JuteStream } from "../files/jute-stream";
 import { counterOf, zxidOrder } from "../files/zxid-order";
-import { encodePacket, PacketType, readPacket, unframed, type QuorumPacket } from "./quorum-packet";
 import type { Peer } from "./peers";
+import { encodePacket, PacketType, readPacket, unframed, type QuorumPacket } from "./quorum-packet";
 
 export interface ObserverOptions {
   /** The last transaction that we have. */

@@ -4,9 +4,9 @@ import { ifReachable } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { defineServerStep } from "../define-step";
 import { noLogIn, startsOnlyWhileClosed, unmarkClosed } from "../disable";
+import type { Server } from "../ensemble";
 import type { MoveArgs } from "../snapshot/move";
 import { observationOf, isPortClosed, letIn, ruleOf } from "./port-rule";
-import type { Server } from "../ensemble";
 
 /**
  * From then on, clients that know both ensembles write there. So the source's own files no longer have everything.

@@ -17,8 +17,8 @@ import { defineProblem, ifReachable, Refusal, type Problem } from "../../engine/
 import type { Observation } from "../../engine/step";
 import type { Endpoint, HostAccess } from "../../transports/contract";
 import { RESERVED_ADDRESS } from "../ask";
-import { FIREWALL } from "./firewall";
 import type { Server } from "../ensemble";
+import { FIREWALL } from "./firewall";
 
 export interface PortRule {
   readonly port: number;

@@ -10,11 +10,11 @@
  */
 import { isIPv4 } from "node:net";
 import { z } from "zod";
-import type { Step } from "../../engine/step";
 import { MigrationError } from "../../engine/errors";
-import { defineMoveStep, runsOnce, type FromTo } from "../define-step";
+import type { Step } from "../../engine/step";
 import type { HostAccess } from "../../transports/contract";
 import { connectionsOf } from "../../transports/sockets";
+import { defineMoveStep, runsOnce, type FromTo } from "../define-step";
 import { readOwnAddresses, resolveServers } from "../named-servers";
 import { formatServers } from "../side";
 import { FIREWALL } from "./firewall";

@@ -5,15 +5,15 @@
  * The relay keeps no state of its own. If it is killed, at any moment, the next one continues from what the new
  * ensemble's log says.
  */
+import type { Server } from "../ensemble";
 import { counterOf, epochOf } from "../files/zxid-order";
+import type { LogPosition } from "../snapshot/walk-logs";
 import { follow } from "./follow";
 import { placeOf, readMissing } from "./gap";
+import type { Peer } from "./peers";
 import type { SpoolOptions } from "./spool";
 import { statusOf } from "./status";
 import { Submission } from "./submission";
-import type { Server } from "../ensemble";
-import type { LogPosition } from "../snapshot/walk-logs";
-import type { Peer } from "./peers";
 
 export interface RelayOptions {
   readonly from: readonly Peer[];
@@ -70,8 +70,8 @@ export class Relay {
 
   /** Resolves once we know where to continue. @throws Refusal if the new ensemble has transactions that are not ours */
   static async start(options: RelayOptions): Promise<Relay> {
-    const standing = await statusOf(options.to, options.seed);
-    return new Relay(options, new Submission(options.to, standing, options.knowsContainers));
+    const status = await statusOf(options.to, options.seed);
+    return new Relay(options, new Submission(options.to, status, options.knowsContainers));
   }
 
   /** Rejects when the relay cannot go on. Resolves after {@link stop}. */

@@ -6,14 +6,14 @@
 import { z } from "zod";
 import { Refusal } from "../../engine/errors";
 import type { World } from "../../transports/contract";
+import { nameParam, type ContextOf, type FromTo } from "../define-step";
 import { readMyid } from "../disable";
+import type { Ensemble } from "../ensemble";
 import { observeEnsemble } from "../observe";
 import { quorumAddressOf } from "../snapshot/served-tree";
-import { Relay } from "./relay";
-import type { Peer } from "./peers";
-import type { Ensemble } from "../ensemble";
-import { nameParam, type ContextOf, type FromTo } from "../define-step";
 import { stage } from "../snapshot/stage";
+import type { Peer } from "./peers";
+import { Relay } from "./relay";
 
 /** What all steps of the relay need. */
 export const relayParams = z.object({

@@ -8,20 +8,20 @@
  * 3. Read its log up to there. It says how far the relay got (`mark.ts`).
  */
 import { Refusal } from "../../engine/errors";
+import type { Server } from "../ensemble";
 import { parseFileName } from "../files/file-name";
 import { walkTree } from "../files/snapshot";
 import { txnOf } from "../files/txn";
 import { OpCode } from "../files/txn-types";
 import { listFiles } from "../snapshot/judge-files";
 import { foreign } from "./diverged";
-import { leaderOf, type Peer } from "./peers";
 import { follow } from "./follow";
 import { readMissing } from "./gap";
 import { barrier, headerOf, isSame, Trail } from "./mark";
 import { enter } from "./observer";
+import { leaderOf, type Peer } from "./peers";
 import { PacketType } from "./quorum-packet";
 import { failingPacket, type Status } from "./submission";
-import type { Server } from "../ensemble";
 
 /**
  * @param seed the old ensemble's last transaction in the snapshot that the new one began with

@@ -16,7 +16,6 @@ import type { Txn } from "../files/txn";
 import { endOfSession, txnOf } from "../files/txn";
 import { OpCode } from "../files/txn-types";
 import { expired, failed, foreign, other } from "./diverged";
-import type { Peer } from "./peers";
 import { follow, type FollowOptions } from "./follow";
 import {
   barrier,
@@ -30,6 +29,7 @@ import {
   type Header,
 } from "./mark";
 import type { Observer } from "./observer";
+import type { Peer } from "./peers";
 import { encodePacket, PacketType, unframed, type QuorumPacket } from "./quorum-packet";
 import { requestOf } from "./request";
 import { inTermsOf, isFailed, SESSION_MS } from "./transaction";
@@ -81,11 +81,11 @@ export class Submission {
   /** @param knowsContainers whether its servers run 3.5 or later */
   constructor(
     private readonly peers: readonly Peer[],
-    private readonly standing: Status,
+    private readonly status: Status,
     private readonly knowsContainers: boolean,
   ) {
-    this.sessions = new Set(standing.sessions);
-    this.confirmed = this.handed = standing.position;
+    this.sessions = new Set(status.sessions);
+    this.confirmed = this.handed = status.position;
     this.keptMs = knowsContainers ? INTERRUPTED_MS : SESSION_MS;
   }
 
@@ -97,7 +97,7 @@ export class Submission {
   /** Runs until `signal` is aborted. @throws Refusal if the two trees are no longer the same */
   async run(signal: AbortSignal): Promise<void> {
     const options: FollowOptions = {
-      after: this.standing.zxid,
+      after: this.status.zxid,
       signal,
       sessions: () => [...this.sessions].map((id) => [id, this.keptMs] as const),
       onAnswer: (packet) => this.answered(packet),

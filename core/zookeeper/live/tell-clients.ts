@@ -6,8 +6,8 @@ import { z } from "zod";
 import { ifReachable } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { defineServerStep, runsOnce } from "../define-step";
-import { endConnections } from "./port-rule";
 import type { Server } from "../ensemble";
+import { endConnections } from "./port-rule";
 
 export function tellClientsStep(server: Server): Step {
   return tellClients.step({ server }, { id: `tell clients of ${server.name}`, params: {} });

@@ -6,17 +6,17 @@ import { z } from "zod";
 import { Refusal, MigrationError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { defineServerStep, zxidParam, type ContextOf } from "../define-step";
-import { exists } from "../exists";
 import { enableServer, noLogIn } from "../disable";
+import { observersIn, type Server } from "../ensemble";
+import { exists } from "../exists";
 import { servesWithQuorum } from "../service/quorum";
 import { backUp, hasBackup, observeBackup, restore, type Backup } from "./backup";
 import { changesAfter } from "./changes-after";
-import { formatChanges } from "./ensemble-changes";
 import { distribute } from "./distribute";
+import { formatChanges } from "./ensemble-changes";
 import { follows, type MoveArgs } from "./move";
-import { tail } from "./tail";
-import { observersIn, type Server } from "../ensemble";
 import { namesParam } from "./params";
+import { tail } from "./tail";
 import { changesWhileFollowing } from "./while-following";
 
 const params = z.object({

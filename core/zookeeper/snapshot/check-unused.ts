@@ -6,6 +6,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { defineProblem, formatSome, ifReachable, type Problem } from "../../engine/errors";
 import type { Endpoint, HostAccess } from "../../transports/contract";
 import { connectionsOf } from "../../transports/sockets";
+import type { Ensemble } from "../ensemble";
 import { parseFileName } from "../files/file-name";
 import { judgeSnapshot, type SnapshotVisitor } from "../files/snapshot";
 import { changesOf } from "../files/txn";
@@ -15,7 +16,6 @@ import type { EnsembleFacts } from "../observe";
 import { formatServers } from "../side";
 import { listFiles, type Folders } from "./judge-files";
 import { walkLogs } from "./walk-logs";
-import type { Ensemble } from "../ensemble";
 
 const EXPECTED = "a target that nobody uses: this strategy replaces all its data";
 const USE_TREE = "To add to what is there, use strategy { kind: tree, roots: [/path] }.";

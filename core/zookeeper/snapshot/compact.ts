@@ -7,8 +7,8 @@ import type { Step } from "../../engine/step";
 import { defineMoveStep } from "../define-step";
 import { stagingOf, targetOf, type MoveArgs, type MoveFacts } from "./move";
 import { compactedSnapshot, compactOffline } from "./offline-start";
-import { stage } from "./stage";
 import { fileNameParam } from "./params";
+import { stage } from "./stage";
 
 export function compactStep(move: MoveArgs, { compactOn }: MoveFacts): Step {
   const juteMaxBuffer = Math.max(move.from.juteMaxBuffer, move.to.juteMaxBuffer, 64 << 20);

@@ -8,9 +8,9 @@ import type { HostAccess } from "../../transports/contract";
 import type { FileSet } from "../files/choose-set";
 import type { TreeSummary } from "../files/tree-summary";
 import { OpCode } from "../files/txn-types";
-import { END_OFFLINE } from "./offline-start";
 import type { Folders, JudgedFiles } from "./judge-files";
 import { judgeServer, requireSet } from "./judge-files";
+import { END_OFFLINE } from "./offline-start";
 import type { ServerLimits } from "./unfit";
 import { checkUnfit } from "./unfit";
 

@@ -4,10 +4,10 @@
  */
 import type { Problem } from "../../engine/errors";
 import type { World } from "../../transports/contract";
+import type { Ensemble } from "../ensemble";
 import { membersIn } from "../members";
 import { resolveNames } from "../named-servers";
 import type { EnsembleFacts, ServerFacts } from "../observe";
-import type { Ensemble } from "../ensemble";
 
 /** Resolves each name on the host whose configuration has it. */
 export async function findCrossReferences(

@@ -6,12 +6,13 @@
  * also start in an epoch that the other ensemble will not reach in the meantime, because a server refuses a client that has
  * seen a newer transaction than its own.
  */
-import { z } from "zod";
 import { Readable } from "node:stream";
+import { z } from "zod";
 import { Refusal } from "../../engine/errors";
 import type { Observation, Step } from "../../engine/step";
-import { defineMoveStep, zxidParam } from "../define-step";
 import type { HostAccess } from "../../transports/contract";
+import { defineMoveStep, zxidParam } from "../define-step";
+import type { Ensemble } from "../ensemble";
 import { NO_LOG } from "../files/file-name";
 import { refitSnapshot } from "../files/refit-snapshot";
 import { epochOf } from "../files/zxid-order";
@@ -19,12 +20,11 @@ import { checkOwnClock } from "../live/check-live";
 import { FIRST_SESSION_MS } from "../live/transaction";
 import { compact } from "./compact";
 import { follows, hostsOf, stagingOf, type MoveArgs, type MoveFacts } from "./move";
+import { compactedPath } from "./offline-start";
+import { fileNameParam, limitsParam, namesParam, treeSums } from "./params";
 import { stage } from "./stage";
 import { checkUnfit, kindsDeletedBy, limitsOf } from "./unfit";
 import { writeToEach } from "./write-to-each";
-import { compactedPath } from "./offline-start";
-import { fileNameParam, limitsParam, namesParam, treeSums } from "./params";
-import type { Ensemble } from "../ensemble";
 
 export function distributeStep(
   move: MoveArgs,

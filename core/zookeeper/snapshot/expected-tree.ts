@@ -8,8 +8,8 @@ import { defineServerStep, runsOnce, zxidParam } from "../define-step";
 import { computeTree } from "../files/expected-tree";
 import { distribute } from "./distribute";
 import type { MoveArgs, MoveFacts } from "./move";
-import { tail } from "./tail";
 import { treeSums } from "./params";
+import { tail } from "./tail";
 
 export const expectedSums = treeSums.extend({ zxid: zxidParam });
 

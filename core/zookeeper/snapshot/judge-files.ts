@@ -4,10 +4,10 @@
  */
 import { Refusal } from "../../engine/errors";
 import type { HostAccess } from "../../transports/contract";
+import { BrokenFile } from "../files/broken-file";
 import type { LogFacts } from "../files/chain-logs";
 import type { FileSet, Listing, SnapshotFacts } from "../files/choose-set";
 import { chooseSet } from "../files/choose-set";
-import { BrokenFile } from "../files/broken-file";
 import { parseFileName } from "../files/file-name";
 import type { LogVerdict } from "../files/log";
 import { judgeLog } from "../files/log";

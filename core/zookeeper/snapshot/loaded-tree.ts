@@ -9,6 +9,7 @@
  */
 import { defineProblem, type Problem } from "../../engine/errors";
 import type { HostAccess, World } from "../../transports/contract";
+import type { Ensemble, Server } from "../ensemble";
 import { parseFileName, showZxid } from "../files/file-name";
 import { describeSnapshot } from "../files/refit-snapshot";
 import type { TreeSums } from "../files/replayed-tree";
@@ -16,7 +17,6 @@ import { unpacked } from "../files/unpack";
 import type { ExpectedTree } from "./expected-tree";
 import { listFiles } from "./judge-files";
 import { readLeader } from "./served-tree";
-import type { Ensemble, Server } from "../ensemble";
 
 /** A server may create this many znodes for itself when it starts, such as /zookeeper/config in 3.5 and later. */
 const OWN_NODES = 2;

@@ -3,10 +3,10 @@
  * misses a client that writes rarely. This check covers the whole time of the copy.
  */
 import { z } from "zod";
-import { showZxid } from "../files/file-name";
 import { MigrationError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { defineServerStep, runsOnce } from "../define-step";
+import { showZxid } from "../files/file-name";
 import { changesAfter } from "./changes-after";
 import { formatChanges } from "./ensemble-changes";
 import type { MoveArgs, MoveFacts } from "./move";

@@ -3,12 +3,12 @@
  * files would not have what it writes during the copy.
  */
 import { z } from "zod";
-import { showZxid } from "../files/file-name";
 import { MigrationError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
-import { defineServerStep, runsOnce, zxidParam } from "../define-step";
 import { formatAnswer } from "../ask";
+import { defineServerStep, runsOnce, zxidParam } from "../define-step";
+import { showZxid } from "../files/file-name";
 import type { MoveArgs, MoveFacts } from "./move";
 
 export function noWritesStep({ from }: MoveArgs, { donor }: MoveFacts): Step {

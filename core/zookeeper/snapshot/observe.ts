@@ -6,12 +6,12 @@
  * if the disks of a quorum can be read, this set has all of them.
  */
 import { posix } from "node:path";
-import { showZxid } from "../files/file-name";
 import { defineProblem, type Problem } from "../../engine/errors";
-import { judgeFiles, type Folders } from "./judge-files";
+import type { Ensemble, Member } from "../ensemble";
+import { showZxid } from "../files/file-name";
 import type { EnsembleFacts, ServerFacts } from "../observe";
 import { quorumOf } from "../side";
-import type { Ensemble, Member } from "../ensemble";
+import { judgeFiles, type Folders } from "./judge-files";
 import type { Donor } from "./move";
 
 export interface DonorChoice {

@@ -20,33 +20,33 @@
  */
 import { moveTo } from "../../engine/operation";
 import type { Plan, Stage, Step } from "../../engine/step";
+import type { Ensemble, Server } from "../ensemble";
 import { closePortStep, holdClientsStep } from "../live/close-port";
+import { cutoverStep } from "../live/cutover";
 import { followStep, stillFollowsStep } from "../live/follow-step";
 import { keepSessionsStep } from "../live/kept-sessions";
 import { openPortStep, releaseClientsStep } from "../live/open-port";
 import { redirectStep } from "../live/redirect";
-import { cutoverStep } from "../live/cutover";
 import { tellClientsStep } from "../live/tell-clients";
 import { joinedStep } from "../service/joined";
 import { sessionIdsOnUndoSteps, sessionIdsSteps } from "../service/session-ids";
 import { startStep } from "../service/start";
 import { fenceStep, stopStep } from "../service/stop";
 import { formatServers } from "../side";
+import { backUpDataStep } from "./back-up-data";
 import { cleanStagingStep } from "./clean-staging";
-import { expectedTreeStep } from "./expected-tree";
 import { compactStep } from "./compact";
 import { distributeStep } from "./distribute";
+import { expectedTreeStep } from "./expected-tree";
 import type { MoveArgs, MoveFacts, ReachableHosts } from "./move";
 import { follows } from "./move";
 import { noWritesStep } from "./no-writes";
 import { noWritesSinceStep } from "./no-writes-since";
-import { verifyTreeStep } from "./verify-tree";
-import { backUpDataStep } from "./back-up-data";
 import { stageStep } from "./stage";
 import { stillLeadsStep } from "./still-leads";
 import { tail, tailStep } from "./tail";
 import { undoGuardStep } from "./undo-guard";
-import type { Ensemble, Server } from "../ensemble";
+import { verifyTreeStep } from "./verify-tree";
 
 export function planMove(move: MoveArgs, facts: MoveFacts): Plan {
   const { from, to } = move;

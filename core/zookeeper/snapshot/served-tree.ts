@@ -10,16 +10,16 @@
  */
 import { MigrationError } from "../../engine/errors";
 import { DialFailed, type World } from "../../transports/contract";
+import { readMyid } from "../disable";
+import type { Ensemble, QuorumAddress, Server } from "../ensemble";
 import { drain } from "../files/drain";
 import { walkTree, type SnapshotVisitor } from "../files/snapshot";
 import { Summariser, type TreeSummary } from "../files/tree-summary";
 import { enter } from "../live/observer";
+import type { Peer } from "../live/peers";
 import { PacketType } from "../live/quorum-packet";
-import { readMyid } from "../disable";
 import { membersIn, normalId } from "../members";
 import { observeEnsemble, type ServerFacts } from "../observe";
-import type { Ensemble, QuorumAddress, Server } from "../ensemble";
-import type { Peer } from "../live/peers";
 
 const SIGNATURE = "BenWasHere";
 

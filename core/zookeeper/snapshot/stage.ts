@@ -8,8 +8,8 @@ import type { Step } from "../../engine/step";
 import { defineMoveStep, nameParam, runsOnce, versionParam, zxidParam } from "../define-step";
 import { copySet, removeStaged, TTL_SETTINGS } from "./copy-set";
 import { stagingOf, type MoveArgs, type MoveFacts } from "./move";
-import { limitsOf } from "./unfit";
 import { fileNameParam, limitsParam, namesParam } from "./params";
+import { limitsOf } from "./unfit";
 
 export const traitsParam = z.object({
   version: versionParam.optional(),

@@ -3,16 +3,16 @@
  * started when its hosts booted. Consumers that still point to it would write data there that the copy does not have.
  */
 import { z } from "zod";
-import { showZxid } from "../files/file-name";
 import { NeedsDecision } from "../../engine/advice";
 import type { Step } from "../../engine/step";
-import { defineEnsembleStep } from "../define-step";
 import { highestZxid } from "../ask";
+import { defineEnsembleStep } from "../define-step";
 import { disableByHand } from "../disable";
+import type { Ensemble } from "../ensemble";
+import { showZxid } from "../files/file-name";
 import { askEverywhere } from "../service/stopped";
 import { formatServers } from "../side";
 import { formatSupervisors } from "../supervisor";
-import type { Ensemble } from "../ensemble";
 
 /** @param until the step after which no consumer points to `from` any more */
 export function stayedFencedStep(from: Ensemble, until: string | undefined): Step {

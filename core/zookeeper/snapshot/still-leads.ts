@@ -9,11 +9,11 @@ import { z } from "zod";
 import { Refusal } from "../../engine/errors";
 import type { Observation, Step } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
-import { defineServerStep, type ContextOf } from "../define-step";
 import { formatEach, isLead, isLed, runs, type Answered } from "../ask";
+import { defineServerStep, type ContextOf } from "../define-step";
+import { observersIn, type Server } from "../ensemble";
 import { stopId } from "../service/stop";
 import type { MoveArgs, MoveFacts } from "./move";
-import { observersIn, type Server } from "../ensemble";
 import { namesParam } from "./params";
 
 const params = z.object({

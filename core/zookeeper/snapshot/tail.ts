@@ -19,10 +19,10 @@ import { bringTail } from "./bring-tail";
 import { compact } from "./compact";
 import { hostsOf, stagingOf, type MoveArgs, type MoveFacts } from "./move";
 import { noWrites } from "./no-writes";
-import { stage } from "./stage";
-import { limitsOf, unknownTypes } from "./unfit";
 import { compactedPath } from "./offline-start";
 import { fileNameParam, limitsParam, namesParam } from "./params";
+import { stage } from "./stage";
+import { limitsOf, unknownTypes } from "./unfit";
 
 export const tailResult = z.object({
   /** The log that the servers got. Absent if nothing was left to copy. */

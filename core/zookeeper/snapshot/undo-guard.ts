@@ -8,17 +8,17 @@
 import { z } from "zod";
 import { adviseDataLoss, NeedsDecision } from "../../engine/advice";
 import { MigrationError } from "../../engine/errors";
-import { CannotUndo } from "../../engine/undo";
 import type { Step } from "../../engine/step";
+import { CannotUndo } from "../../engine/undo";
 import { defineEnsembleStep, type ContextOf } from "../define-step";
+import { observersIn, type Ensemble, type Server } from "../ensemble";
 import { waitForLeader } from "../service/quorum";
 import { formatServers } from "../side";
 import { changesAfter } from "./changes-after";
 import { changesInEnsemble, formatChanges } from "./ensemble-changes";
 import type { MoveArgs, MoveFacts } from "./move";
-import { tail } from "./tail";
-import { observersIn, type Ensemble, type Server } from "../ensemble";
 import { namesParam } from "./params";
+import { tail } from "./tail";
 
 const params = z.object({
   /** Those that the move starts. */

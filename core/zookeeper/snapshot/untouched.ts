@@ -7,11 +7,11 @@
 import type { Run } from "../../engine/journal";
 import type { World } from "../../transports/contract";
 import { highestZxid } from "../ask";
+import type { Ensemble } from "../ensemble";
+import { cutover } from "../live/cutover";
 import { keepSessions } from "../live/kept-sessions";
 import { redirect } from "../live/redirect";
-import { cutover } from "../live/cutover";
 import { verifyTree } from "./verify-tree";
-import type { Ensemble } from "../ensemble";
 
 /** @param move the one that brought the data there */
 export async function touchedSince(

@@ -4,18 +4,18 @@
  * all others. No consumer is repointed before this.
  */
 import { z } from "zod";
-import { showZxid } from "../files/file-name";
 import { Refusal } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { defineEnsembleStep, runsOnce, type ContextOf } from "../define-step";
 import { highestZxid } from "../ask";
+import { defineEnsembleStep, runsOnce, type ContextOf } from "../define-step";
+import type { Ensemble, Server } from "../ensemble";
+import { showZxid } from "../files/file-name";
 import { probeWrite } from "../probe";
 import { changesAfter } from "./changes-after";
-import { expectedSums, expectedTree, type ExpectedTree } from "./expected-tree";
 import { distribute } from "./distribute";
+import { expectedSums, expectedTree, type ExpectedTree } from "./expected-tree";
 import { compareAnswer, compareLoaded, compareServed, type Expected } from "./loaded-tree";
 import { follows, type MoveArgs, type MoveFacts } from "./move";
-import type { Ensemble, Server } from "../ensemble";
 import { namesParam } from "./params";
 
 const params = z.object({

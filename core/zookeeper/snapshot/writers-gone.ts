@@ -6,8 +6,8 @@ import { z } from "zod";
 import { ifReachable } from "../../engine/errors";
 import type { Observation, Step } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
-import { nameParam, sideParam, stepDefiner } from "../define-step";
 import { clientsOf } from "../../transports/sockets";
+import { nameParam, sideParam, stepDefiner } from "../define-step";
 import type { Ensemble } from "../ensemble";
 
 interface Writers {
