@@ -15,6 +15,7 @@ export type {
   Command as UserCommand,
   Connection,
   ExistingEnsemble as ExistingInput,
+  GenericConsumer,
   Host,
   Pegasus,
 } from "../providers/arguments";

@@ -76,7 +76,7 @@ config:
     startsWithData: false # `true`: the servers stay stopped until the migration brings their data; so with `strategy: live`
     removeData: false # `true`: `pulumi destroy` also removes the new ensemble's data
 
-  # The ClickHouse and Pegasus clusters that use ZooKeeper. Choose a name for each. See docs/move-clickhouse.md.
+  # The programs that use ZooKeeper. Choose a name for each. See docs/move-clickhouse.md.
   pulumi-zookeeper:consumers:
     clickhouse:
       kind: clickhouse
@@ -130,7 +130,24 @@ config:
       healthTimeoutSeconds: 300 # how long to wait until every partition is healthy
       writers: { pause: [], resume: [] }
 
-  # An example. Your own checks, for each ClickHouse or Pegasus cluster. They run before writers are paused, before they
+    # Any other program that has a connect string in a file. See docs/generic.md.
+    orders:
+      kind: generic
+      hosts:
+        app1: { connection: { host: 192.0.2.61 } }
+      files: # format: properties, xml, yaml or env; default: by the file's name
+        - { path: /etc/orders/server.properties, key: zookeeper.connect, format: properties }
+      restart: systemctl restart orders # must also start it if it is stopped
+      reload: systemctl reload orders # default: none; it is tried before `restart`
+      stop: systemctl stop orders
+      health: curl -fsS localhost:8080/health # must succeed on each host, before and after the move
+      healthTimeoutSeconds: 120 # how long to wait for that
+      runAs: orders # only this user's connections count; default: all of the host
+      rollout: oneByOne # `allAtOnce`: restart all hosts at the same time
+      fence: running # `stopped`: stop it before the data moves
+      writers: { pause: [], resume: [], addresses: [] }
+
+  # An example. Your own checks, for each of these programs. They run before writers are paused, before they
   # resume, and after rolling back. If one fails before the pause, nothing is moved.
   pulumi-zookeeper:verify:
     clickhouse:

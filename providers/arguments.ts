@@ -434,7 +434,7 @@ export interface PegasusShell {
 
 export interface PegasusWriters {
   /**
-   * The commands that stop the jobs that write, in this order.
+   * The commands that stop the jobs that write, in this order, before the write pause begins.
    */
   readonly pause?: (string | Command)[];
   /**
@@ -512,6 +512,80 @@ export interface Pegasus {
   readonly writers?: PegasusWriters;
 }
 
+export interface GenericConsumerFiles {
+  /**
+   * The file, the same path on every host. Example: `/etc/kafka/server.properties`.
+   */
+  readonly path: string;
+  /**
+   * The setting that holds the connect string. Example: `zookeeper.connect`.
+   */
+  readonly key: string;
+  /**
+   * How the file is written (by the end of its name if it is left out, or else env).
+   */
+  readonly format?: "properties" | "xml" | "yaml" | "env";
+}
+
+export interface GenericConsumer {
+  /**
+   * What the consumer is.
+   */
+  readonly kind: "generic";
+  /**
+   * The name of the consumer in plans and journals. Example: `zk1`.
+   * @default "generic"
+   */
+  readonly name?: string;
+  /**
+   * The hosts, each by a short name of your choice. Example: `{ zk1: { connection: { host: 192.0.2.11 } } }`.
+   */
+  readonly hosts: Readonly<Record<string, Host>>;
+  /**
+   * The files that hold a connect string, once for each key. Example: `[{ path: /etc/kafka/server.properties, key: zookeeper.connect }]`.
+   */
+  readonly files: (GenericConsumerFiles)[];
+  /**
+   * The command that restarts the program on its own host, or starts it if it is stopped. Example: `systemctl restart kafka`.
+   */
+  readonly restart: string;
+  /**
+   * A command that makes it read its files again; it is tried before restart.
+   */
+  readonly reload?: string;
+  /**
+   * The command that stops it on its own host. Example: `systemctl stop kafka`.
+   */
+  readonly stop: string;
+  /**
+   * The command that succeeds on its own host once the program works. Example: `curl -fsS localhost:8080/health`.
+   */
+  readonly health: string;
+  /**
+   * The seconds until a host must be connected, and again until it must be healthy.
+   * @default 120
+   */
+  readonly healthTimeoutSeconds?: number;
+  /**
+   * The user that it runs as (all connections of its host count as its own if it is left out).
+   */
+  readonly runAs?: string;
+  /**
+   * How the hosts are restarted; if they were stopped, they are always started at once.
+   * @default "oneByOne"
+   */
+  readonly rollout?: "oneByOne" | "allAtOnce";
+  /**
+   * What the program does while no ensemble serves it.
+   * @default "running"
+   */
+  readonly fence?: "running" | "stopped";
+  /**
+   * The jobs that write.
+   */
+  readonly writers?: ClickHouseWriters;
+}
+
 export interface MigrationOnCall {
   /**
    * The name of whom to call.
@@ -556,7 +630,7 @@ export interface Migration {
   /**
    * Who uses ZooKeeper, each by a name.
    */
-  readonly consumers?: Readonly<Record<string, ClickHouse | Pegasus>> | readonly (ClickHouse | Pegasus)[];
+  readonly consumers?: Readonly<Record<string, ClickHouse | Pegasus | GenericConsumer>> | readonly (ClickHouse | Pegasus | GenericConsumer)[];
   /**
    * Who can no longer write: stopSource stops the old ensemble, consumersOnly leaves it running for others.
    * @default "stopSource"
@@ -778,7 +852,7 @@ export interface ConsumerRepoint {
   /**
    * One of the migration's consumers.
    */
-  readonly consumer: ClickHouse | Pegasus;
+  readonly consumer: ClickHouse | Pegasus | GenericConsumer;
   /**
    * The migration that it belongs to.
    */

@@ -139,7 +139,13 @@ function argumentsOf(stack: Plain): Plain {
 function withSecrets(consumer: Plain, stack: Plain): Plain {
   return consumerSecrets
     .filter(({ kind, key }) => kind === consumer["kind"] && stack[key] !== undefined)
-    .reduce((written, { key, addTo }) => addTo(written, stack[key]), consumer);
+    .reduce((written, { key, path }) => withDefault(written, path, stack[key]), consumer);
+}
+
+/** Adds the value at that path, unless there is one. Nothing is checked yet. */
+function withDefault(written: Plain, [key = "", ...rest]: readonly string[], value: unknown): Plain {
+  if (rest.length === 0) return { [key]: value, ...written };
+  return { ...written, [key]: withDefault({ ...(written[key] as Plain | undefined) }, rest, value) };
 }
 
 /** Applies `change` to every host in the arguments. The schema says where hosts are, also for a new kind of consumer. */

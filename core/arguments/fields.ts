@@ -18,6 +18,9 @@ export const shortName = z
 /** A command for a shell. */
 export const command = z.string().min(1);
 
+/** A command that each host of a consumer runs. */
+export const serviceCommand = command.meta({ mark: "command" });
+
 /**
  * Never shown, and always encrypted in Pulumi's state, even if the user did not mark it as a secret. See `secrets.ts`.
  */

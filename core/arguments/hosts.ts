@@ -83,7 +83,7 @@ export const hostsSchema = z
   .record(shortName, hostSchema)
   .refine((hosts) => Object.keys(hosts).length > 0, "at least one host")
   .describe("the hosts, each by a short name of your choice")
-  .meta({ examples: ["{ zk1: { connection: { host: 192.0.2.11 } } }"] });
+  .meta({ mark: "hosts", examples: ["{ zk1: { connection: { host: 192.0.2.11 } } }"] });
 
 /** Short names in natural order: zk2 before zk10. Pulumi does not keep the order of a map. */
 export function namesOf(hosts: Readonly<Record<string, unknown>>): string[] {
@@ -108,6 +108,11 @@ export const userCommandSchema = z
   ])
   .describe("a command of your own")
   .meta({ examples: ["{ run: systemctl stop datax, on: ck1 }"] });
+
+/** A command that each of the hosts runs. */
+export function onEach(hosts: Readonly<Record<string, unknown>>, run: string): { run: string; on: string }[] {
+  return Object.keys(hosts).map((on) => ({ run, on }));
+}
 
 function checkAddress(written: string): OwnWords | undefined {
   const expected = "a name or an address alone";

@@ -15,6 +15,16 @@ export interface About {
   readonly secret?: boolean;
   /** The name of its type in the languages that have types. */
   readonly title?: string;
+  /**
+   * What a consumer's field is:
+   * - `hosts`: the hosts of its servers.
+   * - `command`: tried before the move. A text runs on each of those hosts; in a list, each command names its own.
+   * - `acceptsLoss`: a flag that reports list among the accepted risks.
+   * - `correctable`: says only how something is done. Like a command, it may change while a run is unfinished.
+   */
+  readonly mark?: "hosts" | "command" | "acceptsLoss" | "correctable";
+  /** The stack's configuration may have this secret once for all consumers: `pulumi config set --secret KEY`. */
+  readonly stackSecret?: { readonly key: string; readonly description: string };
 }
 
 /** The description of a field. When a wrapper has one too, the wrapper's counts. */

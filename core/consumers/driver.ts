@@ -1,110 +1,117 @@
 /**
- * The interface between a migration and the programs that use ZooKeeper (its consumers).
+ * What a migration asks of a program that uses ZooKeeper (a consumer).
  *
- * Each kind of consumer has its own folder, which exports one {@link ConsumerKind}. `drivers.ts`
- * lists them. No other file needs to know them.
- *
- * One look at a consumer answers all questions of planning: what speaks against moving it, how to fence, edit and
- * release it, and what to show the reviewer.
+ * Each kind of consumer has a folder that exports one {@link ConsumerDriver}, and a line in `drivers.ts`. `generic/` is
+ * the smallest. The migration itself pauses and resumes the `writers`, and runs the user's `verify` commands. From the
+ * driver's files it makes diffs and checksums, and from its edit steps it finds drift.
  */
-import { createHash } from "node:crypto";
+import type { z } from "zod";
 import type { Problem } from "../engine/errors";
 import type { Run } from "../engine/journal";
 import type { ActiveSide } from "../engine/operation";
-import type { Handlers, JsonObject, Stage, Step } from "../engine/step";
-import type { Hosts, UserCommand, World } from "../transports/contract";
+import type { Route } from "../engine/route";
+import { stepsOf, type Handler, type JsonObject, type Stage, type Step } from "../engine/step";
+import type { HostAccess, World } from "../transports/contract";
+import type { FromTo } from "../zookeeper/define-step";
 import type { Redirection } from "../zookeeper/live/redirect";
-import type { Side } from "../zookeeper/side";
+import type { ConfigFile, FoundFile } from "./config-files";
+import type { Writers } from "./writers";
 
 /** The arguments that every consumer has. */
-interface ConsumerArguments {
+export interface ConsumerArgs {
   readonly kind: string;
   readonly name: string;
+  readonly writers?: Writers;
 }
 
-/** @typeParam Desired its arguments, as `schema` reads them */
-export interface ConsumerKind<Args extends ConsumerArguments> {
-  readonly kind: Args["kind"];
-  /** The hosts of its servers, which are connected to the ensemble. */
-  hostsOf(desired: Args): Hosts;
-  /** Other addresses from which its writers connect to the ensemble. */
-  writersOf(desired: Args): readonly string[];
-  /** The user's own commands, by the argument that has them. */
-  commandsOf(desired: Args): Readonly<Record<string, readonly UserCommand[]>>;
-  /** Its secrets, by the names that steps use for them. */
-  secretsOf(desired: Args): Readonly<Record<string, string | undefined>>;
-  /** Secrets that the stack's configuration has for all consumers of this kind. @default none */
-  readonly stackSecrets?: readonly StackSecret[];
-  /** The arguments with which the user accepts that something is lost. */
-  acceptedBy(desired: Args): readonly string[];
-  observe(world: World, desired: Args, way: Way): Promise<ObservedConsumer>;
-  /** The same without asking the hosts, for a plan that is only shown. @param past its history, if it is known */
-  offline(desired: Args, past?: Past): ObservedConsumer;
+/** @typeParam Facts what `observe` finds. They are never stored. */
+export interface ConsumerDriver<Args extends ConsumerArgs, Facts extends object> {
+  /** Its hosts, commands, secrets and accepted losses are marked in it: see `About` in `arguments/place.ts`. */
+  readonly schema: ConsumerSchema<Args>;
+  /** Every kind of step that its plans may have. */
+  readonly steps: readonly { readonly kind: string; readonly handler: Handler<World> }[];
+  /** The files on one host that name the ensemble. Steps ask again, so that no path comes from a journal. */
+  configFiles(context: HostContext<Args, Facts>): Promise<readonly ConfigFile[]>;
+  /** Changes nothing. What is wrong with a host is a fact, not an error. */
+  observe(context: ConsumerContext<Args>): Promise<Facts & Recovering>;
+  /** @param healthMatters true before a move of a consumer that works, false to rescue one */
+  check(move: ConsumerMove<Args, Facts> & { readonly facts: Facts }, healthMatters: boolean): Problem[];
+  /** Before a move forward: tries the edits and the consumer's own work. Leaves nothing behind. */
+  planPreflight(move: ConsumerMove<Args, Facts>): Stage[];
+  /** Stops its writes, in the phase `fence`. Stages of the phase `prepare` are last checks before that. */
+  planFence(move: ConsumerMove<Args, Facts>): Stage[];
   /**
-   * Whether one of its servers may have written on the side that `way` joins, although it was not repointed there. This
-   * happens if its host has started it while it was fenced.
+   * Edits the files, restarts the servers and verifies that they work. The writers resume at the end, or earlier after
+   * stages of the phase `release`.
    */
-  worksOn(world: World, desired: Args, way: Omit<Way, "operation">): Promise<boolean>;
-  /** Whether an interrupted repointing must be planned again from the beginning. */
-  beginsAgain(interrupted: Run): boolean;
-  readonly handlers: Handlers<World>;
+  planRepoint(move: ConsumerMove<Args, Facts>): Stage[];
+
+  /** For the reviewer. @default nothing */
+  describe?(move: ConsumerMove<Args, Facts>): ConsumerDescription;
+  /** How it follows a live move without a restart. @default it cannot */
+  redirect?(move: ConsumerMove<Args, Facts>): Redirection | undefined;
+  /** Znodes that are never copied. @default none */
+  excludedPaths?(state: ConsumerState<Args, Facts>): readonly string[];
   /**
-   * Names of its steps' arguments that are found on the hosts, and are a port or more than one word. They are taken from
-   * a journal unchecked, so no step may run them or use them as a file. @default none
+   * Whether one of its servers may have written to `to`, although it was not repointed there. This happens if its
+   * host has started it while it was fenced.
+   * @default false
    */
-  readonly facts?: readonly string[];
+  mayHaveWritten?(context: ConsumerContext<Args>): Promise<boolean>;
+  /** Whether an interrupted repointing must be planned again from the beginning. @default false */
+  mustReplan?(interrupted: Run): boolean;
+  /** The part of a repointing that corrects drift. The writers are not paused for it. @default all of it */
+  selectRepair?(stages: readonly Stage[], driftedHosts: readonly string[]): Stage[];
 }
 
-/** A secret with a key of its own: `pulumi config set --secret KEY`. */
-export interface StackSecret {
-  readonly key: string;
-  readonly description: string;
-  /** Adds it to a consumer's arguments, unless they have their own. Nothing is checked yet. */
-  addTo(written: Readonly<Record<string, unknown>>, secret: unknown): Record<string, unknown>;
+export type ConsumerSchema<Args> = z.ZodType<Args> & {
+  readonly shape: { readonly kind: { readonly value: string } };
+};
+
+interface Recovering {
+  /** False if waiting cannot make it healthy, as after a refused password. @default true */
+  readonly mayRecover?: boolean;
 }
 
-/** A consumer as it was found. */
-export interface ObservedConsumer {
-  readonly consumer: ConsumerArguments;
-  check(options: CheckOptions): Problem[];
-  /** Whether its health may recover by itself, for example after a restart. After a refused password it never does. */
-  readonly mayRecover: boolean;
-  /** What stops its writes before the data moves. */
-  fence(direction: FenceDirection): FenceStages;
-  /** How it switches to an ensemble that has followed live, without a restart. Undefined if it cannot. */
-  redirection(): Redirection | undefined;
-  /** Tries the edits and the consumer's own work before it is fenced. Leaves nothing behind. */
-  preflight(direction: Direction): Stage[];
-  /** Edits the files, starts or restarts the servers, proves that they work, and releases the writers. */
-  repoint(direction: RepointDirection): Stage[];
-  /** Picks the stages of a repointing that correct changed files while the writers continue. */
-  repair(stages: readonly Stage[]): Stage[];
-  /** Picks the last edit of each file from the stages of a repointing. */
-  edits(stages: readonly Stage[]): Step[];
-  /** A unified diff for each file, with secrets masked. */
-  diffs(to: Side): Record<string, string[]>;
-  /** SHA-256 of each file that will be edited. A reviewed plan is not carried out if a file has changed since. */
-  readonly files: Readonly<Record<string, string>>;
-  /** What was found, for the reviewer. */
-  readonly found: readonly string[];
-  /** What its own clients will notice. @param move `isRedirected`: see {@link Redirection} */
-  impact(
-    move: Pick<FenceDirection, "stopServers" | "toServes"> & { readonly isRedirected: boolean },
-  ): string[];
-  /** Znodes that are never copied. */
-  readonly excluded: readonly string[];
-  /** The consumer as it will be after the move, for the plan of the rollback. */
-  afterwards(): ObservedConsumer;
+/** A consumer, and what is known of it. An offline plan has only the arguments. */
+export interface ConsumerState<Args = ConsumerArgs, Facts = object> {
+  readonly consumer: Args;
+  readonly past?: Past;
+  readonly facts?: Facts & Recovering;
+  readonly files?: readonly FoundFile[];
+  /** For the offline plan of the rollback: the facts from before the move forward. */
+  readonly earlierFacts?: Facts;
 }
 
-/** The side that a consumer leaves and the side that it joins. `joins` is the side that `to` names. */
-export interface Way {
-  readonly from: Side;
-  readonly to: ActiveSide;
-  readonly joins: Side;
+/** A consumer between the ensemble that it leaves and the one that it joins. */
+export interface Between<Args> extends FromTo {
+  readonly consumer: Args;
+}
+
+export interface ConsumerMove<Args = ConsumerArgs, Facts = object>
+  extends ConsumerState<Args, Facts>, Between<Args> {
+  readonly route: Route;
+}
+
+export interface ConsumerContext<Args> extends Between<Args> {
+  readonly world: World;
   readonly past: Past;
   /** What is being planned. Writers wait for the plan of a repointing, so it should ask only what it needs. */
   readonly operation: "move" | "repoint";
+}
+
+export interface HostContext<Args, Facts = never> extends Between<Args> {
+  readonly world: World;
+  readonly host: HostAccess;
+  /** Given when planning, so that nothing is asked twice. A step has none. */
+  readonly facts?: Facts;
+}
+
+export interface ConsumerDescription {
+  /** What was found on its hosts. */
+  readonly found?: readonly string[];
+  /** What its own clients will notice. */
+  readonly impact?: readonly string[];
 }
 
 /** What the journal says about one consumer. */
@@ -129,62 +136,17 @@ export interface LastDone {
   readonly stands: boolean;
 }
 
-export interface CheckOptions {
-  /** Whether the consumer must be healthy. True before a move of a consumer that works, false to rescue one. */
-  readonly healthMatters: boolean;
-  /** What the strategy copies to the other side: the whole ensemble, only these roots, or nothing. */
-  readonly carries: "everything" | "nothing" | readonly string[];
+export function isRollback({ to }: Pick<FromTo, "to">): boolean {
+  return to.side === "source";
 }
 
-/** The ensemble that a consumer leaves, and the one that it joins. */
-export interface Direction {
-  readonly from: Side;
-  readonly to: Side;
-  /** Whether the consumer rolls back. Then each file gets the content that the user had there. */
-  readonly restore: boolean;
+/** Whether a server may join `to` as soon as that serves. It keeps the addresses that it started with. */
+export function mayJoin({ past, facts, to }: ConsumerMove<unknown>): boolean {
+  return facts !== undefined && (past?.worked.on === to.side || past?.worked.perhapsOn === to.side);
 }
 
-export interface FenceDirection extends Direction {
-  /** Whether the ensemble that the consumer leaves keeps serving. Then the consumer's servers must be kept from it. */
-  readonly stopServers: boolean;
-  /**
-   * Whether the ensemble that the consumer joins already serves. A server that started at boot may have written there.
-   */
-  readonly toServes: boolean;
-  /** Whether the consumer must be healthy. True before a move from a side that works, false to rescue one. */
-  readonly strict: boolean;
-}
-
-export interface RepointDirection extends Direction {
-  /** Whether the ensemble that the consumer leaves keeps serving. Then a server that starts at boot can write there. */
-  readonly leftServes: boolean;
-  /** Whether its servers may have switched without a restart, see {@link Redirection}. @default false */
-  readonly mayBeRedirected?: boolean;
-}
-
-/** The checks before anything is copied, and the stages that stop the writes. */
-export interface FenceStages {
-  readonly check: readonly Stage[];
-  readonly stop: readonly Stage[];
-}
-
-/** A command that each of the hosts runs. */
-export function onEach(hosts: Hosts, run: string): UserCommand[] {
-  return Object.keys(hosts).map((on) => ({ run, on }));
-}
-
-/** Checksums of the same file on several hosts, for example `ck1:/etc/metrika.xml` → `sha256 …`. */
-export function checksumsOf(
-  path: string,
-  hosts: readonly { readonly name: string; readonly config?: Buffer }[],
-): Record<string, string> {
-  const read = hosts.flatMap(({ name, config }) => (config ? [{ name, config }] : []));
-  const sum = (config: Buffer) => `sha256 ${createHash("sha256").update(config).digest("hex")}`;
-  return Object.fromEntries(read.map(({ name, config }) => [`${name}:${path}`, sum(config)]));
-}
-
-/** The last step of that kind on each host, from the stages of a plan. */
-export function lastOfKind(stages: readonly Stage[], kind: string): Step[] {
-  const steps = stages.flatMap((stage) => stage.steps).filter((step) => step.kind === kind);
-  return [...new Map(steps.map((step) => [step.host, step])).values()];
+/** The last edit on each host. */
+export function editsIn(stages: readonly Stage[]): Step[] {
+  const edits = stepsOf({ stages }).filter(({ role }) => role === "edit");
+  return [...new Map(edits.map((step) => [step.host, step])).values()];
 }

@@ -1,34 +1,41 @@
-/** All kinds of consumers. To add one, create a folder that exports a `ConsumerKind`, and add it to this list. */
+/** All kinds of consumers. To add one, create a folder that exports a `ConsumerDriver`, and add it to this list. */
 import { z } from "zod";
-import { clickhouse } from "./clickhouse/consumer";
-import type { ConsumerKind } from "./driver";
-import type { Handlers } from "../engine/step";
-import { pegasus } from "./pegasus/consumer";
-import type { World } from "../transports/contract";
+import { handlersOf } from "../zookeeper/define-step";
+import { clickhouse } from "./clickhouse/driver";
+import { readDeclared, stackSecretsOf, type Declared } from "./declared";
+import type { ConsumerArgs, ConsumerDriver } from "./driver";
+import { generic } from "./generic/driver";
+import { pegasus } from "./pegasus/driver";
+import { userCommand } from "./steps/command";
 
-const KINDS = [clickhouse, pegasus] as const;
+const DRIVERS = [clickhouse, pegasus, generic] as const;
 
-type Schemas<Kinds> = { readonly [At in keyof Kinds]: Kinds[At] extends { schema: infer S } ? S : never };
+type Schemas<Drivers> = {
+  readonly [At in keyof Drivers]: Drivers[At] extends { schema: infer S } ? S : never;
+};
 
 export const consumerSchema = z.discriminatedUnion(
   "kind",
-  KINDS.map(({ schema }) => schema) as unknown as Schemas<typeof KINDS>,
+  DRIVERS.map(({ schema }) => schema) as unknown as Schemas<typeof DRIVERS>,
 );
 
 export type Consumer = z.output<typeof consumerSchema>;
 
-const BY_NAME: ReadonlyMap<string, ConsumerKind<Consumer>> = new Map(KINDS.map((kind) => [kind.kind, kind]));
+/** A driver only ever gets the arguments of its own kind, and the facts that it has observed. */
+const ALL: readonly ConsumerDriver<ConsumerArgs, object>[] = DRIVERS;
 
-export function kindOf({ kind }: Consumer): ConsumerKind<Consumer> {
-  const found = BY_NAME.get(kind);
+export function driverOf({ kind }: ConsumerArgs): ConsumerDriver<ConsumerArgs, object> {
+  const found = ALL.find(({ schema }) => schema.shape.kind.value === kind);
   if (!found) throw new Error(`no consumer of the kind ${kind}`);
   return found;
 }
 
-export const consumerSecrets = [...BY_NAME.values()].flatMap(({ kind, stackSecrets = [] }) =>
-  stackSecrets.map((secret) => ({ ...secret, kind })),
+export function declaredBy(consumer: ConsumerArgs): Declared {
+  return readDeclared(driverOf(consumer).schema, consumer);
+}
+
+export const consumerSecrets = ALL.flatMap(({ schema }) =>
+  stackSecretsOf(schema).map((secret) => ({ ...secret, kind: schema.shape.kind.value })),
 );
 
-export const consumerHandlers: Handlers<World> = Object.fromEntries(
-  KINDS.flatMap(({ handlers }) => Object.entries(handlers)),
-);
+export const consumerHandlers = handlersOf([userCommand, ...ALL.flatMap(({ steps }) => steps)]);

@@ -18,6 +18,8 @@ export interface Edit {
 export interface TextChange {
   readonly before: string;
   readonly after: string;
+  /** Lines around each change in its diff. @default 3 */
+  readonly context?: number;
 }
 
 /** A part of a text. */
@@ -56,17 +58,18 @@ export function applyEdits(text: string, edits: readonly Edit[]): string {
 }
 
 /**
- * The lines of a unified diff with three lines of context; none when the texts are equal. It is a list because Pulumi
+ * The lines of a unified diff; none when the texts are equal. It is a list because Pulumi
  * shows a list in full, but cuts off a long text.
  *
  * The real lines are compared and the masked ones are shown. So the reviewer sees that a secret has changed, but not
  * what it is.
  */
-export function unifiedDiff(path: string, { before, after }: TextChange, findSecrets: FindSecrets): string[] {
+export function unifiedDiff(path: string, change: TextChange, findSecrets: FindSecrets): string[] {
+  const { before, after, context = 3 } = change;
   if (before === after) return [];
   const shownBefore = maskSecrets(before, findSecrets);
   const shownAfter = maskSecrets(after, findSecrets);
-  const { hunks } = structuredPatch(path, path, before, after, undefined, undefined, { context: 3 });
+  const { hunks } = structuredPatch(path, path, before, after, undefined, undefined, { context });
   const lines = [`--- ${path}`, `+++ ${path}`];
   for (const hunk of hunks) {
     lines.push(`@@ -${range(hunk.oldStart, hunk.oldLines)} +${range(hunk.newStart, hunk.newLines)} @@`);

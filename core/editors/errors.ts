@@ -67,7 +67,7 @@ export function malformedXml(line: number, found: string): EditError {
   return new EditError("xml-malformed", {
     found: `line ${line}: ${found}`,
     expected: "well-formed XML",
-    fix: "ClickHouse would not load this file either: repair it first.",
+    fix: "Its program would not load this file either: repair it first.",
   });
 }
 
@@ -76,7 +76,7 @@ export function malformedYaml(line: number, found: string): EditError {
   return new EditError("yaml-malformed", {
     found: `line ${line}: ${found}`,
     expected: "well-formed YAML",
-    fix: "ClickHouse would not load this file either: repair it first.",
+    fix: "Its program would not load this file either: repair it first.",
   });
 }
 

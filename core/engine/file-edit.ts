@@ -1,26 +1,22 @@
-/** What all steps that edit a file have in common, so that a report can show the edit without knowing their kinds. */
+/** What all steps that edit files return, so that a report can show the edits without knowing their kinds. */
+import { z } from "zod";
 import type { Run } from "./journal";
 import type { Step } from "./step";
 
-export interface EditArgs {
-  readonly path: string;
-}
+/** The lines of a unified diff, with secrets masked. */
+const diff = z.array(z.string());
 
-export interface EditResult {
-  /** The lines of a unified diff, with secrets masked. */
-  readonly diff: readonly string[];
-}
-
-/** For a step that finds its files on the host. */
-export interface EditResults {
-  /** `where` is `host:path`. */
-  readonly diffs: readonly (EditResult & { readonly where: string })[];
-}
+/** `where` is `host:path`. It is only shown. */
+export const editResultSchema = z.object({ diffs: z.array(z.object({ where: z.string(), diff })) });
+export type EditResult = z.output<typeof editResultSchema>;
 
 /** The files that the step has changed in that run. */
-export function editsOf(run: Run, step: Step): EditResults["diffs"] {
-  const { path }: Partial<EditArgs> = step.args;
-  const { diff = [], diffs }: Partial<EditResult & EditResults> = run.results.get(step.id) ?? {};
-  const all = diffs ?? [{ where: path === undefined ? step.host : `${step.host}:${path}`, diff }];
-  return all.filter((one) => one.diff.length > 0);
+export function editsOf(run: Run, step: Step): EditResult["diffs"] {
+  const result = run.results.get(step.id);
+  // Some steps edit one file, and do not name it.
+  const one = {
+    where: [step.host, step.args["path"] ?? []].flat().join(":"),
+    diff: diff.safeParse(result?.["diff"]).data ?? [],
+  };
+  return (editResultSchema.safeParse(result).data?.diffs ?? [one]).filter((edit) => edit.diff.length > 0);
 }

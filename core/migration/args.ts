@@ -13,7 +13,7 @@ import { connectStringOf, ensembleSchema, existingEnsembleSchema } from "../zook
 import type { Arguments } from "../zookeeper/arguments";
 import { ensembleOf } from "../zookeeper/ensemble-of";
 import type { Consumer } from "../consumers/drivers";
-import { consumerSchema, kindOf } from "../consumers/drivers";
+import { consumerSchema, declaredBy } from "../consumers/drivers";
 
 /** Either kind of ensemble. One that is managed here has a `distribution`. */
 const eitherEnsemble = z
@@ -201,7 +201,7 @@ export function argumentsOf(args: MigrationArgs): Arguments {
 
 /** The hosts of both sides and of every consumer. */
 export function hostMapsOf(desired: MigrationArgs): Hosts[] {
-  const ofConsumers = desired.consumers.map((one) => kindOf(one).hostsOf(one));
+  const ofConsumers = desired.consumers.map((one) => declaredBy(one).hosts);
   return [desired.source.hosts, desired.target.hosts, ...ofConsumers];
 }
 

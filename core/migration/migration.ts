@@ -17,7 +17,7 @@ import { formatTimeline, timelineOf } from "../engine/timeline";
 import type { World } from "../transports/contract";
 import { observeEnsemble } from "../zookeeper/observe";
 import { checkQuorumServes } from "../zookeeper/snapshot/observe";
-import { worksOn } from "./repoint/consumers";
+import { mayHaveWritten } from "./repoint/consumers";
 import type { Repointed } from "./repoint/repoint";
 import { repointConsumer, StaysFenced, wantedOf } from "./repoint/repoint";
 import { refuseAnother } from "./session/journals";
@@ -193,7 +193,7 @@ async function finishLastMove(session: Session, context: Context, to: ActiveSide
   const migration = { ...desired, active: history.active };
   let repointed = false;
   for (const consumer of desired.consumers) {
-    if (!history.awaitsRepointing(consumer.name) || !(await worksOn(context, consumer, to))) continue;
+    if (!history.awaitsRepointing(consumer.name) || !(await mayHaveWritten(context, consumer, to))) continue;
     session.progress.say(
       `${consumer.name} was started on the ${to} after the last move: that move is finished first, so that nothing it wrote is lost`,
     );

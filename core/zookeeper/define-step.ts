@@ -120,6 +120,8 @@ export interface StepContext<Params> extends Omit<Work<never>, "args"> {
 
 /** A step in words. */
 export interface Description {
+  /** @default that of its kind */
+  readonly role?: Role;
   /** For the reviewer, without the host: `stop (follower)`. */
   readonly action: string;
   /** Absent if this step is not undone, even if its kind has an `undo`. */
@@ -138,10 +140,12 @@ interface Scope<Names extends z.ZodRawShape, Subject> {
   host?(subject: Subject): string | undefined;
   /** Asks no host. @throws MigrationError if the arguments no longer have it */
   find(names: z.output<z.ZodObject<Names>>, args: Arguments, host: string): Subject;
+  /** Called before a step uses its host. @throws UnknownHost if that is not one of the subject's */
+  checkHost?(subject: Subject, host: string): void;
 }
 
 /** See {@link Handler} for when each is called. */
-interface StepDefinition<Params, Result, Subject> {
+export interface StepDefinition<Params, Result, Subject> {
   /** Its name in plans and journals: `zk.tail`. */
   readonly kind: string;
   /** The id of its step. Only for a kind that a plan has at most once. */
@@ -203,12 +207,15 @@ export function stepDefiner<Names extends z.ZodRawShape, Subject extends object>
       return { ...subject, params: definition.params.parse(stored) as Params };
     };
     const textsOf = (step: Subject & { readonly params: Params }, hostName: string): Texts => {
-      const { action, undo: undoes, brief, verifies } = definition.describe({ ...step, hostName });
-      return { role, says: action, ...defined({ undo: undoes, brief, proves: verifies }) };
+      const { action, undo: undoes, brief, verifies, ...own } = definition.describe({ ...step, hostName });
+      return { role: own.role ?? role, says: action, ...defined({ undo: undoes, brief, proves: verifies }) };
     };
     // Assigned and not spread, so that `host` stays a getter.
-    const contextOf = (context: HandlerContext<World>) =>
-      Object.assign(workOf<never>(context), read(context.step, context.world));
+    const contextOf = (context: HandlerContext<World>) => {
+      const found = read(context.step, context.world);
+      const checkHost = () => scope.checkHost?.(found, context.step.host);
+      return Object.assign(workOf<never>(context, checkHost), found);
+    };
     const resultOf = ({ result }: { readonly result: JsonObject }) =>
       definition.result ? parse(definition.result, result, `a result of ${kind}`) : (result as Result);
     const firstIn = (plan: Pick<Plan, "stages">) => stepsOf(plan).find((step) => step.kind === kind);
@@ -316,7 +323,7 @@ export function runsOnce(done: string, notYet: string) {
   });
 }
 
-function workOf<Args>(context: HandlerContext<World>): Work<Args> {
+function workOf<Args>(context: HandlerContext<World>, checkHost?: () => void): Work<Args> {
   const { step, world, has, result } = context;
   const resultIfAny = <Result>(of: Returning<Result>, id = idOf(of)) =>
     has(id) ? of.resultIn({ results: new Map([[id, result(id)]]) }, id) : undefined;
@@ -325,6 +332,7 @@ function workOf<Args>(context: HandlerContext<World>): Work<Args> {
     args: step.args as Args,
     // A getter, because a step on the machine that runs Pulumi has no host to connect to.
     get host() {
+      checkHost?.();
       return world.host(step.host);
     },
     result: (of, id = idOf(of)) => of.resultOf({ result: result(id) }),

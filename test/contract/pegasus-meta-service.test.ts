@@ -15,7 +15,7 @@ import { observeLoaded } from "../../core/consumers/pegasus/loaded";
 import {
   checkTools,
   isComingBack,
-  disableServer,
+  keepStopped,
   readCameBackWith,
   restartService,
   startService,
@@ -113,7 +113,7 @@ const untilItEnds = () => until("the end of the command", async () => !(await is
 async function stopped(change: Partial<MetaService> = {}) {
   const meta = operator(change);
   await stopService(meta);
-  expect(await disableServer(meta)).toMatchObject({ done: true });
+  expect(await keepStopped(meta)).toMatchObject({ done: true });
   return meta;
 }
 
@@ -159,7 +159,7 @@ describe("the last meta of a copy", () => {
     await untilItEnds();
 
     expect(starts()).toEqual([OLD, list]);
-    expect(await disableServer(operator())).toMatchObject({ done: false });
+    expect(await keepStopped(operator())).toMatchObject({ done: false });
     // What it may have written still counts when it has ended.
     await run(["sh", "-c", service.stop]);
     await until("its end", async () => (await loaded()) === undefined);
@@ -169,7 +169,7 @@ describe("the last meta of a copy", () => {
   test("the next run meets the command while it waits, and takes it over", async () => {
     (await stopped()).isLost();
     const next = operator();
-    expect(await disableServer(next)).toMatchObject({ done: true });
+    expect(await keepStopped(next)).toMatchObject({ done: true });
     await pause((PATIENCE_SECONDS + 1) * 1000);
     expect(starts()).toEqual([OLD]);
     await startService(next);
@@ -179,13 +179,13 @@ describe("the last meta of a copy", () => {
   test("the next run meets the command while it starts the meta: that does not count as stopped", async () => {
     (await stopped({ start: `touch ${folder}/begun; sleep 1; ${service.start}` })).isLost();
     await until("the start", () => existsSync(join(folder, "begun")));
-    expect(await disableServer(operator())).toMatchObject({ done: false });
+    expect(await keepStopped(operator())).toMatchObject({ done: false });
     expect(await readCameBackWith(operator())).toBe(OLD);
   });
 
   test("a run that needs it stopped for good cancels the start", async () => {
     (await stopped()).isLost();
-    expect(await disableServer(operator({ comesBack: false }))).toMatchObject({ done: true });
+    expect(await keepStopped(operator({ comesBack: false }))).toMatchObject({ done: true });
     expect(await isComingBack(operator())).toBe(false);
     expect(starts()).toEqual([OLD]);
   });

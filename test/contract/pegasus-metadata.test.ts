@@ -3,7 +3,6 @@
  * (recorded/recover_loses_envs.txt), and the steps bring it back. The other tests write znodes as Pegasus's sources do.
  */
 import type { JsonObject } from "../../core/engine/step";
-import { pegasus } from "../../core/consumers/pegasus/consumer";
 import { observeMetadata, RECOVERING } from "../../core/consumers/pegasus/metadata";
 import { readApps } from "../../core/consumers/pegasus/read/apps";
 import { getAppEnvs } from "../../core/consumers/pegasus/read/envs";
@@ -11,11 +10,12 @@ import { findUnhealthy } from "../../core/consumers/pegasus/read/judge";
 import { saveSettings } from "../../core/consumers/pegasus/table-settings";
 import { callLeader } from "../lab/pegasus/server/protocol";
 import { recordedText } from "../unit/pegasus/recorded";
-import { contextOf, World } from "../unit/world";
+import { World } from "../unit/world";
 import { PegasusCluster, until, type StandIn } from "./pegasus-cluster";
 import { answerOf, leads } from "./pegasus-scene";
 import { zkwireScene } from "./zkwire-scene";
 import { loopback } from "./zookeeper";
+import { ensembleOn, handlers, stepIn } from "../unit/pegasus/scene";
 
 jest.setTimeout(90_000);
 
@@ -37,22 +37,36 @@ beforeEach(() => {
   [left, joined] = [`/left${++tests}`, `/joined${tests}/onebox`];
 });
 
-const servers = () => ({ servers: ["dead", "zk"], clientPort: zookeeper.server.port });
+const connectString = (names: readonly string[] = ["dead", "zk"]) =>
+  names.map((name) => `${name}:${zookeeper.server.port}`).join();
+const ensemble = () => ensembleOn("source", connectString()).on(world);
 
-/** Applies a step, and expects it to look done afterwards. No meta runs for it. */
-async function run(kind: string, more: JsonObject) {
-  const args = { ...PLACE, ...servers(), path: "/config.ini", shell: { run: "shell", metas: [] }, ...more };
-  const context = {
-    ...contextOf({ id: kind, host: "meta", kind, args, says: kind }, world),
-    say: (line: string) => said.push(line),
-  };
-  await pegasus.handlers[kind]!.apply(context);
-  expect(await pegasus.handlers[kind]!.observe({ ...context, applied: true })).toMatchObject({ done: true });
+interface Given {
+  readonly root?: string;
+  readonly path?: string;
+  readonly servers?: readonly string[];
+  readonly acceptLost?: boolean;
 }
 
-const save = (more: JsonObject = {}) => run("pg.saveSettings", { root: left, ...more });
+/** Applies a step, and expects it to look done afterwards. No meta runs for it. */
+async function run(kind: string, { root, path = "/config.ini", servers, acceptLost }: Given) {
+  const stepping = {
+    params: { metas: [{ name: "meta", port: 34601, names: [] }] },
+    args: { clusterRoot: root, configPath: path, acceptLost },
+    source: connectString(servers),
+    target: connectString(servers),
+  };
+  const context = {
+    ...stepIn(world, kind, stepping),
+    say: (line: string) => said.push(line),
+  };
+  await handlers[kind]!.apply(context);
+  expect(await handlers[kind]!.observe({ ...context, applied: true })).toMatchObject({ done: true });
+}
+
+const save = (more: Given = {}) => run("pg.saveSettings", { root: left, ...more });
 const clear = () => run("pg.clearRoot", { root: joined });
-const restore = (more: JsonObject = {}) => run("pg.restoreSettings", { root: joined, ...more });
+const restore = (more: Given = {}) => run("pg.restoreSettings", { root: joined, ...more });
 
 test("recover_loses_envs.txt: the fake loses the same, and has it all again after the restore", async () => {
   const cluster = await PegasusCluster.create();
@@ -139,7 +153,7 @@ async function putTables(root: string, ...tables: JsonObject[]): Promise<void> {
 }
 
 /** What the restore makes of these recovered tables. */
-async function restored(tables: JsonObject[], more: JsonObject = {}): Promise<JsonObject[]> {
+async function restored(tables: JsonObject[], more: Given = {}): Promise<JsonObject[]> {
   await clear();
   await putTables(joined, ...tables);
   await restore(more);
@@ -154,8 +168,7 @@ const savedBefore = (isCurrent: boolean) =>
   });
 
 test("everything that a recovery does not bring back is named, and nothing of an ordinary cluster", async () => {
-  const lost = async () =>
-    (await observeMetadata(world, { ...servers(), root: left, lock: `${left}/lock` }))?.lost;
+  const lost = async () => (await observeMetadata(ensemble(), { root: left, lock: `${left}/lock` }))?.lost;
   await putTables(left, {});
   for (const path of ["backup", "bulk_load", "lock/dsn.meta.server.leader", "apps/1/duplication"])
     await put(`${left}/${path}`);
@@ -232,7 +245,7 @@ test("it was lost before: with acceptLost, tables get the envs of the last move,
   );
   await restore({ acceptLost: true });
 
-  const tables = (await observeMetadata(world, { ...servers(), root: joined, lock: joined }))?.tables;
+  const tables = (await observeMetadata(ensemble(), { root: joined, lock: joined }))?.tables;
   expect(tables).toMatchObject([{ name: "t1", envs: { of: "then" } }, { envs: { of: "its creation" } }]);
   expect(said.join("\n")).toMatch(/those of the last move.*no saved envs of table t2/s);
 });

@@ -9,13 +9,14 @@ const PAUSE = [
   { run: "pause", on: "ck2" },
 ];
 const RESUME = [
-  { run: "resume", on: "ck2" },
   { run: "resume", on: "ck1" },
+  { run: "resume", on: "ck2" },
 ];
+const consumer = { kind: "toy", name: "toy", writers: { pause: PAUSE, resume: RESUME } };
 
 /** Undoes the first of two pauses, which resumes both. @param fails hosts on which a command fails, and the error */
 async function resumeAll(fails: Readonly<Record<string, Error>>) {
-  const [step] = commandSteps("pause writers", PAUSE, { undo: RESUME });
+  const [step] = commandSteps({ consumer }, "pause");
   const ran: string[] = [];
   const said: string[] = [];
   const command = async ({ run, on }: UserCommand) => {
@@ -24,7 +25,9 @@ async function resumeAll(fails: Readonly<Record<string, Error>>) {
     ran.push(`${run} on ${on}`);
     return { code: 0, stdout: "", stderr: "" };
   };
-  const world = Object.assign(new World([]), { command });
+  const world = Object.assign(new World([]).having({ consumer: () => consumer, verifyCommands: () => [] }), {
+    command,
+  });
   const context = { ...contextOf(step!, world), say: (line: string) => said.push(line) };
   const failed = await userCommand.handler.undo!(context).then(
     () => undefined,
@@ -55,4 +58,11 @@ test("on a host that was removed from the arguments it is not run, and that is n
 test("a bug of ours is not held back", async () => {
   const bug = new Error("undefined is not a function");
   expect(await resumeAll({ ck2: bug })).toEqual({ ran: [], said: [], failed: bug });
+});
+
+test("a step names its command, and holds none", () => {
+  expect(commandSteps({ consumer }, "resume").map(({ host, args, role }) => [host, role, args])).toEqual([
+    ["ck2", "resume", { consumer: "toy", list: "resume", index: 0 }],
+    ["ck1", "resume", { consumer: "toy", list: "resume", index: 1 }],
+  ]);
 });

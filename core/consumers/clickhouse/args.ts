@@ -1,22 +1,10 @@
 /** A ClickHouse replica set as a consumer of ZooKeeper: where its configuration is and how to query it. */
 import { z } from "zod";
-import { absolutePath, command, port, secretText, shortName } from "../../arguments/fields";
-import { hostsSchema, userCommandSchema } from "../../arguments/hosts";
+import { absolutePath, port, secretText, serviceCommand, shortName } from "../../arguments/fields";
+import { hostsSchema } from "../../arguments/hosts";
+import { writersSchema } from "../writers";
 
-export const writersSchema = z.strictObject({
-  pause: z
-    .array(userCommandSchema)
-    .default([])
-    .describe("the commands that stop the jobs that write, in this order, before the write pause begins"),
-  resume: z
-    .array(userCommandSchema)
-    .default([])
-    .describe("the commands that start those jobs again, run from the last to the first"),
-  addresses: z
-    .array(z.string())
-    .default([])
-    .describe("the addresses from which writers themselves are connected to ZooKeeper"),
-});
+const CORRECTABLE = { mark: "correctable" } as const;
 
 export const clickhouseSchema = z
   .strictObject({
@@ -35,10 +23,10 @@ export const clickhouseSchema = z
       .optional()
       .describe("an element that holds the servers; it is only checked, like configPath")
       .meta({ examples: ["auxiliary_zookeepers/cold"] }),
-    restart: command
+    restart: serviceCommand
       .default("systemctl restart clickhouse-server")
       .describe("the command that restarts a server on its own host"),
-    stop: command
+    stop: serviceCommand
       .default("systemctl stop clickhouse-server")
       .describe("the command that stops a server on its own host"),
     /**
@@ -55,25 +43,33 @@ export const clickhouseSchema = z
     query: z
       .strictObject({
         port: port.optional().describe("the port of ClickHouse's HTTP interface: 8123, or 8443 with https"),
-        https: z.boolean().default(false).describe("whether that port speaks HTTPS"),
+        https: z.boolean().default(false).describe("whether that port speaks HTTPS").meta(CORRECTABLE),
         caFile: z
           .string()
           .min(1)
           .optional()
           .describe(
             "for https, a PEM file on the machine that runs Pulumi, with the certificates to trust instead of Node's own",
-          ),
+          )
+          .meta(CORRECTABLE),
         serverName: z
           .string()
           .min(1)
           .optional()
-          .describe("for https, the name in the servers' certificates, if it is not each host's address"),
+          .describe("for https, the name in the servers' certificates, if it is not each host's address")
+          .meta(CORRECTABLE),
         insecureSkipVerify: z
           .boolean()
           .default(false)
-          .describe("for https, whether any certificate is accepted"),
-        user: z.string().default("default").describe("the user that asks"),
-        password: secretText.optional().describe("that user's password"),
+          .describe("for https, whether any certificate is accepted")
+          .meta(CORRECTABLE),
+        user: z.string().default("default").describe("the user that asks").meta(CORRECTABLE),
+        password: secretText
+          .optional()
+          .describe("that user's password")
+          .meta({
+            stackSecret: { key: "clickhousePassword", description: "the password of ClickHouse's user" },
+          }),
         database: z
           .string()
           .regex(/^\w+$/, "the name of a database")

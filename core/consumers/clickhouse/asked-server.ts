@@ -1,52 +1,29 @@
-/** The ClickHouse server that is queried. Plans and journals hold only the name of its password. */
+/** The ClickHouse server that is queried. */
 import { readFileSync } from "node:fs";
 import { Refusal } from "../../engine/errors";
-import type { Work } from "../../zookeeper/define-step";
-import type { World } from "../../transports/contract";
+import type { HostAccess } from "../../transports/contract";
 import type { TlsOptions } from "../../transports/http";
 import { localPath } from "../../transports/local-path";
 import type { ClickHouseArgs } from "./args";
 import type { ClickHouseServer } from "./query";
 
-export interface LoginArgs {
-  /** HTTP or HTTPS port. */
-  readonly port: number;
-  readonly user: string;
-  /** Name of the password among the world's secrets. */
-  readonly secret: string;
-}
-
-export function loginArgs({ name, query: { port, https, user } }: ClickHouseArgs): LoginArgs {
-  return { port: port ?? (https ? 8443 : 8123), user, secret: `${name}/password` };
-}
-
-type Https = Pick<ClickHouseArgs["query"], "caFile" | "serverName" | "insecureSkipVerify">;
-
-/** The settings for HTTPS go with the password. So no journal can have it sent without them. */
-export function secretsOf(desired: ClickHouseArgs): Record<string, string | undefined> {
-  const { password, https, caFile, serverName, insecureSkipVerify } = desired.query;
-  const { secret } = loginArgs(desired);
-  const settings: Https = { caFile, serverName, insecureSkipVerify };
-  return { [secret]: password, [httpsOf(secret)]: https ? JSON.stringify(settings) : undefined };
-}
-
-/** @param host its short name */
-export function serverOf({ step, world, args }: Work<LoginArgs>, host = step.host): ClickHouseServer {
-  return serverOn(world, host, args);
-}
-
 /** @throws Refusal if `query.caFile` cannot be read */
-export function serverOn(world: World, host: string, { port, user, secret }: LoginArgs): ClickHouseServer {
-  const https = world.secret(httpsOf(secret));
-  const tls = https === undefined ? undefined : tlsOf(JSON.parse(https) as Https);
-  return { host: world.host(host), port, user, password: world.secret(secret), tls };
+export function serverOf(on: {
+  readonly host: HostAccess;
+  readonly consumer: ClickHouseArgs;
+}): ClickHouseServer {
+  const { query } = on.consumer;
+  const { user, password, https } = query;
+  return { host: on.host, port: portOf(on.consumer), user, password, tls: https ? tlsOf(query) : undefined };
 }
 
-function httpsOf(secret: string): string {
-  return `${secret}/https`;
+/** Of HTTP or HTTPS. The server listens on it while it runs. */
+export function portOf({ query: { port, https } }: ClickHouseArgs): number {
+  return port ?? (https ? 8443 : 8123);
 }
 
-function tlsOf({ caFile, ...others }: Https): TlsOptions {
+function tlsOf({ caFile, serverName, insecureSkipVerify }: ClickHouseArgs["query"]): TlsOptions {
+  const others = { serverName, insecureSkipVerify };
   if (caFile === undefined) return others;
   try {
     return { ...others, ca: readFileSync(localPath(caFile), "utf8") };

@@ -8,13 +8,12 @@
 import { createHash } from "node:crypto";
 import { isIP } from "node:net";
 import { basename } from "node:path";
-import type { Direction } from "../driver";
 import { MigrationError } from "../../engine/errors";
 import type { ActiveSide } from "../../engine/operation";
 import type { Endpoint, HostAccess } from "../../transports/contract";
 import { listenersOn, listeningUids } from "../../transports/sockets";
 import { FIREWALL } from "../../zookeeper/live/firewall";
-import { aliasesOn, LOOPBACK, splitServer } from "./connected";
+import { aliasesOn, LOOPBACK, splitServer } from "../connected";
 
 /** The rules for one consumer and one ensemble. */
 export interface Block {
@@ -22,10 +21,6 @@ export interface Block {
   readonly migration: string;
   readonly consumer: string;
   readonly side: ActiveSide;
-}
-
-export function sideNames({ restore }: Pick<Direction, "restore">): Record<"left" | "joined", ActiveSide> {
-  return restore ? { left: "target", joined: "source" } : { left: "source", joined: "target" };
 }
 
 /** The user that ClickHouse runs as, or why the firewall cannot keep it from an ensemble. */

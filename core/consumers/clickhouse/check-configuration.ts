@@ -5,7 +5,7 @@
 import { EditError } from "../../editors/errors";
 import { Refusal, type Problem } from "../../engine/errors";
 import { formatNodes, serversOf, writeNodes, type ConfigLocation, type Node } from "./config-file";
-import type { ConfigFile, Configuration } from "./configuration";
+import type { ParsedFile, Configuration } from "./configuration";
 import type { ClickHouseArgs } from "./args";
 import { elementOf, ensembleOf } from "./loaded";
 import type { Preflight } from "./observe";
@@ -51,7 +51,7 @@ const ADDRESS_ADVICE = "If it is the same server, set its address to the one tha
 /** A reload takes all files or none, and a server does not start with a broken one. */
 export function checkFiles({ name, configuration }: Configured, { unloaded }: Preflight): Problem[] {
   if (!configuration.loaded) return [];
-  const isEdited = ({ path }: ConfigFile) => configuration.edited.some((one) => one.path === path);
+  const isEdited = ({ path }: ParsedFile) => configuration.edited.some((one) => one.path === path);
   return [...configuration.files.filter((file) => !isEdited(file)), ...unloaded].flatMap(
     ({ path, content, error }) => {
       const where = `${name}:${path}`;

@@ -1,32 +1,29 @@
-/** The reasons not to move a ClickHouse replica set, and the diffs that a reviewer sees. Pure. */
+/** The reasons not to move a ClickHouse replica set. Pure. */
 import { isDeepStrictEqual } from "node:util";
-import { checksumsOf, type Direction } from "../driver";
-import { diffsOf } from "../../editors/diffs";
-import { decodeText } from "../../editors/text";
+import { isRollback, type Between } from "../driver";
+import type { FromTo } from "../../zookeeper/define-step";
 import type { Problem } from "../../engine/errors";
-import type { Side } from "../../zookeeper/side";
-import { sideNames } from "./block";
 import { checkClaims, checkEditable, checkFiles, checkUsesSource, noPlace } from "./check-configuration";
-import { nodesOf, secretsIn, writeEach } from "./config-file";
+import { serversOf } from "./config-file";
 import type { Configuration } from "./configuration";
 import type { ClickHouseArgs } from "./args";
 import { problemsOf } from "./health";
 import { isWell, type ClickHouseFacts, type Preflight, type ReplicaServerFacts } from "./observe";
 
 export function checkClickHouse(
-  desired: ClickHouseArgs,
-  facts: ClickHouseFacts,
-  options: Direction & { readonly healthMatters: boolean },
+  move: Between<ClickHouseArgs> & { readonly facts: ClickHouseFacts },
+  healthMatters: boolean,
 ): Problem[] {
-  const problems = facts.servers.flatMap((server) => checkServer(desired, server, options));
-  return options.healthMatters ? [...problems, ...checkUndeclared(facts)] : problems;
+  const problems = move.facts.servers.flatMap((server) => checkServer(move, server, healthMatters));
+  return healthMatters ? [...problems, ...checkUndeclared(move.facts)] : problems;
 }
 
 function checkServer(
-  desired: ClickHouseArgs,
+  move: Between<ClickHouseArgs>,
   server: ReplicaServerFacts,
-  { healthMatters, ...direction }: Direction & { readonly healthMatters: boolean },
+  healthMatters: boolean,
 ): Problem[] {
+  const { consumer } = move;
   const { name, configuration, preflight, silence } = server;
   if (!configuration) {
     return [
@@ -45,56 +42,28 @@ function checkServer(
     healthMatters && preflight
       ? [
           ...checkUsesSource(configured, preflight),
-          ...checkClaims(configured, desired, preflight),
-          ...checkDatabase(name, desired, preflight),
+          ...checkClaims(configured, consumer, preflight),
+          ...checkDatabase(name, consumer, preflight),
         ]
       : [];
   const files = [
     ...checkEditable(configured),
-    ...changedIn(configuration, direction).flatMap((path) => server.obstacles?.get(path) ?? []),
+    ...changedIn(configuration, move).flatMap((path) => server.obstacles?.get(path) ?? []),
     // A rollback of a server that does not work is tried all the same.
     ...(preflight && (healthMatters || isWell(server)) ? checkFiles(configured, preflight) : []),
   ];
   const isUnexplained = configuration.edited.length === 0 && uses.length + files.length === 0;
-  return [
-    ...uses,
-    ...files,
-    ...(isUnexplained ? [noPlace(configured, sideNames(direction).left)] : []),
-    ...health,
-  ];
+  return [...uses, ...files, ...(isUnexplained ? [noPlace(configured, move.from.side)] : []), ...health];
 }
 
 /** The paths of the edited files, without those that already name the wanted servers. */
-function changedIn({ edited, files, sidesOf }: Configuration, { to, restore }: Direction): string[] {
+function changedIn({ edited, files, sidesOf }: Configuration, { to }: FromTo): string[] {
   const mustChange = (path: string, element: string) => {
     const nodes = files.find((file) => file.path === path)?.elements.get(element) ?? [];
-    return restore ? sidesOf(nodes).left : !isDeepStrictEqual(nodes, nodesOf(to));
+    return isRollback({ to }) ? sidesOf(nodes).left : !isDeepStrictEqual(serversOf(nodes), to.addresses);
   };
   return edited.flatMap(({ path, elements }) =>
     elements.some((one) => mustChange(path, one)) ? [path] : [],
-  );
-}
-
-/** One unified diff for each file, with secrets masked. A file that already names the wanted nodes has none. */
-export function diffsOfClickHouse(facts: ClickHouseFacts, to: Side): Record<string, string[]> {
-  const each = editedOf(facts).map(({ name, path, content: config, elements }) => {
-    const wanted = new Map(elements.map((element) => [element, nodesOf(to)]));
-    const edit = (before: Buffer) => decodeText(writeEach(before, path, wanted)).text;
-    return diffsOf([{ name, config }], { path, edit, findSecrets: secretsIn(path) });
-  });
-  return Object.fromEntries(each.flatMap((diffs) => Object.entries(diffs)));
-}
-
-export function checksumsOfClickHouse(facts: ClickHouseFacts): Record<string, string> {
-  const each = editedOf(facts).map(({ name, path, content: config }) =>
-    checksumsOf(path, [{ name, config }]),
-  );
-  return Object.fromEntries(each.flatMap((sums) => Object.entries(sums)));
-}
-
-function editedOf({ servers }: ClickHouseFacts) {
-  return servers.flatMap(({ name, configuration }) =>
-    (configuration?.edited ?? []).map((file) => ({ name, ...file })),
   );
 }
 

@@ -2,7 +2,7 @@
  * Reads and changes the ZooKeeper nodes in a ClickHouse configuration file. ClickHouse loads both XML and YAML files,
  * and tells them apart by their names. We do the same.
  */
-import type { Edit, FindSecrets } from "../../editors/edit";
+import type { Edit } from "../../editors/edit";
 import { lineSecrets, xmlSecrets } from "../../editors/secrets";
 import { decodeText, editBytes } from "../../editors/text";
 import { listEnsembles } from "../../editors/xml/list-ensembles";
@@ -10,7 +10,10 @@ import { readZooKeeperNodes } from "../../editors/xml/read-zookeeper-nodes";
 import { setZooKeeperNodes } from "../../editors/xml/set-zookeeper-nodes";
 import { findYamlEnsemble, listYamlEnsembles } from "../../editors/yaml/find-ensemble";
 import { setYamlNodes } from "../../editors/yaml/set-zookeeper-nodes";
-import type { Side } from "../../zookeeper/side";
+import type { NamedSides } from "../../journal/originals";
+import type { HostAccess } from "../../transports/contract";
+import type { ConfigFile } from "../config-files";
+import { sidesOn, splitServer, type Sides } from "../connected";
 
 export interface Node {
   readonly host: string;
@@ -34,7 +37,7 @@ export function listNodes(config: Buffer, path: string): ReadonlyMap<string, rea
 }
 
 /** @throws EditError when the file, or the place in it, cannot be read */
-export function readNodes(config: Buffer, { path, element }: ConfigLocation): Node[] {
+function readNodes(config: Buffer, { path, element }: ConfigLocation): Node[] {
   const { text } = decodeText(config);
   const nodes = isYaml(path) ? findYamlEnsemble(text, element) : readZooKeeperNodes(text, element).nodes;
   return nodes.map(({ host, port }) => ({ host, port }));
@@ -51,24 +54,33 @@ export function writeNodes(
   return editBytes(config, edit);
 }
 
-/** The same for several elements of one file. */
-export function writeEach(
-  config: Buffer,
-  path: string,
-  wanted: ReadonlyMap<string, readonly Node[]>,
-): Buffer {
-  return [...wanted].reduce(
-    (edited, [element, nodes]) => writeNodes(edited, { path, element }, nodes),
-    config,
-  );
+/** A file that is edited. */
+export interface EditedConfig {
+  readonly path: string;
+  /** Absent if the file is gone. */
+  readonly content?: Buffer;
+  readonly elements: readonly string[];
 }
 
-export function secretsIn(path: string): FindSecrets {
-  return isYaml(path) ? lineSecrets : xmlSecrets;
+export function configFileOf({ path, content, elements }: EditedConfig): ConfigFile {
+  const nodeOf = ([host, port]: readonly [string, string]) => ({ host, port: Number(port) });
+  return {
+    path,
+    content,
+    settings: elements,
+    read: (config, element) => serversOf(readNodes(config, { path, element })),
+    write: (config, element, servers) =>
+      writeNodes(config, { path, element }, servers.map(splitServer).map(nodeOf)),
+    findSecrets: isYaml(path) ? lineSecrets : xmlSecrets,
+  };
 }
 
-export function nodesOf(side: Side): Node[] {
-  return side.servers.map(({ address }) => ({ host: address, port: side.clientPort }));
+export type SidesOf = (nodes: readonly Node[]) => NamedSides;
+
+/** @param nodes all that the function will be asked about */
+export async function sidesOfNodes(host: HostAccess, sides: Sides, nodes: readonly Node[]): Promise<SidesOf> {
+  const sidesOf = await sidesOn(host, sides, serversOf(nodes));
+  return (some) => sidesOf(serversOf(some));
 }
 
 export function formatNodes(nodes: readonly Node[]): string {

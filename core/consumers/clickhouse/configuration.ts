@@ -11,14 +11,21 @@ import { folderOf, makeFolder } from "../../journal/folder";
 import { readCutOff } from "../../journal/in-place";
 import { readOriginal } from "../../journal/originals";
 import type { HostAccess } from "../../transports/contract";
-import { listNodes, type ConfigLocation, type Node } from "./config-file";
-import type { Direction } from "../driver";
-import { sidesArgs, sidesOn, type SidesArgs, type SidesOf } from "./connected";
+import {
+  listNodes,
+  sidesOfNodes,
+  type ConfigLocation,
+  type EditedConfig,
+  type Node,
+  type SidesOf,
+} from "./config-file";
+import type { HostContext } from "../driver";
+import { serverOf } from "./asked-server";
 import type { ClickHouseArgs } from "./args";
 import { readLoaded, type Loaded } from "./loaded";
 import type { ClickHouseServer } from "./query";
 
-export interface ConfigFile {
+export interface ParsedFile {
   readonly path: string;
   /** Absent if there is no such file. */
   readonly content?: Buffer;
@@ -28,53 +35,37 @@ export interface ConfigFile {
   readonly error?: EditError;
 }
 
-/** A file that is edited. */
-export interface EditedConfig {
-  readonly path: string;
-  /** Absent if the file is gone. */
-  readonly content?: Buffer;
-  readonly elements: readonly string[];
-}
-
 export interface Configuration {
   /** Absent if it cannot be read. */
   readonly loaded?: Loaded;
   /** Why not. */
   readonly unread?: MigrationError;
   /** The files that the server has loaded, or else the recorded ones. */
-  readonly files: readonly ConfigFile[];
+  readonly files: readonly ParsedFile[];
   readonly edited: readonly EditedConfig[];
   /** Which ensembles some nodes of these files name, with names resolved on that host. */
   readonly sidesOf: SidesOf;
 }
 
-/** `path` and `element` are the user's claims. They count only while the server is down and there is no record. */
-export interface SearchArgs extends SidesArgs, Partial<ConfigLocation> {
-  readonly consumer: string;
-}
-
-export function searchArgs(
-  { name, configPath, element }: ClickHouseArgs,
-  direction: Pick<Direction, "from" | "to">,
-): SearchArgs {
-  return { consumer: name, path: configPath, element, ...sidesArgs(direction) };
-}
-
-export interface Search extends SearchArgs {
-  readonly migration: string;
-}
+type Search = Omit<HostContext<ClickHouseArgs>, "facts">;
 
 /** The place of the published procedure. Version 0.2 edited it by default, and left no record. */
 const METRIKA: ConfigLocation = { path: "/etc/clickhouse-server/metrika.xml", element: "zookeeper-servers" };
 
-export async function readConfiguration(server: ClickHouseServer, search: Search): Promise<Configuration> {
-  const { host } = server;
-  const { migration, path = METRIKA.path, element = METRIKA.element } = search;
-  const [asked, recorded] = await Promise.all([askLoaded(server), readRecord(host, search)]);
+/** `configPath` and `element` are the user's claims. They count only while the server is down and there is no record. */
+export async function readConfiguration(search: Search): Promise<Configuration> {
+  const { host } = search;
+  const { migration } = search.world;
+  const { configPath: path = METRIKA.path, element = METRIKA.element } = search.consumer;
+  const [asked, recorded] = await Promise.all([askLoaded(serverOf(search)), readRecord(search)]);
   const known = recorded ?? [{ path, element }];
   const files = await readFiles(host, migration, asked.loaded?.files ?? known.map((one) => one.path));
   const lists = files.flatMap(({ elements }) => [...elements.values()]);
-  const sidesOf = await sidesOn(host, search, [...lists, ...(asked.loaded?.ensembles.values() ?? [])].flat());
+  const sidesOf = await sidesOfNodes(
+    host,
+    search,
+    [...lists, ...(asked.loaded?.ensembles.values() ?? [])].flat(),
+  );
   const named = files.flatMap((file) =>
     [...file.elements].flatMap(([name, nodes]) => {
       const { joined, left } = sidesOf(nodes);
@@ -89,11 +80,11 @@ export async function readConfiguration(server: ClickHouseServer, search: Search
   return { ...asked, files, sidesOf, edited: byFile([...named, ...(areOurs ? changed : [])], files) };
 }
 
-function isLost({ content, error }: ConfigFile): boolean {
+function isLost({ content, error }: ParsedFile): boolean {
   return content === undefined || error !== undefined;
 }
 
-function byFile(places: readonly ConfigLocation[], files: readonly ConfigFile[]): EditedConfig[] {
+function byFile(places: readonly ConfigLocation[], files: readonly ParsedFile[]): EditedConfig[] {
   return files.flatMap(({ path, content }) => {
     const elements = [...new Set(places.filter((one) => one.path === path).map((one) => one.element))];
     return elements.length > 0 ? [{ path, content, elements }] : [];
@@ -113,8 +104,8 @@ export function readFiles(
   host: HostAccess,
   migration: string,
   paths: readonly string[],
-): Promise<ConfigFile[]> {
-  const read = async (path: string): Promise<ConfigFile> => {
+): Promise<ParsedFile[]> {
+  const read = async (path: string): Promise<ParsedFile> => {
     const [cutOff, file] = await Promise.all([readCutOff({ host, migration, path }), host.readFile(path)]);
     const content = cutOff ?? file;
     try {
@@ -129,19 +120,16 @@ export function readFiles(
 
 const recordSchema = z.array(z.object({ path: z.string().startsWith("/"), element: z.string() })).min(1);
 
-export async function writeRecord(
-  host: HostAccess,
-  search: Search,
-  edited: readonly EditedConfig[],
-): Promise<void> {
+export async function writeRecord(search: Search, edited: readonly EditedConfig[]): Promise<void> {
   const places = edited.flatMap(({ path, elements }) => elements.map((element) => ({ path, element })));
-  await makeFolder(host, search.migration);
+  const { host, world } = search;
+  await makeFolder(host, world.migration);
   await host.writeFile(recordOf(search), `${JSON.stringify(places)}\n`, { mode: "0600" });
 }
 
 /** A damaged record counts as none. The next preflight writes it again. */
-async function readRecord(host: HostAccess, search: Search): Promise<ConfigLocation[] | undefined> {
-  const file = await host.readFile(recordOf(search));
+async function readRecord(search: Search): Promise<ConfigLocation[] | undefined> {
+  const file = await search.host.readFile(recordOf(search));
   try {
     return file && recordSchema.safeParse(JSON.parse(file.toString("utf8"))).data;
   } catch (error) {
@@ -150,6 +138,6 @@ async function readRecord(host: HostAccess, search: Search): Promise<ConfigLocat
   }
 }
 
-function recordOf({ migration, consumer }: Search): string {
-  return `${folderOf(migration)}/${consumer}-config-files.json`;
+function recordOf({ world, consumer }: Search): string {
+  return `${folderOf(world.migration)}/${consumer.name}-config-files.json`;
 }

@@ -1,24 +1,18 @@
 /** Looks at a ClickHouse replica set: its configuration, its version, and the state of its replicas. */
 import { dirname, extname } from "node:path";
 import { namesOf } from "../../arguments/hosts";
-import type { Direction, Way } from "../driver";
+import { connected } from "../connected";
+import { isRollback, type ConsumerContext } from "../driver";
 import type { Problem } from "../../engine/errors";
 import { ifReachable, Refusal, MigrationError } from "../../engine/errors";
 import { checkReplace } from "../../journal/replaceable";
-import type { HostAccess, World } from "../../transports/contract";
+import type { HostAccess } from "../../transports/contract";
 import { isLoopback, readOwnAddresses } from "../../zookeeper/named-servers";
-import { loginArgs, serverOn } from "./asked-server";
+import { serverOf } from "./asked-server";
 import { observeBlockable, type Blockable } from "./block";
 import { readEngine } from "./canary";
-import type { Node } from "./config-file";
-import {
-  readConfiguration,
-  readFiles,
-  searchArgs,
-  type ConfigFile,
-  type Configuration,
-} from "./configuration";
-import { connected, sidesArgs, sidesOn } from "./connected";
+import { sidesOfNodes, type Node } from "./config-file";
+import { readConfiguration, readFiles, type ParsedFile, type Configuration } from "./configuration";
 import type { ClickHouseArgs } from "./args";
 import { checkSeesAllTables, explainSilence, problemsOf, readReplicas } from "./health";
 import type { ReplicaFacts, Silence } from "./health";
@@ -54,7 +48,7 @@ export interface ReplicaServerFacts {
 
 export interface Preflight {
   /** Files that the next reload or start would merge, but that are not loaded. */
-  readonly unloaded: readonly ConfigFile[];
+  readonly unloaded: readonly ParsedFile[];
   /** The loaded file that `configPath` is, perhaps by a link. Absent if it is none of them. */
   readonly claimed?: string;
   /** Each with whether it is on the side that is left. Empty for versions that do not tell. */
@@ -71,47 +65,40 @@ export interface ClickHouseFacts {
   readonly servers: readonly ReplicaServerFacts[];
   /** Replicas on hosts that are not declared. */
   readonly undeclared?: readonly UndeclaredReplica[];
+  readonly mayRecover?: boolean;
 }
 
-export interface Occasion extends Direction, Pick<Way, "operation"> {
-  readonly isFenced: boolean;
-}
-
-interface Looking extends Occasion {
-  readonly world: World;
-  readonly desired: ClickHouseArgs;
-}
+type Context = ConsumerContext<ClickHouseArgs>;
 
 /** @throws Refusal if `query.caFile` cannot be read */
-export async function observeClickHouse(
-  world: World,
-  desired: ClickHouseArgs,
-  occasion: Occasion,
-): Promise<ClickHouseFacts> {
-  const asked = namesOf(desired.hosts).map((name) => serverOn(world, name, loginArgs(desired)));
-  const servers = await Promise.all(
-    asked.map((server) => observeServer(server, { ...occasion, world, desired })),
-  );
+export async function observeClickHouse(context: Context): Promise<ClickHouseFacts> {
+  const { world, consumer } = context;
+  const asked = namesOf(consumer.hosts).map((name) => serverOf({ host: world.host(name), consumer }));
+  const servers = await Promise.all(asked.map((server) => observeServer(server, context)));
   const answering = asked.flatMap((server, at) => {
     const replicas = servers[at]?.replicas;
     return replicas ? [{ server, replicas }] : [];
   });
   // If a server of the set does not answer, nobody can tell which replicas are missing.
-  const canTell = occasion.operation === "move" && answering.length === servers.length;
-  return { servers, undeclared: canTell ? await findUndeclaredReplicas(answering) : [] };
+  const canTell = context.operation === "move" && answering.length === servers.length;
+  return {
+    servers,
+    undeclared: canTell ? await findUndeclaredReplicas(answering) : [],
+    mayRecover: servers.every(({ silence }) => silence?.mayPass !== false),
+  };
 }
 
 export function isWell({ replicas }: ReplicaServerFacts): boolean {
   return replicas !== undefined && problemsOf(replicas).length === 0;
 }
 
-async function observeServer(server: ClickHouseServer, looking: Looking): Promise<ReplicaServerFacts> {
+async function observeServer(server: ClickHouseServer, context: Context): Promise<ReplicaServerFacts> {
   const { host } = server;
   const { name } = host;
-  const { world, desired, operation } = looking;
+  const { operation } = context;
   try {
     const [configuration, version] = await Promise.all([
-      readConfiguration(server, { ...searchArgs(desired, looking), migration: world.migration }),
+      readConfiguration({ ...context, host }),
       readVersion(server),
     ]);
     const known = { name, configuration, version, ...sortEnsembles(configuration) };
@@ -122,7 +109,7 @@ async function observeServer(server: ClickHouseServer, looking: Looking): Promis
       ),
       reloads && operation === "move" ? observeBlockable(server) : undefined,
       // Writers wait for this plan, and it needs the tables only of servers that are restarted one by one.
-      reloads && operation === "repoint" ? {} : askServer(server, known, looking),
+      reloads && operation === "repoint" ? {} : askServer(server, known, context),
     ]);
     return { ...known, obstacles: new Map(obstacles), blockable, ...answers };
   } catch (error) {
@@ -144,16 +131,16 @@ type Known = ReplicaServerFacts & { readonly configuration: Configuration };
 async function askServer(
   server: ClickHouseServer,
   known: Known,
-  looking: Looking,
+  context: Context,
 ): Promise<Partial<ReplicaServerFacts>> {
   const { unread } = known.configuration;
   try {
     const replicas = await readReplicas(server, known.staying);
-    if (looking.operation === "repoint" || looking.isFenced) return { replicas };
+    if (context.operation === "repoint" || context.past.fencedBy !== undefined) return { replicas };
     if (unread && !(unread instanceof Refusal)) throw unread;
     await checkSeesAllTables(server);
     const [preflight, impact] = await Promise.all([
-      observePreflight(server, known, looking),
+      observePreflight(server, known, context),
       retriesInserts(known.version) ? observeImpact(server) : undefined,
     ]);
     return { replicas, preflight, impact };
@@ -166,18 +153,18 @@ async function askServer(
 async function observePreflight(
   server: ClickHouseServer,
   known: Known,
-  looking: Looking,
+  context: Context,
 ): Promise<Preflight> {
   const { host } = server;
-  const { world, desired } = looking;
+  const { world, consumer } = context;
   const files = known.configuration.loaded?.files ?? [];
   const [merged, claimed, connection, aliased, engine] = await Promise.all([
     listMerged(host, files[0]),
-    findSame(host, desired.configPath, files),
+    findSame(host, consumer.configPath, files),
     // A rollback must not wait for a target that is gone.
-    looking.restore ? { sessions: [] } : observeConnection(server, known, looking),
-    looking.restore ? [] : findAliased(host, known, looking),
-    readEngine(server, desired.query.database),
+    isRollback(context) ? { sessions: [] } : observeConnection(server, known, context),
+    isRollback(context) ? [] : findAliased(host, known, context),
+    readEngine(server, consumer.query.database),
   ]);
   const others = merged.filter((path) => !files.includes(path));
   return {
@@ -208,13 +195,12 @@ async function findSame(host: HostAccess, path: string | undefined, files: reado
 async function observeConnection(
   server: ClickHouseServer,
   { moving = [] }: Known,
-  direction: Direction,
+  sides: Context,
 ): Promise<Pick<Preflight, "sessions" | "unconnected">> {
-  const sides = sidesArgs(direction);
   try {
     const sessions = await readSessions(server);
     if (sessions) {
-      const sidesOf = await sidesOn(
+      const sidesOf = await sidesOfNodes(
         server.host,
         sides,
         sessions.map(({ node }) => node),
@@ -232,7 +218,7 @@ async function observeConnection(
   }
 }
 
-async function findAliased(host: HostAccess, known: Known, { world, from }: Looking): Promise<string[]> {
+async function findAliased(host: HostAccess, known: Known, { world, from }: Context): Promise<string[]> {
   const nodesOf = (name: string): readonly Node[] => known.configuration.loaded?.ensembles.get(name) ?? [];
   const { staying = [] } = known;
   if (staying.length === 0) return [];
@@ -241,6 +227,10 @@ async function findAliased(host: HostAccess, known: Known, { world, from }: Look
   );
   const addresses = own.flatMap((some) => [...(some ?? [])]).filter((address) => !isLoopback(address));
   const aliases = addresses.map((address) => `${address}:${from.clientPort}`);
-  const sidesOf = await sidesOn(host, { from: aliases, to: [] }, staying.flatMap(nodesOf));
+  const sidesOf = await sidesOfNodes(
+    host,
+    { from: { addresses: aliases }, to: { addresses: [] } },
+    staying.flatMap(nodesOf),
+  );
   return staying.filter((name) => sidesOf(nodesOf(name)).left);
 }

@@ -1,7 +1,10 @@
 /** A Pegasus cluster as a consumer of ZooKeeper: its meta servers, how its owners run them, and how it moves. */
 import { z } from "zod";
-import { absolutePath, command, shortName } from "../../arguments/fields";
-import { hostsSchema, userCommandSchema } from "../../arguments/hosts";
+import { absolutePath, command, serviceCommand, shortName } from "../../arguments/fields";
+import { hostsSchema } from "../../arguments/hosts";
+import { writersSchema } from "../writers";
+
+const acceptsLoss = z.boolean().meta({ mark: "acceptsLoss" }).default(false);
 
 export const pegasusSchema = z
   .strictObject({
@@ -12,10 +15,10 @@ export const pegasusSchema = z
     configPath: absolutePath
       .describe("the config.ini of the meta servers, the same path on every host")
       .meta({ examples: ["/pegasus/bin/config.ini"] }),
-    start: command
+    start: serviceCommand
       .describe("the command that starts a meta server on its own host")
       .meta({ examples: ["/usr/local/bin/start-meta"] }),
-    stop: command
+    stop: serviceCommand
       .describe("the command that stops a meta server on its own host")
       .meta({ examples: ["/usr/local/bin/stop-meta"] }),
     /**
@@ -34,7 +37,7 @@ export const pegasusSchema = z
         }),
       ])
       .describe("the command that runs Pegasus's shell")
-      .meta({ examples: ["/pegasus/run.sh shell --cluster meta1:34601,meta2:34601"] }),
+      .meta({ mark: "correctable", examples: ["/pegasus/run.sh shell --cluster meta1:34601,meta2:34601"] }),
     method: z
       .enum(["recover", "copy"])
       .describe("recover rebuilds the metadata from the replica servers, copy takes it along"),
@@ -43,20 +46,16 @@ export const pegasusSchema = z
       .describe("the znode of the metadata (Pegasus is asked for it if it is left out)")
       .meta({ examples: ["/pegasus/onebox"] }),
     /** `recover -b` */
-    skipBadNodes: z
-      .boolean()
-      .default(false)
-      .describe("whether a recovery goes on without replica servers that do not answer"),
+    skipBadNodes: acceptsLoss.describe(
+      "whether a recovery goes on without replica servers that do not answer",
+    ),
     /** `recover -l` */
-    skipLostPartitions: z
-      .boolean()
-      .default(false)
-      .describe("whether partitions of which no replica is left become empty"),
+    skipLostPartitions: acceptsLoss.describe("whether partitions of which no replica is left become empty"),
     /**
      * With `recover`, go on although duplications, backup policies and the like will not come back. With `copy`, go on
      * although the tables differ from those that were recorded before the metas stopped.
      */
-    acceptLost: z.boolean().default(false).describe("whether something of the metadata may be lost"),
+    acceptLost: acceptsLoss.describe("whether something of the metadata may be lost"),
     /** Off by default: Pegasus keeps the record of a dropped table, and its replicas until the level is `lively`. */
     canary: z
       .boolean()
@@ -66,20 +65,9 @@ export const pegasusSchema = z
       .number()
       .positive()
       .default(300)
-      .describe("the seconds until every partition must be fully healthy again"),
-    writers: z
-      .strictObject({
-        pause: z
-          .array(userCommandSchema)
-          .default([])
-          .describe("the commands that stop the jobs that write, in this order"),
-        resume: z
-          .array(userCommandSchema)
-          .default([])
-          .describe("the commands that start those jobs again, run from the last to the first"),
-      })
-      .prefault({})
-      .describe("the jobs that write"),
+      .describe("the seconds until every partition must be fully healthy again")
+      .meta({ mark: "correctable" }),
+    writers: writersSchema.omit({ addresses: true }).prefault({}).describe("the jobs that write"),
   })
   .meta({ title: "Pegasus" });
 

@@ -1,53 +1,26 @@
 /** The reasons not to move a Pegasus cluster, and what the reviewer reads about it. Pure. */
-import type { CheckOptions } from "../driver";
-import { diffsOf } from "../../editors/diffs";
-import { lineSecrets } from "../../editors/secrets";
-import { decodeText } from "../../editors/text";
 import type { Problem } from "../../engine/errors";
-import type { Side } from "../../zookeeper/side";
-import {
-  chrootOf,
-  checkConfig,
-  hostsListFor,
-  hostsListOf,
-  lockPathOf,
-  readSettings,
-  writeSettings,
-} from "./config";
+import { movesAll, type Route } from "../../engine/route";
+import { checkConfig, chrootOf, lockPathOf, readSettings } from "./config";
 import type { PegasusArgs } from "./args";
-import type { ClusterState, PegasusFacts } from "./observe";
+import type { ClusterState, Pegasus, PegasusFacts } from "./observe";
 import type { WithoutMeta } from "./leases";
 import { findUnhealthy } from "./read/judge";
 import { PATIENCE_SECONDS } from "./restart-command";
 
-export function checkPegasus(desired: PegasusArgs, facts: PegasusFacts, options: CheckOptions): Problem[] {
+export function checkPegasus({ consumer, facts, route }: Pegasus, healthMatters: boolean): Problem[] {
   return [
-    ...facts.metas.flatMap((meta) => checkMeta(desired, meta)),
+    ...facts.metas.flatMap((meta) => checkMeta(consumer, meta)),
     // In a rollback, the file may already be as wanted.
-    ...(options.healthMatters ? facts.metas.flatMap(({ obstacles = [] }) => obstacles) : []),
-    ...checkStrategy(desired, facts, options.carries),
-    ...(options.healthMatters ? checkHealth(desired, facts) : []),
-    ...checkUncarried(desired, facts),
+    ...(healthMatters ? facts.metas.flatMap(({ obstacles = [] }) => obstacles) : []),
+    ...checkStrategy(consumer, facts, route),
+    ...(healthMatters ? checkHealth(consumer, facts) : []),
+    ...checkUncarried(consumer, facts),
   ];
 }
 
-/** One unified diff for each meta, with secrets masked. It is empty if the file already names the wanted servers. */
-export function diffsOfPegasus(
-  desired: PegasusArgs,
-  facts: PegasusFacts,
-  to: Side,
-): Record<string, string[]> {
-  // With method recover, this shows the file during the recovery. Afterwards `recover_from_replica_server` is false.
-  const recover = desired.method === "recover" ? "true" : undefined;
-  const edit = (config: Buffer) => {
-    const hostsList = hostsListFor(hostsListOf(to), readSettings(config).hostsList);
-    return decodeText(writeSettings(config, { hostsList, recover })).text;
-  };
-  return diffsOf(facts.metas, { path: desired.configPath, edit, findSecrets: lineSecrets });
-}
-
 /** Describes the cluster, one fact per line. */
-export function describePegasus(desired: PegasusArgs, facts: PegasusFacts): string[] {
+export function describePegasus(consumer: PegasusArgs, facts: PegasusFacts): string[] {
   const { cluster } = facts;
   if (!cluster) return [`no meta server answers: ${facts.silent ?? "none was asked"}`];
   const live = cluster.apps.filter((app) => app.status !== "DROPPED");
@@ -56,8 +29,8 @@ export function describePegasus(desired: PegasusArgs, facts: PegasusFacts): stri
     `primary meta ${cluster.primary ?? cluster.info.primaryMetaServer}, level ${cluster.info.level}, root ${cluster.info.zookeeperRoot}`,
     `${cluster.nodes.length} replica servers: ${cluster.nodes.map((node) => `${node.address} ${node.alive ? "ALIVE" : "UNALIVE"}`).join(", ")}`,
     `${live.length} tables, ${partitions} partitions: ${live.map((app) => app.name).join(", ")}`,
-    ...describeImpact(desired, facts.withoutMeta),
-    ...(desired.method === "copy" && facts.fencedBy !== undefined
+    ...describeImpact(consumer, facts.withoutMeta),
+    ...(consumer.method === "copy" && facts.fencedBy !== undefined
       ? [
           "a meta server runs although the last move is not finished: what it wrote is copied before anything replaces it",
         ]
@@ -88,16 +61,16 @@ export function describeImpact({ method }: PegasusArgs, leases: WithoutMeta): st
 }
 
 /** What happens if the machine that runs Pulumi is lost while the metas are stopped. */
-export function formatIfLost({ method }: PegasusArgs, movesAll: boolean): string {
+export function formatIfLost({ method }: PegasusArgs, route: Route): string {
   const lost = "if this program is lost while the meta servers are stopped";
-  if (method === "copy" && !movesAll)
+  if (method === "copy" && !movesAll(route))
     return `${lost}, the primary's host starts it again after ${PATIENCE_SECONDS} s`;
   const since = method === "copy" ? "the whole ensemble moves" : "a recovery needs them stopped";
   return `${lost}, NONE COMES BACK, since ${since}: reads and writes stop until the same command is run again`;
 }
 
-function checkMeta(desired: PegasusArgs, meta: PegasusFacts["metas"][number]): Problem[] {
-  const where = `${meta.name}:${desired.configPath}`;
+function checkMeta(consumer: PegasusArgs, meta: PegasusFacts["metas"][number]): Problem[] {
+  const where = `${meta.name}:${consumer.configPath}`;
   if (meta.unreachable !== undefined) {
     return [
       {
@@ -116,15 +89,11 @@ function checkMeta(desired: PegasusArgs, meta: PegasusFacts["metas"][number]): P
   return checkConfig(meta.config, where);
 }
 
-function checkStrategy(
-  desired: PegasusArgs,
-  facts: PegasusFacts,
-  carries: CheckOptions["carries"],
-): Problem[] {
-  const where = `${desired.name}.method`;
+function checkStrategy(consumer: PegasusArgs, facts: PegasusFacts, route: Route): Problem[] {
+  const where = `${consumer.name}.method`;
   const config = facts.metas.find((meta) => meta.config)?.config;
   const chroot = config ? chrootOf(readSettings(config).hostsList) : "";
-  if (desired.method === "recover") {
+  if (consumer.method === "recover") {
     if (chroot !== "") {
       return [
         {
@@ -135,7 +104,7 @@ function checkStrategy(
         },
       ];
     }
-    if (carries === "nothing") return [];
+    if (route.strategy === "none") return [];
     return [
       {
         where,
@@ -146,18 +115,18 @@ function checkStrategy(
     ];
   }
   if (facts.fencedBy !== undefined && facts.record?.recovers) return [halfRecovered(where)];
-  if (carries === "everything") return [];
-  const below = rootOf(desired, facts);
+  if (movesAll(route)) return [];
+  const below = rootOf(consumer, facts);
   const root = below === undefined ? undefined : `${chroot}${below}`;
-  const covered = carries !== "nothing" && root !== undefined && carries.some((one) => isBelow(root, one));
+  const covered = root !== undefined && route.roots?.some((one) => isBelow(root, one));
   if (covered || root === undefined) return [];
   return [
     {
       where,
       found:
-        carries === "nothing"
+        route.roots === undefined
           ? "copy, while the strategy copies nothing"
-          : `copy, while the strategy copies ${carries.join(", ")} alone`,
+          : `copy, while the strategy copies ${route.roots.join(", ")} alone`,
       expected: `the cluster's root ${root} among what is copied`,
       fix: `Set strategy: { kind: tree, roots: [${root}] }, or use method recover with strategy { kind: none }.`,
     },
@@ -176,19 +145,19 @@ function halfRecovered(where: string): Problem {
   };
 }
 
-function checkHealth(desired: PegasusArgs, facts: PegasusFacts): Problem[] {
+function checkHealth(consumer: PegasusArgs, facts: PegasusFacts): Problem[] {
   if (!facts.cluster || facts.envsUnread !== undefined) {
     return [
       {
-        where: desired.name,
+        where: consumer.name,
         found: facts.silent ?? facts.envsUnread ?? "no answer",
         expected: "a meta server that leads, asked through the shell",
         fix: "Fix the cluster, or the argument shell: it is the command as you type it, --cluster included.",
       },
     ];
   }
-  return findTroubles(facts.cluster, Object.keys(desired.metas)).map((found) => ({
-    where: desired.name,
+  return findTroubles(facts.cluster, Object.keys(consumer.metas)).map((found) => ({
+    where: consumer.name,
     found,
     expected: "every node ALIVE and every partition fully healthy before the move begins",
     fix: "Fix it first: after the move nobody could tell what caused the problem, and a recovery would lose what only that node has.",
@@ -224,20 +193,20 @@ function findLosses({ method }: PegasusArgs, facts: PegasusFacts): string[] {
 }
 
 /** What the reviewer must know about the metadata, if it is recovered. */
-export function formatRecovered(desired: PegasusArgs, facts: PegasusFacts): string[] {
-  if (desired.method !== "recover") return [];
+export function formatRecovered(consumer: PegasusArgs, facts: PegasusFacts): string[] {
+  if (consumer.method !== "recover") return [];
   return [
     "tables keep their envs; a replica server may use older ones until its next config sync (config_sync_interval_ms)",
-    ...(desired.acceptLost ? findLosses(desired, facts) : []).map(
+    ...(consumer.acceptLost ? findLosses(consumer, facts) : []).map(
       (what) => `accepted with acceptLost: ${what}`,
     ),
   ];
 }
 
-function checkUncarried(desired: PegasusArgs, facts: PegasusFacts): Problem[] {
-  const found = desired.acceptLost ? [] : findLosses(desired, facts);
+function checkUncarried(consumer: PegasusArgs, facts: PegasusFacts): Problem[] {
+  const found = consumer.acceptLost ? [] : findLosses(consumer, facts);
   return found.map((what) => ({
-    where: desired.name,
+    where: consumer.name,
     found: what,
     expected: "nothing that a recovery does not bring back",
     fix: "Use method copy. Or note it down to set it up again, and set acceptLost: true.",
@@ -245,17 +214,17 @@ function checkUncarried(desired: PegasusArgs, facts: PegasusFacts): Problem[] {
 }
 
 /** Path of the metadata below the chroot. */
-export function rootOf(desired: PegasusArgs, facts: PegasusFacts): string | undefined {
-  return desired.clusterRoot ?? facts.cluster?.info.zookeeperRoot ?? facts.record?.root;
+export function rootOf(consumer: PegasusArgs, facts: PegasusFacts): string | undefined {
+  return consumer.clusterRoot ?? facts.cluster?.info.zookeeperRoot ?? facts.record?.root;
 }
 
 /** Paths of the metadata and of the queue for the metas' lock, with the chroot. Undefined if they are not known. */
 export function znodesOf(
-  desired: PegasusArgs,
+  consumer: PegasusArgs,
   facts: PegasusFacts,
 ): { readonly root: string; readonly queue: string } | undefined {
   const config = facts.metas.find((meta) => meta.config)?.config;
-  const root = rootOf(desired, facts);
+  const root = rootOf(consumer, facts);
   if (!config || root === undefined) return undefined;
   const chroot = chrootOf(readSettings(config).hostsList);
   return {
@@ -265,8 +234,8 @@ export function znodesOf(
 }
 
 /** The queue for the metas' lock. It is never copied: a lock without an owner would keep every meta from leading. */
-export function excludedOf(desired: PegasusArgs, facts: PegasusFacts): string[] {
-  const znodes = znodesOf(desired, facts);
+export function excludedOf(consumer: PegasusArgs, facts: PegasusFacts): string[] {
+  const znodes = znodesOf(consumer, facts);
   return znodes ? [znodes.queue] : [];
 }
 

@@ -4,7 +4,6 @@ import { setIniValues } from "../../editors/ini/set-ini-values";
 import { getIniValue, type IniChange } from "../../editors/ini/parse-ini";
 import { decodeText, editBytes } from "../../editors/text";
 import type { Problem } from "../../engine/errors";
-import type { Side } from "../../zookeeper/side";
 
 /** The two values that a migration changes. */
 export interface ZooKeeperSettings {
@@ -31,11 +30,6 @@ export function writeSettings(config: Buffer, settings: ZooKeeperSettings): Buff
     changes.push({ section: "meta_server", key: "recover_from_replica_server", value: settings.recover });
   }
   return editBytes(config, (text) => setIniValues(text, changes).edits);
-}
-
-/** `10.0.0.1:2181,10.0.0.2:2181` */
-export function hostsListOf(side: Side): string {
-  return side.servers.map(({ address }) => `${address}:${side.clientPort}`).join(",");
 }
 
 /** The new servers under the chroot that the old list had. */

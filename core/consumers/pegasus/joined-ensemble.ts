@@ -2,11 +2,11 @@
  * Which ensemble a meta server works with. Files name the same servers in different ways: we write their addresses,
  * users may write host names, or only some of the servers.
  */
-import type { Direction } from "../driver";
+import { isRollback, type Between } from "../driver";
 import { ifReachable } from "../../engine/errors";
 import { readUnexpectedStarts } from "../../journal/unexpected-starts";
 import type { HostAccess, World } from "../../transports/contract";
-import { hostsListOf, readSettings } from "./config";
+import { readSettings } from "./config";
 import type { PegasusArgs } from "./args";
 import { observeLoaded } from "./loaded";
 import { isComingBack, readCameBackWith } from "./meta-service";
@@ -34,11 +34,13 @@ export type ForbiddenEnsemble = JoinedEnsemble & {
   readonly since?: string;
 };
 
-export function joinedEnsemble(
-  { configPath }: PegasusArgs,
-  { from, to, restore }: Direction,
-): JoinedEnsemble {
-  return { path: configPath, servers: hostsListOf(to), left: hostsListOf(from), restore };
+export function joinedEnsemble({ consumer, from, to }: Between<PegasusArgs>): JoinedEnsemble {
+  return {
+    path: consumer.configPath,
+    servers: to.connectString,
+    left: from.connectString,
+    restore: isRollback({ to }),
+  };
 }
 
 /**

@@ -11,6 +11,7 @@
  * `slave_failure_detector_with_multimaster::end_ping`. Real servers with two metas kept their leases for 11.9 s each
  * time, and lost them after 12.7 s.
  */
+import { z } from "zod";
 import type { HostAccess } from "../../transports/contract";
 import { getIniValue } from "../../editors/ini/parse-ini";
 import { decodeText } from "../../editors/text";
@@ -31,6 +32,8 @@ export type Lease = Readonly<Record<Key, number>> & {
 };
 type Key = keyof typeof SHIPPED;
 const KEYS = Object.keys(SHIPPED) as readonly Key[];
+
+export const leaseSchema = z.record(z.enum(KEYS), z.number());
 
 /** How long a replica server waits before it tries the next meta. */
 const NEXT_META_SECONDS = 1;

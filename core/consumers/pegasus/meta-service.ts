@@ -12,9 +12,7 @@ import { folderOf } from "../../journal/folder";
 import type { HostAccess, World } from "../../transports/contract";
 import { isFree, stopServer } from "../../zookeeper/service/stop-server";
 import { readSettings } from "./config";
-import type { PegasusArgs } from "./args";
 import * as restart from "./restart-command";
-import type { MetaPort } from "./running";
 
 /**
  * Time within which a meta must lead. It is longer than the session time-out of the largest clusters, since the lock
@@ -35,7 +33,7 @@ export interface MetaService {
   readonly comesBack?: boolean;
 }
 
-/** A meta server on its host. The work of a step is one. */
+/** A meta server on its host. */
 export interface Meta<Args = MetaService> {
   readonly world: Pick<World, "migration" | "ending">;
   readonly host: HostAccess;
@@ -43,10 +41,6 @@ export interface Meta<Args = MetaService> {
 }
 
 type MetaAtPort = Meta<Pick<MetaService, "port">>;
-
-export function serviceOf({ start, stop, configPath }: PegasusArgs, { port }: MetaPort): MetaService {
-  return { port, path: configPath, start, stop };
-}
 
 /** For the reviewer, after the stop command of a meta that {@link MetaService.comesBack}. */
 export const COMES_BACK = `its host starts it again if this program is silent for ${restart.PATIENCE_SECONDS} s`;
@@ -71,7 +65,7 @@ export async function checkTools(host: HostAccess): Promise<Problem[]> {
  * Whether the meta is stopped, and stays so. A start that is under way is awaited first. One that still waits is held
  * back until this operation ends if the meta `comesBack`, and is cancelled otherwise.
  */
-export async function disableServer(meta: Meta): Promise<Observation<never>> {
+export async function keepStopped(meta: Meta): Promise<Observation<never>> {
   const { host, args } = meta;
   if (!args.comesBack) await tell(meta, "cancel");
   else if ((await tell(meta, "hold")) === "waits") void keepHolding(meta);
@@ -79,7 +73,7 @@ export async function disableServer(meta: Meta): Promise<Observation<never>> {
 }
 
 /**
- * Ends the meta and waits until its process is gone. Call {@link disableServer} right after it.
+ * Ends the meta and waits until its process is gone. Call {@link keepStopped} right after it.
  * @throws MigrationError when it does not end
  */
 export async function stopService(meta: Meta): Promise<void> {

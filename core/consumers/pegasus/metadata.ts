@@ -8,9 +8,8 @@
  */
 import { z } from "zod";
 import { HostUnreachable, MigrationError } from "../../engine/errors";
-import type { World } from "../../transports/contract";
-import { connectZooKeeper, type ZooKeeperClient } from "../../zookeeper/client/zkwire";
-import type { Side } from "../../zookeeper/side";
+import type { ZooKeeperClient } from "../../zookeeper/client/zkwire";
+import type { Ensemble } from "../../zookeeper/ensemble";
 import { envsSchema, parseJson } from "./read/envs";
 import { isCanary } from "./read/judge";
 import type { TableSettings } from "./table-settings";
@@ -21,27 +20,15 @@ import type { TableSettings } from "./table-settings";
  */
 export const RECOVERING = "pulumi-zookeeper-recovering";
 
-/** An ensemble as a step stores it. */
-export interface Servers {
-  /** Names of their hosts. */
-  readonly servers: readonly string[];
-  readonly clientPort: number;
-}
-
-export function serversOf({ servers, clientPort }: Side): Servers {
-  return { servers: servers.map(({ name }) => name), clientPort };
-}
-
 /** Runs `use` with the first server that serves, once it has caught up. @throws the last server's error if none does */
 export async function withEnsemble<T>(
-  world: World,
-  { servers, clientPort }: Servers,
+  { servers }: Ensemble,
   use: (client: ZooKeeperClient) => Promise<T>,
 ): Promise<T> {
   let failure = new MigrationError("found no ZooKeeper server to ask; expected at least one");
-  for (const name of servers) {
+  for (const server of servers) {
     try {
-      const client = await connectZooKeeper({ host: world.host(name), port: clientPort });
+      const client = await server.connect();
       try {
         await client.sync();
         return await use(client);
@@ -112,11 +99,11 @@ export interface Metadata {
  * @returns undefined if no server tells
  */
 export async function observeMetadata(
-  world: World,
-  where: Servers & { readonly root: string; readonly lock: string },
+  ensemble: Ensemble,
+  where: { readonly root: string; readonly lock: string },
 ): Promise<Metadata | undefined> {
   try {
-    return await withEnsemble(world, where, (client) => readMetadata(client, where));
+    return await withEnsemble(ensemble, (client) => readMetadata(client, where));
   } catch (error) {
     if (error instanceof MigrationError) return undefined;
     throw error;

@@ -9,17 +9,17 @@ import { MigrationError } from "../../engine/errors";
 import { checkReplace } from "../../journal/replaceable";
 import type { World } from "../../transports/contract";
 import { addressOf } from "../../zookeeper/args";
-import type { Side } from "../../zookeeper/side";
+import type { Ensemble } from "../../zookeeper/ensemble";
+import type { ConsumerMove } from "../driver";
 import { explicitNameOf, lockPathOf, metaPortOf, SHIPPED_META_PORT } from "./config";
 import type { PegasusArgs } from "./args";
 import { leaseIn, observeLeases, withoutMeta, type WithoutMeta } from "./leases";
-import { findReturning, isDropped, observeMetadata, serversOf } from "./metadata";
+import { findReturning, isDropped, observeMetadata } from "./metadata";
 import { checkTools, isComingBack } from "./meta-service";
 import { formatShellFailure } from "./read/answer";
 import { LOOK_AT_CLUSTER, type Cluster } from "./read/cluster";
 import type { ClusterRecord } from "./record";
-import type { MetaPort } from "./running";
-import { askShell, type ShellPlace } from "./shell";
+import { askShell, placeOf, type ShellPlace } from "./shell";
 import { observeSettings } from "./table-settings";
 
 export interface MetaFacts {
@@ -67,15 +67,12 @@ export interface PegasusFacts {
 }
 
 /** What the user wants for a cluster, and what we found. Its steps are planned from both. */
-export interface Pegasus {
-  readonly desired: PegasusArgs;
-  readonly facts: PegasusFacts;
-}
+export type Pegasus = ConsumerMove<PegasusArgs, PegasusFacts> & { readonly facts: PegasusFacts };
 
 /** What the journal says about a cluster. */
 export interface FromJournal {
   /** The side that is left. */
-  readonly from: Side;
+  readonly from: Ensemble;
   /**
    * Which side has the newest metadata. That is the side where a meta led last. `unknown` means that a repointing
    * stopped halfway. Then the root on the side that is left tells.
@@ -87,14 +84,14 @@ export interface FromJournal {
 
 export async function observePegasus(
   world: World,
-  desired: PegasusArgs,
+  consumer: PegasusArgs,
   { from, newest, fencedBy, record }: FromJournal,
 ): Promise<PegasusFacts> {
-  const metas = await observeMetas(world, desired);
-  const shell = shellPlace(desired, metas);
+  const metas = await observeMetas(world, consumer);
+  const shell = shellPlace(consumer, metas);
   const cluster = await observeCluster(world, shell, metas);
   const seen = typeof cluster === "string" ? undefined : cluster;
-  const root = desired.clusterRoot ?? seen?.info.zookeeperRoot ?? record?.root;
+  const root = consumer.clusterRoot ?? seen?.info.zookeeperRoot ?? record?.root;
   const configured = metas.find((meta) => meta.config);
   const config = configured?.config;
   const lease = leaseIn(config);
@@ -103,8 +100,8 @@ export async function observePegasus(
   const settings = seen && (await observeSettings(world, shell, seen.apps));
   // Only for a recovery: a copy takes everything along, and clients may be waiting.
   const left =
-    desired.method === "recover" && root !== undefined && config
-      ? await observeMetadata(world, { ...serversOf(from), root, lock: lockPathOf(config, root) })
+    consumer.method === "recover" && root !== undefined && config
+      ? await observeMetadata(from, { root, lock: lockPathOf(config, root) })
       : undefined;
   return {
     metas,
@@ -124,26 +121,22 @@ export async function observePegasus(
   };
 }
 
-/** A shell that is given as a string runs on a meta's host. We list them all, since one may die during the plan. */
-function shellPlace(desired: PegasusArgs, metas: readonly MetaFacts[]): ShellPlace {
+function shellPlace(consumer: PegasusArgs, metas: readonly MetaFacts[]): ShellPlace {
   const asked = metas.map(({ name, port, names }) => ({ name, port, names }));
-  if (typeof desired.shell !== "string") return { ...desired.shell, metas: asked };
-  const on = metas.find((meta) => meta.unreachable === undefined)?.name ?? metas[0]?.name;
-  const others = metas.flatMap(({ name }) => (name === on ? [] : [name]));
-  return { run: desired.shell, on, others, metas: asked };
+  return placeOf(consumer, asked, metas.find((meta) => meta.unreachable === undefined)?.name);
 }
 
-export function observeMetas(world: World, desired: PegasusArgs): Promise<MetaFacts[]> {
-  return Promise.all(namesOf(desired.metas).map((name) => observeMeta(world, desired, name)));
+export function observeMetas(world: World, consumer: PegasusArgs): Promise<MetaFacts[]> {
+  return Promise.all(namesOf(consumer.metas).map((name) => observeMeta(world, consumer, name)));
 }
 
-async function observeMeta(world: World, desired: PegasusArgs, name: string): Promise<MetaFacts> {
-  const address = addressOf(desired.metas, name);
+async function observeMeta(world: World, consumer: PegasusArgs, name: string): Promise<MetaFacts> {
+  const address = addressOf(consumer.metas, name);
   try {
     const host = world.host(name);
     const [config, ofFile, ofTools, hostNames] = await Promise.all([
-      host.readFile(desired.configPath),
-      checkReplace(host, desired.configPath),
+      host.readFile(consumer.configPath),
+      checkReplace(host, consumer.configPath),
       checkTools(host),
       host.script("hostname; hostname -f 2>/dev/null; true"),
     ]);
@@ -169,10 +162,6 @@ async function observeMeta(world: World, desired: PegasusArgs, name: string): Pr
   }
 }
 
-export function portsOf({ metas }: PegasusFacts): MetaPort[] {
-  return metas.map(({ name, port }) => ({ name, port }));
-}
-
 /** The cluster as the leading meta reports it, or the reason why there is no answer. */
 export async function observeCluster(
   world: World,
@@ -195,17 +184,17 @@ export async function observeCluster(
  * Facts for a plan that is only shown. No host is asked.
  * @param leaseSeconds as known from before; if it is missing, the value that Pegasus comes with is used
  */
-export function offlinePegasus(desired: PegasusArgs, leaseSeconds?: number): PegasusFacts {
-  const metas = namesOf(desired.metas).map((name) => ({
+export function offlinePegasus(consumer: PegasusArgs, leaseSeconds?: number): PegasusFacts {
+  const metas = namesOf(consumer.metas).map((name) => ({
     name,
-    address: addressOf(desired.metas, name),
+    address: addressOf(consumer.metas, name),
     port: SHIPPED_META_PORT,
     names: [],
   }));
   const shipped = withoutMeta([], metas.length);
   return {
     metas,
-    shell: shellPlace(desired, metas),
+    shell: shellPlace(consumer, metas),
     withoutMeta: { ...shipped, stoppedAfter: leaseSeconds ?? shipped.stoppedAfter },
     leftHasNewest: true,
   };

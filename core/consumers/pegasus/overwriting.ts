@@ -1,44 +1,54 @@
 /** A move by copy must not overwrite what a meta server wrote on the other ensemble after the last move. */
-import type { FenceDirection } from "../driver";
+import { z } from "zod";
 import { Refusal } from "../../engine/errors";
-import type { World } from "../../transports/contract";
-import { hostsListOf } from "./config";
-import { findMetasOn, joinedEnsemble, type ForbiddenEnsemble } from "./joined-ensemble";
+import { movesAll } from "../../engine/route";
+import { nameParam } from "../../zookeeper/define-step";
+import type { ConsumerStepContext } from "../define-step";
+import type { PegasusArgs } from "./args";
+import { findMetasOn, joinedEnsemble } from "./joined-ensemble";
 import type { Pegasus } from "./observe";
 import type { MetaPort } from "./running";
 
 /** What the steps before a copy need to know. */
-export interface Overwriting {
-  /** The servers that we copy from. */
-  readonly from: string;
-  /** The ensemble that the copy overwrites. Absent if nothing is overwritten, or if the user accepts the loss. */
-  readonly over?: ForbiddenEnsemble;
-}
+export const overwritingParams = z.object({
+  /** False if nothing is overwritten, or if the user accepts the loss. */
+  copiesOver: z.boolean(),
+  /** Id of the move that stopped the metas; absent if they work. */
+  since: nameParam.optional(),
+});
+type Overwriting = z.output<typeof overwritingParams>;
 
-export function overwritingOf({ desired, facts }: Pegasus, direction: FenceDirection): Overwriting {
-  const copiesOver = direction.toServes && desired.method === "copy" && !desired.acceptLost;
+export function overwritingOf({ consumer, facts, route }: Pegasus): Overwriting {
   return {
-    from: hostsListOf(direction.from),
-    over: copiesOver
-      ? { consumer: desired.name, since: facts.fencedBy, ...joinedEnsemble(desired, direction) }
-      : undefined,
+    copiesOver: !movesAll(route) && consumer.method === "copy" && !consumer.acceptLost,
+    since: facts.fencedBy,
   };
 }
 
 /** Call it before metas are recorded, stopped or copied. @throws Refusal that names the metas that wrote there */
 export async function refuseOverwriting(
-  world: World,
-  { over, from }: Overwriting,
+  context: ConsumerStepContext<PegasusArgs, Overwriting>,
   metas: readonly MetaPort[],
 ): Promise<void> {
-  if (!over) return;
-  const running = await findMetasOn(world, metas, over);
+  const {
+    world,
+    consumer,
+    from,
+    to,
+    params: { copiesOver, since },
+  } = context;
+  if (!copiesOver) return;
+  const running = await findMetasOn(world, metas, {
+    ...joinedEnsemble(context),
+    consumer: consumer.name,
+    since,
+  });
   if (running.length === 0) return;
   throw new Refusal([
     {
       where: running.join(", "),
-      found: `a meta server that was started on ${over.servers}, which this move copies over`,
-      expected: `none there: what it wrote is not on ${from}`,
+      found: `a meta server that was started on ${to.connectString}, which this move copies over`,
+      expected: `none there: what it wrote is not on ${from.connectString}`,
       fix:
         "Run pulumi up once with active as it was before: that also copies what it wrote. Then move again. If it wrote nothing " +
         "important, acceptLost: true copies over it; a dump of it is kept.",

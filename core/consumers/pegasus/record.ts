@@ -2,9 +2,10 @@
  * The state of a cluster just before its metas stopped. It is the backup that the published procedure asks for (`ls`,
  * `nodes`), and the proof afterwards compares with it. It is kept in the journal, and in a file beside it.
  */
+import { z } from "zod";
 import { MigrationError } from "../../engine/errors";
 import type { App } from "./read/apps";
-import type { MetaLevel } from "./read/meta-level";
+import { META_LEVELS, type MetaLevel } from "./read/meta-level";
 import type { ReplicaServer } from "./read/nodes";
 
 export interface ClusterRecord {
@@ -28,6 +29,16 @@ export interface ClusterRecord {
   /** Seconds without a meta after which every replica server is INACTIVE. */
   readonly leaseSeconds: number;
 }
+
+/** What reaches Pegasus's shell or ZooKeeper. The rest of a record is only compared, and older releases wrote less. */
+const used = z.object({
+  level: z.enum(META_LEVELS),
+  root: z.string().startsWith("/"),
+  nodes: z.array(z.object({ address: z.string().regex(/^\S+$/) })),
+  apps: z.array(z.object({})),
+});
+
+export const recordSchema = z.custom<ClusterRecord>((record) => used.safeParse(record).success);
 
 /** For a step that runs after the metas stopped. @throws MigrationError if there was no record when the move was planned */
 export function recordIn({ record }: { readonly record?: ClusterRecord }): ClusterRecord {

@@ -10,9 +10,11 @@
  * HTTP under `/meta/` is never used, since a meta that is still starting would crash.
  */
 import { setTimeout as pause } from "node:timers/promises";
+import { namesOf } from "../../arguments/hosts";
 import { CommandFailed, HostUnreachable, UnknownHost } from "../../engine/errors";
 import type { HostAccess, RunResult, World } from "../../transports/contract";
 import { quote } from "../../transports/quote";
+import type { PegasusArgs } from "./args";
 import type { ShellAnswer } from "./read/answer";
 import { readShell, type Reader } from "./read/shell";
 import { thatMayAnswer } from "./running";
@@ -33,6 +35,20 @@ export interface AskedMeta {
   readonly port: number;
   /** The names that `--cluster` may use for it, as `host:port`. */
   readonly names: readonly string[];
+}
+
+/**
+ * A shell that is given as a string runs on a meta's host. We list them all, since one may die during the plan.
+ * @param first the one to try first
+ */
+export function placeOf(
+  { shell, metas: hosts }: PegasusArgs,
+  metas: readonly AskedMeta[],
+  first?: string,
+): ShellPlace {
+  if (typeof shell !== "string") return { ...shell, metas };
+  const [on, ...others] = namesOf(hosts).sort((a, b) => Number(b === first) - Number(a === first));
+  return { run: shell, on, others, metas };
 }
 
 /**

@@ -37,7 +37,7 @@ export function sidesInList(
 }
 
 /** The servers in a `hosts_list`, without its chroot. */
-function serversIn(hostsList: string): readonly string[] {
+export function serversIn(hostsList: string): readonly string[] {
   return hostsList
     .replace(/\/.*$/, "")
     .split(",")

@@ -4,57 +4,76 @@
  * Nothing on a host shows whether such a command has run. Only the journal knows. So a resumed run may run a command a
  * second time, and the documentation asks for commands that can be repeated.
  */
+import { z } from "zod";
 import { isTakenOut, MigrationError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { defineStep, runsOnce } from "../../zookeeper/define-step";
 import type { UserCommand } from "../../transports/contract";
+import { nameParam, runsOnce, stepDefiner } from "../../zookeeper/define-step";
+import type { ConsumerArgs } from "../driver";
 
-interface Args {
-  readonly command: UserCommand;
-  /** The commands that undo the whole list. Only the first command of a list has them. */
-  readonly undo: readonly UserCommand[];
+/** A consumer, and the user's checks of it. */
+interface Commands {
+  readonly consumer: ConsumerArgs;
+  readonly verify?: readonly UserCommand[];
 }
 
-/** For the report. */
-interface Outcome {
-  readonly exitCode: number;
-  readonly expected?: string;
-  readonly matched?: string;
+/** `preflight` has the commands of `verify`, before the move. */
+const LISTS = ["pause", "resume", "verify", "preflight"] as const;
+type List = (typeof LISTS)[number];
+
+const ROLES = { pause: "fence", resume: "resume", verify: "verify", preflight: "verify" } as const;
+
+/** One step for each command, in the order in which they run. */
+export function commandSteps(subject: Commands, list: List): Step[] {
+  return commandsIn(subject, list).map(({ on = "ops" }, index) =>
+    userCommand.step(subject, {
+      id: `${purposeOf(subject, list)} ${index + 1}`,
+      host: on,
+      params: { list, index },
+    }),
+  );
 }
 
-/** One step for each command, in order. The `undo` commands undo the whole list. */
-export function commandSteps(
-  purpose: string,
-  commands: readonly UserCommand[],
-  options: { readonly undo?: readonly UserCommand[]; readonly proves?: string } = {},
-): Step[] {
-  const { undo = [], proves } = options;
-  return commands.map((command, index) => {
-    // Steps are undone in reverse order. So the undo commands of the first step run last, and resume everything.
-    const back = index === 0 ? undo : [];
-    return userCommand.step({
-      id: `${purpose} ${index + 1}`,
-      host: command.on ?? "ops",
-      args: { command, undo: back },
-      says: `${purpose}: ${command.run}`,
-      ...(proves === undefined ? {} : { proves }),
-      undo: back.length > 0 ? back.map((one) => one.run).join("; ") : undefined,
-    });
-  });
-}
+const defineCommandStep = stepDefiner({
+  names: z.object({ consumer: nameParam }),
+  name: ({ consumer }: Commands) => ({ consumer: consumer.name }),
+  find: ({ consumer }, args) => ({
+    consumer: args.consumer(consumer),
+    verify: args.verifyCommands(consumer),
+  }),
+});
 
-export const userCommand = defineStep<Args, Outcome>({
+export const userCommand = defineCommandStep({
   kind: "user.command",
+  role: "verify",
+  params: z.object({ list: z.enum(LISTS), index: z.int().min(0) }),
+  result: z.object({ exitCode: z.int(), expected: z.string().optional(), matched: z.string().optional() }),
+  describe(step) {
+    const { list, index } = step.params;
+    // Steps are undone in reverse order. So the undo of the first pause runs last, and resumes everything.
+    const undo = list === "pause" && index === 0 ? commandsIn(step, "resume") : [];
+    return {
+      role: ROLES[list],
+      action: `${purposeOf(step, list)}: ${commandOf(step).run}`,
+      undo: undo.length > 0 ? undo.map(({ run }) => run).join("; ") : undefined,
+      verifies: ROLES[list] === "verify" ? "the business's own check passes" : undefined,
+    };
+  },
   observe: runsOnce("it succeeded", "not run by this process"),
-  async apply({ world, args: { command } }) {
-    const { code, stdout } = await world.command(command);
+  async apply(context) {
+    const command = commandOf(context);
+    const { code, stdout } = await context.world.command(command);
     const { expect } = command;
-    return { exitCode: code, ...(expect === undefined ? {} : formatMatch(expect, stdout)) };
+    if (expect === undefined) return { exitCode: code };
+    // Only the part of the output that matched is kept. The rest is the user's own.
+    const matched = (new RegExp(expect).exec(stdout)?.[0] ?? "").slice(0, 200);
+    return { exitCode: code, expected: `/${expect}/`, matched };
   },
   // If one command fails, run the others too: a host that is gone must not keep the writers of other hosts paused.
-  async undo({ world, args, say }) {
+  async undo({ world, consumer, params, say }) {
+    if (params.list !== "pause" || params.index > 0) return;
     const failures: Error[] = [];
-    for (const command of args.undo) {
+    for (const command of commandsIn({ consumer }, "resume")) {
       try {
         await world.command(command);
       } catch (error) {
@@ -68,7 +87,22 @@ export const userCommand = defineStep<Args, Outcome>({
   },
 });
 
-/** Keeps only the part of the output that matched. The rest is the user's own. */
-function formatMatch(expect: string, stdout: string): Pick<Outcome, "expected" | "matched"> {
-  return { expected: `/${expect}/`, matched: (new RegExp(expect).exec(stdout)?.[0] ?? "").slice(0, 200) };
+function commandsIn({ consumer: { writers }, verify = [] }: Commands, list: List): readonly UserCommand[] {
+  if (list === "pause") return writers?.pause ?? [];
+  return list === "resume" ? (writers?.resume ?? []).toReversed() : verify;
+}
+
+function commandOf(step: Commands & { readonly params: { list: List; index: number } }): UserCommand {
+  const { list, index } = step.params;
+  const command = commandsIn(step, list)[index];
+  if (command) return command;
+  throw new MigrationError(
+    "command-removed",
+    `${purposeOf(step, list)}: found no command ${index + 1}, which the unfinished run has. Put it back, and run the same command.`,
+  );
+}
+
+function purposeOf({ consumer: { name } }: Commands, list: List): string {
+  if (list === "pause" || list === "resume") return `${list} writers of ${name}`;
+  return `verify ${name}${list === "preflight" ? " before the move" : ""}`;
 }

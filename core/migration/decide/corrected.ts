@@ -8,7 +8,8 @@
  * To find the changes, we plan again from the arguments alone. So every argument that reaches a step counts.
  * `trust.ts` checks what is left before a step runs.
  */
-import { userCommand } from "../../consumers/steps/command";
+import type { ConsumerArgs } from "../../consumers/driver";
+import { declaredBy } from "../../consumers/drivers";
 import { MigrationError } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import { withSteps } from "../../engine/journal";
@@ -29,13 +30,9 @@ const FOUND = "metas";
 
 /** The fingerprint of what the arguments ask for, without how it is done. */
 export function fingerprintOf(desired: MigrationArgs, operation: Operation): string {
-  const asked = planOperationOffline(desired, operation).stages.flatMap(({ phase, steps }) =>
+  const asked = planOperationOffline(desired, operation).stages.flatMap(({ steps }) =>
     steps.map(({ id, host, kind, args }) => {
-      // If a command should have stopped the writers and did not, the corrected one must run.
-      const isPause = phase === "fence" && kind === userCommand.kind;
-      const what = Object.entries(args).filter(
-        ([name]) => !HOW.includes(name) || (isPause && name === "command"),
-      );
+      const what = Object.entries(args).filter(([name]) => !HOW.includes(name));
       return { id, host, kind, args: Object.fromEntries(what) };
     }),
   );
@@ -44,12 +41,16 @@ export function fingerprintOf(desired: MigrationArgs, operation: Operation): str
     dataDir,
     dataLogDir,
   ]);
+  const consumers = desired.consumers
+    .filter(({ name }) => operation.kind !== "repoint" || name === operation.consumer)
+    // If a command should have stopped the writers and did not, the corrected one must run.
+    .map((one: ConsumerArgs) => [
+      declaredBy(one).choices,
+      operation.kind === "move" ? one.writers?.pause : [],
+    ]);
   const { strategy } = desired;
-  return fingerprint([
-    asked,
-    places,
-    typeof strategy !== "string" && strategy.kind === "tree" ? strategy.roots : [],
-  ]);
+  const roots = typeof strategy !== "string" && strategy.kind === "tree" ? strategy.roots : [];
+  return fingerprint([asked, places, roots, consumers]);
 }
 
 /** The run with its steps as they would be carried out, or undone, with the current arguments. */
@@ -60,13 +61,6 @@ export function corrected(run: Run, desired: MigrationArgs): Run {
     const handler = handlers[step.kind];
     if (isDefined(handler)) return described(step, () => handler.describe(step, args));
     const today = possible.find(({ id, kind }) => id === step.id && kind === step.kind);
-    if (today?.kind === userCommand.kind)
-      return {
-        ...step,
-        args: today.args,
-        says: today.says,
-        undo: step.undo === undefined ? undefined : (today.undo ?? "nothing"),
-      };
     if (today) return correct(step, today);
     // It was planned because of a fact. Other steps have the commands for the same server.
     return stepsBeside(desired, possible, step.host)

@@ -31,17 +31,15 @@ export interface Possible {
   readonly all: readonly Step[];
   /** Those on the hosts that belong with the step's own. */
   readonly beside: readonly Step[];
-  /** More names of facts, see `ConsumerKind.facts`. */
-  readonly facts: readonly string[];
 }
 
-export function foreignArguments(step: Step, { all, beside, facts }: Possible): Value[] {
+export function foreignArguments(step: Step, { all, beside }: Possible): Value[] {
   const ofKind = beside.filter(({ kind }) => kind === step.kind);
   const named = (steps: readonly Step[], name: string) =>
     steps.flatMap((one) => plannedIn(one).get(name) ?? []);
   const isKnown = (text: string) =>
     all.some((one) => [...plannedIn(one).values()].some((texts) => texts.includes(text)));
-  return valuesIn(step.args, (name) => DATA.test(name) || facts.includes(name)).filter((one) => {
+  return valuesIn(step.args, (name) => DATA.test(name)).filter((one) => {
     if (!isFromArguments(one.name)) return !isFact(one.value) && !isKnown(textOf(one));
     // Some kinds are planned only because of a fact. They share their values with the other steps there.
     const own = named(ofKind, one.name);

@@ -5,7 +5,6 @@
  * or is undone, only if its commands, users, ports and paths are those of the current arguments (`foreign-values.ts`).
  * Only the steps that would run are checked. So an argument that has changed does not keep a finished run from being read.
  */
-import { userCommand } from "../../consumers/steps/command";
 import type { Problem } from "../../engine/errors";
 import { formatSome, Refusal, MigrationError } from "../../engine/errors";
 import { stepsAhead } from "../../engine/execute";
@@ -18,7 +17,6 @@ import { stepsOf } from "../../engine/step";
 import { folderOf } from "../../journal/folder";
 import type { DefinedHandler } from "../../zookeeper/define-step";
 import { isDefined } from "../../zookeeper/define-step";
-import { kindOf } from "../../consumers/drivers";
 import { movingHandlers } from "../session/handlers";
 import type { MigrationArgs } from "../args";
 import { argumentsOf, hostMapsOf, migrationId } from "../args";
@@ -90,12 +88,7 @@ function foreignIn(step: Step, operation: Operation, desired: MigrationArgs): Va
   const handler = movingHandlers[step.kind];
   if (isDefined(handler)) return fits(step, handler, desired) ? [] : [{ name: step.id, value: step.args }];
   const all = possibleSteps(desired, operation);
-  // Its id says which of the user's commands it is, and so where that one runs.
-  if (step.kind === userCommand.kind && !all.some(({ id, kind }) => id === step.id && kind === step.kind))
-    return [{ name: "the commands", value: step.args }];
-  const kinds = desired.consumers.map(kindOf).filter(({ handlers }) => Object.hasOwn(handlers, step.kind));
-  const beside = step.kind === userCommand.kind ? all : stepsBeside(desired, all, step.host);
-  return foreignArguments(step, { all, beside, facts: kinds.flatMap(({ facts = [] }) => facts) });
+  return foreignArguments(step, { all, beside: stepsBeside(desired, all, step.host) });
 }
 
 /** Whether its params are those of its kind, and name only what the arguments have. */

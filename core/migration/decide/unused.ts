@@ -1,7 +1,7 @@
 /** The one thing that `next.ts` needs to know from the hosts. */
 import { backUpData } from "../../zookeeper/snapshot/back-up-data";
 import { touchedSince } from "../../zookeeper/snapshot/untouched";
-import { worksOn } from "../repoint/consumers";
+import { mayHaveWritten } from "../repoint/consumers";
 import type { Context } from "../context";
 
 /**
@@ -11,7 +11,9 @@ import type { Context } from "../context";
 export async function isUnused(context: Context): Promise<boolean> {
   const { world, desired, history } = context;
   const target = world.ensemble("target");
-  const work = await Promise.all(desired.consumers.map((consumer) => worksOn(context, consumer, "target")));
+  const work = await Promise.all(
+    desired.consumers.map((consumer) => mayHaveWritten(context, consumer, "target")),
+  );
   if (work.includes(true)) return false;
   const seen = await touchedSince(history.undoable, world, target);
   const gotAll = history.undoable && backUpData.isIn(history.undoable.plan);

@@ -1,12 +1,15 @@
-/** What the consumers do around a move: they stop writing before it, and are repointed and released after it. Pure. */
-import type { CheckOptions, FenceStages, ObservedConsumer, RepointDirection } from "../../consumers/driver";
+/** What the consumers do around a move: they stop writing before it, and are repointed and resume after it. Pure. */
+import type { ConsumerMove, ConsumerState } from "../../consumers/driver";
+import { driverOf } from "../../consumers/drivers";
+import { commandSteps } from "../../consumers/steps/command";
 import type { Route } from "../../engine/route";
-import { allowsRedirect, isShared, movesAll } from "../../engine/route";
-import type { Stage } from "../../engine/step";
+import { allowsRedirect } from "../../engine/route";
+import { stagesOf, stepsOf, type Stage } from "../../engine/step";
 import type { Redirection } from "../../zookeeper/live/redirect";
 import { stayedFencedStep } from "../../zookeeper/snapshot/stayed-fenced";
+import { writersGoneStep } from "../../zookeeper/snapshot/writers-gone";
 import type { MigrationArgs } from "../args";
-import { sidesOf } from "../sides";
+import { excludedBy, moveOf } from "../repoint/consumers";
 import type { DataMove } from "../strategies/strategy";
 
 /**
@@ -15,30 +18,32 @@ import type { DataMove } from "../strategies/strategy";
  */
 export function withConsumers(
   move: Omit<DataMove, "consumerFence" | "redirections" | "excluded">,
-  consumers: readonly ObservedConsumer[],
+  consumers: readonly ConsumerState[],
   fenced: ReadonlySet<string> = new Set(),
 ): DataMove {
-  const { route, from, to } = move;
-  const direction = { from, to, restore: route.to === "source" };
-  const fences = consumers.map((one) => {
-    const isFenced = fenced.has(one.consumer.name);
-    const fence = one.fence({
-      ...direction,
-      toServes: !movesAll(route),
-      stopServers: isShared(route),
-      strict: route.to === "target" && !isFenced,
-    });
-    return isFenced ? withoutUndo(fence) : fence;
-  });
+  const { desired, route } = move;
+  const moves = consumers.map((one) => moveOf(desired, one, route));
+  const stages = moves.flatMap((one) =>
+    fenced.has(one.consumer.name) ? withoutUndo(fenceStages(one)) : fenceStages(one),
+  );
+  const redirections = moves.flatMap((one) => driverOf(one.consumer).redirect?.(one) ?? []);
   return {
     ...move,
     consumerFence: {
-      check: fences.flatMap(({ check }) => check),
-      stop: fences.flatMap(({ stop }) => stop),
+      check: stages.filter(({ phase }) => phase !== "fence"),
+      stop: stages.filter(({ phase }) => phase === "fence"),
     },
-    redirections: allowsRedirect(route) ? alone(consumers.flatMap((one) => one.redirection() ?? [])) : [],
-    excluded: consumers.flatMap((one) => one.excluded),
+    redirections: allowsRedirect(route) ? alone(redirections) : [],
+    excluded: consumers.flatMap(excludedBy),
   };
+}
+
+/** The writers pause before the driver stops anything. */
+function fenceStages(move: ConsumerMove): Stage[] {
+  const { name, writers: { addresses = [] } = {} } = move.consumer;
+  const gone = addresses.length > 0 ? [writersGoneStep({ name, writers: { addresses } }, move.from)] : [];
+  const pauses = commandSteps(move, "pause").map((step) => [step]);
+  return [...stagesOf("fence", ...pauses, gone), ...driverOf(move.consumer).planFence(move)];
 }
 
 /** Only those that share no host. The rules for a host's connections are the same for every program there. */
@@ -52,33 +57,24 @@ function alone(all: readonly Redirection[]): Redirection[] {
  * For a consumer that was fenced before the move. If the move is undone, the consumer stays fenced, because its
  * half-edited files name two ensembles.
  */
-function withoutUndo({ check, stop }: FenceStages): FenceStages {
-  const each = (stages: readonly Stage[]) =>
-    stages.map((stage) => ({ ...stage, steps: stage.steps.map((step) => ({ ...step, undo: undefined })) }));
-  return { check: each(check), stop: each(stop) };
+function withoutUndo(stages: readonly Stage[]): Stage[] {
+  return stages.map((stage) => ({
+    ...stage,
+    steps: stage.steps.map((step) => ({ ...step, undo: undefined })),
+  }));
 }
 
-/** The stages that make a fenced consumer work with that side. */
-export function repointStages(desired: MigrationArgs, consumer: ObservedConsumer, route: Route): Stage[] {
-  const direction = directionOf(desired, route);
-  const stages = consumer.repoint(direction);
-  const joined = stages.flatMap(({ steps }) => steps).find((step) => step.pointOfNoReturn === true);
-  const guarded: Stage[] = direction.leftServes
-    ? []
-    : [{ phase: "repoint", steps: [stayedFencedStep(sidesOf(desired, route.to).from, joined?.id)] }];
-  return [...guarded, ...stages].filter(({ steps }) => steps.length > 0);
-}
-
-function directionOf(desired: MigrationArgs, route: Route): RepointDirection {
-  return {
-    ...sidesOf(desired, route.to),
-    restore: route.to === "source",
-    leftServes: route.fromKeepsServing,
-    mayBeRedirected: allowsRedirect(route),
-  };
-}
-
-/** What the route copies to the other side. */
-export function carriedBy(route: Route): CheckOptions["carries"] {
-  return movesAll(route) ? "everything" : (route.roots ?? "nothing");
+/** The stages that make a fenced consumer work with that side, and resume its writers. */
+export function repointStages(args: MigrationArgs, state: ConsumerState, route: Route): Stage[] {
+  const move = moveOf(args, state, route);
+  const stages = driverOf(state.consumer).planRepoint(move);
+  const cutover = stepsOf({ stages }).find((step) => step.pointOfNoReturn === true);
+  const guard = route.fromKeepsServing ? [] : [stayedFencedStep(move.from, cutover?.id)];
+  const resumeAt = stages.findLastIndex(({ phase }) => phase === "release") + 1 || stages.length;
+  return [
+    ...stagesOf("repoint", guard),
+    ...stages.slice(0, resumeAt),
+    ...stagesOf("release", ...commandSteps(move, "resume").map((step) => [step])),
+    ...stages.slice(resumeAt),
+  ].filter(({ steps }) => steps.length > 0);
 }

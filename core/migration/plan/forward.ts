@@ -1,5 +1,5 @@
 /** Plans the move to the target: observes both sides and the consumers, collects every problem, and plans. */
-import type { ObservedConsumer } from "../../consumers/driver";
+import type { ConsumerState } from "../../consumers/driver";
 import type { Problem } from "../../engine/errors";
 import { Refusal } from "../../engine/errors";
 import type { Route } from "../../engine/route";
@@ -9,7 +9,7 @@ import { observeEnsemble } from "../../zookeeper/observe";
 import { findCrossReferences } from "../../zookeeper/snapshot/cross-references";
 import { foreignClients } from "../../zookeeper/snapshot/observe";
 import { checkSupervisors } from "../../zookeeper/supervisor";
-import { observeClients, observeConsumers } from "../repoint/consumers";
+import { checkConsumer, moveOf, observeClients, observeConsumers } from "../repoint/consumers";
 import { checkBeforeMove } from "../preflight/check-ensembles";
 import { checkCommands } from "../preflight/check-commands";
 import { checkForeign, checkNewer } from "../preflight/check-move";
@@ -21,7 +21,7 @@ import { withFlags } from "../sides";
 import { STRATEGIES } from "../strategies/kinds";
 import { checkFollowing } from "../strategies/live";
 import type { ForwardFacts } from "../strategies/strategy";
-import { carriedBy, withConsumers } from "./consumer-stages";
+import { withConsumers } from "./consumer-stages";
 import { checksBefore } from "./verify";
 import type { Chosen } from "../route";
 import { askedRoute, chooseRoute } from "../route";
@@ -65,19 +65,18 @@ export async function observeForward(context: Context): Promise<ForwardFacts> {
  * Observes every consumer. If a move was just undone, the ensemble was started again. Then we wait until the
  * consumers work with it.
  */
-async function observeWorking(context: Context, fenced: ReadonlySet<string>): Promise<ObservedConsumer[]> {
+async function observeWorking(context: Context, fenced: ReadonlySet<string>): Promise<ConsumerState[]> {
   const { desired, history } = context;
-  const carries = carriedBy(askedRoute(desired, "target"));
-  const isWell = (one: ObservedConsumer) =>
-    fenced.has(one.consumer.name) ||
-    one.check({ healthMatters: true, carries }).length ===
-      one.check({ healthMatters: false, carries }).length;
-  let consumers: ObservedConsumer[] = [];
+  const problemsOf = (one: ConsumerState, healthMatters: boolean) =>
+    checkConsumer(moveOf(desired, one, askedRoute(desired, "target")), healthMatters);
+  const isWell = (one: ConsumerState) =>
+    fenced.has(one.consumer.name) || problemsOf(one, true).length === problemsOf(one, false).length;
+  let consumers: ConsumerState[] = [];
   await waitFor(
     async () => {
       consumers = await observeConsumers(context, "target");
       const unwell = consumers.filter((one) => !isWell(one));
-      const isHopeless = unwell.some(({ mayRecover }) => !mayRecover);
+      const isHopeless = unwell.some(({ facts }) => facts?.mayRecover === false);
       return {
         done: unwell.length === 0 || isHopeless,
         found: unwell.map(({ consumer }) => consumer.name).join(", "),
@@ -95,7 +94,6 @@ export function chooseForward(context: Context, facts: ForwardFacts): Promise<Ch
 /** All reasons against moving forward. */
 export function checkForward(desired: MigrationArgs, facts: ForwardFacts, route: Route): Problem[] {
   const { ensemble, source, foreign, consumers } = facts;
-  const carries = carriedBy(route);
   return [
     ...STRATEGIES[route.strategy].check(desired, facts),
     ...facts.ensembleProblems,
@@ -104,7 +102,7 @@ export function checkForward(desired: MigrationArgs, facts: ForwardFacts, route:
     ...(route.fromKeepsServing ? [] : checkSupervisors(ensemble, source)),
     ...(route.fromKeepsServing ? [] : checkForeign(desired, foreign)),
     ...consumers.flatMap((one) =>
-      one.check({ healthMatters: !facts.fenced.has(one.consumer.name), carries }),
+      checkConsumer(moveOf(desired, one, route), !facts.fenced.has(one.consumer.name)),
     ),
     ...facts.commands,
   ];
@@ -121,5 +119,5 @@ export function planForward(desired: MigrationArgs, facts: ForwardFacts, route: 
     facts,
   );
   const working = consumers.filter((one) => !fenced.has(one.consumer.name));
-  return { ...plan, stages: [...checksBefore(desired, working), ...plan.stages] };
+  return { ...plan, stages: [...checksBefore(desired, working, route), ...plan.stages] };
 }

@@ -2,7 +2,7 @@
  * Plans moves from the arguments alone, as between two healthy ensembles. This shows the rollback, and tells whether
  * the user still asks for a run that was begun. Pure.
  */
-import type { ObservedConsumer } from "../../consumers/driver";
+import type { ConsumerState } from "../../consumers/driver";
 import type { ActiveSide, Operation } from "../../engine/operation";
 import type { Route } from "../../engine/route";
 import type { Plan } from "../../engine/step";
@@ -21,7 +21,7 @@ import { checksBefore, withVerify } from "./verify";
  */
 export function planRollbackOffline(
   desired: MigrationArgs,
-  consumers: readonly ObservedConsumer[],
+  consumers: readonly ConsumerState[],
   forward?: Route,
 ): Plan {
   const route = rollbackRoute(desired, forward);
@@ -33,16 +33,16 @@ export function planRollbackOffline(
 export function planMoveOffline(
   desired: MigrationArgs,
   to: ActiveSide,
-  consumers: readonly ObservedConsumer[] = offlineConsumers(desired),
+  consumers: readonly ConsumerState[] = offlineConsumers(desired),
 ): Plan {
   return planRoute(desired, askedRoute(desired, to), consumers);
 }
 
-function planRoute(desired: MigrationArgs, route: Route, consumers: readonly ObservedConsumer[]): Plan {
+function planRoute(desired: MigrationArgs, route: Route, consumers: readonly ConsumerState[]): Plan {
   const { to } = route;
   const move = withConsumers({ desired, route, ...sidesOf(desired, to) }, consumers);
   const plan = STRATEGIES[route.strategy].offline(move);
-  const checks = to === "target" ? checksBefore(desired, consumers) : [];
+  const checks = to === "target" ? checksBefore(desired, consumers, route) : [];
   return { ...plan, stages: [...checks, ...plan.stages] };
 }
 
@@ -53,5 +53,5 @@ export function planOperationOffline(desired: MigrationArgs, operation: Operatio
   const consumer = offlineConsumers(desired).find((one) => one.consumer.name === operation.consumer);
   if (!consumer) return { stages: [] };
   const stages = repointStages(desired, consumer, askedRoute(desired, operation.to));
-  return { stages: withVerify(stages, desired, operation.consumer) };
+  return { stages: withVerify(stages, desired, consumer.consumer) };
 }

@@ -4,11 +4,13 @@
  * It must read the same as long as nothing important has changed, because a reviewed plan is compared with the one that
  * is carried out (see `bounds.ts`). So zxids, sessions and times are left out.
  */
+import { checksumsOf } from "../../consumers/config-files";
 import { describeSteps } from "../../engine/plan-text";
 import type { Plan } from "../../engine/step";
 import { clientLimitOf, readClientLimit } from "../../zookeeper/config-files";
 import { countZnodes } from "../../zookeeper/observe";
 import { warnOfManaged } from "../preflight/managed";
+import { describeConsumer, moveOf } from "../repoint/consumers";
 import type { Context } from "../context";
 import type { MigrationArgs } from "../args";
 import type { Chosen } from "../route";
@@ -66,7 +68,7 @@ export async function reviewForward(
       ...warnOfSharedSource(desired, route),
       ...(await warnOfManaged(context.world, facts, !route.fromKeepsServing)),
     ],
-    files: Object.assign({}, ...consumers.map(({ files }) => files)) as Record<string, string>,
+    files: checksumsOf(consumers.flatMap(({ files = [] }) => files)),
     steps: describeSteps(plan),
   };
   const consumerHosts = connectedConsumers(facts).map(({ host }) => host);
@@ -115,9 +117,10 @@ export function foundOf(desired: MigrationArgs, facts: ForwardFacts, route: Rout
     znodes: `${countZnodes(ensemble)}, as the leader counted them`,
     clients: clients.length > 0 ? clients.join("\n") : "none connected",
     ...Object.fromEntries(
-      facts.consumers.flatMap(({ consumer, found }) =>
-        found.length > 0 ? [[consumer.name, found.join("\n")]] : [],
-      ),
+      facts.consumers.flatMap((one) => {
+        const { found } = describeConsumer(moveOf(desired, one, route));
+        return found.length > 0 ? [[one.consumer.name, found.join("\n")]] : [];
+      }),
     ),
   };
 }

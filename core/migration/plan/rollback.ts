@@ -1,11 +1,11 @@
 /** Plans the rollback of a migration from whatever is left of the target. */
-import type { ObservedConsumer } from "../../consumers/driver";
+import type { ConsumerState } from "../../consumers/driver";
 import { Refusal } from "../../engine/errors";
 import type { Route } from "../../engine/route";
 import type { Plan } from "../../engine/step";
 import { observeEnsemble } from "../../zookeeper/observe";
 import { foreignClients } from "../../zookeeper/snapshot/observe";
-import { observeClients, observeConsumers } from "../repoint/consumers";
+import { checkConsumer, moveOf, observeClients, observeConsumers } from "../repoint/consumers";
 import { checkBeforeRollback } from "../preflight/check-ensembles";
 import { checkCommands } from "../preflight/check-commands";
 import { checkForeign } from "../preflight/check-move";
@@ -13,7 +13,7 @@ import type { Context } from "../context";
 import { stillFenced } from "../context";
 import { bySnapshot, checkRollbackRoute, forwardRoute, rollbackRoute } from "../route";
 import { STRATEGIES } from "../strategies/kinds";
-import { carriedBy, withConsumers } from "./consumer-stages";
+import { withConsumers } from "./consumer-stages";
 import { movesAll } from "../../engine/route";
 
 /**
@@ -23,14 +23,13 @@ import { movesAll } from "../../engine/route";
 export async function planRollback(
   context: Context,
   mayFollow = true,
-): Promise<{ plan: Plan; route: Route; consumers: ObservedConsumer[] }> {
+): Promise<{ plan: Plan; route: Route; consumers: ConsumerState[] }> {
   const { world, desired, history } = context;
   const forward = forwardRoute(history);
   const wanted = rollbackRoute(desired, forward);
   const contradictions = checkRollbackRoute(wanted, forward);
   if (contradictions.length > 0) throw new Refusal(contradictions);
   const [from, to] = [world.ensemble("target"), world.ensemble("source")];
-  const carries = carriedBy(wanted);
   const [target, source, consumers] = await Promise.all([
     observeEnsemble(world, from),
     observeEnsemble(world, to),
@@ -41,7 +40,7 @@ export async function planRollback(
   const problems = [
     ...back.problems,
     ...(movesAll(route) ? await checkBeforeRollback(context, { source, target }) : []),
-    ...consumers.flatMap((one) => one.check({ healthMatters: false, carries })),
+    ...consumers.flatMap((one) => checkConsumer(moveOf(desired, one, route), false)),
     ...(await checkCommands(world, desired)),
   ];
   if (problems.length > 0) throw new Refusal(problems);

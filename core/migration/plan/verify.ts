@@ -5,38 +5,38 @@
  * failure.
  */
 import { commandSteps } from "../../consumers/steps/command";
-import type { ObservedConsumer } from "../../consumers/driver";
-import type { Phase, Stage } from "../../engine/step";
-import type { UserCommand } from "../../transports/contract";
-import type { MigrationArgs } from "../args";
-import { sidesOf } from "../sides";
+import type { ConsumerArgs, ConsumerState } from "../../consumers/driver";
+import { driverOf } from "../../consumers/drivers";
+import type { Route } from "../../engine/route";
+import { stagesOf, type Stage } from "../../engine/step";
+import { argumentsOf, type MigrationArgs } from "../args";
+import { moveOf } from "../repoint/consumers";
 
 /** One check after the other, in the user's order. */
-function verifyStages(purpose: string, commands: readonly UserCommand[], phase: Phase): Stage[] {
-  const proves = "the business's own check passes";
-  return commandSteps(purpose, commands, { proves }).map((step) => ({ phase, steps: [step] }));
+function verifyStages(args: MigrationArgs, consumer: ConsumerArgs, list: "preflight" | "verify"): Stage[] {
+  const steps = commandSteps({ consumer, verify: argumentsOf(args).verifyCommands(consumer.name) }, list);
+  return stagesOf(list === "verify" ? "repoint" : "prepare", ...steps.map((step) => [step]));
 }
 
 /** Each consumer's built-in check, then the user's own. */
-export function checksBefore(desired: MigrationArgs, consumers: readonly ObservedConsumer[]): Stage[] {
-  const { verify } = desired;
+export function checksBefore(
+  args: MigrationArgs,
+  consumers: readonly ConsumerState[],
+  route: Route,
+): Stage[] {
   return consumers.flatMap((one) => [
-    ...one.preflight({ ...sidesOf(desired, "target"), restore: false }),
-    ...verifyStages(
-      `verify ${one.consumer.name} before the move`,
-      verify[one.consumer.name] ?? [],
-      "prepare",
-    ),
+    ...driverOf(one.consumer).planPreflight(moveOf(args, one, route)),
+    ...verifyStages(args, one.consumer, "preflight"),
   ]);
 }
 
 /** Adds the user's checks to a repointing, right before the writers continue. */
 export function withVerify(
   stages: readonly Stage[],
-  { verify }: Pick<MigrationArgs, "verify">,
-  consumer: string,
+  args: MigrationArgs,
+  consumer: ConsumerArgs,
 ): readonly Stage[] {
-  const checks = verifyStages(`verify ${consumer}`, verify[consumer] ?? [], "repoint");
+  const checks = verifyStages(args, consumer, "verify");
   const release = stages.findIndex((stage) => stage.phase === "release");
   const at = release === -1 ? stages.length : release;
   return [...stages.slice(0, at), ...checks, ...stages.slice(at)];

@@ -2,12 +2,12 @@
  * Finds commands of the user that cannot run on their hosts. They are checked before anything is changed, with the
  * login that will run them, since most of them run while writes are paused.
  */
-import { onEach } from "../../consumers/driver";
+import { onEach } from "../../arguments/hosts";
 import { MigrationError, type Problem } from "../../engine/errors";
 import type { UserCommand, World } from "../../transports/contract";
 import { quote } from "../../transports/quote";
 import type { ExistingArgs } from "../../zookeeper/args";
-import { kindOf } from "../../consumers/drivers";
+import { declaredBy } from "../../consumers/drivers";
 import type { MigrationArgs } from "../args";
 import { isManaged } from "../args";
 import { areKnown, programsIn, type Words } from "./programs-in";
@@ -54,7 +54,7 @@ function formatMissing(missing: readonly Missing[]): Problem[] {
 function commandsOf({ source, consumers, verify }: MigrationArgs): Planned[] {
   return [
     ...(isManaged(source) ? [] : withPlace("source", commandsOfSource(source))),
-    ...consumers.flatMap((one) => withPlace(`consumers.${one.name}`, kindOf(one).commandsOf(one))),
+    ...consumers.flatMap((one) => withPlace(`consumers.${one.name}`, declaredBy(one).commands)),
     ...withPlace("verify", verify),
   ];
 }

@@ -12,12 +12,7 @@ export async function warnOfManaged(
   { ensemble, consumers }: Pick<ForwardFacts, "ensemble" | "consumers">,
   stopsSource: boolean,
 ): Promise<string[]> {
-  const edited = consumers.flatMap(({ files }) =>
-    Object.keys(files).map((file) => {
-      const [host = "", path = ""] = file.split(/:(.*)/s);
-      return { host, path };
-    }),
-  );
+  const edited = consumers.flatMap(({ files = [] }) => files.filter(({ content }) => content));
   const stopped = ensemble.servers.map(({ server, seen }) => ({
     host: server.name,
     path: seen?.configPath ?? "",

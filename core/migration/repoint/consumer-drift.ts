@@ -3,23 +3,26 @@
  * the repointing, which look at the files as they do before they act. So a file counts as changed if `up` would change
  * it.
  */
+import { editsIn } from "../../consumers/driver";
 import { MigrationError } from "../../engine/errors";
-import type { EditArgs } from "../../engine/file-edit";
 import type { StepContext } from "../../engine/step";
 import type { World } from "../../transports/contract";
 import type { History } from "../decide/history";
 import { repointStages } from "../plan/consumer-stages";
 import { handlers } from "../session/handlers";
-import { kindOf } from "../../consumers/drivers";
 import type { Wanted } from "./plan-consumer";
 import { routeAfterMove } from "../route";
 
 export interface Drift {
   /** Files that somebody has changed since, one line each. */
   readonly changed: readonly string[];
+  /** The hosts of those files. */
+  readonly hosts: readonly string[];
   /** Hosts whose file could not be checked, and why, one line each. */
   readonly unseen: readonly string[];
 }
+
+export const NO_DRIFT: Drift = { changed: [], hosts: [], unseen: [] };
 
 /** @param wanted `to` is the side that the consumer should work with */
 export async function readDrift(
@@ -28,31 +31,27 @@ export async function readDrift(
   history: History,
 ): Promise<Drift> {
   // A consumer that was never repointed is as its owners want it.
-  if (!history.lastRepointing(consumer.name)) return { changed: [], unseen: [] };
-  const unobserved = kindOf(consumer).offline(consumer);
-  const edits = unobserved.edits(
-    repointStages(migration, unobserved, routeAfterMove(migration, history, to)),
-  );
+  if (!history.lastRepointing(consumer.name)) return NO_DRIFT;
+  const edits = editsIn(repointStages(migration, { consumer }, routeAfterMove(migration, history, to)));
   const looked = await Promise.all(
-    edits.map(async (step): Promise<Partial<Record<keyof Drift, string>>> => {
-      const { path }: Partial<EditArgs> = step.args;
-      const where = path === undefined ? step.host : `${step.host}:${path}`;
+    edits.map(async (step): Promise<{ changed?: string; unseen?: string }> => {
       try {
         const observation = await handlers[step.kind]?.observe({ ...ALONE, step, world });
         return observation?.done === false
           ? {
-              changed: `${observation.where ?? where} was changed since it was repointed: ${observation.found}`,
+              changed: `${observation.where ?? step.host} was changed since it was repointed: ${observation.found}`,
             }
           : {};
       } catch (error) {
         if (error instanceof MigrationError)
-          return { unseen: `${where} could not be checked: ${error.message}` };
+          return { unseen: `${step.host} could not be checked: ${error.message}` };
         throw error;
       }
     }),
   );
   return {
     changed: looked.flatMap(({ changed }) => changed ?? []),
+    hosts: edits.flatMap(({ host }, at) => (looked[at]?.changed === undefined ? [] : [host])),
     unseen: looked.flatMap(({ unseen }) => unseen ?? []),
   };
 }

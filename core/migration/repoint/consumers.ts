@@ -1,50 +1,118 @@
 /** The consumers of a migration, of any kind. */
 import { namesOf } from "../../arguments/hosts";
-import type { ObservedConsumer, Past, Way } from "../../consumers/driver";
-import { ifReachable } from "../../engine/errors";
+import { loadFiles } from "../../consumers/config-files";
+import type {
+  ConsumerArgs,
+  ConsumerContext,
+  ConsumerMove,
+  ConsumerState,
+  Past,
+} from "../../consumers/driver";
+import type { Problem } from "../../engine/errors";
+import { otherSide } from "../../engine/advice";
+import { ifReachable, MigrationError } from "../../engine/errors";
 import type { ActiveSide, Move, Repointing } from "../../engine/operation";
+import type { Route } from "../../engine/route";
 import type { World } from "../../transports/contract";
+import type { FromTo } from "../../zookeeper/define-step";
 import { addressOf } from "../../zookeeper/args";
 import { connectsFrom } from "../../zookeeper/observe";
 import type { Side } from "../../zookeeper/side";
 import type { Context } from "../context";
 import type { MigrationArgs } from "../args";
+import { argumentsOf } from "../args";
 import type { History } from "../decide/history";
-import { sidesOf } from "../sides";
 import type { Consumer } from "../../consumers/drivers";
-import { kindOf } from "../../consumers/drivers";
+import { declaredBy, driverOf } from "../../consumers/drivers";
 
 /** Looks at every consumer before it goes to that side, all at the same time. */
-export function observeConsumers(context: Context, to: ActiveSide): Promise<ObservedConsumer[]> {
+export function observeConsumers(context: Context, to: ActiveSide): Promise<ConsumerState[]> {
   return Promise.all(
     context.desired.consumers.map((one) => observeConsumer(context, one, { kind: "move", to })),
   );
 }
 
-export function observeConsumer(
+export async function observeConsumer(
   context: Context,
   consumer: Consumer,
-  { kind: operation, to }: Pick<Move | Repointing, "kind" | "to">,
-): Promise<ObservedConsumer> {
-  return kindOf(consumer).observe(context.world, consumer, { ...wayOf(context, consumer, to), operation });
+  operation: Pick<Move | Repointing, "kind" | "to">,
+): Promise<ConsumerState> {
+  const driver = driverOf(consumer);
+  const asked = contextOf(context, consumer, operation);
+  const facts = await driver.observe(asked);
+  const filesOn = async (name: string) => {
+    const there = { ...asked, facts, host: context.world.host(name) };
+    return loadFiles(there, await driver.configFiles(there));
+  };
+  // The driver's checks say what is wrong with a host whose files cannot be read.
+  const files = await Promise.all(
+    namesOf(declaredBy(consumer).hosts).map((name) =>
+      filesOn(name).catch((error: unknown) => {
+        if (error instanceof MigrationError) return [];
+        throw error;
+      }),
+    ),
+  );
+  return { consumer, past: asked.past, facts, files: files.flat() };
 }
 
-/** The consumers as they would be found, for a plan that is only shown. @param history if it is known */
+/** The consumers for a plan that is only shown. @param history if it is known */
 export function offlineConsumers(
   { consumers }: Pick<MigrationArgs, "consumers">,
   history?: History,
-): ObservedConsumer[] {
-  return consumers.map((one) => kindOf(one).offline(one, history && pastOf(history, one)));
+): ConsumerState[] {
+  return consumers.map((consumer) => ({ consumer, past: history && pastOf(history, consumer) }));
 }
 
-/** See {@link ConsumerKind.worksOn}. */
-export function worksOn(context: Context, consumer: Consumer, side: ActiveSide): Promise<boolean> {
-  return kindOf(consumer).worksOn(context.world, consumer, wayOf(context, consumer, side));
+/** An observed consumer as it will be after the move, for the offline plan of the rollback. */
+export function afterMove({ consumer, facts }: ConsumerState): ConsumerState {
+  return { consumer, earlierFacts: facts };
 }
 
-function wayOf({ desired, history }: Context, consumer: Consumer, to: ActiveSide): Omit<Way, "operation"> {
-  const { from, to: joins } = sidesOf(desired, to);
-  return { from, to, joins, past: pastOf(history, consumer) };
+/** What a driver plans from. */
+export function moveOf(args: MigrationArgs, state: ConsumerState, route: Route): ConsumerMove {
+  return { ...state, ...ensemblesOf(args, route.to), route };
+}
+
+/** An offline plan has no problems: nothing was found. */
+export function checkConsumer({ facts, ...move }: ConsumerMove, healthMatters: boolean): Problem[] {
+  return facts ? driverOf(move.consumer).check({ ...move, facts }, healthMatters) : [];
+}
+
+export function describeConsumer(move: ConsumerMove) {
+  return { found: [], impact: [], ...driverOf(move.consumer).describe?.(move) };
+}
+
+export function excludedBy(state: ConsumerState): readonly string[] {
+  return driverOf(state.consumer).excludedPaths?.(state) ?? [];
+}
+
+/** See `ConsumerDriver.mayHaveWritten`. */
+export async function mayHaveWritten(context: Context, consumer: Consumer, to: ActiveSide): Promise<boolean> {
+  return (
+    (await driverOf(consumer).mayHaveWritten?.(contextOf(context, consumer, { kind: "move", to }))) ?? false
+  );
+}
+
+function contextOf(
+  { world, desired, history }: Context,
+  consumer: Consumer,
+  { kind: operation, to: side }: Pick<Move | Repointing, "kind" | "to">,
+): ConsumerContext<Consumer> {
+  const { from, to } = ensemblesOf(desired, side);
+  return {
+    world,
+    consumer,
+    from: from.on(world),
+    to: to.on(world),
+    past: pastOf(history, consumer),
+    operation,
+  };
+}
+
+function ensemblesOf(args: MigrationArgs, to: ActiveSide): FromTo {
+  const { ensemble } = argumentsOf(args);
+  return { from: ensemble(otherSide(to)), to: ensemble(to) };
 }
 
 function pastOf(history: History, { name }: Consumer): Past {
@@ -54,7 +122,7 @@ function pastOf(history: History, { name }: Consumer): Past {
 
 /** Hosts that are connected to the ensemble, by name. */
 export function clientsOf(consumer: Consumer): { name: string; address: string }[] {
-  const hosts = kindOf(consumer).hostsOf(consumer);
+  const { hosts } = declaredBy(consumer);
   return namesOf(hosts).map((name) => ({ name, address: addressOf(hosts, name) }));
 }
 
@@ -76,6 +144,6 @@ export async function observeClients(
       return [address, ...(seen ?? [])].map((one) => [one, name] as const);
     }),
   );
-  const ofWriters = consumers.flatMap((one) => kindOf(one).writersOf(one));
+  const ofWriters = consumers.flatMap(({ writers }: ConsumerArgs) => writers?.addresses ?? []);
   return new Map([...ofWriters.map((address) => [address, undefined] as const), ...ofHosts.flat()]);
 }

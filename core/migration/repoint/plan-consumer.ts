@@ -1,5 +1,5 @@
 /** Plans what one consumer's own resource does: repoint it and release its writers. */
-import type { ObservedConsumer } from "../../consumers/driver";
+import type { ConsumerState } from "../../consumers/driver";
 import { Refusal } from "../../engine/errors";
 import type { ActiveSide, Repointing } from "../../engine/operation";
 import { formatOperation } from "../../engine/operation";
@@ -8,11 +8,11 @@ import type { World } from "../../transports/contract";
 import { fingerprintOf } from "../decide/corrected";
 import type { MigrationArgs } from "../args";
 import type { History } from "../decide/history";
-import { carriedBy, repointStages } from "../plan/consumer-stages";
+import { repointStages } from "../plan/consumer-stages";
 import { checkRouteAfterMove, routeAfterMove } from "../route";
 import { withVerify } from "../plan/verify";
 import type { Consumer } from "../../consumers/drivers";
-import { observeConsumer } from "./consumers";
+import { checkConsumer, moveOf, observeConsumer } from "./consumers";
 
 export interface Wanted {
   readonly consumer: Consumer;
@@ -24,12 +24,12 @@ export async function planRepoint(
   world: World,
   { consumer, migration, to }: Wanted,
   history: History,
-): Promise<{ plan: Plan; observed: ObservedConsumer }> {
+): Promise<{ plan: Plan; observed: ConsumerState }> {
   const operation: Repointing = { kind: "repoint", consumer: consumer.name, to };
   const observed = await observeConsumer({ world, desired: migration, history }, consumer, operation);
   const route = routeAfterMove(migration, history, to);
   const problems = [
-    ...observed.check({ healthMatters: false, carries: carriedBy(route) }),
+    ...checkConsumer(moveOf(migration, observed, route), false),
     ...(history.awaitsRepointing(consumer.name) ? checkRouteAfterMove(route, history) : []),
   ];
   if (problems.length > 0) throw new Refusal(problems);
@@ -37,7 +37,7 @@ export async function planRepoint(
     title: formatOperation(operation),
     operation,
     choices: fingerprintOf(migration, operation),
-    stages: withVerify(repointStages(migration, observed, route), migration, consumer.name),
+    stages: withVerify(repointStages(migration, observed, route), migration, consumer),
   };
   return { plan, observed };
 }

@@ -2,7 +2,7 @@
  * `ConsumerRepoint`: makes one consumer work with the migration's active side. It never moves data. If the migration is
  * not done, it refuses.
  */
-import type { ObservedConsumer } from "../../consumers/driver";
+import { diffsOf } from "../../consumers/config-files";
 import { Ending, needsDecision } from "../../engine/advice";
 import { MigrationError } from "../../engine/errors";
 import { show } from "../../engine/progress";
@@ -21,13 +21,12 @@ import type { History } from "../decide/history";
 import { readHistory } from "../decide/history";
 import type { RepointAction } from "../decide/next";
 import { nextOfConsumer } from "../decide/next";
-import { sidesOf } from "../sides";
 import { readMigration, withMigrationWorld } from "../session/open";
 import { timeOfDay } from "../session/progress";
 import type { Session } from "../session/session";
 import type { Drift } from "./consumer-drift";
-import { readDrift } from "./consumer-drift";
-import { kindOf } from "../../consumers/drivers";
+import { NO_DRIFT, readDrift } from "./consumer-drift";
+import { driverOf } from "../../consumers/drivers";
 import type { Wanted } from "./plan-consumer";
 import { planRepoint } from "./plan-consumer";
 
@@ -53,12 +52,12 @@ export async function reviewRepoint(desired: RepointArgs): Promise<RepointReview
     const { plan, observed } = await planRepoint(world, wanted, history);
     const found = [...drift.changed, ...drift.unseen].map((line) => ["Found", line] as const);
     const isChanged = drift.changed.length > 0;
-    const todo = act.kind !== "nothing" ? plan : isChanged ? repairOf(plan, observed) : undefined;
+    const todo = act.kind !== "nothing" ? plan : isChanged ? repairOf(plan, wanted, drift) : undefined;
     const steps = todo ? describeSteps(todo) : [];
     const isAlone = history.isSettledOn(wanted.to) && todo !== undefined;
     return {
       steps,
-      diffs: observed.diffs(sidesOf(wanted.migration, wanted.to).to),
+      diffs: diffsOf(observed.files, world.ensemble(wanted.to)),
       summary: isAlone ? [["PREVIEW", todo.title], ...found, ["Steps", steps.join("\n")]] : found,
     };
   });
@@ -86,8 +85,6 @@ async function standing(world: World, wanted: Wanted) {
   const isSettled = history.isSettledOn(wanted.to) && act.kind === "nothing";
   return { history, act, drift: isSettled ? await readDrift(world, wanted, history) : NO_DRIFT };
 }
-
-const NO_DRIFT: Drift = { changed: [], unseen: [] };
 
 export function wantedOf(desired: RepointArgs): Wanted {
   const migration = withOwnChecks(desired);
@@ -133,22 +130,25 @@ export async function repointConsumer(session: Session, wanted: Wanted): Promise
 /** Corrects files of the consumer that somebody has changed since. Its writers continue meanwhile. */
 async function repair(session: Session, wanted: Wanted, history: History): Promise<Repointed> {
   const { world, progress } = session;
-  const { changed, unseen } = await readDrift(world, wanted, history);
+  const drift = await readDrift(world, wanted, history);
+  const { changed, unseen } = drift;
   for (const line of [...changed, ...unseen]) progress.say(line);
   if (changed.length === 0) return { timeline: [] };
-  const { plan, observed } = await planRepoint(world, wanted, history);
-  return { timeline: timelineOf(await session.run(repairOf(plan, observed))) };
+  const { plan } = await planRepoint(world, wanted, history);
+  return { timeline: timelineOf(await session.run(repairOf(plan, wanted, drift))) };
 }
 
 /** The part of a repointing's plan that corrects changed files. */
-function repairOf(plan: Plan, observed: ObservedConsumer): Plan {
-  const title = `put the files of ${observed.consumer.name} right`;
-  return { ...plan, title, stages: observed.repair(plan.stages) };
+function repairOf(plan: Plan, { consumer }: Wanted, { hosts }: Drift): Plan {
+  const all = plan.stages.filter(({ phase }) => phase !== "release");
+  const stages = driverOf(consumer).selectRepair?.(all, hosts) ?? all;
+  return { ...plan, title: `repair the files of ${consumer.name}`, stages };
 }
 
 function nextOf({ consumer, migration, to }: Wanted, history: History): RepointAction {
   const isStillWanted = (run: Run) =>
-    run.plan.choices === fingerprintOf(migration, run.plan.operation) && !kindOf(consumer).beginsAgain(run);
+    run.plan.choices === fingerprintOf(migration, run.plan.operation) &&
+    !driverOf(consumer).mustReplan?.(run);
   return nextOfConsumer(history, { consumer: consumer.name, to }, isStillWanted);
 }
 

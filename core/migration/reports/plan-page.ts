@@ -2,7 +2,8 @@
  * Writes the plan of a migration as a page: the installation, the move, and what each consumer does after it, with
  * every diff. Changes no host.
  */
-import type { ObservedConsumer } from "../../consumers/driver";
+import { diffsOf } from "../../consumers/config-files";
+import type { ConsumerMove, ConsumerState } from "../../consumers/driver";
 import type { Problem } from "../../engine/errors";
 import type { Progress } from "../../engine/progress";
 import { rowsOfPlan } from "../../engine/plan-text";
@@ -11,13 +12,12 @@ import { conceal, secretsIn } from "../../report/conceal";
 import type { Diff, Fact } from "../../report/model";
 import type { PlanReview } from "../../report/page/plan-page";
 import { planPage } from "../../report/page/plan-page";
-import { offlineConsumers } from "../repoint/consumers";
+import { afterMove, describeConsumer, moveOf, offlineConsumers } from "../repoint/consumers";
 import { reviewEnsemble } from "../install";
 import { repointStages } from "../plan/consumer-stages";
 import type { MigrationArgs } from "../args";
 import { migrationId } from "../args";
 import type { Brief, Review } from "../plan/review";
-import { sidesOf } from "../sides";
 import { acceptedBy, factsOf, onCallOf, rollbackOf } from "./report-facts";
 import { writePage } from "./report-files";
 import { pauseIn, summaryOf, warningsOf } from "./summary";
@@ -32,7 +32,7 @@ export interface PlanToShow {
   readonly review?: Review;
   readonly brief?: Brief;
   readonly problems?: readonly Problem[];
-  readonly consumers: readonly ObservedConsumer[];
+  readonly consumers: readonly ConsumerState[];
 }
 
 export interface ShownPlan {
@@ -66,7 +66,7 @@ async function reviewOf({
   consumers,
 }: PlanToShow): Promise<PlanReview> {
   const install = desired.active === "target" ? await reviewEnsemble(desired.target) : undefined;
-  const { to } = sidesOf(desired, desired.active);
+  const moves = consumers.map((one) => moveOf(desired, one, route));
   const chapters = [
     { title: "Install the new ensemble", stages: install?.plan?.stages ?? [] },
     { title: "Move the data", stages: plan?.stages ?? [] },
@@ -81,17 +81,20 @@ async function reviewOf({
     migration: migrationId(desired),
     title: plan?.title ?? `move to the ${desired.active}`,
     summary: plan ? summaryOf({ desired, route, plan, review, brief, consumers }, chapters) : [],
-    facts: [...factsOf(desired, route), ...foundIn(review), ...consumers.flatMap(foundAt)],
+    facts: [...factsOf(desired, route), ...foundIn(review), ...moves.flatMap(foundAt)],
     refused: [...(problems ?? []), ...(install?.problems ?? [])],
     accepted: acceptedBy(desired, route),
     chapters,
     pause: pauseIn(chapters),
     warnings: install ? warningsOf(desired.target) : [],
-    diffs: [...consumers.flatMap((one) => diffsIn(one.diffs(to))), ...diffsIn(install?.diffs ?? {})],
+    diffs: [
+      ...moves.flatMap(({ files, to }) => diffsIn(diffsOf(files, to))),
+      ...diffsIn(install?.diffs ?? {}),
+    ],
     ...rollbackOf(
       desired,
       { ...desired, forward: route },
-      consumers.length > 0 ? consumers.map((one) => one.afterwards()) : offlineConsumers(desired),
+      consumers.length > 0 ? consumers.map(afterMove) : offlineConsumers(desired),
     ),
     onCall: onCallOf(desired),
     written: new Date().toISOString(),
@@ -110,8 +113,9 @@ function foundIn(review: Review | undefined): Fact[] {
   return facts.filter(([, value]) => value !== "");
 }
 
-function foundAt({ consumer, found }: ObservedConsumer): Fact[] {
-  return found.length > 0 ? [[`${consumer.name}, as found`, found.join("\n")]] : [];
+function foundAt(move: ConsumerMove): Fact[] {
+  const { found } = describeConsumer(move);
+  return found.length > 0 ? [[`${move.consumer.name}, as found`, found.join("\n")]] : [];
 }
 
 function diffsIn(diffs: Readonly<Record<string, readonly string[]>>): Diff[] {

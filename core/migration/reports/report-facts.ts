@@ -1,12 +1,12 @@
 /** The part of reports and plan pages that depends only on the arguments of the migration. */
 import { namesOf } from "../../arguments/hosts";
-import type { ObservedConsumer } from "../../consumers/driver";
+import type { ConsumerState } from "../../consumers/driver";
 import type { ActiveSide } from "../../engine/operation";
 import { describeSteps } from "../../engine/plan-text";
 import type { Fact } from "../../report/model";
 import type { Hosts } from "../../transports/contract";
 import { addressOf } from "../../zookeeper/args";
-import { kindOf } from "../../consumers/drivers";
+import { declaredBy } from "../../consumers/drivers";
 import { clientsOf } from "../repoint/consumers";
 import type { EitherEnsemble, MigrationArgs } from "../args";
 import { gatherHosts, isManaged } from "../args";
@@ -54,9 +54,7 @@ export function acceptedBy(desired: MigrationArgs, route: Route): string[] {
       ? [`insecureIgnoreHostKey: the host key of ${careless.join(", ")} was not checked`]
       : []),
     ...desired.consumers.flatMap((consumer) =>
-      kindOf(consumer)
-        .acceptedBy(consumer)
-        .map((choice) => `${consumer.name}: ${choice}`),
+      declaredBy(consumer).accepted.map((choice) => `${consumer.name}: ${choice}`),
     ),
   ];
 }
@@ -69,7 +67,7 @@ export function rollbackOf(
     finalized,
     forward,
   }: { readonly active: ActiveSide; readonly finalized: boolean; readonly forward?: Route },
-  consumers: readonly ObservedConsumer[],
+  consumers: readonly ConsumerState[],
 ): { readonly rollback: readonly string[]; readonly rollbackUntil: string } {
   if (finalized) return { rollback: [], rollbackUntil: "Closed: the migration is finalized." };
   if (active === "source") {

@@ -4,7 +4,7 @@
  */
 import { namesOf } from "../../arguments/hosts";
 import { userCommand } from "../../consumers/steps/command";
-import type { ObservedConsumer } from "../../consumers/driver";
+import { editsIn, type ConsumerState } from "../../consumers/driver";
 import type { Run } from "../../engine/journal";
 import type { PlanRow } from "../../engine/plan-text";
 import { rowsOfPlan } from "../../engine/plan-text";
@@ -15,18 +15,18 @@ import { WRITES_PAUSE, type Fact, type Report } from "../../report/model";
 import type { PlanReview } from "../../report/page/plan-page";
 import type { EnsembleArgs } from "../../zookeeper/args";
 import { warnOfVersion } from "../../zookeeper/vulnerabilities";
+import { describeConsumer, moveOf } from "../repoint/consumers";
 import { repointStages } from "../plan/consumer-stages";
 import type { MigrationArgs } from "../args";
 import type { Brief, Review } from "../plan/review";
 import { mayFallBack } from "../route";
 import type { Route } from "../../engine/route";
-import { allowsRedirect, isShared, movesAll } from "../../engine/route";
 
 export interface Reviewed {
   readonly desired: MigrationArgs;
   readonly route: Route;
   readonly plan: Plan;
-  readonly consumers: readonly ObservedConsumer[];
+  readonly consumers: readonly ConsumerState[];
   /** For a move forward: what was found on the hosts. */
   readonly review?: Review;
   readonly brief?: Brief;
@@ -55,19 +55,11 @@ export function summaryOf(reviewed: Reviewed, chapters: readonly Chapter[]): Fac
     ["Clients", brief ? clientsOf(brief) : ""],
     [WRITES_PAUSE, formatPause(chapters, brief)],
     ...consumers.flatMap((one): Fact[] =>
-      one
-        .impact({
-          isRedirected: allowsRedirect(route),
-          stopServers: isShared(route),
-          toServes: !movesAll(route),
-        })
-        .map((line) => [one.consumer.name, line]),
+      describeConsumer(moveOf(desired, one, route)).impact.map((line) => [one.consumer.name, line]),
     ),
     [
       "Edits",
-      join(
-        repointings.map(({ one, stages }) => formatRows([{ phase: "repoint", steps: one.edits(stages) }])),
-      ),
+      join(repointings.map(({ stages }) => formatRows([{ phase: "repoint", steps: editsIn(stages) }]))),
     ],
     ["Restarts", join(repointings.map(({ stages }) => restartsIn(stages)))],
     ["Checks", join([...new Set(repointings.flatMap(({ one, stages }) => checksOf(desired, one, stages)))])],
@@ -112,7 +104,7 @@ function restartsIn(stages: readonly Stage[]): string {
   );
 }
 
-function checksOf({ verify }: MigrationArgs, one: ObservedConsumer, stages: readonly Stage[]): string[] {
+function checksOf({ verify }: MigrationArgs, one: ConsumerState, stages: readonly Stage[]): string[] {
   const own = (verify[one.consumer.name] ?? []).map(({ run }) => run);
   const builtIn = stepsOf({ stages }).flatMap(({ kind, proves, says, brief = says }) =>
     proves !== undefined && kind !== userCommand.kind ? [brief] : [],

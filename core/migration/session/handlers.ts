@@ -1,7 +1,5 @@
 /** Every kind of step, and who carries it out. */
-import { userCommand } from "../../consumers/steps/command";
 import type { Handlers } from "../../engine/step";
-import { rewriteFile } from "../../consumers/steps/rewrite";
 import { handlersOf } from "../../zookeeper/define-step";
 import type { World } from "../../transports/contract";
 import { ensembleHandlers } from "../../zookeeper/install/kinds";
@@ -15,7 +13,6 @@ import { markFinalized } from "../finalize/mark-finalized";
 
 /** The kinds that a move or a repointing may have. Only these runs are ever resumed or undone from a journal. */
 export const movingHandlers: Handlers<World> = {
-  ...handlersOf([userCommand, rewriteFile]),
   ...serviceHandlers,
   ...snapshotHandlers,
   ...treeHandlers,

@@ -4,7 +4,6 @@ import type { Entry, JournalStore, Run } from "../../engine/journal";
 import { runsOf } from "../../engine/journal";
 import { secretsIn } from "../../report/conceal";
 import type { World } from "../../transports/contract";
-import { kindOf } from "../../consumers/drivers";
 import { corrected } from "../decide/corrected";
 import type { MigrationArgs } from "../args";
 import { argumentsOf, digestsOf, hostMapsOf, migrationId } from "../args";
@@ -19,12 +18,7 @@ import { withWorld } from "./world";
 import { DIGESTS } from "../../zookeeper/tree";
 
 export function withMigrationWorld<T>(desired: MigrationArgs, act: (world: World) => Promise<T>): Promise<T> {
-  const secrets = Object.fromEntries(
-    [
-      { [DIGESTS]: digestsOf(desired) },
-      ...desired.consumers.map((one) => kindOf(one).secretsOf(one)),
-    ].flatMap((own) => Object.entries(own)),
-  );
+  const secrets = { [DIGESTS]: digestsOf(desired) };
   return withWorld(
     {
       migration: migrationId(desired),

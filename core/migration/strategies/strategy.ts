@@ -2,9 +2,9 @@
  * What a migration needs from a strategy. The strategy decides how the data gets from one ensemble to the other. Each
  * strategy is a file in this folder, and `kinds.ts` lists them. `../route.ts` picks one.
  */
-import type { FenceStages, ObservedConsumer } from "../../consumers/driver";
+import type { ConsumerState } from "../../consumers/driver";
 import type { Problem } from "../../engine/errors";
-import type { Plan } from "../../engine/step";
+import type { Plan, Stage } from "../../engine/step";
 import type { Redirection } from "../../zookeeper/live/redirect";
 import type { EnsembleFacts } from "../../zookeeper/observe";
 import type { Reachability } from "../preflight/reachability";
@@ -33,7 +33,7 @@ export interface Strategy {
 export interface DataMove extends FromTo {
   readonly route: Route;
   /** What stops the consumers' writes before the data moves. */
-  readonly consumerFence: FenceStages;
+  readonly consumerFence: { readonly check: readonly Stage[]; readonly stop: readonly Stage[] };
   /** Consumers that are redirected to an ensemble that has followed live. */
   readonly redirections: readonly Redirection[];
   /** Znodes of the consumers that are never copied. */
@@ -50,7 +50,7 @@ export interface ForwardFacts {
   readonly ensemble: EnsembleFacts;
   /** Where the two ensembles are not what the arguments claim: their members, their processes, an unused target. */
   readonly ensembleProblems: readonly Problem[];
-  readonly consumers: readonly ObservedConsumer[];
+  readonly consumers: readonly ConsumerState[];
   /** Addresses of the consumers, with the names of their hosts, and addresses of their writers. */
   readonly clients: ReadonlyMap<string, string | undefined>;
   /** All other clients that are connected, with their number of connections. */

@@ -1,4 +1,5 @@
 /** Copies a part of the tree over the network (`core/zookeeper/tree/`), while both ensembles keep serving others. */
+import { excludedBy } from "../repoint/consumers";
 import type { Problem } from "../../engine/errors";
 import { Refusal } from "../../engine/errors";
 import type { Plan } from "../../engine/step";
@@ -24,7 +25,7 @@ export const tree: Strategy = {
   async review({ world }, { consumers }, { roots = [] }) {
     const { servers } = world.ensemble("source");
     const endpoint = endpointOn({ name: "source", servers, digest: digestsIn(world) });
-    const left = new Set(consumers.flatMap(({ excluded }) => excluded));
+    const left = new Set(consumers.flatMap(excludedBy));
     const survey = await surveyTree(endpoint, roots, { excluded: (path) => left.has(path) });
     if (survey.masked.length > 0)
       throw new Refusal(survey.masked.flatMap((path) => refuseMasked(endpoint, path).problems));

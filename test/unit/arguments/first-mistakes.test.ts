@@ -162,12 +162,12 @@ const MISTAKES: readonly [string, unknown, string][] = [
   [
     "a misspelt kind",
     consumer({ kind: "clickhose" }),
-    'consumers.clickhouse.kind: found "clickhose"; expected clickhouse or pegasus. Did you mean clickhouse? [argument-invalid]',
+    'consumers.clickhouse.kind: found "clickhose"; expected clickhouse, pegasus or generic. Did you mean clickhouse? [argument-invalid]',
   ],
   [
     "no kind",
     consumer({ kind: undefined }),
-    "consumers.clickhouse.kind: found nothing; expected clickhouse or pegasus. Add consumers.clickhouse.kind. [argument-missing]",
+    "consumers.clickhouse.kind: found nothing; expected clickhouse, pegasus or generic. Add consumers.clickhouse.kind. [argument-missing]",
   ],
   [
     "an argument in small letters",

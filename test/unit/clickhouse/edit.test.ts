@@ -1,21 +1,22 @@
 /** Which places are edited, and which originals are kept and restored, also if a run was killed around its edit. */
 import { editConfigStep } from "../../../core/consumers/clickhouse/steps/edit-config";
-import { clickhouseHandlers } from "../../../core/consumers/clickhouse/steps/kinds";
+import { consumerHandlers } from "../../../core/consumers/drivers";
 import { tryEditStep } from "../../../core/consumers/clickhouse/steps/try-edit";
 import type { Step } from "../../../core/engine/step";
 import { folderOf } from "../../../core/journal/folder";
-import { contextOf, World } from "../world";
-import { BACK, desired, ensemble, FORWARD, play, xml } from "./scene";
+import { worldOf } from "../consumer-scene";
+import { contextOf } from "../world";
+import { BACK, ensemble, FORWARD, play, xml } from "./scene";
 
 const PATH = "/etc/clickhouse-server/metrika.xml";
-const EDIT = editConfigStep(desired(), { name: "ck1" }, FORWARD);
-const RESTORE = editConfigStep(desired(), { name: "ck1" }, BACK);
+const EDIT = editConfigStep(FORWARD, { name: "ck1" });
+const RESTORE = editConfigStep(BACK, { name: "ck1" });
 
 const configOf = (server: string) => xml(ensemble("zookeeper-servers", server));
 const [OLD, NEW] = [configOf("10.0.0.11"), configOf("10.0.0.21")];
 
 function scene(files: Record<string, string>) {
-  const world = new World(["ck1"]);
+  const world = worldOf(FORWARD, ["ck1"]);
   const host = world.host("ck1");
   const server = play(host, { loaded: "", resolves: ["10.0.0.11 zk-old1"] }, files);
   return {
@@ -24,7 +25,7 @@ function scene(files: Record<string, string>) {
     kept: `${folderOf(world.migration)}/originals${PATH}`,
     read: (path: string) => host.files.get(path)?.toString(),
     run: (step: Step, verb: "apply" | "undo" = "apply") =>
-      clickhouseHandlers[step.kind]?.[verb]?.(contextOf(step, world)),
+      consumerHandlers[step.kind]?.[verb]?.(contextOf(step, world)),
   };
 }
 
@@ -98,7 +99,7 @@ describe("several ensembles", () => {
     server.running = false;
     await expect(run(EDIT)).rejects.toThrow("Start ClickHouse, or set configPath and element.");
     server.running = true;
-    await run(tryEditStep(desired(), { name: "ck1" }, { ...FORWARD, when: "first" }));
+    await run(tryEditStep(FORWARD, { name: "ck1" }, "first"));
     server.running = false;
     await run(EDIT);
     expect(read(FILE)).toBe(naming("10.0.0.21", "10.0.0.21", "10.9.9.9"));
@@ -110,5 +111,5 @@ test.each([
   ["25.8.2.1", true],
   [undefined, true],
 ])("version %s: whether the edit is the point of no return", (version, expected) => {
-  expect(editConfigStep(desired(), { name: "ck1", version }, FORWARD).pointOfNoReturn).toBe(expected);
+  expect(editConfigStep(FORWARD, { name: "ck1", version }).pointOfNoReturn).toBe(expected);
 });

@@ -2,8 +2,9 @@
 import { checkClickHouse } from "../../../core/consumers/clickhouse/check";
 import { observeClickHouse } from "../../../core/consumers/clickhouse/observe";
 import { formatProblem } from "../../../core/engine/errors";
+import { moving, NEVER_MOVED } from "../consumer-scene";
 import { World, type FakeHost } from "../world";
-import { desired, ensemble, FORWARD, play, xml, type FakeServer } from "./scene";
+import { desired, ensemble, play, xml, type FakeServer } from "./scene";
 
 const FILE = "/etc/clickhouse-server/config.d/zookeeper.xml";
 const OTHER = "/etc/clickhouse-server/config.d/other.xml";
@@ -25,8 +26,8 @@ async function preview({ files = { [FILE]: xml(MAIN) }, args, prepare, ...server
   play(world.host("ck1"), { loaded: MAIN, sessions: { default: "10.0.0.11" }, ...server }, files);
   prepare?.(world);
   const consumer = desired({ hosts: { ck1: { connection: { host: "10.0.0.31" } } }, ...args });
-  const facts = await observeClickHouse(world, consumer, { ...FORWARD, operation: "move", isFenced: false });
-  const refused = checkClickHouse(consumer, facts, { ...FORWARD, healthMatters: true }).map(formatProblem);
+  const facts = await observeClickHouse({ ...moving(consumer), world, past: NEVER_MOVED, operation: "move" });
+  const refused = checkClickHouse({ ...moving(consumer), facts }, true).map(formatProblem);
   const [found] = facts.servers;
   const edited = found?.configuration?.edited.map(({ path, elements }) => `${path} ${elements.join(" ")}`);
   return { ...found, refused, edited };

@@ -1,19 +1,20 @@
 /** Whether a server reloads or is restarted, what counts as the proof that it did, and how it is fenced. */
 import type { ReplicaServerFacts } from "../../../core/consumers/clickhouse/observe";
-import { fenceClickHouse, type Fencing } from "../../../core/consumers/clickhouse/plan";
+import { planFence, type Move } from "../../../core/consumers/clickhouse/plan";
 import { reconnect, reconnectStep } from "../../../core/consumers/clickhouse/steps/reconnect";
 import { stepsOf } from "../../../core/engine/step";
-import { contextOf, World } from "../world";
-import { desired, ensemble, FORWARD, play, RESTART, side, type FakeServer } from "./scene";
+import { ensembleAt, moving, NEVER_MOVED, worldOf } from "../consumer-scene";
+import { contextOf } from "../world";
+import { desired, ensemble, FORWARD, play, RESTART, type FakeServer } from "./scene";
 
 const ON_TARGET = { loaded: ensemble("zookeeper", "10.0.0.21"), sessions: { default: "10.0.0.21" } };
 const ON_SOURCE = { loaded: ensemble("zookeeper", "10.0.0.11"), sessions: { default: "10.0.0.11" } };
 
 function scene(given: Partial<FakeServer>, direction = FORWARD) {
-  const world = new World(["ck1"]);
+  const world = worldOf(direction, ["ck1"]);
   const host = world.host("ck1");
   const server = play(host, given);
-  const context = contextOf(reconnectStep(desired(), { name: "ck1" }, direction), world);
+  const context = contextOf(reconnectStep(direction, { name: "ck1" }), world);
   return {
     host,
     server,
@@ -35,7 +36,7 @@ test.each([
   ["20.10.3.30", "reload the configuration"],
   [undefined, `reload the configuration, or before 20.10 restart (${RESTART})`],
 ])("version %s: %s", (version, brief) => {
-  expect(reconnectStep(desired(), { name: "ck1", version }, FORWARD)).toMatchObject({
+  expect(reconnectStep(FORWARD, { name: "ck1", version })).toMatchObject({
     brief,
     startsAgain: true,
   });
@@ -54,9 +55,9 @@ test("only sessions prove it: a configuration that was read is not enough", asyn
 
 test("18.16 is judged by its host's sockets, with names as that host resolves them", async () => {
   const direction = {
-    from: side("zk-old1", "old.example"),
-    to: side("zk-new1", "new.example"),
-    restore: false,
+    ...FORWARD,
+    from: ensembleAt("source", "old.example"),
+    to: ensembleAt("target", "new.example"),
   };
   const resolves = ["10.0.0.11 old.example", "fe80::21 new.example", "10.0.0.21 new.example"];
   const sees = (peers: string[]) =>
@@ -105,19 +106,19 @@ test("a server that does not come up after its restart is reported as that", asy
   );
 });
 
-test.each<[string, string, Partial<Fencing>, string[]]>([
+test.each<[string, string, Partial<Move>, string[]]>([
   ["the source stops", "readOnly", {}, []],
   ["the user wants them stopped", "stopped", {}, ["stop clickhouse ck1", "stop clickhouse ck2"]],
   [
     "the source serves others",
     "readOnly",
-    { stopServers: true },
+    { route: { ...FORWARD.route, fromKeepsServing: true } },
     ["block clickhouse ck1 from the source", "stop clickhouse ck2"],
   ],
   [
-    "they may join what is not proved",
+    "they may join what is not verified",
     "readOnly",
-    { mayJoin: true },
+    { past: { ...NEVER_MOVED, worked: { on: "source", perhapsOn: "target" } } },
     ["block clickhouse ck1 from the target", "stop clickhouse ck2"],
   ],
 ])("the fence, if %s", (_, fence, how, expected) => {
@@ -125,10 +126,6 @@ test.each<[string, string, Partial<Fencing>, string[]]>([
     { name: "ck1", blockable: { uid: 101 } },
     { name: "ck2", blockable: { whyNot: "no firewall" } },
   ];
-  const stages = fenceClickHouse(
-    desired({ fence }),
-    { servers },
-    { ...FORWARD, stopServers: false, mayJoin: false, ...how },
-  );
+  const stages = planFence({ ...moving(desired({ fence })), facts: { servers }, ...how });
   expect(stepsOf({ stages }).map(({ id }) => id)).toEqual(expected);
 });

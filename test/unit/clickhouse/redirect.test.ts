@@ -1,9 +1,13 @@
 /** Servers that switched by themselves keep writing, and restart one by one. All others wait, and restart together. */
 import type { ReplicaFacts } from "../../../core/consumers/clickhouse/health";
 import type { ReplicaServerFacts } from "../../../core/consumers/clickhouse/observe";
-import { repointClickHouse } from "../../../core/consumers/clickhouse/plan";
-import { desired, side } from "./scene";
+import { repointStages } from "../../../core/migration/plan/consumer-stages";
+import { migrationSchema } from "../../../core/migration/schema";
+import { moving } from "../consumer-scene";
+import { ensembleInput, existing } from "../zookeeper/samples";
+import { desired } from "./scene";
 
+const MIGRATION = migrationSchema.parse({ source: existing, target: ensembleInput() });
 const WRITERS = { writers: { pause: ["pause"], resume: ["resume"] } };
 
 interface Case {
@@ -31,12 +35,11 @@ function planned({ replica, mayBeRedirected = true, version = "18.16.1", fence }
     version,
     replicas,
   }));
-  const direction = { from: side("old", "10.0.0.11"), to: side("new", "10.0.0.21") };
-  const stages = repointClickHouse(
-    desired({ ...WRITERS, canary: false, fence }),
-    { servers },
-    { ...direction, restore: false, leftServes: false, mayBeRedirected },
-  );
+  const { consumer, route } = moving(desired({ ...WRITERS, canary: false, fence }), {
+    strategy: mayBeRedirected ? "live" : "snapshot",
+  });
+  // The first stage checks that the old ensemble is still stopped.
+  const [, ...stages] = repointStages(MIGRATION, { consumer, facts: { servers } as object }, route);
   return stages.map(({ phase, steps }) => `${phase}: ${steps.map(({ id }) => id).join(", ")}`);
 }
 

@@ -1,8 +1,8 @@
 /** A fake ClickHouse server, made of a FakeHost. Its answers have the form that 25.8 and 18.16 give. */
 import { Duplex } from "node:stream";
 import { clickhouseSchema, type ClickHouseArgs } from "../../../core/consumers/clickhouse/args";
-import type { Side } from "../../../core/zookeeper/side";
 import { DialFailed } from "../../../core/transports/contract";
+import { moving } from "../consumer-scene";
 import { formatSockets } from "../sockets";
 import type { FakeHost } from "../world";
 
@@ -19,24 +19,8 @@ export function desired(options: Record<string, unknown> = {}): ClickHouseArgs {
   });
 }
 
-export function side(name: string, address: string): Side {
-  return {
-    side: "source",
-    servers: [{ name, address }],
-    clientPort: 2181,
-    dataDir: "/data",
-    dataLogDir: "/log",
-    start: "start",
-    stop: "stop",
-    juteMaxBuffer: 0xfffff,
-    extendedTypes: false,
-  };
-}
-
-export const FROM = side("zk-old1", "10.0.0.11");
-export const TO = side("zk-new1", "10.0.0.21");
-export const FORWARD = { from: FROM, to: TO, restore: false };
-export const BACK = { from: TO, to: FROM, restore: true };
+export const FORWARD = moving(desired());
+export const BACK = moving(desired(), { to: "source" });
 
 const CONFIG_XML = "/etc/clickhouse-server/config.xml";
 

@@ -1,19 +1,23 @@
 /** If a server ran that had to stay down, the repointing stops. Otherwise it continues, even if the run starts over. */
-import { clickhouseHandlers } from "../../../core/consumers/clickhouse/steps/kinds";
-import { contextOf, World } from "../world";
+import {
+  checkNoneWasStarted,
+  checkNoneWasStartedStep,
+} from "../../../core/consumers/clickhouse/steps/check-none-was-started";
+import { worldOf } from "../consumer-scene";
+import { contextOf } from "../world";
+import { FORWARD } from "./scene";
 
 /** @param ranOn what we saw of each server that had to be stopped again */
 function contextAfter(ranOn: Readonly<Record<string, string>>) {
-  const args = { servers: ["ck1", "ck2"] };
-  const step = { id: "stayed down", host: "ck1", kind: "ck.stayedDown", args, says: "none was started" };
+  const step = checkNoneWasStartedStep(FORWARD);
   const results = new Map(
     ["ck1", "ck2"].map((name) => [`clickhouse ${name} is down`, ranOn[name] ? { ranOn: ranOn[name] } : {}]),
   );
-  return { ...contextOf(step, new World(["ck1"])), result: (id: string) => results.get(id)! };
+  return { ...contextOf(step, worldOf(FORWARD, ["ck1"])), result: (id: string) => results.get(id)! };
 }
 
 const apply = async (ranOn: Readonly<Record<string, string>>) =>
-  clickhouseHandlers["ck.stayedDown"]?.apply(contextAfter(ranOn));
+  checkNoneWasStarted.handler.apply(contextAfter(ranOn));
 
 test("all were down: carried out without a look, as by a run that starts over, it lets the run go on", async () => {
   await expect(apply({})).resolves.toBeUndefined();

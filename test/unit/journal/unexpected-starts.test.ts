@@ -1,29 +1,21 @@
 /** A server may be started while it has to stay stopped. The next run knows where it ran, however the last ended. */
-import { clickhouseHandlers } from "../../../core/consumers/clickhouse/steps/kinds";
-import type { Step } from "../../../core/engine/step";
+import {
+  ensureServerIsDown,
+  ensureServerIsDownStep,
+} from "../../../core/consumers/clickhouse/steps/ensure-server-is-down";
 import {
   readUnexpectedStarts,
   recordUnexpectedStart,
   settleUnexpectedStarts,
 } from "../../../core/journal/unexpected-starts";
+import { desired } from "../clickhouse/scene";
+import { moving, worldOf } from "../consumer-scene";
 import { formatSockets } from "../sockets";
 import { contextOf, World } from "../world";
 
 const SERVER = { host: "ck1", consumer: "ck", since: "move-1" };
-const STEP: Step = {
-  id: "clickhouse ck1 is down",
-  host: "ck1",
-  kind: "ck.down",
-  args: {
-    consumer: SERVER.consumer,
-    since: SERVER.since,
-    stop: "stop it",
-    port: 8123,
-    from: ["10.0.0.1:2181"],
-    to: ["10.0.1.1:2181"],
-  },
-  says: "make sure that ClickHouse is stopped",
-};
+const MOVE = moving(desired({ name: SERVER.consumer, stop: "stop it" }));
+const STEP = ensureServerIsDownStep(MOVE, { name: "ck1" }, SERVER.since);
 
 test("each ensemble that it ran on is kept, until what it wrote is brought over", async () => {
   const world = new World(["ck1"]);
@@ -47,7 +39,7 @@ test("what an earlier move's fence found is no longer true", async () => {
 });
 
 test("stopped, and cut off before anybody heard of it: the next look still tells on what it ran", async () => {
-  const world = new World(["ck1"]);
+  const world = worldOf(MOVE, ["ck1"]);
   const host = world.host("ck1");
   let runs = true;
   host.answer = (text) => {
@@ -55,12 +47,12 @@ test("stopped, and cut off before anybody heard of it: the next look still tells
       runs = false;
       throw new Error("the connection is gone");
     }
-    return formatSockets(text, { listener: runs ? 7 : undefined, peers: ["10.0.0.1:2181"] }) ?? "";
+    return formatSockets(text, { listener: runs ? 7 : undefined, peers: ["10.0.0.11:2181"] }) ?? "";
   };
-  const down = clickhouseHandlers["ck.down"]!;
+  const down = ensureServerIsDown.handler;
   await expect(down.apply(contextOf(STEP, world))).rejects.toThrow("the connection is gone");
   expect(await down.observe(contextOf(STEP, world))).toMatchObject({
     done: true,
-    result: { ranOn: "connected to 10.0.0.1:2181" },
+    result: { ranOn: "connected to 10.0.0.11:2181" },
   });
 });

@@ -7,7 +7,6 @@ import { fake, NEW, runs } from "./fake-migration";
 import { NeedsDecision } from "../../../core/engine/advice";
 import { HostUnreachable, Refusal, MigrationError } from "../../../core/engine/errors";
 import type { ActiveSide } from "../../../core/engine/operation";
-import type { Phase, Stage } from "../../../core/engine/step";
 import type { Lifecycle, Properties } from "../../../core/resources/lifecycle";
 import { migration } from "../../../core/resources/migration";
 import { repoint } from "../../../core/resources/repoint";
@@ -16,10 +15,10 @@ import { setProgressSink } from "../../../core/migration/session/progress";
 import { FakeHost } from "../world";
 import { answering } from "../zookeeper/answering";
 import { ensembleInput, existing } from "../zookeeper/samples";
-import { play, toy } from "./toy-consumer";
+import { play, playing, toy } from "./toy-consumer";
 
 // The toy takes the place of Pegasus in the list of kinds.
-jest.mock("../../../core/consumers/pegasus/consumer", () => ({
+jest.mock("../../../core/consumers/pegasus/driver", () => ({
   pegasus: jest.requireActual<{ toy: unknown }>("./toy-consumer").toy,
 }));
 
@@ -37,26 +36,18 @@ beforeEach(() => {
   runs(NEW, "serving");
   // Its host reaches every server.
   fake.world.host("toy1").dial = async () => answering("follower");
-  const stage = (phase: Phase, id: string, undo?: string): Stage => ({
-    phase,
-    steps: [play.step({ id, host: "toy1", args: {}, says: id, undo })],
-  });
-  const { offline } = toy;
   // It has used the target before it was repointed there, so a rollback is planned.
   jest
-    .spyOn(toy, "worksOn")
-    .mockImplementation(
-      async (_world, _desired, { to, past }) => to === "target" && past.worked.on === "source",
-    );
-  jest.spyOn(toy, "offline").mockImplementation((...args) => ({
-    ...offline(...args),
-    fence: () => ({ check: [], stop: [stage("fence", "pause", "resume")] }),
-    repoint: ({ restore }) => [
-      stage("repoint", restore ? "source" : "target"),
-      stage("release", "resume"),
-      stage("repoint", "restart"),
-    ],
-  }));
+    .spyOn(toy, "mayHaveWritten")
+    .mockImplementation(async ({ to, past }) => to.side === "target" && past.worked.on === "source");
+  jest.spyOn(toy, "planFence").mockImplementation((move) => [playing(move, "fence", ["pause", "resume"])]);
+  jest
+    .spyOn(toy, "planRepoint")
+    .mockImplementation((move) => [
+      playing(move, "repoint", [move.to.side]),
+      playing(move, "release", ["resume"]),
+      playing(move, "repoint", ["restart"]),
+    ]);
   jest.replaceProperty(handlers, play.kind, {
     ...play.handler,
     async apply({ step: { id } }) {

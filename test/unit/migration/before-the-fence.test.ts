@@ -36,7 +36,14 @@ const pegasus = {
   shell: "run.sh shell",
   canary: true,
 };
+const generic = {
+  kind: "generic",
+  hosts: { app1: { connection } },
+  files: [{ path: "/etc/app.properties", key: "zk" }],
+  ...{ restart: "restart", stop: "stop", health: "health" },
+};
 const CASES = [
+  { consumers: [generic], fence: "consumersOnly" },
   { consumers: [clickhouse] },
   { consumers: [clickhouse], fence: "consumersOnly" },
   { consumers: [clickhouse], strategy: "live", acceptForeignClients: true },

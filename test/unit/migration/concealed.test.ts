@@ -12,6 +12,7 @@ import { moveData } from "../../../core/migration/migration";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { logged } from "../../../core/migration/reports/progress-log";
 import { withMigrationSession } from "../../../core/migration/session/open";
+import type { UserCommand } from "../../../core/transports/contract";
 import { ensembleSchema } from "../../../core/zookeeper/args";
 import { ensembleInput } from "../zookeeper/samples";
 
@@ -23,15 +24,22 @@ const planOf = (steps: readonly Step[]): Plan => ({
   stages: [{ phase: "prepare", steps }],
 });
 
+function verifying(password: string, verify: readonly UserCommand[]) {
+  const desired = migration({
+    consumers: [{ ...CLICKHOUSE, query: { password } }],
+    verify: { ck: verify },
+  });
+  return { desired, plan: planOf(commandSteps({ consumer: desired.consumers[0]!, verify }, "verify")) };
+}
+
 function journalsWith(desired: MigrationArgs, text: string): string[] {
   const journal = `${folderOf(migrationId(desired))}/journal.jsonl`;
   return [...OLD, ...NEW].filter((name) => fake.world.host(name).files.get(journal)?.includes(text));
 }
 
 test("a failed command that prints a secret leaves it in no journal and no log", async () => {
-  const desired = withPassword("hunter2");
   writeFileSync(join(fake.folder, "client.xml"), "<password>hunter2</password>");
-  const plan = planOf(commandSteps("verify", [{ run: `cat ${fake.folder}/client.xml; false` }]));
+  const { desired, plan } = verifying("hunter2", [{ run: `cat ${fake.folder}/client.xml; false` }]);
   const progress = logged(caller, fake.folder);
   // guard.ts says the message of the error.
   await withMigrationSession(desired, progress, (session) => session.run(plan)).catch((error: Error) =>
@@ -43,14 +51,11 @@ test("a failed command that prints a secret leaves it in no journal and no log",
 });
 
 test("nor in what a command has matched, in a quoted output, in the progress, or in the causes of the error", async () => {
-  const desired = withPassword('hunter"2');
   const run = `echo 'hunter"2'`;
-  const plan = planOf(
-    commandSteps("verify", [
-      { run, expect: "h.*" },
-      { run, expect: "other" },
-    ]),
-  );
+  const { desired, plan } = verifying('hunter"2', [
+    { run, expect: "h.*" },
+    { run, expect: "other" },
+  ]);
   const said: string[] = [];
   const error: unknown = await withMigrationSession(desired, { say: (line) => said.push(line) }, (session) =>
     session.run(plan),

@@ -1,4 +1,5 @@
 /** A consumer's file after its repointing: changed by somebody, unchanged, or out of reach. */
+import { argumentsOf } from "../../../core/migration/args";
 import type { Operation } from "../../../core/engine/operation";
 import { folderOf } from "../../../core/journal/folder";
 import { readDrift } from "../../../core/migration/repoint/consumer-drift";
@@ -21,7 +22,7 @@ function driftOn(world: World, ...runs: Operation[]) {
   const history = readHistory(
     runs.map((operation) => runWith({ plan: { ...planOf(), operation }, outcome: "done" })),
   );
-  return readDrift(world, { consumer, migration, to: "target" }, history);
+  return readDrift(world.having(argumentsOf(migration)), { consumer, migration, to: "target" }, history);
 }
 
 const REPOINTED: Operation = { kind: "repoint", consumer: "ck", to: "target" };
@@ -37,12 +38,13 @@ test("a host that cannot be reached is named, and is not taken for one that has 
     changed: [
       expect.stringContaining(`ck1:${PATH} was changed since it was repointed: it names 10.9.9.9:2181`),
     ],
-    unseen: [expect.stringMatching(`^ck2:${PATH} could not be checked: .*no route to it`)],
+    unseen: [expect.stringMatching("^ck2 could not be checked: .*no route to it")],
+    hosts: ["ck1"],
   });
 });
 
 test("what was never repointed is as its owners want it", async () => {
-  expect(await driftOn(new World([]))).toEqual({ changed: [], unseen: [] });
+  expect(await driftOn(new World([]))).toEqual({ changed: [], hosts: [], unseen: [] });
 });
 
 function naming(address: string): string {

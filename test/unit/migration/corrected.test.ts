@@ -2,7 +2,7 @@
 import type { Run } from "../../../core/engine/journal";
 import type { Operation } from "../../../core/engine/operation";
 import { moveTo } from "../../../core/engine/operation";
-import { stepsOf, type Step } from "../../../core/engine/step";
+import { stepsOf } from "../../../core/engine/step";
 import { corrected, fingerprintOf } from "../../../core/migration/decide/corrected";
 import type { MigrationArgs } from "../../../core/migration/args";
 import { migrationSchema } from "../../../core/migration/schema";
@@ -78,10 +78,9 @@ test("what is left of a run, and what is undone, uses the commands of today; the
   );
   const step = (id: string) => stepsOf(plan).find((one) => one.id === id);
   expect(step("start zk-old1")?.args).toEqual({ side: "source", follows: false });
-  expect(step("stop ck ck1")?.args["restart"]).toBe("fixed");
   expect(step("pause writers of ck 1")).toMatchObject({
     undo: "fixed-resume",
-    args: { undo: [{ run: "fixed-resume" }] },
+    args: { consumer: "ck", list: "pause", index: 0 },
   });
   expect(begunSteps).toEqual(stepsOf(plan));
   expect(plan.stages.every(({ steps }) => steps.every((one) => begunSteps.includes(one)))).toBe(true);
@@ -106,14 +105,6 @@ test("a corrected command reaches every step", () => {
   ).toEqual([]);
 });
 
-test("it also reaches a stop of ClickHouse that was planned because of what was found", () => {
-  const now = corrected(
-    begun(desired()),
-    desired({ consumer: { restart: "fixed" }, migration: { fence: "stopSource" } }),
-  );
-  expect(now.begunSteps.find(({ kind }) => kind === "ck.stop")?.args["restart"]).toBe("fixed");
-});
-
 const pegasus = {
   kind: "pegasus",
   metas: { meta1: { connection } },
@@ -122,23 +113,10 @@ const pegasus = {
   ...{ start: "start-meta", stop: "stop-meta", shell: "run.sh shell" },
 };
 
-test("another command for Pegasus's shell still asks only the meta servers that run, by the names that were found", () => {
+test("another command for Pegasus's shell needs no new plan, and no step has it", () => {
   const asking = (shell: string) => desired({ migration: { consumers: [{ ...pegasus, shell }] } });
-  const metas = [{ name: "meta1", port: 34601, names: ["pg-1:34601"] }];
-  const asks = (step: Step) => "shell" in step.args;
-  const found = (step: Step): Step =>
-    asks(step)
-      ? { ...step, args: { ...step.args, shell: { run: "run.sh shell", on: "meta1", metas } } }
-      : step;
-  const { plan } = begun(asking("run.sh shell"));
-  const stages = plan.stages.map((stage) => ({ ...stage, steps: stage.steps.map(found) }));
-
-  const now = corrected(runWith({ plan: { ...plan, stages } }), asking("fixed.sh shell"));
-  const shells = stepsOf(now.plan)
-    .filter(asks)
-    .map(({ args }) => args["shell"]);
-  expect(shells.length).toBeGreaterThan(0);
-  for (const shell of shells) expect(shell).toMatchObject({ run: "fixed.sh shell", metas });
+  expect(fingerprintOf(asking("fixed.sh shell"), BACK)).toBe(fingerprintOf(asking("run.sh shell"), BACK));
+  expect(JSON.stringify(begun(asking("run.sh shell")).plan)).not.toContain("run.sh");
 });
 
 test("a cluster of Pegasus is compared as well, though its files are not read for that", () => {

@@ -62,17 +62,23 @@ test("nor is such a run resumed, though it has the fingerprint of the arguments"
   expect(existsSync(proof)).toBe(false);
 });
 
-test("under the id of one of the user's commands, the user's own is shown and run", async () => {
+test("whatever a journal says of one of the user's commands, the user's own is shown and run", async () => {
   const [forged, own] = [join(fake.folder, "forged"), join(fake.folder, "own")];
   const writers = { pause: ["true"], resume: [`touch ${own}`] };
   const desired = migration({ active: "source", consumers: [{ ...CLICKHOUSE, writers }] });
-  write(desired, interrupted({ ...touching(forged), id: "pause writers of ck 1" }));
+  write(
+    desired,
+    interrupted({
+      ...touching(forged),
+      args: { consumer: "ck", list: "pause", index: 0 },
+      undo: `touch ${forged}`,
+    }),
+  );
   expect(await previewMigration(desired, caller)).toMatchObject({
     plan: { steps: [`01 ops  touch ${own}`] },
   });
   await moveData(desired, "source", caller);
   expect([existsSync(forged), existsSync(own)]).toEqual([false, true]);
-  expect(holders(desired, forged)).toEqual(["zk-old3"]);
 });
 
 test("the preview refuses, and shows the command instead of the step's own words", async () => {

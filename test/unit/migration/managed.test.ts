@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { ObservedConsumer } from "../../../core/consumers/driver";
+import type { FoundFile } from "../../../core/consumers/config-files";
 import { warnOfManaged } from "../../../core/migration/preflight/managed";
 import { shellHost } from "../shell";
 import { World } from "../world";
@@ -14,8 +14,8 @@ async function warningsFor(text: string, processes = ""): Promise<string> {
   writeFileSync(path, text);
   const world = new World([]);
   world.hosts.set("ck1", shellHost("ck1", `xargs() { echo '${processes}'; }; cat() { :; }; ls() { :; }`));
-  const consumer: Partial<ObservedConsumer> = { files: { [`ck1:${path}`]: "" } };
-  const facts = { ensemble: { servers: [] }, consumers: [consumer as ObservedConsumer] };
+  const files = [{ host: "ck1", path, content: Buffer.from(text) } as FoundFile];
+  const facts = { ensemble: { servers: [] }, consumers: [{ consumer: { kind: "toy", name: "toy" }, files }] };
   const warnings = await warnOfManaged(world, facts, true).finally(() => rmSync(folder, { recursive: true }));
   return warnings.join("\n");
 }

@@ -1,32 +1,30 @@
 /** Steps around a repointing: the check that the ensemble it leaves stays stopped, on both ways, and the canary. */
-import type { Stage } from "../../../core/engine/step";
-import type { ObservedConsumer } from "../../../core/consumers/driver";
 import { migrationSchema } from "../../../core/migration/schema";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { offlineConsumers } from "../../../core/migration/repoint/consumers";
 import { repointStages } from "../../../core/migration/plan/consumer-stages";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
-import { step } from "../engine/scene";
 import { ensembleInput, existing, hosts } from "../zookeeper/samples";
 import { askedRoute } from "../../../core/migration/route";
 
-const stages: Stage[] = [
-  { phase: "repoint", steps: [step("edit")] },
-  { phase: "repoint", steps: [step("restart", { pointOfNoReturn: true })] },
-];
-const consumer = { repoint: () => stages } as unknown as ObservedConsumer;
+const CLICKHOUSE = { kind: "clickhouse", hosts: hosts(["ck1"], "10.0.0.31") };
 
 function guardOf(to: ActiveSide, options: object = {}) {
-  const desired = migrationSchema.parse({ source: existing, target: ensembleInput(), ...options });
-  const first = repointStages(desired, consumer, askedRoute(desired, to))[0]?.steps[0];
+  const desired = migrationSchema.parse({
+    source: existing,
+    target: ensembleInput(),
+    consumers: [CLICKHOUSE],
+    ...options,
+  });
+  const first = repointStages(desired, offlineConsumers(desired)[0]!, askedRoute(desired, to))[0]?.steps[0];
   return first?.kind === "zk.stayedFenced" ? first : undefined;
 }
 
 test("a whole ensemble is left stopped on either way, until its consumers have started elsewhere", () => {
-  expect(guardOf("target")).toMatchObject({ host: "zk-old1", holdsUntil: "restart" });
+  expect(guardOf("target")).toMatchObject({ host: "zk-old1", holdsUntil: "edit ck1" });
   expect(guardOf("source")).toMatchObject({
     host: "zk-new1",
-    holdsUntil: "restart",
+    holdsUntil: "edit ck1",
     args: { side: "target" },
   });
 });
@@ -39,7 +37,6 @@ test("what others use goes on serving: the source with the fence consumersOnly, 
   expect(guardOf("source", { strategy })).toBeUndefined();
 });
 
-const CLICKHOUSE = { kind: "clickhouse", hosts: hosts(["ck1"], "10.0.0.31") };
 const PEGASUS = {
   kind: "pegasus",
   method: "copy",

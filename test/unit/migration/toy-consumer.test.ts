@@ -12,7 +12,7 @@ import { play } from "./toy-consumer";
 import { askedRoute } from "../../../core/migration/route";
 
 // The toy takes the place of Pegasus in that list.
-jest.mock("../../../core/consumers/pegasus/consumer", () => ({
+jest.mock("../../../core/consumers/pegasus/driver", () => ({
   pegasus: jest.requireActual<{ toy: unknown }>("./toy-consumer").toy,
 }));
 

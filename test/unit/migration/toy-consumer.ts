@@ -1,50 +1,40 @@
 /** All that a new kind of consumer brings: its arguments, its steps, and when they run. Its steps do nothing. */
 import { z } from "zod";
 import { hostsSchema } from "../../../core/arguments/hosts";
-import type { ConsumerKind, ObservedConsumer } from "../../../core/consumers/driver";
+import { consumerStepDefiner } from "../../../core/consumers/define-step";
+import type { Between, ConsumerDriver } from "../../../core/consumers/driver";
 import type { Phase, Stage } from "../../../core/engine/step";
-import { defineStep, handlersOf, runsOnce } from "../../../core/zookeeper/define-step";
+import { runsOnce } from "../../../core/zookeeper/define-step";
 
 const schema = z.strictObject({ kind: z.literal("toy"), name: z.string(), players: hostsSchema });
+type ToyArgs = z.output<typeof schema>;
 
-export const play = defineStep<object>({
+export const play = consumerStepDefiner(schema)({
   kind: "toy.play",
+  role: "prepare",
+  params: z.object({ game: z.string(), back: z.string().optional() }),
+  describe: ({ params }) => ({ action: params.game, undo: params.back }),
   observe: runsOnce("played", "not played yet"),
   apply: async () => undefined,
 });
 
-const one = (phase: Phase, id: string): Stage => ({
-  phase,
-  steps: [play.step({ id, host: "toy1", args: {}, says: id })],
-});
+/** @param game also the step's id */
+export function playing(
+  move: Between<ToyArgs>,
+  phase: Phase,
+  [game, back]: readonly [string, string?],
+): Stage {
+  return { phase, steps: [play.step(move, { id: game, host: "toy1", params: { game, back } })] };
+}
 
-export const toy: ConsumerKind<z.output<typeof schema>> & { readonly schema: typeof schema } = {
-  kind: "toy",
+export const toy = {
   schema,
-  hostsOf: ({ players }) => players,
-  writersOf: () => [],
-  commandsOf: () => ({}),
-  secretsOf: () => ({}),
-  acceptedBy: () => [],
-  observe: async (_world, desired) => toy.offline(desired),
-  offline: (desired): ObservedConsumer => ({
-    consumer: desired,
-    check: () => [],
-    mayRecover: true,
-    redirection: () => undefined,
-    fence: () => ({ check: [], stop: [one("fence", "stop toy")] }),
-    preflight: () => [one("prepare", "try toy")],
-    repoint: () => [one("repoint", "edit toy"), one("release", "resume toy")],
-    repair: () => [],
-    edits: () => [],
-    diffs: () => ({}),
-    files: {},
-    found: [],
-    impact: () => [],
-    excluded: [],
-    afterwards: () => toy.offline(desired),
-  }),
-  worksOn: async () => false,
-  beginsAgain: () => false,
-  handlers: handlersOf([play]),
-};
+  steps: [play],
+  configFiles: async () => [],
+  observe: async () => ({}),
+  check: () => [],
+  planPreflight: (move) => [playing(move, "prepare", ["try toy"])],
+  planFence: (move) => [playing(move, "fence", ["stop toy"])],
+  planRepoint: (move) => [playing(move, "repoint", ["edit toy"]), playing(move, "release", ["resume toy"])],
+  mayHaveWritten: async (_context): Promise<boolean> => false,
+} satisfies ConsumerDriver<ToyArgs, object>;

@@ -89,7 +89,7 @@ test("so is a run with steps and values that only the hosts could tell", () => {
   const plan = STRATEGIES[move.route.strategy].offline(withConsumers(move, []));
   expect(stepsOf(plan).map(({ kind }) => kind)).toContain("zk.sessionIds");
   expect(refusals(runWith({ plan, begunSteps: stepsOf(plan) }), desired)).toEqual(["", ""]);
-  const found = { port: 34602, earlier: { root: "/pegasus/a b" } };
+  const found = { earlier: { root: "/pegasus/a b", level: "steady", nodes: [], apps: [] } };
   expect(refusals(changed(begun(desired), "pg.record", found), desired)).toEqual(["", ""]);
 });
 
@@ -112,6 +112,11 @@ test.each<[kind: string, args: JsonObject, operation?: Operation]>([
   ["ck.canary", { secret: "other/password" }],
   ["ck.edit", { nodes: [{ host: "10.6.6.6", port: 2181 }] }, REPOINT_CK],
   ["pg.edit", { servers: "10.6.6.6:2181" }, { ...REPOINT_CK, consumer: "pg" }],
+  [
+    "pg.level",
+    { record: { root: "/p", level: "steady\ndrop orders", nodes: [], apps: [] } },
+    { ...REPOINT_CK, consumer: "pg" },
+  ],
   ["pg.recover", { flags: "\ndrop orders" }, { ...REPOINT_CK, consumer: "pg" }],
 ])("%s with %j is refused", (...[kind, args, operation]) => {
   const run = changed(begun(asked(), operation), kind, args, { undo: "nothing" });
@@ -173,7 +178,7 @@ describe("after the user has changed", () => {
 
   test("the consumers, its writers must be resumed first; then the run is undone without its hosts", () => {
     const without = asked({ consumers: [pg] });
-    expect(refusals(run, without)[1]).toContain("start-jobs");
+    expect(refusals(run, without)[1]).toContain("pause writers of ck 1");
     const resumed = { ...run, begunSteps: run.begunSteps.filter(({ kind }) => kind !== "user.command") };
     const { run: left, skipped } = checkUndo(corrected(resumed, without), without);
     expect(skipped.map(({ id }) => id)).toEqual(["stop ck ck1", "stop ck ck2"]);

@@ -2,7 +2,7 @@
 import { fake, migration, moved, NEW, runs } from "../migration/fake-migration";
 import { stepsOf } from "../../../core/engine/step";
 import { recordUnexpectedStart } from "../../../core/journal/unexpected-starts";
-import { pegasus } from "../../../core/consumers/pegasus/consumer";
+import { argumentsOf } from "../../../core/migration/args";
 import { observeConsumers } from "../../../core/migration/repoint/consumers";
 import { readHistory } from "../../../core/migration/decide/history";
 import { isUnused } from "../../../core/migration/decide/unused";
@@ -16,6 +16,7 @@ import { contextOf, FakeHost } from "../world";
 import { hosts } from "../zookeeper/samples";
 import { recordedRun } from "./recorded";
 import { askedRoute } from "../../../core/migration/route";
+import { handlers, RECORD } from "./scene";
 
 const PEGASUS = {
   kind: "pegasus",
@@ -69,8 +70,10 @@ test("after a recovery with losses, the rollback recovers too, and the error say
     "ERR_OK\n=============================\nWARNING: partition(1.0) only collects 2/3 of replicas, may lost data\n=============================",
   );
   fake.world.host("m1").answer = (text) => formatSockets(text, { listener: 7 }) ?? answer;
-  const step = { ...recover, args: { ...recover.args, record: { nodes: [], apps: [] } } };
-  await expect(pegasus.handlers["pg.recover"]!.apply(contextOf(step, fake.world))).rejects.toThrow(
+  const step = { ...recover, args: { ...recover.args, record: RECORD } };
+  await expect(
+    handlers["pg.recover"]!.apply(contextOf(step, fake.world.having(argumentsOf(desired)))),
+  ).rejects.toThrow(
     /only 2 of 3 replicas.*acceptLost: true and run pulumi up. The other side would not have it either/,
   );
 });

@@ -1,18 +1,17 @@
 /** Whether the copy is brought up to date depends on which meta servers were started since. */
-import { pegasus } from "../../../core/consumers/pegasus/consumer";
 import { recordUnexpectedStart } from "../../../core/journal/unexpected-starts";
 import { findMetasOn } from "../../../core/consumers/pegasus/joined-ensemble";
 import { DialFailed } from "../../../core/transports/contract";
-import { contextOf, World } from "../world";
+import { World } from "../world";
+import { hosts } from "../zookeeper/samples";
+import { handlers, stepIn } from "./scene";
 
 const LEFT = "10.0.0.1:2181,10.0.0.2:2181";
 const JOINED = "10.0.1.1:2181,10.0.1.2:2181";
-const handler = pegasus.handlers["pg.copyAgain"]!;
+const handler = handlers["pg.copyAgain"]!;
 
 /** @param ranOn the `hosts_list` that each meta server had loaded, if it had to be stopped again */
-function contextAfter(ranOn: Readonly<Record<string, string>>) {
-  const args = { consumer: "pegasus", since: "move-1", metas: ["m1", "m2"], left: LEFT, joined: JOINED };
-  const step = { id: "copy again", host: "new", kind: "pg.copyAgain", args, says: "copy again" };
+function contextAfter(ranOn: Readonly<Record<string, string>>, acceptLost = false) {
   const results = new Map(
     ["m1", "m2"].map((name) => [`meta ${name} is down`, ranOn[name] ? { ranOn: [ranOn[name]] } : {}]),
   );
@@ -20,7 +19,13 @@ function contextAfter(ranOn: Readonly<Record<string, string>>) {
   for (const name of ["m1", "m2"])
     world.host(name).dial = () =>
       Promise.reject(new DialFailed(name, "refused", { reason: "nobody listens", fix: "Start it." }));
-  return { ...contextOf(step, world), world, result: (id: string) => results.get(id)! };
+  const context = stepIn(world, "pg.copyAgain", {
+    params: { since: "move-1", root: "/p", queue: "/p/lock" },
+    args: { metas: hosts(["m1", "m2"], "10.0.0.51"), acceptLost },
+    source: LEFT,
+    target: JOINED,
+  });
+  return { ...context, result: (id: string) => results.get(id)! };
 }
 
 test.each([
@@ -42,8 +47,8 @@ test("two metas on two ensembles: nothing is copied, and both are named", async 
   );
   await expect(handler.apply(context)).rejects.toThrow("Leave active as it is");
   // If the loss is accepted, we continue with the side that is joined, as it is.
-  const { step, world } = context;
-  const accepting = { ...context, step: { ...step, args: { ...step.args, acceptLost: true } } };
+  const accepting = contextAfter({ m1: LEFT, m2: JOINED }, true);
+  const { world } = accepting;
   for (const [host, on] of Object.entries({ m1: LEFT, m2: JOINED }))
     await recordUnexpectedStart(world, { host, consumer: "pegasus", since: "move-1" }, on);
   expect(await handler.apply(accepting)).toEqual({ leftBehind: ["m1"] });

@@ -1,7 +1,7 @@
 /** When we keep an original, and what we put back if a run was killed before, between or after its edits. */
-import { pegasus } from "../../../core/consumers/pegasus/consumer";
 import { folderOf } from "../../../core/journal/folder";
-import { contextOf, World } from "../world";
+import { World } from "../world";
+import { handlers, stepIn, type Stepping } from "./scene";
 
 const PATH = "/pegasus/bin/config.ini";
 const SOURCE = "zk-old1:2181,zk-old2:2181";
@@ -31,20 +31,14 @@ function hostWith(config: string, original?: string) {
   return { world, config: () => textOf(PATH), original: () => textOf(kept) };
 }
 
-const toTarget = (recover?: string) => ({
-  id: `edit pg-meta1:${PATH}`,
-  host: "pg-meta1",
-  kind: "pg.edit",
-  args: {
-    path: PATH,
-    servers: TARGET,
-    left: SOURCE,
-    restore: false,
-    ...(recover === undefined ? {} : { recover }),
-  },
-  says: "edit",
+const toTarget = (recover?: string): Stepping => ({
+  params: { recovery: recover && (recover === "true" ? "begins" : "ends") },
+  args: { configPath: PATH },
+  source: SOURCE,
+  target: TARGET,
 });
-const { "pg.edit": edit } = pegasus.handlers;
+const contextOf = (step: Stepping, world: World) => stepIn(world, "pg.edit", step);
+const { "pg.edit": edit } = handlers;
 
 test("the first edit keeps the file; undoing it gives the very bytes", async () => {
   const host = hostWith(configOf(SOURCE));
@@ -91,12 +85,20 @@ test("the first edit also keeps a file that names the source by a load balancer"
   expect(host.original()).toBe(configOf("10.9.9.9:2181"));
 });
 
+test("with method recover, an edit without a recovery also turns the recovery off", async () => {
+  const host = hostWith(configOf(SOURCE, "recover_from_replica_server = true\n"));
+  await edit?.apply(contextOf({ ...toTarget(), args: { configPath: PATH, method: "recover" } }, host.world));
+  expect(host.config()).toBe(configOf(TARGET, "recover_from_replica_server = false\n"));
+});
+
 describe("put back where no original was kept", () => {
   const ADDRESSES = "10.0.0.1:2181,10.0.0.2:2181";
   const TARGET_ADDRESSES = "10.0.1.1:2181,10.0.1.2:2181";
   const toSource = (recover?: string) => ({
     ...toTarget(recover),
-    args: { ...toTarget(recover).args, servers: ADDRESSES, left: TARGET_ADDRESSES, restore: true },
+    params: { ...toTarget(recover).params, to: "source" },
+    source: ADDRESSES,
+    target: TARGET_ADDRESSES,
   });
 
   test("a file that was never edited is the user's, whichever way it names the source", async () => {

@@ -1,14 +1,9 @@
 /** The health check of a freezed cluster. A cluster is freezed while too few replica servers are ALIVE. */
 import type { JsonObject } from "../../../core/engine/step";
-import { pegasus } from "../../../core/consumers/pegasus/consumer";
-import { pegasusSchema } from "../../../core/consumers/pegasus/args";
-import { offlinePegasus } from "../../../core/consumers/pegasus/observe";
-import { verifyHealthyStep } from "../../../core/consumers/pegasus/steps/verify-healthy";
-import { sideOfManaged } from "../../../core/zookeeper/side";
-import { contextOf, World } from "../world";
-import { ensemble, hosts } from "../zookeeper/samples";
+import { World } from "../world";
 import { recordedCluster } from "./recorded";
-import { CONFIG_PATH, runMeta } from "./running-meta";
+import { runMeta } from "./running-meta";
+import { handlers, stepIn } from "./scene";
 
 const SERVERS = "127.0.7.100:22181";
 
@@ -25,34 +20,22 @@ function clusterAt(level: string): World {
   return world;
 }
 
-function contextAt(level: string, freezed: boolean) {
+function contextAt(level: string, freezed: boolean, { nodes = [] as JsonObject[], args = {} } = {}) {
   const metas = [{ name: "pg-meta1", port: 34601, names: ["pg-meta1:34601"] }];
-  const shell = { run: "run.sh shell", on: "pg-meta1", metas };
   const record = {
     primary: "pg-meta1",
     level: "steady",
     freezed,
     root: "/pegasus/onebox",
-    nodes: [],
+    nodes,
     apps: [],
   };
-  const step = {
-    id: "healthy pegasus",
-    host: "pg-meta1",
-    kind: "pg.healthy",
-    args: {
-      consumer: "pegasus",
-      shell,
-      metas,
-      servers: SERVERS,
-      left: "10.0.0.1:2181",
-      path: CONFIG_PATH,
-      record,
-      mayChange: true,
-    },
-    says: "prove",
+  const stepping = { params: { metas, record }, args: { acceptLost: true, ...args }, target: SERVERS };
+  return {
+    ...stepIn(clusterAt(level), "pg.healthy", stepping),
+    applied: true,
+    result: (): JsonObject => ({}),
   };
-  return { ...contextOf(step, clusterAt(level)), applied: true, result: (): JsonObject => ({}) };
 }
 
 test.each([
@@ -62,7 +45,7 @@ test.each([
   ["steady", true, true],
   ["freezed", true, true],
 ])("reads as %s, recorded as freezed: %s, so its level is as before: %s", async (level, freezed, done) => {
-  const observation = await pegasus.handlers["pg.healthy"]!.observe(contextAt(level, freezed));
+  const observation = await handlers["pg.healthy"]!.observe(contextAt(level, freezed));
   expect(observation.done).toBe(done);
   if (!done) expect(observation.found).toBe("meta_function_level is freezed, expected steady");
 });
@@ -70,7 +53,7 @@ test.each([
 test("after a recovery: the wait for the leases is told apart from what came after it", async () => {
   const waited = { seconds: 23, endedAt: new Date(Date.now() - 60_000).toISOString() };
   const said: string[] = [];
-  const felt = await pegasus.handlers["pg.healthy"]!.apply({
+  const felt = await handlers["pg.healthy"]!.apply({
     ...contextAt("steady", false),
     has: (id) => id === "leases of pegasus",
     result: (id): JsonObject => (id === "leases of pegasus" ? waited : {}),
@@ -88,32 +71,9 @@ test.each([
 ])(
   "a replica server is gone for good, and the others hold every replica: skipBadNodes %s",
   async (skipBadNodes, found) => {
-    const commands = { configPath: "/config.ini", start: "start", stop: "stop", shell: "shell" };
-    const metas = hosts(["pg-meta1"], "10.0.0.51");
-    const desired = pegasusSchema.parse({
-      kind: "pegasus",
-      metas,
-      ...commands,
-      method: "recover",
-      skipBadNodes,
-    });
-    const side = sideOfManaged(ensemble());
-    const planned = verifyHealthyStep(
-      { desired, facts: offlinePegasus(desired) },
-      { from: side, to: side, restore: false },
-    );
-    const context = contextAt("steady", false);
-    const record = {
-      ...(context.step.args["record"] as JsonObject),
-      nodes: [{ address: "pg-rep4:34804", alive: true }],
-    };
-    const args = { ...planned.args, ...context.step.args, record };
-
-    const observation = await pegasus.handlers["pg.healthy"]!.observe({
-      ...context,
-      step: { ...context.step, args },
-    });
-
+    const nodes = [{ address: "pg-rep4:34804", alive: true }];
+    const context = contextAt("steady", false, { nodes, args: { method: "recover", skipBadNodes } });
+    const observation = await handlers["pg.healthy"]!.observe({ ...context, result: () => ({ ranOn: [] }) });
     expect(observation).toMatchObject({ done: skipBadNodes, found: expect.stringContaining(found) });
   },
 );

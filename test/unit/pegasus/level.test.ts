@@ -1,19 +1,12 @@
 /** The level that a cluster gets back once its metas lead again. */
-import { pegasus } from "../../../core/consumers/pegasus/consumer";
 import { httpSaying } from "../clickhouse/scene";
 import { formatSockets } from "../sockets";
-import { contextOf, World } from "../world";
+import { World } from "../world";
 import { PREAMBLE } from "./recorded";
+import { handlers, RECORD, stepIn } from "./scene";
 
 const METAS = ["pg-meta1", "pg-meta2"].map((name) => ({ name, port: 34601, names: [`${name}:34601`] }));
-const SHELL = { run: "run.sh shell", on: "pg-meta1", metas: METAS };
-const LEVEL = {
-  id: "level of pegasus",
-  host: "pg-meta1",
-  kind: "pg.level",
-  args: { shell: SHELL, record: { primary: "pg-meta1", level: "steady" } },
-  says: "set_meta_level steady",
-};
+const levelIn = (world: World) => stepIn(world, "pg.level", { params: { metas: METAS, record: RECORD } });
 
 /** A cluster that reports these levels one by one, and then always the last one. @returns the levels that we set */
 async function bringOn(levels: string[]): Promise<string[]> {
@@ -28,8 +21,8 @@ async function bringOn(levels: string[]): Promise<string[]> {
     const says = set ? "control meta level ok, the old level" : "current meta level";
     return `${PREAMBLE}${says} is fl_${level}\ndsn exit with code 0\n`;
   };
-  await pegasus.handlers["pg.level"]?.apply(contextOf(LEVEL, world));
-  expect(await pegasus.handlers["pg.level"]?.observe(contextOf(LEVEL, world))).toMatchObject({ done: true });
+  await handlers["pg.level"]?.apply(levelIn(world));
+  expect(await handlers["pg.level"]?.observe(levelIn(world))).toMatchObject({ done: true });
   return told;
 }
 
@@ -38,7 +31,10 @@ test("it is set where the metas started with another one", async () => {
   expect(await bringOn(["steady"])).toEqual([]);
 });
 
-const BLIND = { ...LEVEL, id: "blind pegasus", kind: "pg.blind", undo: "set_meta_level to what it was" };
+function blindIn(world: World) {
+  const params = { metas: METAS, shellOn: "pg-meta1", copiesOver: false };
+  return { ...stepIn(world, "pg.blind", { host: "pg-meta1", params }), result: () => RECORD };
+}
 
 /** Two hosts whose meta servers do not run. Any use of a shell fails the test. */
 function downEverywhere() {
@@ -47,23 +43,21 @@ function downEverywhere() {
     if (formatSockets(text, {}) === "" || text === "true") return "";
     throw new Error(`asked: ${text}`);
   };
-  const step = { ...BLIND, args: { ...BLIND.args, consumer: "pegasus", metas: METAS } };
-  const record = { primary: "pg-meta1", level: "steady" };
-  return { world, context: { ...contextOf(step, world), result: () => record } };
+  return { world, context: blindIn(world) };
 }
 
 test("where no meta runs none is made blind, also by a run that has started over and does not look first", async () => {
   const { context } = downEverywhere();
-  await expect(pegasus.handlers["pg.blind"]!.apply(context)).resolves.toBeUndefined();
+  await expect(handlers["pg.blind"]!.apply(context)).resolves.toBeUndefined();
 });
 
 test("where no meta runs none is given its level back; one that is out of reach may run", async () => {
   const { world, context } = downEverywhere();
-  await expect(pegasus.handlers["pg.blind"]!.undo!(context)).resolves.toBeUndefined();
+  await expect(handlers["pg.blind"]!.undo!(context)).resolves.toBeUndefined();
   world.host("pg-meta2").down = "no answer";
   const hostsList = { name: "hosts_list", section: "zookeeper", type: "FV_STRING", value: "zk1:2181" };
   world.host("pg-meta2").dial = async () => httpSaying(JSON.stringify(hostsList));
-  await expect(pegasus.handlers["pg.blind"]!.undo!(context)).rejects.toThrow(
+  await expect(handlers["pg.blind"]!.undo!(context)).rejects.toThrow(
     "asked: printf '%s\\n' 'get_meta_level'",
   );
 });
@@ -72,8 +66,6 @@ describe("the host that the shell was planned on does not come back", () => {
   /** pg-meta1 has the shell, pg-meta2 leads and is blind. */
   function ledBy2(names: string[]) {
     const world = new World(names);
-    const shell = { ...SHELL, others: ["pg-meta2"] };
-    const args = { ...BLIND.args, shell, consumer: "pegasus", metas: METAS };
     const told: string[] = [];
     world.host("pg-meta2").answer = (text) => {
       const sockets = formatSockets(text, { listener: 7 });
@@ -83,9 +75,8 @@ describe("the host that the shell was planned on does not come back", () => {
       const says = set ? "control meta level ok, the old level" : "current meta level";
       return text === "true" ? "" : `${PREAMBLE}${says} is fl_blind\ndsn exit with code 0\n`;
     };
-    const record = { primary: "pg-meta2", level: "steady" };
-    const context = { ...contextOf({ ...BLIND, args }, world), result: () => record };
-    return { world, told, undo: () => pegasus.handlers["pg.blind"]!.undo!(context) };
+    const context = blindIn(world);
+    return { world, told, undo: () => handlers["pg.blind"]!.undo!(context) };
   }
 
   test("where it is out of reach, the level is set back through another meta's", async () => {

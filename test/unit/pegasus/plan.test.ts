@@ -10,25 +10,15 @@ import {
 import { pegasusSchema } from "../../../core/consumers/pegasus/args";
 import { leaseIn, observeLeases, withoutMeta } from "../../../core/consumers/pegasus/leases";
 import { offlinePegasus, type PegasusFacts } from "../../../core/consumers/pegasus/observe";
-import { fencePegasus, repointPegasus } from "../../../core/consumers/pegasus/plan";
-import { pegasus } from "../../../core/consumers/pegasus/consumer";
-import type { Side } from "../../../core/zookeeper/side";
+import { planFence, planRepoint } from "../../../core/consumers/pegasus/plan";
+import { pegasus } from "../../../core/consumers/pegasus/driver";
+import { editsIn } from "../../../core/consumers/driver";
+import type { Route } from "../../../core/engine/route";
 import { httpSaying } from "../clickhouse/scene";
+import { moving } from "../consumer-scene";
 import { runWith } from "../engine/scene";
 import { FakeHost } from "../world";
 
-const side = (name: string): Side => ({
-  side: "source",
-  servers: [{ name, address: `${name}.example` }],
-  clientPort: 2181,
-  dataDir: "/data",
-  dataLogDir: "/log",
-  start: "start",
-  stop: "stop",
-  juteMaxBuffer: 1_048_575,
-  extendedTypes: false,
-});
-const [old, fresh] = [side("old"), side("new")];
 const connection = { host: "10.0.0.1", insecureIgnoreHostKey: true };
 
 const desiredBy = (method: "copy" | "recover") =>
@@ -40,7 +30,6 @@ const desiredBy = (method: "copy" | "recover") =>
     stop: "stop-meta",
     shell: "shell",
     method,
-    writers: { pause: [{ run: "pause" }], resume: [{ run: "resume" }] },
   });
 
 const CONFIG = Buffer.from(
@@ -65,24 +54,27 @@ function factsOf(method: "copy" | "recover", leftHasNewest = true): PegasusFacts
   return { ...offline, metas, record, leftHasNewest };
 }
 
-const MOVE = { from: old, to: fresh, restore: false, stopServers: true, toServes: true, strict: true };
+const TREE = { strategy: "tree", roots: ["/"], fromKeepsServing: true, toServesOthers: true } as const;
+const BACK = { ...TREE, to: "source" } as const;
+const NONE = { ...TREE, strategy: "none", roots: undefined } as const;
+
+function moveBy(method: "copy" | "recover", facts = factsOf(method), route: Partial<Route> = TREE) {
+  return { ...moving(desiredBy(method), route), facts };
+}
 
 /** The ids of the steps, with one line for each stage. */
 const ids = (stages: readonly Stage[]) => stages.map(({ steps }) => steps.map(({ id }) => id).join(", "));
 
 test("copy: blind while every meta runs, then they stop; the primary stops last and starts first", () => {
-  const { check, stop } = fencePegasus(desiredBy("copy"), factsOf("copy"), MOVE);
-  expect(ids(check)).toEqual(["nobody of pegasus is there"]);
-  expect(ids(stop)).toEqual([
-    "pause writers of pegasus 1",
+  expect(ids(planFence(moveBy("copy")))).toEqual([
+    "nobody of pegasus is there",
     "record pegasus",
     "blind pegasus",
     "stop meta m1",
     "unlock backups of pegasus",
     "stop meta m2",
   ]);
-  const direction = { from: old, to: fresh, restore: false, leftServes: true };
-  expect(ids(repointPegasus(desiredBy("copy"), factsOf("copy"), direction))).toEqual([
+  expect(ids(planRepoint(moveBy("copy", factsOf("copy"))))).toEqual([
     "meta m1 is down, meta m2 is down",
     "copy again pegasus",
     "edit m1:/config.ini",
@@ -92,12 +84,11 @@ test("copy: blind while every meta runs, then they stop; the primary stops last 
     "start meta m2, start meta m1",
     "level of pegasus",
     "healthy pegasus",
-    "resume writers of pegasus 1",
   ]);
 });
 
 test.each(["copy", "recover"] as const)("%s: a plan that is only shown needs no configuration", (method) => {
-  const { stop } = fencePegasus(desiredBy(method), offlinePegasus(desiredBy(method)), MOVE);
+  const stop = pegasus.planFence(moving(desiredBy(method), TREE));
   const record = stop.flatMap(({ steps }) => steps).find(({ kind }) => kind === "pg.record");
   expect(record?.args["lease"]).toMatchObject({ fd_lease_seconds: 20 });
 });
@@ -109,22 +100,19 @@ test.each([
 ] as const)(
   "%s, both ensembles serve: %s: which stops end with a start by the host",
   (method, serves, expected) => {
-    const direction = { ...MOVE, toServes: serves, leftServes: serves };
-    const { stop } = fencePegasus(desiredBy(method), factsOf(method), direction);
-    const steps = stepsOf({
-      stages: [...stop, ...repointPegasus(desiredBy(method), factsOf(method), direction)],
-    });
+    const move = moveBy(method, factsOf(method), serves ? TREE : {});
+    const steps = stepsOf({ stages: [...planFence(move), ...planRepoint(move)] });
     const told = steps.filter(({ says }) => says.includes("its host starts it again"));
     expect(told.map(({ id }) => id)).toEqual(expected);
     expect(told.every(({ args }) => args["comesBack"] === true)).toBe(true);
-    expect(formatIfLost(desiredBy(method), !serves).includes("NONE COMES BACK")).toBe(expected.length === 0);
+    expect(formatIfLost(move.consumer, move.route).includes("NONE COMES BACK")).toBe(expected.length === 0);
   },
 );
 
 test("the meta that its host is about to start stays the one that comes back", () => {
   const facts = factsOf("copy");
   const metas = facts.metas.map((meta) => ({ ...meta, isComingBack: meta.name === "m1" }));
-  const stages = repointPegasus(desiredBy("copy"), { ...facts, metas }, { ...MOVE, leftServes: true });
+  const stages = planRepoint(moveBy("copy", { ...facts, metas }));
   expect(stages[0]?.steps.map(({ args }) => args["comesBack"])).toEqual([true, false]);
 });
 
@@ -143,8 +131,7 @@ test("a replica server that does not tell its lease may have any below the grace
 
 test("the wait is as long as the leases that were recorded, or found, or shipped", () => {
   const waitBy = (facts: PegasusFacts) => {
-    const direction = { from: old, to: fresh, restore: false, leftServes: true };
-    const steps = repointPegasus(desiredBy("recover"), facts, direction).flatMap((one) => one.steps);
+    const steps = planRepoint(moveBy("recover", facts)).flatMap((one) => one.steps);
     return steps.find(({ kind }) => kind === "pg.lease")?.args["seconds"];
   };
   const facts = factsOf("recover");
@@ -160,22 +147,18 @@ test.each([
   ["by recover, whose truth the replica servers hold", "recover", true, true],
   ["where the side that is left is stopped", "copy", true, false],
 ] as const)("nothing is copied again %s", (_, method, leftHasNewest, leftServes) => {
-  const direction = { from: old, to: fresh, restore: false, leftServes };
-  const stages = repointPegasus(desiredBy(method), factsOf(method, leftHasNewest), direction);
+  const route = leftServes ? TREE : {};
+  const stages = planRepoint(moveBy(method, factsOf(method, leftHasNewest), route));
   expect(stages.flatMap(({ steps }) => steps).filter(({ kind }) => kind === "pg.copyAgain")).toEqual([]);
 });
 
 test("what a meta writes by a file that is edited by half is copied again, wherever the metas led before", () => {
-  const direction = { from: old, to: fresh, restore: true, leftServes: true };
-  const steps = repointPegasus(desiredBy("copy"), factsOf("copy", false), direction).flatMap(
-    (one) => one.steps,
-  );
+  const steps = planRepoint(moveBy("copy", factsOf("copy", false), BACK)).flatMap((one) => one.steps);
   expect(steps.filter(({ kind }) => kind === "pg.copyAgain")).toHaveLength(1);
 });
 
 test("recover: the root is emptied and the flag set beside the wait, and it is taken away before any other meta starts", () => {
-  const direction = { from: old, to: fresh, restore: false, leftServes: true };
-  const stages = repointPegasus(desiredBy("recover"), factsOf("recover"), direction);
+  const stages = planRepoint(moveBy("recover", factsOf("recover")));
   expect(ids(stages)).toEqual([
     "meta m1 is down, meta m2 is down",
     "save settings of pegasus, empty root of pegasus, edit m1:/config.ini, edit m2:/config.ini, leases of pegasus",
@@ -187,19 +170,17 @@ test("recover: the root is emptied and the flag set beside the wait, and it is t
     "start meta m2, start meta m1",
     "level of pegasus",
     "healthy pegasus",
-    "resume writers of pegasus 1",
   ]);
   const flags = stages.flatMap(({ steps }) => steps).filter(({ kind }) => kind === "pg.edit");
-  expect(flags.map(({ args }) => args["recover"])).toEqual(["true", "true", "false", "false"]);
+  expect(flags.map(({ args }) => args["recovery"])).toEqual(["begins", "begins", "ends", "ends"]);
   const begun = stepsOf({ stages });
   expect(begun.find(({ pointOfNoReturn }) => pointOfNoReturn)?.id).toBe("recover pegasus");
   expect(begun.find(({ id }) => id === "start for recovery m2")?.undo).toBe("stop: stop-meta");
 });
 
 test("what a host that reboots may undo is looked at again for as long as it matters", () => {
-  const direction = { from: old, to: fresh, restore: false, leftServes: true };
   const held = (method: "copy" | "recover") =>
-    repointPegasus(desiredBy(method), factsOf(method), direction)
+    planRepoint(moveBy(method, factsOf(method)))
       .flatMap(({ steps }) => steps)
       .flatMap(({ id, holdsUntil, startsAgain }) =>
         holdsUntil !== undefined
@@ -226,61 +207,50 @@ test("what a host that reboots may undo is looked at again for as long as it mat
 
 test("where the metas never led on the side that is left, the configuration alone rolls back", () => {
   const facts = factsOf("recover", false);
-  const direction = { from: fresh, to: old, restore: true, leftServes: true };
-  const steps = repointPegasus(desiredBy("recover"), facts, direction).flatMap((stage) => stage.steps);
+  const steps = planRepoint(moveBy("recover", facts, BACK)).flatMap((stage) => stage.steps);
   const kinds = steps.map(({ kind }) => kind);
   expect(kinds).not.toContain("pg.recover");
   expect(kinds).not.toContain("pg.clearRoot");
   const edits = steps.filter(({ kind }) => kind === "pg.edit");
-  expect(edits.map(({ args }) => args["recover"])).toEqual(["false", "false"]);
+  expect(edits.map(({ args }) => args["recovery"])).toEqual([undefined, undefined]);
 });
 
 test("a recovery whose answer nobody has heard is planned again", () => {
-  const desired = desiredBy("recover");
   const recover = stepsOf({
-    stages: repointPegasus(desired, factsOf("recover"), {
-      from: old,
-      to: fresh,
-      restore: false,
-      leftServes: true,
-    }),
+    stages: planRepoint(moveBy("recover")),
   }).find(({ kind }) => kind === "pg.recover")!;
   const run = (events: readonly Entry["event"][]) =>
     runWith({
       entries: events.map((event, seq) => ({ run: "run-1", seq, at: "", event, step: recover.id }) as Entry),
       begunSteps: events.length > 0 ? [recover] : [],
     });
-  expect(pegasus.beginsAgain(run([]))).toBe(false);
-  expect(pegasus.beginsAgain(run(["intent"]))).toBe(true);
-  expect(pegasus.beginsAgain(run(["intent", "done"]))).toBe(false);
+  expect(pegasus.mustReplan(run([]))).toBe(false);
+  expect(pegasus.mustReplan(run(["intent"]))).toBe(true);
+  expect(pegasus.mustReplan(run(["intent", "done"]))).toBe(false);
   // ERR_TRY_AGAIN: nothing was written, and the meta server still waits.
-  expect(pegasus.beginsAgain(run(["intent", "failed"]))).toBe(false);
-  expect(pegasus.beginsAgain(run(["intent", "failed", "intent"]))).toBe(true);
+  expect(pegasus.mustReplan(run(["intent", "failed"]))).toBe(false);
+  expect(pegasus.mustReplan(run(["intent", "failed", "intent"]))).toBe(true);
 });
 
 test("while a recovery is half done, the root that is joined is empty, so a copy is refused", () => {
-  const options = { healthMatters: false, carries: "everything" } as const;
   const found = (by: "copy" | "recover", fencedBy?: string) =>
-    checkPegasus(desiredBy("copy"), { ...factsOf(by), fencedBy }, options).map((one) => one.found);
+    checkPegasus(moveBy("copy", { ...factsOf(by), fencedBy }, {}), false).map((one) => one.found);
   expect(found("recover", "move-1")).toEqual(["copy, while a recovery is half done"]);
   expect(found("copy", "move-1")).toEqual([]);
   expect(found("recover")).toEqual([]);
 });
 
 test.each([false, true])("recover: the summary's edit names hosts_list, restore %s", (restore) => {
-  const observed = pegasus.offline(desiredBy("recover"), undefined);
-  const edits = observed.edits(observed.repoint({ from: old, to: fresh, restore, leftServes: true }));
+  const edits = editsIn(pegasus.planRepoint(moving(desiredBy("recover"), restore ? BACK : TREE)));
   expect(edits.map(({ brief }) => brief?.includes("/config.ini: hosts_list"))).toEqual([true, true]);
 });
 
 test("a shell that does not tell the envs is refused before the fence", () => {
   const cluster = { primary: "m1", info: { metaServers: ["m1", "m2"] }, nodes: [], apps: [] } as never;
   const found = (envsUnread?: string) =>
-    checkPegasus(
-      desiredBy("copy"),
-      { ...factsOf("copy"), cluster, envsUnread },
-      { healthMatters: true, carries: "everything" },
-    ).map((one) => one.found);
+    checkPegasus(moveBy("copy", { ...factsOf("copy"), cluster, envsUnread }, {}), true).map(
+      (one) => one.found,
+    );
   expect(found()).toEqual([]);
   expect(found("get_app_envs: ERR_ACL_DENY")).toEqual(["get_app_envs: ERR_ACL_DENY"]);
 });
@@ -289,8 +259,9 @@ describe("what a recovery would lose", () => {
   const lossy = { uncarried: ["1 bulk loads: 3"], returning: ["the dropped table gone"] };
   const found = (facts: Partial<PegasusFacts>, acceptLost = false) => {
     const all = { ...offlinePegasus(desiredBy("recover")), metas: [], ...facts };
-    const rollback = { healthMatters: false, carries: "nothing" } as const;
-    return checkPegasus({ ...desiredBy("recover"), acceptLost }, all, rollback).map((one) => one.found);
+    return checkPegasus({ ...moving({ ...desiredBy("recover"), acceptLost }, NONE), facts: all }, false).map(
+      (one) => one.found,
+    );
   };
 
   test("needs acceptLost in a rollback too, and the summary then names it", () => {

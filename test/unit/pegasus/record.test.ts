@@ -1,31 +1,17 @@
 /** What we record about a cluster before its metas stop. We refuse if a copy would overwrite a meta's writes. */
 import { folderOf } from "../../../core/journal/folder";
-import { pegasus } from "../../../core/consumers/pegasus/consumer";
 import { Refusal } from "../../../core/engine/errors";
 import type { JsonObject } from "../../../core/engine/step";
 import { recordUnexpectedStart, settleUnexpectedStarts } from "../../../core/journal/unexpected-starts";
-import { contextOf, World } from "../world";
+import { World } from "../world";
 import { recordedCluster, recordedRun } from "./recorded";
-import { CONFIG_PATH, runMeta } from "./running-meta";
+import { runMeta } from "./running-meta";
+import { handlers, LEASE, RECORD, stepIn, type Stepping } from "./scene";
 
 const SOURCE = "10.0.0.1:2181";
 const TARGET = "10.0.1.1:2181";
 const METAS = [{ name: "pg-meta1", port: 34601, names: ["pg-meta1:34601"] }];
-const RECORD = {
-  id: "record pegasus",
-  host: "pg-meta1",
-  kind: "pg.record",
-  args: {
-    consumer: "pegasus",
-    shell: { run: "run.sh shell", on: "pg-meta1", metas: METAS },
-    strict: false,
-    from: SOURCE,
-    over: { servers: TARGET, left: SOURCE, path: CONFIG_PATH, consumer: "pegasus", since: "move-1" },
-    metas: METAS,
-    lease: { fd_lease_seconds: 9 },
-  },
-  says: "back up",
-};
+const OVER = { metas: METAS, copiesOver: true };
 
 /** A running cluster that is blind, recorded from a real one. @param hostsList the list that its meta has loaded */
 const blindCluster = (hostsList: string) => clusterAt("blind", hostsList);
@@ -48,8 +34,12 @@ function clusterAt(level: string, hostsList = SOURCE): World {
   return world;
 }
 
-const recordOn = (world: World, more: JsonObject = {}) =>
-  pegasus.handlers["pg.record"]!.apply(contextOf({ ...RECORD, args: { ...RECORD.args, ...more } }, world));
+function recordOn(world: World, more: JsonObject = {}, { args }: Stepping = {}) {
+  const params = { ...OVER, strict: false, lease: LEASE, ...more };
+  return handlers["pg.record"]!.apply(
+    stepIn(world, "pg.record", { params, args, source: SOURCE, target: TARGET }),
+  );
+}
 
 test("a run that starts over gives back the level that it found at first, not the one that it has set", async () => {
   const world = blindCluster(SOURCE);
@@ -86,28 +76,30 @@ test("a recovery goes by the replica servers that are ALIVE: one that was, and h
       .replace("alive_node_count    : 3", "alive_node_count    : 2");
   };
   const nodes = [{ address: "pg-rep2:34802", alive: true }];
-  const earlier = { primary: "pg-meta1", level: "steady", nodes };
-  const record = await recordOn(world, { earlier, recovers: true });
+  const earlier = { ...RECORD, nodes };
+  const record = await recordOn(world, { earlier }, { args: { method: "recover" } });
   expect(record).toMatchObject({ nodes: [{}, { address: "pg-rep2:34802", alive: true }, {}] });
   expect(looks).toBe(2);
 });
 
 test("after a repointing by half the metas have the level of a start: what was recorded before them counts", async () => {
-  const earlier = { primary: "pg-meta1", level: "lively" };
-  expect(await recordOn(blindCluster(SOURCE), { earlier, fenced: true })).toMatchObject({ level: "lively" });
-  expect(await recordOn(blindCluster(SOURCE), { earlier, fenced: false })).toMatchObject({ level: "blind" });
+  const earlier = { ...RECORD, level: "lively" };
+  expect(await recordOn(blindCluster(SOURCE), { earlier, since: "move-1" })).toMatchObject({
+    level: "lively",
+  });
+  expect(await recordOn(blindCluster(SOURCE), { earlier })).toMatchObject({ level: "blind" });
 });
 
 test("a meta that ran on the side that is copied over, and was stopped since: refused until that is brought along", async () => {
   const world = blindCluster(SOURCE);
   const meta = { host: "pg-meta1", consumer: "pegasus", since: "move-1" };
   await recordUnexpectedStart(world, meta, `${TARGET}/chroot`);
-  await expect(recordOn(world)).rejects.toThrow(Refusal);
+  const fenced = { since: meta.since };
+  await expect(recordOn(world, fenced)).rejects.toThrow(Refusal);
   // Once the cluster works again, that start does not matter any more.
-  const released = { over: { ...RECORD.args.over, since: undefined } };
-  expect(await recordOn(world, released)).toMatchObject({ primary: "pg-meta1" });
-  await settleUnexpectedStarts(world, meta, () => true);
   expect(await recordOn(world)).toMatchObject({ primary: "pg-meta1" });
+  await settleUnexpectedStarts(world, meta, () => true);
+  expect(await recordOn(world, fenced)).toMatchObject({ primary: "pg-meta1" });
 });
 
 test("a meta that runs on the side that is copied over: refused, with its name and what keeps what it wrote", async () => {
@@ -120,25 +112,19 @@ test.each(["pg.stop", "pg.blind"])(
   "one that was started there after the cluster was recorded: %s refuses, so that nothing is copied over it",
   async (kind) => {
     const world = blindCluster(TARGET);
-    const args = { ...RECORD.args, port: 34601, stop: "stop it" };
-    const applied = pegasus.handlers[kind]!.apply(contextOf({ ...RECORD, kind, args }, world));
+    const params = kind === "pg.stop" ? { ...OVER, which: "primary" } : OVER;
+    const applied = handlers[kind]!.apply(stepIn(world, kind, { params, target: TARGET }));
     await expect(applied).rejects.toThrow(Refusal);
     const texts = world.host("pg-meta1").scripts.map(({ text }) => text);
-    expect(texts.join("\n")).not.toMatch(/stop it|set_meta_level/);
+    expect(texts.join("\n")).not.toMatch(/stop-meta|set_meta_level/);
   },
 );
 
 test("a meta that was never edited runs on the side that is copied over, which its file names in its own way: refused", async () => {
   const names = "zk-old1:2181,zk-old2:2181";
-  const over = {
-    ...RECORD.args.over,
-    servers: SOURCE,
-    left: TARGET,
-    restore: true,
-  };
   const world = blindCluster(names);
   const { answer } = world.host("pg-meta1");
   world.host("pg-meta1").answer = (text, args, stdin) =>
     text.includes("getent") ? "10.0.0.1 zk-old1\n" : (answer?.(text, args, stdin) ?? "");
-  await expect(recordOn(world, { over })).rejects.toThrow(Refusal);
+  await expect(recordOn(world, { to: "source" })).rejects.toThrow(Refusal);
 });

@@ -1,19 +1,11 @@
 /** Only the meta server that waits for `recover` gets it. If it is gone, the shell would need minutes to give up. */
-import { pegasus } from "../../../core/consumers/pegasus/consumer";
 import { formatSockets } from "../sockets";
-import { contextOf, World } from "../world";
+import { World } from "../world";
+import { handlers, RECORD, stepIn } from "./scene";
 
 const STEP = {
-  id: "recover pegasus",
   host: "pg-meta2",
-  kind: "pg.recover",
-  args: {
-    shell: { run: "run.sh shell", on: "pg-meta1", metas: [] },
-    port: 34601,
-    flags: "",
-    record: { primary: "pg-meta2", level: "steady", root: "/p", nodes: [], apps: [] },
-  },
-  says: "recover",
+  params: { metas: [{ name: "pg-meta2", port: 34601, names: [] }], record: RECORD },
 };
 
 /** Any use of a shell fails the test. */
@@ -31,7 +23,7 @@ function silent(): World {
 
 test("its host is out of reach, or it has ended: said at once, and no shell is started", async () => {
   const world = silent();
-  const recover = () => pegasus.handlers["pg.recover"]!.apply(contextOf(STEP, world));
+  const recover = () => handlers["pg.recover"]!.apply(stepIn(world, "pg.recover", STEP));
   await expect(recover()).rejects.toThrow("pg-meta2: the meta server that waited for recover has ended");
   world.host("pg-meta2").down = "no route";
   await expect(recover()).rejects.toThrow("no route");

@@ -1,10 +1,9 @@
 /** When a fenced meta server may stay as it is because its host never comes back. */
 import { HostUnreachable } from "../../../core/engine/errors";
-import type { JsonObject } from "../../../core/engine/step";
-import { pegasus } from "../../../core/consumers/pegasus/consumer";
 import { formatSockets } from "../sockets";
-import { contextOf, World } from "../world";
+import { World } from "../world";
 import { PREAMBLE, recordedRun } from "./recorded";
+import { handlers, stepIn } from "./scene";
 
 const GONE = new HostUnreachable("pg-meta2", {
   code: "ssh-unreachable",
@@ -12,16 +11,18 @@ const GONE = new HostUnreachable("pg-meta2", {
   fix: "Start it.",
 });
 const METAS = ["pg-meta1", "pg-meta2"].map((name) => ({ name, port: 34601, names: [`${name}:34601`] }));
-const SHELL: JsonObject = { run: "run.sh shell", on: "pg-meta1", metas: METAS };
 
 /** @param says what the shell on pg-meta1 answers to cluster_info */
-function canStayStopped(says: string, failure: Error = GONE, shell = SHELL): Promise<boolean> {
+function canStayStopped(says: string, failure: Error = GONE, args: object = {}): Promise<boolean> {
   const world = new World(["pg-meta1", "pg-meta2"]);
   world.host("pg-meta1").answer = (text) =>
     formatSockets(text, { listener: 7 }) ?? (text.includes("cluster_info") ? says : "");
   world.host("pg-meta2").down = "no route";
-  const step = { id: "stop meta pg-meta2", host: "pg-meta2", kind: "pg.stop", args: { shell }, says: "stop" };
-  return pegasus.handlers["pg.stop"]!.canSkipUndo!(contextOf(step, world), failure);
+  const params = { metas: METAS, shellOn: "pg-meta2", copiesOver: false, which: "backup" };
+  return handlers["pg.stop"]!.canSkipUndo!(
+    stepIn(world, "pg.stop", { host: "pg-meta2", params, args }),
+    failure,
+  );
 }
 
 test("a meta may stay stopped where its host is out of reach and another leads", async () => {
@@ -38,7 +39,7 @@ test("it may not where none leads, nor where its host is there", async () => {
 
 test("the shell was planned on the host that is out of reach: another meta's tells whether one leads", async () => {
   const says = recordedRun("shell_cluster_info.txt").stdout;
-  const shell = { ...SHELL, on: "pg-meta2" };
-  expect(await canStayStopped(says, GONE, { ...shell, others: ["pg-meta1"] })).toBe(true);
-  expect(await canStayStopped(says, GONE, shell)).toBe(false);
+  const shell = { run: "run.sh shell", on: "pg-meta2" };
+  expect(await canStayStopped(says)).toBe(true);
+  expect(await canStayStopped(says, GONE, { shell })).toBe(false);
 });

@@ -1,6 +1,5 @@
 /** The envs of tables: read from what real servers printed, saved beside the journal, and compared by their values. */
 import type { JsonObject } from "../../../core/engine/step";
-import { pegasus } from "../../../core/consumers/pegasus/consumer";
 import type { App } from "../../../core/consumers/pegasus/read/apps";
 import { getAppEnvs } from "../../../core/consumers/pegasus/read/envs";
 import { readShell } from "../../../core/consumers/pegasus/read/shell";
@@ -11,8 +10,9 @@ import {
   saveSettings,
 } from "../../../core/consumers/pegasus/table-settings";
 import { formatSockets } from "../sockets";
-import { contextOf, World } from "../world";
+import { World } from "../world";
 import { PREAMBLE, recordedCluster, recordedRun } from "./recorded";
+import { handlers, LEASE, RECORD, stepIn } from "./scene";
 
 const DENIES = { "replica.deny_client_request": "reconfig*write", "replica.slow_query_threshold": "50" };
 const METAS = ["pg-meta1", "pg-meta2"].map((name) => ({ name, port: 34601, names: [`${name}:34601`] }));
@@ -102,13 +102,12 @@ describe("before the metas stop", () => {
   async function record(answer: (script: string) => string, more: JsonObject = {}) {
     const world = worldWith(answer);
     await saveSettings(world, PLACE, EARLIER);
-    const args = { ...PLACE, shell: SHELL, from: "10.0.0.1:2181", lease: {}, ...more };
-    const step = { id: "record pegasus", host: "pg-meta1", kind: "pg.record", args, says: "back up" };
-    const result = await pegasus.handlers["pg.record"]!.apply(contextOf(step, world));
+    const params = { metas: METAS, copiesOver: false, strict: false, lease: LEASE, ...more };
+    const result = await handlers["pg.record"]!.apply(stepIn(world, "pg.record", { params }));
     return { result, saved: await loadSettings(world, { ...PLACE, metas: METAS.slice(1) }) };
   }
   const answering = (script: string) => (script.includes("get_app_envs") ? SOME.stdout : cluster);
-  const earlier = { hostsList: "10.0.0.1:2181", nodes: [], recovers: true };
+  const earlier = { ...RECORD, hostsList: "10.0.0.1:2181", recovers: true };
 
   test("the values go to every meta's host, and not into the journal", async () => {
     const { result, saved } = await record(answering);
@@ -120,7 +119,7 @@ describe("before the metas stop", () => {
   });
 
   test("the meta of a half-done recovery is not believed", async () => {
-    expect((await record(answering, { fenced: true, earlier })).saved).toEqual(EARLIER);
+    expect((await record(answering, { since: "move-1", earlier })).saved).toEqual(EARLIER);
   });
 
   test("if no meta tells them, a move forward stops, and a rescue knows that the saved ones are old", async () => {
@@ -142,15 +141,13 @@ describe("what recover says about a canary", () => {
       () => `${PREAMBLE}${head}Recover result: ERR_OK\n${rule}\n${hints}${rule}\n${END}`,
     );
     const record = {
-      nodes: [],
+      ...RECORD,
       apps: [
         { id: 1, name: CANARY },
         { id: 11, name: "orders" },
       ],
     };
-    const args = { shell: SHELL, port: 34601, flags: "", record };
-    const step = { id: "recover pegasus", host: "pg-meta1", kind: "pg.recover", args, says: "recover" };
-    return pegasus.handlers["pg.recover"]!.apply(contextOf(step, world));
+    return handlers["pg.recover"]!.apply(stepIn(world, "pg.recover", { params: { metas: METAS, record } }));
   }
   const fewer = (partition: string) =>
     `WARNING: partition(${partition}) only collects 2/3 of replicas, may lost data\n`;

@@ -5,23 +5,19 @@
  * The server notices with its next request that it has lost its session, so we send one. Then every table opens a
  * session by itself.
  */
+import { z } from "zod";
 import type { Observation, Step } from "../../../engine/step";
 import { orNotYet, waitFor } from "../../../engine/wait";
-import { defineStep, runsOnce } from "../../../zookeeper/define-step";
+import { runsOnce } from "../../../zookeeper/define-step";
 import { redirect, redirectId } from "../../../zookeeper/live/redirect";
-import { loginArgs, serverOf, type LoginArgs } from "../asked-server";
-import type { ClickHouseArgs } from "../args";
+import { serverOf } from "../asked-server";
 import type { ReplicaServerFacts } from "../observe";
 import { query, type ClickHouseServer } from "../query";
 import { isHealthy } from "./verify-healthy";
+import { defineClickHouseStep, type Subject } from "./define";
 
-export function awaitRedirectStep(desired: ClickHouseArgs, { name }: ReplicaServerFacts): Step {
-  return redirection.step({
-    id: `go over ${name}`,
-    host: name,
-    args: loginArgs(desired),
-    says: "until every replicated table is writable, without a restart",
-  });
+export function awaitRedirectStep(subject: Subject, { name }: ReplicaServerFacts): Step {
+  return awaitRedirect.step(subject, { id: `go over ${name}`, host: name, params: {} });
 }
 
 /**
@@ -30,13 +26,16 @@ export function awaitRedirectStep(desired: ClickHouseArgs, { name }: ReplicaServ
  */
 const PATIENCE_MS = 12_000;
 
-export const redirection = defineStep<LoginArgs>({
+export const awaitRedirect = defineClickHouseStep({
   kind: "ck.goOver",
+  role: "verify",
+  params: z.object({}),
+  describe: () => ({ action: "until every replicated table is writable, without a restart" }),
   observe: runsOnce("waited", "not waited for"),
-  async apply(work) {
-    if (!work.resultIfAny(redirect, redirectId(work.step.host))?.isSentOn) return;
-    const { done, found } = await waitFor(() => worksThere(serverOf(work)), { timeoutMs: PATIENCE_MS });
-    if (!done) work.say(`${found}: ClickHouse is restarted when it is repointed`);
+  async apply(context) {
+    if (!context.resultIfAny(redirect, redirectId(context.step.host))?.isSentOn) return;
+    const { done, found } = await waitFor(() => worksThere(serverOf(context)), { timeoutMs: PATIENCE_MS });
+    if (!done) context.say(`${found}: ClickHouse is restarted when it is repointed`);
   },
 });
 

@@ -1,87 +1,69 @@
 /** Keeps a running server from an ensemble that serves. Its inserts wait, and its SELECTs go on. */
+import { z } from "zod";
 import { isTakenOut, MigrationError } from "../../../engine/errors";
-import type { ActiveSide } from "../../../engine/operation";
 import type { Observation, Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
-import { defineStep, type Work } from "../../../zookeeper/define-step";
-import { addressesOf, type Side } from "../../../zookeeper/side";
-import { loginArgs, serverOf, type LoginArgs } from "../asked-server";
+import { sideParam } from "../../../zookeeper/define-step";
+import { SERVICE_TIMEOUT_MS } from "../../steps/service";
+import { serverOf } from "../asked-server";
 import { addBlock, isBlocked, removeBlock, type Block } from "../block";
-import { connected } from "../connected";
-import type { ClickHouseArgs } from "../args";
+import { connected } from "../../connected";
 import type { ReplicaServerFacts } from "../observe";
 import { query } from "../query";
-import { isStopped, SERVICE_TIMEOUT_MS } from "./stop-server";
+import { isStopped } from "./stop-server";
+import { defineClickHouseStep, type Context, type Subject } from "./define";
 
-interface Args extends LoginArgs {
-  readonly consumer: string;
-  readonly side: ActiveSide;
-  /** Of that side, each as `host:port`. */
-  readonly servers: readonly string[];
-  /** The user that ClickHouse runs as. */
-  readonly uid: number;
-  /** The user's command. */
-  readonly restart: string;
-}
+/** `uid` is the user that ClickHouse runs as. */
+const params = z.object({ side: sideParam, uid: z.int().min(1) });
+type Params = z.output<typeof params>;
 
-export function blockServerStep(
-  desired: ClickHouseArgs,
-  { name }: ReplicaServerFacts,
-  { side, ensemble, uid }: Pick<Args, "side" | "uid"> & { readonly ensemble: Side },
-): Step {
-  const which = side === "source" ? "old" : "new";
-  return blockServer.step({
-    id: `block ${desired.name} ${name} from the ${side}`,
-    host: name,
-    args: {
-      ...loginArgs(desired),
-      consumer: desired.name,
-      side,
-      servers: addressesOf(ensemble),
-      uid,
-      restart: desired.restart,
-    },
-    says: `block ClickHouse's connections to the ${which} servers (firewall)`,
-    undo: `unblock ClickHouse's connections to the ${which} servers`,
-    lasting: true,
-  });
+export function blockServerStep(subject: Subject, { name }: ReplicaServerFacts, block: Params): Step {
+  const id = `block ${subject.consumer.name} ${name} from the ${block.side}`;
+  return blockServer.step(subject, { id, host: name, params: block, lasting: true });
 }
 
 /** An idle session notices with its next ping, after a third of `operation_timeout_ms`. */
 const DISCONNECT_TIMEOUT_MS = 30_000;
 
-export const blockServer = defineStep<Args>({
+export const blockServer = defineClickHouseStep({
   kind: "ck.block",
-  async observe(work) {
-    return (await isBlocked(blockOf(work)))
-      ? disconnected(work)
+  role: "fence",
+  params,
+  describe({ params: { side } }) {
+    const connections = `ClickHouse's connections to the ${side === "source" ? "old" : "new"} servers`;
+    return { action: `block ${connections} (firewall)`, undo: `unblock ${connections}` };
+  },
+  async observe(context) {
+    return (await isBlocked(blockOf(context)))
+      ? disconnected(context)
       : { done: false, found: "no firewall rules" };
   },
-  async apply(work) {
-    await addBlock(blockOf(work), work.args.uid, work.args.servers);
+  async apply(context) {
+    const { uid, side } = context.params;
+    await addBlock(blockOf(context), uid, context.world.ensemble(side).addresses);
     // Any request ends the connection at once. Its answer does not matter.
-    await query(serverOf(work), "SELECT count() FROM system.zookeeper WHERE path = '/'", 250).catch(
+    await query(serverOf(context), "SELECT count() FROM system.zookeeper WHERE path = '/'", 250).catch(
       (error: unknown) => {
         if (!(error instanceof MigrationError)) throw error;
       },
     );
-    await waitFor(() => disconnected(work), { timeoutMs: DISCONNECT_TIMEOUT_MS });
+    await waitFor(() => disconnected(context), { timeoutMs: DISCONNECT_TIMEOUT_MS });
   },
-  async undo(work) {
-    const { host, args } = work;
-    await removeBlock(blockOf(work));
+  async undo(context) {
+    const { host, consumer } = context;
+    await removeBlock(blockOf(context));
     // A server that has lost its rules by a reboot was stopped instead.
-    if ((await isStopped({ host, port: args.port })).done)
-      await host.command(args.restart, [], { timeoutMs: SERVICE_TIMEOUT_MS });
+    if ((await isStopped(context)).done)
+      await host.command(consumer.restart, [], { timeoutMs: SERVICE_TIMEOUT_MS });
   },
   canSkipUndo: async ({ step }, failure) => isTakenOut(failure, step.host),
 });
 
-async function disconnected({ host, args }: Work<Args>): Promise<Observation> {
-  const { left, found } = await connected(host, { from: args.servers, to: [] }, args.uid);
+async function disconnected({ host, world, params: { side, uid } }: Context<Params>): Promise<Observation> {
+  const { left, found } = await connected(host, { from: world.ensemble(side), to: { addresses: [] } }, uid);
   return { done: !left, found: left ? `still ${found}` : "blocked" };
 }
 
-function blockOf({ host, world: { migration }, args: { consumer, side } }: Work<Args>): Block {
-  return { host, migration, consumer, side };
+function blockOf({ host, world: { migration }, consumer, params: { side } }: Context<Params>): Block {
+  return { host, migration, consumer: consumer.name, side };
 }

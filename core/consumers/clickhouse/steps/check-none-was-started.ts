@@ -3,34 +3,31 @@
  * wrote there. This step uses what {@link ensureServerIsDown} found on every server, because the hosts themselves no
  * longer show it.
  */
+import { z } from "zod";
+import { namesOf } from "../../../arguments/hosts";
 import { NeedsDecision } from "../../../engine/advice";
 import type { Step } from "../../../engine/step";
-import { defineStep, runsOnce } from "../../../zookeeper/define-step";
-import type { ClickHouseArgs } from "../args";
-import type { ReplicaServerFacts } from "../observe";
+import { runsOnce } from "../../../zookeeper/define-step";
 import { ensureServerIsDown, downId } from "./ensure-server-is-down";
+import { defineClickHouseStep, type Subject } from "./define";
 
-interface Args {
-  readonly servers: readonly string[];
-}
-
-export function checkNoneWasStartedStep(
-  desired: ClickHouseArgs,
-  servers: readonly ReplicaServerFacts[],
-): Step {
-  return checkNoneWasStarted.step({
-    id: `${desired.name} stayed down`,
-    host: servers[0]?.name ?? "ops",
-    args: { servers: servers.map(({ name }) => name) },
-    says: "none was started since it was fenced",
+export function checkNoneWasStartedStep(subject: Subject): Step {
+  const { name, hosts } = subject.consumer;
+  return checkNoneWasStarted.step(subject, {
+    id: `${name} stayed down`,
+    host: namesOf(hosts)[0],
+    params: {},
   });
 }
 
-export const checkNoneWasStarted = defineStep<Args>({
+export const checkNoneWasStarted = defineClickHouseStep({
   kind: "ck.stayedDown",
+  role: "check",
+  params: z.object({}),
+  describe: () => ({ action: "none was started since it was fenced" }),
   observe: runsOnce("all were down", "not looked at yet"),
-  async apply({ args, result }) {
-    const started = args.servers.flatMap((name) => {
+  async apply({ consumer, result }) {
+    const started = namesOf(consumer.hosts).flatMap((name) => {
       const { ranOn } = result(ensureServerIsDown, downId(name));
       return ranOn === undefined ? [] : [`${name} (${ranOn})`];
     });

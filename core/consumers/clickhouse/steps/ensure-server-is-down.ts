@@ -3,54 +3,43 @@
  * that is left goes on serving, such a server writes there what the copy does not have. {@link checkNoneWasStarted} then stops the
  * repointing.
  */
-import type { Direction } from "../../driver";
-import type { ActiveSide } from "../../../engine/operation";
+import { z } from "zod";
 import type { Observation, Step } from "../../../engine/step";
 import {
   readUnexpectedStarts,
   recordUnexpectedStart,
   type StoppedConsumerServer,
 } from "../../../journal/unexpected-starts";
-import { defineStep, type Work } from "../../../zookeeper/define-step";
-import { loginArgs } from "../asked-server";
-import { isBlocked, sideNames } from "../block";
-import { connected, sidesArgs, type SidesArgs } from "../connected";
-import type { ClickHouseArgs } from "../args";
+import { nameParam } from "../../../zookeeper/define-step";
+import { SERVICE_TIMEOUT_MS } from "../../steps/service";
+import { isBlocked } from "../block";
+import { connected } from "../../connected";
 import type { ReplicaServerFacts } from "../observe";
 import { reloadsZooKeeper } from "../version";
 import { reconnectId } from "./reconnect";
-import { isStopped, SERVICE_TIMEOUT_MS } from "./stop-server";
+import { isStopped } from "./stop-server";
+import { defineClickHouseStep, type Context, type Subject } from "./define";
 
-interface Args extends SidesArgs {
-  readonly consumer: string;
+const params = z.object({
   /** Id of the move that fenced it. */
-  readonly since?: string;
-  /** The user's command. */
-  readonly stop: string;
-  /** HTTP port. */
-  readonly port: number;
-  /** The side that is left, if the firewall may have fenced this server instead of a stop. */
-  readonly blocked?: ActiveSide;
-}
+  since: nameParam.optional(),
+  /** Whether the firewall may have fenced this server instead of a stop. */
+  mayBeBlocked: z.boolean(),
+});
+type Params = z.output<typeof params>;
 
-interface Result {
-  /** What it was connected to, if it has run since it was fenced. */
-  readonly ranOn?: string;
-}
+/** `ranOn` is what it was connected to, if it has run since it was fenced. */
+const result = z.object({ ranOn: z.string().optional() });
 
 export function ensureServerIsDownStep(
-  desired: ClickHouseArgs,
+  subject: Subject,
   { name, version }: ReplicaServerFacts,
-  direction: Direction & { readonly fencedBy?: string },
+  since?: string,
 ): Step {
-  const { name: consumer, stop } = desired;
-  const { port } = loginArgs(desired);
-  const blocked = reloadsZooKeeper(version) ? sideNames(direction).left : undefined;
-  return ensureServerIsDown.step({
+  return ensureServerIsDown.step(subject, {
     id: downId(name),
     host: name,
-    args: { consumer, since: direction.fencedBy, stop, port, blocked, ...sidesArgs(direction) },
-    says: `make sure that ClickHouse is ${blocked ? "still fenced" : "stopped"}`,
+    params: { since, mayBeBlocked: reloadsZooKeeper(version) },
     holdsUntil: reconnectId(name),
   });
 }
@@ -59,36 +48,47 @@ export function downId(server: string): string {
   return `clickhouse ${server} is down`;
 }
 
-export const ensureServerIsDown = defineStep<Args, Result>({
+export const ensureServerIsDown = defineClickHouseStep({
   kind: "ck.down",
-  async observe(work) {
-    const observation = await isFenced(work);
-    return observation.done ? { ...observation, result: await resultOf(work) } : observation;
+  role: "fence",
+  params,
+  result,
+  describe: (step) => ({
+    action: `make sure that ClickHouse is ${step.params.mayBeBlocked ? "still fenced" : "stopped"}`,
+  }),
+  async observe(context) {
+    const observation = await isFenced(context);
+    return observation.done ? { ...observation, result: await resultOf(context) } : observation;
   },
-  async apply(work) {
-    const { host, args, world } = work;
-    const { done: isOnJoined, found } = await connected(host, args);
-    if (!isOnJoined) await recordUnexpectedStart(world, serverOf(work), found);
-    await host.command(args.stop, [], { timeoutMs: SERVICE_TIMEOUT_MS });
-    return resultOf(work);
+  async apply(context) {
+    const { host, consumer, world } = context;
+    const { done: isOnJoined, found } = await connected(host, context);
+    if (!isOnJoined) await recordUnexpectedStart(world, serverOf(context), found);
+    await host.command(consumer.stop, [], { timeoutMs: SERVICE_TIMEOUT_MS });
+    return resultOf(context);
   },
 });
 
-async function isFenced({ host, world: { migration }, args }: Work<Args>): Promise<Observation> {
-  const { consumer, blocked: side, port } = args;
-  const stopped = await isStopped({ host, port });
-  if (stopped.done || side === undefined) return stopped;
+async function isFenced(context: Context<Params>): Promise<Observation<never>> {
+  const {
+    host,
+    world: { migration },
+    consumer: { name: consumer },
+    from: { side },
+  } = context;
+  const stopped = await isStopped(context);
+  if (stopped.done || !context.params.mayBeBlocked) return stopped;
   if (await isBlocked({ host, migration, consumer, side })) return { done: true, found: "blocked" };
   // An earlier try has repointed it, and removed its rules.
-  const { done, found } = await connected(host, args);
+  const { done, found } = await connected(host, context);
   return { done, found };
 }
 
-async function resultOf(work: Work<Args>): Promise<Result> {
-  const starts = await readUnexpectedStarts(work.world, serverOf(work));
+async function resultOf(context: Context<Params>): Promise<z.output<typeof result>> {
+  const starts = await readUnexpectedStarts(context.world, serverOf(context));
   return starts ? { ranOn: starts.on.join(", then ") } : {};
 }
 
-function serverOf({ step, args: { consumer, since } }: Work<Args>): StoppedConsumerServer {
-  return { host: step.host, consumer, since };
+function serverOf({ host, consumer, params: { since } }: Context<Params>): StoppedConsumerServer {
+  return { host: host.name, consumer: consumer.name, since };
 }

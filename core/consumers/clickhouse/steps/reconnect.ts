@@ -3,47 +3,28 @@
  * Otherwise it is restarted. Its sessions and its loaded configuration show whether this worked. Then our rules in its
  * host's firewall are removed.
  */
-import type { Direction } from "../../driver";
+import { z } from "zod";
 import { Refusal, MigrationError } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import { orNotYet, waitFor } from "../../../engine/wait";
-import { defineStep, type Work } from "../../../zookeeper/define-step";
 import { endRedirect, redirectedAway } from "../../../zookeeper/live/redirect";
-import { loginArgs, serverOf, type LoginArgs } from "../asked-server";
-import { isBlocked, removeBlock, sideNames, type Block } from "../block";
-import { formatNodes } from "../config-file";
-import { connected, sidesArgs, sidesOn, type SidesArgs } from "../connected";
-import type { ClickHouseArgs } from "../args";
+import { serverOf } from "../asked-server";
+import { isBlocked, removeBlock, type Block } from "../block";
+import { formatNodes, sidesOfNodes } from "../config-file";
+import { connected } from "../../connected";
 import { elementOf, readLoaded, readSessions, type Loaded } from "../loaded";
 import type { ReplicaServerFacts } from "../observe";
 import { query, type ClickHouseServer } from "../query";
 import { readVersion, reloadsZooKeeper } from "../version";
-import { SERVICE_TIMEOUT_MS } from "./stop-server";
+import { SERVICE_TIMEOUT_MS } from "../../steps/service";
 import { reload } from "./try-reload";
+import { defineClickHouseStep, type Context, type Subject } from "./define";
 
-interface Args extends LoginArgs, SidesArgs, Pick<Direction, "restore"> {
-  readonly consumer: string;
-  /** The user's command. */
-  readonly restart: string;
-}
-
-export function reconnectStep(
-  desired: ClickHouseArgs,
-  { name, version }: ReplicaServerFacts,
-  direction: Direction,
-): Step {
-  const { name: consumer, restart, fence } = desired;
-  const { restore } = direction;
-  const reloads = fence === "readOnly" && reloadsZooKeeper(version);
-  const either =
-    fence === "readOnly" && version === undefined ? "reload the configuration, or before 20.10 " : "";
-  const brief = reloads ? "reload the configuration" : `${either}restart (${restart})`;
-  return reconnect.step({
+export function reconnectStep(subject: Subject, { name, version }: ReplicaServerFacts): Step {
+  return reconnect.step(subject, {
     id: reconnectId(name),
     host: name,
-    args: { ...loginArgs(desired), ...sidesArgs(direction), consumer, restore, restart },
-    says: `${brief}, connected to the ${restore ? "old" : "new"} servers only`,
-    brief,
+    params: { canReload: version === undefined ? undefined : reloadsZooKeeper(version) },
     restarts: true,
     pointOfNoReturn: true,
     startsAgain: true,
@@ -58,40 +39,52 @@ const CONNECT_TIMEOUT_MS = 120_000;
 /** Inserts wait for 143 s by default. The operator needs some of that time to repair what we report. */
 const RELOAD_TIMEOUT_MS = 30_000;
 
-export const reconnect = defineStep<Args>({
+export const reconnect = defineClickHouseStep({
   kind: "ck.reconnect",
-  async observe(work) {
+  role: "restart",
+  /** Absent if its version is not known. The step asks again. */
+  params: z.object({ canReload: z.boolean().optional() }),
+  describe({ consumer: { fence, restart }, to, params: { canReload } }) {
+    const runs = fence === "readOnly";
+    const either = runs && canReload === undefined ? "reload the configuration, or before 20.10 " : "";
+    const brief = runs && canReload ? "reload the configuration" : `${either}restart (${restart})`;
+    return {
+      action: `${brief}, connected to the ${to.side === "source" ? "old" : "new"} servers only`,
+      brief,
+    };
+  },
+  async observe(context) {
     const [observation, elsewhere, ...blocked] = await Promise.all([
-      works(work),
-      redirectedAway(work.host, work.args.to),
-      ...Object.values(blocksOf(work)).map(isBlocked),
+      works(context),
+      redirectedAway(context.host, context.to.addresses),
+      ...Object.values(blocksOf(context)).map(isBlocked),
     ]);
     if (!observation.done || (elsewhere === undefined && !blocked.includes(true))) return observation;
     return { done: false, found: `${observation.found}; its host still has our firewall rules` };
   },
-  async apply(work) {
-    const { host, args } = work;
-    const server = serverOf(work);
-    const { joined, left } = blocksOf(work);
+  async apply(context) {
+    const { host } = context;
+    const server = serverOf(context);
+    const blocks = blocksOf(context);
     const [elsewhere, version, { done: runs }] = await Promise.all([
-      redirectedAway(host, args.to),
+      redirectedAway(host, context.to.addresses),
       readVersion(server),
       answers(server),
-      removeBlock(joined),
+      removeBlock(blocks.to),
     ]);
     // Rules from a move in the other direction would send the server away from its new ensemble.
     if (elsewhere && elsewhere.length > 0) await endRedirect(host);
-    const onlyRulesAreLeft = elsewhere?.length === 0 && (await works(work)).done;
+    const onlyRulesAreLeft = elsewhere?.length === 0 && (await works(context)).done;
     // A server that the fence has stopped cannot reload, so it is restarted.
     const reloads = runs && reloadsZooKeeper(version);
-    if (!onlyRulesAreLeft) await (reloads ? reloadUntilItWorks(work) : restartServer(work));
-    // If the server's connections are sent on, they must last until it has ended its session. Otherwise its tables cannot
+    if (!onlyRulesAreLeft) await (reloads ? reloadUntilItWorks(context) : restartServer(context));
+    // If the server's connections are redirected, they must last until it has ended its session. Otherwise its tables cannot
     // be written until that session expires.
     if (elsewhere) await endRedirect(host);
     const { done } = reloads
       ? { done: true }
-      : await waitFor(() => works(work), { timeoutMs: CONNECT_TIMEOUT_MS });
-    await (done ? removeBlock(left) : mustAnswer(work));
+      : await waitFor(() => works(context), { timeoutMs: CONNECT_TIMEOUT_MS });
+    await (done ? removeBlock(blocks.from) : mustAnswer(context));
   },
 });
 
@@ -99,9 +92,9 @@ export const reconnect = defineStep<Args>({
  * A reload that fails is not tried again by the server, so we repeat it. It may also work without ours: a user without
  * the grant can wait for the server's own reload.
  */
-async function reloadUntilItWorks(work: Work<Args>): Promise<void> {
+async function reloadUntilItWorks(context: Context): Promise<void> {
   const { done, found, failure } = await waitFor(
-    async () => ({ failure: await reload(serverOf(work)), ...(await works(work)) }),
+    async () => ({ failure: await reload(serverOf(context)), ...(await works(context)) }),
     { timeoutMs: RELOAD_TIMEOUT_MS, everyMs: 300 },
   );
   if (!done)
@@ -111,29 +104,29 @@ async function reloadUntilItWorks(work: Work<Args>): Promise<void> {
     );
 }
 
-async function restartServer(work: Work<Args>): Promise<void> {
-  await work.host.command(work.args.restart, [], { timeoutMs: SERVICE_TIMEOUT_MS });
-  await waitFor(() => answers(serverOf(work)), { timeoutMs: SERVICE_TIMEOUT_MS });
+async function restartServer(context: Context): Promise<void> {
+  await context.host.command(context.consumer.restart, [], { timeoutMs: SERVICE_TIMEOUT_MS });
+  await waitFor(() => answers(serverOf(context)), { timeoutMs: SERVICE_TIMEOUT_MS });
 }
 
 /** If the server is down, we say that. "Connected to no ZooKeeper server" would point to the wrong cause. */
-async function mustAnswer(work: Work<Args>): Promise<void> {
-  const { done, found } = await answers(serverOf(work));
+async function mustAnswer(context: Context): Promise<void> {
+  const { done, found } = await answers(serverOf(context));
   if (done) return;
   throw new MigrationError(
-    `${work.host.name}: ClickHouse does not answer. Check its error log, and that "${work.args.restart}" starts it. The last try: ${found}`,
+    `${context.host.name}: ClickHouse does not answer. Check its error log, and that "${context.consumer.restart}" starts it. The last try: ${found}`,
   );
 }
 
 /** A session shows only the server that is used now. The loaded configuration shows which ones may be used next. */
-function works(work: Work<Args>): Promise<Observation> {
-  const { host, args } = work;
+function works(context: Context): Promise<Observation> {
+  const { host } = context;
   return orNotYet(async () => {
-    const server = serverOf(work);
+    const server = serverOf(context);
     const ensembles = [...(await readEnsembles(server))];
-    const sidesOf = await sidesOn(
+    const sidesOf = await sidesOfNodes(
       host,
-      args,
+      context,
       ensembles.flatMap(([, nodes]) => nodes),
     );
     // This comes first. Asking for the sessions would wait for the ensemble that is left.
@@ -141,11 +134,11 @@ function works(work: Work<Args>): Promise<Observation> {
     if (stale !== undefined)
       return { done: false, found: `it has loaded ${formatNodes(nodes)} as ${elementOf(stale)}` };
     const sessions = await readSessions(server);
-    if (!sessions) return connected(host, args).then(({ done, found }) => ({ done, found }));
+    if (!sessions) return connected(host, context).then(({ done, found }) => ({ done, found }));
     const moved = ensembles.flatMap(([name, some]) => (sidesOf(some).joined ? [name] : []));
-    const sideOf = await sidesOn(
+    const sideOf = await sidesOfNodes(
       host,
-      args,
+      context,
       sessions.map(({ node }) => node),
     );
     const ours = sessions.filter(
@@ -168,10 +161,9 @@ async function readEnsembles(server: ClickHouseServer): Promise<Loaded["ensemble
   }
 }
 
-function blocksOf({ host, world: { migration }, args }: Work<Args>): Record<"left" | "joined", Block> {
-  const { left, joined } = sideNames(args);
-  const block = { host, migration, consumer: args.consumer };
-  return { left: { ...block, side: left }, joined: { ...block, side: joined } };
+function blocksOf({ host, world: { migration }, consumer, from, to }: Context): Record<"from" | "to", Block> {
+  const block = { host, migration, consumer: consumer.name };
+  return { from: { ...block, side: from.side }, to: { ...block, side: to.side } };
 }
 
 function answers(server: ClickHouseServer): Promise<Observation> {

@@ -2,50 +2,41 @@
  * Stops a server before the data moves. If the ensemble that is left goes on serving others, nothing else would end the
  * server's writes.
  */
+import { z } from "zod";
 import { isTakenOut } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
-import { defineStep } from "../../../zookeeper/define-step";
-import type { Endpoint, HostAccess } from "../../../transports/contract";
 import { isListening } from "../../../transports/sockets";
-import { loginArgs } from "../asked-server";
-import type { ClickHouseArgs } from "../args";
+import { SERVICE_TIMEOUT_MS } from "../../steps/service";
+import { portOf } from "../asked-server";
 import type { ReplicaServerFacts } from "../observe";
+import { defineClickHouseStep, type Context, type Subject } from "./define";
 
-interface Args {
-  /** The user's commands. */
-  readonly stop: string;
-  readonly restart: string;
-  /** HTTP port. The server listens on it while it runs. */
-  readonly port: number;
-}
-
-export function stopServerStep(desired: ClickHouseArgs, { name }: ReplicaServerFacts): Step {
-  return stopServer.step({
-    id: `stop ${desired.name} ${name}`,
+export function stopServerStep(subject: Subject, { name }: ReplicaServerFacts): Step {
+  return stopServer.step(subject, {
+    id: `stop ${subject.consumer.name} ${name}`,
     host: name,
-    args: { stop: desired.stop, restart: desired.restart, port: loginArgs(desired).port },
-    says: "stop ClickHouse",
-    undo: "start ClickHouse",
+    params: {},
     lasting: true,
   });
 }
 
-export const stopServer = defineStep<Args>({
+export const stopServer = defineClickHouseStep({
   kind: "ck.stop",
-  observe: ({ host, args }) => isStopped({ host, port: args.port }),
-  async apply({ host, args }) {
-    await host.command(args.stop, [], { timeoutMs: SERVICE_TIMEOUT_MS });
+  role: "fence",
+  params: z.object({}),
+  describe: () => ({ action: "stop ClickHouse", undo: "start ClickHouse" }),
+  observe: isStopped,
+  async apply({ host, consumer }) {
+    await host.command(consumer.stop, [], { timeoutMs: SERVICE_TIMEOUT_MS });
   },
-  async undo({ host, args }) {
-    await host.command(args.restart, [], { timeoutMs: SERVICE_TIMEOUT_MS });
+  async undo({ host, consumer }) {
+    await host.command(consumer.restart, [], { timeoutMs: SERVICE_TIMEOUT_MS });
   },
   canSkipUndo: async ({ step }, failure) => isTakenOut(failure, step.host),
 });
 
-/** For a command that stops or restarts a server. */
-export const SERVICE_TIMEOUT_MS = 120_000;
-
-export async function isStopped(server: Endpoint<HostAccess>): Promise<Observation> {
+export async function isStopped({ host, consumer }: Context): Promise<Observation<never>> {
+  const server = { host, port: portOf(consumer) };
   const done = !(await isListening(server));
   return { done, found: done ? "not running" : `listens on port ${server.port}` };
 }

@@ -1,48 +1,44 @@
 /** Creates, fills, reads and drops a replicated table: before the fence, and again after the repointing. */
+import { z } from "zod";
+import { namesOf } from "../../../arguments/hosts";
 import type { Step } from "../../../engine/step";
-import { defineStep, runsOnce } from "../../../zookeeper/define-step";
-import { loginArgs, serverOf, type LoginArgs } from "../asked-server";
+import { runsOnce } from "../../../zookeeper/define-step";
+import { serverOf } from "../asked-server";
 import { runCanary } from "../canary";
-import type { ClickHouseArgs } from "../args";
 import { MAIN } from "../loaded";
 import type { ReplicaServerFacts } from "../observe";
-
-interface Args extends LoginArgs {
-  readonly database: string;
-  /** For distributed DDL. */
-  readonly cluster?: string;
-  /** The auxiliary ensemble to use, if the main one does not move. */
-  readonly ensemble?: string;
-  readonly servers: readonly string[];
-}
+import { defineClickHouseStep, type Subject } from "./define";
 
 /** Empty if the user wants no canary. */
-export function tryCanarySteps(
-  desired: ClickHouseArgs,
-  servers: readonly ReplicaServerFacts[],
-  id: string,
-): Step[] {
-  if (!desired.canary) return [];
-  const { database, cluster } = desired.query;
-  const distributed = cluster === undefined ? "" : `; the same by distributed DDL on cluster ${cluster}`;
+export function tryCanarySteps(subject: Subject, servers: readonly ReplicaServerFacts[], id: string): Step[] {
+  if (!subject.consumer.canary) return [];
   const [ensemble] = servers.flatMap(({ moving = [] }) => (moving.includes(MAIN) ? [] : moving));
-  const step = tryCanary.step({
-    id,
-    host: servers[0]?.name ?? "ops",
-    args: { ...loginArgs(desired), database, cluster, ensemble, servers: servers.map(({ name }) => name) },
-    says: `canary: create a replicated table, insert, read on every other replica, drop it${distributed}`,
-    brief: "canary",
-    proves: "ClickHouse's own work goes through",
-  });
-  return [step];
+  return [tryCanary.step(subject, { id, host: servers[0]?.name, params: { ensemble } })];
 }
 
-export const tryCanary = defineStep<Args>({
+export const tryCanary = defineClickHouseStep({
   kind: "ck.canary",
+  role: "verify",
+  /** The auxiliary ensemble to use, if the main one does not move. */
+  params: z.object({
+    ensemble: z
+      .string()
+      .regex(/^[^/:]+$/)
+      .optional(),
+  }),
+  describe({ consumer: { query } }) {
+    const distributed =
+      query.cluster === undefined ? "" : `; the same by distributed DDL on cluster ${query.cluster}`;
+    return {
+      action: `canary: create a replicated table, insert, read on every other replica, drop it${distributed}`,
+      brief: "canary",
+      verifies: "ClickHouse's own work goes through",
+    };
+  },
   observe: runsOnce("the canary worked", "not tried yet"),
-  async apply(work) {
-    const { servers, database, cluster, ensemble } = work.args;
-    const asked = servers.map((name) => serverOf(work, name));
-    return runCanary(asked, { database, cluster, ensemble, migration: work.world.migration });
+  async apply({ world, consumer, params: { ensemble } }) {
+    const { database, cluster } = consumer.query;
+    const asked = namesOf(consumer.hosts).map((name) => serverOf({ host: world.host(name), consumer }));
+    return runCanary(asked, { database, cluster, ensemble, migration: world.migration });
   },
 });

@@ -2,39 +2,36 @@
  * Writes each file that will be edited with its present content, in the same way as the later edit. So we find a file
  * that cannot be replaced before any writer is fenced. It also records the files, in case the server is down later.
  */
-import type { Direction } from "../../driver";
+import { z } from "zod";
 import { Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { readEdited, rewrite } from "../../../journal/originals";
-import { defineStep, runsOnce } from "../../../zookeeper/define-step";
-import { loginArgs, serverOf, type LoginArgs } from "../asked-server";
+import { runsOnce } from "../../../zookeeper/define-step";
 import { noPlace } from "../check-configuration";
-import { readConfiguration, searchArgs, writeRecord, type SearchArgs } from "../configuration";
-import type { ClickHouseArgs } from "../args";
+import { readConfiguration, writeRecord } from "../configuration";
 import type { ReplicaServerFacts } from "../observe";
-import { formatEdited } from "./edit-config";
+import { formatFiles, withPaths } from "./edit-config";
+import { defineClickHouseStep, type Subject } from "./define";
 
-export interface Trial extends Direction {
-  /** `again` is right before the fence. */
-  readonly when: "first" | "again";
+/** `again` is right before the fence. */
+export type When = "first" | "again";
+
+export function tryEditStep(subject: Subject, server: ReplicaServerFacts, when: When): Step {
+  const id = `try to edit ${subject.consumer.name} ${server.name} ${when}`;
+  return tryEdit.step(withPaths(subject, server), { id, host: server.name, params: {} });
 }
 
-export function tryEditStep(desired: ClickHouseArgs, server: ReplicaServerFacts, trial: Trial): Step {
-  return tryEdit.step({
-    id: `try to edit ${desired.name} ${server.name} ${trial.when}`,
-    host: server.name,
-    args: { ...loginArgs(desired), ...searchArgs(desired, trial) },
-    says: `write ${formatEdited(desired, server)} as it is: whether it can be replaced`,
-  });
-}
-
-export const tryEdit = defineStep<LoginArgs & SearchArgs>({
+export const tryEdit = defineClickHouseStep({
   kind: "ck.tryEdit",
+  role: "check",
+  params: z.object({}),
+  describe: ({ consumer, shown = formatFiles(consumer) }) => ({
+    action: `write ${shown} as it is: whether it can be replaced`,
+  }),
   observe: runsOnce("it was written", "not tried yet"),
-  async apply(work) {
-    const { host, world } = work;
-    const search = { ...work.args, migration: world.migration };
-    const configuration = await readConfiguration(serverOf(work), search);
+  async apply(context) {
+    const { host, world } = context;
+    const configuration = await readConfiguration(context);
     const { unread, edited } = configuration;
     if (unread) throw unread;
     if (edited.length === 0) throw new Refusal([noPlace({ name: host.name, configuration }, "migration")]);
@@ -42,6 +39,6 @@ export const tryEdit = defineStep<LoginArgs & SearchArgs>({
       const file = { host, migration: world.migration, path };
       await rewrite(file, await readEdited(file, "ClickHouse's configuration"));
     }
-    await writeRecord(host, search, edited);
+    await writeRecord(context, edited);
   },
 });

@@ -1,39 +1,37 @@
 /** Waits until each replicated table of a server is writable. ClickHouse opens them one by one once connected. */
+import { z } from "zod";
 import type { Observation, Step } from "../../../engine/step";
 import { orNotYet, waitFor } from "../../../engine/wait";
-import { defineStep } from "../../../zookeeper/define-step";
-import { loginArgs, serverOf, type LoginArgs } from "../asked-server";
-import type { ClickHouseArgs } from "../args";
+import { serverOf } from "../asked-server";
 import { readReplicas, problemsOf } from "../health";
 import type { ReplicaServerFacts } from "../observe";
 import type { ClickHouseServer } from "../query";
-
-interface Args extends LoginArgs {
-  /** Names of the server's ensembles that do not move. */
-  readonly staying?: readonly string[];
-}
+import { defineClickHouseStep, type Subject } from "./define";
 
 export function verifyHealthyStep(
-  desired: ClickHouseArgs,
+  subject: Subject,
   { name, staying }: ReplicaServerFacts,
   id = `healthy ${name}`,
 ): Step {
-  return verifyHealthy.step({
-    id,
-    host: name,
-    args: { ...loginArgs(desired), staying },
-    says: "every replicated table writable, all replicas active",
-    proves: "replicated tables work",
-  });
+  return verifyHealthy.step(subject, { id, host: name, params: { staying } });
 }
 
 const HEALTH_TIMEOUT_MS = 120_000;
 
-export const verifyHealthy = defineStep<Args>({
+export const verifyHealthy = defineClickHouseStep({
   kind: "ck.healthy",
-  observe: (work) => isHealthy(serverOf(work), work.args.staying),
-  async apply(work) {
-    await waitFor(() => isHealthy(serverOf(work), work.args.staying), { timeoutMs: HEALTH_TIMEOUT_MS });
+  role: "verify",
+  /** Names of the server's ensembles that do not move. */
+  params: z.object({ staying: z.array(z.string()).readonly().optional() }),
+  describe: () => ({
+    action: "every replicated table writable, all replicas active",
+    verifies: "replicated tables work",
+  }),
+  observe: (context) => isHealthy(serverOf(context), context.params.staying),
+  async apply(context) {
+    await waitFor(() => isHealthy(serverOf(context), context.params.staying), {
+      timeoutMs: HEALTH_TIMEOUT_MS,
+    });
   },
 });
 

@@ -2,12 +2,9 @@
  * Empties the root in which the metadata is rebuilt, since a meta that finds tables there does not wait for a recovery.
  * What was there is kept as a dump. The root is then marked as {@link RECOVERING}.
  */
-import type { Direction } from "../../driver";
 import { Refusal, MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
-import { defineStep, type Work } from "../../../zookeeper/define-step";
-import { serverAt } from "../../../zookeeper/client/zkwire";
 import {
   digestsIn,
   dumpTree,
@@ -17,54 +14,49 @@ import {
   surveyTree,
   type TreeEndpoint,
 } from "../../../zookeeper/tree";
+import { namesIn } from "../../../zookeeper/ensemble";
 import { rootOf } from "../check";
 import { chrootOf, lockPathOf, readSettings } from "../config";
-import { RECOVERING, serversOf, withEnsemble, type Servers } from "../metadata";
+import { RECOVERING, withEnsemble } from "../metadata";
 import type { Pegasus } from "../observe";
-import { recordIn, type ClusterRecord } from "../record";
+import { definePegasusStep, recordedOf, recordedParams, rootIn, type Context } from "./define";
 
 /** The lock node of a killed meta lives as long as its session. */
 const SESSIONS_GONE_MS = 120_000;
 
-interface Args extends Servers {
-  readonly consumer: string;
-  /** Absent if the user has not named it. Then the record has it. */
-  readonly root?: string;
-  readonly record?: ClusterRecord;
-  /** Path of config.ini, which names the lock. */
-  readonly path: string;
-}
+type Recorded = Context<typeof recordedParams>;
 
-export function clearRootStep({ desired, facts }: Pegasus, { to }: Direction): Step {
-  const root = rootOf(desired, facts) ?? "the cluster's root";
-  return clearRoot.step({
-    id: `empty root of ${desired.name}`,
-    // A ZooKeeper host may be unreachable, but all hosts of the metas must be reachable.
-    host: facts.metas[0]?.name ?? "ops",
-    args: {
-      consumer: desired.name,
-      root: desired.clusterRoot,
-      record: facts.record,
-      ...serversOf(to),
-      path: desired.configPath,
+export function clearRootStep(pegasus: Pegasus): Step {
+  const { consumer, facts } = pegasus;
+  return clearRoot.step(
+    { ...pegasus, shown: rootOf(consumer, facts) },
+    {
+      id: `empty root of ${consumer.name}`,
+      // A ZooKeeper host may be unreachable, but all hosts of the metas must be reachable.
+      host: facts.metas[0]?.name,
+      params: recordedOf(pegasus),
     },
-    says: `set aside what ${root} holds there as a dump beside the journal, and empty it`,
-  });
+  );
 }
 
-export const clearRoot = defineStep<Args>({
+export const clearRoot = definePegasusStep({
   kind: "pg.clearRoot",
-  async observe(work) {
-    const { endpoint, roots } = await rootsOf(work);
+  role: "prepare",
+  params: recordedParams,
+  describe: ({ consumer, shown = consumer.clusterRoot ?? "the cluster's root" }) => ({
+    action: `back up what ${shown} holds there as a dump beside the journal, and empty it`,
+  }),
+  async observe(context) {
+    const { endpoint, roots } = await rootsOf(context);
     const { znodes } = await surveyTree(endpoint, roots);
-    const isMarked = await withEnsemble(work.world, work.args, (client) => client.exists(markOf(work.args)));
+    const isMarked = await withEnsemble(context.to, (client) => client.exists(markOf(context)));
     // The root itself, and the mark.
     const done = isMarked !== undefined && znodes === 2;
     return { done, found: `${done ? "nothing" : `${znodes} znodes`} below ${roots.join(", ")}` };
   },
-  async apply(work) {
-    const { args, host, world, run, say } = work;
-    const { endpoint, roots } = await rootsOf(work);
+  async apply(context) {
+    const { consumer, host, world, run, say } = context;
+    const { endpoint, roots } = await rootsOf(context);
     const observation = await waitFor(
       async () => {
         const { ephemerals, znodes } = await surveyTree(endpoint, roots);
@@ -77,25 +69,25 @@ export const clearRoot = defineStep<Args>({
       { timeoutMs: SESSIONS_GONE_MS, everyMs: 500 },
     );
     if (!observation.done) throw usedRoot(endpoint.name, observation.found);
-    if (observation.znodes === 0) return mark(work);
-    const name = `${args.consumer}-root-${run}`;
+    if (observation.znodes === 0) return mark(context);
+    const name = `${consumer.name}-root-${run}`;
     const { path, bytes, sha256 } = await keepDump(world, { host, name }, dumpTree(endpoint, roots));
     const removed = await removeTree(endpoint, roots);
-    await mark(work);
-    say(`${removed} znodes set aside in ${path} and removed`);
+    await mark(context);
+    say(`${removed} znodes backed up in ${path} and removed`);
     return { dump: path, sha256, bytes, removed };
   },
 });
 
-function markOf(args: Args): string {
-  return `${args.root ?? recordIn(args).root}/${RECOVERING}`;
+function markOf(context: Recorded): string {
+  return `${rootIn(context)}/${RECOVERING}`;
 }
 
 /** Creates the root and its parents too, open to all like those that a meta creates. */
-function mark({ args, world }: Work<Args>): Promise<void> {
-  return withEnsemble(world, args, async (client) => {
+function mark(context: Recorded): Promise<void> {
+  return withEnsemble(context.to, async (client) => {
     let path = "";
-    for (const name of markOf(args).split("/").slice(1)) {
+    for (const name of markOf(context).split("/").slice(1)) {
       path += `/${name}`;
       if (!(await client.exists(path))) await client.create(path, Buffer.alloc(0));
     }
@@ -103,18 +95,15 @@ function mark({ args, world }: Work<Args>): Promise<void> {
 }
 
 /** The root, and also the lock if it is not below the root. */
-async function rootsOf({
-  args,
-  host,
-  world,
-}: Work<Args>): Promise<{ endpoint: TreeEndpoint; roots: string[] }> {
-  const config = await host.readFile(args.path);
-  if (!config) throw new MigrationError(`${host.name}:${args.path}: no such file`);
-  const root = args.root ?? recordIn(args).root;
+async function rootsOf(context: Recorded): Promise<{ endpoint: TreeEndpoint; roots: string[] }> {
+  const { consumer, host, world, to } = context;
+  const config = await host.readFile(consumer.configPath);
+  if (!config) throw new MigrationError(`${host.name}:${consumer.configPath}: no such file`);
+  const root = rootIn(context);
   const lock = lockPathOf(config, root);
   const endpoint = endpointOn({
-    name: args.servers.join(", "),
-    servers: args.servers.map((name) => serverAt({ host: world.host(name), port: args.clientPort })),
+    name: namesIn(to).join(", "),
+    servers: to.servers,
     chroot: chrootOf(readSettings(config).hostsList),
     digest: digestsIn(world),
   });

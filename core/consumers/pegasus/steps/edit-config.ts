@@ -1,98 +1,145 @@
 /**
- * Writes the servers of the joined ensemble into a meta's config.ini, or puts the user's file back. For a recovery, it
+ * Writes the servers of the joined ensemble into a meta's config.ini, or restores the user's file. For a recovery, it
  * also turns the recovery's switch on before and off afterwards. A meta reads its file only when it starts, so it is
  * started after each edit.
  */
-import type { Direction } from "../../driver";
+import { z } from "zod";
 import { unifiedDiff } from "../../../editors/edit";
 import { lineSecrets } from "../../../editors/secrets";
 import { isTakenOut } from "../../../engine/errors";
-import type { EditArgs, EditResult } from "../../../engine/file-edit";
+import { editResultSchema } from "../../../engine/file-edit";
 import type { Step } from "../../../engine/step";
 import { readCutOff } from "../../../journal/in-place";
 import { keepOriginal, readEdited, readOriginal, replaceContent } from "../../../journal/originals";
-import { defineStep, type Work } from "../../../zookeeper/define-step";
-import { readSettings } from "../config";
+import type { ConfigFile } from "../../config-files";
+import { isRollback, type HostContext } from "../../driver";
+import { defineTrialWriteStep } from "../../steps/config-file";
+import { pegasusSchema, type PegasusArgs } from "../args";
+import { hostsListFor, readSettings, writeSettings } from "../config";
+import { serversIn } from "../users-config";
 import { editedConfig, isOriginal, type ConfigEdit } from "../edited-config";
-import { joinedEnsemble, type JoinedEnsemble } from "../joined-ensemble";
-import type { Pegasus } from "../observe";
+import { joinedEnsemble } from "../joined-ensemble";
+import type { Pegasus, PegasusFacts } from "../observe";
+import { definePegasusStep, type Context } from "./define";
 
-interface Args extends EditArgs, JoinedEnsemble {
-  /** Value of `recover_from_replica_server`; absent if it does not change. */
-  readonly recover?: "true" | "false";
+/** For the preview. With method recover, it shows the file during the recovery. */
+export async function configFiles({
+  consumer,
+  host,
+  facts,
+}: HostContext<PegasusArgs, PegasusFacts>): Promise<ConfigFile[]> {
+  const content = facts?.metas.find(({ name }) => name === host.name)?.config;
+  if (facts && !content) return [];
+  const recover = consumer.method === "recover" ? "true" : undefined;
+  const file: ConfigFile = {
+    path: consumer.configPath,
+    content,
+    settings: ["hosts_list"],
+    read: (config) => serversIn(readSettings(config).hostsList),
+    write: (config, _, servers) =>
+      writeSettings(config, {
+        hostsList: hostsListFor(servers.join(), readSettings(config).hostsList),
+        recover,
+      }),
+    findSecrets: lineSecrets,
+  };
+  return [file];
 }
 
+export const trialWrite = defineTrialWriteStep("file.rewrite", {
+  schema: pegasusSchema,
+  configFiles,
+  formatFiles: ({ configPath }) => configPath,
+});
+
+/** Absent if the metadata is not rebuilt. */
+const params = z.object({ recovery: z.enum(["begins", "ends"]).optional() });
+
 /** One step for each meta. @param options `recover`: whether the metadata will be rebuilt */
-export function editConfigSteps(
-  { desired, facts }: Pegasus,
-  options: Direction & { readonly recover: boolean },
-): Step[] {
-  const { configPath, method } = desired;
-  const { restore, recover } = options;
-  const values = recover ? "hosts_list and recover_from_replica_server = true" : "hosts_list";
-  return facts.metas.map(({ name }) =>
-    editConfig.step({
-      id: `edit ${name}:${configPath}`,
-      host: name,
-      args: {
-        ...joinedEnsemble(desired, options),
-        recover: recover ? "true" : method === "recover" ? "false" : undefined,
-      },
-      says: restore && !recover ? `put ${configPath} back` : `edit ${configPath}: ${values}`,
-      brief: restore && !recover ? undefined : `${configPath}: ${values}`,
-      undo: restore ? undefined : "put the original back",
-    }),
-  );
+export function editConfigSteps(pegasus: Pegasus, { recover }: { readonly recover: boolean }): Step[] {
+  return stepsOnEach(pegasus, "edit", recover ? { recovery: "begins" } : {});
 }
 
 /** One step for each meta. The metadata is rebuilt, so from now on a meta must find it when it starts. */
-export function endRecoverySteps({ desired, facts }: Pegasus, direction: Direction): Step[] {
-  const { configPath } = desired;
-  return facts.metas.map(({ name }) =>
-    editConfig.step({
-      id: `end recovery in ${name}:${configPath}`,
+export function endRecoverySteps(pegasus: Pegasus): Step[] {
+  return stepsOnEach(pegasus, "end recovery in", { recovery: "ends" });
+}
+
+function stepsOnEach(pegasus: Pegasus, verb: string, own: z.output<typeof params>): Step[] {
+  return pegasus.facts.metas.map(({ name }) =>
+    editConfig.step(pegasus, {
+      id: `${verb} ${name}:${pegasus.consumer.configPath}`,
       host: name,
-      args: { ...joinedEnsemble(desired, direction), recover: "false" },
-      says: direction.restore
-        ? `put ${configPath} back`
-        : `edit ${configPath}: recover_from_replica_server = false`,
-      // The preview's summary shows only the last edit of a file, so this stands for both.
-      brief: `${configPath}: hosts_list${direction.restore ? " as it was" : ""}, and recover_from_replica_server during the recovery`,
+      params: own,
     }),
   );
 }
 
-export const editConfig = defineStep<Args, EditResult>({
+export const editConfig = definePegasusStep({
   kind: "pg.edit",
-  async observe(work) {
-    const current = await readConfig(work);
-    const edited = await editedConfig(editOf(work), current);
-    const done = edited.equals(current) && !(await readCutOff(editOf(work)));
-    return { done, found: done ? "as wanted" : `hosts_list ${readSettings(current).hostsList}` };
+  role: "edit",
+  params,
+  result: editResultSchema,
+  describe({ consumer: { configPath }, to, params: { recovery } }) {
+    const restores = isRollback({ to });
+    if (recovery === "ends") {
+      return {
+        action: restores
+          ? `restore ${configPath}`
+          : `edit ${configPath}: recover_from_replica_server = false`,
+        // The preview's summary shows only the last edit of a file, so this stands for both.
+        brief: `${configPath}: hosts_list${restores ? " as it was" : ""}, and recover_from_replica_server during the recovery`,
+      };
+    }
+    if (restores && !recovery) return { action: `restore ${configPath}` };
+    const brief = `${configPath}: hosts_list${recovery ? " and recover_from_replica_server = true" : ""}`;
+    return { action: `edit ${brief}`, brief, undo: restores ? undefined : "restore the original" };
   },
-  async apply(work) {
-    const edit = editOf(work);
-    const current = await readConfig(work);
+  async observe(context) {
+    const current = await readConfig(context);
+    const edited = await editedConfig(editOf(context), current);
+    const done = edited.equals(current) && !(await readCutOff(editOf(context)));
+    return {
+      done,
+      where: whereOf(context),
+      found: done ? "as wanted" : `hosts_list ${readSettings(current).hostsList}`,
+    };
+  },
+  async apply(context) {
+    const edit = editOf(context);
+    const current = await readConfig(context);
     const edited = await editedConfig(edit, current);
     if (await isOriginal(edit, current)) await keepOriginal(edit);
     await replaceContent(edit, edited);
     const change = { before: current.toString("utf8"), after: edited.toString("utf8") };
-    return { diff: unifiedDiff(edit.path, change, lineSecrets) };
+    return { diffs: [{ where: whereOf(context), diff: unifiedDiff(edit.path, change, lineSecrets) }] };
   },
-  async undo(work) {
-    const edit = editOf(work);
+  async undo(context) {
+    const edit = editOf(context);
     // The original is kept before the first edit. If there is none, nothing was edited.
     if (!(await readOriginal(edit))) return;
     const back = { ...edit, restore: true, recover: undefined };
-    await replaceContent(edit, await editedConfig(back, await readConfig(work)));
+    await replaceContent(edit, await editedConfig(back, await readConfig(context)));
   },
   canSkipUndo: async ({ step }, failure) => isTakenOut(failure, step.host),
 });
 
-function editOf({ args, host, world }: Work<Args>): ConfigEdit {
-  return { ...args, host, migration: world.migration };
+function editOf(context: Context<typeof params>): ConfigEdit {
+  const {
+    consumer,
+    host,
+    world,
+    params: { recovery },
+  } = context;
+  const recover =
+    recovery === "begins" ? "true" : recovery || consumer.method === "recover" ? "false" : undefined;
+  return { ...joinedEnsemble(context), host, migration: world.migration, recover };
 }
 
-function readConfig(work: Work<Args>): Promise<Buffer> {
-  return readEdited(editOf(work), "the meta server's config.ini");
+function whereOf({ host, consumer }: Context<typeof params>): string {
+  return `${host.name}:${consumer.configPath}`;
+}
+
+function readConfig(context: Context<typeof params>): Promise<Buffer> {
+  return readEdited(editOf(context), "the meta server's config.ini");
 }

@@ -3,62 +3,61 @@
  * restored from it. If a copy would overwrite what a meta has written since the last move, nothing is recorded and the
  * move is refused.
  */
-import type { FenceDirection } from "../../driver";
+import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import { folderOf, makeFolder } from "../../../journal/folder";
-import { defineStep, runsOnce } from "../../../zookeeper/define-step";
+import { runsOnce } from "../../../zookeeper/define-step";
 import type { HostAccess, World } from "../../../transports/contract";
 import { findTroubles } from "../check";
-import { leaseIn, observeLeases, withoutMeta, type Lease } from "../leases";
+import { leaseIn, leaseSchema, observeLeases, withoutMeta } from "../leases";
 import { observeCluster, type ClusterState, type Pegasus } from "../observe";
-import { overwritingOf, refuseOverwriting, type Overwriting } from "../overwriting";
+import { overwritingOf, overwritingParams, refuseOverwriting } from "../overwriting";
 import { formatShellFailure } from "../read/answer";
 import { findMissingNodes, sameZooKeeperHosts } from "../read/judge";
 import { GET_META_LEVEL, type MetaLevel } from "../read/meta-level";
 import { aliveIn } from "../read/nodes";
-import type { ClusterRecord } from "../record";
+import { recordSchema, type ClusterRecord } from "../record";
 import { allDown } from "../running";
-import { askShell, type AskedMeta, type ShellPlace } from "../shell";
+import { askShell, type ShellPlace } from "../shell";
 import { loadSettings, observeSettings, saveSettings } from "../table-settings";
+import {
+  definePegasusStep,
+  clusterOf,
+  clusterParams,
+  metasOf,
+  settingsOf,
+  shellOf,
+  type Context,
+} from "./define";
 
 /** A running replica server is ALIVE one beacon (3 s) after a meta has started. This is the time of ten beacons. */
 const REPORTED_MS = 30_000;
 
-interface Args extends Overwriting {
-  readonly consumer: string;
-  readonly shell: ShellPlace;
+const params = clusterParams.extend({
+  ...overwritingParams.shape,
   /** Whether the cluster has to be healthy. */
-  readonly strict: boolean;
-  /** Whether its metadata will be recovered. This uses only the replica servers that are ALIVE now. */
-  readonly recovers: boolean;
-  /** Whether an earlier move has left it fenced. */
-  readonly fenced: boolean;
-  readonly metas: readonly AskedMeta[];
+  strict: z.boolean(),
   /** The last record in the journal. */
-  readonly earlier?: ClusterRecord;
+  earlier: recordSchema.optional(),
   /** The lease of a replica server that does not report its own. */
-  readonly lease: Lease;
-}
+  lease: leaseSchema,
+});
+type Recording = Context<typeof params>;
 
-export function recordClusterStep(pegasus: Pegasus, direction: FenceDirection): Step {
-  const { desired, facts } = pegasus;
-  return recordCluster.step({
-    id: recordId(desired.name),
-    host: facts.shell.on ?? "ops",
-    args: {
-      consumer: desired.name,
-      shell: facts.shell,
-      strict: direction.strict,
-      recovers: desired.method === "recover",
-      ...overwritingOf(pegasus, direction),
-      fenced: facts.fencedBy !== undefined,
-      metas: facts.metas.map(({ name, port, names }) => ({ name, port, names })),
+export function recordClusterStep(pegasus: Pegasus): Step {
+  const { consumer, facts, to } = pegasus;
+  return recordCluster.step(pegasus, {
+    id: recordId(consumer.name),
+    host: facts.shell.on,
+    params: {
+      ...clusterOf(pegasus),
+      ...overwritingOf(pegasus),
+      strict: to.side === "target" && facts.fencedBy === undefined,
       earlier: facts.record,
       lease: leaseIn(facts.metas.find((meta) => meta.config)?.config),
     },
-    says: "back up cluster_info, nodes -d and ls -a -d into the journal, and the envs beside it",
   });
 }
 
@@ -66,19 +65,27 @@ export function recordId(consumer: string): string {
   return `record ${consumer}`;
 }
 
-export const recordCluster = defineStep<Args, ClusterRecord>({
+export const recordCluster = definePegasusStep({
   kind: "pg.record",
+  role: "prepare",
+  params,
+  result: recordSchema,
+  describe: () => ({
+    action: "back up cluster_info, nodes -d and ls -a -d into the journal, and the envs beside it",
+  }),
   observe: runsOnce("recorded", "not recorded by this process"),
-  async apply({ args, world, run, step }) {
-    const { earlier, metas, strict } = args;
-    const file = `${folderOf(world.migration)}/${args.consumer}-record.json`;
-    const fileHost = world.host(metas[0]?.name ?? step.host);
+  async apply(context) {
+    const { consumer, world, run } = context;
+    const { earlier, strict, since } = context.params;
+    const metas = metasOf(context);
+    const file = `${folderOf(world.migration)}/${consumer.name}-record.json`;
+    const fileHost = world.host(metas[0]?.name ?? context.host.name);
     const saved = await readSaved(fileHost, file);
     const own = saved?.run === run ? saved.record : undefined;
-    await refuseOverwriting(world, args, metas);
+    await refuseOverwriting(context, metas);
     const withoutAsking = async (last: ClusterRecord) => {
-      if (!own) await recordSettings(world, args, undefined);
-      return asOfNow(last, args);
+      if (!own) await recordSettings(context, undefined);
+      return asOfNow(last, context);
     };
     // No meta can be asked any more, so we use what was recorded before they stopped.
     if (await allDown(world, metas)) {
@@ -88,17 +95,17 @@ export const recordCluster = defineStep<Args, ClusterRecord>({
         "no meta server runs, and nothing was recorded before. Start the metas, and run the same command again.",
       );
     }
-    const cluster = await observeReported(world, args);
+    const cluster = await observeReported(context);
     if (typeof cluster === "string" || (!strict && cluster.primary === undefined)) {
       const last = own ?? earlier;
       if (!strict && last) return withoutAsking(last);
       throw new MigrationError(typeof cluster === "string" ? cluster : "no meta server leads");
     }
-    const made = await makeRecord(world, args, cluster);
-    await recordSettings(world, args, cluster);
+    const made = await makeRecord(context, cluster);
+    await recordSettings(context, cluster);
     // A run that starts over finds the level that it has set itself. After a half-finished repointing, we find the
     // level that a meta starts with. In both cases the recorded level is the right one.
-    const before = own ?? (args.fenced ? earlier : undefined);
+    const before = own ?? (since !== undefined ? earlier : undefined);
     const record = {
       ...made,
       level: before?.level ?? made.level,
@@ -112,23 +119,32 @@ export const recordCluster = defineStep<Args, ClusterRecord>({
 });
 
 /** Saves the tables' settings as the leading meta tells them. If none does, those of the last move are outdated. */
-async function recordSettings(world: World, args: Args, cluster: ClusterState | undefined): Promise<void> {
+async function recordSettings(context: Recording, cluster: ClusterState | undefined): Promise<void> {
+  const {
+    world,
+    params: { since, earlier, strict },
+  } = context;
+  const place = settingsOf(context);
   // The meta of a half-done recovery tells the envs of the replicas' records.
-  if (args.fenced && args.earlier?.recovers) return;
-  const tables = cluster && (await observeSettings(world, args.shell, cluster.apps));
-  if (typeof tables === "object") return saveSettings(world, args, { isCurrent: true, tables });
-  if (tables !== undefined && args.strict)
+  if (since !== undefined && earlier?.recovers) return;
+  const tables = cluster && (await observeSettings(world, shellOf(context), cluster.apps));
+  if (typeof tables === "object") return saveSettings(world, place, { isCurrent: true, tables });
+  if (tables !== undefined && strict)
     throw new MigrationError(`${tables}. The envs must be known before the metas stop.`);
-  const saved = await loadSettings(world, args);
-  if (saved) await saveSettings(world, args, { ...saved, isCurrent: false });
+  const saved = await loadSettings(world, place);
+  if (saved) await saveSettings(world, place, { ...saved, isCurrent: false });
 }
 
 /** Waits until every replica server that was ALIVE is so again. It may not have reported yet to a restarted meta. */
-async function observeReported(
-  world: World,
-  { shell, metas, recovers, earlier }: Args,
-): Promise<ClusterState | string> {
-  const wanted = recovers ? aliveIn(earlier?.nodes ?? []) : [];
+async function observeReported(context: Recording): Promise<ClusterState | string> {
+  const {
+    world,
+    consumer,
+    params: { earlier },
+  } = context;
+  const [shell, metas] = [shellOf(context), metasOf(context)];
+  // A recovery uses only the replica servers that are ALIVE now.
+  const wanted = consumer.method === "recover" ? aliveIn(earlier?.nodes ?? []) : [];
   const { cluster } = await waitFor(
     async () => {
       const cluster = await observeCluster(world, shell, metas);
@@ -152,16 +168,19 @@ async function readSaved(
 }
 
 /** A record is up to date if it was made on the side that is left now, and if the metas have not worked since. */
-function asOfNow(earlier: ClusterRecord, { from, recovers }: Args): ClusterRecord {
-  const made = sameZooKeeperHosts(earlier.hostsList, from);
+function asOfNow(earlier: ClusterRecord, { from, consumer }: Recording): ClusterRecord {
+  const recovers = consumer.method === "recover";
+  const made = sameZooKeeperHosts(earlier.hostsList, from.connectString);
   return { ...earlier, recovers, older: earlier.older === true || !made };
 }
 
-async function makeRecord(
-  world: World,
-  { metas, strict, recovers, lease, shell }: Args,
-  cluster: ClusterState,
-): Promise<ClusterRecord> {
+async function makeRecord(context: Recording, cluster: ClusterState): Promise<ClusterRecord> {
+  const {
+    world,
+    consumer,
+    params: { strict, lease },
+  } = context;
+  const [shell, metas] = [shellOf(context), metasOf(context)];
   const names = metas.map(({ name }) => name);
   const troubles = strict ? findTroubles(cluster, names) : [];
   if (troubles.length > 0) {
@@ -179,7 +198,7 @@ async function makeRecord(
     hostsList: cluster.info.zookeeperHosts.replace(/\/.*$/, ""),
     nodes: cluster.nodes,
     apps: cluster.apps,
-    recovers,
+    recovers: consumer.method === "recover",
     leaseSeconds: withoutMeta(leases, metas.length).stoppedAfter,
   };
 }

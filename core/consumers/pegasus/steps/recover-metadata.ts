@@ -5,8 +5,9 @@
 import { NeedsDecision } from "../../../engine/advice";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { defineStep, runsOnce, type Work } from "../../../zookeeper/define-step";
+import { runsOnce } from "../../../zookeeper/define-step";
 import { isFree } from "../../../zookeeper/service/stop-server";
+import type { PegasusArgs } from "../args";
 import type { MetaFacts, Pegasus } from "../observe";
 import { formatShellFailure } from "../read/answer";
 import { CLUSTER_INFO } from "../read/cluster-info";
@@ -14,57 +15,50 @@ import { CANARY_PREFIX, isCanary, judgeRecovery, type RecoveryVerdict } from "..
 import { recoverNodeList } from "../read/nodes";
 import { readRecover, type RecoveryHint } from "../read/recover";
 import { recordIn, type ClusterRecord } from "../record";
-import { askShell, askShellOnce, type ShellPlace } from "../shell";
+import { askShell, askShellOnce } from "../shell";
+import { definePegasusStep, metaOf, recordedOf, recordedParams, shellOf, type Context } from "./define";
 
 /** The shell's own default for `recover -w`. We give it 30 s more to start and to end. */
 const RECOVER_WAIT_SECONDS = 100;
 const TRIES = 3;
 
-interface Args {
-  readonly shell: ShellPlace;
-  /** Port of the meta that waits. */
-  readonly port: number;
-  /** Flags of the command, with a blank before each: ` -b -l`. */
-  readonly flags: string;
-  readonly acceptLost: boolean;
-  readonly record?: ClusterRecord;
-}
+type Recovering = Context<typeof recordedParams>;
 
 /** Runs on the host of the meta that waits for it. That meta's log shows the outcome. */
-export function recoverMetadataStep({ desired, facts }: Pegasus, meta: MetaFacts): Step {
-  const flags = [desired.skipBadNodes ? " -b" : "", desired.skipLostPartitions ? " -l" : ""].join("");
-  return recoverMetadata.step({
-    id: `recover ${desired.name}`,
+export function recoverMetadataStep(pegasus: Pegasus, meta: MetaFacts): Step {
+  return recoverMetadata.step(pegasus, {
+    id: `recover ${pegasus.consumer.name}`,
     host: meta.name,
-    args: {
-      shell: facts.shell,
-      port: meta.port,
-      flags,
-      acceptLost: desired.acceptLost,
-      record: facts.record,
-    },
-    says: `recover -f <the nodes that were ALIVE>${flags}`,
+    params: recordedOf(pegasus),
     pointOfNoReturn: true,
   });
 }
 
-export const recoverMetadata = defineStep<Args>({
+/** With a blank before each: ` -b -l`. */
+function flagsOf({ skipBadNodes, skipLostPartitions }: PegasusArgs): string {
+  return `${skipBadNodes ? " -b" : ""}${skipLostPartitions ? " -l" : ""}`;
+}
+
+export const recoverMetadata = definePegasusStep({
   kind: "pg.recover",
+  role: "copy",
+  params: recordedParams,
+  describe: ({ consumer }) => ({ action: `recover -f <the nodes that were ALIVE>${flagsOf(consumer)}` }),
   observe: runsOnce("recovered", "not asked by this process"),
-  async apply(work) {
-    const { args, say } = work;
-    const nodes = recordIn(args).nodes.map((node) => node.address);
-    const verdict = await untilAnswered(work);
+  async apply(context) {
+    const { consumer, params, say } = context;
+    const nodes = recordIn(params).nodes.map((node) => node.address);
+    const verdict = await untilAnswered(context);
     if (verdict.kind === "complete") return { nodes };
     if (verdict.kind === "complete-with-losses") {
-      const hints = verdict.hints.filter((hint) => !isAboutCanary(hint, recordIn(args)));
+      const hints = verdict.hints.filter((hint) => !isAboutCanary(hint, recordIn(params)));
       if (hints.length === 0) return { nodes };
       for (const hint of hints) say(formatHint(hint));
-      if (args.flags === "" && !args.acceptLost) throw new RecoveredWithLosses(hints);
+      if (flagsOf(consumer) === "" && !consumer.acceptLost) throw new RecoveredWithLosses(hints);
       return { nodes, hints: hints.map(formatHint) };
     }
     // An earlier run has already asked, and its answer was not accepted. The hints are gone.
-    if (verdict.kind === "not-waiting" && args.acceptLost) return { already: true };
+    if (verdict.kind === "not-waiting" && consumer.acceptLost) return { already: true };
     const Failed = verdict.kind === "not-waiting" ? NeedsDecision : MigrationError;
     throw new Failed(`recover: ${formatFailure(verdict)}`);
   },
@@ -107,21 +101,22 @@ function formatFailure(
  * already recovering answers ERR_SERVICE_ALREADY_RUNNING. The shell takes minutes to give up on a meta that is gone, so
  * we look at the meta's host first.
  */
-async function untilAnswered(work: Work<Args>): Promise<RecoveryVerdict> {
+async function untilAnswered(context: Recovering): Promise<RecoveryVerdict> {
   for (let tried = 1; ; tried++) {
-    await runsOrFail(work);
-    const verdict = await recover(work);
+    await runsOrFail(context);
+    const verdict = await recover(context);
     if (verdict.kind !== "unknown" || tried === TRIES) return verdict;
-    await runsOrFail(work);
-    if (!(await stillWaits(work))) return verdict;
-    work.say("recover: no answer came, and the meta still waits for it: asking again");
+    await runsOrFail(context);
+    if (!(await stillWaits(context))) return verdict;
+    context.say("recover: no answer came, and the meta still waits for it: asking again");
   }
 }
 
-async function recover({ args, world }: Work<Args>): Promise<RecoveryVerdict> {
-  const answer = await askShellOnce(world, args.shell, {
-    command: `recover -f FILE -w ${RECOVER_WAIT_SECONDS}${args.flags}`,
-    file: recoverNodeList(recordIn(args).nodes),
+async function recover(context: Recovering): Promise<RecoveryVerdict> {
+  const { consumer, params, world } = context;
+  const answer = await askShellOnce(world, shellOf(context), {
+    command: `recover -f FILE -w ${RECOVER_WAIT_SECONDS}${flagsOf(consumer)}`,
+    file: recoverNodeList(recordIn(params).nodes),
     read: readRecover,
     timeoutSeconds: RECOVER_WAIT_SECONDS + 30,
   });
@@ -129,15 +124,16 @@ async function recover({ args, world }: Work<Args>): Promise<RecoveryVerdict> {
   throw new MigrationError(`recover: ${formatShellFailure(answer.failure)}`);
 }
 
-async function runsOrFail({ args, host }: Work<Args>): Promise<void> {
+async function runsOrFail(context: Recovering): Promise<void> {
+  const { host, args } = metaOf(context);
   if (!(await isFree({ host, port: args.port })).done) return;
   throw new MigrationError(
     `${host.name}: the meta server that waited for recover has ended. Check its log, then run the same command again.`,
   );
 }
 
-async function stillWaits({ args, world }: Work<Args>): Promise<boolean> {
-  const answer = await askShell(world, args.shell, CLUSTER_INFO);
+async function stillWaits(context: Recovering): Promise<boolean> {
+  const answer = await askShell(context.world, shellOf(context), CLUSTER_INFO);
   return !answer.ok && answer.failure.kind === "server-error" && answer.failure.code === "ERR_UNDER_RECOVERY";
 }
 

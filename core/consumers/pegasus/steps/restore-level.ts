@@ -1,31 +1,30 @@
 /** Restores the cluster's meta level, since a meta starts with the level in its file. */
 import type { Step } from "../../../engine/step";
-import { defineStep } from "../../../zookeeper/define-step";
 import { isLevel, returnToLevel } from "../level";
 import type { Pegasus } from "../observe";
-import { recordIn, type ClusterRecord } from "../record";
-import type { ShellPlace } from "../shell";
+import { recordIn } from "../record";
+import { definePegasusStep, recordedOf, recordedParams, shellOf } from "./define";
 
-interface Args {
-  readonly shell: ShellPlace;
-  readonly record?: ClusterRecord;
+export function restoreLevelStep(pegasus: Pegasus): Step {
+  const { consumer, facts } = pegasus;
+  return restoreLevel.step(
+    { ...pegasus, shown: facts.cluster?.info.level },
+    { id: `level of ${consumer.name}`, host: facts.shell.on, params: recordedOf(pegasus) },
+  );
 }
 
-export function restoreLevelStep({ desired, facts }: Pegasus): Step {
-  const level = facts.record?.level ?? facts.cluster?.info.level ?? "as before";
-  return restoreLevel.step({
-    id: `level of ${desired.name}`,
-    host: facts.shell.on ?? "ops",
-    args: { shell: facts.shell, record: facts.record },
-    says: `set_meta_level ${level}, unless it starts with that`,
-  });
-}
-
-export const restoreLevel = defineStep<Args>({
+export const restoreLevel = definePegasusStep({
   kind: "pg.level",
-  async observe({ args, world, applied }) {
-    const { level } = recordIn(args);
-    return applied ? { done: true, found: `level ${level}` } : isLevel(world, args.shell, level);
+  role: "resume",
+  params: recordedParams,
+  describe: ({ params, shown = "as before" }) => ({
+    action: `set_meta_level ${params.record?.level ?? shown}, unless it starts with that`,
+  }),
+  async observe(context) {
+    const { level } = recordIn(context.params);
+    return context.applied
+      ? { done: true, found: `level ${level}` }
+      : isLevel(context.world, shellOf(context), level);
   },
-  apply: ({ args, world }) => returnToLevel(world, args.shell, recordIn(args).level),
+  apply: (context) => returnToLevel(context.world, shellOf(context), recordIn(context.params).level),
 });

@@ -2,79 +2,57 @@
  * Writes the saved settings into the rebuilt tables. No meta runs, and none can lead, since every file still has
  * `recover_from_replica_server = true`. The next one loads them, and sends them to the replica servers.
  */
-import type { Direction } from "../../driver";
 import { NeedsDecision } from "../../../engine/advice";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { defineStep } from "../../../zookeeper/define-step";
-import {
-  isDropped,
-  readTables,
-  RECOVERING,
-  serversOf,
-  withEnsemble,
-  type Servers,
-  type TableZnode,
-} from "../metadata";
+import { isDropped, readTables, RECOVERING, withEnsemble, type TableZnode } from "../metadata";
 import type { Pegasus } from "../observe";
 import { CLUSTER_INFO } from "../read/cluster-info";
 import { isCanary } from "../read/judge";
-import { recordIn, type ClusterRecord } from "../record";
-import { askShell, type ShellPlace } from "../shell";
-import { loadSettings, settingsPath, type SettingsPlace, type TableSettings } from "../table-settings";
+import { askShell } from "../shell";
+import { loadSettings, settingsPath, type TableSettings } from "../table-settings";
+import { definePegasusStep, recordedOf, recordedParams, rootIn, settingsOf, shellOf } from "./define";
 
-interface Args extends Servers, SettingsPlace {
-  readonly shell: ShellPlace;
-  /** Absent if the user has not named it. Then the record has it. */
-  readonly root?: string;
-  readonly record?: ClusterRecord;
-  readonly acceptLost: boolean;
-}
-
-export function restoreTableSettingsStep({ desired, facts }: Pegasus, { to }: Direction): Step {
-  return restoreTableSettings.step({
-    id: `restore settings of ${desired.name}`,
-    host: facts.metas[0]?.name ?? "ops",
-    args: {
-      ...serversOf(to),
-      consumer: desired.name,
-      metas: facts.metas.map(({ name }) => ({ name })),
-      shell: facts.shell,
-      root: desired.clusterRoot,
-      record: facts.record,
-      acceptLost: desired.acceptLost,
-    },
-    says: "restore each table's envs and name in the rebuilt metadata",
+export function restoreTableSettingsStep(pegasus: Pegasus): Step {
+  const id = `restore settings of ${pegasus.consumer.name}`;
+  return restoreTableSettings.step(pegasus, {
+    id,
+    host: pegasus.facts.metas[0]?.name,
+    params: recordedOf(pegasus),
   });
 }
 
-export const restoreTableSettings = defineStep<Args>({
+export const restoreTableSettings = definePegasusStep({
   kind: "pg.restoreSettings",
-  async observe({ args, world }) {
-    const isMarked = await withEnsemble(world, args, (client) =>
-      client.exists(`${rootIn(args)}/${RECOVERING}`),
+  role: "copy",
+  params: recordedParams,
+  describe: () => ({ action: "restore each table's envs and name in the rebuilt metadata" }),
+  async observe(context) {
+    const isMarked = await withEnsemble(context.to, (client) =>
+      client.exists(`${rootIn(context)}/${RECOVERING}`),
     );
     return { done: !isMarked, found: isMarked ? "the settings of the replicas' records" : "restored" };
   },
-  async apply({ args, world, say }) {
+  async apply(context) {
+    const { consumer, world, say } = context;
     // It would not see what we write, and would write over it.
-    if ((await askShell(world, args.shell, CLUSTER_INFO)).ok)
+    if ((await askShell(world, shellOf(context), CLUSTER_INFO)).ok)
       throw new MigrationError(
         "found a meta server that leads; expected none. Stop it, and run the same command again.",
       );
-    const saved = await loadSettings(world, args);
+    const saved = await loadSettings(world, settingsOf(context));
     if (!saved) {
       throw new MigrationError(
-        `found no ${settingsPath(world, args)} on any meta's host; expected the saved envs. ` +
+        `found no ${settingsPath(world, settingsOf(context))} on any meta's host; expected the saved envs. ` +
           "Put it back and run the same command again, or run pulumi up with the other side active.",
       );
     }
-    const root = rootIn(args);
-    return withEnsemble(world, args, async (client) => {
+    const root = rootIn(context);
+    return withEnsemble(context.to, async (client) => {
       const { changed, unknown } = restoredTables(await readTables(client, root), saved.tables);
       if (unknown.length > 0) {
         const found = `no saved envs of ${unknown.join(", ")}`;
-        if (!args.acceptLost) throw new NeedsDecision(`found ${found}; ${EXPECTED}`);
+        if (!consumer.acceptLost) throw new NeedsDecision(`found ${found}; ${EXPECTED}`);
         say(`${found}: they keep those with which their replicas were created`);
       }
       await Promise.all(
@@ -90,10 +68,6 @@ export const restoreTableSettings = defineStep<Args>({
 
 const EXPECTED =
   "expected those of every table. To go on with the envs with which their replicas were created, set acceptLost: true and run pulumi up.";
-
-function rootIn(args: Args): string {
-  return args.root ?? recordIn(args).root;
-}
 
 /**
  * Of two tables with one name, a recovery prefers the newer one, even if it was dropped. Here the live one gets its name

@@ -2,57 +2,52 @@
  * Forbids most changes of the metadata. Every meta must still run, since the shell may pick any of them. Some changes
  * still go through, so nothing counts as copied before the metas are stopped.
  */
-import type { FenceDirection } from "../../driver";
 import { ifReachable } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { defineStep } from "../../../zookeeper/define-step";
 import { isLevel, returnToLevel, setLevel } from "../level";
-import { portsOf, type Pegasus } from "../observe";
-import { overwritingOf, refuseOverwriting, type Overwriting } from "../overwriting";
-import { allDown, type MetaPort } from "../running";
-import type { ShellPlace } from "../shell";
+import type { Pegasus } from "../observe";
+import { overwritingOf, overwritingParams, refuseOverwriting } from "../overwriting";
+import { allDown } from "../running";
 import { recordCluster, recordId } from "./record-cluster";
+import { definePegasusStep, clusterOf, clusterParams, metasOf, shellOf } from "./define";
 
-interface Args extends Overwriting {
-  readonly consumer: string;
-  readonly shell: ShellPlace;
-  readonly metas: readonly MetaPort[];
-}
-
-export function setBlindStep(pegasus: Pegasus, direction: FenceDirection): Step {
-  const { desired, facts } = pegasus;
-  return setBlind.step({
-    id: `blind ${desired.name}`,
-    host: facts.shell.on ?? "ops",
-    args: {
-      consumer: desired.name,
-      shell: facts.shell,
-      ...overwritingOf(pegasus, direction),
-      metas: portsOf(facts),
-    },
-    says: "set_meta_level blind",
-    undo: "set_meta_level to what it was",
+export function setBlindStep(pegasus: Pegasus): Step {
+  const params = { ...clusterOf(pegasus), ...overwritingOf(pegasus) };
+  return setBlind.step(pegasus, {
+    id: `blind ${pegasus.consumer.name}`,
+    host: pegasus.facts.shell.on,
+    params,
   });
 }
 
-export const setBlind = defineStep<Args>({
+export const setBlind = definePegasusStep({
   kind: "pg.blind",
-  async observe({ args, world, applied }) {
+  role: "fence",
+  params: clusterParams.extend(overwritingParams.shape),
+  describe: () => ({ action: "set_meta_level blind", undo: "set_meta_level to what it was" }),
+  async observe(context) {
+    const { world, applied } = context;
     // The leading meta has confirmed it, and no table can be created until the metas are back.
     if (applied) return { done: true, found: "level blind" };
-    if (await allDown(world, args.metas)) return { done: true, found: "no meta runs" };
-    return isLevel(world, args.shell, "blind");
+    if (await allDown(world, metasOf(context))) return { done: true, found: "no meta runs" };
+    return isLevel(world, shellOf(context), "blind");
   },
-  async apply({ args, world }) {
+  async apply(context) {
+    const { world } = context;
     // If the run has started over, `look` was not called before this.
-    if (await allDown(world, args.metas)) return;
+    if (await allDown(world, metasOf(context))) return;
     // What a meta wrote must not be overwritten. We also check this before a meta is stopped.
-    await refuseOverwriting(world, args, args.metas);
-    await setLevel(world, args.shell, "blind");
+    await refuseOverwriting(context, metasOf(context));
+    await setLevel(world, shellOf(context), "blind");
   },
-  async undo({ args, world, result }) {
+  async undo(context) {
+    const { world, result } = context;
     // A meta that is started later gets the level that it starts with. A meta that is out of reach may lead.
-    if ((await ifReachable(allDown(world, args.metas))) === true) return;
-    await returnToLevel(world, args.shell, result(recordCluster, recordId(args.consumer)).level);
+    if ((await ifReachable(allDown(world, metasOf(context)))) === true) return;
+    await returnToLevel(
+      world,
+      shellOf(context),
+      result(recordCluster, recordId(context.consumer.name)).level,
+    );
   },
 });

@@ -7,54 +7,41 @@
  * If the meta ends while we wait for it (ZooKeeper is out of reach, or there are tables although a recovery expects
  * none), we report this at once, not after the time-out.
  */
-import type { Direction } from "../../driver";
+import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
-import { defineStep, type Work } from "../../../zookeeper/define-step";
-import type { World } from "../../../transports/contract";
+import { nameParam } from "../../../zookeeper/define-step";
 import { accepts } from "../../../transports/sockets";
-import { askSrvr, formatAnswer } from "../../../zookeeper/ask";
+import { formatAnswer } from "../../../zookeeper/ask";
+import type { Ensemble } from "../../../zookeeper/ensemble";
 import { isFree } from "../../../zookeeper/service/stop-server";
-import { joinedEnsemble, namesEnsemble, type JoinedEnsemble } from "../joined-ensemble";
+import { joinedEnsemble, namesEnsemble } from "../joined-ensemble";
 import { observeLoaded, type Loaded } from "../loaded";
-import {
-  LEAD_TIMEOUT_MS,
-  restartService,
-  serviceOf,
-  startService,
-  stopService,
-  type MetaService,
-} from "../meta-service";
+import { LEAD_TIMEOUT_MS, restartService, startService, stopService } from "../meta-service";
 import type { MetaFacts, Pegasus } from "../observe";
 import { formatShellFailure } from "../read/answer";
 import { CLUSTER_INFO } from "../read/cluster-info";
-import type { MetaPort } from "../running";
-import { askShell, type ShellPlace } from "../shell";
+import { askShell } from "../shell";
+import { definePegasusStep, clusterOf, clusterParams, metaOf, shellOf, type Context } from "./define";
 
-interface Args extends MetaService, JoinedEnsemble {
-  readonly shell: ShellPlace;
-  /** Hosts of the ZooKeeper servers that it works with. */
-  readonly ensemble: { readonly hosts: readonly string[]; readonly clientPort: number };
+const params = clusterParams.extend({
   /** What to wait for: that this meta knows which one leads, or that it waits for `recover`. */
-  readonly until: "leads" | "waits";
-  /** The names that the leading meta may have. A backup may lead instead if its host boots meanwhile. */
-  readonly names: readonly string[];
+  until: z.enum(["leads", "waits"]),
   /** The meta that starts first. */
-  readonly behind?: MetaPort;
-}
+  behind: nameParam.optional(),
+});
+type Starting = Context<typeof params>;
 
 /** A backup waits this long at most for the primary to listen. If that fails to start, the backup has to lead. */
 const HEAD_START_MS = 2000;
 
 /** The first meta to start. From then on tables may change on the ensemble that is joined. */
-export function startPrimaryStep(pegasus: Pegasus, meta: MetaFacts, direction: Direction): Step {
-  return startMeta.step({
+export function startPrimaryStep(pegasus: Pegasus, meta: MetaFacts): Step {
+  return startMeta.step(pegasus, {
     id: startId(meta.name),
     host: meta.name,
-    args: argsOf(pegasus, meta, { ...direction, until: "leads" }),
-    says: `${pegasus.desired.start}, until it leads`,
-    brief: pegasus.desired.start,
+    params: { ...clusterOf(pegasus), until: "leads" },
     restarts: true,
     startsAgain: true,
     pointOfNoReturn: true,
@@ -65,18 +52,11 @@ export function startPrimaryStep(pegasus: Pegasus, meta: MetaFacts, direction: D
  * Runs beside the start of the primary, right behind it. Replica servers try the metas in turn, and each stopped one
  * costs them seconds of their lease. A backup that runs sends them to the leader at once.
  */
-export function startBackupStep(
-  pegasus: Pegasus,
-  meta: MetaFacts,
-  options: Direction & { readonly primary: MetaFacts },
-): Step {
-  const { name, port } = options.primary;
-  return startMeta.step({
+export function startBackupStep(pegasus: Pegasus, meta: MetaFacts, primary: MetaFacts): Step {
+  return startMeta.step(pegasus, {
     id: startId(meta.name),
     host: meta.name,
-    args: { ...argsOf(pegasus, meta, { ...options, until: "leads" }), behind: { name, port } },
-    says: `${pegasus.desired.start}, until it knows the leader`,
-    brief: pegasus.desired.start,
+    params: { ...clusterOf(pegasus), until: "leads", behind: primary.name },
     restarts: true,
     startsAgain: true,
   });
@@ -85,21 +65,14 @@ export function startBackupStep(
 /**
  * Starts the meta that rebuilds the metadata. If it ends while it recovers, the root may be half filled. The run then
  * begins again with an empty root.
- * @param options `recovered`: id of the step that begins once `recover` is done
+ * @param recovered id of the step that begins once `recover` is done
  */
-export function startForRecoveryStep(
-  pegasus: Pegasus,
-  meta: MetaFacts,
-  options: Direction & { readonly recovered: string },
-): Step {
-  return startMeta.step({
+export function startForRecoveryStep(pegasus: Pegasus, meta: MetaFacts, recovered: string): Step {
+  return startMeta.step(pegasus, {
     id: startForRecoveryId(meta.name),
     host: meta.name,
-    args: argsOf(pegasus, meta, { ...options, until: "waits" }),
-    says: `${pegasus.desired.start}, until it waits for recover`,
-    // It has served nobody yet, and must end before its file is put back.
-    undo: `stop: ${pegasus.desired.stop}`,
-    holdsUntil: options.recovered,
+    params: { ...clusterOf(pegasus), until: "waits" },
+    holdsUntil: recovered,
   });
 }
 
@@ -111,37 +84,33 @@ export function startForRecoveryId(meta: string): string {
   return `start for recovery ${meta}`;
 }
 
-function argsOf(
-  { desired, facts }: Pegasus,
-  meta: MetaFacts,
-  { until, ...direction }: Direction & Pick<Args, "until">,
-): Args {
-  const { servers, clientPort } = direction.to;
-  return {
-    shell: facts.shell,
-    ...serviceOf(desired, meta),
-    ...joinedEnsemble(desired, direction),
-    ensemble: { hosts: servers.map(({ name }) => name), clientPort },
-    until,
-    names: facts.metas.flatMap(({ names }) => names),
-  };
-}
-
-export const startMeta = defineStep<Args>({
+export const startMeta = definePegasusStep({
   kind: "pg.start",
-  observe: (work) => isUp(work, { isOurs: work.applied }),
-  async apply(work) {
-    const { args, host, world, say } = work;
-    const [loaded] = await Promise.all([observeLoaded(host, args), letPrimaryGoFirst(work)]);
+  role: "restart",
+  params,
+  describe({ consumer: { start, stop }, params: { until, behind } }) {
+    // It has served nobody yet, and must end before its file is restored.
+    if (until === "waits")
+      return { role: "prepare", action: `${start}, until it waits for recover`, undo: `stop: ${stop}` };
+    return {
+      action: `${start}, until it ${behind === undefined ? "leads" : "knows the leader"}`,
+      brief: start,
+    };
+  },
+  observe: (context) => isUp(context, { isOurs: context.applied }),
+  async apply(context) {
+    const { host, to, say } = context;
+    const meta = metaOf(context);
+    const [loaded] = await Promise.all([loadedBy(context), letPrimaryGoFirst(context)]);
     // Started before its file was edited: by its host's boot, or by hand.
-    const isOutdated = loaded && (await findDifference(loaded, work, { isOurs: false })) !== undefined;
-    await (isOutdated ? restartService(work) : startService(work));
+    const isOutdated = loaded && (await findDifference(loaded, context, { isOurs: false })) !== undefined;
+    await (isOutdated ? restartService(meta) : startService(meta));
     let last = "";
     const observation = await waitFor(
       async () => {
-        const state = await isUp(work, { isOurs: true });
-        if (!state.done && (await isFree({ host, port: args.port })).done)
-          throw new MetaEnded(host.name, state.found, await formatEnsemble(world, args.ensemble));
+        const state = await isUp(context, { isOurs: true });
+        if (!state.done && (await isFree({ host, port: meta.args.port })).done)
+          throw new MetaEnded(host.name, state.found, await formatEnsemble(to));
         if (state.found !== last && !state.done) say((last = state.found));
         return state;
       },
@@ -152,12 +121,17 @@ export const startMeta = defineStep<Args>({
       `${host.name}: ${observation.found} ${LEAD_TIMEOUT_MS / 1000} s after its start. Check its log.`,
     );
   },
-  undo: stopService,
+  undo: (context) => stopService(metaOf(context)),
 });
 
-async function letPrimaryGoFirst({ args: { behind }, host, world }: Work<Args>): Promise<void> {
-  if (!behind) return;
-  const primary = { host, port: behind.port, address: world.host(behind.name).address };
+function loadedBy(context: Starting): Promise<Loaded | undefined> {
+  return observeLoaded(context.host, { ...metaOf(context).args, ...joinedEnsemble(context) });
+}
+
+async function letPrimaryGoFirst({ params: { metas, behind }, host, world }: Starting): Promise<void> {
+  const first = metas.find(({ name }) => name === behind);
+  if (!first) return;
+  const primary = { host, port: first.port, address: world.host(first.name).address };
   const listens = async () => ({ done: await accepts(primary, HEAD_START_MS), found: "" });
   await waitFor(listens, { timeoutMs: HEAD_START_MS });
 }
@@ -167,31 +141,38 @@ interface Whose {
   readonly isOurs: boolean;
 }
 
-async function isUp(work: Work<Args>, whose: Whose): Promise<Observation> {
-  const { args, host, world } = work;
-  const loaded = await observeLoaded(host, args);
-  if (!loaded) return { done: false, found: `nobody listens on ${args.port}` };
-  const difference = await findDifference(loaded, work, whose);
+async function isUp(context: Starting, whose: Whose): Promise<Observation> {
+  const {
+    host,
+    world,
+    params: { metas, until },
+  } = context;
+  const loaded = await loadedBy(context);
+  if (!loaded) return { done: false, found: `nobody listens on ${metaOf(context).args.port}` };
+  const difference = await findDifference(loaded, context, whose);
   if (difference !== undefined) return { done: false, found: difference };
-  const answer = await askShell(world, args.shell, { ...CLUSTER_INFO, through: host.name });
+  const answer = await askShell(world, shellOf(context), { ...CLUSTER_INFO, through: host.name });
   if (answer.ok) {
     const primary = answer.value.primaryMetaServer;
-    const leads = primary !== undefined && args.names.includes(primary);
-    return { done: args.until !== "waits" && leads, found: `${primary ?? "nobody"} leads` };
+    // A backup may lead instead if its host boots meanwhile.
+    const leads = primary !== undefined && metas.some(({ names }) => names.includes(primary));
+    return { done: until !== "waits" && leads, found: `${primary ?? "nobody"} leads` };
   }
   const waits = answer.failure.kind === "server-error" && answer.failure.code === "ERR_UNDER_RECOVERY";
-  return { done: args.until === "waits" && waits, found: formatShellFailure(answer.failure) };
+  return { done: until === "waits" && waits, found: formatShellFailure(answer.failure) };
 }
 
 /** What is wrong, in words; undefined if it has loaded what it should. */
 async function findDifference(
   { hostsList, recover }: Loaded,
-  work: Work<Args>,
+  context: Starting,
   { isOurs }: Whose,
 ): Promise<string | undefined> {
-  if (!(await namesEnsemble(hostsList, work.args, work))) return `runs with hosts_list ${hostsList}`;
+  if (!(await namesEnsemble(hostsList, joinedEnsemble(context), context)))
+    return `runs with hosts_list ${hostsList}`;
   if (recover === undefined) return isOurs ? undefined : "was started before its file was last changed";
-  if (recover !== (work.args.until === "waits")) return `runs with recover_from_replica_server = ${recover}`;
+  if (recover !== (context.params.until === "waits"))
+    return `runs with recover_from_replica_server = ${recover}`;
   return undefined;
 }
 
@@ -207,10 +188,11 @@ class MetaEnded extends MigrationError {
 }
 
 /** ` (now: zk-new1 follower 3.7.1, zk-new2 unreachable, …)`. */
-async function formatEnsemble(world: World, { hosts, clientPort }: Args["ensemble"]): Promise<string> {
-  const answers = hosts.map(async (name) => {
+async function formatEnsemble({ servers }: Ensemble): Promise<string> {
+  const answers = servers.map(async (server) => {
+    const { name } = server;
     try {
-      return `${name} ${formatAnswer(await askSrvr({ host: world.host(name), port: clientPort }))}`;
+      return `${name} ${formatAnswer(await server.status({ quick: true }))}`;
     } catch (error) {
       if (error instanceof MigrationError) return `${name} unreachable`;
       throw error;

@@ -2,31 +2,38 @@
  * Checks that no meta was started since the last copy. One that was has loaded its old file, and may have written on the
  * ensemble that is left. No meta may then start on the other one. The next run stops it, and copies again.
  */
+import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { defineStep, runsOnce } from "../../../zookeeper/define-step";
-import { disableServer, readCameBackWith, serviceOf, type MetaService } from "../meta-service";
+import { runsOnce } from "../../../zookeeper/define-step";
+import { keepStopped, readCameBackWith } from "../meta-service";
 import type { MetaFacts, Pegasus } from "../observe";
+import { definePegasusStep, clusterOf, metaOf, metaParams } from "./define";
 
 /** @param options `edited`: whether its file was edited before this step; `comesBack`: see {@link MetaService} */
 export function stayedDownStep(
-  { desired }: Pegasus,
+  pegasus: Pegasus,
   meta: MetaFacts,
   { edited, comesBack }: { readonly edited: boolean; readonly comesBack: boolean },
 ): Step {
-  return stayedDown.step({
+  return stayedDown.step(pegasus, {
     id: `meta ${meta.name} stayed down ${edited ? "during" : "until"} its edit`,
     host: meta.name,
-    args: { ...serviceOf(desired, meta), comesBack },
-    says: `check that it is still stopped${edited ? ", with its new file" : ""}`,
+    params: { ...clusterOf(pegasus), comesBack, edited },
   });
 }
 
-export const stayedDown = defineStep<MetaService>({
+export const stayedDown = definePegasusStep({
   kind: "pg.stayedDown",
+  role: "check",
+  params: metaParams.extend({ edited: z.boolean() }),
+  describe: ({ params }) => ({
+    action: `check that it is still stopped${params.edited ? ", with its new file" : ""}`,
+  }),
   observe: runsOnce("still stopped", "not looked at yet"),
-  async apply(work) {
-    if ((await disableServer(work)).done && (await readCameBackWith(work)) === undefined) return;
+  async apply(context) {
+    if ((await keepStopped(metaOf(context))).done && (await readCameBackWith(metaOf(context))) === undefined)
+      return;
     throw new MigrationError(
       "the meta server was started after the last copy, by its host or by hand; expected it to stay stopped. " +
         "Run the same command again: it copies what that meta server wrote.",

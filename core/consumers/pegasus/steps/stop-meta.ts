@@ -2,61 +2,49 @@
  * Stops a meta server. The backups stop before the primary, so that none takes over the lead. `undo` starts it again
  * and waits until a meta leads, since anyone who is told that the cluster works again may use it at once.
  */
-import type { Direction, FenceDirection } from "../../driver";
+import { z } from "zod";
 import { HostUnreachable, ifReachable, isTakenOut, MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
-import { defineStep } from "../../../zookeeper/define-step";
 import type { HostAccess, World } from "../../../transports/contract";
-import { hostsListOf } from "../config";
-import { joinedEnsemble, type JoinedEnsemble } from "../joined-ensemble";
+import { joinedEnsemble } from "../joined-ensemble";
 import { observeLoaded } from "../loaded";
 import {
   COMES_BACK,
-  disableServer,
+  keepStopped,
   LEAD_TIMEOUT_MS,
   restartService,
-  serviceOf,
   startService,
   stopService,
-  type MetaService,
 } from "../meta-service";
 import type { MetaFacts, Pegasus } from "../observe";
-import { overwritingOf, refuseOverwriting, type Overwriting } from "../overwriting";
+import { overwritingOf, overwritingParams, refuseOverwriting } from "../overwriting";
 import { formatShellFailure } from "../read/answer";
 import { CLUSTER_INFO } from "../read/cluster-info";
 import { namesServers } from "../read/judge";
 import { askShell, type ShellPlace } from "../shell";
+import { definePegasusStep, clusterOf, metaOf, metaParams, shellOf } from "./define";
 
-interface Args extends MetaService, Overwriting, JoinedEnsemble {
-  readonly shell: ShellPlace;
-}
-
-/** @param direction `comesBack`: see {@link MetaService} */
+/** @param how `comesBack`: see {@link MetaService} */
 export function stopMetaStep(
   pegasus: Pegasus,
   meta: MetaFacts,
-  direction: FenceDirection & { readonly role: "backup" | "primary"; readonly comesBack?: boolean },
+  how: { readonly which: "backup" | "primary"; readonly comesBack?: boolean },
 ): Step {
-  const { desired } = pegasus;
-  const { role, comesBack } = direction;
-  return stopMeta.step({
+  return stopMeta.step(pegasus, {
     id: `stop meta ${meta.name}`,
     host: meta.name,
-    args: { ...argsOf(pegasus, meta, direction), ...overwritingOf(pegasus, direction), comesBack },
-    says: `stop (${role} meta): ${desired.stop}${comesBack ? `; ${COMES_BACK}` : ""}`,
-    undo: `start: ${desired.start}`,
+    params: { ...clusterOf(pegasus), ...overwritingOf(pegasus), ...how },
     lasting: true,
   });
 }
 
 /** This step is needed, because the process that recovered never starts duplication or split. */
-export function stopRecoveredMetaStep(pegasus: Pegasus, meta: MetaFacts, direction: Direction): Step {
-  return stopMeta.step({
+export function stopRecoveredMetaStep(pegasus: Pegasus, meta: MetaFacts): Step {
+  return stopMeta.step(pegasus, {
     id: stopRecoveredMetaId(meta.name),
     host: meta.name,
-    args: argsOf(pegasus, meta, direction),
-    says: `stop after the recovery: ${pegasus.desired.stop}`,
+    params: { ...clusterOf(pegasus), copiesOver: false, which: "recovered" },
   });
 }
 
@@ -64,38 +52,43 @@ export function stopRecoveredMetaId(meta: string): string {
   return `stop recovered meta ${meta}`;
 }
 
-function argsOf({ desired, facts }: Pegasus, meta: MetaFacts, direction: Direction): Args {
-  return {
-    shell: facts.shell,
-    ...serviceOf(desired, meta),
-    ...joinedEnsemble(desired, direction),
-    from: hostsListOf(direction.from),
-  };
-}
-
-export const stopMeta = defineStep<Args>({
+export const stopMeta = definePegasusStep({
   kind: "pg.stop",
-  observe: disableServer,
-  async apply(work) {
-    const { args, host, world } = work;
-    // Its host may have booted since the cluster was recorded.
-    await refuseOverwriting(world, args, [{ name: host.name, port: args.port }]);
-    await stopService(work);
+  role: "fence",
+  params: metaParams.extend({
+    ...overwritingParams.shape,
+    which: z.enum(["backup", "primary", "recovered"]),
+  }),
+  describe({ consumer: { start, stop }, params: { which, comesBack } }) {
+    if (which === "recovered") return { role: "prepare", action: `stop after the recovery: ${stop}` };
+    return {
+      action: `stop (${which} meta): ${stop}${comesBack ? `; ${COMES_BACK}` : ""}`,
+      undo: `start: ${start}`,
+    };
   },
-  async undo(work) {
-    const { args, host, world } = work;
-    await startService(work);
+  observe: (context) => keepStopped(metaOf(context)),
+  async apply(context) {
+    const meta = metaOf(context);
+    // Its host may have booted since the cluster was recorded.
+    await refuseOverwriting(context, [{ name: meta.host.name, port: meta.args.port }]);
+    await stopService(meta);
+  },
+  async undo(context) {
+    const { host, world, to } = context;
+    const meta = metaOf(context);
+    await startService(meta);
     // Its host may have started it while its file named the other side. The file has been put back since.
-    const loaded = await observeLoaded(host, args);
-    if (loaded && (!loaded.isCertain || namesServers(loaded.hostsList, args.servers)))
-      await restartService(work);
-    await waitForLeader(world, host, args.shell);
+    const loaded = await observeLoaded(host, { ...meta.args, ...joinedEnsemble(context) });
+    if (loaded && (!loaded.isCertain || namesServers(loaded.hostsList, to.connectString)))
+      await restartService(meta);
+    await waitForLeader(world, host, shellOf(context));
   },
   /** One meta may be missing if another one leads. */
-  async canSkipUndo({ args, step, world }, failure) {
+  async canSkipUndo(context, failure) {
+    const { step, world } = context;
     if (isTakenOut(failure, step.host)) return true;
     if (!(failure instanceof HostUnreachable)) return false;
-    return (await ifReachable(askShell(world, args.shell, CLUSTER_INFO)))?.ok === true;
+    return (await ifReachable(askShell(world, shellOf(context), CLUSTER_INFO)))?.ok === true;
   },
 });
 

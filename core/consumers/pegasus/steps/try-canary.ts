@@ -1,31 +1,25 @@
 /** Tests the cluster with a table of our own: before the move, to know that this works, and after it. */
 import type { Step } from "../../../engine/step";
-import { defineStep, runsOnce } from "../../../zookeeper/define-step";
+import { runsOnce } from "../../../zookeeper/define-step";
 import { runCanary } from "../canary";
 import type { Pegasus } from "../observe";
-import type { ShellPlace } from "../shell";
-
-interface Args {
-  readonly shell: ShellPlace;
-}
+import { definePegasusStep, clusterOf, clusterParams, shellOf } from "./define";
 
 /** Empty if the user wants no canary. */
-export function tryCanarySteps({ desired, facts }: Pegasus, id: string): Step[] {
-  if (!desired.canary) return [];
-  return [
-    tryCanary.step({
-      id,
-      host: facts.shell.on ?? "ops",
-      args: { shell: facts.shell },
-      says: "canary: create a table, every partition fully healthy, set_app_envs, drop it",
-      brief: "canary",
-      proves: "Pegasus's own work goes through",
-    }),
-  ];
+export function tryCanarySteps(pegasus: Pegasus, id: string): Step[] {
+  if (!pegasus.consumer.canary) return [];
+  return [tryCanary.step(pegasus, { id, host: pegasus.facts.shell.on, params: clusterOf(pegasus) })];
 }
 
-export const tryCanary = defineStep<Args>({
+export const tryCanary = definePegasusStep({
   kind: "pg.canary",
+  role: "verify",
+  params: clusterParams,
+  describe: () => ({
+    action: "canary: create a table, every partition fully healthy, set_app_envs, drop it",
+    brief: "canary",
+    verifies: "Pegasus's own work goes through",
+  }),
   observe: runsOnce("the canary worked", "not tried yet"),
-  apply: ({ args, world, run }) => runCanary(world, args.shell, run),
+  apply: (context) => runCanary(context.world, shellOf(context), context.run),
 });

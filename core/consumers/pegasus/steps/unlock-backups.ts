@@ -3,56 +3,57 @@
  * stays until the session times out: 10 to 60 s. If the primary came back on this ensemble, it would have to wait behind
  * those nodes, and the leases would end. A meta that starts removes its own old node in the same way.
  */
-import type { Direction } from "../../driver";
+import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { defineStep, runsOnce } from "../../../zookeeper/define-step";
-import type { World } from "../../../transports/contract";
-import { connectZooKeeper, KeeperError } from "../../../zookeeper/client/zkwire";
+import { nameParam, runsOnce } from "../../../zookeeper/define-step";
+import type { Server } from "../../../zookeeper/ensemble";
+import { KeeperError } from "../../../zookeeper/client/zkwire";
 import { isFree } from "../../../zookeeper/service/stop-server";
 import { znodesOf } from "../check";
 import type { MetaFacts, Pegasus } from "../observe";
-import type { AskedMeta } from "../shell";
+import { definePegasusStep, clusterOf, clusterParams, metasOf, type Context } from "./define";
 
-interface Args {
-  /** Hosts of the ensemble that is left. */
-  readonly ensemble: { readonly hosts: readonly string[]; readonly clientPort: number };
-  /** Path of the queue, with the chroot. Absent if it is not known. */
-  readonly queue?: string;
-  readonly metas: readonly AskedMeta[];
-}
+const params = clusterParams.extend({
+  /** The znode of the queue, with the chroot. Absent if it is not known. */
+  queue: z.string().endsWith("/dsn.meta.server.leader").optional(),
+  backups: z.array(nameParam),
+});
 
 /** Empty without backups. */
-export function unlockBackupsSteps(
-  { desired, facts }: Pegasus,
-  backups: readonly MetaFacts[],
-  { from }: Direction,
-): Step[] {
+export function unlockBackupsSteps(pegasus: Pegasus, backups: readonly MetaFacts[]): Step[] {
+  const { consumer, facts } = pegasus;
   if (backups.length === 0) return [];
   return [
-    unlockBackups.step({
-      id: `unlock backups of ${desired.name}`,
-      host: facts.metas[0]?.name ?? "ops",
-      args: {
-        ensemble: { hosts: from.servers.map(({ name }) => name), clientPort: from.clientPort },
-        queue: znodesOf(desired, facts)?.queue,
-        metas: backups.map(({ name, port, names }) => ({ name, port, names })),
+    unlockBackups.step(pegasus, {
+      id: `unlock backups of ${consumer.name}`,
+      host: facts.metas[0]?.name,
+      params: {
+        ...clusterOf(pegasus),
+        queue: znodesOf(consumer, facts)?.queue,
+        backups: backups.map(({ name }) => name),
       },
-      says: "remove the lock nodes that the stopped backups have left",
     }),
   ];
 }
 
-export const unlockBackups = defineStep<Args>({
+export const unlockBackups = definePegasusStep({
   kind: "pg.unlock",
+  role: "fence",
+  params,
+  describe: () => ({ action: "remove the lock nodes that the stopped backups have left" }),
   observe: runsOnce("tried", "not tried by this process"),
-  async apply({ args, world, say }) {
+  async apply(context) {
+    const {
+      from,
+      say,
+      params: { queue },
+    } = context;
     let reason = "their path is not known";
-    // The path may come from a journal.
-    if (args.queue?.endsWith("/dsn.meta.server.leader")) {
-      for (const via of args.ensemble.hosts) {
+    if (queue !== undefined) {
+      for (const via of from.servers) {
         try {
-          return { removed: await removeLocks(world, { ...args, queue: args.queue }, via) };
+          return { removed: await removeLocks(context, queue, via) };
         } catch (error) {
           if (!(error instanceof MigrationError) && !(error instanceof KeeperError)) throw error;
           reason = error.message;
@@ -65,12 +66,10 @@ export const unlockBackups = defineStep<Args>({
   },
 });
 
-async function removeLocks(
-  world: World,
-  { ensemble, queue, metas }: Required<Args>,
-  via: string,
-): Promise<number> {
-  const client = await connectZooKeeper({ host: world.host(via), port: ensemble.clientPort });
+async function removeLocks(context: Context<typeof params>, queue: string, via: Server): Promise<number> {
+  const { world } = context;
+  const metas = metasOf(context).filter(({ name }) => context.params.backups.includes(name));
+  const client = await via.connect();
   try {
     let removed = 0;
     for (const child of (await client.getChildren(queue)).children) {

@@ -1,24 +1,19 @@
 /**
- * Proves that the cluster works on its new ensemble, and is the same as before. This comes before the writers are
+ * Verifies that the cluster works on its new ensemble, and is the same as before. This comes before the writers are
  * released, since everything can still be compared until then.
  */
-import type { Direction } from "../../driver";
 import { MigrationError } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
-import { defineStep, type Work } from "../../../zookeeper/define-step";
 import { joinedEnsemble } from "../joined-ensemble";
-import { portsOf, type Pegasus } from "../observe";
+import type { Pegasus } from "../observe";
 import { verifyCluster, type Expected, type ClusterVerification } from "../verify";
 import { downId, ensureMetaIsDown } from "./ensure-meta-is-down";
 import { leasesId, waitForLeases } from "./wait-for-leases";
+import { definePegasusStep, metasOf, recordedOf, recordedParams, shellOf, type Context } from "./define";
 
-const PROVEN =
+const VERIFIED =
   "every meta with the new hosts_list, one leads, level, nodes, tables and envs as before, every partition fully healthy";
-
-interface Args extends Expected {
-  readonly timeoutSeconds: number;
-}
 
 /** For the report of a recovery: how long reads and writes were stopped. */
 type Stopped = {
@@ -26,55 +21,65 @@ type Stopped = {
   readonly takingOver: string;
 };
 
-export function verifyHealthyStep({ desired, facts }: Pegasus, direction: Direction): Step {
-  const { name, method, acceptLost, skipBadNodes, healthTimeoutSeconds } = desired;
-  return verifyHealthy.step({
-    id: `healthy ${name}`,
-    host: facts.shell.on ?? "ops",
-    args: {
-      consumer: name,
-      shell: facts.shell,
-      metas: portsOf(facts),
-      ...joinedEnsemble(desired, direction),
-      timeoutSeconds: healthTimeoutSeconds,
-      record: facts.record,
-      mayReturn: method === "recover" && acceptLost,
-      mayChange: method === "copy" ? acceptLost : undefined,
-      mayLackNodes: (method === "recover" && skipBadNodes) || undefined,
-    },
-    proves: "the cluster is what it was",
-    says: `prove: ${PROVEN}`,
-    brief: PROVEN,
+export function verifyHealthyStep(pegasus: Pegasus): Step {
+  return verifyHealthy.step(pegasus, {
+    id: `healthy ${pegasus.consumer.name}`,
+    host: pegasus.facts.shell.on,
+    params: recordedOf(pegasus),
   });
 }
 
-export const verifyHealthy = defineStep<Args, ClusterVerification & Partial<Stopped>>({
+function expectedOf(context: Context<typeof recordedParams>): Expected {
+  const { name, method, acceptLost, skipBadNodes } = context.consumer;
+  return {
+    ...joinedEnsemble(context),
+    consumer: name,
+    shell: shellOf(context),
+    metas: metasOf(context),
+    record: context.params.record,
+    mayReturn: method === "recover" && acceptLost,
+    mayChange: method === "copy" ? acceptLost : undefined,
+    mayLackNodes: method === "recover" && skipBadNodes,
+  };
+}
+
+export const verifyHealthy = definePegasusStep({
   kind: "pg.healthy",
-  observe: async (work) => (work.applied ? verifyTree(work) : { done: false, found: "not proven yet" }),
-  async apply(work) {
-    const { args, say } = work;
+  role: "verify",
+  params: recordedParams,
+  describe: () => ({
+    action: `verify: ${VERIFIED}`,
+    brief: VERIFIED,
+    verifies: "the cluster is what it was",
+  }),
+  observe: async (context) =>
+    context.applied ? verifyTree(context) : { done: false, found: "not verified yet" },
+  async apply(context) {
+    const { consumer, say } = context;
     let last = "";
     const { done, found, result } = await waitFor(
       async () => {
-        const observation = await verifyTree(work);
+        const observation = await verifyTree(context);
         if (!observation.done && observation.found !== last) say((last = observation.found));
         return observation;
       },
-      { timeoutMs: args.timeoutSeconds * 1000, everyMs: 1000 },
+      { timeoutMs: consumer.healthTimeoutSeconds * 1000, everyMs: 1000 },
     );
     if (!done || !result) {
       throw new MigrationError(
-        `not healthy ${args.timeoutSeconds} s after the metas started: ${found}. ` +
-          `Check the metas' logs, and \`ls -d\`, \`nodes -d\`, \`ddd_diagnose\`.${formatMayChange(args)}`,
+        `not healthy ${consumer.healthTimeoutSeconds} s after the metas started: ${found}. ` +
+          `Check the metas' logs, and \`ls -d\`, \`nodes -d\`, \`ddd_diagnose\`.${formatMayChange(expectedOf(context))}`,
       );
     }
-    const stopped = stoppedFor(work);
+    const stopped = stoppedFor(context);
     if (stopped) say(`reads and writes were stopped ${stopped.leases}, then ${stopped.takingOver}`);
     return { ...result, ...stopped };
   },
 });
 
-function verifyTree({ args, world, result }: Work<Args>): Promise<Observation<ClusterVerification>> {
+function verifyTree(context: Context<typeof recordedParams>): Promise<Observation<ClusterVerification>> {
+  const { world, result } = context;
+  const args = expectedOf(context);
   const workedSince = args.metas.some(
     ({ name }) => result(ensureMetaIsDown, downId(name)).ranOn !== undefined,
   );
@@ -82,8 +87,8 @@ function verifyTree({ args, world, result }: Work<Args>): Promise<Observation<Cl
 }
 
 /** How long clients had to wait until the leases had run out, and how long after that until they were served again. */
-function stoppedFor({ args, resultIfAny }: Work<Args>): Stopped | undefined {
-  const waited = resultIfAny(waitForLeases, leasesId(args.consumer));
+function stoppedFor({ consumer, resultIfAny }: Context): Stopped | undefined {
+  const waited = resultIfAny(waitForLeases, leasesId(consumer.name));
   if (!waited) return undefined;
   const seconds = (new Date().getTime() - Date.parse(waited.endedAt)) / 1000;
   return {
@@ -93,7 +98,7 @@ function stoppedFor({ args, resultIfAny }: Work<Args>): Stopped | undefined {
 }
 
 /** A copy takes the tables as they are. Only the person who changed them can say whether that was wanted. */
-function formatMayChange({ mayChange }: Args): string {
+function formatMayChange({ mayChange }: Expected): string {
   if (mayChange === undefined)
     return " If somebody changed a table meanwhile, change it back until the move is done.";
   if (mayChange) return "";

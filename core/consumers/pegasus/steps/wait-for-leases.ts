@@ -2,47 +2,43 @@
  * Waits until no replica server serves any more. One that still serves by the old metadata ignores the new one, or
  * ends. A meta that is started meanwhile would renew the leases.
  */
+import { z } from "zod";
 import { setTimeout as pause } from "node:timers/promises";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { defineStep, runsOnce } from "../../../zookeeper/define-step";
+import { runsOnce } from "../../../zookeeper/define-step";
 import type { World } from "../../../transports/contract";
 import { isFree } from "../../../zookeeper/service/stop-server";
-import { portsOf, type Pegasus } from "../observe";
+import type { Pegasus } from "../observe";
 import type { MetaPort } from "../running";
+import { definePegasusStep, clusterOf, clusterParams, metasOf } from "./define";
 
-interface Args {
-  readonly metas: readonly MetaPort[];
-  readonly seconds: number;
-}
-
-interface Waited {
-  readonly seconds: number;
-  /** By this machine's clock, as ISO 8601. */
-  readonly endedAt: string;
-}
-
-export function waitForLeasesStep({ desired, facts }: Pegasus): Step {
+export function waitForLeasesStep(pegasus: Pegasus): Step {
+  const { consumer, facts } = pegasus;
   const seconds = facts.record?.leaseSeconds ?? facts.withoutMeta.stoppedAfter;
-  return waitForLeases.step({
-    id: leasesId(desired.name),
-    host: facts.metas[0]?.name ?? "ops",
-    args: { metas: portsOf(facts), seconds },
-    says: `wait ${seconds} s with every meta down: until each replica server's lease has run out`,
-  });
+  const params = { ...clusterOf(pegasus), seconds };
+  return waitForLeases.step(pegasus, { id: leasesId(consumer.name), host: facts.metas[0]?.name, params });
 }
 
 export function leasesId(consumer: string): string {
   return `leases of ${consumer}`;
 }
 
-export const waitForLeases = defineStep<Args, Waited>({
+export const waitForLeases = definePegasusStep({
   kind: "pg.lease",
+  role: "fence",
+  params: clusterParams.extend({ seconds: z.number() }),
+  /** `endedAt` is by this machine's clock, as ISO 8601. */
+  result: z.object({ seconds: z.number(), endedAt: z.string() }),
+  describe: ({ params }) => ({
+    action: `wait ${params.seconds} s with every meta down: until each replica server's lease has run out`,
+  }),
   observe: runsOnce("every lease has run out", "not waited for"),
-  async apply({ args: { metas, seconds }, world }) {
+  async apply(context) {
+    const { seconds } = context.params;
     const until = performance.now() + seconds * 1000;
     for (;;) {
-      await allDownOrFail(world, metas);
+      await allDownOrFail(context.world, metasOf(context));
       const left = until - performance.now();
       if (left <= 0) return { seconds, endedAt: new Date().toISOString() };
       await pause(Math.min(left, 1000));

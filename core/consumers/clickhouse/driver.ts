@@ -1,0 +1,92 @@
+/** ClickHouse as a consumer: a replica set that uses ZooKeeper for its replication. */
+import type { Problem } from "../../engine/errors";
+import { allowsRedirect, isShared, movesAll } from "../../engine/route";
+import { releasesEarly } from "../../engine/step";
+import { mayJoin, type ConsumerDriver } from "../driver";
+import { clickhouseSchema, type ClickHouseArgs } from "./args";
+import { checkClickHouse } from "./check";
+import { formatImpact } from "./impact";
+import { observeClickHouse, type ClickHouseFacts, type ReplicaServerFacts } from "./observe";
+import { canRedirect, planFence, planPreflight, planRepoint, redirect, serversIn, type Move } from "./plan";
+import { awaitRedirect } from "./steps/await-redirect";
+import { blockServer } from "./steps/block-server";
+import { checkNoneWasStarted } from "./steps/check-none-was-started";
+import { configFiles, editConfig } from "./steps/edit-config";
+import { ensureServerIsDown } from "./steps/ensure-server-is-down";
+import { reconnect } from "./steps/reconnect";
+import { stopServer } from "./steps/stop-server";
+import { tryCanary } from "./steps/try-canary";
+import { tryEdit } from "./steps/try-edit";
+import { tryReload } from "./steps/try-reload";
+import { verifyHealthy } from "./steps/verify-healthy";
+import { reloadsZooKeeper, retriesInserts } from "./version";
+
+export const clickhouse = {
+  schema: clickhouseSchema,
+  steps: [
+    tryEdit,
+    tryReload,
+    stopServer,
+    blockServer,
+    awaitRedirect,
+    ensureServerIsDown,
+    checkNoneWasStarted,
+    editConfig,
+    reconnect,
+    verifyHealthy,
+    tryCanary,
+  ],
+  configFiles,
+  observe: observeClickHouse,
+  check: (move, healthMatters) => [
+    ...checkClickHouse(move, healthMatters),
+    ...(movesAll(move.route) ? [] : [onlyBySnapshot(move.consumer)]),
+  ],
+  planPreflight,
+  planFence,
+  planRepoint,
+  describe: (move) => ({ impact: describeImpact(move) }),
+  redirect,
+  // We must check again whether the servers can still be restarted one by one.
+  mustReplan: ({ plan }) => releasesEarly(plan),
+} satisfies ConsumerDriver<ClickHouseArgs, ClickHouseFacts>;
+
+function describeImpact(move: Move): string[] {
+  const { fence, writers } = move.consumer;
+  const servers = serversIn(move);
+  // Whether the servers must be kept from an ensemble that serves.
+  const isKeptOut = isShared(move.route) || mayJoin(move);
+  if (fence === "stopped") return ["inserts and SELECTs fail while writes are paused"];
+  const stopped = servers.filter(({ blockable }) => isKeptOut && !(blockable && "uid" in blockable));
+  const running = servers.filter((server) => !stopped.includes(server));
+  const restarted = running.filter(({ version }) => !reloadsZooKeeper(version));
+  const failing = running.filter(({ version }) => version !== undefined && !retriesInserts(version));
+  const impacts = running.flatMap(({ name, impact }) => (impact ? [[name, impact] as const] : []));
+  const whyNot = new Set(
+    stopped.flatMap(({ blockable }) => (blockable && "whyNot" in blockable ? [blockable.whyNot] : [])),
+  );
+  const order =
+    allowsRedirect(move.route) && canRedirect(move) ? "one after the other" : "all at the same time";
+  const about = (some: readonly ReplicaServerFacts[], line: string) =>
+    some.length === 0
+      ? []
+      : [some.length === servers.length ? line : `${some.map(({ name }) => name).join(", ")}: ${line}`];
+  return [
+    ...about(
+      stopped,
+      `stopped while writes are paused, so inserts and SELECTs fail${whyNot.size > 0 ? ` (${[...whyNot].join("; ")})` : ""}`,
+    ),
+    ...about(failing, "inserts fail during the pause, since ClickHouse retries them only from 23.8 on"),
+    ...about(restarted, `SELECTs fail while the replicas restart, ${order}`),
+    ...formatImpact(new Map(impacts), writers.pause.length > 0),
+  ];
+}
+
+function onlyBySnapshot({ name }: ClickHouseArgs): Problem {
+  return {
+    where: `consumers.${name}`,
+    found: "a ClickHouse consumer, while the strategy moves only a part of the tree",
+    expected: "strategy snapshot: replicas that come back must find the very ensemble that they left",
+    fix: "Use strategy snapshot, or take ClickHouse out of this migration's consumers.",
+  };
+}

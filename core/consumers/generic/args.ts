@@ -1,0 +1,69 @@
+/** Any program that reads a connect string from a file: where that is, and how the program is run. */
+import { z } from "zod";
+import { absolutePath, serviceCommand, shortName } from "../../arguments/fields";
+import { hostsSchema } from "../../arguments/hosts";
+import { FORMATS } from "../../editors/connect-string/find-setting";
+import { writersSchema } from "../writers";
+
+const fileSchema = z.strictObject({
+  path: absolutePath
+    .describe("the file, the same path on every host")
+    .meta({ examples: ["/etc/kafka/server.properties"] }),
+  key: z
+    .string()
+    .min(1)
+    .describe("the setting that holds the connect string")
+    .meta({ examples: ["zookeeper.connect"] }),
+  format: z
+    .enum(FORMATS)
+    .optional()
+    .describe("how the file is written (by the end of its name if it is left out, or else env)"),
+});
+
+export const genericSchema = z
+  .strictObject({
+    kind: z.literal("generic").describe("what the consumer is"),
+    name: shortName.default("generic").describe("the name of the consumer in plans and journals"),
+    hosts: hostsSchema,
+    files: z
+      .array(fileSchema)
+      .min(1)
+      .describe("the files that hold a connect string, once for each key")
+      .meta({ examples: ["[{ path: /etc/kafka/server.properties, key: zookeeper.connect }]"] }),
+    restart: serviceCommand
+      .describe("the command that restarts the program on its own host, or starts it if it is stopped")
+      .meta({ examples: ["systemctl restart kafka"] }),
+    reload: serviceCommand
+      .optional()
+      .describe("a command that makes it read its files again; it is tried before restart"),
+    stop: serviceCommand
+      .describe("the command that stops it on its own host")
+      .meta({ examples: ["systemctl stop kafka"] }),
+    health: serviceCommand
+      .describe("the command that succeeds on its own host once the program works")
+      .meta({ examples: ["curl -fsS localhost:8080/health"] }),
+    healthTimeoutSeconds: z
+      .number()
+      .positive()
+      .default(120)
+      .describe("the seconds until a host must be connected, and again until it must be healthy")
+      .meta({ mark: "correctable" }),
+    runAs: z
+      .string()
+      .min(1)
+      .optional()
+      .describe("the user that it runs as (all connections of its host count as its own if it is left out)")
+      .meta({ mark: "correctable" }),
+    rollout: z
+      .enum(["oneByOne", "allAtOnce"])
+      .default("oneByOne")
+      .describe("how the hosts are restarted; if they were stopped, they are always started at once"),
+    fence: z
+      .enum(["running", "stopped"])
+      .default("running")
+      .describe("what the program does while no ensemble serves it"),
+    writers: writersSchema.prefault({}).describe("the jobs that write"),
+  })
+  .meta({ title: "GenericConsumer" });
+
+export type GenericArgs = z.output<typeof genericSchema>;

@@ -1,0 +1,143 @@
+/**
+ * Any program that reads a connect string from a file.
+ *
+ * Its hosts must never work with two ensembles. While the old one is stopped, a host that is not restarted yet cannot
+ * write, so they may be restarted one by one. In all other cases every host is stopped before the data moves.
+ */
+import { namesOf } from "../../arguments/hosts";
+import { defineProblem, MigrationError, type Problem } from "../../engine/errors";
+import { isShared, movesAll } from "../../engine/route";
+import { stagesOf, type Step } from "../../engine/step";
+import { checkFile, loadFiles } from "../config-files";
+import type { ConsumerContext, ConsumerDriver, ConsumerMove, HostContext } from "../driver";
+import { mayJoin } from "../driver";
+import { defineEditStep, defineTrialWriteStep } from "../steps/config-file";
+import { connectionsOfService, defineServiceSteps } from "../steps/service";
+import { genericSchema, type GenericArgs } from "./args";
+import { filesOf } from "./files";
+
+interface Facts {
+  /** What keeps a host from being repointed. */
+  readonly obstacles: readonly Problem[];
+  /** Signs that a host does not work with the ensemble that it leaves. */
+  readonly doubts: readonly Problem[];
+}
+
+type Move = ConsumerMove<GenericArgs, Facts>;
+
+const files = {
+  schema: genericSchema,
+  configFiles: async ({ consumer }: HostContext<GenericArgs, Facts>) => filesOf(consumer),
+  formatFiles: (consumer: GenericArgs) =>
+    filesOf(consumer)
+      .map(({ path }) => path)
+      .join(", "),
+};
+const trialWrite = defineTrialWriteStep("generic.tryEdit", files);
+const edit = defineEditStep("generic.edit", files);
+const service = defineServiceSteps(genericSchema);
+
+export const generic = {
+  schema: genericSchema,
+  steps: [trialWrite, edit, ...service.kinds],
+  configFiles: files.configFiles,
+  async observe(context) {
+    const all = await Promise.all(namesOf(context.consumer.hosts).map((name) => observeHost(context, name)));
+    return { obstacles: all.flatMap((one) => one.obstacles), doubts: all.flatMap((one) => one.doubts) };
+  },
+  check: ({ consumer, facts, route }, healthMatters) => [
+    ...facts.obstacles,
+    ...(healthMatters ? facts.doubts : []),
+    ...(movesAll(route) ? [] : [needsEverything(consumer.name)]),
+  ],
+  planPreflight: (move) =>
+    stagesOf(
+      "prepare",
+      onEach(move, (_, host) =>
+        trialWrite.step(move, { id: `try to edit ${move.consumer.name} ${host}`, host, params: {} }),
+      ),
+      onEach(move, service.untilHealthy),
+    ),
+  planFence: (move) => stagesOf("fence", isStopped(move) || mayJoin(move) ? onEach(move, service.stop) : []),
+  planRepoint(move) {
+    const { consumer, route } = move;
+    const hosts = namesOf(consumer.hosts);
+    const mayRun = !isStopped(move) && !(move.past?.fencedBy !== undefined && mayJoin(move));
+    const groups = mayRun && consumer.rollout === "oneByOne" ? hosts.map((host) => [host]) : [hosts];
+    // A program that can reload may also watch its files.
+    const loads = consumer.reload === undefined ? "atStart" : "unknown";
+    const flags = loads === "atStart" ? {} : ({ pointOfNoReturn: true } as const);
+    return stagesOf(
+      "repoint",
+      route.fromKeepsServing ? onEach(move, service.stayedStopped) : [],
+      hosts.map((host) =>
+        edit.step(move, { id: `edit ${consumer.name} ${host}`, host, params: { loads }, ...flags }),
+      ),
+      ...service.rolling(move, groups, { mayReload: mayRun }),
+    );
+  },
+  describe: (move) => ({
+    impact: [
+      isStopped(move) || mayJoin(move)
+        ? "stopped on all hosts while writes are paused"
+        : `without ZooKeeper until it is restarted, ${move.consumer.rollout === "oneByOne" ? "one host after the other" : "on all hosts at once"}`,
+    ],
+  }),
+  // The program works meanwhile. So only hosts with a changed file are restarted, and those one by one.
+  selectRepair: (stages, hosts) =>
+    hosts.flatMap((host) => {
+      const isThere = (step: Step) => step.host === host && step.kind.startsWith("generic.");
+      return stagesOf("repoint", ...stages.map(({ steps }) => steps.filter(isThere)));
+    }),
+} satisfies ConsumerDriver<GenericArgs, Facts>;
+
+function isStopped({ consumer, route }: Move): boolean {
+  return consumer.fence === "stopped" || isShared(route);
+}
+
+function onEach(move: Move, stepOn: (move: Move, host: string) => Step): Step[] {
+  return namesOf(move.consumer.hosts).map((host) => stepOn(move, host));
+}
+
+async function observeHost(asked: ConsumerContext<GenericArgs>, name: string): Promise<Facts> {
+  const context = { ...asked, host: asked.world.host(name) };
+  try {
+    const [found, connection] = await Promise.all([
+      loadFiles(context, filesOf(context.consumer)),
+      connectionsOfService(context),
+    ]);
+    const checked = await Promise.all(found.map((file) => checkFile(context, file)));
+    const isConnected = connection.left && !connection.joined;
+    return {
+      obstacles: checked.flatMap(({ unwritable }) => unwritable),
+      doubts: [
+        ...checked.flatMap(({ foreign }) => foreign),
+        ...(isConnected ? [] : [notConnected(name, connection.found)]),
+      ],
+    };
+  } catch (error) {
+    if (error instanceof MigrationError) return { obstacles: [unobserved(name, error)], doubts: [] };
+    throw error;
+  }
+}
+
+const unobserved = defineProblem("generic-host-unobserved", (where: string, error: MigrationError) => ({
+  where,
+  found: `that it cannot be checked: ${error.text}`,
+  expected: "every host of the consumer to be reachable, with the user runAs if that is set",
+  fix: "A host that is left behind would lose its ZooKeeper. Fix it, or take it out of the consumer's hosts.",
+}));
+
+const notConnected = defineProblem("generic-not-connected", (where: string, found: string) => ({
+  where,
+  found: `that it is ${found} of the migration`,
+  expected: "a connection to the source only: nothing else can show later that the restart has worked",
+  fix: "Start the program, or correct runAs. A container needs the host's own network.",
+}));
+
+const needsEverything = defineProblem("generic-needs-whole-ensemble", (name: string) => ({
+  where: `consumers.${name}`,
+  found: "a strategy that does not move the whole ensemble",
+  expected: "auto, live or snapshot: nothing shows which znodes this program needs",
+  fix: "Use one of these, or take it out of this migration's consumers.",
+}));

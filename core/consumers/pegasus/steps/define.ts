@@ -1,0 +1,75 @@
+/** What all of Pegasus's steps are written with. */
+import { z } from "zod";
+import { UnknownHost } from "../../../engine/errors";
+import { nameParam } from "../../../zookeeper/define-step";
+import { consumerStepDefiner, type ConsumerStepContext } from "../../define-step";
+import { pegasusSchema, type PegasusArgs } from "../args";
+import type { Meta } from "../meta-service";
+import type { Pegasus } from "../observe";
+import { recordIn, recordSchema } from "../record";
+import { placeOf, type AskedMeta, type ShellPlace } from "../shell";
+import type { SettingsPlace } from "../table-settings";
+
+export const definePegasusStep = consumerStepDefiner(pegasusSchema);
+
+/**
+ * What was found of the metas. Their ports are in each host's config.ini, and a host may be out of reach when a step
+ * needs them. They are only probed: no process is ended by its port.
+ */
+export const clusterParams = z.object({
+  metas: z
+    .array(z.object({ name: nameParam, port: z.int(), names: z.array(z.string()).readonly() }))
+    .readonly(),
+  /** The host on which the shell is tried first. */
+  shellOn: nameParam.optional(),
+});
+type Cluster = z.output<typeof clusterParams>;
+
+/** With the cluster's state from before its metas stopped. */
+export const recordedParams = clusterParams.extend({ record: recordSchema.optional() });
+
+/** For a step on one meta. See {@link MetaService.comesBack}. */
+export const metaParams = clusterParams.extend({ comesBack: z.boolean().optional() });
+
+export type Context<Params extends z.ZodType = typeof clusterParams> = ConsumerStepContext<
+  PegasusArgs,
+  z.output<Params>
+>;
+
+export function clusterOf({ facts: { shell } }: Pegasus): Cluster {
+  return { metas: shell.metas, shellOn: shell.on };
+}
+
+export function recordedOf(pegasus: Pegasus): z.output<typeof recordedParams> {
+  return { ...clusterOf(pegasus), record: pegasus.facts.record };
+}
+
+export function shellOf({ consumer, params }: Context): ShellPlace {
+  return placeOf(consumer, params.metas, params.shellOn);
+}
+
+/** Without those that the user has removed from the arguments since. */
+export function metasOf({ consumer, params }: Context): AskedMeta[] {
+  return params.metas.filter(({ name }) => Object.hasOwn(consumer.metas, name));
+}
+
+/** The meta on the step's host. */
+export function metaOf({ world, host, consumer, params }: Context<typeof metaParams>): Meta {
+  const { start, stop, configPath: path } = consumer;
+  const port = params.metas.find(({ name }) => name === host.name)?.port;
+  if (port === undefined)
+    throw new UnknownHost(
+      host.name,
+      params.metas.map(({ name }) => name),
+    );
+  return { world, host, args: { port, path, start, stop, comesBack: params.comesBack } };
+}
+
+export function settingsOf(context: Context): SettingsPlace {
+  return { consumer: context.consumer.name, metas: metasOf(context) };
+}
+
+/** Path of the metadata below the chroot. */
+export function rootIn({ consumer, params }: Context<typeof recordedParams>): string {
+  return consumer.clusterRoot ?? recordIn(params).root;
+}

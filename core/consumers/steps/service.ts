@@ -1,0 +1,199 @@
+/**
+ * Stops, restarts and checks a service of which we know only the user's commands, and its host's connections.
+ *
+ * Connections may also be those of another program. So they can show that a step is not done, but never that it need not
+ * be applied.
+ */
+import { z } from "zod";
+import { NeedsDecision } from "../../engine/advice";
+import { CommandFailed, isTakenOut, MigrationError } from "../../engine/errors";
+import type { Observation, Step } from "../../engine/step";
+import { orNotYet, waitFor } from "../../engine/wait";
+import { connected } from "../connected";
+import { consumerStepDefiner, type ConsumerStepContext } from "../define-step";
+import type { Between, ConsumerArgs, ConsumerSchema, HostContext } from "../driver";
+
+/** Each command runs on the service's own host. */
+export interface ServiceArgs extends ConsumerArgs {
+  readonly stop: string;
+  /** It also starts a service that is stopped. */
+  readonly restart: string;
+  readonly reload?: string;
+  readonly health: string;
+  readonly healthTimeoutSeconds: number;
+  /** Only this user's connections count. */
+  readonly runAs?: string;
+}
+
+/** For a command that stops or restarts a server. */
+export const SERVICE_TIMEOUT_MS = 120_000;
+const RELOAD_TIMEOUT_MS = 10_000;
+const DISCONNECT_TIMEOUT_MS = 30_000;
+
+type Context = ConsumerStepContext<ServiceArgs>;
+
+/** Defines the kinds `KIND.stop`, `KIND.stayedStopped`, `KIND.restart` and `KIND.healthy` for that kind of consumer. */
+export function defineServiceSteps<Args extends ServiceArgs>(schema: ConsumerSchema<Args>) {
+  const define = consumerStepDefiner(schema);
+  const { value: prefix } = schema.shape.kind;
+
+  const stop = define({
+    kind: `${prefix}.stop`,
+    role: "fence",
+    params: z.object({}),
+    describe: ({ consumer }) => ({ action: `stop (${consumer.stop})`, undo: `start (${consumer.restart})` }),
+    observe: async (context) => (wasApplied(context) ? isDisconnected(context) : NOT_YET),
+    async apply(context) {
+      await run(context, context.consumer.stop);
+      await waitFor(() => isDisconnected(context), { timeoutMs: DISCONNECT_TIMEOUT_MS });
+    },
+    undo: (context) => run(context, context.consumer.restart),
+    canSkipUndo: async ({ step }, failure) => isTakenOut(failure, step.host),
+  });
+
+  const stayedStopped = define({
+    kind: `${prefix}.stayedStopped`,
+    role: "check",
+    params: z.object({}),
+    describe: ({ from }) => ({ action: `no connection to the ${from.side}` }),
+    async observe(context) {
+      const { left, found } = await connectionsOfService(context);
+      return { done: !left, found };
+    },
+    async apply({ host, consumer, from, to }) {
+      throw new NeedsDecision(
+        "service-started-while-fenced",
+        `${host.name}: found ${consumer.name} connected to the ${from.side}, which keeps serving; expected it stopped. What ` +
+          `it has written there since the move is not on the ${to.side}. To give that up, stop it (${consumer.stop}), and ` +
+          "run the same command again.",
+      );
+    },
+  });
+
+  const restart = define({
+    kind: `${prefix}.restart`,
+    role: "restart",
+    params: z.object({ mayReload: z.boolean() }),
+    describe({ consumer: { restart: command, reload }, to, params }) {
+      const brief = `${params.mayReload && reload ? `reload (${reload}), or else ` : ""}restart (${command})`;
+      return { action: `${brief}, connected to the ${to.side} only`, brief };
+    },
+    observe: async (context) => (wasApplied(context) ? connectionsOfService(context) : NOT_YET),
+    async apply(context) {
+      const { consumer, params, to, say } = context;
+      const { reload, healthTimeoutSeconds } = consumer;
+      if (params.mayReload && reload !== undefined) {
+        const reloaded = await orNotYet(() => reconnect(context, reload, RELOAD_TIMEOUT_MS), CommandFailed);
+        if (reloaded.done) return;
+        say(`after the reload: ${reloaded.found}; it is restarted`);
+      }
+      const { done, found } = await reconnect(context, consumer.restart, healthTimeoutSeconds * 1000);
+      if (done) return;
+      throw new MigrationError(
+        "service-not-reconnected",
+        `found it ${found}, ${healthTimeoutSeconds} s after "${consumer.restart}"; expected a new connection to the ${to.side} ` +
+          "only. Look at its log, and check that it reads the edited files. If another program on this host uses ZooKeeper, set runAs.",
+      );
+    },
+  });
+
+  const healthy = define({
+    kind: `${prefix}.healthy`,
+    role: "verify",
+    params: z.object({}),
+    describe: ({ consumer: { name, health } }) => ({
+      action: `until it is healthy (${health})`,
+      brief: health,
+      verifies: `${name} is healthy`,
+    }),
+    // Once is enough: a second run of the command may fail by chance.
+    observe: async ({ applied }) => (applied ? { done: true, found: "healthy" } : NOT_YET),
+    async apply({ host, consumer: { health, healthTimeoutSeconds } }) {
+      const timeoutMs = healthTimeoutSeconds * 1000;
+      const tryOnce = async () => {
+        await host.command(health, [], { timeoutMs: Math.min(timeoutMs, 30_000) });
+        return { done: true, found: "healthy" };
+      };
+      const { done, found } = await waitFor(() => orNotYet(tryOnce, CommandFailed), {
+        timeoutMs,
+        everyMs: 500,
+      });
+      if (done) return;
+      throw new MigrationError(
+        "service-unhealthy",
+        `"${health}" did not succeed within ${healthTimeoutSeconds} s. Look at the service's log, or raise healthTimeoutSeconds. The last try: ${found}`,
+      );
+    },
+  });
+
+  type On = (subject: Between<Args>, host: string) => Step;
+  const idOf = (verb: string, { consumer }: Between<Args>, host: string) =>
+    `${verb} ${consumer.name} ${host}`;
+  const on = (verb: string, subject: Between<Args>, host: string) => ({
+    id: idOf(verb, subject, host),
+    host,
+    params: {},
+  });
+  const untilHealthy: On = (subject, host) => healthy.step(subject, on("healthy", subject, host));
+  const restartOn = (subject: Between<Args>, host: string, mayReload: boolean) =>
+    restart.step(subject, {
+      ...on("restart", subject, host),
+      params: { mayReload },
+      restarts: true,
+      pointOfNoReturn: true,
+      startsAgain: true,
+    });
+  return {
+    kinds: [stop, stayedStopped, restart, healthy],
+    untilHealthy,
+    stop: ((subject, host) =>
+      stop.step(subject, { ...on("stop", subject, host), lasting: true })) satisfies On,
+    /** For an ensemble that keeps serving: a host's boot may have started the service there again. */
+    stayedStopped: ((subject, host) =>
+      stayedStopped.step(subject, {
+        ...on("stayed stopped", subject, host),
+        holdsUntil: idOf("restart", subject, host),
+      })) satisfies On,
+    /** Restarts one group of hosts after the other, each until it is healthy. @returns the steps of each stage */
+    rolling: (subject: Between<Args>, groups: readonly (readonly string[])[], { mayReload = false } = {}) =>
+      groups.flatMap((hosts) => [
+        hosts.map((host) => restartOn(subject, host, mayReload)),
+        hosts.map((host) => untilHealthy(subject, host)),
+      ]),
+  };
+}
+
+const NOT_YET = { done: false, found: "not run by this process" };
+
+function wasApplied({ applied, has, step }: Context): boolean {
+  return applied || has(step.id);
+}
+
+async function run({ host }: Context, command: string): Promise<void> {
+  await host.command(command, [], { timeoutMs: SERVICE_TIMEOUT_MS });
+}
+
+/** @throws CommandFailed if there is no user `runAs` */
+export async function connectionsOfService(context: HostContext<ServiceArgs>) {
+  const { host, consumer } = context;
+  const id = consumer.runAs === undefined ? undefined : await host.run(["id", "-u", "--", consumer.runAs]);
+  return connected(host, context, id && Number(id.stdout));
+}
+
+async function isDisconnected(context: Context): Promise<Observation<never>> {
+  const { left, joined, found } = await connectionsOfService(context);
+  const advice = "if that is another program, set runAs";
+  return left || joined ? { done: false, found: `still ${found} (${advice})` } : { done: true, found };
+}
+
+/** Runs the command, and waits for a connection to `to` that was not there before. */
+async function reconnect(context: Context, command: string, timeoutMs: number): Promise<Observation<never>> {
+  const { ports: before } = await connectionsOfService(context);
+  await run(context, command);
+  const observe = async () => {
+    const { done, found, ports } = await connectionsOfService(context);
+    const isNew = ports.some((port) => !before.includes(port));
+    return { done: done && isNew, found: done && !isNew ? `${found}, as before` : found };
+  };
+  return waitFor(observe, { timeoutMs });
+}

@@ -1,0 +1,188 @@
+/** The generic consumer on a fake host: what it refuses, in which order it acts, and what counts as restarted. */
+import { diffsOf, loadFiles } from "../../core/consumers/config-files";
+import type { ConsumerMove } from "../../core/consumers/driver";
+import { consumerHandlers, declaredBy } from "../../core/consumers/drivers";
+import { genericSchema } from "../../core/consumers/generic/args";
+import { generic } from "../../core/consumers/generic/driver";
+import { CommandFailed } from "../../core/engine/errors";
+import type { Route } from "../../core/engine/route";
+import { stepsOf, type Stage } from "../../core/engine/step";
+import { moving, NEVER_MOVED, worldOf } from "./consumer-scene";
+import { formatSockets } from "./sockets";
+import { contextOf } from "./world";
+
+const PATH = "/etc/hbase/hbase-site.xml";
+const [OLD, NEW] = ["10.0.0.11:2181", "10.0.0.21:2181"];
+const site = (quorum: string) => `<configuration>
+  <property><name>ssl.keystore.pin</name><value>hunter2</value></property>
+  <property><name>quorum</name><value>${quorum}</value></property>
+</configuration>
+`;
+
+function consumerWith(names: readonly string[], more: object = {}) {
+  return genericSchema.parse({
+    kind: "generic",
+    name: "app",
+    hosts: Object.fromEntries(names.map((host) => [host, { connection: { host } }])),
+    files: [{ path: PATH, key: "quorum" }],
+    ...{ restart: "restart it", stop: "stop it", health: "ask it", healthTimeoutSeconds: 0.01 },
+    ...more,
+  });
+}
+
+function scene(quorum: string, { peers = [OLD], args = {}, route = {} } = {}) {
+  const move = moving(consumerWith(["app1"], args), route);
+  const world = worldOf(move, ["app1", "zk-old1"]);
+  const host = world.host("app1");
+  const commands: string[] = [];
+  /** What each command does. */
+  const effects: Record<string, () => void> = {};
+  host.files.set(PATH, Buffer.from(site(quorum)));
+  host.run = async () => ({ code: 0, stdout: "644 0:0\n", stderr: "" });
+  host.answer = (text, [path = "", copy = ""]) => {
+    if (text.includes("cp -p")) host.files.set(copy, host.files.get(path)!);
+    return formatSockets(text, { peers }) ?? (text.includes("getent") ? "10.0.0.11 old.example\n" : "");
+  };
+  host.command = async (text) => (
+    commands.push(text),
+    effects[text]?.(),
+    { code: 0, stdout: "", stderr: "" }
+  );
+  const stepOf = (kind: string, to = move) =>
+    stepsOf({ stages: [...generic.planFence(to), ...generic.planRepoint(to)] }).find(
+      (one) => one.kind === kind,
+    )!;
+  return {
+    ...{ move, world, host, peers, commands, effects, stepOf },
+    read: () => host.files.get(PATH)?.toString(),
+    observe: (kind: string) => consumerHandlers[kind]!.observe(contextOf(stepOf(kind), world)),
+    apply: (kind: string, to = move) => consumerHandlers[kind]!.apply(contextOf(stepOf(kind, to), world)),
+    async codes(healthMatters = true) {
+      const facts = await generic.observe({ ...move, world, past: NEVER_MOVED, operation: "move" });
+      return generic.check({ ...move, facts }, healthMatters).map(({ code }) => code);
+    },
+  };
+}
+
+describe("the preview", () => {
+  test.each([OLD, `${OLD}/hbase`, "old.example"])("accepts %s", async (quorum) => {
+    expect(await scene(quorum).codes()).toEqual([]);
+  });
+
+  test.each([NEW, "10.9.9.9:2181", `${OLD},10.9.9.9:2181`, "10.0.0.11:2182"])(
+    "refuses %s",
+    async (quorum) => {
+      expect(await scene(quorum).codes()).toEqual(["config-names-other-servers"]);
+    },
+  );
+
+  test.each([[[]], [[OLD, NEW]]])(
+    "refuses a host that is connected to %j, unless it is rescued",
+    async (peers) => {
+      const { codes } = scene(OLD, { peers });
+      expect([await codes(), await codes(false)]).toEqual([["generic-not-connected"], []]);
+    },
+  );
+
+  test("refuses a missing file, and a part of the tree", async () => {
+    const { host, codes } = scene(OLD, { route: { strategy: "tree" } });
+    host.files.delete(PATH);
+    expect(await codes(false)).toEqual(["config-file-missing", "generic-needs-whole-ensemble"]);
+  });
+
+  test("shows the setting and nothing else", async () => {
+    const { move, world, host } = scene(`${OLD}/hbase`);
+    const files = await loadFiles({ world, host }, await generic.configFiles({ ...move, world, host }));
+    expect(diffsOf(files, move.to)[`app1:${PATH}`]?.slice(3)).toEqual([
+      `-  ******<value>${OLD}/hbase</value>******`,
+      `+  ******<value>${NEW}/hbase</value>******`,
+    ]);
+  });
+
+  test("tries every command that the schema marks", () => {
+    const writers = { pause: ["pause"] };
+    expect(declaredBy(consumerWith(["app1"], { writers })).commands).toEqual({
+      restart: [{ run: "restart it", on: "app1" }],
+      stop: [{ run: "stop it", on: "app1" }],
+      health: [{ run: "ask it", on: "app1" }],
+      "writers.pause": [{ run: "pause" }],
+      "writers.resume": [],
+    });
+  });
+});
+
+describe("the order", () => {
+  const ids = (stages: readonly Stage[]) =>
+    stages.map(({ steps }) => steps.map(({ id }) => id.replace(" app ", " ")).join(", "));
+  function planned(args: object, route: Partial<Route>, more: Pick<ConsumerMove, "past"> = {}) {
+    const move = {
+      ...moving(consumerWith(["a", "b"], args), route),
+      facts: { obstacles: [], doubts: [] },
+      ...more,
+    };
+    return ids([...generic.planFence(move), ...generic.planRepoint(move)]);
+  }
+  const AT_ONCE = ["edit a, edit b", "restart a, restart b", "healthy a, healthy b"];
+
+  test("one by one only while the old ensemble is stopped", () => {
+    expect(planned({}, {})).toEqual(["edit a, edit b", "restart a", "healthy a", "restart b", "healthy b"]);
+    expect(planned({ rollout: "allAtOnce" }, {})).toEqual(AT_ONCE);
+    expect(planned({}, { fromKeepsServing: true })).toEqual([
+      "stop a, stop b",
+      "stayed stopped a, stayed stopped b",
+      ...AT_ONCE,
+    ]);
+  });
+
+  test("stopped if the user wants it, or if a host may join an ensemble that is not verified yet", () => {
+    expect(planned({ fence: "stopped" }, {})).toEqual(["stop a, stop b", ...AT_ONCE]);
+    const past = { ...NEVER_MOVED, fencedBy: "run-1" };
+    expect(planned({}, { to: "source" }, { past })).toEqual(["stop a, stop b", ...AT_ONCE]);
+  });
+});
+
+describe("the steps", () => {
+  test("a rollback restores the servers as the user wrote them", async () => {
+    const { move, apply, read } = scene("old.example/hbase");
+    await apply("generic.edit");
+    expect(read()).toBe(site(`${NEW}/hbase`));
+    await apply("generic.edit", moving(move.consumer, { to: "source" }));
+    expect(read()).toBe(site("old.example/hbase"));
+  });
+
+  test("another program's connection to the target does not count as a restart", async () => {
+    const { observe, apply } = scene(NEW, { peers: [NEW] });
+    expect(await observe("generic.restart")).toMatchObject({ done: false });
+    await expect(apply("generic.restart")).rejects.toMatchObject({ code: "service-not-reconnected" });
+  });
+
+  test("a reload that works needs no restart, and one that fails is followed by it", async () => {
+    for (const works of [true, false]) {
+      const { apply, commands, effects, peers } = scene(NEW, { peers: [], args: { reload: "reload it" } });
+      effects["restart it"] = () => peers.push(NEW);
+      effects["reload it"] = () => {
+        if (!works) throw new CommandFailed("app1", "reload it", { code: 1, output: "" });
+        peers.push(NEW);
+      };
+      await apply("generic.restart");
+      expect(commands).toEqual(works ? ["reload it"] : ["reload it", "restart it"]);
+    }
+  });
+
+  test("a host that works with the old ensemble again stops the repointing", async () => {
+    const { observe, apply } = scene(OLD, { route: { fromKeepsServing: true } });
+    expect(await observe("generic.stayedStopped")).toMatchObject({ done: false });
+    await expect(apply("generic.stayedStopped")).rejects.toMatchObject({
+      code: "service-started-while-fenced",
+    });
+  });
+
+  test("a journal cannot have the consumer's command run on another host", async () => {
+    const { stepOf, world } = scene(OLD, { args: { fence: "stopped" } });
+    const forged = { ...stepOf("generic.stop"), host: "zk-old1" };
+    await expect(consumerHandlers[forged.kind]!.apply(contextOf(forged, world))).rejects.toThrow(
+      "expected one of app1",
+    );
+    expect(world.host("zk-old1").scripts).toEqual([]);
+  });
+});

@@ -1,0 +1,61 @@
+/** One of Pegasus's steps as a journal has it, and the arguments that it names. */
+import { consumerHandlers } from "../../../core/consumers/drivers";
+import { pegasusSchema, type PegasusArgs } from "../../../core/consumers/pegasus/args";
+import type { ActiveSide } from "../../../core/engine/operation";
+import type { JsonObject } from "../../../core/engine/step";
+import type { Ensemble } from "../../../core/zookeeper/ensemble";
+import { contextOf, fakeEnsemble, type World } from "../world";
+import { CONFIG_PATH } from "./running-meta";
+
+export const handlers = consumerHandlers;
+
+export const RECORD = { primary: "pg-meta1", level: "steady", root: "/p", nodes: [], apps: [] };
+export const LEASE = {
+  fd_lease_seconds: 9,
+  fd_grace_seconds: 22,
+  fd_beacon_interval_seconds: 3,
+  fd_check_interval_seconds: 2,
+};
+
+export function pegasusArgs(metas: readonly string[], more: object = {}): PegasusArgs {
+  return pegasusSchema.parse({
+    kind: "pegasus",
+    metas: Object.fromEntries(metas.map((host) => [host, { connection: { host } }])),
+    configPath: CONFIG_PATH,
+    ...{ start: "start-meta", stop: "stop-meta", shell: "run.sh shell", method: "copy" },
+    ...more,
+  });
+}
+
+export interface Stepping {
+  /** @default the first meta */
+  readonly host?: string;
+  readonly params?: JsonObject;
+  /** The consumer's. Its metas are the world's hosts that have `meta` in their names, unless they are given here. */
+  readonly args?: object;
+  /** Connect strings. */
+  readonly source?: string;
+  readonly target?: string;
+}
+
+export function stepIn(world: World, kind: string, stepping: Stepping = {}) {
+  const { params, args, source = "10.0.0.1:2181", target = "10.0.1.1:2181" } = stepping;
+  const consumer = pegasusArgs(
+    world.hostNames.filter((name) => name.includes("meta")),
+    args,
+  );
+  const { host = Object.keys(consumer.metas)[0] ?? "" } = stepping;
+  world.having({ consumer: () => consumer, ensemble: (side) => ensembleOn(side, { source, target }[side]) });
+  const step = { id: kind, host, kind, args: { consumer: "pegasus", to: "target", ...params }, says: kind };
+  return contextOf(step, world);
+}
+
+/** Its hosts are named like their addresses. */
+export function ensembleOn(side: ActiveSide, connectString: string): Ensemble {
+  const servers = connectString.split(",").map((server) => server.split(":"));
+  return fakeEnsemble(
+    side,
+    servers.map(([name = ""]) => name),
+    { clientPort: Number(servers[0]?.[1]) },
+  );
+}
