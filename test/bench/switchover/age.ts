@@ -2,9 +2,14 @@
  * Makes a freshly seeded ensemble look like one in use: every server has taken a snapshot by itself, and has written
  * more since. A 3.4 server that has never reached its snapCount has only logs, and the published procedure cannot copy
  * those.
+ *
+ * The procedure copies only the newest snapshot and the newest log. A server skips a snapshot while it still writes the one
+ * before, as happens during seeding. These two files then lack transactions, so we write until they fit together.
  */
+import type { LabHost } from "../../lab/host";
 import type { Lab } from "../../lab/lab";
-import { ZK_DATA_DIR } from "../../lab/layout";
+import { ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../../lab/layout";
+import { until } from "../../lab/wait";
 import { openZooKeeper } from "../../lab/zookeeper-session";
 
 const ROOT = "/bench-age";
@@ -28,7 +33,26 @@ export async function ageEnsemble(lab: Lab): Promise<void> {
 }
 
 async function everyoneHasSnapshot(lab: Lab): Promise<boolean> {
-  const list = ["sh", "-c", `ls ${ZK_DATA_DIR}/version-2/snapshot.* 2>/dev/null`];
-  const listed = await Promise.all(lab.oldEnsemble.map(({ name }) => lab.host(name).exec(list)));
-  return listed.every(({ stdout }) => stdout.trim() !== "");
+  const each = await Promise.all(lab.oldEnsemble.map(({ name }) => hasFittingSnapshot(lab.host(name))));
+  return each.every(Boolean);
+}
+
+/** $1 the folder $2 the kind of file. */
+const NEWEST = 'ls -t "$1/version-2/$2".* 2>/dev/null | head -n 1';
+
+async function hasFittingSnapshot(host: LabHost): Promise<boolean> {
+  const newest = async (folder: string, kind: string) =>
+    (await host.exec(["sh", "-c", NEWEST, "sh", folder, kind])).stdout.trim();
+  const [snapshot, log] = await Promise.all([
+    newest(ZK_DATA_DIR, "snapshot"),
+    newest(ZK_DATA_LOG_DIR, "log"),
+  ]);
+  if (snapshot === "") return false;
+  await until(`${snapshot} is written`, async () => {
+    const { stdout } = await host.exec(["tail", "-c", "5", snapshot]);
+    return stdout === "\0\0\0\x01/" ? undefined : "it has no end mark";
+  });
+  const zxidOf = (path: string) => BigInt(`0x${path.slice(path.lastIndexOf(".") + 1)}`);
+  // A snapshot is named after the last transaction that was applied, which may be a few before the log's first.
+  return zxidOf(snapshot) + BigInt(IN_FLIGHT) >= zxidOf(log);
 }
