@@ -139,7 +139,7 @@ export async function checkFile(context: OnHost & FromTo, file: FoundFile): Prom
       changes ? checkReplace(host, file.path) : [],
     ]);
     const others = [...servers].flatMap(([setting, all]) => {
-      const some = all.filter((server) => !sidesOf([server]).left);
+      const some = all.filter((server) => !sidesOf([server]).isFrom);
       return some.length > 0 ? [`${some.join(", ")} in ${setting}`] : [];
     });
     return { unwritable, foreign: others.map((found) => namesOtherServers(where, found, from)) };

@@ -49,13 +49,13 @@ export async function sidesOn(
   return (some) => {
     const named = new Set(some.flatMap(withPort).flatMap(aliasesOf));
     const isNamed = (side: readonly string[]) => side.flatMap(aliasesOf).some((alias) => named.has(alias));
-    return { joined: isNamed(to), left: isNamed(from) };
+    return { isTo: isNamed(to), isFrom: isNamed(from) };
   };
 }
 
 /**
  * Done if the host is connected to a server of the side that is joined, and to none of the side that is left. We read
- * the connections in its kernel, since the configuration file proves nothing about the running process.
+ * the connections in its kernel, since the configuration file says nothing about the running process.
  * @param uid looks only at the connections of this user
  * @returns also the host's own ports of the connections to `to`
  */
@@ -74,13 +74,13 @@ export async function connected(
       aliasesOf(server).includes(`${isLoopback(peer.address) ? LOOPBACK : peer.address}:${peer.port}`),
     );
   const isConnected = (server: string) => connectionsTo(server).length > 0;
-  const left = from.filter(isConnected);
-  const joined = to.filter(isConnected);
+  const onFrom = from.filter(isConnected);
+  const onTo = to.filter(isConnected);
   return {
-    done: joined.length > 0 && left.length === 0,
-    found: `connected to ${[...joined, ...left].join(", ") || "no ZooKeeper server"}`,
-    joined: joined.length > 0,
-    left: left.length > 0,
-    ports: joined.flatMap(connectionsTo).map((one) => one.own.port),
+    done: onTo.length > 0 && onFrom.length === 0,
+    found: `connected to ${[...onTo, ...onFrom].join(", ") || "no ZooKeeper server"}`,
+    isTo: onTo.length > 0,
+    isFrom: onFrom.length > 0,
+    ports: onTo.flatMap(connectionsTo).map((one) => one.own.port),
   };
 }

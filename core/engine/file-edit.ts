@@ -13,9 +13,10 @@ export type EditResult = z.output<typeof editResultSchema>;
 /** The files that the step has changed in that run. */
 export function editsOf(run: Run, step: Step): EditResult["diffs"] {
   const result = run.results.get(step.id);
-  // Some steps edit one file, and do not name it.
+  // The other form has the diff of one file, whose path may be among the step's arguments.
+  const { path } = step.args;
   const one = {
-    where: [step.host, step.args["path"] ?? []].flat().join(":"),
+    where: typeof path === "string" ? `${step.host}:${path}` : step.host,
     diff: diff.safeParse(result?.["diff"]).data ?? [],
   };
   return (editResultSchema.safeParse(result).data?.diffs ?? [one]).filter((edit) => edit.diff.length > 0);

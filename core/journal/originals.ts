@@ -10,8 +10,8 @@ import { isMountPoint, readCutOff, wholeOf, writeInPlace, type EditedFile } from
 
 /** Whether a file names at least one server of the ensemble that is joined, and of the one that is left. */
 export interface NamedSides {
-  readonly joined: boolean;
-  readonly left: boolean;
+  readonly isTo: boolean;
+  readonly isFrom: boolean;
 }
 
 /**
@@ -19,8 +19,8 @@ export interface NamedSides {
  * somebody changed the servers in it after the move, and the edit only puts that right. If the file names both
  * ensembles or neither, it counts only before the first edit.
  */
-export async function isToBeKept(file: EditedFile, { joined, left }: NamedSides): Promise<boolean> {
-  return joined === left ? (await readOriginal(file)) === undefined : left;
+export async function isToBeKept(file: EditedFile, { isTo, isFrom }: NamedSides): Promise<boolean> {
+  return isTo === isFrom ? (await readOriginal(file)) === undefined : isFrom;
 }
 
 /** Copies the file as it is now, and replaces an earlier original. */

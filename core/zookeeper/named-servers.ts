@@ -24,13 +24,13 @@ export async function resolveServers(
 export async function sidesNamed(
   host: HostAccess,
   listed: readonly string[],
-  { joined, left }: { readonly joined: readonly string[]; readonly left: readonly string[] },
+  { to, from }: { readonly to: readonly string[]; readonly from: readonly string[] },
 ): Promise<NamedSides> {
-  const known = await resolveServers(host, [...listed, ...joined, ...left]);
+  const known = await resolveServers(host, [...listed, ...to, ...from]);
   const addresses = (list: readonly string[]) => list.flatMap((server) => known.get(server) ?? []);
   const named = new Set(addresses(listed));
   const isNamed = (side: readonly string[]) => addresses(side).some((address) => named.has(address));
-  return { joined: isNamed(joined), left: isNamed(left) };
+  return { isTo: isNamed(to), isFrom: isNamed(from) };
 }
 
 /** For each name or address: itself, and every address that it resolves to on that host. */

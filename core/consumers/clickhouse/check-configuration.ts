@@ -72,13 +72,13 @@ export function checkUsesSource(server: Configured, preflight: Preflight): Probl
   if (!loaded) return unread instanceof Refusal ? [...unread.problems] : [];
   const { sessions, unconnected, aliased } = preflight;
   // `hide_in_preprocessed` takes an ensemble out of the loaded configuration. Its session still shows it.
-  const hidden = sessions.filter(({ ensemble, isOnLeft }) => isOnLeft && !loaded.ensembles.has(ensemble));
+  const hidden = sessions.filter(({ ensemble, isOnFrom }) => isOnFrom && !loaded.ensembles.has(ensemble));
   const moving = new Map([
-    ...[...loaded.ensembles].filter(([, nodes]) => sidesOf(nodes).left),
+    ...[...loaded.ensembles].filter(([, nodes]) => sidesOf(nodes).isFrom),
     ...hidden.map(({ ensemble, node }) => [ensemble, [node]] as const),
   ]);
   if (moving.size === 0) return [noPlace(server, "source")];
-  const strayed = sessions.filter(({ ensemble, isOnLeft }) => moving.has(ensemble) && !isOnLeft);
+  const strayed = sessions.filter(({ ensemble, isOnFrom }) => moving.has(ensemble) && !isOnFrom);
   const elsewhere = [
     ...strayed.map(({ node }) => `that it uses ${formatNodes([node])}, which is not a server of the source`),
     ...(unconnected === undefined ? [] : [unconnected]),

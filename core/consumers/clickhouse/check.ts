@@ -60,7 +60,7 @@ function checkServer(
 function changedIn({ edited, files, sidesOf }: Configuration, { to }: FromTo): string[] {
   const mustChange = (path: string, element: string) => {
     const nodes = files.find((file) => file.path === path)?.elements.get(element) ?? [];
-    return isRollback({ to }) ? sidesOf(nodes).left : !isDeepStrictEqual(serversOf(nodes), to.addresses);
+    return isRollback({ to }) ? sidesOf(nodes).isFrom : !isDeepStrictEqual(serversOf(nodes), to.addresses);
   };
   return edited.flatMap(({ path, elements }) =>
     elements.some((one) => mustChange(path, one)) ? [path] : [],

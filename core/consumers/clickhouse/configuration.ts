@@ -68,8 +68,8 @@ export async function readConfiguration(search: Search): Promise<Configuration> 
   );
   const named = files.flatMap((file) =>
     [...file.elements].flatMap(([name, nodes]) => {
-      const { joined, left } = sidesOf(nodes);
-      return joined || left ? [{ path: file.path, element: name }] : [];
+      const { isTo, isFrom } = sidesOf(nodes);
+      return isTo || isFrom ? [{ path: file.path, element: name }] : [];
     }),
   );
   // A place that we know stays ours if its file is damaged, or if somebody has put other servers into every place.

@@ -52,7 +52,7 @@ export interface Preflight {
   /** The loaded file that `configPath` is, perhaps by a link. Absent if it is none of them. */
   readonly claimed?: string;
   /** Each with whether it is on the side that is left. Empty for versions that do not tell. */
-  readonly sessions: readonly (Session & { readonly isOnLeft: boolean })[];
+  readonly sessions: readonly (Session & { readonly isOnFrom: boolean })[];
   /** Why the server is not shown to work with the side that is left. */
   readonly unconnected?: string;
   /** Ensembles that seem to stay, but name a server of the side that is left by another of its addresses. */
@@ -205,13 +205,13 @@ async function observeConnection(
         sides,
         sessions.map(({ node }) => node),
       );
-      return { sessions: sessions.map((one) => ({ ...one, isOnLeft: sidesOf([one.node]).left })) };
+      return { sessions: sessions.map((one) => ({ ...one, isOnFrom: sidesOf([one.node]).isFrom })) };
     }
     if (!moving.includes(MAIN)) return { sessions: [] };
     // A server without replicated tables connects only when it is asked to.
     await query(server, "SELECT count() FROM system.zookeeper WHERE path = '/'");
-    const { left, found } = await connected(server.host, sides);
-    return { sessions: [], unconnected: left ? undefined : `that it is ${found} of the migration` };
+    const { isFrom, found } = await connected(server.host, sides);
+    return { sessions: [], unconnected: isFrom ? undefined : `that it is ${found} of the migration` };
   } catch (error) {
     if (!(error instanceof QueryFailed) || error.is("ACCESS_DENIED")) throw error;
     return { sessions: [], unconnected: `no session with its main ensemble: ${error.reason}` };
@@ -232,5 +232,5 @@ async function findAliased(host: HostAccess, known: Known, { world, from }: Cont
     { from: { addresses: aliases }, to: { addresses: [] } },
     staying.flatMap(nodesOf),
   );
-  return staying.filter((name) => sidesOf(nodesOf(name)).left);
+  return staying.filter((name) => sidesOf(nodesOf(name)).isFrom);
 }

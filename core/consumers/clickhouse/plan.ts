@@ -33,7 +33,6 @@ import { tryCanarySteps } from "./steps/try-canary";
 import { tryEditStep, type When } from "./steps/try-edit";
 import { tryReloadStep } from "./steps/try-reload";
 import { reloadsZooKeeper } from "./version";
-import { ensembleFrom } from "../../zookeeper/ensemble-of";
 
 export type Move = ConsumerMove<ClickHouseArgs, ClickHouseFacts>;
 

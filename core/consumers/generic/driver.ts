@@ -107,7 +107,7 @@ async function observeHost(asked: ConsumerContext<GenericArgs>, name: string): P
       connectionsOfService(context),
     ]);
     const checked = await Promise.all(found.map((file) => checkFile(context, file)));
-    const isConnected = connection.left && !connection.joined;
+    const isConnected = connection.isFrom && !connection.isTo;
     return {
       obstacles: checked.flatMap(({ unwritable }) => unwritable),
       doubts: [

@@ -5,7 +5,7 @@
  * Only what `ls -a -d` shows afterwards counts, not what the commands print. The canary is off by default, because it
  * leaves traces in Pegasus. The record of a dropped table stays in the metadata, and its replicas stay on disk until
  * the level is `lively` (`server_state::on_config_sync`). So a later recovery brings the table back. The next canary
- * drops it again, and the proof ignores it.
+ * drops it again, and the verification ignores it.
  */
 import { MigrationError } from "../../engine/errors";
 import type { JsonObject } from "../../engine/step";

@@ -42,8 +42,8 @@ export async function observeLoaded(host: HostAccess, meta: MetaBetween): Promis
   const file = config && readSettings(config);
   const recover = file && age === "older" ? file.recover === "true" : undefined;
   const peers = connections.map(({ peer }) => `${peer.address}:${peer.port}`);
-  const { joined, left } = await sidesInList(host, peers.join(","), meta);
-  if (joined || left) return { hostsList: left ? meta.left : meta.servers, isCertain: true, recover };
+  const { isTo, isFrom } = await sidesInList(host, peers.join(","), meta);
+  if (isTo || isFrom) return { hostsList: isFrom ? meta.left : meta.servers, isCertain: true, recover };
   return { hostsList: file?.hostsList ?? "unknown", isCertain: recover !== undefined, recover };
 }
 

@@ -1,7 +1,7 @@
 /**
  * Plans what a Pegasus cluster does before and after its metadata moves. There are two published methods.
  *
- * Method "copy": (bulk copy) → blind → stop the backup metas → stop the primary → (the difference, proof) → edit →
+ * Method "copy": (bulk copy) → blind → stop the backup metas → stop the primary → (the difference, verification) → edit →
  * start the primary, and the backups right behind it → restore the level. Replica servers go on serving until their lease runs out. So
  * the metas are stopped as briefly as possible, and everything that takes time comes before. The level is set while
  * every meta runs, since the shell may pick any of them. Blind does not stop every write, so nothing counts as copied

@@ -1,6 +1,6 @@
 /**
  * The state of a cluster just before its metas stopped. It is the backup that the published procedure asks for (`ls`,
- * `nodes`), and the proof afterwards compares with it. It is kept in the journal, and in a file beside it.
+ * `nodes`), and the verification afterwards compares with it. It is kept in the journal, and in a file beside it.
  */
 import { z } from "zod";
 import { MigrationError } from "../../engine/errors";

@@ -24,7 +24,7 @@ export async function readUsersConfig(
   // Only our own edits turn the recovery on, so this is not the user's file.
   if (recover === "true") return undefined;
   const named = await sidesInList(host, hostsList, options);
-  return named.joined && !named.left ? file : undefined;
+  return named.isTo && !named.isFrom ? file : undefined;
 }
 
 /** Which ensembles a `hosts_list` names, with names resolved on the meta's host. */
@@ -33,7 +33,7 @@ export function sidesInList(
   hostsList: string,
   { servers, left }: { readonly servers: string; readonly left: string },
 ): Promise<NamedSides> {
-  return sidesNamed(host, serversIn(hostsList), { joined: serversIn(servers), left: serversIn(left) });
+  return sidesNamed(host, serversIn(hostsList), { to: serversIn(servers), from: serversIn(left) });
 }
 
 /** The servers in a `hosts_list`, without its chroot. */

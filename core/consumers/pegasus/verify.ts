@@ -1,8 +1,8 @@
 /**
- * Proves that a cluster works on its new ensemble and is what it was before: what every meta has loaded, which one
+ * Verifies that a cluster works on its new ensemble and is what it was before: what every meta has loaded, which one
  * leads, the level, the nodes, the tables with their envs, and the health of every partition.
  *
- * The quick questions come first, since each start of the shell takes a second. The first wrong answer ends the proof.
+ * The quick questions come first, since each start of the shell takes a second. The first wrong answer ends the verification.
  */
 import { MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
@@ -110,7 +110,7 @@ export async function verifyCluster(
   if (changed.length > 0) return { done: false, found: changed.join("; ") };
   const skipped =
     expected.mayChange === true ? "acceptLost is set" : "no meta could be asked for them before";
-  const proof = {
+  const verification = {
     hostsList: cluster.info.zookeeperHosts,
     primary: cluster.info.primaryMetaServer,
     level: cluster.info.level,
@@ -119,8 +119,8 @@ export async function verifyCluster(
     envs: saved ? "the same values as were saved" : `not compared: ${skipped}`,
     partitionsFullyHealthy: live.reduce((sum, app) => sum + app.partitions, 0),
   };
-  const says = `${proof.primary} leads, level ${proof.level}, ${proof.nodesAlive} nodes ALIVE, ${proof.tables} tables with ${proof.partitionsFullyHealthy} partitions fully healthy`;
-  return { done: true, found: says, result: proof };
+  const says = `${verification.primary} leads, level ${verification.level}, ${verification.nodesAlive} nodes ALIVE, ${verification.tables} tables with ${verification.partitionsFullyHealthy} partitions fully healthy`;
+  return { done: true, found: says, result: verification };
 }
 
 /** The expected level. If it was `freezed` before, it may still be: no more nodes must be ALIVE than before. */

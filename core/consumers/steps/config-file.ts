@@ -172,7 +172,7 @@ async function restoring(current: Current, sides: FromTo): Promise<Change> {
   const wanted = new Map(
     [...servers].map(([setting, now]) => {
       const then = had.get(setting) ?? [];
-      return [setting, sidesOf(then).joined ? then : sidesOf(now).left ? sides.to.addresses : now];
+      return [setting, sidesOf(then).isTo ? then : sidesOf(now).isFrom ? sides.to.addresses : now];
     }),
   );
   const isOurs =

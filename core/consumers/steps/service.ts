@@ -57,8 +57,8 @@ export function defineServiceSteps<Args extends ServiceArgs>(schema: ConsumerSch
     params: z.object({}),
     describe: ({ from }) => ({ action: `no connection to the ${from.side}` }),
     async observe(context) {
-      const { left, found } = await connectionsOfService(context);
-      return { done: !left, found };
+      const { isFrom, found } = await connectionsOfService(context);
+      return { done: !isFrom, found };
     },
     async apply({ host, consumer, from, to }) {
       throw new NeedsDecision(
@@ -181,9 +181,9 @@ export async function connectionsOfService(context: HostContext<ServiceArgs>) {
 }
 
 async function isDisconnected(context: Context): Promise<Observation<never>> {
-  const { left, joined, found } = await connectionsOfService(context);
+  const { isFrom, isTo, found } = await connectionsOfService(context);
   const advice = "if that is another program, set runAs";
-  return left || joined ? { done: false, found: `still ${found} (${advice})` } : { done: true, found };
+  return isFrom || isTo ? { done: false, found: `still ${found} (${advice})` } : { done: true, found };
 }
 
 /** Runs the command, and waits for a connection to `to` that was not there before. */

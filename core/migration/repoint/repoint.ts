@@ -97,7 +97,7 @@ function withOwnChecks({ consumer, migration, verify }: RepointArgs): MigrationA
   return { ...migration, verify: { ...migration.verify, [consumer.name]: verify } };
 }
 
-/** Repoints, checks and releases one consumer in a session that is already open. */
+/** Repoints and verifies one consumer, and resumes its writers, in a session that is already open. */
 export async function repointConsumer(session: Session, wanted: Wanted): Promise<Repointed> {
   const { consumer, to } = wanted;
   const { world, progress } = session;

@@ -60,8 +60,8 @@ export const blockServer = defineClickHouseStep({
 });
 
 async function disconnected({ host, world, params: { side, uid } }: Context<Params>): Promise<Observation> {
-  const { left, found } = await connected(host, { from: world.ensemble(side), to: { addresses: [] } }, uid);
-  return { done: !left, found: left ? `still ${found}` : "blocked" };
+  const { isFrom, found } = await connected(host, { from: world.ensemble(side), to: { addresses: [] } }, uid);
+  return { done: !isFrom, found: isFrom ? `still ${found}` : "blocked" };
 }
 
 function blockOf({ host, world: { migration }, consumer, params: { side } }: Context<Params>): Block {

@@ -130,12 +130,12 @@ function works(context: Context): Promise<Observation> {
       ensembles.flatMap(([, nodes]) => nodes),
     );
     // This comes first. Asking for the sessions would wait for the ensemble that is left.
-    const [stale, nodes = []] = ensembles.find(([, some]) => sidesOf(some).left) ?? [];
+    const [stale, nodes = []] = ensembles.find(([, some]) => sidesOf(some).isFrom) ?? [];
     if (stale !== undefined)
       return { done: false, found: `it has loaded ${formatNodes(nodes)} as ${elementOf(stale)}` };
     const sessions = await readSessions(server);
     if (!sessions) return connected(host, context).then(({ done, found }) => ({ done, found }));
-    const moved = ensembles.flatMap(([name, some]) => (sidesOf(some).joined ? [name] : []));
+    const moved = ensembles.flatMap(([name, some]) => (sidesOf(some).isTo ? [name] : []));
     const sideOf = await sidesOfNodes(
       host,
       context,
@@ -145,7 +145,7 @@ function works(context: Context): Promise<Observation> {
       ({ ensemble, node }) => moved.includes(ensemble) || Object.values(sideOf([node])).includes(true),
     );
     return {
-      done: moved.length + ours.length > 0 && ours.every(({ node }) => sideOf([node]).joined),
+      done: moved.length + ours.length > 0 && ours.every(({ node }) => sideOf([node]).isTo),
       found: `connected to ${formatNodes(ours.map(({ node }) => node)) || "no server of the migration"}`,
     };
   });

@@ -1,9 +1,9 @@
 /**
  * Reads `cluster_info` (text, `-j`) and HTTP `/meta/cluster`, which is the same without `cluster_name`.
  *
- * `zookeeper_hosts` proves that the primary has switched over. The backups are asked for their own configuration
+ * `zookeeper_hosts` shows that the primary was repointed. The backups are asked for their own configuration
  * through `/config`. While a meta waits for `recover`, HTTP answers with level `steady` and no tables. So this answer
- * alone does not prove that the cluster is healthy.
+ * alone does not show that the cluster is healthy.
  */
 import { UnreadableAnswer } from "./answer";
 import { address, count, decimal, optionalText, text } from "./fields";

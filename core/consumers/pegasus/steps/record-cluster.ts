@@ -1,5 +1,5 @@
 /**
- * Records the state of a cluster before its metas stop. The proof afterwards compares with it, and the level is
+ * Records the state of a cluster before its metas stop. The verification afterwards compares with it, and the level is
  * restored from it. If a copy would overwrite what a meta has written since the last move, nothing is recorded and the
  * move is refused.
  */

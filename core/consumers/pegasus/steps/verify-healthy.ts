@@ -1,6 +1,6 @@
 /**
- * Verifies that the cluster works on its new ensemble, and is the same as before. This comes before the writers are
- * released, since everything can still be compared until then.
+ * Verifies that the cluster works on its new ensemble, and is the same as before. This comes before the writers
+ * resume, since everything can still be compared until then.
  */
 import { MigrationError } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
