@@ -14,7 +14,7 @@ import { modeOf } from "./old-zookeeper";
 import { view } from "./pegasus-hosts";
 
 const program = new Command("lab")
-  .description("Real servers on hosts of their own, on this machine: see ARCHITECTURE.md, the lab.")
+  .description("Real servers on hosts of their own, on this machine: see CONTRIBUTING.md, Labs.")
   .enablePositionalOptions()
   .showHelpAfterError();
 
