@@ -85,6 +85,13 @@ module.exports = {
       to: { path: "^core/transports/", pathNot: ["^core/transports/contract\\.ts$", PROTOCOLS] },
     },
     {
+      name: "only-the-client-dials-zookeeper",
+      comment: "everything else asks a Server, so that TLS and logins are added in one place",
+      severity: "error",
+      from: { path: "^core/", pathNot: "^core/zookeeper/(client/|service/stopped\\.ts$)" },
+      to: { path: "^core/zookeeper/client/(ask-server|fourlw/ask|zkwire/(connect|session))\\.ts$" },
+    },
+    {
       name: "plans-are-pure",
       comment: "same facts, same plan: no transport, no clock, nothing of the machine that plans",
       severity: "error",

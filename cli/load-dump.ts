@@ -2,7 +2,7 @@
 import { createReadStream, existsSync } from "node:fs";
 import { MigrationError } from "../core/engine/errors";
 import { directlyTo } from "../core/transports/direct";
-import { serverAt } from "../core/zookeeper/client/zkwire";
+import { serverAt } from "../core/zookeeper/client/zkwire/connect";
 import { endpointOn, loadTree } from "../core/zookeeper/tree";
 
 /**

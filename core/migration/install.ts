@@ -161,7 +161,7 @@ export async function removeEnsemble(args: EnsembleArgs, caller: Caller): Promis
             `${name}  gone: the others are removed without it. What was installed on it stays there.`,
           );
         const ensemble = whole.only(namesIn(whole).filter((name) => !gone.includes(name)));
-        const facts = await observeEnsemble(world, ensemble);
+        const facts = await observeEnsemble(ensemble);
         const foreign = foreignClients(facts, new Set());
         if (foreign.size > 0) throw new Refusal([...foreign].map(([address, n]) => checkClient(address, n)));
         const histories = migrations.map(({ history }) => history);
@@ -235,7 +235,7 @@ async function whyLeftDown(world: World, args: EnsembleArgs): Promise<string | u
   if (namedBy.length > 0) return `${namedBy.join(", ")} may still use them until repointed to the source`;
   if (migrations.some((one) => isMoving(args, one)))
     return "a move that is not finished starts and stops them";
-  if (await isDisabled(world.ensemble("target"))) {
+  if (await isQuorumDisabled(world.ensemble("target"))) {
     const byHand = enableByHand({ ...args, alone: namesOf(args.hosts).length === 1 });
     return `a move has left them, and their data is out of date. The next move here starts them. To use them for something else, run on each host: ${byHand}`;
   }
@@ -244,7 +244,7 @@ async function whyLeftDown(world: World, args: EnsembleArgs): Promise<string | u
 }
 
 /** Whether so many servers are disabled that the others are no quorum. A single one has only missed a move. */
-async function isDisabled({ servers, quorum }: Ensemble): Promise<boolean> {
+async function isQuorumDisabled({ servers, quorum }: Ensemble): Promise<boolean> {
   const each = await Promise.all(servers.map((server) => ifReachable(server.isDisabled())));
   return each.filter((disabled) => !disabled).length < quorum;
 }

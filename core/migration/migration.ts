@@ -241,5 +241,5 @@ async function undoPending(session: Session, desired: MigrationArgs, run: RunOf<
 }
 
 async function targetServes(world: World): Promise<boolean> {
-  return checkQuorumServes(await observeEnsemble(world, world.ensemble("target"))).length === 0;
+  return checkQuorumServes(await observeEnsemble(world.ensemble("target"))).length === 0;
 }

@@ -1,7 +1,6 @@
 /** Keeps `removeData` from deleting what clients have written on an ensemble since a move left it. */
 import type { Problem } from "../engine/errors";
-import type { Ensemble } from "../zookeeper/ensemble";
-import { formatServers } from "../zookeeper/side";
+import { type Ensemble, formatServers } from "../zookeeper/ensemble";
 import { changesAfter } from "../zookeeper/snapshot/changes-after";
 import { changesInEnsemble } from "../zookeeper/snapshot/ensemble-changes";
 import { earlierMove } from "../zookeeper/snapshot/earlier-move";

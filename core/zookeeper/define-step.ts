@@ -1,9 +1,10 @@
 /**
- * Defines a kind of step. The file of each kind has, in this order: its arguments, the sentence for the reviewer, how
- * it looks at the host, what it does, and how it is undone.
+ * Defines a kind of step: its params, its words for the reviewer, how it observes the host, what it does, and how it is
+ * undone.
  *
- * One process plans the steps, and another one may carry them out. In between, they are JSON in the journal. This file
- * gives them their types back. So the compiler checks what a step needs, including the results of earlier steps.
+ * One process plans the steps, and another one may carry them out. In between, they are JSON in a journal, which root on
+ * any host can write. So params only name things. What they name is found in the current arguments each time, and params
+ * and results are checked against their schemas when they are read.
  */
 import { z } from "zod";
 import { MigrationError } from "../engine/errors";
@@ -32,9 +33,9 @@ type StorableValue<T> = T extends Json | undefined
     ? never
     : Storable<T>;
 
-/** What a step works with. */
-export interface Work<Args> extends Omit<HandlerContext<World>, "result"> {
-  readonly args: Args;
+/** What a step works with. Its kind adds what it is about, such as `server`. */
+export interface StepContext<Params> extends Omit<HandlerContext<World>, "result"> {
+  readonly params: Params;
   /** The machine that is changed. */
   readonly host: HostAccess;
   /**
@@ -47,61 +48,14 @@ export interface Work<Args> extends Omit<HandlerContext<World>, "result"> {
   resultIfAny<Result>(of: Returning<Result>, id?: string): Result | undefined;
 }
 
-/** See {@link Handler} for when each is called. */
-interface Definition<Args, Result> {
-  /** Its name in plans and journals: `zk.tail`. */
-  readonly kind: string;
-  /** The id of its step. Only for a kind that a plan has at most once. */
-  readonly id?: string;
-  observe(work: Work<Args>): Promise<Observation<Result>>;
-  apply(work: Work<Args>): Promise<Result | void>;
-  undo?(work: Work<Args>): Promise<void>;
-  canSkipUndo?(work: Work<Args>, failure: Error): Promise<boolean>;
-}
-
 /** The part of a kind of step that is needed to read its result. */
-type Returning<Result> = Pick<StepKind<unknown, Result>, "kind" | "id" | "resultIn" | "resultOf">;
-
-type Planned<Args> = Omit<Step, "id" | "kind" | "args"> & { readonly id?: string; readonly args: Args };
-
-export interface StepKind<Args, Result> {
+interface Returning<Result> {
   readonly kind: string;
   readonly id?: string;
-  readonly handler: Handler<World>;
-  /** A step of this kind, for a plan. */
-  step(planned: Planned<Args>): Step;
-  /** The arguments of the first step of this kind in that plan. */
-  argsIn(plan: Pick<Plan, "stages">): Args | undefined;
   /** What its step returned in that run. @param id needed if the kind has none */
   resultIn(run: Pick<Run, "results"> | undefined, id?: string): Result | undefined;
   /** The typed result of a step of this kind, found in the journal by its id. */
   resultOf(done: { readonly result: JsonObject }): Result;
-}
-
-/** @typeParam Result what `apply` returns, for later steps, the report and the rollback */
-export function defineStep<Args extends Storable<Args>, Result extends Storable<Result> = JsonObject>(
-  definition: Definition<Args, Result>,
-): StepKind<Args, Result> {
-  const { kind, id, observe, apply, undo, canSkipUndo } = definition;
-  return {
-    kind,
-    id,
-    handler: {
-      observe: (context) => observe(workOf(context)),
-      apply: (context) => apply(workOf(context)),
-      undo: undo && ((context) => undo(workOf(context))),
-      canSkipUndo: canSkipUndo && ((context, failure) => canSkipUndo(workOf(context), failure)),
-    },
-    step: ({ args, ...planned }) => ({
-      ...planned,
-      id: idOf({ kind, id: planned.id ?? id }),
-      kind,
-      args: args,
-    }),
-    argsIn: (plan) => stepsOf(plan).find((step) => step.kind === kind)?.args as Args | undefined,
-    resultIn: (run, stepId = idOf({ kind, id })) => run?.results.get(stepId) as Result | undefined,
-    resultOf: ({ result }) => result as Result,
-  };
 }
 
 /** The name of a host, a consumer or the like, in a step's params. */
@@ -112,11 +66,6 @@ export const stepIdParam = z.string().regex(/^[\w .-]+$/);
 export const zxidParam = z.string().regex(/^-?\d+$/);
 export const versionParam = z.string().regex(/^\d+\.\d+\.\d+[\w.+-]*$/);
 export const sideParam = z.enum(["source", "target"]);
-
-/** What a step works with. Its kind adds what it is about, such as `server`. */
-export interface StepContext<Params> extends Omit<Work<never>, "args"> {
-  readonly params: Params;
-}
 
 /** A step in words. */
 export interface Description {
@@ -214,7 +163,7 @@ export function stepDefiner<Names extends z.ZodRawShape, Subject extends object>
     const contextOf = (context: HandlerContext<World>) => {
       const found = read(context.step, context.world);
       const checkHost = () => scope.checkHost?.(found, context.step.host);
-      return Object.assign(workOf<never>(context, checkHost), found);
+      return Object.assign(commonContext(context, checkHost), found);
     };
     const resultOf = ({ result }: { readonly result: JsonObject }) =>
       definition.result ? parse(definition.result, result, `a result of ${kind}`) : (result as Result);
@@ -314,7 +263,7 @@ export function handlersOf(kinds: readonly { kind: string; handler: Handler<Worl
 }
 
 /**
- * Looks at a step that leaves nothing to see on its host. It counts as done only if this process has just applied it.
+ * Observes a step that leaves nothing to see on its host. It counts as done only if this process has just applied it.
  */
 export function runsOnce(done: string, notYet: string) {
   return async ({ applied }: { readonly applied: boolean }): Promise<Observation<never>> => ({
@@ -323,16 +272,18 @@ export function runsOnce(done: string, notYet: string) {
   });
 }
 
-function workOf<Args>(context: HandlerContext<World>, checkHost?: () => void): Work<Args> {
+function commonContext(
+  context: HandlerContext<World>,
+  checkHost: () => void,
+): Omit<StepContext<never>, "params"> {
   const { step, world, has, result } = context;
   const resultIfAny = <Result>(of: Returning<Result>, id = idOf(of)) =>
     has(id) ? of.resultIn({ results: new Map([[id, result(id)]]) }, id) : undefined;
   return {
     ...context,
-    args: step.args as Args,
     // A getter, because a step on the machine that runs Pulumi has no host to connect to.
     get host() {
-      checkHost?.();
+      checkHost();
       return world.host(step.host);
     },
     result: (of, id = idOf(of)) => of.resultOf({ result: result(id) }),

@@ -31,28 +31,28 @@ export async function readMyid(host: HostAccess, dataDir: string): Promise<strin
   return id?.toString().trim();
 }
 
-/** Call this before you stop the server. Does nothing if the disk is not writable: check with {@link isKeptDown}. */
+/** Call this before you stop the server. Does nothing if the disk is not writable: check with {@link isDisabled}. */
 export async function disableServer(host: HostAccess, server: StoppedServer): Promise<void> {
-  await host.script(KEEP_DOWN, argsOf(server));
+  await host.script(DISABLE, argsOf(server));
 }
 
 /** True if {@link disableServer} is still in effect. */
-export async function isKeptDown(host: HostAccess, server: StoppedServer): Promise<boolean> {
-  const { stdout } = await host.script(`${IS_KEPT_DOWN}\n! is_kept_down || echo yes`, argsOf(server));
+export async function isDisabled(host: HostAccess, server: StoppedServer): Promise<boolean> {
+  const { stdout } = await host.script(`${IS_DISABLED}\n! is_disabled || echo yes`, argsOf(server));
   return stdout.trim() === "yes";
 }
 
 /** Call this before you start the server. Does nothing if the server was not disabled. */
 export async function enableServer(host: HostAccess, server: Folders): Promise<void> {
-  await host.script(LET_START, argsOf(server));
+  await host.script(ENABLE, argsOf(server));
 }
 
 /** The same for a server that follows live: it can start only while {@link markClosed} is in effect. */
 export async function enableWhileClosed(
-  host: HostAccess,
-  server: Folders & { readonly clientPort: number },
+  { host, port }: Endpoint<HostAccess>,
+  server: Folders,
 ): Promise<void> {
-  await host.script(LET_START, [...argsOf(server), closedMarkOf(server.clientPort)]);
+  await host.script(ENABLE, [...argsOf(server), closedMarkOf(port)]);
 }
 
 /** Whether {@link enableWhileClosed} is in effect. */
@@ -99,14 +99,14 @@ function argsOf({ dataDir, dataLogDir, alone }: Folders & Partial<StoppedServer>
 }
 
 /** $1 myid $2 its other name $3 the log that no server can read $4 alone, or member. */
-const IS_KEPT_DOWN = `
+const IS_DISABLED = `
 myid=$1 renamed=$2 log=$3 kind=$4
 has_no_log() { [ -e "$log" ] && ! [ -L "$log" ]; }
-is_kept_down() { has_no_log || { [ "$kind" = member ] && [ -e "$renamed" ] && ! [ -e "$myid" ]; }; }`;
+is_disabled() { has_no_log || { [ "$kind" = member ] && [ -e "$renamed" ] && ! [ -e "$myid" ]; }; }`;
 
 /** Same arguments. One of the two is enough: `myid` may be mounted, or the disk of the logs may be full. */
-const KEEP_DOWN = `
-${IS_KEPT_DOWN}
+const DISABLE = `
+${IS_DISABLED}
 logs=\${log%/*}
 [ "$kind" = alone ] || ! [ -e "$myid" ] || mv -f "$myid" "$renamed"
 [ -d "$logs" ] || { mkdir "$logs" && chown --reference="\${logs%/*}" "$logs"; }
@@ -122,8 +122,8 @@ true`;
  * Same arguments, and $5: what to link to instead. If somebody, such as configuration management, has written a new
  * `myid` meanwhile, that one stays.
  */
-const LET_START = `
-${IS_KEPT_DOWN}
+const ENABLE = `
+${IS_DISABLED}
 if [ -n "$5" ]; then ln -sfn "$5" "$log" || exit 1; else rm -f "$log"; fi
 [ ! -d "\${log%/*}" ] || sync "\${log%/*}"
 if [ -e "$myid" ]; then rm -f "$renamed"

@@ -3,6 +3,7 @@
  * way to talk to ZooKeeper. It is made from the current arguments (`ensemble-of.ts`), and is never stored.
  */
 import type { Duplex } from "node:stream";
+import { gte } from "semver";
 import { ifReachable, UnknownHost } from "../engine/errors";
 import type { ActiveSide } from "../engine/operation";
 import type { Observation } from "../engine/step";
@@ -50,6 +51,8 @@ export interface StatusOptions {
   readonly quick?: boolean;
   /** The host that asks, at the address that clients use. @default its own */
   readonly from?: HostAccess;
+  /** Another address to ask at. */
+  readonly address?: string;
 }
 
 export interface StartOptions {
@@ -98,7 +101,7 @@ export interface Installation {
   readonly digestLog?: string;
 }
 
-type Settings = Omit<Ensemble, Derived | "servers"> & {
+export type Settings = Omit<Ensemble, Derived | "servers"> & {
   readonly servers: readonly Member[];
   /** See {@link Ensemble.only}. */
   readonly view?: readonly string[];
@@ -116,8 +119,7 @@ export class Ensemble implements EnsembleTraits {
   declare readonly dataDir: string;
   declare readonly dataLogDir: string;
   /** Shell commands as the ensemble's owners run them, on the host itself. */
-  declare readonly start: string;
-  declare readonly stop: string;
+  declare readonly commands: { readonly start: string; readonly stop: string };
   declare readonly version?: string;
   declare readonly juteMaxBuffer: number;
   declare readonly extendedTypes: boolean;
@@ -159,7 +161,7 @@ export class Ensemble implements EnsembleTraits {
 
   /** How many voters make a quorum. */
   get quorum(): number {
-    return Math.floor(this.voters.servers.length / 2) + 1;
+    return quorumOf(this.servers);
   }
 
   /** @throws UnknownHost */
@@ -216,4 +218,19 @@ export function namesIn({ servers }: { readonly servers: readonly Pick<Server, "
 /** Names of those that were found to have no vote, for a step's params. */
 export function observersIn({ servers }: { readonly servers: readonly Member[] }): string[] {
   return namesIn({ servers: servers.filter(({ observer }) => observer) });
+}
+
+/** `zk-old1, zk-old2` */
+export function formatServers(ensemble: Parameters<typeof namesIn>[0]): string {
+  return namesIn(ensemble).join(", ");
+}
+
+/** How many of the voters among them make a quorum. */
+export function quorumOf(members: readonly Member[]): number {
+  return Math.floor(members.filter(({ observer }) => !observer).length / 2) + 1;
+}
+
+/** Containers came with 3.5. If nobody has seen the version, we assume that the servers do not know them. */
+export function knowsContainers({ version }: Pick<EnsembleTraits, "version">): boolean {
+  return version !== undefined && gte(version, "3.5.0-alpha");
 }

@@ -6,15 +6,15 @@
  * connect there ourselves, because `cons` is not allowed everywhere.
  */
 import { CommandFailed, HostUnreachable, Refusal } from "../engine/errors";
-import type { HostAccess, World } from "../transports/contract";
+import type { HostAccess } from "../transports/contract";
 import { clientsOf, connectionsOf, listenersOn } from "../transports/sockets";
 import type { SrvrAnswer } from "./ask";
-import { askPatiently, isLead } from "./ask";
+import { isLead } from "./ask";
 import { readMyid } from "./disable";
 import { membersIn, normalId } from "./members";
 import { compareFiles, mayBeZooKeeper, readRunningConfig } from "./running-config";
-import type { Server, Side } from "./side";
-import { juteMaxBufferOf } from "./side";
+import type { Server, Ensemble, Member } from "./ensemble";
+import { juteMaxBufferOf } from "./ensemble-of";
 import { supervisorOf, type Supervisor } from "./supervisor";
 
 /** A file in a `version-2` folder. */
@@ -25,7 +25,7 @@ export interface StoredFile {
 }
 
 export interface ServerFacts {
-  readonly server: Server;
+  readonly server: Member;
   /** Absent when the host cannot be reached. */
   readonly seen?: SeenServer;
   /** Why the host cannot be reached. */
@@ -58,16 +58,13 @@ export interface SeenServer {
 export interface EnsembleFacts {
   readonly servers: readonly ServerFacts[];
   /** The one server that answers as leader (or standalone); absent when there is none or more than one. */
-  readonly leader?: Server;
+  readonly leader?: Member;
   /** As the leader says it: `3.4.14`. */
   readonly version?: string;
 }
 
-/** The part of a side that an observation needs. */
-type Observed = Pick<Side, "servers" | "clientPort" | "dataDir" | "dataLogDir">;
-
-export async function observeEnsemble(world: World, side: Observed): Promise<EnsembleFacts> {
-  const found = await Promise.all(side.servers.map((server) => observeServer(world, side, server)));
+export async function observeEnsemble(ensemble: Ensemble): Promise<EnsembleFacts> {
+  const found = await Promise.all(ensemble.servers.map(observeServer));
   const servers = found.map((one) =>
     isObserver(one, found) ? { ...one, server: { ...one.server, observer: true as const } } : one,
   );
@@ -95,40 +92,42 @@ export function countZnodes({ servers, leader }: EnsembleFacts): number {
   return answer?.kind === "serving" ? answer.nodeCount : 0;
 }
 
-async function observeServer(world: World, side: Observed, server: Server): Promise<ServerFacts> {
+async function observeServer(server: Server): Promise<ServerFacts> {
+  const { name, address, observer } = server;
+  const member = { name, address, ...(observer && { observer }) };
   try {
-    return { server, seen: await lookAt(world.host(server.name), side) };
+    return { server: member, seen: await inspect(server) };
   } catch (error) {
     if (error instanceof HostUnreachable || error instanceof Refusal || error instanceof CommandFailed) {
-      return { server, unreachable: error.text };
+      return { server: member, unreachable: error.text };
     }
     throw error;
   }
 }
 
 /** Prints `key=value` lines. $1 dataDir $2 dataLogDir. */
-const LOOK = `
+const LIST_FILES = `
 list() { find "$2/version-2" -maxdepth 1 -type f -printf "$1=%s %f\\n" 2>/dev/null; }
 list data "$1"
 list logs "$2"
 true`;
 
-async function lookAt(host: HostAccess, side: Observed): Promise<SeenServer> {
-  const server = { host, port: side.clientPort };
-  const [listeners, clients] = await Promise.all([listenersOn(server), clientsOf(server)]);
+async function inspect(server: Server): Promise<SeenServer> {
+  const { host, endpoint, folders } = server;
+  const [listeners, clients] = await Promise.all([listenersOn(endpoint), clientsOf(endpoint)]);
   const listener = listeners.find(mayBeZooKeeper) ?? listeners[0];
   // A process that has ended since has no arguments.
   const proxy = listeners.find((one) => one.args.length > 0 && !mayBeZooKeeper(one));
   const args = listener?.args ?? [];
   const [{ stdout }, config, supervisor] = await Promise.all([
-    host.script(LOOK, [side.dataDir, side.dataLogDir]),
+    host.script(LIST_FILES, [folders.data, folders.log]),
     readRunningConfig(host, listener === proxy ? undefined : listener),
     listener && supervisorOf(host, listener.pid),
   ]);
   const [myid, files, answer] = await Promise.all([
-    readMyid(host, config.entries.get("dataDir") ?? side.dataDir),
+    readMyid(host, config.entries.get("dataDir") ?? folders.data),
     listener && compareFiles(host, listener, config),
-    askPatiently(server),
+    server.status(),
   ]);
   const values = (key: string) =>
     stdout
@@ -143,7 +142,7 @@ async function lookAt(host: HostAccess, side: Observed): Promise<SeenServer> {
     config: config.entries,
     unknownConfig: config.unreadable ?? files?.unknownConfig,
     hidden: proxy
-      ? `port ${server.port} held by pid ${proxy.pid} (${proxy.args[0]}), which is not ZooKeeper`
+      ? `port ${endpoint.port} held by pid ${proxy.pid} (${proxy.args[0]}), which is not ZooKeeper`
       : files?.hidden,
     myid: myid && normalId(myid),
     juteMaxBuffer: juteMaxBufferOf(args),

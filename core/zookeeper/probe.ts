@@ -10,9 +10,8 @@
  */
 import { MigrationError } from "../engine/errors";
 import { orNotYet, waitFor } from "../engine/wait";
-import type { Endpoint } from "../transports/contract";
-import { Code, ConnectionLost, connectZooKeeper, KeeperError } from "./client/zkwire";
-import { askPatiently, formatAnswer } from "./ask";
+import { Code, ConnectionLost, KeeperError } from "./client/zkwire";
+import { formatAnswer } from "./ask";
 import type { Server } from "./ensemble";
 
 const PROBE = "/zookeeper/pulumi-zookeeper-probe";
@@ -24,7 +23,7 @@ const SETTLES_WITHIN_MS = 30_000;
 const SEEN_WITHIN_MS = 10_000;
 
 /** @throws MigrationError naming the server on which the write was not seen, or which does not stay connected */
-export async function probeWrite(servers: readonly Endpoint[]): Promise<void> {
+export async function probeWrite(servers: readonly Server[]): Promise<void> {
   await onceSettled(() => probeOnce(servers));
 }
 
@@ -56,15 +55,15 @@ async function onceSettled<Result>(probe: () => Promise<Result>): Promise<Result
   return result as Result;
 }
 
-async function probeOnce([first, ...others]: readonly Endpoint[]): Promise<void> {
+async function probeOnce([first, ...others]: readonly Server[]): Promise<void> {
   if (!first) return;
   const zxid = await write(first);
   for (const server of others) await expectApplied(server, zxid);
 }
 
 /** @returns the zxid of the write, or a later one */
-async function write(server: Endpoint): Promise<bigint> {
-  const writer = await connectZooKeeper(server);
+async function write(server: Server): Promise<bigint> {
+  const writer = await server.connect();
   try {
     // No znode has this version, so the write also fails if somebody has created this one.
     await writer.setData(PROBE, null, -2).catch((error: unknown) => {
@@ -79,21 +78,21 @@ async function write(server: Endpoint): Promise<bigint> {
 const REFUSED: readonly number[] = [Code.noNode, Code.badVersion, Code.noAuth];
 
 /** The session shows that this server takes clients, too. */
-async function expectApplied(server: Endpoint, zxid: bigint): Promise<void> {
-  await (await connectZooKeeper(server)).close();
+async function expectApplied(server: Server, zxid: bigint): Promise<void> {
+  await (await server.connect()).close();
   const observe = async () => ({ done: (await lastZxid(server)) >= zxid, found: "behind" });
   const { done } = await waitFor(observe, { timeoutMs: SEEN_WITHIN_MS });
   if (done) return;
   throw new MigrationError(
     "probe-write-not-seen",
-    `${server.host.name}: a write acknowledged by the ensemble was not there ${SEEN_WITHIN_MS / 1000} s later`,
+    `${server.name}: a write acknowledged by the ensemble was not there ${SEEN_WITHIN_MS / 1000} s later`,
   );
 }
 
-async function lastZxid(server: Endpoint): Promise<bigint> {
-  const answer = await askPatiently(server);
+async function lastZxid(server: Server): Promise<bigint> {
+  const answer = await server.status();
   if (answer.kind === "serving") return answer.zxid;
-  throw new ConnectionLost(server.host.name, {
+  throw new ConnectionLost(server.name, {
     code: "probe-server-not-serving",
     reason: formatAnswer(answer),
     fix: "Check its log.",

@@ -3,9 +3,9 @@
  * command that bypasses the supervisor, such as `zkServer.sh stop`, does not stop the server for good.
  */
 import { ifReachable, type Problem } from "../engine/errors";
-import type { HostAccess, World } from "../transports/contract";
+import type { HostAccess } from "../transports/contract";
 import { listenersOn } from "../transports/sockets";
-import { endpointsOf, type Ensemble, type Server, type Side } from "./side";
+import type { Ensemble, Server } from "./ensemble";
 
 export interface Supervisor {
   /** `systemd (zookeeper.service, Restart=always)` */
@@ -16,7 +16,7 @@ export interface Supervisor {
 }
 
 interface Supervised {
-  readonly server: Server;
+  readonly server: Pick<Server, "name">;
   readonly seen?: { readonly supervisor?: Supervisor };
 }
 
@@ -51,9 +51,9 @@ case $(cat "/proc/$parent/comm" 2>/dev/null) in
 esac`;
 
 /** For each running server with a supervisor: a sentence that names it and says how to stop the server for good. */
-export async function formatSupervisors(world: World, ensemble: Ensemble): Promise<string> {
-  const told = endpointsOf(world, ensemble).map(async ({ host, port }) => {
-    const [listener] = (await ifReachable(listenersOn({ host, port }))) ?? [];
+export async function formatSupervisors(ensemble: Ensemble): Promise<string> {
+  const told = ensemble.servers.map(async ({ host, endpoint }) => {
+    const [listener] = (await ifReachable(listenersOn(endpoint))) ?? [];
     const supervisor = listener && (await ifReachable(supervisorOf(host, listener.pid)));
     return supervisor ? `${host.name} is run by ${supervisor.name}: stop it by ${supervisor.stop}. ` : "";
   });
@@ -66,7 +66,7 @@ export async function formatSupervisors(world: World, ensemble: Ensemble): Promi
  */
 export function checkSupervisors(
   { servers }: { readonly servers: readonly Supervised[] },
-  { stop }: Pick<Side, "stop">,
+  { commands: { stop } }: Pick<Ensemble, "commands">,
 ): Problem[] {
   if (!/\b(zkServer(\.sh)?|p?kill|killall)\b/.test(stop)) return [];
   return servers.flatMap(({ server, seen }) =>

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { mkdirSync, rmSync } from "node:fs";
 import { setTimeout as pause } from "node:timers/promises";
 import { gte } from "semver";
-import { connectZooKeeper } from "../../core/zookeeper/client/zkwire";
+import { connectZooKeeper } from "../../core/zookeeper/client/zkwire/connect";
 import { leaderOf } from "../../core/zookeeper/live/peers";
 import { Relay, type RelayOptions } from "../../core/zookeeper/live/relay";
 import { until } from "../lab/wait";

@@ -7,7 +7,7 @@ import { unread, walkLog } from "../../core/zookeeper/files/log";
 import { FRAME_BYTES } from "../../core/zookeeper/files/log-end";
 import { describeSnapshot } from "../../core/zookeeper/files/refit-snapshot";
 import { compactedPath, compactOffline } from "../../core/zookeeper/snapshot/offline-start";
-import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/side";
+import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/ensemble-of";
 import { inChunks, logOf, recorded } from "../unit/zookeeper/files/recorded";
 import { sshScene } from "./ssh-scene";
 import { releaseOf } from "./zookeeper";

@@ -4,10 +4,11 @@
  * always do.
  */
 import { join } from "node:path";
-import type { Endpoint, HostAccess } from "../../core/transports/contract";
-import { connectZooKeeper } from "../../core/zookeeper/client/zkwire";
+import type { HostAccess } from "../../core/transports/contract";
+import type { Server } from "../../core/zookeeper/ensemble";
 import { probeWrite } from "../../core/zookeeper/probe";
 import { makeAssets } from "../lab/assets";
+import { fakeEnsemble } from "../unit/world";
 import { loopback, startZooKeeper } from "./zookeeper";
 import { Ensemble } from "./zookeeper-ensemble";
 
@@ -15,8 +16,13 @@ const VERSION = "3.4.5";
 /** Enough to fetch the release first. */
 const SET_UP_MS = 300_000;
 
+function serverOn(name: string, clientPort: number): Server {
+  const hosts = { hostNames: [name], host: () => loopback() as HostAccess };
+  return fakeEnsemble("source", [name], { clientPort }).on(hosts).server(name);
+}
+
 let ensemble: Ensemble;
-let servers: Endpoint[];
+let servers: Server[];
 beforeAll(async () => {
   const { labPackages } = await makeAssets({ sourceVersion: VERSION }, () => undefined);
   const env = {
@@ -29,14 +35,14 @@ beforeAll(async () => {
   // Of three that start together, one may take itself for the leader. With this clock, it would never give up.
   await ensemble.start(ensemble.servers.slice(0, 2));
   await ensemble.start();
-  servers = ensemble.servers.map(({ host, clientPort }) => ({ host, port: clientPort }));
+  servers = ensemble.servers.map(({ host, clientPort }) => serverOn(host.name, clientPort));
 }, SET_UP_MS);
 afterAll(() => ensemble?.remove());
 
 test("servers that give out the same session ids pass", async () => {
   const ids = new Set<bigint>();
   for (const server of servers) {
-    const client = await connectZooKeeper(server);
+    const client = await server.connect();
     ids.add(client.session.sessionId);
     await client.close();
   }
@@ -47,7 +53,7 @@ test("servers that give out the same session ids pass", async () => {
 
 test("a server of another ensemble is found out", async () => {
   const other = await startZooKeeper("3.4.14");
-  const stranger = { host: { ...loopback(), name: "stranger" }, port: other.port };
+  const stranger = serverOn("stranger", other.port);
   await expect(probeWrite([...servers, stranger]).finally(() => other.stop())).rejects.toThrow(
     "stranger: a write acknowledged by the ensemble was not there 10 s later",
   );

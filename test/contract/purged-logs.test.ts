@@ -1,7 +1,7 @@
 /** A real server loses the log in which staging ended. The test stages again, as the same command does. */
 import { cpSync, rmSync } from "node:fs";
-import { connectZooKeeper } from "../../core/zookeeper/client/zkwire";
-import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/side";
+import { connectZooKeeper } from "../../core/zookeeper/client/zkwire/connect";
+import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/ensemble-of";
 import { bringTail } from "../../core/zookeeper/snapshot/bring-tail";
 import { copySet, type CopiedSet } from "../../core/zookeeper/snapshot/copy-set";
 import { sshScene } from "./ssh-scene";

@@ -18,7 +18,7 @@ server.listen(0, () => console.log(server.address().port));`;
 test("a large server counts as stopped as soon as nothing of it runs, and then its port is waited for", async () => {
   const large = spawn(process.execPath, ["-e", LARGE], { stdio: ["ignore", "pipe", "inherit"] });
   const port = Number(String(await once(large.stdout, "data")));
-  await stopServer(host, { clientPort: port, stop: "true" }, { atOnce: true });
+  await stopServer({ host, port }, "true", { kill: true });
   await host.script(`${AWAIT_PORT}\nawait_port "$1"`, [String(port)]);
   const next = createServer().listen(port);
   await once(next, "listening");

@@ -7,8 +7,10 @@ import { join } from "node:path";
 import { execute } from "../../core/engine/execute";
 import { Journal } from "../../core/engine/journal";
 import { moveTo, type ActiveSide } from "../../core/engine/operation";
-import { defineStep, handlersOf, runsOnce } from "../../core/zookeeper/define-step";
-import { connectZooKeeper, OPEN_ACL, type ZooKeeperClient } from "../../core/zookeeper/client/zkwire";
+import { z } from "zod";
+import { defineEnsembleStep, handlersOf, runsOnce } from "../../core/zookeeper/define-step";
+import { OPEN_ACL, type ZooKeeperClient } from "../../core/zookeeper/client/zkwire";
+import { connectZooKeeper } from "../../core/zookeeper/client/zkwire/connect";
 import { serviceHandlers } from "../../core/zookeeper/service/kinds";
 import { treeHandlers } from "../../core/zookeeper/tree/kinds";
 import { planTreeMove } from "../../core/zookeeper/tree/plan";
@@ -70,16 +72,19 @@ async function up({ meanwhile, digests }: Command = {}): Promise<string> {
   const ensembles = { source: ensembleAt("source", "old", old), target: ensembleAt("target", "new", next) };
   world.having({ ensemble: (side) => ensembles[side], treeRoots: () => [root] });
   for (const host of world.hosts.values()) host.dial = (port) => loopback().dial(port);
-  const fence = defineStep<object>({
+  const fence = defineEnsembleStep({
+    role: "fence",
+    params: z.object({}),
+    describe: () => ({ action: "fence" }),
     kind: "fake.fence",
     observe: runsOnce("fenced", "not fenced yet"),
     apply: async () => void (await meanwhile?.()),
   });
-  const steps = [fence.step({ id: "fence", host: "old", args: {}, says: "fence" })];
+  const steps = [fence.step({ ensemble: ensembles.source }, { id: "fence", params: {} })];
   const plan = planTreeMove({
     operation: moveTo("target"),
-    origin: ensembles.source,
-    destination: ensembles.target,
+    from: ensembles.source,
+    to: ensembles.target,
     roots: [root],
     excluded: [],
     fence: { check: [], stop: [{ phase: "fence", steps }] },

@@ -5,12 +5,8 @@ import { join } from "node:path";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { Refusal } from "../../core/engine/errors";
 import { compareTrees, dumpTree, endpointOn, loadTree, removeTree } from "../../core/zookeeper/tree";
-import {
-  connectZooKeeper,
-  type MultiOp,
-  type ZooKeeperClient,
-  serverAt,
-} from "../../core/zookeeper/client/zkwire";
+import type { MultiOp, ZooKeeperClient } from "../../core/zookeeper/client/zkwire";
+import { connectZooKeeper, serverAt } from "../../core/zookeeper/client/zkwire/connect";
 import { capture } from "../lab/shell";
 import { loopback, startZooKeeper, type ZooKeeper } from "./zookeeper";
 

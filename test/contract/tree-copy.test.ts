@@ -10,13 +10,8 @@ import {
 import type { CopyOptions } from "../../core/zookeeper/tree/options";
 import { Refusal } from "../../core/engine/errors";
 import { DialFailed } from "../../core/transports/contract";
-import {
-  OPEN_ACL,
-  connectZooKeeper,
-  type MultiOp,
-  type ZooKeeperClient,
-  serverAt,
-} from "../../core/zookeeper/client/zkwire";
+import { OPEN_ACL, type MultiOp, type ZooKeeperClient } from "../../core/zookeeper/client/zkwire";
+import { connectZooKeeper, serverAt } from "../../core/zookeeper/client/zkwire/connect";
 import { loopback, startZooKeeper, type ZooKeeper } from "./zookeeper";
 
 const OWNER = "owner:secret";

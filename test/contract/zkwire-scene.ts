@@ -1,9 +1,6 @@
 /** A real ZooKeeper server for one group of tests, and its clients. They are closed after the group's last test. */
-import {
-  connectZooKeeper,
-  type ConnectOptions,
-  type ZooKeeperClient,
-} from "../../core/zookeeper/client/zkwire";
+import type { ConnectOptions, ZooKeeperClient } from "../../core/zookeeper/client/zkwire";
+import { connectZooKeeper } from "../../core/zookeeper/client/zkwire/connect";
 import { loopback, startZooKeeper, type Version, type ZooKeeper } from "./zookeeper";
 
 export interface ZkwireScene {

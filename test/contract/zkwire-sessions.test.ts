@@ -8,9 +8,9 @@ import {
   Code,
   ConnectionLost,
   RequestTooLarge,
-  connectZooKeeper,
   type ZooKeeperClient,
 } from "../../core/zookeeper/client/zkwire";
+import { connectZooKeeper } from "../../core/zookeeper/client/zkwire/connect";
 import { RequestTimedOut, SessionExpired } from "../../core/zookeeper/client/zkwire/errors";
 import { rejection } from "./rejection";
 import { startSshd } from "./sshd";

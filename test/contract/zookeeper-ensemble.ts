@@ -12,7 +12,7 @@ import type { HostAccess, World } from "../../core/transports/contract";
 import { copySet } from "../../core/zookeeper/snapshot/copy-set";
 import { distribute } from "../../core/zookeeper/snapshot/distribute";
 import { compactOffline } from "../../core/zookeeper/snapshot/offline-start";
-import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/side";
+import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/ensemble-of";
 import { until } from "../lab/wait";
 import { freePort } from "./free-port";
 import { releaseOf } from "./zookeeper";

@@ -4,12 +4,8 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import type { Dialler } from "../../core/transports/contract";
-import {
-  connectZooKeeper,
-  KeeperError,
-  OPEN_ACL,
-  type ZooKeeperClient,
-} from "../../core/zookeeper/client/zkwire";
+import { KeeperError, OPEN_ACL, type ZooKeeperClient } from "../../core/zookeeper/client/zkwire";
+import { connectZooKeeper } from "../../core/zookeeper/client/zkwire/connect";
 import { SessionExpired } from "../../core/zookeeper/client/zkwire/errors";
 
 const SESSION = { sessionTimeoutMs: 20_000, requestTimeoutMs: 5_000 };

@@ -10,7 +10,7 @@ import { migration as zkDataMigration } from "../../core/resources/migration";
 import type { MigrationArgs } from "../../core/migration/args";
 import { isAsWanted, previewMigration } from "../../core/migration/preview";
 import { formatStatus, WRITES_GO_ON } from "../../core/migration/session/status";
-import { serviceCommand } from "../../core/zookeeper/side";
+import { serviceCommand } from "../../core/zookeeper/ensemble-of";
 import { backUpData } from "../../core/zookeeper/snapshot/back-up-data";
 import { undoGuard } from "../../core/zookeeper/snapshot/undo-guard";
 import { connectString, ZK_DATA_LOG_DIR } from "../lab/layout";

@@ -11,7 +11,7 @@ import { repoint as zkRepoint } from "../../core/resources/repoint";
 import { ensureEnsemble } from "../../core/migration/install";
 import { repointOrRollBack } from "../../core/migration/migration";
 import type { MigrationArgs } from "../../core/migration/args";
-import { serviceCommand } from "../../core/zookeeper/side";
+import { serviceCommand } from "../../core/zookeeper/ensemble-of";
 import { METRIKA_XML, query, untilWritable } from "../lab/clickhouse";
 import { modeOf, untilQuorum } from "../lab/old-zookeeper";
 import type { Arguments } from "../lab/arguments";

@@ -9,7 +9,7 @@ import { repointOrRollBack } from "../../core/migration/migration";
 import { previewMigration } from "../../core/migration/preview";
 import { standBy } from "../../core/migration/standby";
 import { formatProblem } from "../../core/engine/errors";
-import { serviceCommand } from "../../core/zookeeper/side";
+import { serviceCommand } from "../../core/zookeeper/ensemble-of";
 import { undoGuard } from "../../core/zookeeper/snapshot/undo-guard";
 import { query, untilWritable } from "../lab/clickhouse";
 import { ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec } from "../lab/layout";

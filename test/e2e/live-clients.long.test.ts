@@ -12,7 +12,7 @@ import type { MigrationArgs } from "../../core/migration/args";
 import { moveData, rollBack } from "../../core/migration/migration";
 import { directlyTo } from "../../core/transports/direct";
 import { probeSessionId } from "../../core/zookeeper/probe";
-import { serverAt } from "../../core/zookeeper/client/zkwire";
+import { serverAt } from "../../core/zookeeper/client/zkwire/connect";
 import { connectString, ZK_CLIENT_PORT, type HostSpec } from "../lab/layout";
 import { Scene } from "./direct/scene";
 import { write } from "./direct/tree";

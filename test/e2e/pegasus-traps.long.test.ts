@@ -5,8 +5,8 @@
 import type { MigrationArgs } from "../../core/migration/args";
 import { handlers } from "../../core/migration/session/handlers";
 import { copyTree, endpointOn } from "../../core/zookeeper/tree";
-import { serviceCommand } from "../../core/zookeeper/side";
-import { serverAt } from "../../core/zookeeper/client/zkwire";
+import { serviceCommand } from "../../core/zookeeper/ensemble-of";
+import { serverAt } from "../../core/zookeeper/client/zkwire/connect";
 import { PEGASUS_CONFIG, PEGASUS_ROOT, PEGASUS_RUN, PEGASUS_SERVICE, metaList } from "../lab/pegasus-hosts";
 import { untilQuorum } from "../lab/old-zookeeper";
 import { until } from "../lab/wait";

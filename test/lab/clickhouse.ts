@@ -6,7 +6,7 @@
 import { MigrationError } from "../../core/engine/errors";
 import { directlyTo } from "../../core/transports/direct";
 import { endpointOn, removeTree } from "../../core/zookeeper/tree";
-import { serverAt } from "../../core/zookeeper/client/zkwire";
+import { serverAt } from "../../core/zookeeper/client/zkwire/connect";
 import {
   configFiles,
   ENSEMBLE_FILES,

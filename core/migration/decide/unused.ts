@@ -15,7 +15,7 @@ export async function isUnused(context: Context): Promise<boolean> {
     desired.consumers.map((consumer) => mayHaveWritten(context, consumer, "target")),
   );
   if (work.includes(true)) return false;
-  const seen = await touchedSince(history.undoable, world, target);
+  const seen = await touchedSince(history.undoable, target);
   const gotAll = history.undoable && backUpData.isIn(history.undoable.plan);
   return gotAll ? seen === "untouched" : desired.consumers.length > 0;
 }

@@ -3,8 +3,7 @@ import { z } from "zod";
 import { ifReachable, MigrationError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { defineEnsembleStep, runsOnce } from "../../zookeeper/define-step";
-import type { Ensemble, Server } from "../../zookeeper/ensemble";
-import { formatServers } from "../../zookeeper/side";
+import { type Ensemble, type Server, formatServers } from "../../zookeeper/ensemble";
 
 /** @param via the host under which progress and the journal show this step. Old hosts may be gone for good. */
 export function disableSourceStep(ensemble: Ensemble, via: Server): Step {
@@ -28,7 +27,8 @@ export const disableSource = defineEnsembleStep({
       if (done && (await server.isDisabled())) return true;
       const why = done ? "its folders cannot be written" : found;
       throw new MigrationError(
-        "source-not-disabled", `${name}: could not be stopped and disabled: ${why}. Fix that, and run pulumi up again.`,
+        "source-not-disabled",
+        `${name}: could not be stopped and disabled: ${why}. Fix that, and run pulumi up again.`,
       );
     };
     const disabled = await Promise.all(ensemble.servers.map((one) => ifReachable(disable(one))));

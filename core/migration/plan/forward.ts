@@ -37,10 +37,7 @@ export async function observeForward(context: Context): Promise<ForwardFacts> {
   // This comes after the consumers. While we wait for them, other clients find the source again too.
   const source = world.ensemble("source");
   const target = world.ensemble("target");
-  const [ensemble, onTarget] = await Promise.all([
-    observeEnsemble(world, source),
-    observeEnsemble(world, target),
-  ]);
+  const [ensemble, onTarget] = await Promise.all([observeEnsemble(source), observeEnsemble(target)]);
   const [clients, ways, crossReferences] = await Promise.all([
     observeClients(world, desired, source),
     observeReachability(world, desired),

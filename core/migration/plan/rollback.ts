@@ -31,8 +31,8 @@ export async function planRollback(
   if (contradictions.length > 0) throw new Refusal(contradictions);
   const [from, to] = [world.ensemble("target"), world.ensemble("source")];
   const [target, source, consumers] = await Promise.all([
-    observeEnsemble(world, from),
-    observeEnsemble(world, to),
+    observeEnsemble(world.ensemble("target")),
+    observeEnsemble(world.ensemble("source")),
     observeConsumers(context, "source"),
   ]);
   const back = await STRATEGIES[wanted.strategy].observeRollback(context, { source, target });
@@ -58,7 +58,7 @@ export async function refuseNewClients({
 }: Pick<Context, "world" | "desired">): Promise<void> {
   const target = world.ensemble("target");
   const [facts, clients] = await Promise.all([
-    observeEnsemble(world, target),
+    observeEnsemble(target),
     observeClients(world, desired, target),
   ]);
   const problems = checkForeign(desired, foreignClients(facts, clients), "target");

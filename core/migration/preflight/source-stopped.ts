@@ -27,7 +27,7 @@ export async function checkSourceStopped(context: Context): Promise<Problem[]> {
   if (open.length === 0) return [];
   const changes = pendingMove ? undefined : await writesSinceLeft(context, "source");
   const written = changes?.length === 0 ? "No client has written there yet." : WRITES_STAY;
-  const stopIt = `${await formatSupervisors(world, source)}${stopAgainByHand(source)}`;
+  const stopIt = `${await formatSupervisors(source)}${stopAgainByHand(source)}`;
   return [
     {
       code: "source-serves-again",

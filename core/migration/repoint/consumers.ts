@@ -17,13 +17,13 @@ import type { World } from "../../transports/contract";
 import type { FromTo } from "../../zookeeper/define-step";
 import { addressOf } from "../../zookeeper/args";
 import { connectsFrom } from "../../zookeeper/observe";
-import type { Side } from "../../zookeeper/side";
 import type { Context } from "../context";
 import type { MigrationArgs } from "../args";
 import { argumentsOf } from "../args";
 import type { History } from "../decide/history";
 import type { Consumer } from "../../consumers/drivers";
 import { declaredBy, driverOf } from "../../consumers/drivers";
+import type { Ensemble } from "../../zookeeper/ensemble";
 
 /** Looks at every consumer before it goes to that side, all at the same time. */
 export function observeConsumers(context: Context, to: ActiveSide): Promise<ConsumerState[]> {
@@ -136,7 +136,7 @@ export function clientsOf(consumer: Consumer): { name: string; address: string }
 export async function observeClients(
   world: World,
   { consumers }: MigrationArgs,
-  { clientPort }: Side,
+  { clientPort }: Ensemble,
 ): Promise<ReadonlyMap<string, string | undefined>> {
   const ofHosts = await Promise.all(
     consumers.flatMap(clientsOf).map(async ({ name, address }) => {

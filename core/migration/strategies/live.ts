@@ -5,13 +5,12 @@
  * The rollback is the same in the other direction. If the side that is left has no leader any more, or a host cannot
  * be reached, the rollback is by snapshot.
  */
-import type { Problem } from "../../engine/errors";
-import { Refusal } from "../../engine/errors";
+import { type Problem, Refusal } from "../../engine/errors";
+import { formatServers } from "../../zookeeper/ensemble";
 import { checkSecurePorts, checkQuorumPorts, checkQuotas, checkTree } from "../../zookeeper/live/check-live";
 import { checkReservedAddress } from "../../zookeeper/live/check-reserved-address";
 import { formatEndingSessions } from "../../zookeeper/live/kept-sessions";
 import { checkFirewalls } from "../../zookeeper/live/port-rule";
-import { formatServers } from "../../zookeeper/side";
 import type { MigrationArgs } from "../args";
 import type { Context } from "../context";
 import { describeNewest, checkSource, oncePerObservation, reviewTree, snapshot } from "./snapshot";

@@ -2,18 +2,15 @@
  * Moves the whole ensemble by snapshot and log (`core/zookeeper/snapshot/`). The source is stopped, or keeps serving
  * others without the consumers.
  */
-import type { Problem } from "../../engine/errors";
-import { Refusal } from "../../engine/errors";
+import { type Problem, Refusal } from "../../engine/errors";
 import type { Plan } from "../../engine/step";
-import { namesIn, type Ensemble } from "../../zookeeper/ensemble";
+import { namesIn, type Ensemble, formatServers } from "../../zookeeper/ensemble";
 import { BrokenFile } from "../../zookeeper/files/broken-file";
 import { parseFileName } from "../../zookeeper/files/file-name";
 import { describeSnapshot } from "../../zookeeper/files/refit-snapshot";
 import type { TreeSummary } from "../../zookeeper/files/tree-summary";
 import { unpacked } from "../../zookeeper/files/unpack";
-import type { SeenServer } from "../../zookeeper/observe";
-import { countZnodes } from "../../zookeeper/observe";
-import { formatServers } from "../../zookeeper/side";
+import { type SeenServer, countZnodes } from "../../zookeeper/observe";
 import { checkLogins } from "../../zookeeper/snapshot/check-logins";
 import { targetOf, type Donor } from "../../zookeeper/snapshot/move";
 import { chooseServing, checkFolders } from "../../zookeeper/snapshot/observe";

@@ -50,8 +50,8 @@ export function planPart(
   return {
     ...planTreeMove({
       operation: moveTo(route.to),
-      origin: from,
-      destination: to,
+      from,
+      to,
       silent,
       roots,
       excluded,

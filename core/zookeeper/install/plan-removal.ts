@@ -1,10 +1,9 @@
 /** Plans the removal of an ensemble: stop the followers, then the leader, then remove what was installed. Pure. */
 import type { Plan, Stage } from "../../engine/step";
 import type { EnsembleArgs } from "../args";
-import type { Ensemble } from "../ensemble";
+import { type Ensemble, formatServers } from "../ensemble";
 import type { EnsembleFacts } from "../observe";
 import { stopStep } from "../service/stop";
-import { formatServers } from "../side";
 import { removeStep } from "./remove";
 
 /** @param ensemble without the hosts that are gone */

@@ -4,7 +4,7 @@
  */
 import { ifReachable, type Problem } from "../../engine/errors";
 import type { EnsembleArgs } from "../args";
-import { askPatiently, RESERVED_ADDRESS } from "../ask";
+import { RESERVED_ADDRESS } from "../ask";
 import type { Ensemble } from "../ensemble";
 
 export async function checkReservedAddress(
@@ -15,7 +15,7 @@ export async function checkReservedAddress(
     source.servers.map(async (server) => {
       const [usual, reserved] = await Promise.all([
         ifReachable(server.status()),
-        ifReachable(askPatiently({ ...server.endpoint, address: RESERVED_ADDRESS })),
+        ifReachable(server.status({ address: RESERVED_ADDRESS })),
       ]);
       if (usual?.kind !== "serving" || reserved?.kind === "serving") return [];
       return { where: server.name, found: `a server that does not answer at ${RESERVED_ADDRESS}` };

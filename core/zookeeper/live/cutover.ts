@@ -9,8 +9,8 @@ import { Refusal } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { highestZxid } from "../ask";
 import { defineMoveStep, runsOnce } from "../define-step";
+import { knowsContainers } from "../ensemble";
 import { reachesServer } from "../files/choose-set";
-import { knowsContainers } from "../side";
 import type { MoveArgs, MoveFacts } from "../snapshot/move";
 import { fencedByParam, fenceIds, reachedBefore, tail, tailResult } from "../snapshot/tail";
 import { keptIn } from "./kept-sessions";
@@ -47,7 +47,7 @@ export const cutover = defineMoveStep({
     const ended = await relay.endSessions(keptIn(context));
     say(`${relay.progress().verified} transactions came out the same; ${ended} sessions ended`);
     await endRelay(world);
-    const zxid = (await highestZxid(world, to)) ?? lastZxid;
+    const zxid = highestZxid(await to.status()) ?? lastZxid;
     return { lastZxid: lastZxid.toString(), zxid: zxid.toString(), end };
   },
 });

@@ -7,9 +7,8 @@ import { z } from "zod";
 import { Refusal } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { defineMoveStep } from "../define-step";
-import { observersIn } from "../ensemble";
+import { observersIn, knowsContainers } from "../ensemble";
 import { isQuorumDown } from "../service/quorum";
-import { knowsContainers } from "../side";
 import type { MoveArgs, MoveFacts } from "../snapshot/move";
 import { namesParam } from "../snapshot/params";
 import { tail } from "../snapshot/tail";
@@ -78,7 +77,7 @@ export const followOrigin = defineMoveStep({
     };
   },
   async apply(context) {
-    const { world, params, say } = context;
+    const { params, say } = context;
     const from = context.from.with({ observers: params.fromObservers });
     const relay = await ensureRelay(context);
     const failed = relay.ended();
@@ -92,7 +91,7 @@ export const followOrigin = defineMoveStep({
       if (relay.isReady && progress.behind <= NEXT_TO_NOTHING)
         return relay.prepareFinish(from.server(params.donor));
       // The run continues after the fence, so the rest is in the log.
-      if (!relay.isReady && (await isQuorumDown(world, from))) return;
+      if (!relay.isReady && (await isQuorumDown(from))) return;
       if (progress.behind < nearest.behind) nearest = { behind: progress.behind, at: now };
       if (now > nearest.at + PATIENCE_MS) throw tooSlow(progress);
       if (now < said.at + SAY_EVERY_MS) continue;

@@ -16,7 +16,7 @@ import type { HostAccess } from "../../transports/contract";
 import { connectionsOf } from "../../transports/sockets";
 import { defineMoveStep, runsOnce, type FromTo } from "../define-step";
 import { readOwnAddresses, resolveServers } from "../named-servers";
-import { formatServers } from "../side";
+import { formatServers } from "../ensemble";
 import { FIREWALL } from "./firewall";
 
 /** How a consumer is redirected. Its servers keep the old addresses until they are repointed. */

@@ -39,7 +39,7 @@ export async function ensureRelay(context: ContextOf<typeof relayParams, FromTo>
   const running = runningRelay(world);
   if (running) return running;
   const seed = BigInt(result(stage).lastZxid);
-  const [from, to] = await Promise.all([peersOf(world, context.from), peersOf(world, context.to)]);
+  const [from, to] = await Promise.all([peersOf(context.from), peersOf(context.to)]);
   const relay = await Relay.start({ from, to, seed, knowsContainers: params.knowsContainers });
   relays.set(world.ending, relay);
   relay.ended().catch(() => relays.get(world.ending) === relay && relays.delete(world.ending));
@@ -56,8 +56,8 @@ export async function endRelay(world: World): Promise<void> {
  * Each server's own configuration says where to join it when it leads. For a stopped server, we read another server's
  * configuration.
  */
-async function peersOf(world: World, ensemble: Ensemble): Promise<Peer[]> {
-  const { servers } = await observeEnsemble(world, ensemble);
+async function peersOf(ensemble: Ensemble): Promise<Peer[]> {
+  const { servers } = await observeEnsemble(ensemble);
   const config = servers.find(({ seen }) => (seen?.config.size ?? 0) > 0)?.seen?.config;
   return Promise.all(
     servers.map(async ({ server: { name }, seen }) => {

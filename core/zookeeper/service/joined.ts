@@ -6,15 +6,13 @@ import { waitFor } from "../../engine/wait";
 import { defineEnsembleStep, nameParam } from "../define-step";
 import type { Mode } from "../client/fourlw";
 import { parseMntr } from "../client/fourlw";
-import { namesIn, type Ensemble } from "../ensemble";
-import { ensembleFrom } from "../ensemble-of";
-import type { Server, Side } from "../side";
+import { namesIn, type Ensemble, type Server } from "../ensemble";
 
 /** @param via the host under which progress and the journal show this step */
-export function joinedStep(side: Side, via: Server, timeoutMs: number): Step {
-  const servers = namesIn(side);
+export function joinedStep(ensemble: Ensemble, via: Pick<Server, "name">, timeoutMs: number): Step {
+  const servers = namesIn(ensemble);
   return joined.step(
-    { ensemble: ensembleFrom(side) },
+    { ensemble },
     { id: `joined ${servers.join(" ")}`, host: via.name, params: { servers, timeoutMs } },
   );
 }
@@ -30,7 +28,10 @@ export const joined = defineEnsembleStep({
   async apply({ ensemble, params: { servers, timeoutMs } }) {
     const observation = await waitFor(() => haveJoined(ensemble.only(servers)), { timeoutMs });
     if (!observation.done)
-      throw new MigrationError("server-not-joined", `${observation.found}. Check the servers' logs for the reason.`);
+      throw new MigrationError(
+        "server-not-joined",
+        `${observation.found}. Check the servers' logs for the reason.`,
+      );
   },
 });
 

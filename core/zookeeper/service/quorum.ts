@@ -2,10 +2,8 @@
 import { MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
-import type { World } from "../../transports/contract";
 import { isLed, runs, formatEach, type Answered } from "../ask";
-import { ensembleFrom } from "../ensemble-of";
-import { quorumOf, type Ensemble } from "../side";
+import type { Ensemble } from "../ensemble";
 
 /** Two servers of 3.4.14 were seen to take 42 s when the third was dead. That is more than one initLimit. */
 const LEADER_TIMEOUT_MS = 120_000;
@@ -13,30 +11,31 @@ const LEADER_TIMEOUT_MS = 120_000;
 const SETTLES_WITHIN_MS = 10_000;
 
 /** Whether the servers can accept writes. If enough of them may be running, we wait for an election to end. */
-export async function servesWithQuorum(world: World, ensemble: Ensemble): Promise<boolean> {
-  const { serves } = await waitFor(() => findQuorum(world, ensemble, mayRun), {
+export async function servesWithQuorum(ensemble: Ensemble): Promise<boolean> {
+  const { serves } = await waitFor(() => findQuorum(ensemble, mayRun), {
     timeoutMs: SETTLES_WITHIN_MS,
   });
   return serves;
 }
 
 /** Only waits for servers that are known to run, because this wait is long and a dead host looks like a slow server. */
-export async function waitForLeader(world: World, ensemble: Ensemble): Promise<void> {
-  const observation = await waitFor(() => findQuorum(world, ensemble, runs), {
+export async function waitForLeader(ensemble: Ensemble): Promise<void> {
+  const observation = await waitFor(() => findQuorum(ensemble, runs), {
     timeoutMs: LEADER_TIMEOUT_MS,
   });
   if (!observation.done) {
     throw new MigrationError(
-      "leader-not-elected", `${observation.found} ${LEADER_TIMEOUT_MS / 1000} s after the start, expected a leader. Check the servers' logs for the reason.`,
+      "leader-not-elected",
+      `${observation.found} ${LEADER_TIMEOUT_MS / 1000} s after the start, expected a leader. Check the servers' logs for the reason.`,
     );
   }
 }
 
 /** Whether so many servers are known to be down that the others are no quorum. */
-export async function isQuorumDown(world: World, ensemble: Ensemble): Promise<boolean> {
-  const answers = await ensembleFrom(ensemble, world).voters.status({ quick: true });
+export async function isQuorumDown(ensemble: Ensemble): Promise<boolean> {
+  const answers = await ensemble.voters.status({ quick: true });
   const maybeUp = answers.filter((one) => mayRun(one) || one.answer === undefined);
-  return maybeUp.length < quorumOf(ensemble);
+  return maybeUp.length < ensemble.quorum;
 }
 
 /**
@@ -44,12 +43,11 @@ export async function isQuorumDown(world: World, ensemble: Ensemble): Promise<bo
  * majority is started, there is nothing to wait for: the others are started later, or cannot be started.
  */
 async function findQuorum(
-  world: World,
   ensemble: Ensemble,
   isStarted: (one: Answered) => boolean,
 ): Promise<Observation & { readonly serves: boolean }> {
-  const answers = await ensembleFrom(ensemble, world).voters.status({ quick: true });
-  const quorum = quorumOf(ensemble);
+  const answers = await ensemble.voters.status({ quick: true });
+  const quorum = ensemble.quorum;
   const serves = answers.filter(isLed).length >= quorum;
   const done = serves || answers.filter(isStarted).length < quorum;
   return { done, found: formatEach(answers), serves };

@@ -16,9 +16,7 @@ import { waitFor } from "../../engine/wait";
 import { defineEnsembleStep, nameParam, runsOnce, versionParam, type ContextOf } from "../define-step";
 import { isLead, isLed, runs, formatAnswer, formatEach } from "../ask";
 import { namesIn, observersIn, type Ensemble, type Server, type ServerStatus } from "../ensemble";
-import { ensembleFrom } from "../ensemble-of";
 import { probeSessionId } from "../probe";
-import type { Side } from "../side";
 import { servesWithQuorum } from "./quorum";
 
 const params = z.object({
@@ -35,13 +33,13 @@ const params = z.object({
 type Context = ContextOf<typeof params, { readonly ensemble: Ensemble }>;
 
 /** For servers that a plan has started. Empty if their ids cannot be the same. */
-export function sessionIdsSteps(side: Side, follows?: boolean): Step[] {
-  return stepsFor(sessionIds, ensembleFrom(side), follows);
+export function sessionIdsSteps(ensemble: Ensemble, follows?: boolean): Step[] {
+  return stepsFor(sessionIds, ensemble, follows);
 }
 
 /** For servers that a plan is about to stop. If it is undone, this runs after they were started again. */
-export function sessionIdsOnUndoSteps(side: Side): Step[] {
-  return stepsFor(sessionIdsOnUndo, ensembleFrom(side));
+export function sessionIdsOnUndoSteps(ensemble: Ensemble): Step[] {
+  return stepsFor(sessionIdsOnUndo, ensemble);
 }
 
 function stepsFor(kind: typeof sessionIds, ensemble: Ensemble, follows?: boolean): Step[] {
@@ -83,8 +81,7 @@ export const sessionIdsOnUndo = defineEnsembleStep({
   observe: async () => ({ done: true, found: "nothing to do" }),
   apply: async () => undefined,
   undo: restartFollowers,
-  canSkipUndo: ({ world, ensemble, params: { observers } }) =>
-    servesWithQuorum(world, ensemble.with({ observers })),
+  canSkipUndo: ({ ensemble, params: { observers } }) => servesWithQuorum(ensemble.with({ observers })),
 });
 
 const JOIN_TIMEOUT_MS = 120_000;
@@ -101,7 +98,8 @@ async function restartFollowers(context: Context): Promise<void> {
     const { done, found } = await waitFor(observe, { timeoutMs: JOIN_TIMEOUT_MS });
     if (!done)
       throw new MigrationError(
-        "follower-not-rejoined", `${name}: ${found} ${JOIN_TIMEOUT_MS / 1000} s after its restart. Check its log.`,
+        "follower-not-rejoined",
+        `${name}: ${found} ${JOIN_TIMEOUT_MS / 1000} s after its restart. Check its log.`,
       );
   }
 }

@@ -5,55 +5,57 @@
 import { CommandFailed, MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
-import type { HostAccess } from "../../transports/contract";
 import { isListening } from "../../transports/sockets";
-import { askPatiently, formatAnswer } from "../ask";
+import { formatAnswer, runs } from "../ask";
 import { enableServer, enableWhileClosed } from "../disable";
-import type { Service } from "./service";
+import type { Server, StartOptions } from "../ensemble";
 import { AWAIT_PORT } from "./stop-server";
 
 const START_TIMEOUT_MS = 60_000;
 
-export async function startServer(host: HostAccess, service: Service): Promise<void> {
-  await (service.follows ? enableWhileClosed : enableServer)(host, service);
-  if ((await isStarted(host, service)).done) return;
+export async function startServer(server: Server, { follows }: StartOptions = {}): Promise<void> {
+  const { host, endpoint, ensemble } = server;
+  await (follows ? enableWhileClosed(endpoint, ensemble) : enableServer(host, ensemble));
+  if ((await observeStarted(server)).done) return;
   // A daemon must not keep our channel open. Its output goes to its own logs.
-  const start = `${FORGET_DEAD}\n${AWAIT_PORT}\nawait_port "$2"\n{\n${service.start}\n} >/dev/null 2>&1 </dev/null`;
+  const start = `${FORGET_DEAD}\n${AWAIT_PORT}\nawait_port "$2"\n{\n${ensemble.commands.start}\n} >/dev/null 2>&1 </dev/null`;
   let failed: Error | undefined;
   const command = host
-    .command(start, [service.dataDir, String(service.clientPort)], { timeoutMs: START_TIMEOUT_MS })
-    .catch((failure: Error) => unlessStarted(host, service, failure))
+    .command(start, [ensemble.dataDir, String(endpoint.port)], { timeoutMs: START_TIMEOUT_MS })
+    .catch((failure: Error) => unlessStarted(server, failure))
     .catch((failure: Error) => void (failed = failure));
   // We check while the command still runs, because zkServer.sh sleeps for a second. If it fails, we stop waiting.
   const observation = await waitFor(
     () => {
       if (failed) throw failed;
-      return isStarted(host, service);
+      return observeStarted(server);
     },
     { timeoutMs: START_TIMEOUT_MS },
   );
   await command;
   if (!observation.done) {
     throw new MigrationError(
-      "server-start-timeout", `${host.name}: ${observation.found} ${START_TIMEOUT_MS / 1000} s after "${service.start}". Check the server's log.`,
+      "server-start-timeout",
+      `${host.name}: ${observation.found} ${START_TIMEOUT_MS / 1000} s after "${ensemble.commands.start}". Check the server's log.`,
     );
   }
 }
 
 /** If a supervisor was faster, the start command fails although the server runs. */
-async function unlessStarted(
-  host: HostAccess,
-  { clientPort, dataDir, start }: Service,
-  failure: Error,
-): Promise<void> {
+async function unlessStarted({ host, endpoint, ensemble }: Server, failure: Error): Promise<void> {
+  const {
+    dataDir,
+    commands: { start },
+  } = ensemble;
   const hasStarted = async () => {
     const { stdout } = await host.script(`${RUNS}\n! runs "$1" || echo yes`, [dataDir]);
-    return stdout.trim() === "yes" || (await isListening({ host, port: clientPort }));
+    return stdout.trim() === "yes" || (await isListening(endpoint));
   };
   if (!(failure instanceof CommandFailed)) throw failure;
   if (await hasStarted()) return;
   throw new MigrationError(
-    "server-start-failed", `${host.name}: "${start}" ended with exit code ${failure.exitCode}, and no server runs. Check the server's log, or run it there by hand.`,
+    "server-start-failed",
+    `${host.name}: "${start}" ended with exit code ${failure.exitCode}, and no server runs. Check the server's log, or run it there by hand.`,
     { cause: failure },
   );
 }
@@ -71,7 +73,7 @@ const FORGET_DEAD = `
 ${RUNS}
 [ ! -s "$1/zookeeper_server.pid" ] || runs "$1" || rm -f "$1/zookeeper_server.pid"`;
 
-export async function isStarted(host: HostAccess, { clientPort }: Service): Promise<Observation<never>> {
-  const answer = await askPatiently({ host, port: clientPort });
-  return { done: answer.kind === "serving" || answer.kind === "notServing", found: formatAnswer(answer) };
+export async function observeStarted(server: Server): Promise<Observation<never>> {
+  const answer = await server.status();
+  return { done: runs({ answer }), found: formatAnswer(answer) };
 }

@@ -2,13 +2,8 @@
 import { z } from "zod";
 import type { Step } from "../../engine/step";
 import { defineServerStep } from "../define-step";
-import type { HostAccess } from "../../transports/contract";
-import { formatAnswer, runs } from "../ask";
-import { disableServer } from "../disable";
-import { ensembleFrom } from "../ensemble-of";
-import type { Server, Side } from "../side";
-import type { Service } from "./service";
-import { stopServer } from "./stop-server";
+import type { Server, Ensemble } from "../ensemble";
+import { observeStarted } from "./start-server";
 
 const params = z.object({
   /** Whether it follows the other ensemble live. */
@@ -19,8 +14,12 @@ const params = z.object({
   servesOthers: z.boolean().optional(),
 });
 
-export function startStep(side: Side, { name }: Server, how: z.output<typeof params> = {}): Step {
-  const server = ensembleFrom(side).server(name);
+export function startStep(
+  ensemble: Ensemble,
+  { name }: Pick<Server, "name">,
+  how: z.output<typeof params> = {},
+): Step {
+  const server = ensemble.server(name);
   return start.step({ server }, { id: `start ${name}`, params: how, lasting: true });
 }
 
@@ -32,19 +31,7 @@ export const start = defineServerStep({
     action: ownFiles ? "start on its own files" : "start",
     undo: servesOthers ? undefined : "stop",
   }),
-  async observe({ server }) {
-    const answer = await server.status();
-    return { done: runs({ answer }), found: formatAnswer(answer) };
-  },
+  observe: ({ server }) => observeStarted(server),
   apply: ({ server, params: { follows } }) => server.start({ follows }),
   undo: ({ server }) => server.stop({ disable: true }),
 });
-
-/** In this order, so that no supervisor starts the server again. */
-export async function disableAndStop(
-  host: HostAccess,
-  server: Service & { readonly alone?: boolean },
-): Promise<void> {
-  await disableServer(host, { ...server, alone: server.alone ?? false });
-  await stopServer(host, server);
-}

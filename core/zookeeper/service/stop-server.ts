@@ -6,7 +6,6 @@ import { MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import type { Endpoint, HostAccess } from "../../transports/contract";
 import { listenersOn, SOCKETS } from "../../transports/sockets";
-import type { Service } from "./service";
 
 const STOP_SECONDS = 60;
 
@@ -19,20 +18,21 @@ interface How {
    *
    * @default false
    */
-  readonly atOnce?: boolean;
+  readonly kill?: boolean;
 }
 
 /** Stops the server and waits until every process that listened is gone. */
 export async function stopServer(
-  host: HostAccess,
-  service: Pick<Service, "clientPort" | "stop">,
-  { seconds = STOP_SECONDS, atOnce = false }: How = {},
+  { host, port }: Endpoint<HostAccess>,
+  command: string,
+  { seconds = STOP_SECONDS, kill = false }: How = {},
 ): Promise<void> {
-  const args = [String(service.clientPort), service.stop, String(seconds), atOnce ? "kill" : ""];
+  const args = [String(port), command, String(seconds), kill ? "kill" : ""];
   const { stdout } = await host.command(STOP_SERVER, args, { timeoutMs: (seconds + 30) * 1000 });
   if (stdout.trim() === "") return;
   throw new MigrationError(
-    "server-still-runs", `${host.name}: still runs ${seconds} s after "${service.stop}": ${stdout.trim().replaceAll("\n", "; ")}`,
+    "server-still-runs",
+    `${host.name}: still runs ${seconds} s after "${command}": ${stdout.trim().replaceAll("\n", "; ")}`,
   );
 }
 

@@ -8,9 +8,7 @@ import type { Observation, Step } from "../../engine/step";
 import type { ContextOf } from "../define-step";
 import { defineServerStep, nameParam, stepIdParam, zxidParam } from "../define-step";
 import { enableByHand } from "../disable";
-import { observersIn, type Server } from "../ensemble";
-import { ensembleFrom } from "../ensemble-of";
-import type { Side } from "../side";
+import { observersIn, type Server, type Ensemble } from "../ensemble";
 import { hasBackup } from "../snapshot/backup";
 import { isQuorumDown, servesWithQuorum, waitForLeader } from "./quorum";
 import { PATIENCE_MS } from "./stopped";
@@ -38,8 +36,8 @@ type How = Omit<z.output<typeof params>, "observers">;
 type Context = ContextOf<typeof params, { readonly server: Server }>;
 
 /** The server may start again when its host boots. So we keep checking until the plan itself starts it. */
-export function stopStep(side: Side, { name }: Pick<Server, "name">, how: How): Step {
-  const server = ensembleFrom(side).server(name);
+export function stopStep(ensemble: Ensemble, { name }: Pick<Server, "name">, how: How): Step {
+  const server = ensemble.server(name);
   return stop.step(
     { server },
     {
@@ -54,8 +52,8 @@ export function stopStep(side: Side, { name }: Pick<Server, "name">, how: How): 
  * Stops one server of the ensemble that is left, and keeps it from starting again. Undoing this starts it, and
  * waits for a leader once a majority is started.
  */
-export function fenceStep(side: Side, server: Pick<Server, "name">, how: How = {}): Step {
-  return stopStep(side, server, { ...how, disable: true });
+export function fenceStep(ensemble: Ensemble, server: Pick<Server, "name">, how: How = {}): Step {
+  return stopStep(ensemble, server, { ...how, disable: true });
 }
 
 export function stopId({ name }: Pick<Server, "name">): string {
@@ -79,9 +77,9 @@ export const stop = defineServerStep({
     return answer.kind === "serving" ? { zxid: answer.zxid.toString() } : {};
   },
   async undo(context) {
-    const { world, server, run } = context;
+    const { server, run } = context;
     const { disable } = context.params;
-    const { dataDir, dataLogDir, servers, start } = server.ensemble;
+    const { dataDir, dataLogDir, servers, commands } = server.ensemble;
     try {
       if (!disable && (await hasBackup(server.host, { dataDir, dataLogDir, run })))
         throw new MigrationError(
@@ -91,27 +89,27 @@ export const stop = defineServerStep({
       await server.start();
     } catch (error) {
       if (!disable || !(error instanceof HostUnreachable)) throw error;
-      const byHand = `${enableByHand({ dataDir, dataLogDir, alone: servers.length === 1 })} && ${start}`;
+      const byHand = `${enableByHand({ dataDir, dataLogDir, alone: servers.length === 1 })} && ${commands.start}`;
       throw new HostUnreachable(error.host, {
         code: "undo-start-host-unreachable",
         reason: error.reason,
         fix: `${error.fix} Then start its server there:\n  ${byHand}`,
       });
     }
-    await waitForLeader(world, ensembleIn(context));
+    await waitForLeader(ensembleIn(context));
   },
   // One server may be missing if the others serve. Its host may be gone for good.
-  canSkipUndo: (context) => servesWithQuorum(context.world, ensembleIn(context)),
+  canSkipUndo: (context) => servesWithQuorum(ensembleIn(context)),
 });
 
 async function stayedStopped(context: Context): Promise<Observation<never>> {
-  const { world, server, has, applied, say } = context;
+  const { server, has, applied, say } = context;
   const { kill, disable, mayBeLostAfter } = context.params;
   const observed = server.observeStopped(kill ? PATIENCE_MS.cutover : PATIENCE_MS.step);
   const now = await ifReachable(observed);
   // For servers that nobody can see, it is enough that they cannot serve by themselves.
   const mayBeLost = mayBeLostAfter !== undefined && has(mayBeLostAfter);
-  if (!now && mayBeLost && (await isQuorumDown(world, ensembleIn(context))))
+  if (!now && mayBeLost && (await isQuorumDown(ensembleIn(context))))
     return { done: true, found: "out of reach, and the others are down", outOfReach: true };
   if (!now?.done || !disable || (await server.isDisabled())) return observed;
   if (!applied) return { done: false, found: "stopped, but free to start: it may have run since" };

@@ -5,12 +5,12 @@
  * hosts. A server that hangs, or is behind a firewall, is silent although it runs.
  */
 import { setTimeout as pause } from "node:timers/promises";
-import { ifReachable, MigrationError } from "../../engine/errors";
+import { ifReachable } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import type { Endpoint, HostAccess } from "../../transports/contract";
 import { formatEndpoint } from "../../transports/contract";
-import { ask, parseSrvr } from "../client/fourlw";
+import { askOnce, type Reply } from "../client/ask-server";
 import { listenersOn } from "../../transports/sockets";
 import type { HostsByName } from "../ensemble";
 import { redirectedAway } from "../live/redirect";
@@ -30,16 +30,6 @@ export const PATIENCE_MS = {
 
 /** The kernel accepts connections for a killed server until it has freed its memory. */
 const PORT_FREED_WITHIN_MS = 3000;
-
-/** What came back from an address that did not refuse the connection. */
-export interface Reply {
-  /** `10.0.0.11:2181, asked from zk-old2` */
-  readonly at: string;
-  /** Whether anything was said. If not, the connection was only accepted. */
-  readonly answers: boolean;
-  /** The last zxid, if the server serves. */
-  readonly zxid?: bigint;
-}
 
 /**
  * @param patienceMs one of {@link PATIENCE_MS}. With `cutover`, a connection that is only accepted does not count: the
@@ -108,27 +98,4 @@ function neighboursOf(world: HostsByName, name: string): HostAccess[] {
   const at = names.indexOf(name);
   const neighbours = new Set([names.at(at - 1), names[(at + 1) % names.length]]);
   return [...neighbours].flatMap((one) => (one === undefined || one === name ? [] : [world.host(one)]));
-}
-
-/** @returns undefined if no connection was made */
-async function askOnce(server: Endpoint, timeUp: Promise<unknown>): Promise<Reply | undefined> {
-  const { host } = server;
-  const at = `${formatEndpoint(server)}, asked from ${host.name}`;
-  let connected = false;
-  const dial: typeof host.dial = async (port, address) => {
-    const socket = await host.dial(port, address);
-    connected = true;
-    return socket;
-  };
-  const over = new AbortController();
-  const watched = { ...server, host: { name: host.name, address: host.address, dial } };
-  const asked = ask(watched, "srvr", { signal: over.signal }).catch((error: unknown) => {
-    if (error instanceof MigrationError) return undefined;
-    throw error;
-  });
-  const answer = await Promise.race([asked, timeUp.then(() => undefined)]);
-  over.abort();
-  if (!connected) return undefined;
-  const zxid = answer?.kind === "answered" ? parseSrvr(answer.text).zxid : undefined;
-  return { at, answers: answer !== undefined && answer.kind !== "silent", zxid };
 }

@@ -113,7 +113,7 @@ async function keepOnlyCopy(context: Context): Promise<void> {
   const { world, server } = context;
   const other = world.ensemble(server.ensemble.side === "source" ? "target" : "source");
   const from = other.with({ observers: context.params.fromObservers });
-  if (!(await isComplete(context)) || (await servesWithQuorum(world, from))) return;
+  if (!(await isComplete(context)) || (await servesWithQuorum(from))) return;
   throw new MigrationError(
     "only-copy-kept",
     `${server.name}:${server.folders.data}/version-2 keeps what was brought there: the ensemble that it was taken from does not ` +

@@ -6,14 +6,13 @@ import { setTimeout as pause } from "node:timers/promises";
 import { defineProblem, formatSome, ifReachable, type Problem } from "../../engine/errors";
 import type { Endpoint, HostAccess } from "../../transports/contract";
 import { connectionsOf } from "../../transports/sockets";
-import type { Ensemble } from "../ensemble";
+import { type Ensemble, formatServers } from "../ensemble";
 import { parseFileName } from "../files/file-name";
 import { judgeSnapshot, type SnapshotVisitor } from "../files/snapshot";
 import { changesOf } from "../files/txn";
 import { OpCode } from "../files/txn-types";
 import { unpacked } from "../files/unpack";
 import type { EnsembleFacts } from "../observe";
-import { formatServers } from "../side";
 import { listFiles, type Folders } from "./judge-files";
 import { walkLogs } from "./walk-logs";
 

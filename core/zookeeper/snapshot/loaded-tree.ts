@@ -91,11 +91,10 @@ async function compareWritten(host: HostAccess, path: string, expected: TreeSums
 
 /** Compares the tree in the leader's memory, for servers that write nothing about what they loaded. */
 export async function compareServed(
-  world: World,
   ensemble: Ensemble,
   expected: TreeSums,
 ): Promise<{ readonly leader: string; readonly isRead: boolean; readonly problems: readonly Problem[] }> {
-  const { leader, tree } = await readLeader(world, ensemble);
+  const { leader, tree } = await readLeader(ensemble);
   if (!tree) return { leader: leader.name, isRead: false, problems: [] };
   const problems = compareSums(`${leader.name}, in memory`, tree, expected);
   return { leader: leader.name, isRead: true, problems };

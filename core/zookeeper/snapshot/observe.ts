@@ -7,10 +7,9 @@
  */
 import { posix } from "node:path";
 import { defineProblem, type Problem } from "../../engine/errors";
-import type { Ensemble, Member } from "../ensemble";
+import { type Ensemble, type Member, quorumOf } from "../ensemble";
 import { showZxid } from "../files/file-name";
 import type { EnsembleFacts, ServerFacts } from "../observe";
-import { quorumOf } from "../side";
 import { judgeFiles, type Folders } from "./judge-files";
 import type { Donor } from "./move";
 
@@ -55,7 +54,7 @@ function leaderWithQuorum(facts: EnsembleFacts): ServerFacts | undefined {
   const serving = facts.servers.filter(
     ({ server, seen }) => !server.observer && seen?.answer.kind === "serving",
   );
-  if (serving.length < quorumOf({ servers: facts.servers.map(({ server }) => server) })) return undefined;
+  if (serving.length < quorumOf(facts.servers.map(({ server }) => server))) return undefined;
   return facts.servers.find(({ server }) => server.name === facts.leader?.name);
 }
 

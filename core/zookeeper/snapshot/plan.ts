@@ -20,7 +20,7 @@
  */
 import { moveTo } from "../../engine/operation";
 import type { Plan, Stage, Step } from "../../engine/step";
-import type { Ensemble, Server } from "../ensemble";
+import { type Ensemble, type Server, formatServers } from "../ensemble";
 import { closePortStep, holdClientsStep } from "../live/close-port";
 import { cutoverStep } from "../live/cutover";
 import { followStep, stillFollowsStep } from "../live/follow-step";
@@ -32,14 +32,12 @@ import { joinedStep } from "../service/joined";
 import { sessionIdsOnUndoSteps, sessionIdsSteps } from "../service/session-ids";
 import { startStep } from "../service/start";
 import { fenceStep, stopStep } from "../service/stop";
-import { formatServers } from "../side";
 import { backUpDataStep } from "./back-up-data";
 import { cleanStagingStep } from "./clean-staging";
 import { compactStep } from "./compact";
 import { distributeStep } from "./distribute";
 import { expectedTreeStep } from "./expected-tree";
-import type { MoveArgs, MoveFacts, ReachableHosts } from "./move";
-import { follows } from "./move";
+import { type MoveArgs, type MoveFacts, type ReachableHosts, follows } from "./move";
 import { noWritesStep } from "./no-writes";
 import { noWritesSinceStep } from "./no-writes-since";
 import { stageStep } from "./stage";

@@ -29,8 +29,8 @@ export interface Served {
   readonly tree: TreeSummary | undefined;
 }
 
-export async function readLeader(world: World, ensemble: Ensemble): Promise<Served> {
-  const found = await observeEnsemble(world, ensemble);
+export async function readLeader(ensemble: Ensemble): Promise<Served> {
+  const found = await observeEnsemble(ensemble);
   const facts = found.servers.find(({ server }) => server.name === found.leader?.name);
   if (!facts)
     throw new MigrationError(

@@ -8,10 +8,9 @@ import type { Step } from "../../engine/step";
 import { highestZxid } from "../ask";
 import { defineEnsembleStep } from "../define-step";
 import { disableByHand } from "../disable";
-import type { Ensemble } from "../ensemble";
+import { type Ensemble, formatServers } from "../ensemble";
 import { showZxid } from "../files/file-name";
 import { askEverywhere } from "../service/stopped";
-import { formatServers } from "../side";
 import { formatSupervisors } from "../supervisor";
 
 /** @param until the step after which no consumer points to `from` any more */
@@ -30,16 +29,16 @@ export const stayedFenced = defineEnsembleStep({
   async observe({ world, ensemble }) {
     // A host that we cannot reach, or that does not reach its own server, may still serve others.
     const [own, ...replies] = await Promise.all([
-      highestZxid(world, ensemble),
+      ensemble.status().then(highestZxid),
       ...ensemble.servers.map(({ endpoint }) => askEverywhere(world, endpoint)),
     ]);
     const zxid = own ?? replies.flat().find((reply) => reply.zxid !== undefined)?.zxid;
     const found = zxid === undefined ? "does not serve" : `serves, at zxid ${showZxid(zxid)}`;
     return { done: zxid === undefined, found };
   },
-  async apply({ world, ensemble }) {
+  async apply({ ensemble }) {
     const to = ensemble.side === "source" ? "target" : "source";
-    const supervisors = await formatSupervisors(world, ensemble);
+    const supervisors = await formatSupervisors(ensemble);
     const undo =
       "If no consumer was repointed yet and nobody has used the target, set active: source and run pulumi up instead: " +
       "the source then goes on with all of it.";
@@ -53,6 +52,6 @@ export const stayedFenced = defineEnsembleStep({
 });
 
 /** What to do about an ensemble that was left, and serves again. */
-export function stopAgainByHand({ stop, dataLogDir }: Pick<Ensemble, "stop" | "dataLogDir">): string {
+export function stopAgainByHand({ commands: { stop }, dataLogDir }: Ensemble): string {
   return `Stop it again, on each of its hosts: ${disableByHand(dataLogDir)}; ${stop}; then run the same command again.`;
 }

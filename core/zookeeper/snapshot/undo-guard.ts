@@ -11,9 +11,8 @@ import { MigrationError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { CannotUndo } from "../../engine/undo";
 import { defineEnsembleStep, type ContextOf } from "../define-step";
-import { observersIn, type Ensemble, type Server } from "../ensemble";
+import { observersIn, type Ensemble, type Server, formatServers } from "../ensemble";
 import { waitForLeader } from "../service/quorum";
-import { formatServers } from "../side";
 import { changesAfter } from "./changes-after";
 import { changesInEnsemble, formatChanges } from "./ensemble-changes";
 import type { MoveArgs, MoveFacts } from "./move";
@@ -83,7 +82,7 @@ async function startAgain(context: Context): Promise<string[]> {
     failures.push(error.text);
   };
   await Promise.all(started.servers.map((server) => server.start().catch(note)));
-  await waitForLeader(context.world, whole).catch(note);
+  await waitForLeader(whole).catch(note);
   return failures;
 }
 

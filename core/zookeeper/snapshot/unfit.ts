@@ -5,12 +5,11 @@
  * After the fence, we only check the little that was written since.
  */
 import type { Problem } from "../../engine/errors";
-import type { EnsembleTraits } from "../ensemble";
+import { type EnsembleTraits, knowsContainers } from "../ensemble";
 import type { WrittenTail } from "../files/tail-writer";
 import type { Sample, TreeSummary } from "../files/tree-summary";
 import { OpCode, UNKNOWN_TO_34 } from "../files/txn-types";
 import type { ZnodeKind } from "../files/znode";
-import { knowsContainers } from "../side";
 
 export interface ServerLimits {
   /** Bytes. */

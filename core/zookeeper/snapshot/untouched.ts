@@ -16,7 +16,6 @@ import { verifyTree } from "./verify-tree";
 /** @param move the one that brought the data there */
 export async function touchedSince(
   move: Run | undefined,
-  world: World,
   ensemble: Ensemble,
 ): Promise<"untouched" | "touched" | "unknown"> {
   // Clients that were redirected may write at any moment.
@@ -25,7 +24,7 @@ export async function touchedSince(
   // cutover.
   const before = verifyTree.resultIn(move)?.zxidAfterProof ?? cutOverAt(move);
   if (before === undefined) return "unknown";
-  const zxid = await highestZxid(world, ensemble);
+  const zxid = highestZxid(await ensemble.status());
   if (zxid === undefined) return "unknown";
   return zxid === BigInt(before) ? "untouched" : "touched";
 }

@@ -56,7 +56,7 @@ export const verifyTree = defineEnsembleStep({
   }),
   observe: runsOnce("verified", "not verified yet"),
   async apply(context) {
-    const { world, ensemble, result } = context;
+    const { ensemble, result } = context;
     const { servers } = context.params;
     const expected = result(expectedTree);
     const trees = await compareTrees(context, expected).catch(async (error: unknown) => {
@@ -66,8 +66,8 @@ export const verifyTree = defineEnsembleStep({
     const compared = { servers, trees, ...expected };
     if (context.params.follows) return { ...compared, probe: "no test write, since the servers follow live" };
     const started = ensemble.only(servers);
-    await probeWrite(started.servers.map(({ endpoint }) => endpoint));
-    const zxid = await highestZxid(world, started);
+    await probeWrite(started.servers);
+    const zxid = highestZxid(await started.status());
     return {
       ...compared,
       zxidAfterProof: zxid === undefined ? undefined : showZxid(zxid),
@@ -86,7 +86,7 @@ async function haveClientsWritten(context: Context, { zxid }: ExpectedTree): Pro
 
 /** @returns the names of the servers whose whole tree was compared */
 async function compareTrees(context: Context, expected: Expected): Promise<readonly string[]> {
-  const { world, ensemble, result, say } = context;
+  const { ensemble, result, say } = context;
   const started = ensemble.only(context.params.servers);
   const { name: distributed } = result(distribute);
   const compared = await Promise.all(
@@ -104,7 +104,7 @@ async function compareTrees(context: Context, expected: Expected): Promise<reado
     say("clients have written already: the checksums of the files and the zxid are all that was compared");
     return [];
   }
-  const served = await compareServed(world, started, expected);
+  const served = await compareServed(started, expected);
   if (served.problems.length > 0) throw new Refusal(served.problems);
   if (served.isRead) return [served.leader];
   say(`${served.leader} cannot be joined: its zxid and its count of znodes are all that was compared`);

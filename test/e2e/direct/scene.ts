@@ -5,7 +5,7 @@
 import type { EnsembleArgs } from "../../../core/zookeeper/args";
 import { ensembleSchema } from "../../../core/zookeeper/args";
 import { enableByHand } from "../../../core/zookeeper/disable";
-import { serviceCommand } from "../../../core/zookeeper/side";
+import { serviceCommand } from "../../../core/zookeeper/ensemble-of";
 import { formatProblem } from "../../../core/engine/errors";
 import type { MigrationArgs } from "../../../core/migration/args";
 import { readArguments } from "../../../core/arguments/read";

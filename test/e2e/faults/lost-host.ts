@@ -4,7 +4,7 @@
  * command succeeds, with every znode.
  */
 import type { ActiveSide } from "../../../core/engine/operation";
-import { serviceCommand } from "../../../core/zookeeper/side";
+import { serviceCommand } from "../../../core/zookeeper/ensemble-of";
 import { fourLetterWord, untilQuorum } from "../../lab/old-zookeeper";
 import { until } from "../../lab/wait";
 import { cutOffFromOperator, expectSaid, reconnectToOperator } from "../direct/faults";

@@ -8,12 +8,12 @@ import { createHash } from "node:crypto";
 import { directlyTo } from "../../../core/transports/direct";
 import {
   Code,
-  connectZooKeeper,
   KeeperError,
   type Acl,
   type Stat,
   type ZooKeeperClient,
 } from "../../../core/zookeeper/client/zkwire";
+import { connectZooKeeper } from "../../../core/zookeeper/client/zkwire/connect";
 import { LOAD_DIGEST } from "../../lab/load/znode-writer";
 
 export interface Znode {

@@ -1,11 +1,11 @@
 /** Reasons against a whole move that follow from versions and settings alone. */
 import { checkForeign, checkNewer, checkSessions } from "../../../core/migration/preflight/check-move";
 import { formatProblem } from "../../../core/engine/errors";
-import { sideOfExisting } from "../../../core/zookeeper/side";
+import { ensembleOf } from "../../../core/zookeeper/ensemble-of";
 import { ensemble, existing, serving } from "../zookeeper/samples";
 import { existingEnsembleSchema } from "../../../core/zookeeper/args";
 
-const source = sideOfExisting(existingEnsembleSchema.parse(existing));
+const source = ensembleOf("source", existingEnsembleSchema.parse(existing));
 const extended = { target: ensemble({ zooCfg: { extendedTypesEnabled: "true" } }) };
 
 function facts(version: string, config: Record<string, string> = {}) {

@@ -11,7 +11,7 @@ import { cleanSourceStep } from "../../../core/migration/finalize/clean-source";
 import { checkFinalize, planFinalize } from "../../../core/migration/finalize/finalize";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { NO_LOG } from "../../../core/zookeeper/files/file-name";
-import { isKeptDown, disableServer } from "../../../core/zookeeper/disable";
+import { isDisabled, disableServer } from "../../../core/zookeeper/disable";
 import { ensembleOf } from "../../../core/zookeeper/ensemble-of";
 import { runWith } from "../engine/scene";
 import { existing } from "../zookeeper/samples";
@@ -68,7 +68,7 @@ test("a standalone server still cannot start after cleanUpSource", async () => {
   const { host, handler, context } = cleaning(dataDir);
   await disableServer(host, server);
   await handler.apply(context);
-  expect(await isKeptDown(host, server)).toBe(true);
+  expect(await isDisabled(host, server)).toBe(true);
   expect(readdirSync(join(dataDir, "version-2"))).toEqual([NO_LOG]);
   expect(await handler.observe(context)).toMatchObject({ done: true });
 });

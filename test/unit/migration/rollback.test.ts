@@ -7,7 +7,7 @@ import { argumentsOf } from "../../../core/migration/args";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { planRollback } from "../../../core/migration/plan/rollback";
 import { handlers } from "../../../core/migration/session/handlers";
-import { isKeptDown, disableServer } from "../../../core/zookeeper/disable";
+import { isDisabled, disableServer } from "../../../core/zookeeper/disable";
 import { contextOf } from "../world";
 import { existing } from "../zookeeper/samples";
 
@@ -59,10 +59,10 @@ test("after a rollback or standby is undone, the old servers still cannot start"
   );
   await disableServer(start.host, server);
   await start.handler.apply(start.context);
-  expect(await isKeptDown(start.host, server)).toBe(false);
+  expect(await isDisabled(start.host, server)).toBe(false);
   const toUndo = steps.filter(({ undo, kind }) => undo && kind !== "zk.closePort");
   for (const step of toUndo.reverse()) await handlers[step.kind]!.undo?.(contextOf(step, fake.world));
-  expect(await isKeptDown(start.host, server)).toBe(true);
+  expect(await isDisabled(start.host, server)).toBe(true);
 });
 
 test.each(["live", "snapshot"])(

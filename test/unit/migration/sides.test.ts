@@ -49,7 +49,7 @@ test("while it runs, its version and flags are those that its servers show", () 
 test("once it is stopped, they are those of when it was left, as the journal has them", () => {
   const facts = { servers: stopped };
   const now = withFlags(plain, facts);
-  expect(now).toMatchObject({ version: undefined, extendedTypes: false });
+  expect([now.version, now.extendedTypes]).toEqual([undefined, false]);
   expect(withTraitsThen(now, facts, forwardFrom(source))).toEqual(source);
   expect(withTraitsThen(now, facts, undefined)).toEqual(now);
 });

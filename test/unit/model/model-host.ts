@@ -58,7 +58,7 @@ const CHANGES: Readonly<Record<string, Change>> = {
 const LOOKS: Readonly<Record<string, Script>> = {
   'echo "port=$port pid=$pid"': ({ runs }) =>
     runs && `port=2181 pid=7\narg=java\narg=QuorumPeerMain\narg=${CONFIG}\n`,
-  "! is_kept_down ||": ({ hasMyid, data }) => (!hasMyid || data.noLog === "file") && "yes",
+  "! is_disabled ||": ({ hasMyid, data }) => (!hasMyid || data.noLog === "file") && "yes",
   '[ ! -L "$1" ] || echo yes': ({ data }) => data.noLog === "link" && "yes",
   "then echo closed": ({ portClosed }) => portClosed && "closed",
   "|| echo backup": ({ backups }, [, , name = ""]) => name in backups && "backup",

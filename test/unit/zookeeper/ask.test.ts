@@ -1,7 +1,7 @@
 /** A slow server is not down. The tests are as slow as the server. */
 import { Duplex } from "node:stream";
 import { setTimeout as pause } from "node:timers/promises";
-import { askPatiently, askSrvr } from "../../../core/zookeeper/ask";
+import { askPatiently, askSrvr } from "../../../core/zookeeper/client/ask-server";
 import { SRVR_3_4_14 } from "../transports/fourlw-recorded";
 import { FakeHost } from "../world";
 

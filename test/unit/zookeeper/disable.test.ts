@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { NO_LOG, parseFileName } from "../../../core/zookeeper/files/file-name";
-import { isKeptDown, disableServer, enableServer, enableByHand } from "../../../core/zookeeper/disable";
+import { isDisabled, disableServer, enableServer, enableByHand } from "../../../core/zookeeper/disable";
 import { shellHost } from "../shell";
 
 const host = shellHost("zk1");
@@ -22,14 +22,14 @@ afterEach(() => rmSync(join(folders.dataDir, ".."), { recursive: true }));
 const names = () => [...readdirSync(folders.dataDir), ...readdirSync(join(folders.dataLogDir, "version-2"))];
 
 test("a member's myid is renamed, says what to do, and comes back as it was", async () => {
-  expect(await isKeptDown(host, folders)).toBe(false);
+  expect(await isDisabled(host, folders)).toBe(false);
   await disableServer(host, folders);
   await disableServer(host, folders);
-  expect(await isKeptDown(host, folders)).toBe(true);
+  expect(await isDisabled(host, folders)).toBe(true);
   expect(names()).toEqual(["myid.stopped-by-pulumi-zookeeper.rename-to-myid-to-start", "version-2", NO_LOG]);
   await enableServer(host, folders);
   await enableServer(host, folders);
-  expect(await isKeptDown(host, folders)).toBe(false);
+  expect(await isDisabled(host, folders)).toBe(false);
   expect(names()).toEqual(["myid", "version-2"]);
   expect(readFileSync(myid, "utf8")).toBe("2\n");
 });
@@ -43,9 +43,9 @@ test.each([
   ],
 ])("a server that %s gets a log that is none, with the way out in it", async (_, alone, on) => {
   const server = { ...folders, alone };
-  expect(await isKeptDown(on, server)).toBe(false);
+  expect(await isDisabled(on, server)).toBe(false);
   await disableServer(on, server);
-  expect(await isKeptDown(on, server)).toBe(true);
+  expect(await isDisabled(on, server)).toBe(true);
   const [log = ""] = readdirSync(join(folders.dataLogDir, "version-2"));
   const path = join(folders.dataLogDir, "version-2", log);
   expect(readFileSync(path, "utf8")).toContain(`To start it anyway, remove this file:\n${path}\n`);
@@ -65,13 +65,13 @@ test("what a person on the host is told to do does the same", async () => {
 test("a disk that takes no change is no error, and is told", async () => {
   const full = shellHost("zk1", "mv() { return 1; }");
   await disableServer(full, folders);
-  expect(await isKeptDown(full, folders)).toBe(false);
+  expect(await isDisabled(full, folders)).toBe(false);
 });
 
 test("a myid that somebody has written since is kept, and does not enable the server", async () => {
   await disableServer(host, folders);
   writeFileSync(myid, "3\n");
-  expect(await isKeptDown(host, folders)).toBe(true);
+  expect(await isDisabled(host, folders)).toBe(true);
   await enableServer(host, folders);
   expect(names()).toEqual(["myid", "version-2"]);
   expect(readFileSync(myid, "utf8")).toBe("3\n");

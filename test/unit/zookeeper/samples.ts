@@ -4,7 +4,7 @@ import type { EnsembleInput } from "../inputs";
 import type { Mode } from "../../../core/zookeeper/client/fourlw";
 import { ensembleSchema } from "../../../core/zookeeper/args";
 import type { SeenServer, ServerFacts } from "../../../core/zookeeper/observe";
-import type { Side } from "../../../core/zookeeper/side";
+import type { Ensemble } from "../../../core/zookeeper/ensemble";
 
 export const SHA512 = "ab".repeat(64);
 
@@ -39,7 +39,12 @@ export const existing = {
 };
 
 /** A server of `side` that serves, changed as asked. */
-export function serving(side: Side, name: string, mode: Mode, change: Partial<SeenServer> = {}): ServerFacts {
+export function serving(
+  side: Ensemble,
+  name: string,
+  mode: Mode,
+  change: Partial<SeenServer> = {},
+): ServerFacts {
   const server = side.servers.find((one) => one.name === name)!;
   const seen: SeenServer = {
     pid: 4711,

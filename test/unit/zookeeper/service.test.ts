@@ -93,7 +93,7 @@ test.each<[readonly State[], readonly string[], RegExp]>([
   const said: string[] = [];
   await sessionIds.handler.apply({ ...contextOf(step, world), say: (line) => said.push(line) });
   const stopped = [...world.hosts.values()].filter(({ scripts }) =>
-    scripts.some((one) => one.args.includes(ensemble.stop)),
+    scripts.some((one) => one.args.includes(ensemble.commands.stop)),
   );
   expect(stopped.map(({ name }) => name)).toEqual(restarted);
   expect(said.join("\n")).toMatch(warning);
@@ -127,7 +127,7 @@ describe("a server that is left", () => {
   function lookAtLeft(isKept: boolean, applied: boolean) {
     const { world } = ensembleOf(["stopped", "stopped", "stopped"]);
     world.host("zk1").answer = (text) =>
-      formatSockets(text, {}) ?? (text.includes("is_kept_down") && isKept ? "yes\n" : "");
+      formatSockets(text, {}) ?? (text.includes("is_disabled") && isKept ? "yes\n" : "");
     return stop.handler.observe({ ...left(world), applied });
   }
 

@@ -5,7 +5,7 @@ import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { formatProblem } from "../../../core/engine/errors";
-import { sideOfExisting } from "../../../core/zookeeper/side";
+import { ensembleOf } from "../../../core/zookeeper/ensemble-of";
 import { checkSupervisors, supervisorOf } from "../../../core/zookeeper/supervisor";
 import { shellHost } from "../shell";
 import { existing, serving } from "./samples";
@@ -64,7 +64,7 @@ test("a stop command that the supervisor does not know of is refused, with those
     stop: "systemctl stop zk",
     start: "systemctl start zk",
   };
-  const side = sideOfExisting({ ...existing, clientPort: 2181 });
+  const side = ensembleOf("source", { ...existing, clientPort: 2181 });
   const facts = {
     servers: [serving(side, "zk-old1", "leader", { supervisor }), serving(side, "zk-old2", "follower")],
   };
@@ -72,5 +72,5 @@ test("a stop command that the supervisor does not know of is refused, with those
     'zk-old1: found a server that systemd (zk.service, Restart=always) starts again after "zkServer.sh stop"; expected ' +
       "the supervisor's own commands. Set source.stop: systemctl stop zk; and source.start: systemctl start zk. [supervisor-restarts-server]",
   ]);
-  expect(checkSupervisors(facts, { ...side, stop: "systemctl stop zk" })).toEqual([]);
+  expect(checkSupervisors(facts, { commands: { ...side.commands, stop: "systemctl stop zk" } })).toEqual([]);
 });

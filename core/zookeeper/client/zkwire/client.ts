@@ -5,7 +5,6 @@
  * is a chroot, all paths are relative to it. Methods reject with a {@link KeeperError} when the server refuses, and
  * with the errors of the session when it does not answer.
  */
-import type { Endpoint } from "../../../transports/contract";
 import { Code, KeeperError, MultiFailed } from "./errors";
 import type { JuteReader, JuteWriter } from "./jute";
 import {
@@ -30,27 +29,11 @@ import {
   type OperationResult,
   type Stat,
 } from "./records";
-import { type ClientSessionOptions, ZooKeeperSession } from "./session";
+import type { ClientSessionOptions, ZooKeeperSession } from "./session";
 
 export interface ConnectOptions extends ClientSessionOptions {
   /** A path that is put in front of all others, for example `/clickhouse`. @default none */
   readonly chroot?: string;
-}
-
-/** Opens a session with a server. Also rejects as `host.dial` does. */
-export async function connectZooKeeper(
-  { host, port, address }: Endpoint,
-  options: ConnectOptions = {},
-): Promise<ZooKeeperClient> {
-  const socket = await host.dial(port, address);
-  return new ZooKeeperClient(await ZooKeeperSession.open(socket, host.name, options), options.chroot);
-}
-
-/** A server of which only the address is known, for a tool that has no arguments. */
-export function serverAt(endpoint: Endpoint): {
-  connect(options?: ConnectOptions): Promise<ZooKeeperClient>;
-} {
-  return { connect: (options) => connectZooKeeper(endpoint, options) };
 }
 
 interface Call {

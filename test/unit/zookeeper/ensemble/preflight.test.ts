@@ -9,7 +9,7 @@ import { checkPreflight } from "../../../../core/zookeeper/install/check-preflig
 import type { HostFacts, SeenHost } from "../../../../core/zookeeper/install/preflight";
 import { readJavaVersion } from "../../../../core/zookeeper/install/java";
 import { preflight } from "../../../../core/zookeeper/install/preflight";
-import { isKeptDown, disableServer } from "../../../../core/zookeeper/disable";
+import { isDisabled, disableServer } from "../../../../core/zookeeper/disable";
 import { argumentsOfInstall } from "../../../../core/zookeeper/arguments";
 import { type EnsembleArgs } from "../../../../core/zookeeper/args";
 import { shellHost } from "../../shell";
@@ -178,7 +178,7 @@ test("the file with which we keep a server down is not refused, although it belo
   const server = { dataDir, dataLogDir: dataDir, alone: true };
   await disableServer(host, server);
   const wanted = ensemble({ hosts: { zk1: { connection: { host: "10.0.0.21" } } }, dataDir, runAs });
-  const [kept, facts] = [await isKeptDown(host, server), await observeHosts(world, wanted)];
+  const [kept, facts] = [await isDisabled(host, server), await observeHosts(world, wanted)];
   rmSync(dataDir, { recursive: true });
   expect([kept, facts[0]?.seen?.foreignFiles]).toEqual([true, new Map()]);
 });

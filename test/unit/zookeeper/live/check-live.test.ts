@@ -3,10 +3,10 @@ import type { Sample, TreeSummary } from "../../../../core/zookeeper/files/tree-
 import { checkQuorumPorts, checkQuotas, checkTree } from "../../../../core/zookeeper/live/check-live";
 import { existingEnsembleSchema } from "../../../../core/zookeeper/args";
 import type { EnsembleInput } from "../../inputs";
-import { sideOfExisting } from "../../../../core/zookeeper/side";
+import { ensembleOf } from "../../../../core/zookeeper/ensemble-of";
 import { ensemble, existing, hosts, serving } from "../samples";
 
-const source = sideOfExisting(existingEnsembleSchema.parse(existing));
+const source = ensembleOf("source", existingEnsembleSchema.parse(existing));
 
 function found(config: Record<string, string> = {}, mode: "leader" | "standalone" = "leader") {
   const leader = serving(source, "zk-old1", mode, { config: new Map(Object.entries(config)) });

@@ -5,7 +5,7 @@ import { existingEnsembleSchema } from "../../../../core/zookeeper/args";
 import { BrokenFile } from "../../../../core/zookeeper/files/broken-file";
 import { describeSnapshot } from "../../../../core/zookeeper/files/refit-snapshot";
 import { Summariser } from "../../../../core/zookeeper/files/tree-summary";
-import { sideOfExisting } from "../../../../core/zookeeper/side";
+import { ensembleOf } from "../../../../core/zookeeper/ensemble-of";
 import { quorumAddressOf, readServedTree } from "../../../../core/zookeeper/snapshot/served-tree";
 import { inChunks, recorded } from "../files/recorded";
 import { existing, serving } from "../samples";
@@ -60,7 +60,7 @@ describe("a tree from a leader", () => {
   });
 });
 
-const side = sideOfExisting(existingEnsembleSchema.parse(existing));
+const side = ensembleOf("source", existingEnsembleSchema.parse(existing));
 const leading = (config: Record<string, string>, mode: "leader" | "standalone" = "leader") =>
   serving(side, "zk-old1", mode, { configPath: "/etc/zoo.cfg", config: new Map(Object.entries(config)) });
 

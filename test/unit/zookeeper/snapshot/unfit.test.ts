@@ -1,13 +1,16 @@
 /** What a destination of some version could not load, or would delete as it starts. */
 import { describeSnapshot } from "../../../../core/zookeeper/files/refit-snapshot";
 import { existingEnsembleSchema } from "../../../../core/zookeeper/args";
-import { sideOfExisting } from "../../../../core/zookeeper/side";
+import { ensembleOf } from "../../../../core/zookeeper/ensemble-of";
 import { checkUnfit, limitsOf } from "../../../../core/zookeeper/snapshot/unfit";
 import { plain } from "../files/recorded";
 import { existing } from "../samples";
 
 const limitsIn = (version: string | undefined) =>
-  limitsOf(sideOfExisting(existingEnsembleSchema.parse(existing), { version, extendedTypes: true }), false);
+  limitsOf(
+    ensembleOf("source", existingEnsembleSchema.parse(existing)).with({ version, extendedTypes: true }),
+    false,
+  );
 
 test.each([
   ["3.4.14", ["2 container znodes to load, for example /app/container, /app/container2"]],

@@ -29,6 +29,6 @@ function followedTo(zxid: bigint): Run {
 }
 
 test("a target that followed live counts as used once anybody has written there since the cutover", async () => {
-  expect(await touchedSince(followedTo(now), world, target)).toBe("untouched");
-  expect(await touchedSince(followedTo(now - 1n), world, target)).toBe("touched");
+  expect(await touchedSince(followedTo(now), target)).toBe("untouched");
+  expect(await touchedSince(followedTo(now - 1n), target)).toBe("touched");
 });

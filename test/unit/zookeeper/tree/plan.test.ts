@@ -1,16 +1,16 @@
 /** What a move over the wire can do without. */
 import { moveTo } from "../../../../core/engine/operation";
 import { stepsOf } from "../../../../core/engine/step";
-import { sideOfExisting, sideOfManaged } from "../../../../core/zookeeper/side";
+import { ensembleOf } from "../../../../core/zookeeper/ensemble-of";
 import { planTreeMove } from "../../../../core/zookeeper/tree/plan";
 import { ensemble, existing } from "../samples";
 
-const origin = sideOfExisting({ ...existing, clientPort: 2181 });
-const destination = sideOfManaged(ensemble());
+const from = ensembleOf("source", { ...existing, clientPort: 2181 });
+const to = ensembleOf("target", ensemble());
 const move = {
   operation: moveTo("target"),
-  origin,
-  destination,
+  from,
+  to,
   excluded: [],
   fence: { check: [], stop: [] },
 } as const;

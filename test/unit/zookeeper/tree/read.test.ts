@@ -1,5 +1,6 @@
 /** How znodes are read from servers that do not know every request. */
-import { Code, serverAt } from "../../../../core/zookeeper/client/zkwire";
+import { Code } from "../../../../core/zookeeper/client/zkwire";
+import { serverAt } from "../../../../core/zookeeper/client/zkwire/connect";
 import { OpCode } from "../../../../core/zookeeper/client/zkwire/records";
 import { endpointOn } from "../../../../core/zookeeper/tree/endpoint";
 import { TreeReader } from "../../../../core/zookeeper/tree/read";

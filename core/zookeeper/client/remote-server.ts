@@ -1,14 +1,14 @@
 /** A real {@link Server}: it is reached through its host. */
 import type { Duplex } from "node:stream";
-import type { Observation } from "../engine/step";
-import type { Endpoint, HostAccess } from "../transports/contract";
-import type { Late, SrvrAnswer } from "./ask";
-import { askPatiently, askSrvr, askWord } from "./ask";
-import type { Answer, Word } from "./client/fourlw";
-import type { ConnectOptions, ZooKeeperClient } from "./client/zkwire";
-import { connectZooKeeper } from "./client/zkwire";
-import type { StoppedServer } from "./disable";
-import { disableServer, isKeptDown } from "./disable";
+import type { Observation } from "../../engine/step";
+import type { Endpoint, HostAccess } from "../../transports/contract";
+import type { Late, SrvrAnswer } from "../ask";
+import { askPatiently, askSrvr, askWord } from "./ask-server";
+import type { Answer, Word } from "./fourlw";
+import type { ConnectOptions, ZooKeeperClient } from "./zkwire";
+import { connectZooKeeper } from "./zkwire/connect";
+import type { StoppedServer } from "../disable";
+import { disableServer, isDisabled } from "../disable";
 import type {
   Ensemble,
   HostsByName,
@@ -19,10 +19,10 @@ import type {
   StartOptions,
   StatusOptions,
   StopOptions,
-} from "./ensemble";
-import { startServer } from "./service/start-server";
-import { stopServer } from "./service/stop-server";
-import { observeStopped } from "./service/stopped";
+} from "../ensemble";
+import { startServer } from "../service/start-server";
+import { stopServer } from "../service/stop-server";
+import { observeStopped } from "../service/stopped";
 
 export const remoteServer: MakeServer = (member, ensemble, hosts) =>
   new RemoteServer(member, ensemble, hosts);
@@ -58,10 +58,12 @@ class RemoteServer implements Server {
     return { data: this.ensemble.dataDir, log: this.ensemble.dataLogDir };
   }
 
-  status({ quick, from }: StatusOptions = {}): Promise<SrvrAnswer> {
-    const endpoint = from
-      ? { host: from, port: this.ensemble.clientPort, address: this.address }
-      : this.endpoint;
+  status({ quick, from, address }: StatusOptions = {}): Promise<SrvrAnswer> {
+    const endpoint = {
+      host: from ?? this.host,
+      port: this.ensemble.clientPort,
+      address: address ?? (from && this.address),
+    };
     return (quick ? askSrvr : askPatiently)(endpoint);
   }
 
@@ -69,14 +71,13 @@ class RemoteServer implements Server {
     return observeStopped(this.#hosts, this.endpoint, patienceMs);
   }
 
-  start({ follows }: StartOptions = {}): Promise<void> {
-    const { clientPort, start, stop, dataDir, dataLogDir } = this.ensemble;
-    return startServer(this.host, { clientPort, start, stop, dataDir, dataLogDir, follows });
+  start(how?: StartOptions): Promise<void> {
+    return startServer(this, how);
   }
 
   async stop({ disable, kill }: StopOptions = {}): Promise<void> {
     if (disable) await this.disable();
-    await stopServer(this.host, this.ensemble, { atOnce: kill });
+    await stopServer(this.endpoint, this.ensemble.commands.stop, { kill });
   }
 
   disable(): Promise<void> {
@@ -84,7 +85,7 @@ class RemoteServer implements Server {
   }
 
   isDisabled(): Promise<boolean> {
-    return isKeptDown(this.host, this.#stopped());
+    return isDisabled(this.host, this.#stopped());
   }
 
   connect(options?: ConnectOptions): Promise<ZooKeeperClient> {

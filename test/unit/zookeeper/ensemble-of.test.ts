@@ -1,5 +1,5 @@
 /** What the plans of a move know about both kinds of ensembles. */
-import { juteMaxBufferOf, quorumOf, sideOfExisting, sideOfManaged } from "../../../core/zookeeper/side";
+import { juteMaxBufferOf, ensembleOf } from "../../../core/zookeeper/ensemble-of";
 import type { EnsembleInput } from "../inputs";
 import { ensemble, existing, hosts } from "./samples";
 
@@ -15,19 +15,24 @@ test.each([
 });
 
 test("a managed side runs its own scripts as its user, or by systemd", () => {
-  const side = sideOfManaged(ensemble({ jvm: { flags: ["-Djute.maxbuffer=4194304"] } }));
-  expect(side.stop).toBe(
+  const side = ensembleOf("target", ensemble({ jvm: { flags: ["-Djute.maxbuffer=4194304"] } }));
+  expect(side.commands.stop).toBe(
     "runuser -u zookeeper -- /opt/zookeeper/apache-zookeeper-3.7.1-bin/bin/zkServer.sh stop",
   );
   expect(side).toMatchObject({ juteMaxBuffer: 4194304, extendedTypes: false });
   expect(side.servers[0]).toEqual({ name: "zk-new1", address: "10.0.0.21" });
-  expect(sideOfManaged(ensemble({ service: "systemd" })).start).toBe("systemctl start zookeeper");
-  expect(sideOfManaged(ensemble({ zooCfg: { extendedTypesEnabled: "true" } })).extendedTypes).toBe(true);
+  expect(ensembleOf("target", ensemble({ service: "systemd" })).commands.start).toBe(
+    "systemctl start zookeeper",
+  );
+  expect(ensembleOf("target", ensemble({ zooCfg: { extendedTypesEnabled: "true" } })).extendedTypes).toBe(
+    true,
+  );
 });
 
 test("what its servers are held to: the digest in their log, where they take one", () => {
   const log = "/alidata1/log/zookeeper/zookeeper.log";
-  const digestLog = (change: Partial<EnsembleInput>) => sideOfManaged(ensemble(change)).managed?.digestLog;
+  const digestLog = (change: Partial<EnsembleInput>) =>
+    ensembleOf("target", ensemble(change)).managed?.digestLog;
   expect(digestLog({})).toBe(log);
   expect(digestLog({ version: "3.5.9" })).toBeUndefined();
   expect(digestLog({ zooCfg: { "digest.enabled": "false" } })).toBeUndefined();
@@ -37,7 +42,7 @@ test("what its servers are held to: the digest in their log, where they take one
 });
 
 test("its servers' own /zookeeper/config", () => {
-  expect(sideOfManaged(ensemble()).membership).toBe(
+  expect(ensembleOf("target", ensemble()).membership).toBe(
     "server.1=10.0.0.21:3181:4181:participant\nserver.2=10.0.0.22:3181:4181:participant\n" +
       "server.3=10.0.0.23:3181:4181:participant\nversion=0",
   );
@@ -45,13 +50,13 @@ test("its servers' own /zookeeper/config", () => {
 
 test("an existing side runs its owners' commands, with the limits that were found or ZooKeeper's own", () => {
   const parsed = { ...existing, clientPort: 2181 };
-  expect(sideOfExisting(parsed)).toMatchObject({
+  expect(ensembleOf("source", parsed)).toMatchObject({
     dataLogDir: "/var/lib/zookeeper",
-    start: "zkServer.sh start",
+    commands: { start: "zkServer.sh start" },
     juteMaxBuffer: 0xfffff,
     extendedTypes: false,
   });
-  expect(sideOfExisting(parsed, { juteMaxBuffer: 9, extendedTypes: true })).toMatchObject({
+  expect(ensembleOf("source", parsed).with({ juteMaxBuffer: 9, extendedTypes: true })).toMatchObject({
     juteMaxBuffer: 9,
     extendedTypes: true,
   });
@@ -65,5 +70,5 @@ test.each([
   [5, 3],
 ])("of %i servers %i are a quorum", (size, quorum) => {
   const names = Array.from({ length: size }, (_, index) => `zk${index}`);
-  expect(quorumOf(sideOfManaged(ensemble({ hosts: hosts(names, "10.0.0.1") })))).toBe(quorum);
+  expect(ensembleOf("target", ensemble({ hosts: hosts(names, "10.0.0.1") })).quorum).toBe(quorum);
 });
