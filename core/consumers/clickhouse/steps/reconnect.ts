@@ -54,6 +54,9 @@ export const reconnect = defineClickHouseStep({
     };
   },
   async observe(context) {
+    // Inserts are waiting, and a reload that is not needed does no harm.
+    if (context.params.canReload && !context.applied && !context.has(context.step.id))
+      return { done: false, found: "not reloaded yet" };
     const [observation, elsewhere, ...blocked] = await Promise.all([
       works(context),
       redirectedAway(context.host, context.to.addresses),
