@@ -5,13 +5,13 @@
 
 /**
  * Names one kind of problem or error, for searching and for tests: `source-member-undeclared`. Write it as a literal, in
- * one place only. `npm run reference` finds the literals of this type, and lists them in docs/codes.md.
+ * one place only. `npm run reference` lists them in docs/codes.md; scripts/reference/codes.ts says which forms it finds.
  */
 export type ErrorCode = `${string}-${string}`;
 
 /** A reason to refuse. */
 export interface Problem {
-  readonly code?: ErrorCode;
+  readonly code: ErrorCode;
   /** Host, file or argument: `zk-new3`, `ck1:/etc/clickhouse-server/metrika.xml`, `hosts.zk3.connection.host`. */
   readonly where: string;
   readonly found: string;
@@ -46,21 +46,18 @@ interface Details {
  * adds lines to its cause shows both codes, and one that only adds a place in front passes on the code of its cause.
  */
 export class MigrationError extends Error {
-  readonly code: ErrorCode;
   /** Empty, unless this is a {@link Refusal} or a step that was refused. */
   readonly problems: readonly Problem[];
   /** Id of the step that failed. */
   readonly step?: string;
 
-  constructor(code: ErrorCode, text: string, details?: Details);
-  /** @deprecated give a code */
-  constructor(text: string, details?: Details);
-  constructor(first: string, second?: string | Details, third?: Details) {
-    const [code, text, details] =
-      typeof second === "string" ? [first as ErrorCode, second, third] : [undefined, first, second];
+  constructor(
+    readonly code: ErrorCode,
+    text: string,
+    details?: Details,
+  ) {
     super(withCode(text, code), details);
     this.name = new.target.name;
-    this.code = code ?? "no-code";
     this.problems = details?.problems ?? [];
     this.step = details?.step;
   }
@@ -77,8 +74,8 @@ export function textOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-function withCode(text: string, code: ErrorCode | undefined): string {
-  if (code === undefined || code === "no-code" || text.endsWith(`[${code}]`)) return text;
+function withCode(text: string, code: ErrorCode): string {
+  if (text.endsWith(`[${code}]`)) return text;
   // An indented line is a command to copy, so nothing is added to it.
   return `${text}${/\n .*$/.test(text) ? "\n" : " "}[${code}]`;
 }
@@ -89,7 +86,9 @@ function withCode(text: string, code: ErrorCode | undefined): string {
  */
 export class Refusal extends MigrationError {
   constructor(problems: readonly Problem[]) {
-    super(problems.at(-1)?.code ?? "no-code", problems.map(formatProblem).join("\n"), { problems });
+    super(problems.at(-1)?.code ?? "refused-without-problem", problems.map(formatProblem).join("\n"), {
+      problems,
+    });
   }
 }
 

@@ -67,7 +67,7 @@ export class FakeHost implements HostAccess {
 
   async append(path: string, content: string): Promise<void> {
     this.reach();
-    if (this.full) throw new MigrationError("no space left on device");
+    if (this.full) throw new MigrationError("fake-failure", "no space left on device");
     this.files.set(path, Buffer.concat([this.files.get(path) ?? Buffer.alloc(0), Buffer.from(content)]));
   }
 

@@ -30,6 +30,14 @@ function tlsOf({ caFile, serverName, insecureSkipVerify }: ClickHouseArgs["query
   } catch (error) {
     const found = `${localPath(caFile)}, which cannot be read (${(error as NodeJS.ErrnoException).code})`;
     const expected = "a PEM file on the machine that runs Pulumi";
-    throw new Refusal([{ where: "query.caFile", found, expected, fix: "Correct the path." }]);
+    throw new Refusal([
+      {
+        code: "clickhouse-ca-file-invalid",
+        where: "query.caFile",
+        found,
+        expected,
+        fix: "Correct the path.",
+      },
+    ]);
   }
 }

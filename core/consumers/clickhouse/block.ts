@@ -55,7 +55,11 @@ export async function addBlock(block: Block, uid: number, servers: readonly stri
     return isIP(address) === 0 ? [] : [address, port];
   });
   const { stdout } = await host.script(ADD, [nameOf(block), String(uid), ...ends]);
-  if (stdout.trim() !== "") throw new MigrationError(`the firewall refused the rules: ${stdout.trim()}`);
+  if (stdout.trim() !== "")
+    throw new MigrationError(
+      "clickhouse-firewall-refused",
+      `the firewall refused the rules: ${stdout.trim()}`,
+    );
 }
 
 export async function isBlocked(block: Block): Promise<boolean> {

@@ -151,6 +151,7 @@ async function findShards(servers: readonly ClickHouseServer[], { database, name
   );
   if (done) return shards;
   throw new MigrationError(
+    "clickhouse-canary-without-leader",
     `${namesOf(servers)}: none of them leads the canary table after ${TIMEOUT_MS / 1000} s: look for errors of ZooKeeper ` +
       "in ClickHouse's log.",
   );
@@ -171,6 +172,7 @@ async function tryDistributed(replicas: readonly Replica[], table: string, clust
     for (const { server } of replicas) {
       if ((await query(server, `EXISTS TABLE ${table}`))[0]?.[0] === "1") continue;
       throw new MigrationError(
+        "clickhouse-distributed-ddl-broken",
         `${server.host.name}: no ${table} after CREATE TABLE … ON CLUSTER '${cluster}' on ${first.server.host.name}: distributed DDL does ` +
           "not reach it. Compare the cluster's hosts in remote_servers with the consumer's.",
       );
@@ -196,6 +198,7 @@ async function expectCount(
       );
       if (!observation.done) {
         throw new MigrationError(
+          "clickhouse-replication-broken",
           `${server.host.name}: the canary table holds ${observation.found} rows after ${TIMEOUT_MS / 1000} s, ` +
             `expected ${expected}: replication does not work.`,
         );

@@ -3,7 +3,7 @@
  * come whole from one place in one file. Otherwise the edit would leave some nodes behind, or have no effect. Pure.
  */
 import { EditError } from "../../editors/errors";
-import { Refusal, type Problem } from "../../engine/errors";
+import { defineProblem, Refusal, type Problem } from "../../engine/errors";
 import { formatNodes, serversOf, writeNodes, type ConfigLocation, type Node } from "./config-file";
 import type { ParsedFile, Configuration } from "./configuration";
 import type { ClickHouseArgs } from "./args";
@@ -28,6 +28,7 @@ export function checkEditable({ name, configuration }: Configured): Problem[] {
 export function noPlace({ name, configuration: { loaded, files } }: Configured, side: string): Problem {
   if (!loaded) {
     return {
+      code: "clickhouse-nodes-not-found",
       where: name,
       found: `a server that does not tell its configuration, and no server of the ${side} in ${files.map(({ path }) => path).join(", ")}`,
       expected: "the file that holds the ZooKeeper nodes",
@@ -36,6 +37,7 @@ export function noPlace({ name, configuration: { loaded, files } }: Configured, 
   }
   const used = formatNodes([...loaded.ensembles.values()].flat());
   return {
+    code: "clickhouse-uses-other-ensemble",
     where: name,
     found:
       used === ""
@@ -59,7 +61,15 @@ export function checkFiles({ name, configuration }: Configured, { unloaded }: Pr
       const expected =
         "every file of the configuration to load: with a broken one, ClickHouse takes no new ZooKeeper nodes";
       return error
-        ? [{ where, found: error.problem.found, expected, fix: "Repair or remove the file." }]
+        ? [
+            {
+              code: "clickhouse-file-broken",
+              where,
+              found: error.problem.found,
+              expected,
+              fix: "Repair or remove the file.",
+            },
+          ]
         : [];
     },
   );
@@ -86,12 +96,14 @@ export function checkUsesSource(server: Configured, preflight: Preflight): Probl
   return [
     ...[...moving].flatMap(([ensemble, nodes]) => checkCovered(server, ensemble, nodes)),
     ...elsewhere.map((found) => ({
+      code: "clickhouse-not-on-source",
       where: name,
       found,
       expected: "every replica to work with the source",
       fix: "If its files have changed since it started, restart it. Otherwise look for the cause in its log.",
     })),
     ...aliased.map((ensemble) => ({
+      code: "clickhouse-source-by-other-address",
       where: name,
       found: `that ${elementOf(ensemble)} names the old servers too, by other addresses: ${formatNodes(loaded.ensembles.get(ensemble) ?? [])}`,
       expected: "the addresses that the source's hosts have in the arguments",
@@ -128,6 +140,7 @@ function checkCovered(
   const paths = files.map(({ path }) => path).join(", ");
   return [
     {
+      code: "clickhouse-nodes-not-editable",
       where: best ? `${name}:${best.path}` : name,
       found: best
         ? `only some of the servers that ClickHouse uses; it has loaded ${formatNodes(best.others)} from another file`
@@ -158,6 +171,7 @@ export function checkClaims(
   const actual = edited.map(({ path, elements }) => `${path} (${elements.join(", ")})`).join(" and ");
   const refuse = (path: string, what: string): Problem[] => [
     {
+      code: "clickhouse-config-path-wrong",
       where: `${name}:${path}`,
       found: `that ${what}; it takes its ZooKeeper nodes from ${actual}`,
       expected: "configPath and element to name the place that is edited",
@@ -188,11 +202,9 @@ function checkWritable(host: string, content: Buffer, place: ConfigLocation): Pr
   }
 }
 
-function missing(where: string): Problem {
-  return {
-    where,
-    found: "no such file",
-    expected: "a file of ClickHouse's configuration",
-    fix: "Put it back. If ClickHouse runs in a container, its configuration needs the same paths on the host.",
-  };
-}
+const missing = defineProblem("clickhouse-file-missing", (where: string) => ({
+  where,
+  found: "no such file",
+  expected: "a file of ClickHouse's configuration",
+  fix: "Put it back. If ClickHouse runs in a container, its configuration needs the same paths on the host.",
+}));

@@ -28,6 +28,7 @@ function checkServer(
   if (!configuration) {
     return [
       {
+        code: "clickhouse-host-unreachable",
         where: name,
         found: `no SSH connection: ${server.unreachable}`,
         expected: "every replica reachable over SSH",
@@ -71,6 +72,7 @@ function checkDatabase(where: string, { canary, query }: ClickHouseArgs, { engin
   if (!canary || engine !== undefined) return [];
   return [
     {
+      code: "clickhouse-database-missing",
       where,
       found: `no database ${query.database}`,
       expected: "the database for the canary on every replica",
@@ -81,14 +83,15 @@ function checkDatabase(where: string, { canary, query }: ClickHouseArgs, { engin
 
 function checkHealth({ name: where, replicas, silence }: ReplicaServerFacts): Problem[] {
   const expected = "every replicated table writable before the move begins";
-  const problems = replicas
+  const problems: Omit<Problem, "where" | "expected">[] = replicas
     ? problemsOf(replicas)
-    : [silence ?? { found: "no answer of ClickHouse", fix: "Start it." }];
-  return problems.map(({ found, fix }) => ({ where, found, expected, fix }));
+    : [silence ?? { code: "clickhouse-not-answering", found: "no answer of ClickHouse", fix: "Start it." }];
+  return problems.map(({ code, found, fix }) => ({ code, where, found, expected, fix }));
 }
 
 function checkUndeclared({ undeclared = [] }: ClickHouseFacts): Problem[] {
   return undeclared.map(({ table, replica, host }) => ({
+    code: "clickhouse-replica-undeclared",
     where: host,
     found: `${replica}, a replica of ${table}, on a host that the consumer does not name`,
     expected: "every replica of the set among the consumer's hosts: one that is left behind splits the set",

@@ -1,5 +1,5 @@
 /** ClickHouse as a consumer: a replica set that uses ZooKeeper for its replication. */
-import type { Problem } from "../../engine/errors";
+import { defineProblem } from "../../engine/errors";
 import { allowsRedirect, isShared, movesAll } from "../../engine/route";
 import { releasesEarly } from "../../engine/step";
 import { mayJoin, type ConsumerDriver } from "../driver";
@@ -82,11 +82,9 @@ function describeImpact(move: Move): string[] {
   ];
 }
 
-function onlyBySnapshot({ name }: ClickHouseArgs): Problem {
-  return {
-    where: `consumers.${name}`,
-    found: "a ClickHouse consumer, while the strategy moves only a part of the tree",
-    expected: "strategy snapshot: replicas that come back must find the very ensemble that they left",
-    fix: "Use strategy snapshot, or take ClickHouse out of this migration's consumers.",
-  };
-}
+const onlyBySnapshot = defineProblem("clickhouse-needs-whole-tree", ({ name }: ClickHouseArgs) => ({
+  where: `consumers.${name}`,
+  found: "a ClickHouse consumer, while the strategy moves only a part of the tree",
+  expected: "strategy snapshot: replicas that come back must find the very ensemble that they left",
+  fix: "Use strategy snapshot, or take ClickHouse out of this migration's consumers.",
+}));

@@ -56,46 +56,45 @@ export async function checkSeesAllTables(server: ClickHouseServer): Promise<void
   }
 }
 
+type Trouble = Pick<Problem, "code" | "found" | "fix">;
+
 /** What is wrong with the replicated tables, and what to do about it. Tables with the same problem count once. */
-export function problemsOf(replicas: readonly ReplicaFacts[]): Pick<Problem, "found" | "fix">[] {
-  const byProblem = new Map<string, { tables: string[]; fix: string }>();
+export function problemsOf(replicas: readonly ReplicaFacts[]): Trouble[] {
+  const byProblem = new Map<string, { tables: string[]; first: Trouble }>();
   for (const replica of replicas) {
-    const [problem, fix] = problemOf(replica) ?? [];
-    if (problem === undefined || fix === undefined) continue;
-    const same = byProblem.get(problem) ?? { tables: [], fix };
+    const first = problemOf(replica);
+    if (!first) continue;
+    const same = byProblem.get(first.found) ?? { tables: [], first };
     same.tables.push(replica.table);
-    byProblem.set(problem, same);
+    byProblem.set(first.found, same);
   }
-  return [...byProblem].map(([problem, { tables, fix }]) => {
+  return [...byProblem.values()].map(({ tables, first }) => {
     const others = tables.length - 1;
     const more = others === 0 ? "" : `, like ${others} more table${others === 1 ? "" : "s"}`;
-    return { found: `${tables[0]} ${problem}${more}`, fix };
+    return { ...first, found: `${tables[0]} ${first.found}${more}` };
   });
 }
 
-function problemOf({
-  table,
-  isReadonly,
-  isExpired,
-  active,
-  total,
-}: ReplicaFacts): [string, string] | undefined {
+function problemOf({ table, isReadonly, isExpired, active, total }: ReplicaFacts): Trouble | undefined {
   const repair =
     `Look for the cause in the server's log. Then run SYSTEM RESTART REPLICA ${table}, or SYSTEM RESTORE REPLICA if its ` +
     "znodes are lost. To move without the table, DETACH it until after the move.";
-  if (isReadonly) return ["is read-only", repair];
-  if (isExpired) return ["has lost its ZooKeeper session", repair];
+  if (isReadonly) return { code: "clickhouse-table-read-only", found: "is read-only", fix: repair };
+  if (isExpired)
+    return { code: "clickhouse-session-lost", found: "has lost its ZooKeeper session", fix: repair };
   // A server that has just been started shows no replicas until it has asked ZooKeeper for them.
   if (active === total && total > 0) return undefined;
-  return [
-    `has ${active} of ${total} replicas active`,
-    "Start or repair the other replica. If it is gone for good, run SYSTEM DROP REPLICA with its name, and take its host " +
+  return {
+    code: "clickhouse-replica-inactive",
+    found: `has ${active} of ${total} replicas active`,
+    fix:
+      "Start or repair the other replica. If it is gone for good, run SYSTEM DROP REPLICA with its name, and take its host " +
       "out of the consumer's hosts.",
-  ];
+  };
 }
 
 /** Why a server could not be asked, and what to do about it. */
-export interface Silence extends Pick<Problem, "found" | "fix"> {
+export interface Silence extends Trouble {
   /** Whether it may soon answer by itself, for example because it has just been started. */
   readonly mayPass: boolean;
 }
@@ -108,22 +107,42 @@ export function explainSilence(
     const fix = error.is("UNKNOWN_USER", "WRONG_PASSWORD", "REQUIRED_PASSWORD", "AUTHENTICATION_FAILED")
       ? "Correct query.user, and set its password: `pulumi config set --secret clickhousePassword`, or query.password."
       : `Run GRANT SELECT ON system.* TO ${user}; GRANT SHOW ON *.* TO ${user}; or name another query.user.`;
-    return { found: `ClickHouse refused the user ${user}: ${error.reason}`, fix, mayPass: false };
+    return {
+      code: "clickhouse-user-refused",
+      found: `ClickHouse refused the user ${user}: ${error.reason}`,
+      fix,
+      mayPass: false,
+    };
   }
   if (error instanceof TlsFailed) {
     const fix =
       "Correct query.caFile and query.serverName. If this port speaks plain HTTP, take out query.https.";
-    return { found: `no HTTPS connection to port ${port}: ${error.reason}`, fix, mayPass: false };
+    return {
+      code: "clickhouse-https-failed",
+      found: `no HTTPS connection to port ${port}: ${error.reason}`,
+      fix,
+      mayPass: false,
+    };
   }
   if (error instanceof DialFailed && error.kind === "refused") {
     const fix =
       "Start ClickHouse, or correct query.port, its port for HTTP. If it is gone for good, run SYSTEM DROP REPLICA with " +
       "its name on another replica, and take its host out of the consumer's hosts.";
-    return { found: `nothing that listens on port ${port}`, fix, mayPass: true };
+    return {
+      code: "clickhouse-not-listening",
+      found: `nothing that listens on port ${port}`,
+      fix,
+      mayPass: true,
+    };
   }
   if (error instanceof HostUnreachable) {
     const https = error instanceof DialFailed ? "" : " If this port speaks HTTPS, set query.https.";
-    return { found: error.reason, fix: `${error.fix}${https}`, mayPass: false };
+    return { code: error.code, found: error.reason, fix: `${error.fix}${https}`, mayPass: false };
   }
-  return { found: error.text, fix: "Correct query.port and query.user.", mayPass: false };
+  return {
+    code: "clickhouse-answer-unexpected",
+    found: error.text,
+    fix: "Correct query.port and query.user.",
+    mayPass: false,
+  };
 }

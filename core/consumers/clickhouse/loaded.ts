@@ -40,7 +40,8 @@ export async function readLoaded(server: ClickHouseServer): Promise<Loaded> {
   const folder = `${await readDataFolder(server)}preprocessed_configs`;
   const { stdout } = await host.script(MAIN_CONFIG, [folder]);
   const path = stdout.trim() || `${folder}/config.xml`;
-  const unreadable = (found: string) => new Refusal([{ where: `${host.name}:${path}`, found, ...NEEDED }]);
+  const unreadable = (found: string) =>
+    new Refusal([{ code: "clickhouse-config-unreadable", where: `${host.name}:${path}`, found, ...NEEDED }]);
   const file = await host.readFile(path);
   if (!file) throw unreadable("no such file, or no right to see it");
   const { text } = decodeText(file);

@@ -79,12 +79,16 @@ class Cluster {
       { timeoutMs: HEALTHY_WITHIN_MS, everyMs: 500 },
     );
     if (!observation.done)
-      throw new MigrationError(`after drop: ${observation.found}. Check the primary meta's log.`);
+      throw new MigrationError(
+        "pegasus-canary-not-dropped",
+        `after drop: ${observation.found}. Check the primary meta's log.`,
+      );
   }
 
   async nodesAlive(): Promise<number> {
     const answer = await askShell(this.world, this.shell, { command: "nodes -d", read: readNodes });
-    if (!answer.ok) throw new MigrationError(`nodes -d: ${formatShellFailure(answer.failure)}`);
+    if (!answer.ok)
+      throw new MigrationError("pegasus-nodes-unreadable", `nodes -d: ${formatShellFailure(answer.failure)}`);
     return answer.value.filter(({ alive }) => alive).length;
   }
 
@@ -98,7 +102,10 @@ class Cluster {
     if (answer.ok || (answer.failure.kind === "server-error" && HEARD_BEFORE.includes(answer.failure.code)))
       return;
     const said = command.replaceAll("\n", "; ");
-    throw new MigrationError(`${said}: ${formatShellFailure(answer.failure)}. Check the primary meta's log.`);
+    throw new MigrationError(
+      "pegasus-canary-refused",
+      `${said}: ${formatShellFailure(answer.failure)}. Check the primary meta's log.`,
+    );
   }
 
   async until(name: string, expected: string, holds: (app: App) => boolean): Promise<App> {
@@ -112,6 +119,7 @@ class Cluster {
     );
     if (observation.done && seen) return seen;
     throw new MigrationError(
+      "pegasus-canary-timeout",
       `the canary table ${name}: found ${observation.found} after ${HEALTHY_WITHIN_MS / 1000} s; expected ${expected}. ` +
         "Check the primary meta's log.",
     );
@@ -120,7 +128,7 @@ class Cluster {
   private async tables(): Promise<readonly App[]> {
     const answer = await askShell(this.world, this.shell, { command: "ls -a -d", read: readApps });
     if (answer.ok) return answer.value;
-    throw new MigrationError(`ls -a -d: ${formatShellFailure(answer.failure)}`);
+    throw new MigrationError("pegasus-tables-unreadable", `ls -a -d: ${formatShellFailure(answer.failure)}`);
   }
 }
 

@@ -1,5 +1,5 @@
 /** The reasons not to move a Pegasus cluster, and what the reviewer reads about it. Pure. */
-import type { Problem } from "../../engine/errors";
+import { defineProblem, type Problem } from "../../engine/errors";
 import { movesAll, type Route } from "../../engine/route";
 import { checkConfig, chrootOf, lockPathOf, readSettings } from "./config";
 import type { PegasusArgs } from "./args";
@@ -74,6 +74,7 @@ function checkMeta(consumer: PegasusArgs, meta: PegasusFacts["metas"][number]): 
   if (meta.unreachable !== undefined) {
     return [
       {
+        code: "pegasus-host-unreachable",
         where: meta.name,
         found: `no SSH connection: ${meta.unreachable}`,
         expected: "every meta server's host reachable over SSH",
@@ -83,7 +84,13 @@ function checkMeta(consumer: PegasusArgs, meta: PegasusFacts["metas"][number]): 
   }
   if (meta.config === undefined) {
     return [
-      { where, found: "no such file", expected: "the meta server's config.ini", fix: "Set configPath." },
+      {
+        code: "pegasus-config-missing",
+        where,
+        found: "no such file",
+        expected: "the meta server's config.ini",
+        fix: "Set configPath.",
+      },
     ];
   }
   return checkConfig(meta.config, where);
@@ -97,6 +104,7 @@ function checkStrategy(consumer: PegasusArgs, facts: PegasusFacts, route: Route)
     if (chroot !== "") {
       return [
         {
+          code: "pegasus-recovery-with-chroot",
           where,
           found: `recover, while hosts_list ends with the chroot ${chroot}`,
           expected: "no chroot: nothing creates that znode on the other side",
@@ -107,6 +115,7 @@ function checkStrategy(consumer: PegasusArgs, facts: PegasusFacts, route: Route)
     if (route.strategy === "none") return [];
     return [
       {
+        code: "pegasus-recovery-with-copy",
         where,
         found: "recover, but the strategy also copies the old metadata",
         expected: "strategy { kind: none }: a recovery starts from an empty root",
@@ -122,6 +131,7 @@ function checkStrategy(consumer: PegasusArgs, facts: PegasusFacts, route: Route)
   if (covered || root === undefined) return [];
   return [
     {
+      code: "pegasus-root-not-copied",
       where,
       found:
         route.roots === undefined
@@ -134,21 +144,20 @@ function checkStrategy(consumer: PegasusArgs, facts: PegasusFacts, route: Route)
 }
 
 /** Until the recovery is finished, the root that the metas join is empty. A meta would write default tables there. */
-function halfRecovered(where: string): Problem {
-  return {
-    where,
-    found: "copy, while a recovery is half done",
-    expected: "recover, until the recovery is finished",
-    fix:
-      "Set method: recover and strategy: { kind: none } again, and run pulumi up. It finishes the recovery, or rolls back if " +
-      "active says so. After that you can change the method.",
-  };
-}
+const halfRecovered = defineProblem("pegasus-recovery-half-done", (where: string) => ({
+  where,
+  found: "copy, while a recovery is half done",
+  expected: "recover, until the recovery is finished",
+  fix:
+    "Set method: recover and strategy: { kind: none } again, and run pulumi up. It finishes the recovery, or rolls back if " +
+    "active says so. After that you can change the method.",
+}));
 
 function checkHealth(consumer: PegasusArgs, facts: PegasusFacts): Problem[] {
   if (!facts.cluster || facts.envsUnread !== undefined) {
     return [
       {
+        code: "pegasus-not-answering",
         where: consumer.name,
         found: facts.silent ?? facts.envsUnread ?? "no answer",
         expected: "a meta server that leads, asked through the shell",
@@ -157,6 +166,7 @@ function checkHealth(consumer: PegasusArgs, facts: PegasusFacts): Problem[] {
     ];
   }
   return findTroubles(facts.cluster, Object.keys(consumer.metas)).map((found) => ({
+    code: "pegasus-unhealthy",
     where: consumer.name,
     found,
     expected: "every node ALIVE and every partition fully healthy before the move begins",
@@ -206,6 +216,7 @@ export function formatRecovered(consumer: PegasusArgs, facts: PegasusFacts): str
 function checkUncarried(consumer: PegasusArgs, facts: PegasusFacts): Problem[] {
   const found = consumer.acceptLost ? [] : findLosses(consumer, facts);
   return found.map((what) => ({
+    code: "pegasus-recovery-would-lose",
     where: consumer.name,
     found: what,
     expected: "nothing that a recovery does not bring back",

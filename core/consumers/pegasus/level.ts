@@ -32,10 +32,15 @@ export async function setLevel(world: World, shell: ShellPlace, level: MetaLevel
   // The level may come from a journal, and the shell would run a second line in it.
   if (!META_LEVELS.includes(level)) {
     throw new MigrationError(
+      "pegasus-level-forged",
       `found the meta level ${JSON.stringify(level)} in the journal; expected one of ${META_LEVELS.join(", ")}. ` +
         "Compare the journal on all hosts, and remove the forged lines (SECURITY.md).",
     );
   }
   const answer = await askShell(world, shell, { command: `set_meta_level ${level}`, read: readSetMetaLevel });
-  if (!answer.ok) throw new MigrationError(`set_meta_level ${level}: ${formatShellFailure(answer.failure)}`);
+  if (!answer.ok)
+    throw new MigrationError(
+      "pegasus-level-not-set",
+      `set_meta_level ${level}: ${formatShellFailure(answer.failure)}`,
+    );
 }

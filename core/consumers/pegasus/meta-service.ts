@@ -53,6 +53,7 @@ export async function checkTools(host: HostAccess): Promise<Problem[]> {
   if (missing.length === 0) return [];
   return [
     {
+      code: "pegasus-tools-missing",
       where: host.name,
       found: `no ${missing.join(", ")}`,
       expected: "the programs with which the meta server is restarted and checked",
@@ -143,7 +144,7 @@ function throwFailure({ host, args }: Meta, said: string): void {
   };
   if (what === "waits" || what === "done") return;
   const lost = `the command that stops and starts the meta server has ended without a result (${said}). Something may have killed it. Run the same command again.`;
-  throw new MigrationError(`${host.name}: ${failures[what] ?? lost}`);
+  throw new MigrationError("pegasus-meta-service-failed", `${host.name}: ${failures[what] ?? lost}`);
 }
 
 /** The port may come from a journal, so it is made a number. */

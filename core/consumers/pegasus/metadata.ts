@@ -25,7 +25,10 @@ export async function withEnsemble<T>(
   { servers }: Ensemble,
   use: (client: ZooKeeperClient) => Promise<T>,
 ): Promise<T> {
-  let failure = new MigrationError("found no ZooKeeper server to ask; expected at least one");
+  let failure = new MigrationError(
+    "pegasus-without-ensemble",
+    "found no ZooKeeper server to ask; expected at least one",
+  );
   for (const server of servers) {
     try {
       const client = await server.connect();

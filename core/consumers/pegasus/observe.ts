@@ -158,7 +158,7 @@ async function observeMeta(world: World, consumer: PegasusArgs, name: string): P
     if (!(error instanceof MigrationError)) throw error;
     const port = SHIPPED_META_PORT;
     const names = [name, address].map((one) => `${one}:${port}`);
-    return { name, address, unreachable: error.message, port, names };
+    return { name, address, unreachable: error.text, port, names };
   }
 }
 
@@ -175,7 +175,7 @@ export async function observeCluster(
     const primary = metas.find((meta) => leads !== undefined && meta.names.includes(leads))?.name;
     return { ...answer.value, primary };
   } catch (error) {
-    if (error instanceof MigrationError) return error.message;
+    if (error instanceof MigrationError) return error.text;
     throw error;
   }
 }

@@ -46,6 +46,7 @@ export async function refuseOverwriting(
   if (running.length === 0) return;
   throw new Refusal([
     {
+      code: "pegasus-meta-would-be-overwritten",
       where: running.join(", "),
       found: `a meta server that was started on ${to.connectString}, which this move copies over`,
       expected: `none there: what it wrote is not on ${from.connectString}`,

@@ -44,6 +44,7 @@ export const recordSchema = z.custom<ClusterRecord>((record) => used.safeParse(r
 export function recordIn({ record }: { readonly record?: ClusterRecord }): ClusterRecord {
   if (record) return record;
   throw new MigrationError(
+    "pegasus-record-missing",
     "the journal holds no record of the cluster from before its metas stopped: run the move first",
   );
 }

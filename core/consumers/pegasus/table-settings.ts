@@ -65,6 +65,7 @@ export async function loadSettings(world: World, place: SettingsPlace): Promise<
     const saved = parseJson(savedSchema, file.toString("utf8"));
     if (saved) return saved;
     throw new MigrationError(
+      "pegasus-saved-envs-damaged",
       `${name}:${path}: found a damaged file; expected the settings of the tables as JSON. ` +
         "Remove it, since each meta's host has a copy, and run the same command again.",
     );

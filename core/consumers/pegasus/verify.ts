@@ -80,7 +80,10 @@ export async function verifyCluster(
   );
   const before = expected.record;
   if (!before)
-    throw new MigrationError("nothing was recorded before the metas stopped, so nothing can be compared");
+    throw new MigrationError(
+      "pegasus-nothing-to-compare",
+      "nothing was recorded before the metas stopped, so nothing can be compared",
+    );
   // A recovery brings dropped tables back. The user has accepted that.
   const returned = new Set(
     expected.mayReturn ? before.apps.filter((app) => app.status === "DROPPED").map((app) => app.id) : [],

@@ -57,6 +57,8 @@ export function planPage(review: PlanReview): string {
             <dd>{problem.expected}</dd>
             <dt>fix</dt>
             <dd>{problem.fix}</dd>
+            <dt>code</dt>
+            <dd>{problem.code}</dd>
           </dl>
         </div>
       ))}

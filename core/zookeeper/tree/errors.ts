@@ -8,7 +8,7 @@ import type { TreeEndpoint } from "./endpoint";
 /** The work stopped part way. What was written stays, and a second run continues from there. */
 export class TreeStopped extends MigrationError {
   constructor(problem: Problem, cause?: Error) {
-    super(problem.code ?? "no-code", formatProblem(problem), { cause, problems: [problem] });
+    super(problem.code, formatProblem(problem), { cause, problems: [problem] });
   }
 }
 

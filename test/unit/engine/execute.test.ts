@@ -61,7 +61,7 @@ test("a step that changes nothing fails with what was seen, an error for users k
     "zk1: set a: did not have the expected effect: nothing [step-without-effect]",
   );
 
-  const cause = new MigrationError("the disk is full");
+  const cause = new MigrationError("fake-failure", "the disk is full");
   const refusing = { ...handlers, set: { ...handlers["set"]!, apply: () => Promise.reject(cause) } };
   const again = await begin(planOf([step("a")]), new Settings(), new MemoryStore());
   await expect(execute({ ...again, handlers: refusing })).rejects.toMatchObject({

@@ -46,11 +46,11 @@ test("is undone first, as the preview says", async () => {
 test("that finds something to lose leaves the run as it was, and past its point of no return", async () => {
   await run();
   const { results } = store.runs[0]!;
-  verdict = new MigrationError("cannot tell");
+  verdict = new MigrationError("fake-failure", "cannot tell");
   await expect(undo()).rejects.toThrow("cannot tell");
   expect(store.runs[0]).toMatchObject({ isUndoing: true, kept: false });
 
-  verdict = new CannotUndo("written");
+  verdict = new CannotUndo("fake-failure", "written");
   await expect(undo()).rejects.toThrow("written");
 
   expect(world.only("undo")).toEqual(["guard", "guard"]);
@@ -63,7 +63,7 @@ test("keeps a run from starting over, which then goes on where it was", async ()
   await expect(run()).rejects.toThrow();
   world.failing.clear();
   world.values.delete("a");
-  verdict = new CannotUndo("written");
+  verdict = new CannotUndo("fake-failure", "written");
 
   await expect(execute(next())).rejects.toThrow("written");
   await execute(next());
@@ -73,7 +73,7 @@ test("keeps a run from starting over, which then goes on where it was", async ()
 
 test("gives way if the loss is accepted, and says what it has found", async () => {
   await run();
-  verdict = new CannotUndo("written");
+  verdict = new CannotUndo("fake-failure", "written");
   const execution = next({ acceptDataLoss: true });
   await undoRun(store.runs[0]!, execution);
   expect(store.runs[0]?.outcome).toBe("taken back");

@@ -85,7 +85,10 @@ describe("what a host that never comes back cannot undo", () => {
   };
 
   test("stays where its handler says so, once all else is undone; the run has ended then", async () => {
-    const { world, store, takeBackWith, said } = await failing("b2", new MigrationError("zk1: no route"));
+    const { world, store, takeBackWith, said } = await failing(
+      "b2",
+      new MigrationError("fake-failure", "zk1: no route"),
+    );
     const left: string[][] = [];
     await takeBackWith(async ({ step: { id } }, failure) => {
       left.push([id, failure.message, ...world.values.keys()]);
@@ -109,9 +112,9 @@ describe("what a host that never comes back cannot undo", () => {
   });
 
   test("is a failure, with its own reason, where nobody can be asked whether it may stay", async () => {
-    const { store, takeBackWith } = await failing("b2", new MigrationError("zk1: no route"));
+    const { store, takeBackWith } = await failing("b2", new MigrationError("fake-failure", "zk1: no route"));
     const asked = takeBackWith(async () => {
-      throw new MigrationError("zk9: no way to ask");
+      throw new MigrationError("fake-failure", "zk9: no way to ask");
     });
     await expect(asked).rejects.toThrow(UndoFailed);
     await expect(asked).rejects.toThrow("unset b2: zk1: no route");

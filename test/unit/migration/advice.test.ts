@@ -23,7 +23,7 @@ jest.mock("../../../core/consumers/pegasus/driver", () => ({
 }));
 
 const consumer = { kind: "toy", name: "toy", players: { toy1: { connection: { host: "10.0.0.61" } } } };
-const BROKEN = new MigrationError("broken");
+const BROKEN = new MigrationError("fake-failure", "broken");
 
 let state: { on: string; isPaused: boolean };
 /** By the id of a step, or `undo`. */
@@ -124,7 +124,7 @@ test("after an automatic rollback, up moves again", async () => {
 });
 
 test("a step that needs a decision is the only one to give advice", async () => {
-  failing = { target: new NeedsDecision("Only rolling back keeps it.") };
+  failing = { target: new NeedsDecision("fake-failure", "Only rolling back keeps it.") };
   expect(await up("target")).toMatch(
     /keeps it.\ntoy stays fenced. \[consumer-stays-fenced\]\nWRITES ARE PAUSED: [^\n]*$/,
   );
@@ -186,5 +186,7 @@ describe.each(SIDES)("up with active: %s", (side) => {
 });
 
 function refusal(): Refusal {
-  return new Refusal([{ where: "toy1", found: "a player", expected: "none", fix: "End it." }]);
+  return new Refusal([
+    { code: "fake-failure", where: "toy1", found: "a player", expected: "none", fix: "End it." },
+  ]);
 }

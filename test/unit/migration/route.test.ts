@@ -114,7 +114,9 @@ test.each([
 });
 
 describe("auto after a failure", () => {
-  const impossible = new Refusal([{ where: "zk-old2", found: "no firewall", expected: "one", fix: "" }]);
+  const impossible = new Refusal([
+    { code: "fake-failure", where: "zk-old2", found: "no firewall", expected: "one", fix: "" },
+  ]);
   const lost = new HostUnreachable("zk-new2", {
     code: "ssh-connection-lost",
     reason: "connection lost",

@@ -1,4 +1,5 @@
 /** Runs as a journal has them: a move, its repointing, and a move that was undone. Written by hand. */
+import type { Problem } from "../../../core/engine/errors";
 import type { Entry, Event, Run } from "../../../core/engine/journal";
 import { runsOf } from "../../../core/engine/journal";
 import { moveTo } from "../../../core/engine/operation";
@@ -252,7 +253,8 @@ export const review: PlanReview = {
   ],
   diffs: reportOf([forward, repointed], [], context).diffs,
 };
-export const refusal = {
+export const refusal: Problem = {
+  code: "foreign-clients",
   where: "10.77.0.60",
   found: "2 connections to the source, and no consumer at that address",
   expected: "only the consumers' clients, since the source will be stopped",

@@ -26,7 +26,13 @@ test("outputs leave it out too, and carry the schema's number", () => {
 });
 
 test("a refusal says every problem and keeps the arguments", () => {
-  const problem = { where: "zk-new1", found: "no Java", expected: "Java 8", fix: "Install it." };
+  const problem = {
+    code: "java-missing",
+    where: "zk-new1",
+    found: "no Java",
+    expected: "Java 8",
+    fix: "Install it.",
+  } as const;
   const { inputs, failures } = refused({ active: "target" }, [problem, problem]);
   expect(inputs).toEqual({ active: "target" });
   expect(failures.map(({ reason }) => reason)).toEqual([

@@ -33,6 +33,7 @@ export const checkNoneWasStarted = defineClickHouseStep({
     });
     if (started.length === 0) return;
     throw new NeedsDecision(
+      "clickhouse-started-while-fenced",
       `${started.join(", ")} was started after it was fenced, as by its host's boot: found it running on the ` +
         "ensemble that is left, which goes on serving; expected it down. What it wrote there since is not on the side that is " +
         "joined. It is stopped again. Roll back with active: source and pulumi up, which keeps all of it; then move again.",

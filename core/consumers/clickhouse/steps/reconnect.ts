@@ -103,7 +103,10 @@ async function reloadUntilItWorks(context: Context): Promise<void> {
   if (!done)
     throw (
       failure ??
-      new MigrationError(`found after the reload: ${found}. Look for the cause in ClickHouse's log.`)
+      new MigrationError(
+        "clickhouse-not-reconnected",
+        `found after the reload: ${found}. Look for the cause in ClickHouse's log.`,
+      )
     );
 }
 
@@ -117,6 +120,7 @@ async function mustAnswer(context: Context): Promise<void> {
   const { done, found } = await answers(serverOf(context));
   if (done) return;
   throw new MigrationError(
+    "clickhouse-not-restarted",
     `${context.host.name}: ClickHouse does not answer. Check its error log, and that "${context.consumer.restart}" starts it. The last try: ${found}`,
   );
 }

@@ -3,7 +3,7 @@
  * file is broken: a server with a broken file goes on with what it had, so nobody may have noticed.
  */
 import { z } from "zod";
-import { Refusal, MigrationError } from "../../../engine/errors";
+import { Refusal, MigrationError, textOf } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import { isRollback } from "../../driver";
 import { serverOf } from "../asked-server";
@@ -32,7 +32,7 @@ export const tryReload = defineClickHouseStep({
       return { done: context.applied, found: context.applied ? "it has reloaded" : "not tried yet" };
     // A run is resumed. Its fence may have stopped the server since, so only a refusal counts.
     const failure = await failureOf(context);
-    return { done: !(failure instanceof QueryFailed), found: failure?.message ?? "it has reloaded" };
+    return { done: !(failure instanceof QueryFailed), found: failure ? textOf(failure) : "it has reloaded" };
   },
   async apply(context) {
     const failure = await failureOf(context);
@@ -43,7 +43,13 @@ export const tryReload = defineClickHouseStep({
       : "Repair its configuration, until SYSTEM RELOAD CONFIG works.";
     const found = `that SYSTEM RELOAD CONFIG fails: ${failure.reason}`;
     throw new Refusal([
-      { where: context.host.name, found, expected: "a server that can load new ZooKeeper nodes", fix },
+      {
+        code: "clickhouse-cannot-reload",
+        where: context.host.name,
+        found,
+        expected: "a server that can load new ZooKeeper nodes",
+        fix,
+      },
     ]);
   },
 });

@@ -45,7 +45,7 @@ export class UnreadableAnswer extends MigrationError {
     readonly expected: string,
     readonly found: string,
   ) {
-    super(`expected ${expected}, found ${shorten(found)}`);
+    super("pegasus-answer-unreadable", `expected ${expected}, found ${shorten(found)}`);
   }
 }
 

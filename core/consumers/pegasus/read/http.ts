@@ -41,7 +41,7 @@ export function readHttp<T>(reply: HttpReply, read: Reader<T>): MetaHttpAnswer<T
     return { kind: "ok", value: read(reply.body) };
   } catch (error) {
     if (!(error instanceof UnreadableAnswer)) throw error;
-    return { kind: "unreadable", says: error.message };
+    return { kind: "unreadable", says: error.text };
   }
 }
 

@@ -48,7 +48,7 @@ export function readShell<T>(run: ShellRun, read: Reader<T>): ShellAnswer<T> {
     if (!(error instanceof UnreadableAnswer)) throw error;
     const refused = [...err.lines, ...answered].find((line) => REFUSED_LOCALLY.test(line));
     if (refused !== undefined) return fail({ kind: "refused-locally", says: refused });
-    return fail({ kind: "unreadable", says: error.message });
+    return fail({ kind: "unreadable", says: error.text });
   }
 }
 

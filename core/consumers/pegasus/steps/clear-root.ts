@@ -98,7 +98,8 @@ function mark(context: Recorded): Promise<void> {
 async function rootsOf(context: Recorded): Promise<{ endpoint: TreeEndpoint; roots: string[] }> {
   const { consumer, host, world, to } = context;
   const config = await host.readFile(consumer.configPath);
-  if (!config) throw new MigrationError(`${host.name}:${consumer.configPath}: no such file`);
+  if (!config)
+    throw new MigrationError("pegasus-config-gone", `${host.name}:${consumer.configPath}: no such file`);
   const root = rootIn(context);
   const lock = lockPathOf(config, root);
   const endpoint = endpointOn({
@@ -113,6 +114,7 @@ async function rootsOf(context: Recorded): Promise<{ endpoint: TreeEndpoint; roo
 function usedRoot(where: string, found: string): Refusal {
   return new Refusal([
     {
+      code: "pegasus-root-in-use",
       where,
       found,
       expected: "no meta server alive on the root that is about to be emptied",

@@ -72,6 +72,7 @@ export const copyAgain = definePegasusStep({
       return { leftBehind: elsewhere };
     }
     throw new NeedsDecision(
+      "pegasus-two-clusters",
       `${elsewhere.join(", ")} ran on ${from.connectString} and ${joined.join(", ")} on ${to.connectString} at the same time: ` +
         "found two clusters' metadata, expected one. Compare " +
         "the tables of both. acceptLost: true keeps those of the side that is joined, and gives up those of the other. Leave " +

@@ -92,6 +92,7 @@ export const recordCluster = definePegasusStep({
       const last = saved?.record ?? earlier;
       if (last) return withoutAsking(last);
       throw new MigrationError(
+        "pegasus-no-meta-runs",
         "no meta server runs, and nothing was recorded before. Start the metas, and run the same command again.",
       );
     }
@@ -99,7 +100,10 @@ export const recordCluster = definePegasusStep({
     if (typeof cluster === "string" || (!strict && cluster.primary === undefined)) {
       const last = own ?? earlier;
       if (!strict && last) return withoutAsking(last);
-      throw new MigrationError(typeof cluster === "string" ? cluster : "no meta server leads");
+      throw new MigrationError(
+        "pegasus-no-meta-leads",
+        typeof cluster === "string" ? cluster : "no meta server leads",
+      );
     }
     const made = await makeRecord(context, cluster);
     await recordSettings(context, cluster);
@@ -130,7 +134,10 @@ async function recordSettings(context: Recording, cluster: ClusterState | undefi
   const tables = cluster && (await observeSettings(world, shellOf(context), cluster.apps));
   if (typeof tables === "object") return saveSettings(world, place, { isCurrent: true, tables });
   if (tables !== undefined && strict)
-    throw new MigrationError(`${tables}. The envs must be known before the metas stop.`);
+    throw new MigrationError(
+      "pegasus-envs-unknown",
+      `${tables}. The envs must be known before the metas stop.`,
+    );
   const saved = await loadSettings(world, place);
   if (saved) await saveSettings(world, place, { ...saved, isCurrent: false });
 }
@@ -185,6 +192,7 @@ async function makeRecord(context: Recording, cluster: ClusterState): Promise<Cl
   const troubles = strict ? findTroubles(cluster, names) : [];
   if (troubles.length > 0) {
     throw new MigrationError(
+      "pegasus-unhealthy-at-fence",
       `${troubles.join("; ")}. Every node must be ALIVE and every partition healthy before the metas stop.`,
     );
   }
@@ -211,6 +219,10 @@ async function makeRecord(context: Recording, cluster: ClusterState): Promise<Cl
 async function levelSet(world: World, shell: ShellPlace, inForce: MetaLevel): Promise<MetaLevel> {
   if (inForce !== "freezed") return inForce;
   const answer = await askShell(world, shell, GET_META_LEVEL);
-  if (!answer.ok) throw new MigrationError(`get_meta_level: ${formatShellFailure(answer.failure)}`);
+  if (!answer.ok)
+    throw new MigrationError(
+      "pegasus-level-unknown",
+      `get_meta_level: ${formatShellFailure(answer.failure)}`,
+    );
   return answer.value;
 }

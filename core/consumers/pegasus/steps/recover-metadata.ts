@@ -54,13 +54,14 @@ export const recoverMetadata = definePegasusStep({
       const hints = verdict.hints.filter((hint) => !isAboutCanary(hint, recordIn(params)));
       if (hints.length === 0) return { nodes };
       for (const hint of hints) say(formatHint(hint));
-      if (flagsOf(consumer) === "" && !consumer.acceptLost) throw new RecoveredWithLosses(hints);
+      if (flagsOf(consumer) === "" && !consumer.acceptLost) throw recoveredWithLosses(hints);
       return { nodes, hints: hints.map(formatHint) };
     }
     // An earlier run has already asked, and its answer was not accepted. The hints are gone.
     if (verdict.kind === "not-waiting" && consumer.acceptLost) return { already: true };
-    const Failed = verdict.kind === "not-waiting" ? NeedsDecision : MigrationError;
-    throw new Failed(`recover: ${formatFailure(verdict)}`);
+    const text = `recover: ${formatFailure(verdict)}`;
+    if (verdict.kind === "not-waiting") throw new NeedsDecision("pegasus-recovered-already", text);
+    throw new MigrationError("pegasus-recovery-failed", text);
   },
 });
 
@@ -121,13 +122,14 @@ async function recover(context: Recovering): Promise<RecoveryVerdict> {
     timeoutSeconds: RECOVER_WAIT_SECONDS + 30,
   });
   if (answer.ok) return judgeRecovery(answer.value);
-  throw new MigrationError(`recover: ${formatShellFailure(answer.failure)}`);
+  throw new MigrationError("pegasus-recovery-unanswered", `recover: ${formatShellFailure(answer.failure)}`);
 }
 
 async function runsOrFail(context: Recovering): Promise<void> {
   const { host, args } = metaOf(context);
   if (!(await isFree({ host, port: args.port })).done) return;
   throw new MigrationError(
+    "pegasus-meta-ended-in-recovery",
     `${host.name}: the meta server that waited for recover has ended. Check its log, then run the same command again.`,
   );
 }
@@ -138,13 +140,12 @@ async function stillWaits(context: Recovering): Promise<boolean> {
 }
 
 /** The result is ERR_OK, but something may be missing. Only the user can say whether that is acceptable. */
-class RecoveredWithLosses extends NeedsDecision {
-  constructor(hints: readonly RecoveryHint[]) {
-    super(
-      `recover: ERR_OK, but ${hints.map(formatHint).join("; ")}. The tables are there, but what was not collected is missing. ` +
-        `To go on without it, ${ACCEPT} The other side would not have it either: going there recovers from the same replica servers.`,
-    );
-  }
+function recoveredWithLosses(hints: readonly RecoveryHint[]): NeedsDecision {
+  return new NeedsDecision(
+    "pegasus-recovered-with-losses",
+    `recover: ERR_OK, but ${hints.map(formatHint).join("; ")}. The tables are there, but what was not collected is missing. ` +
+      `To go on without it, ${ACCEPT} The other side would not have it either: going there recovers from the same replica servers.`,
+  );
 }
 
 function formatHint(hint: RecoveryHint): string {

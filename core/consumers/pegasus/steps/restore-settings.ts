@@ -38,11 +38,13 @@ export const restoreTableSettings = definePegasusStep({
     // It would not see what we write, and would write over it.
     if ((await askShell(world, shellOf(context), CLUSTER_INFO)).ok)
       throw new MigrationError(
+        "pegasus-meta-leads-too-early",
         "found a meta server that leads; expected none. Stop it, and run the same command again.",
       );
     const saved = await loadSettings(world, settingsOf(context));
     if (!saved) {
       throw new MigrationError(
+        "pegasus-saved-envs-missing",
         `found no ${settingsPath(world, settingsOf(context))} on any meta's host; expected the saved envs. ` +
           "Put it back and run the same command again, or run pulumi up with the other side active.",
       );
@@ -52,7 +54,8 @@ export const restoreTableSettings = definePegasusStep({
       const { changed, unknown } = restoredTables(await readTables(client, root), saved.tables);
       if (unknown.length > 0) {
         const found = `no saved envs of ${unknown.join(", ")}`;
-        if (!consumer.acceptLost) throw new NeedsDecision(`found ${found}; ${EXPECTED}`);
+        if (!consumer.acceptLost)
+          throw new NeedsDecision("pegasus-envs-not-restorable", `found ${found}; ${EXPECTED}`);
         say(`${found}: they keep those with which their replicas were created`);
       }
       await Promise.all(
@@ -83,6 +86,7 @@ function restoredTables(rebuilt: readonly TableZnode[], saved: readonly TableSet
     const { id, app } = znode;
     if (!app)
       throw new MigrationError(
+        "pegasus-table-unreadable",
         `${znode.path}: found data that is not a table; expected what recover has written. Run pulumi up with the other side active.`,
       );
     if (isDropped(app)) continue;

@@ -46,6 +46,7 @@ export const saveTableSettings = definePegasusStep({
     const lost = [...(left?.lost ?? []), ...findReturning(read), ...(isKnown ? [] : [unknown])];
     if (lost.length > 0 && !consumer.acceptLost) {
       throw new NeedsDecision(
+        "pegasus-recovery-would-lose-at-fence",
         `found ${lost.join("; ")}; expected nothing that a recovery does not bring back. ` +
           "To go on without it, set acceptLost: true and run pulumi up. Or run pulumi up with the other side active.",
       );

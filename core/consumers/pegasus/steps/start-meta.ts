@@ -110,7 +110,7 @@ export const startMeta = definePegasusStep({
       async () => {
         const state = await isUp(context, { isOurs: true });
         if (!state.done && (await isFree({ host, port: meta.args.port })).done)
-          throw new MetaEnded(host.name, state.found, await formatEnsemble(to));
+          throw metaEnded(host.name, state.found, await formatEnsemble(to));
         if (state.found !== last && !state.done) say((last = state.found));
         return state;
       },
@@ -118,6 +118,7 @@ export const startMeta = definePegasusStep({
     );
     if (observation.done) return;
     throw new MigrationError(
+      "pegasus-meta-not-ready",
       `${host.name}: ${observation.found} ${LEAD_TIMEOUT_MS / 1000} s after its start. Check its log.`,
     );
   },
@@ -177,14 +178,13 @@ async function findDifference(
 }
 
 /** The process ended by itself. */
-class MetaEnded extends MigrationError {
-  constructor(host: string, found: string, ensemble: string) {
-    super(
-      `${host}: the meta server ended by itself after it was started (last seen: ${found}). The last lines of its log say why: ` +
-        `ERR_TIMEOUT means an ensemble that it cannot reach${ensemble}; \`find apps from remote storage\` means a root that ` +
-        "somebody filled after it was emptied. The rollback and another run empty it again.",
-    );
-  }
+function metaEnded(host: string, found: string, ensemble: string): MigrationError {
+  return new MigrationError(
+    "pegasus-meta-ended",
+    `${host}: the meta server ended by itself after it was started (last seen: ${found}). The last lines of its log say why: ` +
+      `ERR_TIMEOUT means an ensemble that it cannot reach${ensemble}; \`find apps from remote storage\` means a root that ` +
+      "somebody filled after it was emptied. The rollback and another run empty it again.",
+  );
 }
 
 /** ` (now: zk-new1 follower 3.7.1, zk-new2 unreachable, …)`. */

@@ -35,6 +35,7 @@ export const stayedDown = definePegasusStep({
     if ((await keepStopped(metaOf(context))).done && (await readCameBackWith(metaOf(context))) === undefined)
       return;
     throw new MigrationError(
+      "pegasus-meta-started-after-copy",
       "the meta server was started after the last copy, by its host or by hand; expected it to stay stopped. " +
         "Run the same command again: it copies what that meta server wrote.",
     );

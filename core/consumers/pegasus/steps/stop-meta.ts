@@ -105,6 +105,7 @@ async function waitForLeader(world: World, host: HostAccess, shell: ShellPlace):
   );
   if (observation.done) return;
   throw new MigrationError(
+    "pegasus-no-leader-after-undo",
     `${host.name}: ${observation.found} ${LEAD_TIMEOUT_MS / 1000} s after its start, expected a meta that leads. Check its log.`,
   );
 }

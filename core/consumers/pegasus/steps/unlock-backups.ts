@@ -56,7 +56,7 @@ export const unlockBackups = definePegasusStep({
           return { removed: await removeLocks(context, queue, via) };
         } catch (error) {
           if (!(error instanceof MigrationError) && !(error instanceof KeeperError)) throw error;
-          reason = error.message;
+          reason = error.text;
         }
       }
     }

@@ -67,6 +67,7 @@ export const verifyHealthy = definePegasusStep({
     );
     if (!done || !result) {
       throw new MigrationError(
+        "pegasus-not-verified",
         `not healthy ${consumer.healthTimeoutSeconds} s after the metas started: ${found}. ` +
           `Check the metas' logs, and \`ls -d\`, \`nodes -d\`, \`ddd_diagnose\`.${formatMayChange(expectedOf(context))}`,
       );

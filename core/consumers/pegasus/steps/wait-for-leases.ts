@@ -51,6 +51,7 @@ async function allDownOrFail(world: World, metas: readonly MetaPort[]): Promise<
     const observation = await isFree({ host: world.host(name), port });
     if (!observation.done)
       throw new MigrationError(
+        "pegasus-meta-started-in-lease-wait",
         `${name}: ${observation.found}: somebody started a meta server while the leases had to run out. Stop it, and run the same command again.`,
       );
   }
