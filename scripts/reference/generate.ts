@@ -1,4 +1,5 @@
-/** Generates all files that are made from the schemas of the arguments. Returns their texts by path. */
+/** Generates all files that are made from the schemas of the arguments, and the list of codes. Returns their texts by path. */
+import { codesPage } from "./codes";
 import { Model } from "./model";
 import { packageSchemaOf } from "./package-schema";
 import { pageOf } from "./page";
@@ -12,6 +13,7 @@ export function generate(): Readonly<Record<string, string>> {
     "providers/arguments.ts": typescriptOf(model),
     "cli/plugin/schema.json": json(packageSchemaOf(model)),
     "docs/reference.md": pageOf(model),
+    "docs/codes.md": codesPage(),
     // This must come last, because it adds types that only the stack has.
     "docs/stack.schema.json": json(stackSchemaOf(model)),
   };

@@ -87,6 +87,9 @@ const hostOf = (ensemble: Ensemble, name: string) => {
   return host;
 };
 
+/** The code at the end of each line. */
+const codesIn = (said: string) => said.split("\n").map((line) => /\[([\w-]+)\]$/.exec(line)?.[1]);
+
 test("nothing speaks against the lab as it is", async () => {
   expect(await problemsOfTarget(() => undefined)).toBe("");
   expect(await problemsOfMove(withClickHouse())).toBe("");
@@ -99,7 +102,7 @@ describe("the target's hosts", () => {
       hostOf(target, "zk-new2").connection["hostKey"] = other;
     });
     expect(said).toContain("hosts.zk-new2.connection.hostKey");
-    expect(said).toMatch(/found .*; expected .*/);
+    expect(codesIn(said)).toContain("host-key-mismatch");
   });
 
   test("no host key: refused with the line that fetches it", async () => {
@@ -115,7 +118,7 @@ describe("the target's hosts", () => {
       target["electionPort"] = 22;
     });
     expect(said).toMatch(/zk-new1: found port 22 taken by .*sshd.*; expected electionPort free/);
-    expect(said).toContain("choose another electionPort");
+    expect(codesIn(said)).toContain("port-taken");
   });
 
   test("no Java", async () => {
@@ -126,18 +129,16 @@ describe("the target's hosts", () => {
     const said = await problemsOfTarget(() => undefined);
     // If one file has two names, we have mounted over it twice.
     await scene.on("zk-new3", "for java in $(cat /run/javas); do umount $java; done; java -version");
-    expect(said).toBe(
-      "zk-new3: found no java on the PATH; expected a Java 8, 11 or 17 runtime. Install one, for example openjdk-17-jre-headless. The stack in stacks/prepare-hosts does that: see docs/getting-started.md.",
-    );
+    expect(codesIn(said)).toEqual(["java-missing"]);
+    expect(said).toMatch(/^zk-new3: /);
   });
 
   test("too little disk", async () => {
     await scene.on("zk-new2", "mkdir -p /alidata1/log && mount -t tmpfs -o size=20m tmpfs /alidata1/log");
     const said = await problemsOfTarget(() => undefined);
     await scene.on("zk-new2", "umount /alidata1/log && rmdir -p /alidata1/log 2>/dev/null || true");
-    expect(said).toBe(
-      "zk-new2:/alidata1/log/zookeeper: found 20 MiB free; expected at least 1024 MiB. Free some space, or choose another folder.",
-    );
+    expect(codesIn(said)).toEqual(["install-disk-full"]);
+    expect(said).toContain("zk-new2:/alidata1/log/zookeeper: found 20 MiB free");
   });
 
   test("a third host that nobody has, as in the procedure's host list", async () => {
@@ -146,21 +147,21 @@ describe("the target's hosts", () => {
       host.connection["host"] = String(host.connection["host"]).replace(/\d+$/, "99");
     });
     expect(said).toMatch(/^zk-new3: found no SSH connection: .*\.99:22 after 1 try/);
-    expect(said).toContain("Check hosts.zk-new3.connection for a typo");
+    expect(codesIn(said)).toEqual(["install-host-unreachable"]);
   });
 
   test("a third host with the procedure's very typing mistake: 127 for 172", async () => {
     const said = await problemsOfTarget((target) => {
       hostOf(target, "zk-new3").connection["host"] = "127.26.64.168";
     });
-    expect(said).toContain("found the address 127.26.64.168, which always means the machine itself");
+    expect(codesIn(said)).toEqual(["address-is-loopback"]);
   });
 
   test("two servers with one myid", async () => {
     const said = await problemsOfTarget((target) => {
       target["myIds"] = { "zk-new1": 1, "zk-new2": 2, "zk-new3": 2 };
     });
-    expect(said).toContain("found the id 2 for both zk-new2 and zk-new3");
+    expect(codesIn(said)).toEqual(["myid-used-twice"]);
   });
 });
 
@@ -175,17 +176,15 @@ describe("the source and its clients", () => {
     const said = await problemsOfMove(() => undefined);
     await scene.on("zk-old2", `cat /run/zoo.cfg > ${config}`);
     expect(said).toContain(`zk-old2:`);
-    expect(said).toContain(`found server.4=${address}:2888:3888, a server of the other ensemble`);
+    expect(said).toContain(`found server.4=${address}:2888:3888`);
+    expect(codesIn(said)).toContain("ensembles-know-each-other");
   });
 
   test("a client that is no consumer, unless it is accepted", async () => {
     await withZooKeeper(scene.lab.inventory.old, async () => {
       const said = await problemsOfMove(withClickHouse());
-      expect(said).toMatch(
-        new RegExp(
-          `^${BRIDGE_ADDRESS}: found 1 connection to the source, and no consumer at that address; expected only the consumers' clients`,
-        ),
-      );
+      expect(said).toContain(`${BRIDGE_ADDRESS}: found 1 connection`);
+      expect(codesIn(said)).toEqual(["foreign-clients"]);
       expect(said).toContain("acceptForeignClients: true");
       const accepted = await problemsOfMove((args) => {
         withClickHouse()(args);
@@ -210,7 +209,7 @@ describe("ClickHouse", () => {
     const said = await problemsOfMove(withClickHouse());
     await query(ck2, "ATTACH TABLE lab.events");
     expect(said).toContain("ck1: found lab.events has 1 of 2 replicas active");
-    expect(said).toContain("Start or repair the other replica");
+    expect(codesIn(said)).toContain("clickhouse-replica-inactive");
   });
 
   test("a replica that is read-only already", async () => {
@@ -228,9 +227,8 @@ describe("ClickHouse", () => {
     await scene.on("ck2", routes("del"));
     await scene.lab.untilReady();
 
-    expect(said).toContain(
-      "ck2: found lab.audit is read-only, like 2 more tables; expected every replicated table writable before the move begins",
-    );
+    expect(said).toContain("ck2: found lab.audit is read-only, like 2 more tables");
+    expect(codesIn(said)).toContain("clickhouse-table-read-only");
   });
 
   test("a replica that is not among the consumer's hosts", async () => {
@@ -238,7 +236,8 @@ describe("ClickHouse", () => {
       args["acceptForeignClients"] = true;
       withClickHouse((consumer) => delete (consumer as unknown as Ensemble).hosts["ck2"])(args);
     });
-    expect(said).toMatch(/^ck2: found ck2, a replica of lab\.\w+, on a host that the consumer does not name/);
+    expect(said).toMatch(/^ck2: found ck2, a replica of lab\.\w+/);
+    expect(codesIn(said)).toContain("clickhouse-replica-undeclared");
   });
 
   test("a part of the nodes comes from another file", async () => {
@@ -260,6 +259,7 @@ describe("ClickHouse", () => {
     expect(said).toContain(
       `ck1:${METRIKA}: found only some of the servers that ClickHouse uses; it has loaded 10.9.9.1:2181, 10.9.9.2:2181 from another file`,
     );
+    expect(codesIn(said)).toContain("clickhouse-nodes-not-editable");
     expect(said).toContain(`${folder}/two.xml`);
   });
 
@@ -268,8 +268,9 @@ describe("ClickHouse", () => {
     const said = await problemsOfMove(withClickHouse());
     await scene.on("ck1", 'umount "$1"', METRIKA);
     expect(said).toContain(
-      `ck1:${METRIKA}: found a file that cannot be opened for writing: Read-only file system; expected a file that can be replaced`,
+      `ck1:${METRIKA}: found a file that cannot be opened for writing: Read-only file system`,
     );
+    expect(codesIn(said)).toContain("file-not-writable");
   });
 
   test("the new servers are out of reach for it", async () => {
@@ -277,9 +278,8 @@ describe("ClickHouse", () => {
     await scene.on("ck2", 'ip route add unreachable "$1"', address);
     const said = await problemsOfMove(withClickHouse());
     await scene.on("ck2", 'ip route del unreachable "$1"', address);
-    expect(said).toContain(
-      `ck2: found no connection to ${address}:2181: No route to host; expected a connection to every server`,
-    );
+    expect(said).toContain(`ck2: found no connection to ${address}:2181: No route to host`);
+    expect(codesIn(said)).toContain("consumer-cannot-reach-target");
   });
 
   test("sshd forwards no connection", async () => {
@@ -288,10 +288,7 @@ describe("ClickHouse", () => {
     const said = await problemsOfMove(withClickHouse());
     await allow("yes");
     expect(said).toMatch(/^ck1: found cannot connect to .*:8123 from the host/);
-    expect(said).toContain(
-      "Set `AllowTcpForwarding yes` (or `local`) for this user in sshd_config and reload sshd.",
-    );
-    expect(said.split("\n")).toHaveLength(1);
+    expect(codesIn(said)).toEqual(["ssh-forwarding-forbidden"]);
   });
 
   test("another password", async () => {
@@ -300,6 +297,7 @@ describe("ClickHouse", () => {
     );
     expect(said).toMatch(/^ck1: found ClickHouse refused the user default: Code: \d+.*Authentication failed/);
     expect(said).toContain("clickhousePassword");
+    expect(codesIn(said)).toContain("clickhouse-user-refused");
   });
 
   test("the element is not in the file", async () => {

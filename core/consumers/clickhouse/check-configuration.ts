@@ -95,14 +95,14 @@ export function checkUsesSource(server: Configured, preflight: Preflight): Probl
   ];
   return [
     ...[...moving].flatMap(([ensemble, nodes]) => checkCovered(server, ensemble, nodes)),
-    ...elsewhere.map((found) => ({
+    ...elsewhere.map((found): Problem => ({
       code: "clickhouse-not-on-source",
       where: name,
       found,
       expected: "every replica to work with the source",
       fix: "If its files have changed since it started, restart it. Otherwise look for the cause in its log.",
     })),
-    ...aliased.map((ensemble) => ({
+    ...aliased.map((ensemble): Problem => ({
       code: "clickhouse-source-by-other-address",
       where: name,
       found: `that ${elementOf(ensemble)} names the old servers too, by other addresses: ${formatNodes(loaded.ensembles.get(ensemble) ?? [])}`,

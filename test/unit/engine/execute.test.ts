@@ -65,7 +65,7 @@ test("a step that changes nothing fails with what was seen, an error for users k
   const refusing = { ...handlers, set: { ...handlers["set"]!, apply: () => Promise.reject(cause) } };
   const again = await begin(planOf([step("a")]), new Settings(), new MemoryStore());
   await expect(execute({ ...again, handlers: refusing })).rejects.toMatchObject({
-    message: "zk1: set a: the disk is full",
+    message: "zk1: set a: the disk is full [fake-failure]",
     cause,
   });
 });

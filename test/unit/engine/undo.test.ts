@@ -79,32 +79,32 @@ describe("what a host that never comes back cannot undo", () => {
       if (context.step.id === id) throw error;
       await set.undo?.(context);
     };
-    const takeBackWith = (canSkipUndo: typeof set.canSkipUndo) =>
+    const undoWith = (canSkipUndo: typeof set.canSkipUndo) =>
       undoRun(earlier, { ...execution, handlers: { set: { ...set, undo, canSkipUndo } } });
-    return { world, store, takeBackWith, said: execution.said };
+    return { world, store, undoWith, said: execution.said };
   };
 
   test("stays where its handler says so, once all else is undone; the run has ended then", async () => {
-    const { world, store, takeBackWith, said } = await failing(
+    const { world, store, undoWith, said } = await failing(
       "b2",
       new MigrationError("fake-failure", "zk1: no route"),
     );
     const left: string[][] = [];
-    await takeBackWith(async ({ step: { id } }, failure) => {
+    await undoWith(async ({ step: { id } }, failure) => {
       left.push([id, failure.message, ...world.values.keys()]);
       return true;
     });
-    expect(left).toEqual([["b2", "zk1: no route", "b2", "kept"]]);
+    expect(left).toEqual([["b2", "zk1: no route [fake-failure]", "b2", "kept"]]);
     expect(store.runs[0]).toMatchObject({ outcome: "taken back" });
     expect(said.at(-1)).toBe("zk1  could not unset b2; continuing without it: zk1: no route");
   });
 
   test("is a failure where its handler says that it may not stay, with the two ways out", async () => {
-    const { store, takeBackWith } = await failing(
+    const { store, undoWith } = await failing(
       "b2",
       new HostUnreachable("zk1", { code: "ssh-unreachable", reason: "no route", fix: "Start it." }),
     );
-    await expect(takeBackWith(async () => false)).rejects.toThrow(
+    await expect(undoWith(async () => false)).rejects.toThrow(
       "unset b2: zk1: no route. Start it. [ssh-unreachable]\nBring the host back and run the same command again. If it is a consumer's " +
         "host that is gone for good, remove it from the consumer's arguments first. [undo-failed]",
     );
@@ -112,14 +112,14 @@ describe("what a host that never comes back cannot undo", () => {
   });
 
   test("is a failure, with its own reason, where nobody can be asked whether it may stay", async () => {
-    const { store, takeBackWith } = await failing("b2", new MigrationError("fake-failure", "zk1: no route"));
-    const asked = takeBackWith(async () => {
+    const { store, undoWith } = await failing("b2", new MigrationError("fake-failure", "zk1: no route"));
+    const asked = undoWith(async () => {
       throw new MigrationError("fake-failure", "zk9: no way to ask");
     });
     await expect(asked).rejects.toThrow(UndoFailed);
     await expect(asked).rejects.toThrow("unset b2: zk1: no route");
     expect(store.runs[0]?.outcome).toBeUndefined();
-    const bug = takeBackWith(async () => {
+    const bug = undoWith(async () => {
       throw new TypeError("undefined is not a function");
     });
     await expect(bug).rejects.toThrow(TypeError);
@@ -127,12 +127,12 @@ describe("what a host that never comes back cannot undo", () => {
 
   test("is a failure on a host that nobody declares, unless its handler says that it may stay", async () => {
     const gone = await failing("b2", new UnknownHost("zk1", ["zk2"]));
-    await expect(gone.takeBackWith(undefined)).rejects.toThrow("zk1: found no host of that name");
+    await expect(gone.undoWith(undefined)).rejects.toThrow("zk1: found no host of that name");
     const taken = await failing("b2", new UnknownHost("zk1", ["zk2"]));
-    await taken.takeBackWith(async ({ step: { host } }, failure) => isTakenOut(failure, host));
+    await taken.undoWith(async ({ step: { host } }, failure) => isTakenOut(failure, host));
     expect(taken.store.runs[0]).toMatchObject({ outcome: "taken back" });
     const other = await failing("b2", new UnknownHost("zk7", ["zk1"]));
-    const ofAnother = other.takeBackWith(async ({ step: { host } }, failure) => isTakenOut(failure, host));
+    const ofAnother = other.undoWith(async ({ step: { host } }, failure) => isTakenOut(failure, host));
     await expect(ofAnother).rejects.toThrow("zk7: found no host of that name");
   });
 });
@@ -140,7 +140,7 @@ describe("what a host that never comes back cannot undo", () => {
 test("a rollback that was interrupted goes by what the steps had found, as it did the first time", async () => {
   const { world, store } = await done();
   const seen: unknown[] = [];
-  const takeBackOnce = async () => {
+  const undoOnce = async () => {
     const { earlier, ...execution } = another(world, store);
     const set = execution.handlers["set"]!;
     const undo: typeof set.undo = async (context) => {
@@ -150,9 +150,9 @@ test("a rollback that was interrupted goes by what the steps had found, as it di
     await undoRun(earlier, { ...execution, handlers: { set: { ...set, undo } } });
   };
   world.failing.add("undo b1");
-  await expect(takeBackOnce()).rejects.toThrow("undo b1 failed");
+  await expect(undoOnce()).rejects.toThrow("undo b1 failed");
   world.failing.clear();
-  await takeBackOnce();
+  await undoOnce();
   expect(seen).toEqual([{ made: "a" }, { made: "a" }]);
 });
 

@@ -126,7 +126,7 @@ test("after an automatic rollback, up moves again", async () => {
 test("a step that needs a decision is the only one to give advice", async () => {
   failing = { target: new NeedsDecision("fake-failure", "Only rolling back keeps it.") };
   expect(await up("target")).toMatch(
-    /keeps it.\ntoy stays fenced. \[consumer-stays-fenced\]\nWRITES ARE PAUSED: [^\n]*$/,
+    /keeps it. \[fake-failure\]\ntoy stays fenced. \[consumer-stays-fenced\]\nWRITES ARE PAUSED: [^\n]*$/,
   );
   await follow("source");
 });

@@ -1,0 +1,26 @@
+import { codesIn, explainedCodes, findCodes } from "../../../scripts/reference/codes";
+
+const defined = findCodes();
+
+test("every code is written in one place only", () => {
+  expect(defined.filter((one) => defined.some((other) => other !== one && other.code === one.code))).toEqual(
+    [],
+  );
+});
+
+test("every code that heads an entry of docs/troubleshooting.md exists", () => {
+  const explained = [...explainedCodes().keys()];
+  expect(explained).toContain("move-undone");
+  expect(explained.filter((code) => !defined.some((one) => one.code === code))).toEqual([]);
+});
+
+test("codes are found in each form in which they are written, and other words are not", () => {
+  const source = `
+    defineProblem("a-a", () => ({ where: "not-one" }));
+    const problem = { code: isOld ? "b-b" : "c-c", kind: "not-one" };
+    class Failed extends MigrationError { constructor() { super("d-d", "not-one"); } }
+    const CODES: Record<Kind, ErrorCode> = { refused: "e-e" };
+    new TextDecoder("utf-8");
+    throw new MigrationError("f-f", "not-one");`;
+  expect(codesIn(source)).toEqual(["a-a", "b-b", "c-c", "d-d", "e-e", "f-f"]);
+});
