@@ -4,7 +4,7 @@ import { driverOf } from "../../consumers/drivers";
 import { commandSteps } from "../../consumers/steps/command";
 import type { Route } from "../../engine/route";
 import { allowsRedirect } from "../../engine/route";
-import { stagesOf, stepsOf, type Stage } from "../../engine/step";
+import { stagesOf, stepsOf, type Stage, type Step } from "../../engine/step";
 import type { Redirection } from "../../zookeeper/live/redirect";
 import { stayedFencedStep } from "../../zookeeper/snapshot/stayed-fenced";
 import { writersGoneStep } from "../../zookeeper/snapshot/writers-gone";
@@ -68,8 +68,7 @@ function withoutUndo(stages: readonly Stage[]): Stage[] {
 export function repointStages(args: MigrationArgs, state: ConsumerState, route: Route): Stage[] {
   const move = moveOf(args, state, route);
   const stages = driverOf(state.consumer).planRepoint(move);
-  const cutover = stepsOf({ stages }).find((step) => step.pointOfNoReturn === true);
-  const guard = route.fromKeepsServing ? [] : [stayedFencedStep(move.from, cutover?.id)];
+  const guard = route.fromKeepsServing ? [] : [stayedFencedStep(move.from, lastToLeave(stages)?.id)];
   const resumeAt = stages.findLastIndex(({ phase }) => phase === "release") + 1 || stages.length;
   return [
     ...stagesOf("repoint", guard),
@@ -77,4 +76,12 @@ export function repointStages(args: MigrationArgs, state: ConsumerState, route: 
     ...stagesOf("release", ...commandSteps(move, "resume").map((step) => [step])),
     ...stages.slice(resumeAt),
   ].filter(({ steps }) => steps.length > 0);
+}
+
+/** The step until which `from` must stay stopped. In a rolling restart, the hosts that wait would still write there. */
+function lastToLeave(stages: readonly Stage[]): Step | undefined {
+  const restarts = stages.flatMap(({ steps }) => steps.find((step) => step.restarts === true) ?? []);
+  return restarts.length > 1
+    ? restarts.at(-1)
+    : stepsOf({ stages }).find((step) => step.pointOfNoReturn === true);
 }

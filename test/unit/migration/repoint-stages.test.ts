@@ -29,6 +29,16 @@ test("a whole ensemble is left stopped on either way, until its consumers have s
   });
 });
 
+test("in a rolling restart, it must stay stopped until the last host is restarted", () => {
+  const app = {
+    kind: "generic",
+    hosts: hosts(["app1", "app2"], "10.0.0.61"),
+    files: [{ path: "/etc/app.properties", key: "zk" }],
+    ...{ restart: "restart", stop: "stop", health: "health" },
+  };
+  expect(guardOf("target", { consumers: { app } })).toMatchObject({ holdsUntil: "restart app app2" });
+});
+
 test("what others use goes on serving: the source with the fence consumersOnly, both sides of a part", () => {
   expect(guardOf("target", { fence: "consumersOnly" })).toBeUndefined();
   expect(guardOf("source", { fence: "consumersOnly" })).toBeDefined();
