@@ -13,7 +13,7 @@ import { formatEndpoint } from "../../transports/contract";
 import { askOnce, type Reply } from "../client/ask-server";
 import { listenersOn } from "../../transports/sockets";
 import type { HostsByName } from "../ensemble";
-import { redirectedAway } from "../live/redirect";
+import { redirectedAway } from "../live/redirect-rules";
 import { isLoopback } from "../named-servers";
 
 /**

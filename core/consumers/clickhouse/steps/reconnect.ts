@@ -7,7 +7,7 @@ import { z } from "zod";
 import { Refusal, MigrationError } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import { orNotYet, waitFor } from "../../../engine/wait";
-import { endRedirect, redirectedAway } from "../../../zookeeper/live/redirect";
+import { endRedirect, redirectedAway } from "../../../zookeeper/live/redirect-rules";
 import { serverOf } from "../asked-server";
 import { isBlocked, removeBlock, type Block } from "../block";
 import { formatNodes, sidesOfNodes } from "../config-file";
