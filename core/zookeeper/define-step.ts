@@ -190,7 +190,7 @@ export function stepDefiner<Names extends z.ZodRawShape, Subject extends object>
         };
       },
       isIn: (plan) => firstIn(plan) !== undefined,
-      paramsIn: (plan) => definition.params.safeParse(firstIn(plan)?.args).data as Params | undefined,
+      paramsIn: (plan) => definition.params.safeParse(firstIn(plan)?.args).data,
       resultIn(run, stepId = idOf({ kind, id })) {
         const result = run?.results.get(stepId);
         // A step that was found done may have no result.

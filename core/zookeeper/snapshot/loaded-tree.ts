@@ -8,7 +8,7 @@
  *   exactly the same files, so for them we only compare the number of znodes.
  */
 import { defineProblem, type Problem } from "../../engine/errors";
-import type { HostAccess, World } from "../../transports/contract";
+import type { HostAccess } from "../../transports/contract";
 import type { Ensemble, Server } from "../ensemble";
 import { parseFileName, showZxid } from "../files/file-name";
 import { describeSnapshot } from "../files/refit-snapshot";

@@ -19,7 +19,7 @@
  * Pure: facts come from `observe.ts`, steps are run by `engine/execute.ts`.
  */
 import { moveTo } from "../../engine/operation";
-import type { Plan, Stage, Step } from "../../engine/step";
+import type { Plan, Stage } from "../../engine/step";
 import { type Ensemble, type Server, formatServers } from "../ensemble";
 import { closePortStep, holdClientsStep } from "../live/close-port";
 import { cutoverStep } from "../live/cutover";

@@ -9,7 +9,7 @@
  * client would need two requests for each znode, and the right to read it.
  */
 import { MigrationError } from "../../engine/errors";
-import { DialFailed, type World } from "../../transports/contract";
+import { DialFailed } from "../../transports/contract";
 import { readMyid } from "../disable";
 import type { Ensemble, QuorumAddress, Server } from "../ensemble";
 import { drain } from "../files/drain";

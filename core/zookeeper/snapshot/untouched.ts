@@ -5,7 +5,6 @@
  * nobody declared may have written, and its acknowledged writes must be moved back too.
  */
 import type { Run } from "../../engine/journal";
-import type { World } from "../../transports/contract";
 import { highestZxid } from "../ask";
 import type { Ensemble } from "../ensemble";
 import { cutover } from "../live/cutover";
