@@ -73,7 +73,7 @@ export const RESOURCES: readonly Resource[] = [
     outputs: {
       rollbackPlan: { text: "what destroy would do", shape: text },
       writePauseSeconds: {
-        text: "the seconds from the fence until the last writer was released",
+        text: "the seconds from the fence until the last writer was resumed",
         shape: { kind: "number", isWhole: false },
         isOptional: true,
       },

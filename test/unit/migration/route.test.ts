@@ -1,5 +1,5 @@
 /** Which route each operation takes, and what `auto` chooses. */
-import { HostUnreachable, type MigrationError, Refusal } from "../../../core/engine/errors";
+import { HostUnreachable, Refusal } from "../../../core/engine/errors";
 import { StepFailed } from "../../../core/engine/execute";
 import { moveUndone, RollbackRefused } from "../../../core/migration/guard";
 import { migrationSchema } from "../../../core/migration/schema";
@@ -127,7 +127,7 @@ describe("auto after a failure", () => {
     planned = "live",
     kind = followOrigin.kind,
     hadFenced = false,
-    reason = impossible as MigrationError,
+    reason = impossible,
     ending = (undone: Parameters<typeof moveUndone>[0]): Error => new RollbackRefused(undone),
   }) => {
     const cause = new StepFailed(step("one", { kind }), reason);
