@@ -25,6 +25,8 @@ export type ClickHouseLayout = keyof typeof ENSEMBLE_FILES;
 export interface Replica {
   readonly name: string;
   readonly version: ClickHouseVersion;
+  /** Whether another replica runs an older version. */
+  readonly isAhead: boolean;
   readonly layout: ClickHouseLayout;
   readonly ensemble: readonly layout.HostSpec[];
 }
@@ -39,8 +41,17 @@ export function configFiles(replica: Replica): Record<string, string> {
   return {
     ...(replica.version === "18.16" ? debianFiles(own) : modernFiles(own, replica.layout)),
     ...(replica.layout === "metrika" ? { [METRIKA_XML]: metrikaXml(replica) } : mergedFiles(replica)),
+    ...(replica.isAhead ? { [`${FOLDER}/config.d/upgrade.xml`]: DURING_UPGRADE } : {}),
   };
 }
+
+/** By default, 25.8 writes small parts with marks that 24.8 cannot read: its fetches fail with INCORRECT_FILE_NAME. */
+const DURING_UPGRADE = `<clickhouse>
+    <merge_tree>
+        <write_marks_for_substreams_in_compact_parts>0</write_marks_for_substreams_in_compact_parts>
+    </merge_tree>
+</clickhouse>
+`;
 
 /** Debian's config.xml, with cache sizes for a small machine. */
 function debianFiles(own: readonly string[]): Record<string, string> {

@@ -79,6 +79,7 @@ export function putClickHouse(disk: Disk, old: readonly layout.HostSpec[], serve
   const files = configFiles({
     name: disk.host,
     version: server.version,
+    isAhead: Object.values(servers.replicas).some(({ version }) => Number(version) < Number(server.version)),
     layout: servers.layout,
     ensemble: old,
   });
