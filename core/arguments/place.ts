@@ -23,6 +23,8 @@ export interface About {
    * - `correctable`: says only how something is done. Like a command, it may change while a run is unfinished.
    */
   readonly mark?: "hosts" | "command" | "acceptsLoss" | "correctable";
+  /** Whether it names files of a consumer that are edited. A repointing is undone only while it names the same. */
+  readonly namesFiles?: boolean;
   /** The stack's configuration may have this secret once for all consumers: `pulumi config set --secret KEY`. */
   readonly stackSecret?: { readonly key: string; readonly description: string };
 }

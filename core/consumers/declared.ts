@@ -27,6 +27,8 @@ export interface Declared {
   readonly accepted: readonly string[];
   /** The arguments that say what is done, and not only how. A run is resumed only if they are the same. */
   readonly choices: Readonly<Record<string, unknown>>;
+  /** Those of them that name the files that are edited. */
+  readonly places: Readonly<Record<string, unknown>>;
 }
 
 export function readDeclared(schema: z.ZodType, args: unknown): Declared {
@@ -40,10 +42,15 @@ export function readDeclared(schema: z.ZodType, args: unknown): Declared {
   const choices = fields.filter(({ mark = "acceptsLoss", secret }) => mark === "acceptsLoss" && !secret);
   return {
     hosts,
-    choices: Object.fromEntries(choices.map(({ path, value }) => [path.join("."), value])),
+    choices: byPath(choices),
+    places: byPath(choices.filter(({ namesFiles }) => namesFiles)),
     commands: Object.fromEntries(commands) as Declared["commands"],
     accepted: marked("acceptsLoss").map(({ path }) => path.join(".")),
   };
+}
+
+function byPath(fields: readonly Field[]): Record<string, unknown> {
+  return Object.fromEntries(fields.map(({ path, value }) => [path.join("."), value]));
 }
 
 /** The secrets that the stack's configuration has for all consumers with this schema, and where each belongs. */

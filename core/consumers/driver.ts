@@ -12,7 +12,7 @@ import type { ActiveSide } from "../engine/operation";
 import type { Route } from "../engine/route";
 import { stepsOf, type Handler, type JsonObject, type Stage, type Step } from "../engine/step";
 import type { HostAccess, World } from "../transports/contract";
-import type { FromTo } from "../zookeeper/define-step";
+import type { DefinedHandler, FromTo } from "../zookeeper/define-step";
 import type { Redirection } from "../zookeeper/live/redirect";
 import type { ConfigFile, FoundFile } from "./config-files";
 import type { Writers } from "./writers";
@@ -29,7 +29,7 @@ export interface ConsumerDriver<Args extends ConsumerArgs, Facts extends object>
   /** Its hosts, commands, secrets and accepted losses are marked in it: see `About` in `arguments/place.ts`. */
   readonly schema: ConsumerSchema<Args>;
   /** Every kind of step that its plans may have. */
-  readonly steps: readonly { readonly kind: string; readonly handler: Handler<World> }[];
+  readonly steps: readonly { readonly kind: string; readonly handler: DefinedHandler }[];
   /** The files on one host that name the ensemble. Steps ask again, so that no path comes from a journal. */
   configFiles(context: HostContext<Args, Facts>): Promise<readonly ConfigFile[]>;
   /** Changes nothing. What is wrong with a host is a fact, not an error. */

@@ -12,12 +12,6 @@ export type EditResult = z.output<typeof editResultSchema>;
 
 /** The files that the step has changed in that run. */
 export function editsOf(run: Run, step: Step): EditResult["diffs"] {
-  const result = run.results.get(step.id);
-  // The other form has the diff of one file, whose path may be among the step's arguments.
-  const { path } = step.args;
-  const one = {
-    where: typeof path === "string" ? `${step.host}:${path}` : step.host,
-    diff: diff.safeParse(result?.["diff"]).data ?? [],
-  };
-  return (editResultSchema.safeParse(result).data?.diffs ?? [one]).filter((edit) => edit.diff.length > 0);
+  const diffs = editResultSchema.safeParse(run.results.get(step.id)).data?.diffs ?? [];
+  return diffs.filter((edit) => edit.diff.length > 0);
 }

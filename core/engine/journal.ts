@@ -11,6 +11,8 @@ import { inOrder } from "./in-order";
 import { formatOperation } from "./operation";
 import type { JsonObject, Plan, Step } from "./step";
 import { stepsOf } from "./step";
+import type { Describe, Format, StoredPlan } from "./stored-plan";
+import { FORMAT, fromStored, toStored } from "./stored-plan";
 
 export type Entry = {
   /** Which run this belongs to; every run begins with a `begin` entry. */
@@ -22,8 +24,9 @@ export type Entry = {
 } & (
   | {
       readonly event: "begin";
+      readonly format: Format;
       readonly owner: string;
-      readonly plan: Plan;
+      readonly plan: StoredPlan;
       /** How many runs were begun before it. Runs are put in order by this, because clocks may be wrong. */
       readonly number?: number;
     }
@@ -42,6 +45,8 @@ export type Entry = {
   /** Belongs to no run: says which resource manages `what` from now on. `by` holds all names of that resource. */
   | { readonly event: "owned"; readonly what: string; readonly by: readonly string[] }
 );
+
+export type Begin = Extract<Entry, { readonly event: "begin" }>;
 
 /** Used instead of a run's name for entries that belong to no run. */
 const OWNERS = "owners";
@@ -63,6 +68,7 @@ export interface JournalStore {
 /** One run, as read from its entries. */
 export interface Run {
   readonly id: string;
+  readonly format: Format;
   readonly plan: Plan;
   readonly owner: string;
   readonly begun: string;
@@ -119,8 +125,11 @@ function ownings(entries: readonly Entry[]) {
   return entries.filter((entry) => entry.event === "owned").sort((a, b) => a.seq - b.seq);
 }
 
-/** Reads the runs from the entries, the oldest first. They are sorted by number, or by time if they have none. */
-export function runsOf(entries: readonly Entry[]): Run[] {
+/**
+ * Reads the runs from the entries, the oldest first. They are sorted by number, or by time if they have none.
+ * @param describe needed only to show their steps
+ */
+export function runsOf(entries: readonly Entry[], describe?: Describe): Run[] {
   const byRun = new Map<string, Entry[]>();
   for (const entry of entries) {
     const list = byRun.get(entry.run) ?? [];
@@ -128,15 +137,21 @@ export function runsOf(entries: readonly Entry[]): Run[] {
     byRun.set(entry.run, list);
   }
   return [...byRun.values()]
-    .map((list) => readRun(list.sort((a, b) => a.seq - b.seq)))
+    .map((list) =>
+      readRun(
+        list.sort((a, b) => a.seq - b.seq),
+        describe,
+      ),
+    )
     .filter((run): run is Run => run !== undefined)
     .sort((a, b) => (a.number ?? -1) - (b.number ?? -1) || (a.begun < b.begun ? -1 : 1));
 }
 
-function readRun(entries: readonly Entry[]): Run | undefined {
+function readRun(entries: readonly Entry[], describe?: Describe): Run | undefined {
   const first = entries[0];
   if (first?.event !== "begin") return undefined;
-  const steps = new Map(stepsOf(first.plan).map((step) => [step.id, step]));
+  const plan = fromStored(first.plan, first.format === FORMAT ? describe : undefined);
+  const steps = new Map(stepsOf(plan).map((step) => [step.id, step]));
   const begun = new Map<string, Step>();
   const results = new Map<string, JsonObject>();
   const found = new Map<string, JsonObject>();
@@ -176,7 +191,8 @@ function readRun(entries: readonly Entry[]): Run | undefined {
   }
   return {
     id: first.run,
-    plan: first.plan,
+    format: first.format,
+    plan,
     owner: first.owner,
     begun: first.at,
     number: first.number,
@@ -221,7 +237,7 @@ export class Journal {
   ): Promise<Journal> {
     const journal = new Journal(begin.run, store, clock);
     const { owner, plan, number } = begin;
-    await journal.write([{ event: "begin", owner, plan, number }]);
+    await journal.write([{ event: "begin", format: FORMAT, owner, plan: toStored(plan), number }]);
     return journal;
   }
 

@@ -1,9 +1,9 @@
 /**
  * The types of a plan: what is done, where, and in which order.
  *
- * A plan has stages, which run one after the other. The steps of one stage run at the same time. Steps hold everything
- * they need as plain JSON. So a plan can be printed for the reviewer, written to the journal before its first step, and
- * resumed from there by another process.
+ * A plan has stages, which run one after the other. The steps of one stage run at the same time. A step names what it is
+ * about in plain JSON. So a plan can be written to the journal before its first step, and resumed from there by another
+ * process (`stored-plan.ts`).
  */
 
 import type { Operation } from "./operation";
@@ -54,8 +54,8 @@ export interface Step {
   readonly kind: string;
   /** That of its kind. */
   readonly role?: Role;
-  /** Everything the handler needs. Never holds a secret. */
-  readonly args: JsonObject;
+  /** Names of what it is about, and facts that were found when planning. Never a command, a folder or a secret. */
+  readonly params: JsonObject;
   /** For the reviewer, without the host: `stop (follower)`. */
   readonly says: string;
   /** Its few words in the preview's summary, if it edits a file, restarts a server or proves something. @default says */
@@ -87,6 +87,9 @@ export interface Step {
   readonly guardsUndo?: true;
 }
 
+/** What follows from a step's kind, its params and the arguments. A journal does not have it. */
+export type Texts = Pick<Step, "role" | "says" | "undo" | "brief" | "proves">;
+
 export interface Stage {
   readonly phase: Phase;
   readonly steps: readonly Step[];
@@ -100,6 +103,8 @@ export interface Plan {
   readonly route?: Route;
   /** Fingerprint of the user's arguments. A run is resumed only with the same arguments. */
   readonly choices?: string;
+  /** The folders, ports and files that it works on, by the argument that names each. They are only compared. */
+  readonly places?: Readonly<Record<string, string>>;
   /** What was found on the hosts when the plan was made, in words, for the report. */
   readonly found?: Readonly<Record<string, string>>;
   readonly stages: readonly Stage[];
@@ -167,6 +172,8 @@ export function stagesOf(phase: Phase, ...lists: readonly (readonly Step[])[]): 
   return lists.filter((steps) => steps.length > 0).map((steps) => ({ phase, steps }));
 }
 
-export function stepsOf(plan: Pick<Plan, "stages">): Step[] {
+export function stepsOf<One = Step>(plan: {
+  readonly stages: readonly { readonly steps: readonly One[] }[];
+}): One[] {
   return plan.stages.flatMap((stage) => stage.steps);
 }

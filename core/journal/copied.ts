@@ -2,7 +2,7 @@
  * Decides which lines are copied to hosts that lack them. A line that root on one host has forged must stay there. So
  * it is gone when that host is, and comparing the hosts' journals shows it.
  */
-import type { Entry } from "../engine/journal";
+import type { Begin, Entry } from "../engine/journal";
 
 export interface Line {
   readonly text: string;
@@ -11,14 +11,14 @@ export interface Line {
   readonly counts: boolean;
 }
 
-/** Whether the current arguments account for every command and path in the entry. */
-export type IsTrusted = (entry: Entry) => boolean;
+/** Whether the entry fits the current arguments. @param begins the first entries of its run: one, unless forged */
+export type IsTrusted = (entry: Entry, begins: readonly Begin[]) => boolean;
 
 /** Without arguments to compare with, no plan is trusted. */
 export const TRUSTS_NO_PLAN: IsTrusted = ({ event }) => event !== "begin";
 
 /**
- * A plan that is not trusted may still be the user's, from before a command was corrected. Then a quorum has it, since
+ * A plan that is not trusted may still be the user's, from before a consumer was removed. Then a quorum has it, since
  * no step begins before that. The other lines of its run are copied. The plan follows when the run has ended.
  * @param all the lines of all hosts
  */
@@ -26,6 +26,9 @@ export function mayBeCopied({ entry, counts }: Line, all: readonly Line[], isTru
   if (entry.event === "owned") return true;
   const ofRun = (event: Entry["event"]) =>
     all.filter((line) => line.entry.run === entry.run && line.entry.event === event);
-  if (entry.event === "begin") return isTrusted(entry) || (counts && ofRun("end").length > 0);
-  return isTrusted(entry) && ofRun("begin").some((begin) => begin.counts || isTrusted(begin.entry));
+  const begins = ofRun("begin").flatMap((line) => (line.entry.event === "begin" ? [line.entry] : []));
+  if (entry.event === "begin") return isTrusted(entry, begins) || (counts && ofRun("end").length > 0);
+  return (
+    isTrusted(entry, begins) && ofRun("begin").some((begin) => begin.counts || isTrusted(begin.entry, begins))
+  );
 }

@@ -12,6 +12,7 @@ import type { Run } from "../engine/journal";
 import type { ActiveSide, Move } from "../engine/operation";
 import { movesAll } from "../engine/route";
 import type { Plan } from "../engine/step";
+import { FORMAT } from "../engine/stored-plan";
 import type { Span } from "../engine/timeline";
 import { formatTimeline, timelineOf } from "../engine/timeline";
 import type { World } from "../transports/contract";
@@ -26,12 +27,12 @@ import { formatTakenOver } from "./session/owner";
 import type { Caller } from "./session/progress";
 import type { Session } from "./session/session";
 import type { Context } from "./context";
-import { fingerprintOf } from "./decide/corrected";
+import { withChoices } from "./decide/choices";
 import type { History, RunOf } from "./decide/history";
 import { isStandby, readHistory } from "./decide/history";
 import type { Action } from "./decide/next";
 import { howToMove, next } from "./decide/next";
-import { checkResume } from "./decide/trust";
+import { checkResume } from "./decide/check-run";
 import { isUnused } from "./decide/unused";
 import { goalOf } from "./decide/goal";
 import type { MigrationArgs, RepointArgs } from "./args";
@@ -138,7 +139,8 @@ async function carryOut(session: Session, desired: MigrationArgs, act: Action): 
       return guard(session, guardedBy(desired, act.run.plan.operation.to), () => session.resume(act.run));
     case "undo":
     case "tidy":
-      await undoPending(session, desired, act.run);
+      // `next` has refused a run of 0.2, unless only folders are left of it. The next move backs them up.
+      if (act.run.format === FORMAT) await undoPending(session, desired, act.run);
       return undefined;
     case "move":
       return move(session, desired, act.to);
@@ -165,10 +167,8 @@ async function move(session: Session, desired: MigrationArgs, to: ActiveSide): P
     return undefined;
   }
   const context = await finishLastMove(session, { world, desired, history }, to);
-  const begin = (planned: Plan) => {
-    const choices = fingerprintOf(desired, planned.operation);
-    return guard(session, guardedBy(desired, to), () => session.run({ ...planned, choices }));
-  };
+  const begin = (planned: Plan) =>
+    guard(session, guardedBy(desired, to), () => session.run(withChoices(planned, desired)));
   if (to === "target") return begin(await planThere(context));
   const { plan, route } = await planRollback(context);
   try {

@@ -22,7 +22,7 @@ import type { Context } from "./context";
 import { isStandby } from "./decide/history";
 import type { Action } from "./decide/next";
 import { howToMove, isSettled, next } from "./decide/next";
-import { checkResume, checkUndo, withKinds } from "./decide/trust";
+import { checkResume, checkUndo } from "./decide/check-run";
 import { isUnused } from "./decide/unused";
 import { goalOf } from "./decide/goal";
 import type { MigrationArgs } from "./args";
@@ -58,10 +58,7 @@ export async function previewMigration(desired: MigrationArgs, caller: Caller): 
       case "resume":
         checkResume(first.run, desired);
         if (isStandby(first.run)) await refuseNewClients(context);
-        return shown(
-          [["Goes on", `with the ${formatRun(first.run)}`]],
-          describeSteps(withKinds(first.run, desired).plan),
-        );
+        return shown([["Goes on", `with the ${formatRun(first.run)}`]], describeSteps(first.run.plan));
       case "undo":
         return undoRun(first.run, desired, formatThen(then, desired));
       case "finalize": {
@@ -108,7 +105,7 @@ async function previewRollback(context: Context, progress: Progress): Promise<Pr
 }
 
 function undoRun(read: Run, desired: MigrationArgs, then: string): Preview {
-  const run = withKinds(checkUndo(read, desired).run, desired);
+  const { run } = checkUndo(read, desired);
   const summary = [["Undoes", `the ${formatRun(run)}`] as const, ["Then", then] as const];
   return shown(summary, describeUndo(run));
 }

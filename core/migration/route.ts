@@ -12,6 +12,7 @@ import type { ActiveSide } from "../engine/operation";
 import type { Route } from "../engine/route";
 import { formatStrategy, movesAll } from "../engine/route";
 import { stepsOf } from "../engine/step";
+import { printable } from "../engine/stored-plan";
 import type { MigrationArgs } from "./args";
 
 type Asked = Pick<MigrationArgs, "strategy" | "fence">;
@@ -123,8 +124,7 @@ function checkCopied(route: Route, taken: Route | undefined): Problem[] {
   if (!taken || movesAll(taken) || route.strategy === "none") return [];
   const rootsOf = ({ roots = [] }: Route) => [...new Set(roots)].sort().join("\n");
   if (route.strategy === taken.strategy && rootsOf(route) === rootsOf(taken)) return [];
-  // These come from a journal, where a control character could hide what follows.
-  const roots = taken.roots?.join(", ").replace(/\p{C}/gu, " ");
+  const roots = taken.roots && printable(taken.roots.join(", "));
   const written = roots === undefined ? "{ kind: none }" : `{ kind: tree, roots: [${roots}] }`;
   return [
     {
@@ -166,7 +166,7 @@ export function routeOfRun(run: Pick<Run, "plan"> | undefined): Route | undefine
     return {
       to,
       strategy: copy ? "tree" : "none",
-      ...copiedRoots.safeParse(copy?.args).data,
+      ...copiedRoots.safeParse(copy?.params).data,
       fromKeepsServing: true,
       toServesOthers: true,
     };
@@ -176,6 +176,6 @@ export function routeOfRun(run: Pick<Run, "plan"> | undefined): Route | undefine
     to,
     strategy: stepOf("zk.follow") ? "live" : "snapshot",
     fromKeepsServing: !stops.some(({ lasting }) => lasting),
-    toServesOthers: stops.some(({ lasting, undo }) => !lasting && undo === "start"),
+    toServesOthers: stops.some(({ lasting, undo }) => !lasting && undo !== undefined),
   };
 }

@@ -18,11 +18,11 @@ import { closeAgain } from "../zookeeper/live/port-rule";
 import type { Relay } from "../zookeeper/live/relay";
 import { runningRelay } from "../zookeeper/live/running";
 import type { MigrationArgs } from "./args";
-import { fingerprintOf } from "./decide/corrected";
+import { withChoices } from "./decide/choices";
 import { goalOf } from "./decide/goal";
 import type { History } from "./decide/history";
 import { readHistory } from "./decide/history";
-import { howToMove } from "./decide/next";
+import { howToMove, refuseOlder } from "./decide/next";
 import { isUnused } from "./decide/unused";
 import { guard, undoHarmless } from "./guard";
 import { guardedBy } from "./migration";
@@ -45,6 +45,7 @@ export async function standBy(asked: MigrationArgs, caller: Caller): Promise<voi
     const history = readHistory(await session.runs());
     if (history.finalized) return caller.say("the migration is finalized: there is no rollback to prepare");
     if (history.active === "source") return caller.say("the data is on the source: nothing to prepare");
+    if (history.standby) refuseOlder(history.standby);
     if (history.pendingMove) throw new Refusal([halfDone(history.pendingMove.plan.operation)]);
     await prepare(session, desired, history);
     caller.say("ready: the source follows, and pulumi up or pulumi destroy can roll back at any time");
@@ -66,8 +67,7 @@ async function prepare(session: Session, desired: MigrationArgs, history: Histor
   const { plan, route } = await planRollback({ world, desired, history });
   if (route.strategy !== "live") throw new Refusal([CANNOT_FOLLOW]);
   const operation: Move = { ...moveTo("source"), standby: true };
-  const choices = fingerprintOf(desired, operation);
-  await guard(session, guarded, () => session.run({ ...plan, operation, choices }, WAITS));
+  await guard(session, guarded, () => session.run(withChoices({ ...plan, operation }, desired), WAITS));
 }
 
 /** @throws MigrationError when another run takes over, or when the source cannot follow any longer */

@@ -12,13 +12,13 @@ import type { Run } from "../engine/journal";
 import type {
   Observation,
   Handler,
-  Handlers,
   Json,
   JsonObject,
   Plan,
   Role,
   Step,
   StepContext as HandlerContext,
+  Texts,
 } from "../engine/step";
 import { stepsOf } from "../engine/step";
 import type { HostAccess, World } from "../transports/contract";
@@ -112,21 +112,21 @@ export interface StepDefinition<Params, Result, Subject> {
   canSkipUndo?(context: StepContext<Params> & Subject, failure: Error): Promise<boolean>;
 }
 
-type Texts = Pick<Step, "role" | "says" | "undo" | "brief" | "proves">;
-
 /** What a planner decides. The rest of a step follows from its kind. */
-type Planning<Params> = Omit<Step, "id" | "kind" | "host" | "args" | keyof Texts> & {
+type Planning<Params> = Omit<Step, "id" | "kind" | "host" | "params" | keyof Texts> & {
   readonly id?: string;
   readonly host?: string;
   readonly params: Params;
 };
 
 /** A step as a journal needs to have it. */
-type Stored = Pick<Step, "id" | "host" | "args">;
+type Stored = Pick<Step, "id" | "host" | "params">;
 
 export interface DefinedHandler extends Handler<World> {
   /** @throws MigrationError if the params do not fit the kind, or name what the arguments do not have */
   describe(step: Stored, args: Arguments): Texts;
+  /** Whether a step of this kind could have returned that. */
+  isResult(result: JsonObject): boolean;
 }
 
 export interface DefinedStep<Params, Result, Subject> extends Returning<Result> {
@@ -151,7 +151,7 @@ export function stepDefiner<Names extends z.ZodRawShape, Subject extends object>
     const { kind, id, role, observe, apply, undo, canSkipUndo } = definition;
     const all = z.strictObject({ ...scope.names.shape, ...definition.params.shape });
     const read = (step: Stored, args: Arguments) => {
-      const stored = parse(all, step.args, `the params of ${JSON.stringify(step.id)}`);
+      const stored = parse(all, step.params, `the params of ${JSON.stringify(step.id)}`);
       const subject = scope.find(scope.names.parse(stored), args, step.host);
       return { ...subject, params: definition.params.parse(stored) as Params };
     };
@@ -173,6 +173,7 @@ export function stepDefiner<Names extends z.ZodRawShape, Subject extends object>
       id,
       handler: {
         describe: (step, args) => textsOf(read(step, args), step.host),
+        isResult: (result) => isEmpty(result) || !definition.result?.safeParse(result).error,
         observe: async (context) => observe(contextOf(context)),
         apply: async (context) => apply(contextOf(context)),
         undo: undo && (async (context) => undo(contextOf(context))),
@@ -185,17 +186,15 @@ export function stepDefiner<Names extends z.ZodRawShape, Subject extends object>
           kind,
           host,
           // What could not be read again fails here, before anything is changed.
-          args: defined(all.parse({ ...scope.name(subject), ...params })) as JsonObject,
+          params: defined(all.parse({ ...scope.name(subject), ...params })) as JsonObject,
           ...textsOf({ ...subject, params }, host),
         };
       },
       isIn: (plan) => firstIn(plan) !== undefined,
-      paramsIn: (plan) => definition.params.safeParse(firstIn(plan)?.args).data,
+      paramsIn: (plan) => definition.params.safeParse(firstIn(plan)?.params).data,
       resultIn(run, stepId = idOf({ kind, id })) {
         const result = run?.results.get(stepId);
-        // A step that was found done may have no result.
-        const isNone =
-          result && Object.keys(result).length === 0 && definition.result?.safeParse(result).error;
+        const isNone = result && isEmpty(result) && definition.result?.safeParse(result).error;
         return result && !isNone ? resultOf({ result }) : undefined;
       },
       resultOf,
@@ -235,10 +234,6 @@ export const defineMoveStep = stepDefiner({
   }),
 });
 
-export function isDefined(handler: Handler<World> | undefined): handler is DefinedHandler {
-  return handler !== undefined && "describe" in handler;
-}
-
 function parse<Value>(schema: z.ZodType<Value>, stored: unknown, what: string): Value {
   const { data, error } = schema.safeParse(stored);
   if (!error) return data;
@@ -252,13 +247,20 @@ function parse<Value>(schema: z.ZodType<Value>, stored: unknown, what: string): 
   );
 }
 
+/** A step that was found done may have no result. */
+function isEmpty(result: JsonObject): boolean {
+  return Object.keys(result).length === 0;
+}
+
 function defined<Some extends object>(object: Some): Partial<Some> {
   return Object.fromEntries(
     Object.entries(object).filter(([, value]) => value !== undefined),
   ) as Partial<Some>;
 }
 
-export function handlersOf(kinds: readonly { kind: string; handler: Handler<World> }[]): Handlers<World> {
+export function handlersOf(
+  kinds: readonly { kind: string; handler: DefinedHandler }[],
+): Readonly<Record<string, DefinedHandler>> {
   return Object.fromEntries(kinds.map(({ kind, handler }) => [kind, handler]));
 }
 

@@ -12,7 +12,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { readArguments } from "../../core/arguments/read";
 import { folderOf } from "../../core/journal/folder";
-import { checkResume, isTrusted } from "../../core/migration/decide/trust";
+import { checkResume, isTrusted } from "../../core/migration/decide/check-run";
 import { migrationId, type MigrationArgs } from "../../core/migration/args";
 import { previewMigration } from "../../core/migration/preview";
 import { historyOf, readEntries, withMigrationWorld } from "../../core/migration/session/open";
@@ -92,16 +92,21 @@ test("a run that root on one old host has forged is refused and stays there; onc
   const here = join(mkdtempSync(join(tmpdir(), "forged-")), "pwned");
   const undo = [{ run: `touch ${here}` }, { run: "touch /pwned", on: "ck1" }];
   const steps = [
-    { id: "a", host: "ops", kind: "user.command", args: { command: { run: "true" }, undo } },
-    { id: "b", host: "zk-new1", kind: "zk.stage", args: { staging: "/srv/precious" } },
-  ].map((step) => ({ ...step, says: "check", undo: "clean up" }));
+    {
+      id: "a",
+      host: "ops",
+      kind: "user.command",
+      params: { consumer: "clickhouse", list: "pause", index: 0, undo },
+    },
+    { id: "b", host: "zk-new1", kind: "zk.stage", params: { to: "target", staging: "/srv/precious" } },
+  ].map((step) => ({ ...step, hasUndo: true }));
   const plan = {
     title: "move",
     operation: { kind: "move", to: "target" },
     stages: [{ phase: "prepare", steps }],
   };
   const lines = [
-    { event: "begin", owner: "ana", number: 99, plan },
+    { event: "begin", format: 2, owner: "ana", number: 99, plan },
     ...steps.map(({ id }) => ({ event: "intent", step: id })),
   ].map((line, seq) => JSON.stringify({ run: "forged", seq, at: "2026-01-01T00:00:00Z", ...line }));
   await scene.on("zk-new1", "mkdir -p /srv/precious");
@@ -129,9 +134,11 @@ test("a run that root on one old host has forged is refused and stays there; onc
 test("every run so far passes that check, with all that it found on the hosts", async () => {
   const desired = desiredTo("target");
   const entries = await withMigrationWorld(desired, (world) => readEntries(world, desired));
-  expect(entries.filter(({ event }) => event === "begin").length).toBeGreaterThan(3);
+  const begins = entries.filter((entry) => entry.event === "begin");
+  expect(begins.length).toBeGreaterThan(3);
   for (const run of historyOf(entries, desired).runs) checkResume({ ...run, results: new Map() }, desired);
-  expect(entries.filter((entry) => !isTrusted(entry, desired))).toEqual([]);
+  const beginsOf = ({ run }: { run: string }) => begins.filter((begin) => begin.run === run);
+  expect(entries.filter((entry) => !isTrusted(entry, beginsOf(entry), desired))).toEqual([]);
 });
 
 test.each(["installDir", "dataDir", "dataLogDir", "logDir", "runAs", "version"])(

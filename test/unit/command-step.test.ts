@@ -61,7 +61,7 @@ test("a bug of ours is not held back", async () => {
 });
 
 test("a step names its command, and holds none", () => {
-  expect(commandSteps({ consumer }, "resume").map(({ host, args, role }) => [host, role, args])).toEqual([
+  expect(commandSteps({ consumer }, "resume").map(({ host, params, role }) => [host, role, params])).toEqual([
     ["ck2", "resume", { consumer: "toy", list: "resume", index: 0 }],
     ["ck1", "resume", { consumer: "toy", list: "resume", index: 1 }],
   ]);

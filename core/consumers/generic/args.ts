@@ -29,7 +29,10 @@ export const genericSchema = z
       .array(fileSchema)
       .min(1)
       .describe("the files that hold a connect string, once for each key")
-      .meta({ examples: ["[{ path: /etc/kafka/server.properties, key: zookeeper.connect }]"] }),
+      .meta({
+        namesFiles: true,
+        examples: ["[{ path: /etc/kafka/server.properties, key: zookeeper.connect }]"],
+      }),
     restart: serviceCommand
       .describe("the command that restarts the program on its own host, or starts it if it is stopped")
       .meta({ examples: ["systemctl restart kafka"] }),

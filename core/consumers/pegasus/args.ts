@@ -14,7 +14,7 @@ export const pegasusSchema = z
     metas: hostsSchema.describe("the hosts of the meta servers, each by a short name"),
     configPath: absolutePath
       .describe("the config.ini of the meta servers, the same path on every host")
-      .meta({ examples: ["/pegasus/bin/config.ini"] }),
+      .meta({ namesFiles: true, examples: ["/pegasus/bin/config.ini"] }),
     start: serviceCommand
       .describe("the command that starts a meta server on its own host")
       .meta({ examples: ["/usr/local/bin/start-meta"] }),

@@ -1,6 +1,6 @@
 /** What the user's arguments ask of {@link next}. */
 import type { MigrationArgs } from "../args";
-import { fingerprintOf } from "./corrected";
+import { hasSameChoices } from "./choices";
 import type { Goal } from "./next";
 
 export function goalOf(desired: MigrationArgs): Goal {
@@ -9,6 +9,6 @@ export function goalOf(desired: MigrationArgs): Goal {
     finalized: desired.finalized,
     acceptDataLoss: desired.acceptDataLoss,
     consumers: desired.consumers.map(({ name }) => name),
-    isStillWanted: ({ plan }) => plan.choices === fingerprintOf(desired, plan.operation),
+    isStillWanted: ({ plan }) => hasSameChoices(plan, desired),
   };
 }

@@ -7,6 +7,7 @@ import { isPastReturn } from "../../engine/execute";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide, Move, Operation, Repointing } from "../../engine/operation";
 import type { Phase, Plan, Step } from "../../engine/step";
+import { FORMAT } from "../../engine/stored-plan";
 import { closePort } from "../../zookeeper/live/close-port";
 import { start } from "../../zookeeper/service/start";
 import { backUpData } from "../../zookeeper/snapshot/back-up-data";
@@ -72,7 +73,8 @@ export function readHistory(runs: readonly Run[]): History {
   const isUndoable =
     active === "target" &&
     moves.at(-1) === moved &&
-    !moved?.kept &&
+    moved?.format === FORMAT &&
+    !moved.kept &&
     !repointedSince.some((run) => isToTarget(run) && (isDone(run) || isPastReturn(run)));
   return {
     active,
@@ -146,9 +148,9 @@ function lastDone(runs: readonly Run[], step: string): LastDone | undefined {
 }
 
 /** Steps on hosts of the side that was to be joined. Nobody uses that side yet. */
-function isJoining({ kind, args }: Step): boolean {
+function isJoining({ kind, params }: Step): boolean {
   // A silent rule holds the clients of the side that is left.
-  return kind === backUpData.kind || kind === start.kind || (kind === closePort.kind && !args["silent"]);
+  return kind === backUpData.kind || kind === start.kind || (kind === closePort.kind && !params["silent"]);
 }
 
 /**

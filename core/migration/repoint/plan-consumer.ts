@@ -5,7 +5,7 @@ import type { ActiveSide, Repointing } from "../../engine/operation";
 import { formatOperation } from "../../engine/operation";
 import type { Plan } from "../../engine/step";
 import type { World } from "../../transports/contract";
-import { fingerprintOf } from "../decide/corrected";
+import { withChoices } from "../decide/choices";
 import type { MigrationArgs } from "../args";
 import type { History } from "../decide/history";
 import { repointStages } from "../plan/consumer-stages";
@@ -36,8 +36,7 @@ export async function planRepoint(
   const plan: Plan = {
     title: formatOperation(operation),
     operation,
-    choices: fingerprintOf(migration, operation),
     stages: withVerify(repointStages(migration, observed, route), migration, consumer),
   };
-  return { plan, observed };
+  return { plan: withChoices(plan, migration), observed };
 }

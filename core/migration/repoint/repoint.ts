@@ -15,7 +15,7 @@ import type { Span } from "../../engine/timeline";
 import { formatTimeline, timelineOf, writesResumedAt } from "../../engine/timeline";
 import type { Fact } from "../../report/model";
 import type { World } from "../../transports/contract";
-import { fingerprintOf } from "../decide/corrected";
+import { hasSameChoices } from "../decide/choices";
 import type { MigrationArgs, RepointArgs } from "../args";
 import type { History } from "../decide/history";
 import { readHistory } from "../decide/history";
@@ -147,8 +147,7 @@ function repairOf(plan: Plan, { consumer }: Wanted, { hosts }: Drift): Plan {
 
 function nextOf({ consumer, migration, to }: Wanted, history: History): RepointAction {
   const isStillWanted = (run: Run) =>
-    run.plan.choices === fingerprintOf(migration, run.plan.operation) &&
-    !driverOf(consumer).mustReplan?.(run);
+    hasSameChoices(run.plan, migration) && !driverOf(consumer).mustReplan?.(run);
   return nextOfConsumer(history, { consumer: consumer.name, to }, isStillWanted);
 }
 

@@ -4,24 +4,19 @@
  */
 import type { Entry, JournalStore } from "../../engine/journal";
 import { conceal } from "../../report/conceal";
-import { COMMANDS } from "../decide/foreign-values";
 import type { Caller } from "./progress";
 
 /**
- * Names in an entry whose texts are only shown, or are taken from the arguments again when the run is read. All others
- * stay: a password such as `zookeeper` is also a part of paths that a resumed run needs.
+ * Names in an entry whose texts are only shown. All others stay: a password such as `zookeeper` may also be a part of a
+ * name that a resumed run needs.
  */
-const TEXTS = new Set([
-  ...COMMANDS,
-  ...["reason", "because", "found", "says", "undo", "brief"],
-  ...["expect", "expected", "matched", "stopped", "hints", "diff"],
-]);
+const TEXTS = new Set(["reason", "because", "found", "expected", "matched", "stopped", "hints", "diff"]);
 
 export function concealedJournal(store: JournalStore, secrets: readonly string[]): JournalStore {
   const inTexts = (value: unknown): unknown => {
     if (Array.isArray(value)) return value.map(inTexts);
     if (typeof value !== "object" || value === null) return value;
-    // An object may hold more than texts: `undo` is also a list of commands, each with its host.
+    // An object may hold more than texts: `found` of a plan is a map.
     const isText = (inner: unknown) => [inner].flat().every((one) => typeof one === "string");
     return Object.fromEntries(
       Object.entries(value).map(([name, inner]: [string, unknown]) => [
@@ -32,9 +27,7 @@ export function concealedJournal(store: JournalStore, secrets: readonly string[]
   };
   return {
     read: () => store.read(),
-    // The entry's own `run` is the name of its run, not a command.
-    append: (entries) =>
-      store.append(entries.map((entry) => ({ ...(inTexts(entry) as Entry), run: entry.run }))),
+    append: (entries) => store.append(entries.map((entry) => inTexts(entry) as Entry)),
   };
 }
 

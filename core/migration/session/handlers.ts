@@ -1,26 +1,36 @@
-/** Every kind of step, and who carries it out. */
-import type { Handlers } from "../../engine/step";
+/** Every kind of step, who carries it out, and which operations may have it. */
+import type { Operation } from "../../engine/operation";
+import type { DefinedHandler } from "../../zookeeper/define-step";
 import { handlersOf } from "../../zookeeper/define-step";
-import type { World } from "../../transports/contract";
 import { ensembleHandlers } from "../../zookeeper/install/kinds";
 import { serviceHandlers } from "../../zookeeper/service/kinds";
 import { snapshotHandlers } from "../../zookeeper/snapshot/kinds";
+import { stayedFenced } from "../../zookeeper/snapshot/stayed-fenced";
 import { treeHandlers } from "../../zookeeper/tree/kinds";
 import { consumerHandlers } from "../../consumers/drivers";
 import { cleanSource } from "../finalize/clean-source";
 import { disableSource } from "../finalize/disable-source";
 import { markFinalized } from "../finalize/mark-finalized";
 
-/** The kinds that a move or a repointing may have. Only these runs are ever resumed or undone from a journal. */
-export const movingHandlers: Handlers<World> = {
-  ...serviceHandlers,
-  ...snapshotHandlers,
-  ...treeHandlers,
-  ...consumerHandlers,
+type Handlers = Readonly<Record<string, DefinedHandler>>;
+
+const OF_INSTALLATION = { ...ensembleHandlers, ...serviceHandlers };
+
+/** So a move from a journal can never delete the source's data, for example. */
+const ALLOWED: Readonly<Record<Operation["kind"], Handlers>> = {
+  move: { ...serviceHandlers, ...snapshotHandlers, ...treeHandlers, ...consumerHandlers },
+  repoint: { ...consumerHandlers, ...handlersOf([stayedFenced]) },
+  finalize: handlersOf([disableSource, cleanSource, markFinalized]),
+  install: OF_INSTALLATION,
+  remove: OF_INSTALLATION,
 };
 
-export const handlers: Handlers<World> = {
-  ...movingHandlers,
-  ...handlersOf([disableSource, cleanSource, markFinalized]),
-  ...ensembleHandlers,
-};
+export const handlers: Handlers = Object.fromEntries(Object.values(ALLOWED).flatMap(Object.entries));
+
+export function isAllowed(operation: Operation, kind: string): boolean {
+  return Object.hasOwn(ALLOWED[operation.kind], kind);
+}
+
+export function handlersFor(operation: Operation): Handlers {
+  return Object.fromEntries(Object.entries(handlers).filter(([kind]) => isAllowed(operation, kind)));
+}

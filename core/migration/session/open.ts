@@ -1,15 +1,14 @@
 /** Opens what an operation on a migration needs: its hosts, its lock and its journal. */
 import { namesOf } from "../../arguments/hosts";
-import type { Entry, JournalStore, Run } from "../../engine/journal";
+import type { Entry, JournalStore } from "../../engine/journal";
 import { runsOf } from "../../engine/journal";
 import { secretsIn } from "../../report/conceal";
 import type { World } from "../../transports/contract";
-import { corrected } from "../decide/corrected";
 import type { MigrationArgs } from "../args";
 import { argumentsOf, digestsOf, hostMapsOf, migrationId } from "../args";
 import type { History } from "../decide/history";
 import { readHistory } from "../decide/history";
-import { checkResume, checkUndo, isTrusted } from "../decide/trust";
+import { checkResume, checkUndo, describeWith, isTrusted } from "../decide/check-run";
 import type { Caller } from "./progress";
 import type { Session, Trust } from "./session";
 import { readJournal, withSession } from "./session";
@@ -47,7 +46,7 @@ export async function readMigration(world: World, desired: MigrationArgs): Promi
 }
 
 export function historyOf(entries: readonly Entry[], desired: MigrationArgs): History {
-  return readHistory(runsOf(entries).map((run) => corrected(run, desired)));
+  return readHistory(runsOf(entries, describeWith(desired)));
 }
 
 /** Opens a session with the lock, see {@link withSession}. */
@@ -56,20 +55,20 @@ export function withMigrationSession<T>(
   caller: Caller,
   act: (session: Session) => Promise<T>,
 ): Promise<T> {
-  const correct = (run: Run) => corrected(run, desired);
   const { acceptDataLoss } = desired;
   const consumers = desired.consumers.map(({ name }) => name);
   const watch = (journal: JournalStore) =>
     remembered(journal, { migration: migrationId(desired), consumers, active: desired.active });
   const trust: Trust = {
-    isTrusted: (entry) => isTrusted(entry, desired),
+    describe: describeWith(desired),
+    isTrusted: (entry, begins) => isTrusted(entry, begins, desired),
     checkResume: (run) => checkResume(run, desired),
     checkUndo: (run) => checkUndo(run, desired),
   };
   const hosts = { journalHosts: journalHostsOf(desired), sourceHosts: namesOf(desired.source.hosts).length };
   return withMigrationWorld(desired, (opened) =>
     withSession(
-      { opened, ...hosts, caller, concealed: secretsIn(desired), correct, trust, watch, acceptDataLoss },
+      { opened, ...hosts, caller, concealed: secretsIn(desired), trust, watch, acceptDataLoss },
       act,
     ),
   );

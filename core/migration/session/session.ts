@@ -15,6 +15,8 @@ import type { Entry, JournalStore, Run } from "../../engine/journal";
 import { Journal, ownedBy, ownerOf, runsOf, formatRun } from "../../engine/journal";
 import { fingerprint } from "../../engine/plan-text";
 import type { Plan, Step } from "../../engine/step";
+import type { Describe } from "../../engine/stored-plan";
+import { toStored } from "../../engine/stored-plan";
 import type { IsTrusted } from "../../journal/copied";
 import { TRUSTS_NO_PLAN } from "../../journal/copied";
 import type { Lock } from "../../journal/lock";
@@ -24,7 +26,7 @@ import { RemoteJournal } from "../../journal/remote-journal";
 import type { World } from "../../transports/contract";
 import { concealedJournal, concealedProgress } from "./concealed";
 import { crashPoint } from "./crash-point";
-import { handlers } from "./handlers";
+import { handlersFor } from "./handlers";
 import { otherOwner } from "./owner";
 import type { Caller } from "./progress";
 import { inTurn, ownerName } from "./world";
@@ -61,8 +63,6 @@ export interface SessionOptions {
   readonly caller: Caller;
   /** Texts that neither the journal nor the progress may have. @default none */
   readonly concealed?: readonly string[];
-  /** Changes a run that was read, for example to arguments that the user has corrected since. @default no change */
-  readonly correct?: (run: Run) => Run;
   /** @default no run of another session is resumed or undone */
   readonly trust?: Trust;
   /** See {@link Execution.acceptDataLoss}. */
@@ -71,8 +71,9 @@ export interface SessionOptions {
   readonly watch?: (journal: JournalStore) => JournalStore;
 }
 
-/** Judges what was read from the hosts. See `migration/decide/trust.ts`. */
+/** Judges what was read from the hosts. See `decide/check-run.ts`. */
 export interface Trust {
+  readonly describe?: Describe;
   readonly isTrusted: IsTrusted;
   checkResume(run: Run): void;
   checkUndo(run: Run): { readonly run: Run; readonly skipped: readonly Step[] };
@@ -90,11 +91,7 @@ export async function withSession<T>(
 ): Promise<T> {
   const { opened, journalHosts, sourceHosts, acceptDataLoss, concealed = [] } = options;
   const caller = concealedProgress(options.caller, concealed);
-  const {
-    correct = (run: Run) => run,
-    trust = NO_TRUST,
-    watch = (journal: JournalStore) => journal,
-  } = options;
+  const { trust = NO_TRUST, watch = (journal: JournalStore) => journal } = options;
   const hosts = journalHosts.map((name) => opened.host(name));
   return alone(async () => {
     const owner = ownerName();
@@ -104,9 +101,7 @@ export async function withSession<T>(
       const remote = new RemoteJournal(world.migration, hosts, sourceHosts);
       // This session goes on with its entries as they were made.
       const store = watch(readOnce(concealedJournal(guarded(remote, lock, trust), concealed)));
-      return await act(
-        openSession({ world, caller, store, owner, correct, trust, acceptDataLoss, lost: lock.lost }),
-      );
+      return await act(openSession({ world, caller, store, owner, trust, acceptDataLoss, lost: lock.lost }));
     } finally {
       await lock.release();
     }
@@ -153,7 +148,6 @@ function openSession({
   caller,
   store,
   owner,
-  correct,
   trust,
   acceptDataLoss,
   lost,
@@ -162,14 +156,13 @@ function openSession({
   readonly caller: Caller;
   readonly store: JournalStore;
   readonly owner: string;
-  readonly correct: (run: Run) => Run;
   readonly trust: Trust;
   readonly acceptDataLoss: boolean | undefined;
   readonly lost: AbortSignal;
 }): Session {
   const progress = caller;
   const clock = () => new Date();
-  const runs = async () => runsOf(await store.read()).map(correct);
+  const runs = async () => runsOf(await store.read(), trust.describe);
   const reread = async (id: string) => {
     const run = (await runs()).find((one) => one.id === id);
     if (!run) throw new Error(`run ${id} vanished from the journal`);
@@ -187,9 +180,9 @@ function openSession({
     async run(plan, part) {
       const run = `${clock().toISOString().replace(/[-:.]/g, "")}-${randomBytes(3).toString("hex")}`;
       const number = (await runs()).length;
-      planned.add(fingerprint(plan));
+      planned.add(fingerprint(toStored(plan)));
       const journal = await Journal.begin(store, { run, owner, plan, number }, clock);
-      await execute({ plan, journal, handlers, world, progress, ...part });
+      await execute({ plan, journal, handlers: handlersFor(plan.operation), world, progress, ...part });
       return reread(run);
     },
     async resume(run, part) {
@@ -200,7 +193,7 @@ function openSession({
         plan: run.plan,
         journal,
         earlier: run,
-        handlers,
+        handlers: handlersFor(run.plan.operation),
         world,
         progress,
         acceptDataLoss,
@@ -215,7 +208,13 @@ function openSession({
           `${host}  ${JSON.stringify(id)} is not undone: this host was removed from the arguments`,
         );
       const journal = Journal.resume(store, run, clock);
-      await undoRun(run, { journal, handlers, world, progress, acceptDataLoss });
+      await undoRun(run, {
+        journal,
+        handlers: handlersFor(run.plan.operation),
+        world,
+        progress,
+        acceptDataLoss,
+      });
     },
     async own(what) {
       const entries = await store.read();

@@ -34,7 +34,7 @@ const backedUpIn1 = z.object({
 /** Version 0.2 wrote the same facts under other names. */
 function ofFormat1({ plan }: Pick<Run, "plan">): EarlierMove | undefined {
   const argsOf = ({ kind }: { readonly kind: string }) =>
-    stepsOf(plan).find((step) => step.kind === kind)?.args;
+    stepsOf(plan).find((step) => step.kind === kind)?.params;
   const staged = stagedIn1.safeParse(argsOf(stage)).data;
   if (!staged) return undefined;
   const servers = backedUpIn1.safeParse(argsOf(backUpData)).data?.left.servers ?? [];

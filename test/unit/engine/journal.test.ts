@@ -9,7 +9,7 @@ function entries(run: string, events: readonly Event[], begun = "2026-01-02T03:0
   return events.map((event, seq) => ({ ...event, run, seq, at: begun }));
 }
 
-const begin: Event = { event: "begin", owner: "ana", plan: PLAN };
+const begin: Event = { event: "begin", format: 2, owner: "ana", plan: PLAN };
 const intent = (step: string): Event => ({ event: "intent", step });
 const done = (step: string): Event => ({ event: "done", step, found: "so", result: { made: step } });
 const undoing = (step: string): Event => ({ event: "undoing", step });
@@ -34,7 +34,13 @@ test("entries come in any order; runs come oldest first", () => {
 });
 
 test("runs are told apart by their numbers, not by clocks: an operator's may be hours ahead", () => {
-  const numbered = (number: number): Event => ({ event: "begin", owner: "ana", plan: PLAN, number });
+  const numbered = (number: number): Event => ({
+    event: "begin",
+    format: 2,
+    owner: "ana",
+    plan: PLAN,
+    number,
+  });
   const runs = runsOf([
     ...entries("third", [numbered(2)], "2026-01-02T01:00:00.000Z"),
     ...entries("second", [numbered(1)], "2026-01-02T09:00:00.000Z"),

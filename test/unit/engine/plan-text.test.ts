@@ -66,7 +66,7 @@ test("phases span from their first entry to their last, in the order in which th
   };
   const at = (seconds: number) => new Date(Date.UTC(2026, 0, 2, 3, 4, 0) + seconds * 1000).toISOString();
   const events = [
-    { event: "begin", owner: "ana", plan },
+    { event: "begin", format: 2, owner: "ana", plan },
     { event: "intent", step: "a" },
     { event: "done", step: "a", found: "" },
     { event: "intent", step: "b" },

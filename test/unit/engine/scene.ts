@@ -7,6 +7,9 @@ import type { Entry, JournalStore, Run } from "../../../core/engine/journal";
 import { Journal, runsOf } from "../../../core/engine/journal";
 import { moveTo } from "../../../core/engine/operation";
 import type { Handlers, Plan, Stage, Step } from "../../../core/engine/step";
+import { stepsOf } from "../../../core/engine/step";
+import type { Describe, StoredPlan } from "../../../core/engine/stored-plan";
+import { FORMAT, fromStored, toStored } from "../../../core/engine/stored-plan";
 
 export class MemoryStore implements JournalStore {
   readonly entries: Entry[] = [];
@@ -24,7 +27,7 @@ export class MemoryStore implements JournalStore {
   }
 
   get runs(): Run[] {
-    return runsOf(this.entries);
+    return runsOf(this.entries, ({ id }) => ({ says: `set ${id}`, undo: `unset ${id}` }));
   }
 }
 
@@ -69,7 +72,7 @@ export const handlers: Handlers<Settings> = {
 };
 
 export function step(id: string, more: Partial<Step> = {}): Step {
-  return { id, host: "zk1", kind: "set", args: {}, says: `set ${id}`, undo: `unset ${id}`, ...more };
+  return { id, host: "zk1", kind: "set", params: {}, says: `set ${id}`, undo: `unset ${id}`, ...more };
 }
 
 export function planOf(...stages: readonly (readonly Step[])[]): Plan {
@@ -84,6 +87,7 @@ export function planOf(...stages: readonly (readonly Step[])[]): Plan {
 export function runWith(told: Partial<Run> = {}): Run {
   return {
     id: "run-1",
+    format: FORMAT,
     plan: planOf(),
     owner: "ana",
     begun: "2026-01-02T03:04:05Z",
@@ -95,6 +99,13 @@ export function runWith(told: Partial<Run> = {}): Run {
     isUndoing: false,
     ...told,
   };
+}
+
+/** The run as a later process reads it from the journal. */
+export function reread(run: Run, describe: Describe): Run {
+  const plan = fromStored(JSON.parse(JSON.stringify(toStored(run.plan))) as StoredPlan, describe);
+  const begun = new Set(run.begunSteps.map(({ id }) => id));
+  return { ...run, plan, begunSteps: stepsOf(plan).filter(({ id }) => begun.has(id)) };
 }
 
 export const clock = () => new Date("2026-01-02T03:04:05Z");

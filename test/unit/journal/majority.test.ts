@@ -45,7 +45,15 @@ test("what was written while one host was down is read while another is", async 
 
 describe("what a killed writer left on one host, read under the lock", () => {
   const place = { run: "r", at: "2026-01-02T03:04:05Z" };
-  const begin: Entry = { ...place, event: "begin", seq: 0, owner: "ana", plan: planOf(), number: 0 };
+  const begin: Entry = {
+    ...place,
+    event: "begin",
+    format: 2,
+    seq: 0,
+    owner: "ana",
+    plan: planOf(),
+    number: 0,
+  };
   const end: Entry = { ...place, event: "end", seq: 1, outcome: "done" };
 
   async function killedAtItsEnd() {

@@ -19,8 +19,10 @@ let failing: Record<string, () => Promise<unknown>>;
 
 beforeEach(() => {
   [applied, failing] = [[], {}];
-  for (const kind of Object.keys(handlers)) {
+  for (const [kind, handler] of Object.entries(handlers)) {
     jest.replaceProperty(handlers, kind, {
+      ...handler,
+      canSkipUndo: undefined,
       observe: runsOnce("done", "not done yet"),
       async apply({ step: { id } }) {
         await failing[id]?.();

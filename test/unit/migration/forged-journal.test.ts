@@ -3,9 +3,10 @@ import { caller, CLICKHOUSE, fake, migration, NEW, OLD, preview } from "./fake-m
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { moveTo } from "../../../core/engine/operation";
-import { stepsOf, type Plan } from "../../../core/engine/step";
+import { stepsOf } from "../../../core/engine/step";
+import { toStored, type StoredPlan } from "../../../core/engine/stored-plan";
 import { folderOf } from "../../../core/journal/folder";
-import { fingerprintOf } from "../../../core/migration/decide/corrected";
+import { withChoices } from "../../../core/migration/decide/choices";
 import { migrationId, type MigrationArgs } from "../../../core/migration/args";
 import { moveData } from "../../../core/migration/migration";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
@@ -27,18 +28,18 @@ function write(desired: MigrationArgs, lines: readonly unknown[], hosts = ["zk-o
 }
 
 /** A move that was interrupted in this step. */
-function interrupted(step: object, { run = "r", ...more }: Partial<Plan> & { run?: string } = {}) {
-  const steps = [{ id: "x", says: "x", undo: "clean up", ...step }];
+function interrupted(step: object, { run = "r", ...more }: Partial<StoredPlan> & { run?: string } = {}) {
+  const steps = [{ id: "x", says: "x", undo: "clean up", hasUndo: true, ...step }];
   const plan = { title: "move", operation: moveTo("target"), stages: [{ phase: "prepare", steps }], ...more };
   return [
-    { run, seq: 0, at: "2026-01-01T00:00:00Z", event: "begin", owner: "ana", number: 99, plan },
+    { run, seq: 0, at: "2026-01-01T00:00:00Z", event: "begin", format: 2, owner: "ana", number: 99, plan },
     { run, seq: 1, at: "2026-01-01T00:00:01Z", event: "intent", step: steps[0]?.id },
   ];
 }
 
 function touching(proof: string) {
   const touch = { run: `touch ${proof}` };
-  return { host: "ops", kind: "user.command", args: { command: touch, undo: [touch] } };
+  return { host: "ops", kind: "user.command", params: { command: touch, undo: [touch] } };
 }
 
 test.each([[["zk-old3"]], [OLD]])(
@@ -53,10 +54,33 @@ test.each([[["zk-old3"]], [OLD]])(
   },
 );
 
+test("nor do they in the format of version 0.2, and the refusal warns against going back to it", async () => {
+  const desired = migration({ active: "source" });
+  const proof = join(fake.folder, "ran");
+  const { params: args, ...step } = touching(proof);
+  write(
+    desired,
+    interrupted({ ...step, args }).map((line) => ({ ...line, format: undefined })),
+  );
+  await expect(moveData(desired, "source", caller)).rejects.toThrow("0.2 would run its commands");
+  expect([existsSync(proof), holders(desired, "touch")]).toEqual([false, ["zk-old3"]]);
+});
+
+test("a run of a later format is not passed over", async () => {
+  const desired = migration();
+  write(desired, [{ ...interrupted({})[0], format: 3 }]);
+  await expect(readLocked(desired)).rejects.toMatchObject({ code: "journal-format-newer" });
+});
+
 test("nor is such a run resumed, though it has the fingerprint of the arguments", async () => {
   const desired = migration();
   const proof = join(fake.folder, "ran");
-  write(desired, interrupted(touching(proof), { choices: fingerprintOf(desired, moveTo("target")) }));
+  write(
+    desired,
+    interrupted(touching(proof), {
+      choices: withChoices(planMoveOffline(desired, "target"), desired).choices,
+    }),
+  );
   expect(await preview(desired)).toContain(`touch ${proof}`);
   await expect(moveData(desired, "target", caller)).rejects.toThrow("None of it was run");
   expect(existsSync(proof)).toBe(false);
@@ -70,7 +94,7 @@ test("whatever a journal says of one of the user's commands, the user's own is s
     desired,
     interrupted({
       ...touching(forged),
-      args: { consumer: "ck", list: "pause", index: 0 },
+      params: { consumer: "ck", list: "pause", index: 0 },
       undo: `touch ${forged}`,
     }),
   );
@@ -100,7 +124,10 @@ test("harmless words for one of our own steps are replaced by its own", async ()
 
 test("lines that are not entries count as not written, and are not copied", async () => {
   const desired = migration();
-  const climbing = interrupted({ host: "zk-new1", kind: "zk.setAside", args: {} }, { run: "x/../../../etc" });
+  const climbing = interrupted(
+    { host: "zk-new1", kind: "zk.setAside", params: {} },
+    { run: "x/../../../etc" },
+  );
   write(desired, [null, 7, {}, { ...climbing[0], run: "r", plan: { stages: 1 } }, ...climbing]);
   expect(await readLocked(desired)).toEqual([]);
   expect(holders(desired, "null")).toEqual(["zk-old3"]);
@@ -108,7 +135,7 @@ test("lines that are not entries count as not written, and are not copied", asyn
 
 test("the user's own run is copied to hosts that lack it, but not a forged result in it", async () => {
   const desired = migration();
-  const lines = interrupted({}, planMoveOffline(desired, "target"));
+  const lines = interrupted({}, toStored(planMoveOffline(desired, "target")));
   const result = { path: "/etc/shadow" };
   write(desired, [...lines, { ...lines[1], seq: 2, event: "done", step: "fold", found: "", result }]);
   await readLocked(desired);
@@ -116,10 +143,10 @@ test("the user's own run is copied to hosts that lack it, but not a forged resul
   expect(holders(desired, "shadow")).toEqual(["zk-old3"]);
 });
 
-test("a run that has ended on a quorum is copied, though a command was corrected since", async () => {
+test("a run that has ended on a quorum is copied, though a consumer was removed since", async () => {
   const desired = migration();
-  const before = migration({ source: { ...desired.source, start: "typo" } });
-  const lines = interrupted({}, planMoveOffline(before, "target"));
+  const before = migration({ consumers: [CLICKHOUSE] });
+  const lines = interrupted({}, toStored(planMoveOffline(before, "target")));
   write(desired, [...lines, { ...lines[1], seq: 2, event: "end", outcome: "taken back" }], OLD);
   await readLocked(desired);
   expect(holders(desired, '"begin"')).toEqual([...OLD, ...NEW]);
@@ -133,7 +160,7 @@ test("the limits of a stopped source bring no command and no folder into the pla
     acceptDataLoss: false,
     originLimits: { ...limits, start: "touch /pwned", dataDir: "/etc" },
   };
-  const steps = [{ id: "stage", host: "zk-new1", kind: "zk.stage", says: "", args }];
+  const steps = [{ id: "stage", host: "zk-new1", kind: "zk.stage", says: "", params: args }];
   const forward = runWith({
     plan: { title: "", operation: moveTo("target"), stages: [{ phase: "prepare", steps }] },
   });

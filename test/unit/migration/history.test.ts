@@ -163,7 +163,7 @@ test("undone but for folders of the side that was to be joined, it is settled; w
   const start = step("start", { kind: "zk.start" });
   const proof = step("prove", { kind: "zk.prove", undo: undefined });
   expect(rest(backUpData, start, proof).isSettledOn("source")).toBe(true);
-  const rule = (args: JsonObject) => step("close", { kind: "zk.closePort", args });
+  const rule = (args: JsonObject) => step("close", { kind: "zk.closePort", params: args });
   expect(rest(rule({ port: 2181 })).isSettledOn("source")).toBe(true);
   expect(rest(rule({ port: 2181, silent: true })).isSettledOn("source")).toBe(false);
   expect(rest(backUpData, step("stop", { kind: "zk.stop" })).isSettledOn("source")).toBe(false);

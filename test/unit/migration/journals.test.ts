@@ -3,6 +3,7 @@ import type { Entry, Outcome } from "../../../core/engine/journal";
 import type { ActiveSide, Operation } from "../../../core/engine/operation";
 import { moveTo, formatOperation } from "../../../core/engine/operation";
 import type { Plan, Step } from "../../../core/engine/step";
+import { toStored } from "../../../core/engine/stored-plan";
 import { migrationSchema } from "../../../core/migration/schema";
 import { readHistory } from "../../../core/migration/decide/history";
 import { migrationsOn, namedStill, refuseAnother } from "../../../core/migration/session/journals";
@@ -28,7 +29,15 @@ function journal(...runs: readonly Told[]): Entry[] {
   return runs.flatMap(([operation, outcome, steps = []], number) => {
     const plan: Plan = { ...planOf(steps), title: formatOperation(operation), operation };
     const place = { run: `run-${number}`, at: "2026-01-02T03:04:05Z" };
-    const begin: Entry = { ...place, seq: 0, event: "begin", owner: "ana", plan, number };
+    const begin: Entry = {
+      ...place,
+      seq: 0,
+      event: "begin",
+      format: 2,
+      owner: "ana",
+      plan: toStored(plan),
+      number,
+    };
     return outcome ? [begin, { ...place, seq: 1, event: "end", outcome }] : [begin];
   });
 }
@@ -111,7 +120,7 @@ describe("an ensemble whose data rolled back", () => {
     name,
     address: connection.host,
   }));
-  const joined = [step("joined", { kind: "zk.joined", args: { servers } })];
+  const joined = [step("joined", { kind: "zk.joined", params: { servers } })];
   const started = [step("start zk-old1", { host: "zk-old1", kind: "zk.start" }), ...joined];
   const there: readonly Told[] = [
     [FORWARD, "done"],

@@ -25,7 +25,7 @@ test("a whole ensemble is left stopped on either way, until its consumers have s
   expect(guardOf("source")).toMatchObject({
     host: "zk-new1",
     holdsUntil: "edit ck1",
-    args: { side: "target" },
+    params: { side: "target" },
   });
 });
 

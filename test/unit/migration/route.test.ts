@@ -81,7 +81,7 @@ test.each([
     // Version 0.2 had the roots in its steps.
     const stages = without.stages.map((stage) => ({
       ...stage,
-      steps: stage.steps.map((step) => ({ ...step, args: { ...step.args, roots: route?.roots } })),
+      steps: stage.steps.map((step) => ({ ...step, params: { ...step.params, roots: route?.roots } })),
     }));
     expect(routeOfRun({ plan: { ...without, stages } })).toEqual(route);
   }

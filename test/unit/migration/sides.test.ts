@@ -66,9 +66,9 @@ test("observers are known from the move, also if version 0.2 has planned it", ()
   const steps = [
     {
       kind: "zk.setAside",
-      args: { left: { servers: [{ name: "zk-old2" }, { name: "zk-old3", observer: true }] } },
+      params: { left: { servers: [{ name: "zk-old2" }, { name: "zk-old3", observer: true }] } },
     },
-    { kind: "zk.stage", args: { from: "zk-old1", acceptDataLoss: false, originLimits: {} } },
+    { kind: "zk.stage", params: { from: "zk-old1", acceptDataLoss: false, originLimits: {} } },
   ];
   expect(observersAfter({ plan: { stages: [{ steps }] } } as unknown as Run)).toEqual(["zk-old3"]);
 });

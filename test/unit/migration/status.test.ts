@@ -70,7 +70,7 @@ test("what is written into the journal counts from the moment on in which it is 
   const { plan } = run(moveTo("target"));
   const at = "2026-01-02T03:04:05Z";
   const written = journal.append([
-    { run: "a", seq: 0, at, event: "begin", owner: "ana", plan, number: 0 },
+    { run: "a", seq: 0, at, event: "begin", format: 2, owner: "ana", plan, number: 0 },
     { run: "a", seq: 1, at, event: "intent", step: stopping.id },
   ]);
   await expect(written).rejects.toThrow("killed");

@@ -6,8 +6,11 @@
  * (`model-host.ts`), and the steps that carry the data (`model-steps.ts`). There are no consumers, and no host fails.
  */
 import { up, type Strategy } from "./operator";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
 import { otherSide } from "../../../core/engine/advice";
 import type { ActiveSide } from "../../../core/engine/operation";
+import { existing } from "../zookeeper/samples";
 import type { Cluster } from "./cluster";
 import { copyOf, hasData, isDisabled, isOpen, lostOn, newCluster, settle, SIDES, write } from "./cluster";
 
@@ -58,6 +61,34 @@ describe.each<[Strategy, ActiveSide]>([
     TIME_LIMIT_MS,
   );
 });
+
+test.each<Strategy>(["live", "snapshot"])(
+  "%s: the journal has no command, and only the places of a run have a path",
+  async (strategy) => {
+    const cluster = await startOn("target", strategy);
+    expect(await up(cluster, { strategy, active: "source", atCrashPoint: () => undefined })).toBeUndefined();
+    const { journal } = cluster.machines[0]!;
+    expect(journal).not.toContain("zkServer.sh");
+    expect(journal).toContain(existing.dataDir);
+    expect(journal.replace(/"places":\{.*?\}/g, "").match(/.{0,40}\/.{0,40}/g)).toBeNull();
+  },
+);
+
+test.each<Strategy>(["live", "snapshot"])(
+  "%s: a move that version 0.2 has finished is rolled back",
+  async (strategy) => {
+    const before = await startOn("target", strategy);
+    const recorded = readFileSync(join(__dirname, "../pinned/recorded/journal-format-1.jsonl"), "utf8");
+    for (const machine of before.machines) machine.journal = recorded.split("\n").slice(0, 248).join("\n");
+    const cluster = copyOf(before);
+    const failed = await up(cluster, {
+      strategy,
+      active: "source",
+      atCrashPoint: () => write(cluster, "target"),
+    });
+    expect(failed ?? judge(cluster, { before, active: "source" })).toEqual([]);
+  },
+);
 
 /** A cluster whose data is on that side, where clients have written since. */
 async function startOn(side: ActiveSide, strategy: Strategy): Promise<Cluster> {

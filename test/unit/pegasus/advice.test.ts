@@ -49,7 +49,7 @@ test("once a meta has run on the target, acceptLost and active: source copy over
 
   expect(await isUnused(context)).toBe(false);
   const { plan } = await planRollback(context);
-  expect(stepsOf(plan).find(({ kind }) => kind === verifyCopy.kind)?.args["fromServers"]).toEqual(NEW);
+  expect(stepsOf(plan).find(({ kind }) => kind === verifyCopy.kind)?.params["fromServers"]).toEqual(NEW);
   expect(stepsOf(plan).map(({ kind }) => kind)).not.toContain("pg.notThere");
 });
 
@@ -70,7 +70,7 @@ test("after a recovery with losses, the rollback recovers too, and the error say
     "ERR_OK\n=============================\nWARNING: partition(1.0) only collects 2/3 of replicas, may lost data\n=============================",
   );
   fake.world.host("m1").answer = (text) => formatSockets(text, { listener: 7 }) ?? answer;
-  const step = { ...recover, args: { ...recover.args, record: RECORD } };
+  const step = { ...recover, params: { ...recover.params, record: RECORD } };
   await expect(
     handlers["pg.recover"]!.apply(contextOf(step, fake.world.having(argumentsOf(desired)))),
   ).rejects.toThrow(

@@ -90,7 +90,7 @@ test("copy: blind while every meta runs, then they stop; the primary stops last 
 test.each(["copy", "recover"] as const)("%s: a plan that is only shown needs no configuration", (method) => {
   const stop = pegasus.planFence(moving(desiredBy(method), TREE));
   const record = stop.flatMap(({ steps }) => steps).find(({ kind }) => kind === "pg.record");
-  expect(record?.args["lease"]).toMatchObject({ fd_lease_seconds: 20 });
+  expect(record?.params["lease"]).toMatchObject({ fd_lease_seconds: 20 });
 });
 
 test.each([
@@ -104,7 +104,7 @@ test.each([
     const steps = stepsOf({ stages: [...planFence(move), ...planRepoint(move)] });
     const told = steps.filter(({ says }) => says.includes("its host starts it again"));
     expect(told.map(({ id }) => id)).toEqual(expected);
-    expect(told.every(({ args }) => args["comesBack"] === true)).toBe(true);
+    expect(told.every(({ params }) => params["comesBack"] === true)).toBe(true);
     expect(formatIfLost(move.consumer, move.route).includes("NONE COMES BACK")).toBe(expected.length === 0);
   },
 );
@@ -113,7 +113,7 @@ test("the meta that its host is about to start stays the one that comes back", (
   const facts = factsOf("copy");
   const metas = facts.metas.map((meta) => ({ ...meta, isComingBack: meta.name === "m1" }));
   const stages = planRepoint(moveBy("copy", { ...facts, metas }));
-  expect(stages[0]?.steps.map(({ args }) => args["comesBack"])).toEqual([true, false]);
+  expect(stages[0]?.steps.map(({ params }) => params["comesBack"])).toEqual([true, false]);
 });
 
 test("each meta that a replica server may try in vain shortens the time without one", () => {
@@ -132,7 +132,7 @@ test("a replica server that does not tell its lease may have any below the grace
 test("the wait is as long as the leases that were recorded, or found, or shipped", () => {
   const waitBy = (facts: PegasusFacts) => {
     const steps = planRepoint(moveBy("recover", facts)).flatMap((one) => one.steps);
-    return steps.find(({ kind }) => kind === "pg.lease")?.args["seconds"];
+    return steps.find(({ kind }) => kind === "pg.lease")?.params["seconds"];
   };
   const facts = factsOf("recover");
   expect(waitBy(facts)).toBe(30);
@@ -172,7 +172,7 @@ test("recover: the root is emptied and the flag set beside the wait, and it is t
     "healthy pegasus",
   ]);
   const flags = stages.flatMap(({ steps }) => steps).filter(({ kind }) => kind === "pg.edit");
-  expect(flags.map(({ args }) => args["recovery"])).toEqual(["begins", "begins", "ends", "ends"]);
+  expect(flags.map(({ params }) => params["recovery"])).toEqual(["begins", "begins", "ends", "ends"]);
   const begun = stepsOf({ stages });
   expect(begun.find(({ pointOfNoReturn }) => pointOfNoReturn)?.id).toBe("recover pegasus");
   expect(begun.find(({ id }) => id === "start for recovery m2")?.undo).toBe("stop: stop-meta");
@@ -212,7 +212,7 @@ test("where the metas never led on the side that is left, the configuration alon
   expect(kinds).not.toContain("pg.recover");
   expect(kinds).not.toContain("pg.clearRoot");
   const edits = steps.filter(({ kind }) => kind === "pg.edit");
-  expect(edits.map(({ args }) => args["recovery"])).toEqual([undefined, undefined]);
+  expect(edits.map(({ params }) => params["recovery"])).toEqual([undefined, undefined]);
 });
 
 test("a recovery whose answer nobody has heard is planned again", () => {

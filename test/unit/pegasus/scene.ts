@@ -46,7 +46,7 @@ export function stepIn(world: World, kind: string, stepping: Stepping = {}) {
   );
   const { host = Object.keys(consumer.metas)[0] ?? "" } = stepping;
   world.having({ consumer: () => consumer, ensemble: (side) => ensembleOn(side, { source, target }[side]) });
-  const step = { id: kind, host, kind, args: { consumer: "pegasus", to: "target", ...params }, says: kind };
+  const step = { id: kind, host, kind, params: { consumer: "pegasus", to: "target", ...params }, says: kind };
   return contextOf(step, world);
 }
 

@@ -2,7 +2,6 @@
  * A journal and a state that an earlier version has written (recorded/README.md) mean the same to this one. The hosts
  * are fakes that have the journal. Nothing is carried out.
  */
-import { Refusal } from "../../../core/engine/errors";
 import { caller, fake, NEW, OLD } from "../migration/fake-migration";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -13,6 +12,7 @@ import { readArgs, type Properties } from "../../../core/resources/lifecycle";
 import { migration } from "../../../core/resources/migration";
 import { next } from "../../../core/migration/decide/next";
 import { goalOf } from "../../../core/migration/decide/goal";
+import { moveData } from "../../../core/migration/migration";
 import { previewMigration } from "../../../core/migration/preview";
 import { migrationSchema } from "../../../core/migration/schema";
 import { historyOf } from "../../../core/migration/session/open";
@@ -78,24 +78,40 @@ test.each<[Moment, string, string[]]>([
 });
 
 test.each<[Moment, string, string[]]>([
-  ["half done", "source", ["undo"]],
   ["finished", "target", []],
   ["finished", "source", ["move"]],
-  ["standby", "target", []],
   ["rolled back", "target", ["move"]],
   ["rolled back", "source", []],
 ])("%s, with active: %s, leads to %j", (moment, active, actions) => {
   expect(next(historyAt(moment), goalOf(argsWith(active))).map(({ kind }) => kind)).toEqual(actions);
 });
 
-test("half done: steps that carry their commands are not undone", async () => {
-  putOnHosts("half done");
-  await expect(previewMigration(argsWith("source"), caller)).rejects.toThrow(Refusal);
+test.each<[Moment, string]>([
+  ["half done", "target"],
+  ["half done", "source"],
+  ["standby", "target"],
+  ["standby", "source"],
+])("%s, with active: %s, is refused: its steps hold commands", async (moment, active) => {
+  putOnHosts(moment);
+  const refusal = { code: "journal-format-older" };
+  await expect(previewMigration(argsWith(active), caller)).rejects.toMatchObject(refusal);
+  await expect(moveData(argsWith(active), argsWith(active).active, caller)).rejects.toMatchObject(refusal);
+});
+
+test("a move whose consumer is not repointed yet is not undone step by step, and a half done repointing is refused", () => {
+  const entries = parseJournals([journalAt("finished")]);
+  const [move, repointing] = historyAt("finished").runs;
+  const history = (kept: typeof entries) => historyOf(kept, argsWith("target"));
+  expect(history(entries.filter(({ run }) => run === move?.id))).toMatchObject({
+    active: "target",
+    undoable: undefined,
+  });
+  const halfDone = history(entries.filter(({ run, event }) => run !== repointing?.id || event !== "end"));
+  expect(() => next(halfDone, goalOf(argsWith("target")))).toThrow("[journal-format-older]");
 });
 
 test.each<[Moment, boolean]>([
   ["finished", false],
-  ["standby", false],
   ["rolled back", true],
 ])("%s: the stored migration has a change: %s", async (moment, changes) => {
   putOnHosts(moment);

@@ -6,6 +6,7 @@ import { moveTo } from "../../../core/engine/operation";
 import type { JsonObject, Phase, Plan, Step } from "../../../core/engine/step";
 import { rowsOfPlan } from "../../../core/engine/plan-text";
 import { stepsOf } from "../../../core/engine/step";
+import { toStored } from "../../../core/engine/stored-plan";
 import { reportOf, type ReportContext } from "../../../core/report/model";
 import type { PlanReview } from "../../../core/report/page/plan-page";
 
@@ -30,7 +31,7 @@ export function sampleRun(
 ): Run {
   const stages = planned.map(({ phase, takes: _takes, found: _found, result: _result, ...step }, index) => ({
     phase,
-    steps: [{ id: `step ${index}`, kind: "sample", args: { path: "/etc/metrika.xml" }, ...step }],
+    steps: [{ id: `step ${index}`, kind: "sample", params: {}, ...step }],
   }));
   const whole: Plan = { ...plan, stages };
   let now = Date.parse(begun);
@@ -42,7 +43,7 @@ export function sampleRun(
       seq: entries.length,
       at: new Date(now).toISOString(),
     });
-  add({ event: "begin", owner: OWNER, plan: whole });
+  add({ event: "begin", format: 2, owner: OWNER, plan: toStored(whole) });
   planned.forEach(({ takes, found = "as wanted", result }, index) => {
     add({ event: "intent", step: `step ${index}` });
     now += takes * 1000;
@@ -60,7 +61,7 @@ export function sampleRun(
     }
   }
   if (ends !== "failed") add({ event: "end", outcome: ends });
-  return runsOf(entries)[0]!;
+  return runsOf(entries, ({ id }) => stepsOf(whole).find((step) => step.id === id))[0]!;
 }
 
 export const forward = sampleRun(
@@ -154,14 +155,19 @@ export const repointed = sampleRun(
       says: "edit /etc/metrika.xml",
       takes: 0.2,
       result: {
-        diff: [
-          "--- a",
-          "+++ a",
-          "@@ -2,3 +2,3 @@",
-          ' <node index="1">',
-          "-  <host>172.26.25.109</host>",
-          "+  <host>172.26.53.28</host>",
-          " </node>",
+        diffs: [
+          {
+            where: "ck1:/etc/metrika.xml",
+            diff: [
+              "--- a",
+              "+++ a",
+              "@@ -2,3 +2,3 @@",
+              ' <node index="1">',
+              "-  <host>172.26.25.109</host>",
+              "+  <host>172.26.53.28</host>",
+              " </node>",
+            ],
+          },
         ],
       },
     },

@@ -121,7 +121,7 @@ test("the server that was chosen for its lead is looked at until it is stopped, 
   ]);
   const step = plan().stages[at]!.steps[0]!;
   expect(step).toMatchObject({ host: "zk-old2", kind: "zk.leads", holdsUntil: "stop zk-old2" });
-  expect(step.args["servers"]).toHaveLength(3);
+  expect(step.params["servers"]).toHaveLength(3);
   for (const other of [back(), plan({ route: { ...FORWARD, fromKeepsServing: true } })]) {
     expect(
       stages(other)
@@ -134,18 +134,18 @@ test("the server that was chosen for its lead is looked at until it is stopped, 
 test("the tail knows how far the fenced servers had come; without stopping them, when they stand still", () => {
   const find = (one: ReturnType<typeof plan>, id: string) =>
     one.stages.flatMap((stage) => stage.steps).find((each) => each.id === id)!;
-  expect(find(plan(), "tail").args["fencedBy"]).toEqual(["stop zk-old1", "stop zk-old2", "stop zk-old3"]);
+  expect(find(plan(), "tail").params["fencedBy"]).toEqual(["stop zk-old1", "stop zk-old2", "stop zk-old3"]);
   const quiet = plan({ route: { ...FORWARD, fromKeepsServing: true } });
   const waiting = quiet.stages.flatMap(({ steps }) => steps).filter(({ kind }) => kind === "zk.noWrites");
   expect(waiting.map(({ host }) => host)).toEqual(["zk-old2"]);
-  expect(find(quiet, "tail").args["fencedBy"]).toEqual([waiting[0]!.id]);
+  expect(find(quiet, "tail").params["fencedBy"]).toEqual([waiting[0]!.id]);
   expect(quiet.stages.flatMap(({ steps }) => steps).some(({ id }) => id === "stop zk-old1")).toBe(false);
 });
 
 test("folded with room for the largest znode of either side", () => {
   const huge = plan({ from: source.with({ juteMaxBuffer: 128 << 20 }) });
   const compact = huge.stages.flatMap(({ steps }) => steps).find(({ id }) => id === "fold");
-  expect(compact?.args["juteMaxBuffer"]).toBe(128 << 20);
+  expect(compact?.params["juteMaxBuffer"]).toBe(128 << 20);
 });
 
 test("plans are plain JSON: they travel in the journal", () => {

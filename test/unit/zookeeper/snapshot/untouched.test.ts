@@ -22,7 +22,16 @@ function followedTo(zxid: bigint): Run {
     stages: [{ phase: "switch", steps: [step] }],
   };
   return {
-    ...{ id: "run-1", plan, owner: "", begun: "", entries: [], outcome: "done", begunSteps: [step] },
+    ...{
+      id: "run-1",
+      format: 2,
+      plan,
+      owner: "",
+      begun: "",
+      entries: [],
+      outcome: "done",
+      begunSteps: [step],
+    },
     ...{ results: new Map([[step.id, { lastZxid: "1", zxid: String(zxid) }]]), found: new Map() },
     ...{ restarted: false, isUndoing: false },
   };

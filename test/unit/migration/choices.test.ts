@@ -3,16 +3,13 @@ import type { Run } from "../../../core/engine/journal";
 import type { Operation } from "../../../core/engine/operation";
 import { moveTo } from "../../../core/engine/operation";
 import { stepsOf } from "../../../core/engine/step";
-import { corrected, fingerprintOf } from "../../../core/migration/decide/corrected";
+import { describeWith } from "../../../core/migration/decide/check-run";
+import { withChoices } from "../../../core/migration/decide/choices";
 import type { MigrationArgs } from "../../../core/migration/args";
 import { migrationSchema } from "../../../core/migration/schema";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
-import { withConsumers } from "../../../core/migration/plan/consumer-stages";
-import { sidesOf } from "../../../core/migration/sides";
-import { STRATEGIES } from "../../../core/migration/strategies/kinds";
-import { runWith } from "../engine/scene";
+import { planOf, reread, runWith } from "../engine/scene";
 import { ensembleInput, existing } from "../zookeeper/samples";
-import { askedRoute } from "../../../core/migration/route";
 
 const connection = { host: "10.0.0.30" };
 const clickhouse = {
@@ -31,6 +28,9 @@ const desired = ({ source, consumer, migration }: Change = {}): MigrationArgs =>
     fence: "consumersOnly",
     ...migration,
   });
+
+const fingerprintOf = (args: MigrationArgs, operation: Operation) =>
+  withChoices({ ...planOf(), operation }, args).choices;
 
 const BACK = moveTo("source");
 const REPOINT: Operation = { kind: "repoint", consumer: "ck", to: "target" };
@@ -56,6 +56,7 @@ test.each<[string, Change]>([
     "the hosts of a consumer",
     { consumer: { hosts: { ck1: { connection }, ck2: { connection: { host: "10.0.0.31" } } } } },
   ],
+  ["the target's version", { migration: { target: ensembleInput({ version: "3.8.6" }) } }],
   ["what may be lost", { migration: { acceptDataLoss: true } }],
 ])("it is planned again after a change of %s", (_what, change) => {
   expect(fingerprintOf(desired(change), BACK)).not.toBe(fingerprintOf(desired(), BACK));
@@ -69,40 +70,23 @@ test("a repointing is planned again for another file, and for one more check", (
 });
 
 test("what is left of a run, and what is undone, uses the commands of today; the rest stays as it was done", () => {
-  const { plan, begunSteps } = corrected(
+  const { plan, begunSteps } = reread(
     begun(desired()),
-    desired({
-      source: { start: "service zookeeper start", dataDir: "/elsewhere" },
-      consumer: { restart: "fixed", writers: { pause: ["stop-jobs"], resume: ["fixed-resume"] } },
-    }),
+    describeWith(
+      desired({
+        source: { start: "service zookeeper start", dataDir: "/elsewhere" },
+        consumer: { restart: "fixed", writers: { pause: ["stop-jobs"], resume: ["fixed-resume"] } },
+      }),
+    ),
   );
   const step = (id: string) => stepsOf(plan).find((one) => one.id === id);
-  expect(step("start zk-old1")?.args).toEqual({ side: "source", follows: false });
+  expect(step("start zk-old1")?.params).toEqual({ side: "source", follows: false });
   expect(step("pause writers of ck 1")).toMatchObject({
     undo: "fixed-resume",
-    args: { consumer: "ck", list: "pause", index: 0 },
+    params: { consumer: "ck", list: "pause", index: 0 },
   });
   expect(begunSteps).toEqual(stepsOf(plan));
   expect(plan.stages.every(({ steps }) => steps.every((one) => begunSteps.includes(one)))).toBe(true);
-});
-
-test("a corrected command reaches every step", () => {
-  const alone = { consumers: [], fence: "stopSource" };
-  const before = desired({ source: { start: "typo" }, migration: alone });
-  const { from, to } = sidesOf(before, "source");
-  const move = {
-    desired: before,
-    route: askedRoute(before, "source"),
-    from,
-    to: to.with({ version: "3.4.5" }),
-  };
-  const plan = STRATEGIES[move.route.strategy].offline(withConsumers(move, []));
-  const now = corrected(runWith({ plan }), desired({ migration: alone }));
-  expect(
-    stepsOf(now.plan)
-      .filter(({ args }) => args["start"] === "typo")
-      .map(({ id }) => id),
-  ).toEqual([]);
 });
 
 const pegasus = {

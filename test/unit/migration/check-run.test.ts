@@ -1,18 +1,19 @@
 /** Which runs from a journal may be resumed or undone: the user's own, and none with another command, user, port or path. */
 import type { Run } from "../../../core/engine/journal";
 import { withSteps } from "../../../core/engine/journal";
-import type { Operation } from "../../../core/engine/operation";
+import type { Operation, Repointing } from "../../../core/engine/operation";
 import { moveTo } from "../../../core/engine/operation";
 import { stepsOf, type JsonObject, type Step } from "../../../core/engine/step";
-import { corrected } from "../../../core/migration/decide/corrected";
-import { checkResume, checkUndo, isTrusted } from "../../../core/migration/decide/trust";
+import { toStored } from "../../../core/engine/stored-plan";
+import { withChoices } from "../../../core/migration/decide/choices";
+import { checkResume, checkUndo, describeWith, isTrusted } from "../../../core/migration/decide/check-run";
 import type { MigrationArgs } from "../../../core/migration/args";
 import { withConsumers } from "../../../core/migration/plan/consumer-stages";
 import { planOperationOffline } from "../../../core/migration/plan/offline";
 import { migrationSchema } from "../../../core/migration/schema";
 import { sidesOf } from "../../../core/migration/sides";
 import { STRATEGIES } from "../../../core/migration/strategies/kinds";
-import { runWith } from "../engine/scene";
+import { reread, runWith } from "../engine/scene";
 import { ensembleInput, existing, hosts } from "../zookeeper/samples";
 import { askedRoute } from "../../../core/migration/route";
 
@@ -40,7 +41,7 @@ const OPERATIONS = (["target", "source"] as const).flatMap((to): Operation[] => 
 
 /** Every step is begun, and none is done. */
 function begun(desired: MigrationArgs, operation: Operation = FORWARD): Run {
-  const plan = { ...planOperationOffline(desired, operation), title: "", operation };
+  const plan = withChoices({ ...planOperationOffline(desired, operation), title: "", operation }, desired);
   return runWith({ plan, begunSteps: stepsOf(plan) });
 }
 
@@ -48,7 +49,7 @@ function begun(desired: MigrationArgs, operation: Operation = FORWARD): Run {
 function refusals(run: Run, desired: MigrationArgs): string[] {
   return [checkResume, checkUndo].map((check) => {
     try {
-      check(corrected(run, desired), desired);
+      check(reread(run, describeWith(desired)), desired);
       return "";
     } catch (error) {
       return (error as Error).message;
@@ -56,9 +57,9 @@ function refusals(run: Run, desired: MigrationArgs): string[] {
   });
 }
 
-const changed = (run: Run, kind: string, args: JsonObject, more: Partial<Step> = {}) =>
+const changed = (run: Run, kind: string, params: JsonObject, more: Partial<Step> = {}) =>
   withSteps(run, (step) =>
-    step.kind === kind ? { ...step, args: { ...step.args, ...args }, ...more } : step,
+    step.kind === kind ? { ...step, params: { ...step.params, ...params }, ...more } : step,
   );
 
 test.each([
@@ -93,9 +94,9 @@ test("so is a run with steps and values that only the hosts could tell", () => {
   expect(refusals(changed(begun(desired), "pg.record", found), desired)).toEqual(["", ""]);
 });
 
-const REPOINT_CK: Operation = { kind: "repoint", consumer: "ck", to: "target" };
+const REPOINT_CK: Repointing = { kind: "repoint", consumer: "ck", to: "target" };
 
-test.each<[kind: string, args: JsonObject, operation?: Operation]>([
+test.each<[kind: string, params: JsonObject, operation?: Operation]>([
   ["zk.fold", { home: "/tmp/evil" }],
   ["zk.fold", { runAs: "root" }],
   ["zk.fold", { maxHeap: "1g -javaagent:evil.jar" }],
@@ -118,37 +119,89 @@ test.each<[kind: string, args: JsonObject, operation?: Operation]>([
     { ...REPOINT_CK, consumer: "pg" },
   ],
   ["pg.recover", { flags: "\ndrop orders" }, { ...REPOINT_CK, consumer: "pg" }],
-])("%s with %j is refused", (...[kind, args, operation]) => {
-  const run = changed(begun(asked(), operation), kind, args, { undo: "nothing" });
+])("%s with %j is refused", (...[kind, params, operation]) => {
+  const run = changed(begun(asked(), operation), kind, params, { undo: "nothing" });
   expect(refusals(run, asked())).toEqual(Array(2).fill(expect.stringContaining("None of it was run")));
 });
 
-test.each<[kind: string, args: JsonObject, host: string]>([
+test.each<[kind: string, params: JsonObject, host: string]>([
   ["zk.start", { start: "reboot", stop: "reboot" }, "zk-new1"],
   ["zk.start", { start: existing.start }, "ck1"],
   ["ck.stop", { restart: "reboot" }, "ck1"],
   ["pg.blind", { shell: { run: "reboot", metas: [] } }, "ops"],
   ["user.command", { command: { run: "stop-jobs", on: "zk-new1" }, undo: [] }, "ops"],
   ["zk.cleanSource", { dataDir: existing.dataDir }, "zk-old1"],
+  ["zk.cleanSource", { side: "source" }, "zk-old1"],
   ["zk.remove", { paths: [] }, "zk-new1"],
+  ["zk.start", { side: "source" }, "ck1"],
   ["constructor", {}, "zk-new1"],
-])("a move with a step %s of its own making is refused: %j on %s", (kind, args, host) => {
-  const steps = [{ id: "x", host, kind, args, says: "", undo: "" }];
+])("a move with a step %s of its own making is refused: %j on %s", (kind, params, host) => {
+  const steps = [{ id: "x", host, kind, params, says: "", undo: "" }];
   const plan = { title: "", operation: FORWARD, stages: [{ phase: "prepare" as const, steps }] };
   expect(refusals(runWith({ plan, begunSteps: steps }), asked())).not.toContain("");
-  expect(isTrusted({ event: "begin", run: "r", seq: 0, at: "", owner: "", plan }, asked())).toBe(false);
+  expect(
+    isTrusted(
+      { event: "begin", format: 2, run: "r", seq: 0, at: "", owner: "", plan: toStored(plan) },
+      [],
+      asked(),
+    ),
+  ).toBe(false);
 });
 
-test.each<[JsonObject, boolean]>([
-  [{ path: "/opt/zookeeper/data/.pulumi-zookeeper-staging/data/version-2/snapshot.5" }, true],
-  [{ path: "/var/lib/pulumi-zookeeper/migration-1/a.dump.gz", name: "snapshot.5", diff: ["- /etc"] }, true],
-  [{ path: "/etc/shadow" }, false],
-  [{ path: "/opt/zookeeper/data/../../../etc/shadow" }, false],
-  [{ name: "../../../etc/shadow" }, false],
-  [{ end: { log: ["../log.1"] } }, false],
-])("the result %j is accepted: %s", (result, isAccepted) => {
-  const run = { ...begun(asked()), found: new Map([["fold", result]]) };
+test("a repointing cannot have a step that stops a server of an ensemble", () => {
+  const stop = begun(asked()).begunSteps.filter(({ kind, undo }) => kind === "zk.stop" && undo);
+  const read = (operation: Operation) =>
+    runWith({ plan: { title: "", operation, stages: [{ phase: "fence", steps: stop }] }, begunSteps: stop });
+  expect(refusals(read(FORWARD), asked())).toEqual(["", ""]);
+  expect(refusals(read(REPOINT_CK), asked())).toEqual(
+    Array(2).fill(expect.stringContaining("[journal-not-trusted]")),
+  );
+});
+
+test.each<[string, JsonObject, boolean]>([
+  ["fold", { name: "snapshot.5" }, true],
+  ["fold", { path: "/etc/shadow" }, false],
+  ["fold", { name: "/etc/shadow" }, false],
+  ["fold", { name: "../../../etc/snapshot.5" }, false],
+  ["tail", { lastZxid: "1", zxid: "1", end: { log: "log.1", bytes: 1 } }, true],
+  ["tail", { lastZxid: "1", zxid: "1", end: { log: "../log.1", bytes: 1 } }, false],
+  ["no step of the plan", {}, false],
+])("for %s, the result %j is accepted: %s", (id, result, isAccepted) => {
+  const run = { ...begun(asked()), found: new Map([[id, result]]) };
   expect(refusals(run, asked()).map((said) => said === "")).toEqual([isAccepted, isAccepted]);
+});
+
+test("no journal has a command, and no step's params have a path or a port", () => {
+  const kafka = {
+    ...{ kind: "generic", name: "kafka", hosts: hosts(["k1"], "10.0.0.51"), restart: "OWN-COMMAND" },
+    ...{ stop: "OWN-COMMAND", health: "OWN-COMMAND" },
+    files: [{ path: "/OWN-PATH/server.properties", key: "zookeeper.connect" }],
+  };
+  const commands = { start: "OWN-COMMAND", stop: "OWN-COMMAND" };
+  const own = { pause: ["OWN-COMMAND"], resume: ["OWN-COMMAND"] };
+  const meta = { ...pg, ...commands, shell: "OWN-COMMAND", configPath: "/OWN-PATH/config.ini", writers: own };
+  const all = [{ ...ck, stop: "OWN-COMMAND", restart: "OWN-COMMAND", writers: own }, meta, kafka];
+  const copied = [{ ...meta, method: "copy" }];
+  const choices = [
+    { strategy: "live", acceptForeignClients: true, consumers: all },
+    { strategy: "snapshot", fence: "consumersOnly", consumers: all },
+    { strategy: { kind: "tree", roots: ["/pegasus"] }, consumers: copied },
+    { strategy: { kind: "none" }, consumers: [meta] },
+  ];
+  for (const choice of choices) {
+    const args = asked({
+      ...choice,
+      source: { ...existing, ...commands, dataDir: "/OWN-PATH/old", clientPort: 32181 },
+      target: ensembleInput({ installDir: "/OWN-PATH/new", dataDir: "/OWN-PATH/data", clientPort: 32181 }),
+      verify: { pg: ["OWN-COMMAND"] },
+    });
+    for (const operation of [...OPERATIONS, { ...REPOINT_CK, consumer: "kafka" }]) {
+      const plan = toStored(begun(args, operation).plan);
+      expect(JSON.stringify(plan)).not.toContain("OWN-COMMAND");
+      // Some ids have a path, as they always had. An id is only looked up.
+      expect(JSON.stringify(stepsOf(plan).map(({ params }) => params))).not.toMatch(/OWN-PATH|32181/);
+    }
+  }
 });
 
 describe("after the user has changed", () => {
@@ -164,11 +217,20 @@ describe("after the user has changed", () => {
     expect(refusals(run, asked({ source: { ...existing, start: "g" } }))).toEqual(["", ""]);
   });
 
-  // Steps no longer have folders. The run's first entry has to have them.
-  test.failing("a folder, the refusal names the one to put back", () => {
-    const [, undo] = refusals(run, asked({ source: { ...existing, dataDir: "/elsewhere" } }));
-    expect(undo).toContain(`dataDir "${existing.dataDir}"`);
-    expect(undo).toContain("put them back and run pulumi up");
+  test("a folder, the refusal names the one to set back", () => {
+    const now = asked({ source: { ...existing, dataDir: "/elsewhere" } });
+    for (const refusal of refusals(run, now)) {
+      expect(refusal).toContain(`source.dataDir: found "/elsewhere"; expected "${existing.dataDir}"`);
+      expect(refusal).toContain("[run-place-changed]");
+    }
+  });
+
+  test("a consumer's file, the move is undone, but not the repointing that has edited the other one", () => {
+    const now = asked({ consumers: [ck, { ...pg, configPath: "/other.ini" }] });
+    expect(refusals(run, now)[1]).toBe("");
+    expect(refusals(begun(asked(), { ...REPOINT_CK, consumer: "pg" }), now)[1]).toContain(
+      `consumers.pg.configPath: found "/other.ini"; expected "${pg.configPath}"`,
+    );
   });
 
   test("the hosts of a consumer, the run is undone", () => {
@@ -178,9 +240,9 @@ describe("after the user has changed", () => {
 
   test("the consumers, its writers must be resumed first; then the run is undone without its hosts", () => {
     const without = asked({ consumers: [pg] });
-    expect(refusals(run, without)[1]).toContain("pause writers of ck 1");
+    expect(refusals(run, without)[1]).toContain('{"consumer":"ck","list":"pause"');
     const resumed = { ...run, begunSteps: run.begunSteps.filter(({ kind }) => kind !== "user.command") };
-    const { run: left, skipped } = checkUndo(corrected(resumed, without), without);
+    const { run: left, skipped } = checkUndo(reread(resumed, describeWith(without)), without);
     expect(skipped.map(({ id }) => id)).toEqual(["stop ck ck1", "stop ck ck2"]);
     expect(left.begunSteps.filter(({ kind, undo }) => kind === "ck.stop" && undo !== undefined)).toEqual([]);
   });

@@ -1,0 +1,47 @@
+/**
+ * A plan as the journal has it. Its steps only name things, and have no texts: whoever reads them describes them again,
+ * from the arguments of that day. So a journal holds no command, and cannot pass off one step as another.
+ */
+import type { Operation } from "./operation";
+import type { Plan, Stage, Step, Texts } from "./step";
+
+/** Version 0.2 wrote format 1, whose steps held commands and paths. Such a run is only read for its history. */
+export const FORMAT = 2;
+export type Format = 1 | typeof FORMAT;
+
+export interface StoredStep extends Omit<Step, keyof Texts> {
+  /** Whether it was planned with an undo. */
+  readonly hasUndo?: true;
+}
+
+export interface StoredPlan extends Omit<Plan, "stages"> {
+  readonly stages: readonly (Omit<Stage, "steps"> & { readonly steps: readonly StoredStep[] })[];
+}
+
+/** @returns undefined for a step that does not fit its kind or the arguments */
+export type Describe = (step: StoredStep, operation: Operation) => Texts | undefined;
+
+export function toStored(plan: Plan): StoredPlan {
+  const store = ({ role: _role, says: _says, brief: _brief, proves: _proves, undo, ...step }: Step) =>
+    undo === undefined ? step : { ...step, hasUndo: true as const };
+  return { ...plan, stages: plan.stages.map(({ phase, steps }) => ({ phase, steps: steps.map(store) })) };
+}
+
+/** For a text from a journal. In a terminal, a control character could hide what follows. */
+export function printable(text: string): string {
+  return text.replace(/\p{C}/gu, " ");
+}
+
+/** A step that cannot be described is shown by its id and its kind. */
+export function fromStored(plan: StoredPlan, describe?: Describe): Plan {
+  const read = ({ hasUndo, ...step }: StoredStep): Step => {
+    const named = printable(`${step.id} [${step.kind}]`);
+    const { undo = `undo ${named}`, ...texts } = describe?.(step, plan.operation) ?? { says: named };
+    return { ...step, ...texts, ...(hasUndo && { undo }) };
+  };
+  return {
+    ...plan,
+    title: printable(plan.title),
+    stages: plan.stages.map(({ phase, steps }) => ({ phase, steps: steps.map(read) })),
+  };
+}
