@@ -62,7 +62,7 @@ export class MigrationError extends Error {
     this.step = details?.step;
   }
 
-  /** The message without the code at its end, for quoting it inside a sentence. */
+  /** The message without the code at its end, for quoting it where the code would not help the user. */
   get text(): string {
     return this.message.replace(new RegExp(`\\s\\[${this.code}\\]$`), "");
   }

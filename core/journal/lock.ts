@@ -11,7 +11,7 @@
  *
  * A run that may last for weeks gives the lock to every other run that asks for it.
  */
-import { MigrationError, textOf } from "../engine/errors";
+import { MigrationError } from "../engine/errors";
 import type { Held, HostAccess } from "../transports/contract";
 import { STATE_FOLDER } from "./folder";
 import { isQuorum } from "./quorum";
@@ -73,7 +73,7 @@ export async function lockHosts(
   throw new MigrationError(
     "lock-without-majority",
     `cannot lock a majority of ${hosts.map((host) => host.name).join(", ")}: ` +
-      `${failures.map(textOf).join("; ")}. Nothing was changed.`,
+      `${failures.map((failure) => failure.message).join("; ")}. Nothing was changed.`,
   );
 }
 

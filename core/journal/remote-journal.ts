@@ -10,7 +10,7 @@
  * It also writes to each host what that host has missed while it was down. This matters when an ensemble is removed:
  * only its own hosts are read then, and they might show an old state. Lines that may be forged are not copied (`copied.ts`).
  */
-import { MigrationError, textOf } from "../engine/errors";
+import { MigrationError } from "../engine/errors";
 import type { Entry, JournalStore } from "../engine/journal";
 import { readEntry } from "../engine/read-entry";
 import type { HostAccess } from "../transports/contract";
@@ -105,7 +105,9 @@ export class RemoteJournal implements JournalStore {
     ) {
       return settled.map((one) => (one.status === "fulfilled" ? one.value : undefined));
     }
-    const reasons = settled.flatMap((one) => (one.status === "rejected" ? [textOf(one.reason)] : []));
+    const reasons = settled.flatMap((one) =>
+      one.status === "rejected" ? [(one.reason as Error).message] : [],
+    );
     throw new MigrationError(
       "journal-without-majority",
       `cannot ${what} the journal on a majority of ${this.hosts.map((host) => host.name).join(", ")}: ` +

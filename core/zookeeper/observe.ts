@@ -99,7 +99,7 @@ async function observeServer(server: Server): Promise<ServerFacts> {
     return { server: member, seen: await inspect(server) };
   } catch (error) {
     if (error instanceof HostUnreachable || error instanceof Refusal || error instanceof CommandFailed) {
-      return { server: member, unreachable: error.text };
+      return { server: member, unreachable: error.message };
     }
     throw error;
   }

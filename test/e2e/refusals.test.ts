@@ -102,7 +102,7 @@ describe("the target's hosts", () => {
       hostOf(target, "zk-new2").connection["hostKey"] = other;
     });
     expect(said).toContain("hosts.zk-new2.connection.hostKey");
-    expect(codesIn(said)).toContain("host-key-mismatch");
+    expect(said).toContain("[host-key-mismatch]");
   });
 
   test("no host key: refused with the line that fetches it", async () => {

@@ -113,7 +113,7 @@ async function observeServer(server: ClickHouseServer, context: Context): Promis
     ]);
     return { ...known, obstacles: new Map(obstacles), blockable, ...answers };
   } catch (error) {
-    if (error instanceof MigrationError) return { name, unreachable: error.text };
+    if (error instanceof MigrationError) return { name, unreachable: error.message };
     throw error;
   }
 }

@@ -158,7 +158,7 @@ async function observeMeta(world: World, consumer: PegasusArgs, name: string): P
     if (!(error instanceof MigrationError)) throw error;
     const port = SHIPPED_META_PORT;
     const names = [name, address].map((one) => `${one}:${port}`);
-    return { name, address, unreachable: error.text, port, names };
+    return { name, address, unreachable: error.message, port, names };
   }
 }
 

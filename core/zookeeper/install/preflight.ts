@@ -91,7 +91,7 @@ async function observeHost(world: World, args: EnsembleArgs, name: string): Prom
     return { name, seen: { ...seen, ...java, listeners, otherServer, folders: unfit } };
   } catch (error) {
     if (error instanceof HostUnreachable || error instanceof Refusal || error instanceof CommandFailed) {
-      return { name, unreachable: error.text };
+      return { name, unreachable: error.message };
     }
     throw error;
   }

@@ -96,7 +96,7 @@ describe("what a host that never comes back cannot undo", () => {
     });
     expect(left).toEqual([["b2", "zk1: no route [fake-failure]", "b2", "kept"]]);
     expect(store.runs[0]).toMatchObject({ outcome: "taken back" });
-    expect(said.at(-1)).toBe("zk1  could not unset b2; continuing without it: zk1: no route");
+    expect(said.at(-1)).toBe("zk1  could not unset b2; continuing without it: zk1: no route [fake-failure]");
   });
 
   test("is a failure where its handler says that it may not stay, with the two ways out", async () => {
