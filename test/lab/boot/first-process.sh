@@ -12,7 +12,7 @@ set -eu
 name=$1 disk=$2 layers=$3 state=$4
 
 echo "$name" >/proc/sys/kernel/hostname
-checkout=$(cd "$(dirname "$0")/../.." && pwd)
+checkout=$(cd "$(dirname "$0")/../../.." && pwd)
 mount -t overlay "lab-$name" -o "lowerdir=${layers}/,upperdir=$disk/upper,workdir=$disk/work" "$disk/root"
 cd "$disk/root"
 mount -t proc proc proc

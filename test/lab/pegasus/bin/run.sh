@@ -5,4 +5,4 @@
 code=$(dirname "$(readlink -f "$0")")
 [ "$1" = shell ] || { echo "ERROR: this stand-in knows only: run.sh shell"; exit 1; }
 cd "$(dirname "$0")" || exit 1
-exec node "$code/../../../.lab/pegasus-stand-in/shell.cjs" "$@"
+exec node "$code/../../../../.lab/pegasus-stand-in/shell.cjs" "$@"
