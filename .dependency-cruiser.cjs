@@ -69,7 +69,7 @@ module.exports = {
     {
       name: "only-migration-makes-transports",
       comment:
-        "anyone who opens a host also has to close it, and to hold its lock: core/migration/session/world.ts does",
+        "anyone who opens a host also has to close it, and to hold its lock: core/migration/session/runtime.ts does",
       severity: "error",
       from: {
         path: "^(core|cli|components|providers|stacks|index)",
@@ -101,7 +101,7 @@ module.exports = {
           "^core/transports/(?!contract\\.ts$)",
           "^core/zookeeper/client/",
           "^(node:)?(fs|net|http|https|child_process|os|timers|process|perf_hooks)",
-          "/(ask|probe|query|wait)\\.ts$",
+          "/(probe|query|wait)\\.ts$",
         ],
       },
     },

@@ -3,7 +3,7 @@ import { createReadStream, existsSync } from "node:fs";
 import { MigrationError } from "../core/engine/errors";
 import { directlyTo } from "../core/transports/direct";
 import { serverAt } from "../core/zookeeper/client/zkwire/connect";
-import { endpointOn, loadTree } from "../core/zookeeper/tree";
+import { namespaceOn, loadTree } from "../core/zookeeper/tree";
 
 /**
  * @param server as `zk1:2181`
@@ -22,7 +22,7 @@ export async function loadDump(dump: string, server: string): Promise<string> {
       "dump-file-missing",
       `${dump}: found no such file. Copy the dump to this machine first.`,
     );
-  const target = endpointOn({
+  const target = namespaceOn({
     name: server,
     servers: [serverAt({ host: directlyTo(address), port: Number(port) })],
   });

@@ -6,7 +6,8 @@ import { decodeText } from "../editors/text";
 import { defineProblem, type Problem } from "../engine/errors";
 import { readCutOff } from "../journal/in-place";
 import { checkReplace } from "../journal/replaceable";
-import type { HostAccess, World } from "../transports/contract";
+import type { Host } from "../transports/contract";
+import type { RuntimeContext } from "../zookeeper/runtime";
 import type { FromTo } from "../zookeeper/define-step";
 import type { Ensemble } from "../zookeeper/ensemble";
 import { sidesOn } from "./connected";
@@ -37,14 +38,14 @@ export interface FoundFile extends ConfigFile {
 export type Servers = ReadonlyMap<string, readonly string[]>;
 
 export interface OnHost {
-  readonly world: World;
-  readonly host: HostAccess;
+  readonly runtime: RuntimeContext;
+  readonly host: Host;
 }
 
-export function loadFiles({ world, host }: OnHost, files: readonly ConfigFile[]): Promise<FoundFile[]> {
+export function loadFiles({ runtime, host }: OnHost, files: readonly ConfigFile[]): Promise<FoundFile[]> {
   const read = async (path: string) => {
     const [cutOff, file] = await Promise.all([
-      readCutOff({ host, migration: world.migration, path }),
+      readCutOff({ host, migration: runtime.migration, path }),
       host.readFile(path),
     ]);
     return cutOff ?? file;

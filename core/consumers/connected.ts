@@ -1,7 +1,7 @@
 /** Finds out which ensemble of the migration some servers mean, and which one a host is connected to. */
 import type { Observation } from "../engine/step";
 import type { NamedSides } from "../journal/originals";
-import type { HostAccess } from "../transports/contract";
+import type { Host } from "../transports/contract";
 import { connectionsOf } from "../transports/sockets";
 import type { Ensemble } from "../zookeeper/ensemble";
 import { isLoopback, readOwnAddresses, resolveServers } from "../zookeeper/named-servers";
@@ -17,7 +17,7 @@ export const LOOPBACK = "127.0.0.1";
  * {@link LOOPBACK} if it runs on the same host.
  */
 export async function aliasesOn(
-  host: HostAccess,
+  host: Host,
   servers: readonly string[],
 ): Promise<(server: string) => readonly string[]> {
   const [known, own] = await Promise.all([resolveServers(host, servers), readOwnAddresses(host)]);
@@ -38,7 +38,7 @@ export function splitServer(server: string): [host: string, port: string] {
  * program has the port in another setting.
  */
 export async function sidesOn(
-  host: HostAccess,
+  host: Host,
   { from: { addresses: from }, to: { addresses: to } }: Sides,
   servers: readonly string[],
 ): Promise<(some: readonly string[]) => NamedSides> {
@@ -60,7 +60,7 @@ export async function sidesOn(
  * @returns also the host's own ports of the connections to `to`
  */
 export async function connected(
-  host: HostAccess,
+  host: Host,
   { from: { addresses: from }, to: { addresses: to } }: Sides,
   uid?: number,
 ): Promise<Observation<never> & NamedSides & { readonly ports: readonly number[] }> {

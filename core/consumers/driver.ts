@@ -11,7 +11,8 @@ import type { Run } from "../engine/journal";
 import type { ActiveSide } from "../engine/operation";
 import type { Route } from "../engine/route";
 import { stepsOf, type Handler, type JsonObject, type Stage, type Step } from "../engine/step";
-import type { HostAccess, World } from "../transports/contract";
+import type { Host } from "../transports/contract";
+import type { RuntimeContext } from "../zookeeper/runtime";
 import type { DefinedHandler, FromTo } from "../zookeeper/define-step";
 import type { Redirection } from "../zookeeper/live/redirect";
 import type { ConfigFile, FoundFile } from "./config-files";
@@ -94,15 +95,15 @@ export interface ConsumerMove<Args = ConsumerArgs, Facts = object>
 }
 
 export interface ConsumerContext<Args> extends Between<Args> {
-  readonly world: World;
+  readonly runtime: RuntimeContext;
   readonly past: Past;
   /** What is being planned. Writers wait for the plan of a repointing, so it should ask only what it needs. */
   readonly operation: "move" | "repoint";
 }
 
 export interface HostContext<Args, Facts = never> extends Between<Args> {
-  readonly world: World;
-  readonly host: HostAccess;
+  readonly runtime: RuntimeContext;
+  readonly host: Host;
   /** Given when planning, so that nothing is asked twice. A step has none. */
   readonly facts?: Facts;
 }

@@ -30,7 +30,7 @@ export class StepFailed extends MigrationError {
 }
 
 /** One pass through the stages of a plan. */
-interface Pass<World> extends Execution<World> {
+interface Pass<Runtime> extends Execution<Runtime> {
   /** The results of the steps that are done. Grows with each step. */
   readonly results: Map<string, JsonObject>;
   /** The run has started over: what looks done on a host may be left from before. */
@@ -46,7 +46,7 @@ interface Pass<World> extends Execution<World> {
  *
  * @throws StepFailed for the first step that failed, when all other steps of its stage have ended.
  */
-export async function execute<World>(execution: Execution<World>): Promise<Map<string, JsonObject>> {
+export async function execute<Runtime>(execution: Execution<Runtime>): Promise<Map<string, JsonObject>> {
   const { plan, journal, earlier } = execution;
   const { from, startedOver } = earlier
     ? await whereToResume(execution, earlier)
@@ -93,8 +93,8 @@ function stageReached({ plan: { stages }, results }: Run): number {
  * The first stage that is not done, or an earlier one if what it started has stopped. If somebody has undone a step
  * that had to last, it is stage 0.
  */
-async function whereToResume<World>(
-  execution: Execution<World>,
+async function whereToResume<Runtime>(
+  execution: Execution<Runtime>,
   earlier: Run,
 ): Promise<{ from: number; startedOver: boolean }> {
   const stages = execution.plan.stages;
@@ -140,8 +140,8 @@ interface CheckedStep {
   readonly observation: Observation;
 }
 
-function lookAll<World>(
-  execution: Execution<World>,
+function lookAll<Runtime>(
+  execution: Execution<Runtime>,
   { results }: Run,
   steps: readonly Step[],
 ): Promise<CheckedStep[]> {
@@ -157,7 +157,7 @@ function isNotDone({ observation }: CheckedStep): boolean {
   return !observation.done;
 }
 
-async function runStage<World>(pass: Pass<World>, { steps: todo }: Stage): Promise<void> {
+async function runStage<Runtime>(pass: Pass<Runtime>, { steps: todo }: Stage): Promise<void> {
   const { journal } = pass;
   await journal.write(todo.map((step) => ({ event: "intent", step: step.id })));
   let underWay = todo.length;
@@ -174,7 +174,7 @@ async function runStage<World>(pass: Pass<World>, { steps: todo }: Stage): Promi
 }
 
 /** @returns the entry that says it was done */
-async function runStep<World>(pass: Pass<World>, step: Step): Promise<Event> {
+async function runStep<Runtime>(pass: Pass<Runtime>, step: Step): Promise<Event> {
   const { journal, progress, results, startedOver } = pass;
   const began = performance.now();
   const handler = handlerOf(pass, step);

@@ -2,15 +2,15 @@
 import type { Journal, Run } from "./journal";
 import type { Progress } from "./progress";
 import { show } from "./progress";
-import type { Handlers, JsonObject, Phase, Plan, Step, StepContext } from "./step";
+import type { Handlers, JsonObject, Phase, Plan, Step, HandlerContext } from "./step";
 
-export interface Execution<World> {
+export interface Execution<Runtime> {
   readonly plan: Plan;
   readonly journal: Journal;
   /** The same run, as an earlier process has left it. */
   readonly earlier?: Run;
-  readonly handlers: Handlers<World>;
-  readonly world: World;
+  readonly handlers: Handlers<Runtime>;
+  readonly runtime: Runtime;
   readonly progress: Progress;
   /** Stops before the first step of this phase. The run stays unfinished. @default carries out the whole plan */
   readonly before?: Phase;
@@ -18,14 +18,14 @@ export interface Execution<World> {
   readonly acceptDataLoss?: boolean;
 }
 
-export function contextOf<World>(
-  execution: Pick<Execution<World>, "world" | "journal" | "progress">,
+export function contextOf<Runtime>(
+  execution: Pick<Execution<Runtime>, "runtime" | "journal" | "progress">,
   step: Step,
   results: ReadonlyMap<string, JsonObject>,
-): StepContext<World> {
+): HandlerContext<Runtime> {
   return {
     step,
-    world: execution.world,
+    runtime: execution.runtime,
     run: execution.journal.run,
     applied: false,
     result(stepId) {
@@ -38,7 +38,7 @@ export function contextOf<World>(
   };
 }
 
-export function handlerOf<World>(execution: Pick<Execution<World>, "handlers">, step: Step) {
+export function handlerOf<Runtime>(execution: Pick<Execution<Runtime>, "handlers">, step: Step) {
   const handler = execution.handlers[step.kind];
   if (!handler) throw new Error(`no handler for steps of kind "${step.kind}"`);
   return handler;

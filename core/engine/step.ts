@@ -128,9 +128,9 @@ export interface Observation<Result = JsonObject> {
 }
 
 /** What a handler gets: its step, the results of earlier steps, and a way to tell the user something. */
-export interface StepContext<World> {
+export interface HandlerContext<Runtime> {
   readonly step: Step;
-  readonly world: World;
+  readonly runtime: Runtime;
   /** Name of the run. It is part of the names of temporary files, and of files that are put aside. */
   readonly run: string;
   /** Whether this process has just applied the step. True in the look after `apply`. */
@@ -144,22 +144,22 @@ export interface StepContext<World> {
 }
 
 /** Carries out one kind of step. */
-export interface Handler<World> {
+export interface Handler<Runtime> {
   /** Looks at the host, never at the journal. */
-  observe(context: StepContext<World>): Promise<Observation>;
+  observe(context: HandlerContext<Runtime>): Promise<Observation>;
   /** Does the step. What it returns is written to the journal, for later steps and for the report. */
-  apply(context: StepContext<World>): Promise<JsonObject | void>;
+  apply(context: HandlerContext<Runtime>): Promise<JsonObject | void>;
   /** Undoes the step. It must also work when the step was half done, or somebody else did it. */
-  undo?(context: StepContext<World>): Promise<void>;
+  undo?(context: HandlerContext<Runtime>): Promise<void>;
   /**
    * Whether the step may stay as it is when `undo` has failed, for example because the host is gone for good. Asked
    * after all other steps were undone, so that the handler can check whether the service works without this host.
    * @default never
    */
-  canSkipUndo?(context: StepContext<World>, failure: Error): Promise<boolean>;
+  canSkipUndo?(context: HandlerContext<Runtime>, failure: Error): Promise<boolean>;
 }
 
-export type Handlers<World> = Readonly<Record<string, Handler<World>>>;
+export type Handlers<Runtime> = Readonly<Record<string, Handler<Runtime>>>;
 
 /** Whether writes resume before the plan ends. This is so if servers are restarted one by one after a live move. */
 export function releasesEarly({ stages }: Pick<Plan, "stages">): boolean {

@@ -19,9 +19,9 @@ export class CannotUndo extends MigrationError {}
  *
  * @throws CannotUndo, or another error of a guard, before any other step is undone
  */
-export async function undoRun<World>(
+export async function undoRun<Runtime>(
   run: Run,
-  execution: Omit<Execution<World>, "plan" | "earlier">,
+  execution: Omit<Execution<Runtime>, "plan" | "earlier">,
 ): Promise<void> {
   await passGuards(run, execution);
   const failures: Failure[] = [];
@@ -50,7 +50,10 @@ export async function undoRun<World>(
 }
 
 /** See {@link Step.guardsUndo}. */
-export async function passGuards<World>(run: Run, execution: Omit<Execution<World>, "plan">): Promise<void> {
+export async function passGuards<Runtime>(
+  run: Run,
+  execution: Omit<Execution<Runtime>, "plan">,
+): Promise<void> {
   const { journal, progress } = execution;
   for (const step of run.begunSteps.filter(({ guardsUndo, undo }) => guardsUndo && undo !== undefined)) {
     const began = performance.now();
@@ -74,9 +77,9 @@ interface Failure {
   readonly error: Error;
 }
 
-async function withoutSkippable<World>(
+async function withoutSkippable<Runtime>(
   run: Run,
-  execution: Omit<Execution<World>, "plan" | "earlier">,
+  execution: Omit<Execution<Runtime>, "plan" | "earlier">,
   failures: readonly Failure[],
 ): Promise<readonly Failure[]> {
   const judged = await Promise.all(
@@ -91,9 +94,9 @@ async function withoutSkippable<World>(
 }
 
 /** If we cannot find out, the answer is no. */
-async function canSkipUndo<World>(
+async function canSkipUndo<Runtime>(
   run: Run,
-  execution: Omit<Execution<World>, "plan" | "earlier">,
+  execution: Omit<Execution<Runtime>, "plan" | "earlier">,
   { step, error }: Failure,
 ): Promise<boolean> {
   try {

@@ -1,5 +1,5 @@
 /** Folders and files that a migration keeps on every host that it changes. */
-import type { HostAccess } from "../transports/contract";
+import type { Host } from "../transports/contract";
 
 /** Holds everything that this package leaves on a host, except for what it installs. */
 export const STATE_FOLDER = "/var/lib/pulumi-zookeeper";
@@ -16,7 +16,7 @@ export function folderOf(migration: string): string {
 }
 
 /** For hosts without a journal, where the folder may not exist yet. */
-export async function makeFolder(host: HostAccess, migration: string): Promise<string> {
+export async function makeFolder(host: Host, migration: string): Promise<string> {
   const folder = folderOf(migration);
   await host.script('mkdir -p -m 0700 "$1"', [folder]);
   return folder;

@@ -5,12 +5,12 @@
  * A write in place can stop half way. So the new content is first saved next to the originals. As long as that copy
  * exists, it counts as the file's content, and the next edit of the file writes it again.
  */
-import type { HostAccess } from "../transports/contract";
+import type { Host } from "../transports/contract";
 import { folderOf } from "./folder";
 
 /** A file on a host that a migration edits. */
 export interface EditedFile {
-  readonly host: HostAccess;
+  readonly host: Host;
   /** Name of the migration: see {@link folderOf}. */
   readonly migration: string;
   readonly path: string;

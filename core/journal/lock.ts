@@ -12,7 +12,7 @@
  * A run that may last for weeks gives the lock to every other run that asks for it.
  */
 import { MigrationError } from "../engine/errors";
-import type { Held, HostAccess } from "../transports/contract";
+import type { Held, Host } from "../transports/contract";
 import { STATE_FOLDER } from "./folder";
 import { isQuorum } from "./quorum";
 
@@ -47,11 +47,7 @@ interface Locking extends LockOptions {
 }
 
 /** @param owner is shown to others who want the lock: `ana@ops1, pid 4711, since 2026-01-02T03:04:05Z` */
-export async function lockHosts(
-  hosts: readonly HostAccess[],
-  owner: string,
-  options: Locking = {},
-): Promise<Lock> {
+export async function lockHosts(hosts: readonly Host[], owner: string, options: Locking = {}): Promise<Lock> {
   const { sourceHosts = hosts.length } = options;
   const settled = await Promise.allSettled(hosts.map((host) => lockHost(host, owner, options)));
   const holders = settled.map((one) => (one.status === "fulfilled" ? one.value : undefined));
@@ -96,7 +92,7 @@ function lockLost(): MigrationError {
   );
 }
 
-async function lockHost(host: HostAccess, owner: string, { yields }: LockOptions): Promise<Held> {
+async function lockHost(host: Host, owner: string, { yields }: LockOptions): Promise<Held> {
   const input = [STATE_FOLDER, owner, yields ? "yields" : ""];
   const held = await host.hold(["sh", "-c", HOLD], `${input.join("\n")}\n`);
   if (held.firstLine === "locked") return held;

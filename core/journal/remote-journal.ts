@@ -13,7 +13,7 @@
 import { MigrationError } from "../engine/errors";
 import type { Entry, JournalStore } from "../engine/journal";
 import { readEntry } from "../engine/read-entry";
-import type { HostAccess } from "../transports/contract";
+import type { Host } from "../transports/contract";
 import type { IsTrusted, Line } from "./copied";
 import { mayBeCopied, TRUSTS_NO_PLAN } from "./copied";
 import { folderOf } from "./folder";
@@ -25,7 +25,7 @@ export class RemoteJournal implements JournalStore {
   /** @param sourceHosts how many of the hosts belong to the source, see `quorum.ts` */
   constructor(
     migration: string,
-    private readonly hosts: readonly HostAccess[],
+    private readonly hosts: readonly Host[],
     private readonly sourceHosts = hosts.length,
   ) {
     this.file = `${folderOf(migration)}/journal.jsonl`;
@@ -36,7 +36,7 @@ export class RemoteJournal implements JournalStore {
     await this.onMajority("write", (host) => this.appendTo(host, lines));
   }
 
-  private async appendTo(host: HostAccess, lines: readonly string[]): Promise<void> {
+  private async appendTo(host: Host, lines: readonly string[]): Promise<void> {
     await host.append(this.file, lines.map((line) => `\n${line}\n`).join(""));
   }
 
@@ -92,10 +92,7 @@ export class RemoteJournal implements JournalStore {
   }
 
   /** @returns the result on each host, in the order of the hosts; undefined for a host where it has failed */
-  private async onMajority<T>(
-    what: string,
-    act: (host: HostAccess) => Promise<T>,
-  ): Promise<(T | undefined)[]> {
+  private async onMajority<T>(what: string, act: (host: Host) => Promise<T>): Promise<(T | undefined)[]> {
     const settled = await Promise.allSettled(this.hosts.map(act));
     if (
       isQuorum(

@@ -3,12 +3,12 @@
  * consumer is fenced. Mount points are fine: they are written in place.
  */
 import type { Problem } from "../engine/errors";
-import type { HostAccess } from "../transports/contract";
+import type { Host } from "../transports/contract";
 import { IS_MOUNTED } from "./in-place";
 
 const EXPECTED = "a file that can be replaced";
 
-export async function checkReplace(host: HostAccess, path: string): Promise<Problem[]> {
+export async function checkReplace(host: Host, path: string): Promise<Problem[]> {
   const { stdout } = await host.script(LOOK, [path]);
   return stdout.split("\n").flatMap((line) => {
     const [kind = "", ...rest] = line.split(" ");

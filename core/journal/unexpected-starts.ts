@@ -6,7 +6,7 @@
  * server's own host before we stop the server.
  */
 import { z } from "zod";
-import type { World } from "../transports/contract";
+import type { Connections } from "../transports/contract";
 import { folderOf, makeFolder } from "./folder";
 
 const schema = z.object({
@@ -31,23 +31,23 @@ export interface StoppedConsumerServer {
 
 /** Undefined if the server was not started since that move. */
 export async function readUnexpectedStarts(
-  world: World,
+  connections: Connections,
   server: StoppedConsumerServer,
 ): Promise<UnexpectedStarts | undefined> {
-  const file = await world.host(server.host).readFile(fileOf(world, server));
+  const file = await connections.host(server.host).readFile(fileOf(connections, server));
   const starts = file && schema.parse(JSON.parse(file.toString("utf8")));
   return starts?.since === sinceOf(server) ? starts : undefined;
 }
 
 /** Call this before you stop the server. @param on the ensemble that it runs on */
 export async function recordUnexpectedStart(
-  world: World,
+  connections: Connections,
   server: StoppedConsumerServer,
   on: string,
 ): Promise<void> {
-  const before = await readUnexpectedStarts(world, server);
+  const before = await readUnexpectedStarts(connections, server);
   const unsettled = before && !before.settled ? before.on : [];
-  await write(world, server, {
+  await write(connections, server, {
     since: sinceOf(server),
     on: [...new Set([...unsettled, on])],
     settled: false,
@@ -56,24 +56,32 @@ export async function recordUnexpectedStart(
 
 /** Call this after what the server wrote to those ensembles was copied or given up. Other ensembles stay recorded. */
 export async function settleUnexpectedStarts(
-  world: World,
+  connections: Connections,
   server: StoppedConsumerServer,
   isSettled: (on: string) => boolean,
 ): Promise<void> {
-  const starts = await readUnexpectedStarts(world, server);
+  const starts = await readUnexpectedStarts(connections, server);
   if (!starts) return;
   const open = starts.on.filter((on) => !isSettled(on));
-  await write(world, server, open.length === 0 ? { ...starts, settled: true } : { ...starts, on: open });
+  await write(
+    connections,
+    server,
+    open.length === 0 ? { ...starts, settled: true } : { ...starts, on: open },
+  );
 }
 
-async function write(world: World, server: StoppedConsumerServer, starts: UnexpectedStarts): Promise<void> {
-  const host = world.host(server.host);
-  await makeFolder(host, world.migration);
-  await host.writeFile(fileOf(world, server), `${JSON.stringify(starts)}\n`, { mode: "0600" });
+async function write(
+  connections: Connections,
+  server: StoppedConsumerServer,
+  starts: UnexpectedStarts,
+): Promise<void> {
+  const host = connections.host(server.host);
+  await makeFolder(host, connections.migration);
+  await host.writeFile(fileOf(connections, server), `${JSON.stringify(starts)}\n`, { mode: "0600" });
 }
 
-function fileOf(world: World, { consumer }: StoppedConsumerServer): string {
-  return `${folderOf(world.migration)}/${consumer}-unexpected-starts.json`;
+function fileOf(connections: Connections, { consumer }: StoppedConsumerServer): string {
+  return `${folderOf(connections.migration)}/${consumer}-unexpected-starts.json`;
 }
 
 function sinceOf({ since }: StoppedConsumerServer): string {

@@ -10,7 +10,7 @@ import { MigrationError } from "../engine/errors";
 import type { Hosts } from "../transports/contract";
 import type { EnsembleArgs, ExistingArgs } from "../zookeeper/args";
 import { connectStringOf, ensembleSchema, existingEnsembleSchema } from "../zookeeper/args";
-import type { Arguments } from "../zookeeper/arguments";
+import type { Arguments } from "../zookeeper/runtime";
 import { ensembleOf } from "../zookeeper/ensemble-of";
 import type { Consumer } from "../consumers/drivers";
 import { consumerSchema, declaredBy } from "../consumers/drivers";

@@ -1,10 +1,10 @@
 /** What every decision about a migration is based on. */
-import type { World } from "../transports/contract";
+import type { RuntimeContext } from "../zookeeper/runtime";
 import type { History } from "./decide/history";
 import type { MigrationArgs } from "./args";
 
 export interface Context {
-  readonly world: World;
+  readonly runtime: RuntimeContext;
   readonly desired: MigrationArgs;
   readonly history: History;
 }

@@ -12,7 +12,7 @@ import type { Span } from "../engine/timeline";
 import { timelineOf } from "../engine/timeline";
 import { FINALIZED_MARK } from "../journal/folder";
 import { secretsIn } from "../report/conceal";
-import type { World } from "../transports/contract";
+import type { RuntimeContext } from "../zookeeper/runtime";
 import type { EnsembleArgs } from "../zookeeper/args";
 import { argumentsOfInstall } from "../zookeeper/arguments";
 import { findGone } from "../zookeeper/install/gone";
@@ -34,18 +34,18 @@ import { isMoving, isOver, migrationsOn, namedStill } from "./session/journals";
 import { otherOwner, formatTakenOver } from "./session/owner";
 import type { Caller } from "./session/progress";
 import { readJournal, withSession } from "./session/session";
-import { withWorld } from "./session/world";
+import { withRuntime } from "./session/runtime";
 
 /**
  * Installs what is missing, changes what differs, and starts servers that are down, except those that must stay
  * stopped.
  */
 export async function ensureEnsemble(args: EnsembleArgs, caller: Caller): Promise<readonly Span[]> {
-  return withEnsembleWorld(args, (opened) =>
+  return withEnsembleRuntime(args, (opened) =>
     withSession(
       { opened, journalHosts: namesOf(args.hosts), caller, concealed: secretsIn(args) },
       async (session) => {
-        const { observed, problems, leftDown } = await observe(session.world, args);
+        const { observed, problems, leftDown } = await observe(session.runtime, args);
         if (!observed) throw new Refusal(problems);
         await session.own("ensemble");
         const plan = planEnsemble(args, observed, leftDown !== undefined);
@@ -70,8 +70,8 @@ export async function isUnsettled(args: EnsembleArgs, caller: Caller): Promise<b
       { ...host, connection: { ...host.connection, dialErrorLimit: 1, perDialTimeout } },
     ] as const;
   });
-  return withEnsembleWorld({ ...args, hosts: Object.fromEntries(hosts) }, async (world) => {
-    const entries = await readJournal(world, namesOf(args.hosts)).catch((error: unknown) => {
+  return withEnsembleRuntime({ ...args, hosts: Object.fromEntries(hosts) }, async (runtime) => {
+    const entries = await readJournal(runtime, namesOf(args.hosts)).catch((error: unknown) => {
       if (error instanceof MigrationError) return [];
       throw error;
     });
@@ -97,8 +97,8 @@ export interface EnsembleReview {
 
 /** The plan, or the reasons why it cannot be carried out. Changes nothing. */
 export async function reviewEnsemble(args: EnsembleArgs): Promise<EnsembleReview> {
-  return withEnsembleWorld(args, async (world) => {
-    const { observed, problems, leftDown } = await observe(world, args);
+  return withEnsembleRuntime(args, async (runtime) => {
+    const { observed, problems, leftDown } = await observe(runtime, args);
     if (!observed) return { problems, diffs: {} };
     const plan = planEnsemble(args, observed, leftDown !== undefined);
     return { plan, problems, diffs: diffsOf(args, observed) };
@@ -119,13 +119,13 @@ function diffsOf(args: EnsembleArgs, observed: EnsembleObserved): Record<string,
 
 /** How the hosts differ from the arguments, in words. */
 export async function readDrift(args: EnsembleArgs): Promise<string[]> {
-  return withEnsembleWorld(args, async (world) => {
-    const facts = await preflight(world, args);
+  return withEnsembleRuntime(args, async (runtime) => {
+    const facts = await preflight(runtime, args);
     const unreachable = facts.flatMap((one) => (one.seen ? [] : [`${one.name}: ${one.unreachable}`]));
     const reached = facts.filter((one) => one.seen);
     const [observed, leftDown] = await Promise.all([
-      observeServers(world, args, reached),
-      whyLeftDown(world, args),
+      observeServers(runtime, args, reached),
+      whyLeftDown(runtime, args),
     ]);
     return [...unreachable, ...driftOf(args, observed, leftDown !== undefined)];
   });
@@ -138,7 +138,7 @@ export async function readDrift(args: EnsembleArgs): Promise<string[]> {
  * @throws Refusal when clients are connected, a migration has its data here, or `removeData` would delete writes
  */
 export async function removeEnsemble(args: EnsembleArgs, caller: Caller): Promise<boolean> {
-  return withEnsembleWorld(args, async (opened) => {
+  return withEnsembleRuntime(args, async (opened) => {
     if (await isFinalized(opened, args)) {
       caller.say("the migration to this ensemble is finalized: it stays as it is");
       return false;
@@ -146,15 +146,15 @@ export async function removeEnsemble(args: EnsembleArgs, caller: Caller): Promis
     return withSession(
       { opened, journalHosts: namesOf(args.hosts), caller, concealed: secretsIn(args) },
       async (session) => {
-        const { world } = session;
+        const { runtime } = session;
         const owner = await session.otherOwner("ensemble");
         if (owner !== undefined) {
           caller.say(formatTakenOver("ensemble", owner));
           return false;
         }
-        const migrations = await migrationsOn(world, namesOf(args.hosts));
+        const migrations = await migrationsOn(runtime, namesOf(args.hosts));
         refuseUnsettled(migrations);
-        const whole = world.ensemble("target");
+        const whole = runtime.ensemble("target");
         const gone = namesIn({ servers: await findGone(whole) });
         for (const name of gone)
           caller.say(
@@ -198,19 +198,25 @@ const checkUnsettled = defineProblem(
   }),
 );
 
-export function withEnsembleWorld<T>(args: EnsembleArgs, act: (world: World) => Promise<T>): Promise<T> {
-  return withWorld({ migration: ensembleId(args), hosts: [args.hosts], args: argumentsOfInstall(args) }, act);
+export function withEnsembleRuntime<T>(
+  args: EnsembleArgs,
+  act: (runtime: RuntimeContext) => Promise<T>,
+): Promise<T> {
+  return withRuntime(
+    { migration: ensembleId(args), hosts: [args.hosts], args: argumentsOfInstall(args) },
+    act,
+  );
 }
 
-async function isFinalized(world: World, args: EnsembleArgs): Promise<boolean> {
+async function isFinalized(runtime: RuntimeContext, args: EnsembleArgs): Promise<boolean> {
   const marks = await Promise.all(
-    namesOf(args.hosts).map((name) => ifReachable(world.host(name).readFile(FINALIZED_MARK))),
+    namesOf(args.hosts).map((name) => ifReachable(runtime.host(name).readFile(FINALIZED_MARK))),
   );
   return marks.some((mark) => mark !== undefined);
 }
 
 async function observe(
-  world: World,
+  runtime: RuntimeContext,
   args: EnsembleArgs,
 ): Promise<{
   observed?: EnsembleObserved;
@@ -218,24 +224,24 @@ async function observe(
   /** Why servers that are down must stay stopped. Undefined if they are started. */
   leftDown?: string;
 }> {
-  const facts = await preflight(world, args);
+  const facts = await preflight(runtime, args);
   const isMissing = facts.some(({ seen }) => seen?.unpacked === false);
   const problems = [...(isMissing ? checkReleaseFile(args) : []), ...checkPreflight(args, facts)];
   if (problems.length > 0) return { problems };
   const [observed, leftDown] = await Promise.all([
-    observeServers(world, args, facts),
-    whyLeftDown(world, args),
+    observeServers(runtime, args, facts),
+    whyLeftDown(runtime, args),
   ]);
   return { observed, problems, leftDown };
 }
 
-async function whyLeftDown(world: World, args: EnsembleArgs): Promise<string | undefined> {
-  const migrations = await migrationsOn(world, namesOf(args.hosts));
+async function whyLeftDown(runtime: RuntimeContext, args: EnsembleArgs): Promise<string | undefined> {
+  const migrations = await migrationsOn(runtime, namesOf(args.hosts));
   const namedBy = migrations.flatMap((one) => namedStill(args, one));
   if (namedBy.length > 0) return `${namedBy.join(", ")} may still use them until repointed to the source`;
   if (migrations.some((one) => isMoving(args, one)))
     return "a move that is not finished starts and stops them";
-  if (await isQuorumDisabled(world.ensemble("target"))) {
+  if (await isQuorumDisabled(runtime.ensemble("target"))) {
     const byHand = enableByHand({ ...args, alone: namesOf(args.hosts).length === 1 });
     return `a move has left them, and their data is out of date. The next move here starts them. To use them for something else, run on each host: ${byHand}`;
   }

@@ -15,7 +15,7 @@ import type { Plan } from "../engine/step";
 import { FORMAT } from "../engine/stored-plan";
 import type { Span } from "../engine/timeline";
 import { formatTimeline, timelineOf } from "../engine/timeline";
-import type { World } from "../transports/contract";
+import type { RuntimeContext } from "../zookeeper/runtime";
 import { observeEnsemble } from "../zookeeper/observe";
 import { checkQuorumServes } from "../zookeeper/snapshot/observe";
 import { mayHaveWritten } from "./repoint/consumers";
@@ -56,7 +56,7 @@ export interface Moved {
 /** Brings the data to `to`. The consumers stay fenced until their own resources repoint and release them. */
 export async function moveData(desired: MigrationArgs, to: ActiveSide, caller: Caller): Promise<Moved> {
   return withMigrationSession(desired, caller, async (session) => {
-    await refuseAnother(session.world, desired, readHistory(await session.runs()));
+    await refuseAnother(session.runtime, desired, readHistory(await session.runs()));
     await session.own("migration");
     return activate(session, { ...desired, active: to });
   });
@@ -135,7 +135,7 @@ async function carryOut(session: Session, desired: MigrationArgs, act: Action): 
     case "resume":
       // Before the guard, which would take the refusal for a step that has failed.
       checkResume(act.run, desired);
-      if (isStandby(act.run)) await refuseNewClients({ world: session.world, desired });
+      if (isStandby(act.run)) await refuseNewClients({ runtime: session.runtime, desired });
       return guard(session, guardedBy(desired, act.run.plan.operation.to), () => session.resume(act.run));
     case "undo":
     case "tidy":
@@ -151,22 +151,22 @@ async function carryOut(session: Session, desired: MigrationArgs, act: Action): 
 
 async function finalize(session: Session, desired: MigrationArgs): Promise<Run> {
   const history = readHistory(await session.runs());
-  const problems = await checkFinalize({ world: session.world, desired, history });
+  const problems = await checkFinalize({ runtime: session.runtime, desired, history });
   if (problems.length > 0) throw new Refusal(problems);
   return session.run(planFinalize(desired, history));
 }
 
 async function move(session: Session, desired: MigrationArgs, to: ActiveSide): Promise<Run | undefined> {
-  const { world, progress } = session;
+  const { runtime, progress } = session;
   const history = readHistory(await session.runs());
-  const how = await howToMove(history, to, () => isUnused({ world, desired, history }));
+  const how = await howToMove(history, to, () => isUnused({ runtime, desired, history }));
   if (how.kind === "undo") {
     progress.say("nobody has used the target yet: the source continues with its own, unchanged files");
     for (const run of history.halfRepointed) await session.undoRun(run);
     await undoHarmless(session, how.run, hostsOfSide(desired, "target"));
     return undefined;
   }
-  const context = await finishLastMove(session, { world, desired, history }, to);
+  const context = await finishLastMove(session, { runtime, desired, history }, to);
   const begin = (planned: Plan) =>
     guard(session, guardedBy(desired, to), () => session.run(withChoices(planned, desired)));
   if (to === "target") return begin(await planThere(context));
@@ -176,7 +176,7 @@ async function move(session: Session, desired: MigrationArgs, to: ActiveSide): P
   } catch (error) {
     if (!mayFallBack(desired, route) || !onlyFollowingFailed(error)) throw error;
     progress.say("the new ensemble cannot follow the old one live: moving by snapshot instead");
-    const again = await planRollback({ world, desired, history: readHistory(await session.runs()) }, false);
+    const again = await planRollback({ runtime, desired, history: readHistory(await session.runs()) }, false);
     return begin(again.plan);
   }
 }
@@ -233,13 +233,13 @@ async function undoPending(session: Session, desired: MigrationArgs, run: RunOf<
   } catch (error) {
     // A rollback that is planned again does not need a target that serves. It uses the files that are left there.
     const isAnother = to === "source" && desired.active === "source";
-    if (!isAnother || !(error instanceof UndoFailed) || (await targetServes(session.world))) throw error;
+    if (!isAnother || !(error instanceof UndoFailed) || (await targetServes(session.runtime))) throw error;
     session.progress.say(
       `${error.text}; the target cannot serve any more, the rollback is planned from what is left`,
     );
   }
 }
 
-async function targetServes(world: World): Promise<boolean> {
-  return checkQuorumServes(await observeEnsemble(world.ensemble("target"))).length === 0;
+async function targetServes(runtime: RuntimeContext): Promise<boolean> {
+  return checkQuorumServes(await observeEnsemble(runtime.ensemble("target"))).length === 0;
 }

@@ -9,11 +9,11 @@ import type { ActiveSide } from "../engine/operation";
 import { formatOperation } from "../engine/operation";
 import { describeSteps, describeUndo } from "../engine/plan-text";
 import type { Fact } from "../report/model";
-import type { World } from "../transports/contract";
+import type { RuntimeContext } from "../zookeeper/runtime";
 import type { ShownPlan } from "./reports/plan-page";
 import { writePlanPage } from "./reports/plan-page";
 import { refuseAnother } from "./session/journals";
-import { historyOf, readEntries, readMigration, withMigrationWorld } from "./session/open";
+import { historyOf, readEntries, readMigration, withMigrationRuntime } from "./session/open";
 import { otherOwner, formatTakesOver } from "./session/owner";
 import type { Caller } from "./session/progress";
 import { tryHosts } from "./preflight/try-hosts";
@@ -41,10 +41,10 @@ export type Preview =
 
 /** @throws Refusal if the migration is refused before anything is planned */
 export async function previewMigration(desired: MigrationArgs, caller: Caller): Promise<Preview> {
-  return withMigrationWorld(desired, async (world) => {
-    const { history, acts, owner } = await decide(world, desired, caller);
-    await refuseAnother(world, desired, history);
-    const context = { world, desired, history };
+  return withMigrationRuntime(desired, async (runtime) => {
+    const { history, acts, owner } = await decide(runtime, desired, caller);
+    await refuseAnother(runtime, desired, history);
+    const context = { runtime, desired, history };
     const problems = [
       ...(desired.active === "target" ? await checkSourceStopped(context) : []),
       ...(acts.some(({ kind }) => kind === "finalize") ? await checkFinalize(context) : []),
@@ -75,8 +75,8 @@ export async function previewMigration(desired: MigrationArgs, caller: Caller): 
 }
 
 async function previewForward(context: Context, progress: Progress): Promise<Preview> {
-  const { world, desired } = context;
-  await tryHosts(world, desired);
+  const { runtime, desired } = context;
+  await tryHosts(runtime, desired);
   const facts = await observeForward(context);
   const { route, instead } = await chooseForward(context, facts);
   const { consumers } = facts;
@@ -86,7 +86,7 @@ async function previewForward(context: Context, progress: Progress): Promise<Pre
     return { problems };
   }
   const plan = planForward(desired, facts, route);
-  const { review, brief } = await reviewForward({ world, desired, route, instead }, facts, plan);
+  const { review, brief } = await reviewForward({ runtime, desired, route, instead }, facts, plan);
   const chosen = isChosen(desired) ? route.strategy : undefined;
   return {
     plan: review,
@@ -126,19 +126,19 @@ function formatThen(then: Action | undefined, { active }: MigrationArgs): string
 
 /** Whether `up` has nothing to do for that migration. */
 export async function isAsWanted(desired: MigrationArgs, caller: Caller): Promise<boolean> {
-  return withMigrationWorld(desired, async (world) => {
-    const { acts, owner } = await decide(world, desired, caller);
+  return withMigrationRuntime(desired, async (runtime) => {
+    const { acts, owner } = await decide(runtime, desired, caller);
     return isSettled(acts) && owner === undefined;
   });
 }
 
 /** The side that has the data, as the journal says. Pulumi's state may come from a backup. */
 export async function activeSideOf(desired: MigrationArgs): Promise<ActiveSide> {
-  return withMigrationWorld(desired, async (world) => (await readMigration(world, desired)).active);
+  return withMigrationRuntime(desired, async (runtime) => (await readMigration(runtime, desired)).active);
 }
 
-async function decide(world: World, desired: MigrationArgs, caller: Caller) {
-  const entries = await readEntries(world, desired);
+async function decide(runtime: RuntimeContext, desired: MigrationArgs, caller: Caller) {
+  const entries = await readEntries(runtime, desired);
   const history = historyOf(entries, desired);
   return { history, acts: next(history, goalOf(desired)), owner: otherOwner(entries, "migration", caller) };
 }

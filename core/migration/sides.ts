@@ -9,7 +9,7 @@ import type { EnsembleFacts } from "../zookeeper/observe";
 import { earlierMove } from "../zookeeper/snapshot/earlier-move";
 import type { MigrationArgs } from "./args";
 
-/** They have no hosts. A world has those that can be asked. */
+/** They have no hosts. The runtime has those that can be asked. */
 export function sidesOf(args: MigrationArgs, to: ActiveSide): FromTo {
   const source = ensembleOf("source", args.source);
   const target = ensembleOf("target", args.target);

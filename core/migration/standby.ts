@@ -54,7 +54,7 @@ export async function standBy(asked: MigrationArgs, caller: Caller): Promise<voi
 }
 
 async function prepare(session: Session, desired: MigrationArgs, history: History): Promise<void> {
-  const { world } = session;
+  const { runtime } = session;
   const { standby } = history;
   const guarded = guardedBy(desired, "source");
   if (standby && goalOf(desired).isStillWanted(standby)) {
@@ -62,9 +62,9 @@ async function prepare(session: Session, desired: MigrationArgs, history: Histor
     return;
   }
   if (standby) await undoHarmless(session, standby, guarded.destinationHosts);
-  const how = await howToMove(history, "source", () => isUnused({ world, desired, history }));
+  const how = await howToMove(history, "source", () => isUnused({ runtime, desired, history }));
   if (how.kind === "undo") throw new Refusal([UNUSED]);
-  const { plan, route } = await planRollback({ world, desired, history });
+  const { plan, route } = await planRollback({ runtime, desired, history });
   if (route.strategy !== "live") throw new Refusal([CANNOT_FOLLOW]);
   const operation: Move = { ...moveTo("source"), standby: true };
   await guard(session, guarded, () => session.run(withChoices({ ...plan, operation }, desired), WAITS));
@@ -72,9 +72,9 @@ async function prepare(session: Session, desired: MigrationArgs, history: Histor
 
 /** @throws MigrationError when another run takes over, or when the source cannot follow any longer */
 async function followUntilTaken(session: Session): Promise<never> {
-  const { world, progress } = session;
-  const following = world.ensemble("source");
-  const relay = runningRelay(world);
+  const { runtime, progress } = session;
+  const following = runtime.ensemble("source");
+  const relay = runningRelay(runtime);
   if (!relay)
     throw new MigrationError("standby-stopped", "the source no longer follows. Run the same command again.");
   const ended = relay.ended();

@@ -8,7 +8,7 @@
  */
 import { posix } from "node:path";
 import { textOf, Refusal, MigrationError } from "../engine/errors";
-import type { HostAccess, RunResult } from "../transports/contract";
+import type { Host, RunResult } from "../transports/contract";
 import { type MonitoringFile, RULES } from "./files";
 
 export interface PrometheusHost {
@@ -59,7 +59,7 @@ function deliveryLeftBehind(
  * @throws `monitoring-files-mixed` when the previous files could not be restored.
  */
 export async function deliverMonitoring(
-  host: HostAccess,
+  host: Host,
   files: readonly MonitoringFile[],
   prometheus: PrometheusHost = {},
 ): Promise<Delivery> {
@@ -116,12 +116,12 @@ function withDefaults(prometheus: PrometheusHost): Required<PrometheusHost> {
   };
 }
 
-async function exists(host: HostAccess, path: string): Promise<boolean> {
+async function exists(host: Host, path: string): Promise<boolean> {
   return (await host.readFile(path)) !== undefined;
 }
 
 /** With exit code 1, promtool refuses the files. Any other code (127: not installed) is an error and is thrown. */
-function check(host: HostAccess, { promtool, config }: Required<PrometheusHost>): Promise<RunResult> {
+function check(host: Host, { promtool, config }: Required<PrometheusHost>): Promise<RunResult> {
   return host.run([promtool, "check", "config", config], { accept: [0, 1] });
 }
 
@@ -135,7 +135,7 @@ function refuseIfBroken(where: string, { code, stdout, stderr }: RunResult, fix:
 
 /** promtool names every rule file that it finds through the configuration. */
 function refuseIfUnnamed(
-  host: HostAccess,
+  host: Host,
   { config, directory }: Required<PrometheusHost>,
   checked: RunResult,
 ): void {
@@ -155,7 +155,7 @@ function refuseIfUnnamed(
 }
 
 async function restore(
-  host: HostAccess,
+  host: Host,
   previous: readonly Previous[],
   { reason, reload }: { readonly reason: unknown; readonly reload?: readonly string[] },
 ): Promise<void> {

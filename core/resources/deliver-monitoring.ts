@@ -19,11 +19,11 @@ import { addressOf } from "../zookeeper/args";
 import type { EitherEnsemble } from "../migration/args";
 import { isManaged, migrationId } from "../migration/args";
 import type { MonitoringArguments } from "./monitoring-args";
-import { readEntries, withMigrationSession, withMigrationWorld } from "../migration/session/open";
+import { readEntries, withMigrationSession, withMigrationRuntime } from "../migration/session/open";
 import { otherOwner, formatTakenOver } from "../migration/session/owner";
 import { askedRoute } from "../migration/route";
 import type { Caller } from "../migration/session/progress";
-import { withWorld } from "../migration/session/world";
+import { withRuntime } from "../migration/session/runtime";
 
 export function monitoringId({ migration }: MonitoringArguments): string {
   return `${migrationId(migration)}-monitoring`;
@@ -60,7 +60,7 @@ export async function ensureMonitoring(
 export async function removeMonitoring(args: MonitoringArguments, caller: Caller): Promise<void> {
   const { migration } = args;
   if (migration.finalized) return caller.say("the migration is finalized: its monitoring stays as it is");
-  const entries = withMigrationWorld(migration, (world) => readEntries(world, migration));
+  const entries = withMigrationRuntime(migration, (runtime) => readEntries(runtime, migration));
   const owner = otherOwner((await entries.catch(unlessUserError)) ?? [], "monitoring", caller);
   if (owner === undefined) await putMonitoring(args, "source", caller);
   else caller.say(formatTakenOver("monitoring", owner));
@@ -84,8 +84,8 @@ async function putMonitoring(
   const { host: hosts, directory, config, promtool, reload } = args;
   const [name] = hosts ? namesOf(hosts) : [];
   if (!hosts || name === undefined) return { changed: [] };
-  return withWorld({ migration: monitoringId(args), hosts: [hosts] }, async (world) => {
-    const delivery = await deliverMonitoring(world.host(name), files, {
+  return withRuntime({ migration: monitoringId(args), hosts: [hosts] }, async (runtime) => {
+    const delivery = await deliverMonitoring(runtime.host(name), files, {
       directory,
       config,
       promtool,

@@ -38,7 +38,7 @@ export interface Connection {
 }
 
 /** One host: how we reach it, and how other servers and clients reach it. */
-export interface Host {
+export interface HostArgs {
   readonly connection: Connection;
   /** The address that other servers and clients use. @default connection.host */
   readonly address?: string;
@@ -47,7 +47,7 @@ export interface Host {
 }
 
 /** Hosts by their short name, for example `zk1`. Not a list: Pulumi hides a whole list if one value in it is secret. */
-export type Hosts = Readonly<Record<string, Host>>;
+export type Hosts = Readonly<Record<string, HostArgs>>;
 
 export interface RunOptions {
   /** Standard input of the command. @default empty */
@@ -94,8 +94,8 @@ export interface TurnOptions {
   say?(line: string): void;
 }
 
-/** The part of a {@link HostAccess} that protocol clients need. */
-export type Dialler = Pick<HostAccess, "name" | "address" | "dial">;
+/** The part of a {@link Host} that protocol clients need. */
+export type Dialler = Pick<Host, "name" | "address" | "dial">;
 
 /** A service on a port, and the host that connects to it. */
 export interface Endpoint<From extends Dialler = Dialler> {
@@ -118,7 +118,7 @@ export interface Written {
 }
 
 /** One host. The errors of every method name it. */
-export interface HostAccess {
+export interface Host {
   /** The short name, for example `zk1`. */
   readonly name: string;
   /** The address that other servers and clients use. */
@@ -168,7 +168,7 @@ export interface HostAccess {
    * The same host, for the commands of one run. They wait until the commands of earlier runs have ended. They fail if a
    * later run has begun on the host. Both share one connection, so closing one closes the other.
    */
-  inTurn(options: TurnOptions): HostAccess;
+  inTurn(options: TurnOptions): Host;
   /** @param options.leaves keeps the connection open for some seconds, for the next operation of this process */
   close(options?: { readonly leaves?: boolean }): Promise<void>;
 }
@@ -221,10 +221,10 @@ export interface UserCommand {
   readonly expect?: string;
 }
 
-/** What a plan works with: its hosts, the user's commands, and secrets. */
-export interface World {
+/** The opened hosts of one operation, the user's commands, and secrets. */
+export interface Connections {
   /** @throws Refusal when there is no host of that name */
-  host(name: string): HostAccess;
+  host(name: string): Host;
   /** The names of all hosts: the source's, then the target's, then the consumers'. */
   readonly hostNames: readonly string[];
   /** Runs a command of the user on its host, and checks exit code and output. @throws CommandFailed */

@@ -5,7 +5,7 @@
  * differ between versions. If something cannot be read, we throw. We never report it as "none".
  */
 import { HostUnreachable } from "../engine/errors";
-import type { Endpoint, HostAccess } from "./contract";
+import type { Endpoint, Host } from "./contract";
 import { Deadline } from "./deadline";
 import { dialWithin } from "./dial-within";
 
@@ -31,13 +31,13 @@ export interface TcpConnection {
 }
 
 /** Whether a process listens on the port, on any address. */
-export async function isListening({ host, port }: Endpoint<HostAccess>): Promise<boolean> {
+export async function isListening({ host, port }: Endpoint<Host>): Promise<boolean> {
   const { stdout } = await host.script(`${SOCKETS}\nlistening "$1"`, [String(port)]);
   return stdout.trim() !== "";
 }
 
 /** The users that the listening sockets on the port belong to. */
-export async function listeningUids({ host, port }: Endpoint<HostAccess>): Promise<number[]> {
+export async function listeningUids({ host, port }: Endpoint<Host>): Promise<number[]> {
   const { stdout } = await host.script(`${SOCKETS}\nlistening "$1"`, [String(port)]);
   const lines = stdout.split("\n").filter(Boolean);
   return [...new Set(lines.map((line) => Number(line.split(" ")[3])))];
@@ -57,13 +57,13 @@ export async function accepts(server: Endpoint, timeoutMs: number): Promise<bool
 }
 
 /** Every process that listens on the port, on any address. */
-export function listenersOn({ host, port }: Endpoint<HostAccess>): Promise<Listener[]> {
+export function listenersOn({ host, port }: Endpoint<Host>): Promise<Listener[]> {
   return listenersOnPorts(host, [port]);
 }
 
 /** Every process that listens on one of the ports, with that port. */
 export async function listenersOnPorts(
-  host: HostAccess,
+  host: Host,
   ports: readonly number[],
 ): Promise<(Listener & { readonly port: number })[]> {
   const { stdout } = await host.script(LISTENERS, ports.map(String));
@@ -77,14 +77,14 @@ export async function listenersOnPorts(
 }
 
 /** The addresses that are connected to the port, one for each connection. */
-export async function clientsOf({ host, port }: Endpoint<HostAccess>): Promise<string[]> {
+export async function clientsOf({ host, port }: Endpoint<Host>): Promise<string[]> {
   const connections = await connectionsOf(host, { own: port });
   return connections.map(({ peer }) => peer.address);
 }
 
 /** Established connections. Without a port: all of them. */
 export async function connectionsOf(
-  host: HostAccess,
+  host: Host,
   ports: { readonly own?: number; readonly peer?: number } = {},
 ): Promise<TcpConnection[]> {
   const { stdout } = await host.script(`${SOCKETS}\nsockets ${ESTABLISHED} "$1" "$2"`, [
@@ -95,10 +95,7 @@ export async function connectionsOf(
 }
 
 /** Established connections of these processes. A process that has ended has none. */
-export async function connectionsOfProcesses(
-  host: HostAccess,
-  pids: readonly number[],
-): Promise<TcpConnection[]> {
+export async function connectionsOfProcesses(host: Host, pids: readonly number[]): Promise<TcpConnection[]> {
   return readConnections((await host.script(OF_PROCESSES, pids.map(String))).stdout);
 }
 

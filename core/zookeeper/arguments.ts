@@ -1,26 +1,9 @@
-/** The current arguments, as steps see them. A step's params only name things, and these find them. */
+/** Makes the {@link Arguments} of operations. Those of a migration come from `migration/args.ts`. */
 import type { ActiveSide } from "../engine/operation";
-import type { UserCommand } from "../transports/contract";
 import type { EnsembleArgs } from "./args";
 import type { Ensemble, HostsByName } from "./ensemble";
 import { ensembleOf } from "./ensemble-of";
-
-export interface Arguments {
-  /** An ensemble that is installed or removed counts as the target. */
-  ensemble(side: ActiveSide): Ensemble;
-  /** The arguments of the target. */
-  installed(): EnsembleArgs;
-  /** The znodes that the strategy `tree` copies. @throws MigrationError if the arguments have another strategy */
-  treeRoots(): readonly string[];
-  /** All arguments of that consumer. Its driver knows their type. @throws MigrationError if there is none of that name */
-  consumer(name: string): { readonly kind: string; readonly name: string };
-  /** The user's own checks of that consumer. */
-  verifyCommands(consumer: string): readonly UserCommand[];
-}
-
-declare module "../transports/contract" {
-  interface World extends Arguments {}
-}
+import type { Arguments } from "./runtime";
 
 export const NO_ARGUMENTS: Arguments = {
   ensemble: none,

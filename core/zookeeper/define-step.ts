@@ -17,12 +17,12 @@ import type {
   Plan,
   Role,
   Step,
-  StepContext as HandlerContext,
+  HandlerContext,
   Texts,
 } from "../engine/step";
 import { stepsOf } from "../engine/step";
-import type { HostAccess, World } from "../transports/contract";
-import type { Arguments } from "./arguments";
+import type { Host } from "../transports/contract";
+import type { Arguments, RuntimeContext } from "./runtime";
 import type { Ensemble, Server } from "./ensemble";
 
 /** An object that JSON can hold. For example, a zxid must be a string and not a bigint. */
@@ -34,10 +34,10 @@ type StorableValue<T> = T extends Json | undefined
     : Storable<T>;
 
 /** What a step works with. Its kind adds what it is about, such as `server`. */
-export interface StepContext<Params> extends Omit<HandlerContext<World>, "result"> {
+export interface StepContext<Params> extends Omit<HandlerContext<RuntimeContext>, "result"> {
   readonly params: Params;
   /** The machine that is changed. */
-  readonly host: HostAccess;
+  readonly host: Host;
   /**
    * What an earlier step of this run returned.
    * @param id needed if a plan has several steps of that kind
@@ -122,7 +122,7 @@ type Planning<Params> = Omit<Step, "id" | "kind" | "host" | "params" | keyof Tex
 /** A step as a journal needs to have it. */
 type Stored = Pick<Step, "id" | "host" | "params">;
 
-export interface DefinedHandler extends Handler<World> {
+export interface DefinedHandler extends Handler<RuntimeContext> {
   /** @throws MigrationError if the params do not fit the kind, or name what the arguments do not have */
   describe(step: Stored, args: Arguments): Texts;
   /** Whether a step of this kind could have returned that. */
@@ -160,8 +160,8 @@ export function stepDefiner<Names extends z.ZodRawShape, Subject extends object>
       return { role: own.role ?? role, says: action, ...defined({ undo: undoes, brief, proves: verifies }) };
     };
     // Assigned and not spread, so that `host` stays a getter.
-    const contextOf = (context: HandlerContext<World>) => {
-      const found = read(context.step, context.world);
+    const contextOf = (context: HandlerContext<RuntimeContext>) => {
+      const found = read(context.step, context.runtime);
       const checkHost = () => scope.checkHost?.(found, context.step.host);
       return Object.assign(commonContext(context, checkHost), found);
     };
@@ -275,10 +275,10 @@ export function runsOnce(done: string, notYet: string) {
 }
 
 function commonContext(
-  context: HandlerContext<World>,
+  context: HandlerContext<RuntimeContext>,
   checkHost: () => void,
 ): Omit<StepContext<never>, "params"> {
-  const { step, world, has, result } = context;
+  const { step, runtime, has, result } = context;
   const resultIfAny = <Result>(of: Returning<Result>, id = idOf(of)) =>
     has(id) ? of.resultIn({ results: new Map([[id, result(id)]]) }, id) : undefined;
   return {
@@ -286,7 +286,7 @@ function commonContext(
     // A getter, because a step on the machine that runs Pulumi has no host to connect to.
     get host() {
       checkHost();
-      return world.host(step.host);
+      return runtime.host(step.host);
     },
     result: (of, id = idOf(of)) => of.resultOf({ result: result(id) }),
     resultIfAny,

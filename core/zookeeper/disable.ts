@@ -10,7 +10,7 @@
  *
  * Each change is a single rename, so a kill leaves either the old state or the new one.
  */
-import type { Endpoint, HostAccess } from "../transports/contract";
+import type { Endpoint, Host } from "../transports/contract";
 import { NO_LOG } from "./files/file-name";
 
 export interface StoppedServer {
@@ -26,52 +26,49 @@ type Folders = Omit<StoppedServer, "alone">;
 export const RENAMED_MYID = "myid.stopped-by-pulumi-zookeeper.rename-to-myid-to-start";
 
 /** The id of a server, even if it is disabled. Undefined if it has none. */
-export async function readMyid(host: HostAccess, dataDir: string): Promise<string | undefined> {
+export async function readMyid(host: Host, dataDir: string): Promise<string | undefined> {
   const id = (await host.readFile(`${dataDir}/myid`)) ?? (await host.readFile(`${dataDir}/${RENAMED_MYID}`));
   return id?.toString().trim();
 }
 
 /** Call this before you stop the server. Does nothing if the disk is not writable: check with {@link isDisabled}. */
-export async function disableServer(host: HostAccess, server: StoppedServer): Promise<void> {
+export async function disableServer(host: Host, server: StoppedServer): Promise<void> {
   await host.script(DISABLE, argsOf(server));
 }
 
 /** True if {@link disableServer} is still in effect. */
-export async function isDisabled(host: HostAccess, server: StoppedServer): Promise<boolean> {
+export async function isDisabled(host: Host, server: StoppedServer): Promise<boolean> {
   const { stdout } = await host.script(`${IS_DISABLED}\n! is_disabled || echo yes`, argsOf(server));
   return stdout.trim() === "yes";
 }
 
 /** Call this before you start the server. Does nothing if the server was not disabled. */
-export async function enableServer(host: HostAccess, server: Folders): Promise<void> {
+export async function enableServer(host: Host, server: Folders): Promise<void> {
   await host.script(ENABLE, argsOf(server));
 }
 
 /** The same for a server that follows live: it can start only while {@link markClosed} is in effect. */
-export async function enableWhileClosed(
-  { host, port }: Endpoint<HostAccess>,
-  server: Folders,
-): Promise<void> {
+export async function enableWhileClosed({ host, port }: Endpoint<Host>, server: Folders): Promise<void> {
   await host.script(ENABLE, [...argsOf(server), closedMarkOf(port)]);
 }
 
 /** Whether {@link enableWhileClosed} is in effect. */
-export async function startsOnlyWhileClosed(host: HostAccess, dataLogDir: string): Promise<boolean> {
+export async function startsOnlyWhileClosed(host: Host, dataLogDir: string): Promise<boolean> {
   const { stdout } = await host.script('[ ! -L "$1" ] || echo yes', [noLogIn(dataLogDir)]);
   return stdout.trim() === "yes";
 }
 
 /** Notes until the next reboot that the firewall keeps clients out of that port. */
-export async function markClosed({ host, port }: Endpoint<HostAccess>): Promise<void> {
+export async function markClosed({ host, port }: Endpoint<Host>): Promise<void> {
   await host.script(MARK_CLOSED, [closedMarkOf(port)]);
 }
 
-export async function isMarkedClosed({ host, port }: Endpoint<HostAccess>): Promise<boolean> {
+export async function isMarkedClosed({ host, port }: Endpoint<Host>): Promise<boolean> {
   return (await host.readFile(closedMarkOf(port))) !== undefined;
 }
 
 /** @param dataLogDir of a server that may start from now on, whatever the firewall does */
-export async function unmarkClosed({ host, port }: Endpoint<HostAccess>, dataLogDir?: string): Promise<void> {
+export async function unmarkClosed({ host, port }: Endpoint<Host>, dataLogDir?: string): Promise<void> {
   await host.script(UNMARK_CLOSED, [closedMarkOf(port), dataLogDir === undefined ? "" : noLogIn(dataLogDir)]);
 }
 

@@ -7,8 +7,8 @@ import { gte } from "semver";
 import { ifReachable, UnknownHost } from "../engine/errors";
 import type { ActiveSide } from "../engine/operation";
 import type { Observation } from "../engine/step";
-import type { Endpoint, HostAccess, World } from "../transports/contract";
-import type { Late, SrvrAnswer } from "./ask";
+import type { Endpoint, Host, Connections } from "../transports/contract";
+import type { Late, SrvrAnswer } from "./status";
 import type { Answer, Word } from "./client/fourlw";
 import type { ConnectOptions, ZooKeeperClient } from "./client/zkwire";
 
@@ -21,9 +21,9 @@ export interface Server {
   readonly observer?: true;
   /** With all of its servers. */
   readonly ensemble: Ensemble;
-  readonly host: HostAccess;
+  readonly host: Host;
   /** Its client port on its host, for the firewall and the kernel's list of sockets. */
-  readonly endpoint: Endpoint<HostAccess>;
+  readonly endpoint: Endpoint<Host>;
   readonly folders: { readonly data: string; readonly log: string };
 
   /** What ZooKeeper says of itself. @throws HostUnreachable */
@@ -50,7 +50,7 @@ export interface StatusOptions {
   /** Gives up after 2 s, not 10. For when others wait, and a silent server may count as down. @default false */
   readonly quick?: boolean;
   /** The host that asks, at the address that clients use. @default its own */
-  readonly from?: HostAccess;
+  readonly from?: Host;
   /** Another address to ask at. */
   readonly address?: string;
 }
@@ -111,7 +111,7 @@ type Derived =
 
 /** Makes the servers of an ensemble. Tests pass fakes. */
 export type MakeServer = (member: Member, ensemble: Ensemble, hosts: HostsByName) => Server;
-export type HostsByName = Pick<World, "host" | "hostNames">;
+export type HostsByName = Pick<Connections, "host" | "hostNames">;
 
 export class Ensemble implements EnsembleTraits {
   declare readonly side: ActiveSide;

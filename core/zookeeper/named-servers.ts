@@ -1,14 +1,14 @@
 /** Resolves the names of servers to addresses, on the host that uses the names. */
 import { isIP } from "node:net";
 import type { NamedSides } from "../journal/originals";
-import type { HostAccess } from "../transports/contract";
+import type { Host } from "../transports/contract";
 
 /**
  * For each server (`host:port`): the server as given, and with each address that its name resolves to on that host. If
  * the name does not resolve, only the server as given.
  */
 export async function resolveServers(
-  host: HostAccess,
+  host: Host,
   servers: readonly string[],
 ): Promise<ReadonlyMap<string, readonly string[]>> {
   const known = await resolveNames(host, servers.map(nameOf));
@@ -22,7 +22,7 @@ export async function resolveServers(
 
 /** Which ensembles a list of servers names, with names resolved on that host. */
 export async function sidesNamed(
-  host: HostAccess,
+  host: Host,
   listed: readonly string[],
   { to, from }: { readonly to: readonly string[]; readonly from: readonly string[] },
 ): Promise<NamedSides> {
@@ -35,7 +35,7 @@ export async function sidesNamed(
 
 /** For each name or address: itself, and every address that it resolves to on that host. */
 export async function resolveNames(
-  host: HostAccess,
+  host: Host,
   names: readonly string[],
 ): Promise<ReadonlyMap<string, readonly string[]>> {
   const known = new Map(names.map((name) => [name, [name]]));
@@ -53,7 +53,7 @@ export async function resolveNames(
  * The host's own IPv4 addresses, from the kernel's routing table. It has an address on one line, and its kind on the
  * next.
  */
-export async function readOwnAddresses(host: HostAccess): Promise<ReadonlySet<string>> {
+export async function readOwnAddresses(host: Host): Promise<ReadonlySet<string>> {
   const routes = (await host.readFile("/proc/net/fib_trie"))?.toString() ?? "";
   return new Set(
     [...routes.matchAll(/-- (\S+)\n\s+\/32 host LOCAL/g)].flatMap(([, address]) => address ?? []),

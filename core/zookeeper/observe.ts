@@ -6,10 +6,10 @@
  * connect there ourselves, because `cons` is not allowed everywhere.
  */
 import { CommandFailed, HostUnreachable, Refusal } from "../engine/errors";
-import type { HostAccess } from "../transports/contract";
+import type { Host } from "../transports/contract";
 import { clientsOf, connectionsOf, listenersOn } from "../transports/sockets";
-import type { SrvrAnswer } from "./ask";
-import { isLead } from "./ask";
+import type { SrvrAnswer } from "./status";
+import { isLead } from "./status";
 import { readMyid } from "./disable";
 import { membersIn, normalId } from "./members";
 import { compareFiles, mayBeZooKeeper, readRunningConfig } from "./running-config";
@@ -157,7 +157,7 @@ async function inspect(server: Server): Promise<SeenServer> {
 }
 
 /** The host's own addresses in its connections to that port of other hosts, as its kernel reports them. */
-export async function connectsFrom(host: HostAccess, peerPort: number): Promise<string[]> {
+export async function connectsFrom(host: Host, peerPort: number): Promise<string[]> {
   const connections = await connectionsOf(host, { peer: peerPort });
   return connections.map(({ own }) => own.address);
 }

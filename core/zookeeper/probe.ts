@@ -11,7 +11,7 @@
 import { MigrationError } from "../engine/errors";
 import { orNotYet, waitFor } from "../engine/wait";
 import { Code, ConnectionLost, KeeperError } from "./client/zkwire";
-import { formatAnswer } from "./ask";
+import { formatAnswer } from "./status";
 import type { Server } from "./ensemble";
 
 const PROBE = "/zookeeper/pulumi-zookeeper-probe";

@@ -3,7 +3,7 @@ import { posix } from "node:path";
 import { EditError } from "../editors/errors";
 import { readProperties } from "../editors/properties/parse-properties";
 import { HostUnreachable, MigrationError } from "../engine/errors";
-import type { HostAccess } from "../transports/contract";
+import type { Host } from "../transports/contract";
 import type { Listener } from "../transports/sockets";
 
 export interface RunningConfig {
@@ -27,10 +27,7 @@ export function mayBeZooKeeper({ args }: Listener): boolean {
  * which `dynamicConfigFile` names.
  * @throws HostUnreachable
  */
-export async function readRunningConfig(
-  host: HostAccess,
-  server: Listener | undefined,
-): Promise<RunningConfig> {
+export async function readRunningConfig(host: Host, server: Listener | undefined): Promise<RunningConfig> {
   if (server === undefined) return { entries: new Map() };
   const [path, dataDir] = argumentsOf(server);
   if (path === undefined)
@@ -60,7 +57,7 @@ function argumentsOf({ args }: Listener): readonly string[] {
 
 /** ZooKeeper drops blanks around keys and values. @returns undefined if the file is missing or cannot be read */
 async function readEntries(
-  host: HostAccess,
+  host: Host,
   { pid }: Listener,
   path: string,
 ): Promise<Map<string, string> | undefined> {
@@ -78,7 +75,7 @@ async function readEntries(
 }
 
 async function withAbsoluteFolders(
-  host: HostAccess,
+  host: Host,
   { pid }: Listener,
   entries: ReadonlyMap<string, string>,
 ): Promise<ReadonlyMap<string, string>> {
@@ -96,7 +93,7 @@ async function withAbsoluteFolders(
  * says (else `unknownConfig`).
  */
 export async function compareFiles(
-  host: HostAccess,
+  host: Host,
   { pid }: Listener,
   { path = "", entries }: RunningConfig,
 ): Promise<{ readonly hidden?: string; readonly unknownConfig?: string }> {

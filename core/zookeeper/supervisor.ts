@@ -3,7 +3,7 @@
  * command that bypasses the supervisor, such as `zkServer.sh stop`, does not stop the server for good.
  */
 import { ifReachable, type Problem } from "../engine/errors";
-import type { HostAccess } from "../transports/contract";
+import type { Host } from "../transports/contract";
 import { listenersOn } from "../transports/sockets";
 import type { Ensemble, Server } from "./ensemble";
 
@@ -21,7 +21,7 @@ interface Supervised {
 }
 
 /** @returns undefined if no known supervisor would start the process again */
-export async function supervisorOf(host: HostAccess, pid: number): Promise<Supervisor | undefined> {
+export async function supervisorOf(host: Host, pid: number): Promise<Supervisor | undefined> {
   const { stdout } = await host.script(SUPERVISOR, [String(pid)]);
   const [name, stop, start] = stdout.trim().split("\n");
   return name && stop && start ? { name, stop, start } : undefined;

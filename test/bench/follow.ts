@@ -20,7 +20,7 @@ import { ensureEnsemble } from "../../core/migration/install";
 import { moveData } from "../../core/migration/migration";
 import type { MigrationArgs } from "../../core/migration/args";
 import { migrationSchema } from "../../core/migration/schema";
-import { RESERVED_ADDRESS } from "../../core/zookeeper/ask";
+import { RESERVED_ADDRESS } from "../../core/zookeeper/status";
 import { labArguments } from "../lab/arguments";
 import { bootLab, type Lab } from "../lab/lab";
 import { SessionWriter, type Written } from "../lab/load/session-writer";

@@ -1,6 +1,6 @@
 /** Creates trees with bare multis, as fast as this client can. We compare the rate of a copy with this rate. */
 import type { MultiOp, ZooKeeperClient } from "../../core/zookeeper/client/zkwire";
-import { endpointOn, type TreeEndpoint } from "../../core/zookeeper/tree";
+import { namespaceOn, type Namespace } from "../../core/zookeeper/tree";
 import { serverAt } from "../../core/zookeeper/client/zkwire/connect";
 import { localHost, type Ensemble } from "./ensemble";
 
@@ -15,18 +15,18 @@ const IN_FLIGHT = 8;
 const CHILDREN = 1_000;
 
 /** @param servers how many of them to use; all by default */
-export function endpointOf({ name, hosts }: Ensemble, servers = hosts.length): TreeEndpoint {
-  return endpointOn({ name, servers: hosts.slice(-servers).map((host) => serverAt({ host, port: 0 })) });
+export function endpointOf({ name, hosts }: Ensemble, servers = hosts.length): Namespace {
+  return namespaceOn({ name, servers: hosts.slice(-servers).map((host) => serverAt({ host, port: 0 })) });
 }
 
 /** An ensemble given only by its servers, each `127.0.0.1:PORT`. */
-export function endpointAt(name: string, servers: readonly string[]): TreeEndpoint {
+export function endpointAt(name: string, servers: readonly string[]): Namespace {
   const hosts = servers.map((server) => localHost(server, Number(server.split(":")[1])));
-  return endpointOn({ name, servers: hosts.map((host) => serverAt({ host, port: 0 })) });
+  return namespaceOn({ name, servers: hosts.map((host) => serverAt({ host, port: 0 })) });
 }
 
 /** @returns seconds */
-export async function fill(endpoint: TreeEndpoint, root: string, shape: Shape): Promise<number> {
+export async function fill(endpoint: Namespace, root: string, shape: Shape): Promise<number> {
   const client = await endpoint.open();
   try {
     const began = performance.now();

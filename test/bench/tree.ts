@@ -15,7 +15,7 @@ import { fork } from "node:child_process";
 import { once } from "node:events";
 import { Command, InvalidArgumentError } from "commander";
 import { MigrationError } from "../../core/engine/errors";
-import { compareTrees, copyTree, type TreeEndpoint } from "../../core/zookeeper/tree";
+import { compareTrees, copyTree, type Namespace } from "../../core/zookeeper/tree";
 import { startEnsemble, type Ensemble } from "./ensemble";
 import type { MemoryReport } from "./tree-memory";
 import { endpointOf, fill, type Shape } from "./tree-seed";
@@ -121,8 +121,8 @@ function cpuSeconds(old: Ensemble, fresh: Ensemble): { old: number; fresh: numbe
 }
 
 async function timedCopy(
-  source: TreeEndpoint,
-  target: TreeEndpoint,
+  source: Namespace,
+  target: Namespace,
   root: string,
   znodes: number,
 ): Promise<number> {
@@ -133,7 +133,7 @@ async function timedCopy(
   return (performance.now() - began) / 1000;
 }
 
-async function proveEqual(source: TreeEndpoint, target: TreeEndpoint): Promise<void> {
+async function proveEqual(source: Namespace, target: Namespace): Promise<void> {
   const { equal, counts } = await compareTrees({ source, target, roots: ["/bench"] });
   if (!equal)
     throw new MigrationError(

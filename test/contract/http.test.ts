@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import { createServer as createTcpServer, type AddressInfo } from "node:net";
 import { HostUnreachable } from "../../core/engine/errors";
-import type { Dialler, Endpoint, HostAccess } from "../../core/transports/contract";
+import type { Dialler, Endpoint, Host } from "../../core/transports/contract";
 import { getText, type HttpOptions } from "../../core/transports/http";
 import { openHost } from "../../core/transports/ssh";
 import { rejection } from "./rejection";
@@ -12,7 +12,7 @@ import { startSshd, type Sshd } from "./sshd";
 import { loopback } from "./zookeeper";
 
 let sshd: Sshd;
-let remote: HostAccess;
+let remote: Host;
 let server: Server;
 let port: number;
 

@@ -1,8 +1,8 @@
 /** Servers that share one host. Each has its own ports and folder, so for the product each is an ensemble of its own. */
-import type { HostAccess } from "../../core/transports/contract";
+import type { Host } from "../../core/transports/contract";
 import type { QuorumAddress } from "../../core/zookeeper/ensemble";
 import type { Peer } from "../../core/zookeeper/live/peers";
-import { fakeEnsemble } from "../unit/world";
+import { fakeEnsemble } from "../unit/runtime";
 
 export interface Place {
   readonly clientPort: number;
@@ -10,7 +10,7 @@ export interface Place {
   readonly dataLogDir: string;
 }
 
-export function peerAt(host: HostAccess, { clientPort, quorum, dataLogDir }: Place): Peer {
+export function peerAt(host: Host, { clientPort, quorum, dataLogDir }: Place): Peer {
   const name = `zk-${clientPort}`;
   const ensemble = fakeEnsemble("target", [name], { clientPort, dataDir: dataLogDir, dataLogDir });
   return { server: ensemble.on({ hostNames: [name], host: () => host }).server(name), quorum };

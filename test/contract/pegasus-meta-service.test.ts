@@ -23,10 +23,11 @@ import {
   type MetaService,
 } from "../../core/consumers/pegasus/meta-service";
 import { PATIENCE_SECONDS } from "../../core/consumers/pegasus/restart-command";
-import type { RunResult, World } from "../../core/transports/contract";
+import type { RunResult } from "../../core/transports/contract";
+import type { RuntimeContext } from "../../core/zookeeper/runtime";
 import { READS_COMMAND, userCommand } from "../../core/transports/user-command";
 import { shellHost } from "../unit/shell";
-import { FakeHost } from "../unit/world";
+import { FakeHost } from "../unit/runtime";
 import { freePort } from "./free-port";
 import { until } from "./pegasus-cluster";
 
@@ -100,8 +101,8 @@ afterEach(async () => {
 /** One process of the operator. */
 function operator(change: Partial<MetaService> = {}) {
   const ending = new AbortController();
-  const world = { migration: "migration-1", ending: ending.signal };
-  return { world, host, args: { ...service, ...change }, isLost: () => ending.abort() };
+  const runtime = { migration: "migration-1", ending: ending.signal };
+  return { runtime, host, args: { ...service, ...change }, isLost: () => ending.abort() };
 }
 
 const edit = (list: string, more = "") =>
@@ -144,10 +145,10 @@ describe("the last meta of a copy", () => {
     const meta = await stopped();
     edit(list);
     meta.isLost();
-    const world = { ...meta.world, host: () => host } as unknown as World;
+    const runtime = { ...meta.runtime, host: () => host } as unknown as RuntimeContext;
     const other = list === OLD ? NEW : OLD;
     const on = (servers: string, left: string) =>
-      findMetasOn(world, [{ name: "m", ...service }], {
+      findMetasOn(runtime, [{ name: "m", ...service }], {
         ...service,
         servers,
         left,

@@ -10,7 +10,7 @@ import { findUnhealthy } from "../../core/consumers/pegasus/read/judge";
 import { saveSettings } from "../../core/consumers/pegasus/table-settings";
 import { callLeader } from "../lab/pegasus/server/protocol";
 import { recordedText } from "../unit/pegasus/recorded";
-import { World } from "../unit/world";
+import { FakeRuntime } from "../unit/runtime";
 import { PegasusCluster, until, type StandIn } from "./pegasus-cluster";
 import { answerOf, leads } from "./pegasus-scene";
 import { zkwireScene } from "./zkwire-scene";
@@ -22,7 +22,7 @@ jest.setTimeout(90_000);
 const zookeeper = zkwireScene("3.7.1");
 const PLACE = { consumer: "pegasus", metas: [{ name: "meta" }] };
 
-let world: World;
+let runtime: FakeRuntime;
 let said: string[];
 /** The roots that stand for the ensemble that is left, and for the one that is joined. */
 let left: string;
@@ -30,16 +30,16 @@ let joined: string;
 let tests = 0;
 
 beforeEach(() => {
-  world = new World(["meta", "zk", "dead"]);
-  world.host("zk").dial = (port) => loopback().dial(port);
-  world.host("meta").files.set("/config.ini", Buffer.from("[zookeeper]\nhosts_list = zk:2181\n"));
+  runtime = new FakeRuntime(["meta", "zk", "dead"]);
+  runtime.host("zk").dial = (port) => loopback().dial(port);
+  runtime.host("meta").files.set("/config.ini", Buffer.from("[zookeeper]\nhosts_list = zk:2181\n"));
   said = [];
   [left, joined] = [`/left${++tests}`, `/joined${tests}/onebox`];
 });
 
 const connectString = (names: readonly string[] = ["dead", "zk"]) =>
   names.map((name) => `${name}:${zookeeper.server.port}`).join();
-const ensemble = () => ensembleOn("source", connectString()).on(world);
+const ensemble = () => ensembleOn("source", connectString()).on(runtime);
 
 interface Given {
   readonly root?: string;
@@ -57,7 +57,7 @@ async function run(kind: string, { root, path = "/config.ini", servers, acceptLo
     target: connectString(servers),
   };
   const context = {
-    ...stepIn(world, kind, stepping),
+    ...stepIn(runtime, kind, stepping),
     say: (line: string) => said.push(line),
   };
   await handlers[kind]!.apply(context);
@@ -105,7 +105,7 @@ test("recover_loses_envs.txt: the fake loses the same, and has it all again afte
     );
 
     const path = "/meta0.ini";
-    world.host("meta").files.set(path, Buffer.from(cluster.file("meta0.ini")));
+    runtime.host("meta").files.set(path, Buffer.from(cluster.file("meta0.ini")));
     await expect(save({ path })).rejects.toThrow(
       "found the dropped table gone (5), which the recovery would restore;",
     );
@@ -162,7 +162,7 @@ async function restored(tables: JsonObject[], more: Given = {}): Promise<JsonObj
 }
 
 const savedBefore = (isCurrent: boolean) =>
-  saveSettings(world, PLACE, {
+  saveSettings(runtime, PLACE, {
     isCurrent,
     tables: [{ id: 1, name: "then", isDropped: false, envs: { of: "then" } }],
   });

@@ -7,10 +7,10 @@ import { once } from "node:events";
 import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { RESERVED_ADDRESS } from "../../core/zookeeper/ask";
+import { RESERVED_ADDRESS } from "../../core/zookeeper/status";
 import { close, checkFirewalls, isPortClosed, letIn } from "../../core/zookeeper/live/port-rule";
 import { findAssets } from "../lab/assets";
-import { FakeHost } from "../unit/world";
+import { FakeHost } from "../unit/runtime";
 
 const FIREWALL = join(findAssets().labPackages, "firewall/usr");
 const LIBRARIES = join(FIREWALL, "lib/x86_64-linux-gnu");

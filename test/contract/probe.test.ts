@@ -4,11 +4,11 @@
  * always do.
  */
 import { join } from "node:path";
-import type { HostAccess } from "../../core/transports/contract";
+import type { Host } from "../../core/transports/contract";
 import type { Server } from "../../core/zookeeper/ensemble";
 import { probeWrite } from "../../core/zookeeper/probe";
 import { makeAssets } from "../lab/assets";
-import { fakeEnsemble } from "../unit/world";
+import { fakeEnsemble } from "../unit/runtime";
 import { loopback, startZooKeeper } from "./zookeeper";
 import { Ensemble } from "./zookeeper-ensemble";
 
@@ -17,7 +17,7 @@ const VERSION = "3.4.5";
 const SET_UP_MS = 300_000;
 
 function serverOn(name: string, clientPort: number): Server {
-  const hosts = { hostNames: [name], host: () => loopback() as HostAccess };
+  const hosts = { hostNames: [name], host: () => loopback() as Host };
   return fakeEnsemble("source", [name], { clientPort }).on(hosts).server(name);
 }
 
@@ -31,7 +31,7 @@ beforeAll(async () => {
     FAKETIME_DONT_FAKE_MONOTONIC: "1",
     FAKETIME_FORCE_MONOTONIC_FIX: "0",
   };
-  ensemble = await Ensemble.lay({ version: VERSION, host: loopback() as HostAccess, env });
+  ensemble = await Ensemble.lay({ version: VERSION, host: loopback() as Host, env });
   // Of three that start together, one may take itself for the leader. With this clock, it would never give up.
   await ensemble.start(ensemble.servers.slice(0, 2));
   await ensemble.start();

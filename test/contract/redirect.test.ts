@@ -12,7 +12,7 @@ import { redirect, redirectStep } from "../../core/zookeeper/live/redirect";
 import { endRedirect, redirectedAway } from "../../core/zookeeper/live/redirect-rules";
 import { findAssets } from "../lab/assets";
 import { shellHost } from "../unit/shell";
-import { contextOf, fakeEnsemble, World } from "../unit/world";
+import { contextOf, fakeEnsemble, FakeRuntime } from "../unit/runtime";
 
 const FIREWALL = join(findAssets().labPackages, "firewall/usr");
 const LIBRARIES = join(FIREWALL, "lib/x86_64-linux-gnu");
@@ -68,27 +68,27 @@ describe.each([
   }
 
   test("cut off from the one, sent on to the other, and back once the rules are removed", async () => {
-    const world = new World(["ck1"]).having({ ensemble: side });
+    const runtime = new FakeRuntime(["ck1"]).having({ ensemble: side });
     const found = `LD_LIBRARY_PATH=${LIBRARIES} XTABLES_LIBDIR=${LIBRARIES}/xtables`;
     const before = [
       // Behaves as if the other tool were not installed.
       `command() { [ "$2" = ${tool} ]; }`,
       `${tool}() { nsenter -t ${program.pid} -n env ${found} ${join(folder, tool)} "$@"; }`,
     ];
-    world.hosts.set("ck1", shellHost("ck1", before.join("\n")));
+    runtime.hosts.set("ck1", shellHost("ck1", before.join("\n")));
     expect(await whoAnswers()).toBe("left");
 
     const move = { from: side("source"), to: side("target") };
-    const sent = await redirect.handler.apply(contextOf(redirectStep("ck1", move), world));
+    const sent = await redirect.handler.apply(contextOf(redirectStep("ck1", move), runtime));
     expect(sent).toEqual({ isSentOn: true });
     expect(await whoAnswers()).toBe("cut off");
     expect(await whoAnswers()).toBe("joined");
 
     const both = [`${LEFT}:2181`, `${JOINED}:2181`];
-    expect(await redirectedAway(world.host("ck1"), both)).toEqual([`${LEFT}:2181`]);
-    await endRedirect(world.host("ck1"));
-    await endRedirect(world.host("ck1"));
-    expect(await redirectedAway(world.host("ck1"), both)).toBeUndefined();
+    expect(await redirectedAway(runtime.host("ck1"), both)).toEqual([`${LEFT}:2181`]);
+    await endRedirect(runtime.host("ck1"));
+    await endRedirect(runtime.host("ck1"));
+    expect(await redirectedAway(runtime.host("ck1"), both)).toBeUndefined();
     program.stdin!.write("connect again\n");
     expect(await whoAnswers()).toBe("left");
   });

@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 import { chmodSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { checkReplace } from "../../core/journal/replaceable";
-import type { HostAccess } from "../../core/transports/contract";
+import type { Host } from "../../core/transports/contract";
 import { shellHost } from "../unit/shell";
 import { sshScene } from "./ssh-scene";
 import { PLAIN_USER } from "./sshd";
@@ -24,7 +24,7 @@ async function problemsAbout(path: string, user: string) {
   return problemsOf(await ssh.open({ user }), path);
 }
 
-async function problemsOf(host: HostAccess, path: string) {
+async function problemsOf(host: Host, path: string) {
   const problems = await checkReplace(host, path);
   expect(readFileSync(path, "utf8")).toBe("<yandex/>");
   return problems.map(({ where, found, fix }) => `${where.replace(path, "FILE")}: ${found}. ${fix}`);

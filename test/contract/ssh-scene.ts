@@ -1,6 +1,6 @@
 /** A real sshd for one test file, and the hosts opened on it. They are closed after the file's last test. */
 import { join } from "node:path";
-import type { Connection, HostAccess } from "../../core/transports/contract";
+import type { Connection, Host } from "../../core/transports/contract";
 import { openHost, type OpenHostOptions } from "../../core/transports/ssh";
 import { closeSpares } from "../../core/transports/ssh/spare";
 import { startSshd, type Sshd } from "./sshd";
@@ -8,9 +8,9 @@ import { startSshd, type Sshd } from "./sshd";
 export interface SshScene {
   readonly sshd: Sshd;
   /** Opened with sshd's own connection. */
-  readonly zk1: HostAccess;
+  readonly zk1: Host;
   /** Opens the same host again, with these changes. */
-  open(change?: Partial<Connection>, options?: OpenHostOptions, sudo?: boolean): Promise<HostAccess>;
+  open(change?: Partial<Connection>, options?: OpenHostOptions, sudo?: boolean): Promise<Host>;
   /** A path in sshd's own folder. */
   path(name: string): string;
 }
@@ -18,8 +18,8 @@ export interface SshScene {
 /** Starts before the file's first test and stops after its last. */
 export function sshScene(): SshScene {
   let sshd: Sshd;
-  let zk1: HostAccess;
-  const opened: HostAccess[] = [];
+  let zk1: Host;
+  const opened: Host[] = [];
   const scene: SshScene = {
     get sshd() {
       return sshd;

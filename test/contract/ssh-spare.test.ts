@@ -1,11 +1,11 @@
 /** One operation leaves its connection open, and the next one takes it over, with a real sshd. */
-import type { HostAccess } from "../../core/transports/contract";
+import type { Host } from "../../core/transports/contract";
 import { sshScene } from "./ssh-scene";
 
 const scene = sshScene();
 
 /** Identifies the connection: each one has its own port on our side. */
-async function connectionOf(host: HostAccess): Promise<string> {
+async function connectionOf(host: Host): Promise<string> {
   const { stdout } = await host.script('echo "$SSH_CONNECTION"');
   return stdout;
 }

@@ -4,7 +4,7 @@
  */
 import { existsSync, readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { CommandFailed } from "../../core/engine/errors";
-import type { HostAccess, TurnOptions } from "../../core/transports/contract";
+import type { Host, TurnOptions } from "../../core/transports/contract";
 import { until } from "../lab/wait";
 import { rejection } from "./rejection";
 import { sshScene } from "./ssh-scene";
@@ -22,7 +22,7 @@ async function runOf(owner: string, file: string, more: Partial<TurnOptions> = {
  * Begins a command and closes its connection, as if its operator was killed. The command waits until somebody writes
  * into `gate`. Then it appends a line to the log.
  */
-async function beginAndBeKilled({ opened, host }: { opened: HostAccess; host: HostAccess }, gate: string) {
+async function beginAndBeKilled({ opened, host }: { opened: Host; host: Host }, gate: string) {
   await scene.zk1.run(["mkfifo", gate]);
   const begun = rejection(host.script('echo > "$1.begun"; read -r _ < "$1"; echo first >> "$1.log"', [gate]));
   await until("the command has begun", async () => (existsSync(`${gate}.begun`) ? undefined : "not yet"));

@@ -15,12 +15,12 @@ import { serviceHandlers } from "../../core/zookeeper/service/kinds";
 import { treeHandlers } from "../../core/zookeeper/tree/kinds";
 import { planTreeMove } from "../../core/zookeeper/tree/plan";
 import { clock, MemoryStore } from "../unit/engine/scene";
-import { fakeEnsemble, World } from "../unit/world";
+import { fakeEnsemble, FakeRuntime } from "../unit/runtime";
 import { loopback, startZooKeeper, type ZooKeeper } from "./zookeeper";
 
 jest.mock("../../core/zookeeper/tree/keep-dump", () => ({
   isKept: async () => false,
-  async keepDump(_world: unknown, _file: unknown, dump: AsyncIterable<Buffer>) {
+  async keepDump(_runtime: unknown, _file: unknown, dump: AsyncIterable<Buffer>) {
     let bytes = 0;
     for await (const part of dump) bytes += part.length;
     return { path: "nowhere", bytes };
@@ -68,10 +68,10 @@ interface Command {
 
 /** Plans and runs a move. A move that fails is undone, so each command begins anew. @returns the error, or "" */
 async function up({ meanwhile, digests }: Command = {}): Promise<string> {
-  const world = Object.assign(new World(["old", "new"]), { secret: () => digests });
+  const runtime = Object.assign(new FakeRuntime(["old", "new"]), { secret: () => digests });
   const ensembles = { source: ensembleAt("source", "old", old), target: ensembleAt("target", "new", next) };
-  world.having({ ensemble: (side) => ensembles[side], treeRoots: () => [root] });
-  for (const host of world.hosts.values()) host.dial = (port) => loopback().dial(port);
+  runtime.having({ ensemble: (side) => ensembles[side], treeRoots: () => [root] });
+  for (const host of runtime.hosts.values()) host.dial = (port) => loopback().dial(port);
   const fence = defineEnsembleStep({
     role: "fence",
     params: z.object({}),
@@ -91,7 +91,7 @@ async function up({ meanwhile, digests }: Command = {}): Promise<string> {
   });
   const journal = await Journal.begin(new MemoryStore(), { run: "run-1", owner: "ana", plan }, clock);
   const handlers = { ...serviceHandlers, ...treeHandlers, ...handlersOf([fence]) };
-  return execute({ plan, journal, handlers, world, progress: { say: () => undefined } }).then(
+  return execute({ plan, journal, handlers, runtime, progress: { say: () => undefined } }).then(
     () => "",
     (error: Error) => error.message,
   );

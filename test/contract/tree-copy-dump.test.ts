@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { Refusal } from "../../core/engine/errors";
-import { compareTrees, dumpTree, endpointOn, loadTree, removeTree } from "../../core/zookeeper/tree";
+import { compareTrees, dumpTree, namespaceOn, loadTree, removeTree } from "../../core/zookeeper/tree";
 import type { MultiOp, ZooKeeperClient } from "../../core/zookeeper/client/zkwire";
 import { connectZooKeeper, serverAt } from "../../core/zookeeper/client/zkwire/connect";
 import { capture } from "../lab/shell";
@@ -18,7 +18,7 @@ let client: ZooKeeperClient;
 let dump: Buffer;
 
 const endpoint = (chroot?: string) =>
-  endpointOn({ name: "zk", servers: [serverAt({ host: here, port: server.port })], chroot });
+  namespaceOn({ name: "zk", servers: [serverAt({ host: here, port: server.port })], chroot });
 const again = (bytes: Buffer) =>
   async function* () {
     yield bytes;

@@ -2,10 +2,10 @@
 import {
   compareTrees,
   copyTree,
-  endpointOn,
+  namespaceOn,
   removeTree,
   surveyTree,
-  type TreeEndpoint,
+  type Namespace,
 } from "../../core/zookeeper/tree";
 import type { CopyOptions } from "../../core/zookeeper/tree/options";
 import { Refusal } from "../../core/engine/errors";
@@ -35,10 +35,10 @@ afterAll(async () => {
   await Promise.all([old.stop(), next.stop()]);
 });
 
-function endpoint(server: ZooKeeper, options: { chroot?: string; digest?: string } = {}): TreeEndpoint {
+function endpoint(server: ZooKeeper, options: { chroot?: string; digest?: string } = {}): Namespace {
   const { chroot, digest } = options;
   const digests = digest === undefined ? [] : [digest];
-  return endpointOn({
+  return namespaceOn({
     name: server.version,
     servers: [serverAt({ host: here, port: server.port })],
     chroot,
@@ -63,13 +63,13 @@ test("a server that cannot be reached is left out, and is not asked again", asyn
       });
     },
   };
-  const all = endpointOn({
+  const all = namespaceOn({
     name: "zk",
     servers: [dead, here, here].map((host) => serverAt({ host, port: old.port })),
   });
   for (let session = 1; session <= 3; session++) await all.open().then((client) => client.close());
   expect(asked).toBe(1);
-  const none = endpointOn({
+  const none = namespaceOn({
     name: "zk",
     servers: [dead, { ...dead }].map((host) => serverAt({ host, port: old.port })),
   });

@@ -2,19 +2,19 @@
 import { chmodSync, mkdirSync, writeFileSync } from "node:fs";
 import { migrationSchema } from "../../core/migration/schema";
 import { tryHosts } from "../../core/migration/preflight/try-hosts";
-import type { HostAccess } from "../../core/transports/contract";
+import type { Host } from "../../core/transports/contract";
 import { ensembleInput, existing } from "../unit/zookeeper/samples";
-import { World } from "../unit/world";
+import { FakeRuntime } from "../unit/runtime";
 import { rejection } from "./rejection";
 import { sshScene } from "./ssh-scene";
 import { PLAIN_USER } from "./sshd";
 
 const scene = sshScene();
 
-function rehearseOn(host: HostAccess): Promise<void> {
-  const world = new World([]);
-  world.host = () => host as ReturnType<World["host"]>;
-  return tryHosts(world, migrationSchema.parse({ source: existing, target: ensembleInput() }));
+function rehearseOn(host: Host): Promise<void> {
+  const runtime = new FakeRuntime([]);
+  runtime.host = () => host as ReturnType<FakeRuntime["host"]>;
+  return tryHosts(runtime, migrationSchema.parse({ source: existing, target: ensembleInput() }));
 }
 
 test("a host that has all that is needed", async () => {

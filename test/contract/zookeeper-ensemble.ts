@@ -8,7 +8,8 @@ import { cpSync, mkdirSync, mkdtempSync, openSync, rmSync, writeFileSync } from 
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { JsonObject } from "../../core/engine/step";
-import type { HostAccess, World } from "../../core/transports/contract";
+import type { Host } from "../../core/transports/contract";
+import type { RuntimeContext } from "../../core/zookeeper/runtime";
 import { copySet } from "../../core/zookeeper/snapshot/copy-set";
 import { distribute } from "../../core/zookeeper/snapshot/distribute";
 import { compactOffline } from "../../core/zookeeper/snapshot/offline-start";
@@ -18,19 +19,19 @@ import { freePort } from "./free-port";
 import { releaseOf } from "./zookeeper";
 import { leaderOf, type Peer } from "../../core/zookeeper/live/peers";
 import { peerAt, type Place } from "./peers";
-import { fakeEnsemble } from "../unit/world";
+import { fakeEnsemble } from "../unit/runtime";
 
 export interface EnsembleOptions {
   readonly version: string;
   /** How to reach its servers. It must be this machine, over any transport. */
-  readonly host: HostAccess;
+  readonly host: Host;
   readonly jvm?: readonly string[];
   /** Added to the environment of each server. */
   readonly env?: Readonly<Record<string, string>>;
 }
 
 interface Member extends Peer, Place {
-  readonly host: HostAccess;
+  readonly host: Host;
   readonly id: number;
   readonly folder: string;
   process?: ChildProcess;
@@ -169,7 +170,7 @@ export async function seed(
     const move = { from: ensemble("target"), to: ensemble("source") };
     await distribute.handler.apply({
       step: distribute.step(move, { params: { servers: ["here"], limits, follows: true } }),
-      world: { host: () => host, ensemble } as unknown as World,
+      runtime: { host: () => host, ensemble } as unknown as RuntimeContext,
       run: "run-1",
       applied: false,
       result: (id) => results[id] ?? {},

@@ -4,7 +4,7 @@
  */
 import type { MigrationArgs } from "../../core/migration/args";
 import { handlers } from "../../core/migration/session/handlers";
-import { copyTree, endpointOn } from "../../core/zookeeper/tree";
+import { copyTree, namespaceOn } from "../../core/zookeeper/tree";
 import { serviceCommand } from "../../core/zookeeper/ensemble-of";
 import { serverAt } from "../../core/zookeeper/client/zkwire/connect";
 import { PEGASUS_CONFIG, PEGASUS_ROOT, PEGASUS_RUN, PEGASUS_SERVICE, metaList } from "../lab/pegasus-hosts";
@@ -340,7 +340,7 @@ async function untilRecoverable(): Promise<void> {
 
 function endpoint(side: "old" | "new") {
   const specs = side === "old" ? pegasus.scene.lab.oldEnsemble : pegasus.scene.newEnsemble;
-  return endpointOn({
+  return namespaceOn({
     name: side,
     servers: specs.map((spec) => serverAt({ host: dialDirectly(spec), port: 2181 })),
   });

@@ -8,7 +8,7 @@ import { migrationSchema } from "../../core/migration/schema";
 import { reviewEnsemble } from "../../core/migration/install";
 import { readHistory } from "../../core/migration/decide/history";
 import { checkForward, observeForward } from "../../core/migration/plan/forward";
-import { withMigrationWorld } from "../../core/migration/session/open";
+import { withMigrationRuntime } from "../../core/migration/session/open";
 import { query } from "../lab/clickhouse";
 import { BRIDGE_ADDRESS } from "../lab/layout";
 import { until } from "../lab/wait";
@@ -53,10 +53,10 @@ async function problemsOfTarget(change: (target: Ensemble) => void): Promise<str
 async function problemsOfMove(change: (args: Arguments) => void): Promise<string> {
   const { said, failed } = await tell(async (say) => {
     const desired = scene.desired(change);
-    const problems = await withMigrationWorld(desired, async (world) =>
+    const problems = await withMigrationRuntime(desired, async (runtime) =>
       checkForward(
         desired,
-        await observeForward({ world, desired, history: readHistory([]) }),
+        await observeForward({ runtime, desired, history: readHistory([]) }),
         askedRoute(desired, "target"),
       ),
     );

@@ -15,7 +15,7 @@ import { folderOf } from "../../core/journal/folder";
 import { checkResume, isTrusted } from "../../core/migration/decide/check-run";
 import { migrationId, type MigrationArgs } from "../../core/migration/args";
 import { previewMigration } from "../../core/migration/preview";
-import { historyOf, readEntries, withMigrationWorld } from "../../core/migration/session/open";
+import { historyOf, readEntries, withMigrationRuntime } from "../../core/migration/session/open";
 import { ensembleSchema } from "../../core/zookeeper/args";
 import { METRIKA_XML } from "../lab/clickhouse";
 import type { Arguments, Ensemble } from "../lab/arguments";
@@ -133,7 +133,7 @@ test("a run that root on one old host has forged is refused and stays there; onc
 
 test("every run so far passes that check, with all that it found on the hosts", async () => {
   const desired = desiredTo("target");
-  const entries = await withMigrationWorld(desired, (world) => readEntries(world, desired));
+  const entries = await withMigrationRuntime(desired, (runtime) => readEntries(runtime, desired));
   const begins = entries.filter((entry) => entry.event === "begin");
   expect(begins.length).toBeGreaterThan(3);
   for (const run of historyOf(entries, desired).runs) checkResume({ ...run, results: new Map() }, desired);

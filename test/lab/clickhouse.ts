@@ -5,7 +5,7 @@
  */
 import { MigrationError } from "../../core/engine/errors";
 import { directlyTo } from "../../core/transports/direct";
-import { endpointOn, removeTree } from "../../core/zookeeper/tree";
+import { namespaceOn, removeTree } from "../../core/zookeeper/tree";
 import { serverAt } from "../../core/zookeeper/client/zkwire/connect";
 import {
   configFiles,
@@ -165,7 +165,7 @@ async function createTable(host: layout.HostSpec, table: string, old: readonly l
     const servers = old.map(({ address }) =>
       serverAt({ host: directlyTo(address), port: layout.ZK_CLIENT_PORT }),
     );
-    await removeTree(endpointOn({ name: "the old ensemble", servers }), [left]);
+    await removeTree(namespaceOn({ name: "the old ensemble", servers }), [left]);
     return String(error);
   }
 }

@@ -2,7 +2,7 @@
 import { commandSteps, userCommand } from "../../core/consumers/steps/command";
 import { CommandFailed, HostUnreachable, UnknownHost } from "../../core/engine/errors";
 import type { UserCommand } from "../../core/transports/contract";
-import { contextOf, World } from "./world";
+import { contextOf, FakeRuntime } from "./runtime";
 
 const PAUSE = [
   { run: "pause", on: "ck1" },
@@ -25,10 +25,13 @@ async function resumeAll(fails: Readonly<Record<string, Error>>) {
     ran.push(`${run} on ${on}`);
     return { code: 0, stdout: "", stderr: "" };
   };
-  const world = Object.assign(new World([]).having({ consumer: () => consumer, verifyCommands: () => [] }), {
-    command,
-  });
-  const context = { ...contextOf(step!, world), say: (line: string) => said.push(line) };
+  const runtime = Object.assign(
+    new FakeRuntime([]).having({ consumer: () => consumer, verifyCommands: () => [] }),
+    {
+      command,
+    },
+  );
+  const context = { ...contextOf(step!, runtime), say: (line: string) => said.push(line) };
   const failed = await userCommand.handler.undo!(context).then(
     () => undefined,
     (error: Error) => error,

@@ -3,7 +3,7 @@ import type { Between, ConsumerArgs, Past } from "../../core/consumers/driver";
 import type { ActiveSide } from "../../core/engine/operation";
 import type { Route } from "../../core/engine/route";
 import type { Ensemble } from "../../core/zookeeper/ensemble";
-import { fakeEnsemble, World } from "./world";
+import { fakeEnsemble, FakeRuntime } from "./runtime";
 
 export function ensembleAt(side: ActiveSide, address: string): Ensemble {
   const name = side === "source" ? "zk-old1" : "zk-new1";
@@ -25,8 +25,11 @@ export function moving<Args>(consumer: Args, route: Partial<Route> = {}): Betwee
 export const NEVER_MOVED: Past = { worked: { on: "source" }, lastDone: () => undefined };
 
 /** Fake hosts, and the arguments that the steps of that move name. */
-export function worldOf({ consumer, from, to }: Between<ConsumerArgs>, hosts: readonly string[]): World {
-  return new World(hosts).having({
+export function runtimeOf(
+  { consumer, from, to }: Between<ConsumerArgs>,
+  hosts: readonly string[],
+): FakeRuntime {
+  return new FakeRuntime(hosts).having({
     consumer: () => consumer,
     ensemble: (side) => (side === to.side ? to : from),
     verifyCommands: () => [],

@@ -7,9 +7,9 @@ import { generic } from "../../core/consumers/generic/driver";
 import { CommandFailed } from "../../core/engine/errors";
 import type { Route } from "../../core/engine/route";
 import { stepsOf, type Stage } from "../../core/engine/step";
-import { moving, NEVER_MOVED, worldOf } from "./consumer-scene";
+import { moving, NEVER_MOVED, runtimeOf } from "./consumer-scene";
 import { formatSockets } from "./sockets";
-import { contextOf } from "./world";
+import { contextOf } from "./runtime";
 
 const PATH = "/etc/hbase/hbase-site.xml";
 const [OLD, NEW] = ["10.0.0.11:2181", "10.0.0.21:2181"];
@@ -32,8 +32,8 @@ function consumerWith(names: readonly string[], more: object = {}) {
 
 function scene(quorum: string, { peers = [OLD], args = {}, route = {} } = {}) {
   const move = moving(consumerWith(["app1"], args), route);
-  const world = worldOf(move, ["app1", "zk-old1"]);
-  const host = world.host("app1");
+  const runtime = runtimeOf(move, ["app1", "zk-old1"]);
+  const host = runtime.host("app1");
   const commands: string[] = [];
   /** What each command does. */
   const effects: Record<string, () => void> = {};
@@ -53,12 +53,12 @@ function scene(quorum: string, { peers = [OLD], args = {}, route = {} } = {}) {
       (one) => one.kind === kind,
     )!;
   return {
-    ...{ move, world, host, peers, commands, effects, stepOf },
+    ...{ move, runtime, host, peers, commands, effects, stepOf },
     read: () => host.files.get(PATH)?.toString(),
-    observe: (kind: string) => consumerHandlers[kind]!.observe(contextOf(stepOf(kind), world)),
-    apply: (kind: string, to = move) => consumerHandlers[kind]!.apply(contextOf(stepOf(kind, to), world)),
+    observe: (kind: string) => consumerHandlers[kind]!.observe(contextOf(stepOf(kind), runtime)),
+    apply: (kind: string, to = move) => consumerHandlers[kind]!.apply(contextOf(stepOf(kind, to), runtime)),
     async codes(healthMatters = true) {
-      const facts = await generic.observe({ ...move, world, past: NEVER_MOVED, operation: "move" });
+      const facts = await generic.observe({ ...move, runtime, past: NEVER_MOVED, operation: "move" });
       return generic.check({ ...move, facts }, healthMatters).map(({ code }) => code);
     },
   };
@@ -91,8 +91,8 @@ describe("the preview", () => {
   });
 
   test("shows the setting and nothing else", async () => {
-    const { move, world, host } = scene(`${OLD}/hbase`);
-    const files = await loadFiles({ world, host }, await generic.configFiles({ ...move, world, host }));
+    const { move, runtime, host } = scene(`${OLD}/hbase`);
+    const files = await loadFiles({ runtime, host }, await generic.configFiles({ ...move, runtime, host }));
     expect(diffsOf(files, move.to)[`app1:${PATH}`]?.slice(3)).toEqual([
       `-  ******<value>${OLD}/hbase</value>******`,
       `+  ******<value>${NEW}/hbase</value>******`,
@@ -178,11 +178,11 @@ describe("the steps", () => {
   });
 
   test("a journal cannot have the consumer's command run on another host", async () => {
-    const { stepOf, world } = scene(OLD, { args: { fence: "stopped" } });
+    const { stepOf, runtime } = scene(OLD, { args: { fence: "stopped" } });
     const forged = { ...stepOf("generic.stop"), host: "zk-old1" };
-    await expect(consumerHandlers[forged.kind]!.apply(contextOf(forged, world))).rejects.toThrow(
+    await expect(consumerHandlers[forged.kind]!.apply(contextOf(forged, runtime))).rejects.toThrow(
       "expected one of app1",
     );
-    expect(world.host("zk-old1").scripts).toEqual([]);
+    expect(runtime.host("zk-old1").scripts).toEqual([]);
   });
 });

@@ -1,6 +1,6 @@
 /** A host whose scripts are run as they are, by this machine's shell. */
 import { spawnSync } from "node:child_process";
-import { FakeHost } from "./world";
+import { FakeHost } from "./runtime";
 
 /** @param before shell text at the start of each script, for example a function that replaces a program */
 export function shellHost(name: string, before = ""): FakeHost {

@@ -1,17 +1,14 @@
 /** The ClickHouse server that is queried. */
 import { readFileSync } from "node:fs";
 import { Refusal } from "../../engine/errors";
-import type { HostAccess } from "../../transports/contract";
+import type { Host } from "../../transports/contract";
 import type { TlsOptions } from "../../transports/http";
 import { localPath } from "../../transports/local-path";
 import type { ClickHouseArgs } from "./args";
 import type { ClickHouseServer } from "./query";
 
 /** @throws Refusal if `query.caFile` cannot be read */
-export function serverOf(on: {
-  readonly host: HostAccess;
-  readonly consumer: ClickHouseArgs;
-}): ClickHouseServer {
+export function serverOf(on: { readonly host: Host; readonly consumer: ClickHouseArgs }): ClickHouseServer {
   const { query } = on.consumer;
   const { user, password, https } = query;
   return { host: on.host, port: portOf(on.consumer), user, password, tls: https ? tlsOf(query) : undefined };

@@ -10,14 +10,14 @@ import { isIP } from "node:net";
 import { basename } from "node:path";
 import { MigrationError } from "../../engine/errors";
 import type { ActiveSide } from "../../engine/operation";
-import type { Endpoint, HostAccess } from "../../transports/contract";
+import type { Endpoint, Host } from "../../transports/contract";
 import { listenersOn, listeningUids } from "../../transports/sockets";
 import { FIREWALL } from "../../zookeeper/live/firewall";
 import { aliasesOn, LOOPBACK, splitServer } from "../connected";
 
 /** The rules for one consumer and one ensemble. */
 export interface Block {
-  readonly host: HostAccess;
+  readonly host: Host;
   readonly migration: string;
   readonly consumer: string;
   readonly side: ActiveSide;
@@ -26,7 +26,7 @@ export interface Block {
 /** The user that ClickHouse runs as, or why the firewall cannot keep it from an ensemble. */
 export type Blockable = { readonly uid: number } | { readonly whyNot: string };
 
-export async function observeBlockable(server: Endpoint<HostAccess>): Promise<Blockable> {
+export async function observeBlockable(server: Endpoint<Host>): Promise<Blockable> {
   try {
     const [[uid = 0, ...others], listeners, { stdout }] = await Promise.all([
       listeningUids(server),

@@ -11,7 +11,7 @@ import { setZooKeeperNodes } from "../../editors/xml/set-zookeeper-nodes";
 import { findYamlEnsemble, listYamlEnsembles } from "../../editors/yaml/find-ensemble";
 import { setYamlNodes } from "../../editors/yaml/set-zookeeper-nodes";
 import type { NamedSides } from "../../journal/originals";
-import type { HostAccess } from "../../transports/contract";
+import type { Host } from "../../transports/contract";
 import type { ConfigFile } from "../config-files";
 import { sidesOn, splitServer, type Sides } from "../connected";
 
@@ -78,7 +78,7 @@ export function configFileOf({ path, content, elements }: EditedConfig): ConfigF
 export type SidesOf = (nodes: readonly Node[]) => NamedSides;
 
 /** @param nodes all that the function will be asked about */
-export async function sidesOfNodes(host: HostAccess, sides: Sides, nodes: readonly Node[]): Promise<SidesOf> {
+export async function sidesOfNodes(host: Host, sides: Sides, nodes: readonly Node[]): Promise<SidesOf> {
   const sidesOf = await sidesOn(host, sides, serversOf(nodes));
   return (some) => sidesOf(serversOf(some));
 }

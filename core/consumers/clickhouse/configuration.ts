@@ -10,7 +10,7 @@ import { MigrationError } from "../../engine/errors";
 import { folderOf, makeFolder } from "../../journal/folder";
 import { readCutOff } from "../../journal/in-place";
 import { readOriginal } from "../../journal/originals";
-import type { HostAccess } from "../../transports/contract";
+import type { Host } from "../../transports/contract";
 import {
   listNodes,
   sidesOfNodes,
@@ -55,7 +55,7 @@ const METRIKA: ConfigLocation = { path: "/etc/clickhouse-server/metrika.xml", el
 /** `configPath` and `element` are the user's claims. They count only while the server is down and there is no record. */
 export async function readConfiguration(search: Search): Promise<Configuration> {
   const { host } = search;
-  const { migration } = search.world;
+  const { migration } = search.runtime;
   const { configPath: path = METRIKA.path, element = METRIKA.element } = search.consumer;
   const [asked, recorded] = await Promise.all([askLoaded(serverOf(search)), readRecord(search)]);
   const known = recorded ?? [{ path, element }];
@@ -100,11 +100,7 @@ async function askLoaded(server: ClickHouseServer): Promise<Pick<Configuration, 
   }
 }
 
-export function readFiles(
-  host: HostAccess,
-  migration: string,
-  paths: readonly string[],
-): Promise<ParsedFile[]> {
+export function readFiles(host: Host, migration: string, paths: readonly string[]): Promise<ParsedFile[]> {
   const read = async (path: string): Promise<ParsedFile> => {
     const [cutOff, file] = await Promise.all([readCutOff({ host, migration, path }), host.readFile(path)]);
     const content = cutOff ?? file;
@@ -122,8 +118,8 @@ const recordSchema = z.array(z.object({ path: z.string().startsWith("/"), elemen
 
 export async function writeRecord(search: Search, edited: readonly EditedConfig[]): Promise<void> {
   const places = edited.flatMap(({ path, elements }) => elements.map((element) => ({ path, element })));
-  const { host, world } = search;
-  await makeFolder(host, world.migration);
+  const { host, runtime } = search;
+  await makeFolder(host, runtime.migration);
   await host.writeFile(recordOf(search), `${JSON.stringify(places)}\n`, { mode: "0600" });
 }
 
@@ -138,6 +134,6 @@ async function readRecord(search: Search): Promise<ConfigLocation[] | undefined>
   }
 }
 
-function recordOf({ world, consumer }: Search): string {
-  return `${folderOf(world.migration)}/${consumer.name}-config-files.json`;
+function recordOf({ runtime, consumer }: Search): string {
+  return `${folderOf(runtime.migration)}/${consumer.name}-config-files.json`;
 }

@@ -6,7 +6,7 @@ import { isRollback, type ConsumerContext } from "../driver";
 import type { Problem } from "../../engine/errors";
 import { ifReachable, Refusal, MigrationError } from "../../engine/errors";
 import { checkReplace } from "../../journal/replaceable";
-import type { HostAccess } from "../../transports/contract";
+import type { Host } from "../../transports/contract";
 import { isLoopback, readOwnAddresses } from "../../zookeeper/named-servers";
 import { serverOf } from "./asked-server";
 import { observeBlockable, type Blockable } from "./block";
@@ -72,8 +72,8 @@ type Context = ConsumerContext<ClickHouseArgs>;
 
 /** @throws Refusal if `query.caFile` cannot be read */
 export async function observeClickHouse(context: Context): Promise<ClickHouseFacts> {
-  const { world, consumer } = context;
-  const asked = namesOf(consumer.hosts).map((name) => serverOf({ host: world.host(name), consumer }));
+  const { runtime, consumer } = context;
+  const asked = namesOf(consumer.hosts).map((name) => serverOf({ host: runtime.host(name), consumer }));
   const servers = await Promise.all(asked.map((server) => observeServer(server, context)));
   const answering = asked.flatMap((server, at) => {
     const replicas = servers[at]?.replicas;
@@ -156,7 +156,7 @@ async function observePreflight(
   context: Context,
 ): Promise<Preflight> {
   const { host } = server;
-  const { world, consumer } = context;
+  const { runtime, consumer } = context;
   const files = known.configuration.loaded?.files ?? [];
   const [merged, claimed, connection, aliased, engine] = await Promise.all([
     listMerged(host, files[0]),
@@ -168,7 +168,7 @@ async function observePreflight(
   ]);
   const others = merged.filter((path) => !files.includes(path));
   return {
-    unloaded: await readFiles(host, world.migration, others),
+    unloaded: await readFiles(host, runtime.migration, others),
     claimed,
     ...connection,
     aliased,
@@ -177,7 +177,7 @@ async function observePreflight(
 }
 
 /** What ClickHouse merges into its main configuration (ConfigProcessor::getConfigMergeFiles). */
-async function listMerged(host: HostAccess, main: string | undefined): Promise<string[]> {
+async function listMerged(host: Host, main: string | undefined): Promise<string[]> {
   if (main === undefined) return [];
   const folders = [`${main.slice(0, main.length - extname(main).length)}.d`, `${dirname(main)}/conf.d`];
   const script = 'for folder; do for file in "$folder"/*; do [ ! -f "$file" ] || echo "$file"; done; done';
@@ -185,7 +185,7 @@ async function listMerged(host: HostAccess, main: string | undefined): Promise<s
   return stdout.split("\n").filter((path) => /\.(xml|conf|ya?ml)$/.test(path));
 }
 
-async function findSame(host: HostAccess, path: string | undefined, files: readonly string[]) {
+async function findSame(host: Host, path: string | undefined, files: readonly string[]) {
   if (path === undefined || files.includes(path)) return path;
   const script = 'one=$1; shift; for file; do [ ! "$one" -ef "$file" ] || echo "$file"; done';
   const { stdout } = await host.script(script, [path, ...files]);
@@ -218,12 +218,12 @@ async function observeConnection(
   }
 }
 
-async function findAliased(host: HostAccess, known: Known, { world, from }: Context): Promise<string[]> {
+async function findAliased(host: Host, known: Known, { runtime, from }: Context): Promise<string[]> {
   const nodesOf = (name: string): readonly Node[] => known.configuration.loaded?.ensembles.get(name) ?? [];
   const { staying = [] } = known;
   if (staying.length === 0) return [];
   const own = await Promise.all(
-    from.servers.map(({ name }) => ifReachable(readOwnAddresses(world.host(name)))),
+    from.servers.map(({ name }) => ifReachable(readOwnAddresses(runtime.host(name)))),
   );
   const addresses = own.flatMap((some) => [...(some ?? [])]).filter((address) => !isLoopback(address));
   const aliases = addresses.map((address) => `${address}:${from.clientPort}`);

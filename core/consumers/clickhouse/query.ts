@@ -3,11 +3,11 @@
  * headers, never in a URL or on a command line.
  */
 import { MigrationError } from "../../engine/errors";
-import type { Endpoint, HostAccess } from "../../transports/contract";
+import type { Endpoint, Host } from "../../transports/contract";
 import { getText, type TlsOptions } from "../../transports/http";
 
 /** A server's HTTP port, and the user who queries it. */
-export interface ClickHouseServer extends Endpoint<HostAccess> {
+export interface ClickHouseServer extends Endpoint<Host> {
   readonly user: string;
   readonly password?: string;
   readonly tls?: TlsOptions;

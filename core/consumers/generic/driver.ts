@@ -100,7 +100,7 @@ function onEach(move: Move, stepOn: (move: Move, host: string) => Step): Step[] 
 }
 
 async function observeHost(asked: ConsumerContext<GenericArgs>, name: string): Promise<Facts> {
-  const context = { ...asked, host: asked.world.host(name) };
+  const context = { ...asked, host: asked.runtime.host(name) };
   try {
     const [found, connection] = await Promise.all([
       loadFiles(context, filesOf(context.consumer)),

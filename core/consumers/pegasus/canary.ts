@@ -10,7 +10,7 @@
 import { MigrationError } from "../../engine/errors";
 import type { JsonObject } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
-import type { World } from "../../transports/contract";
+import type { RuntimeContext } from "../../zookeeper/runtime";
 import { formatShellFailure } from "./read/answer";
 import { readApps, type App } from "./read/apps";
 import { CANARY_PREFIX, isCanary } from "./read/judge";
@@ -30,8 +30,12 @@ const HEARD_BEFORE = ["ERR_APP_EXIST", "ERR_APP_NOT_EXIST", "ERR_APP_DROPPED"];
 const REPLICAS = 3;
 
 /** @throws MigrationError that names the failed command, or the expected result that did not appear */
-export async function runCanary(world: World, shell: ShellPlace, run: string): Promise<JsonObject> {
-  const cluster = new Cluster(world, shell);
+export async function runCanary(
+  runtime: RuntimeContext,
+  shell: ShellPlace,
+  run: string,
+): Promise<JsonObject> {
+  const cluster = new Cluster(runtime, shell);
   await cluster.dropCanaries();
   const name = `${CANARY_PREFIX}${run.replace(/\W/g, "_")}`;
   const replicas = Math.min(REPLICAS, await cluster.nodesAlive());
@@ -59,7 +63,7 @@ function isHealthy({ status, partitions, health }: App): boolean {
 
 class Cluster {
   constructor(
-    private readonly world: World,
+    private readonly runtime: RuntimeContext,
     private readonly shell: ShellPlace,
   ) {}
 
@@ -86,14 +90,14 @@ class Cluster {
   }
 
   async nodesAlive(): Promise<number> {
-    const answer = await askShell(this.world, this.shell, { command: "nodes -d", read: readNodes });
+    const answer = await askShell(this.runtime, this.shell, { command: "nodes -d", read: readNodes });
     if (!answer.ok)
       throw new MigrationError("pegasus-nodes-unreadable", `nodes -d: ${formatShellFailure(answer.failure)}`);
     return answer.value.filter(({ alive }) => alive).length;
   }
 
   async tell(command: string): Promise<void> {
-    const answer = await askShell(this.world, this.shell, {
+    const answer = await askShell(this.runtime, this.shell, {
       command,
       read: () => undefined,
       timeoutSeconds: CREATE_WITHIN_SECONDS,
@@ -126,7 +130,7 @@ class Cluster {
   }
 
   private async tables(): Promise<readonly App[]> {
-    const answer = await askShell(this.world, this.shell, { command: "ls -a -d", read: readApps });
+    const answer = await askShell(this.runtime, this.shell, { command: "ls -a -d", read: readApps });
     if (answer.ok) return answer.value;
     throw new MigrationError("pegasus-tables-unreadable", `ls -a -d: ${formatShellFailure(answer.failure)}`);
   }

@@ -57,11 +57,11 @@ export const pegasus = {
     tryCanary,
   ],
   configFiles,
-  observe({ world, consumer, from, to: { side }, past }) {
+  observe({ runtime, consumer, from, to: { side }, past }) {
     const { on, perhapsOn } = past.worked;
     const newest =
       on !== side ? "left" : perhapsOn !== undefined && perhapsOn !== side ? "unknown" : "joined";
-    return observePegasus(world, consumer, {
+    return observePegasus(runtime, consumer, {
       from,
       newest,
       record: lastRecord(consumer, past),
@@ -85,11 +85,11 @@ export const pegasus = {
   },
   excludedPaths: (state) => excludedOf(state.consumer, factsOf(state)),
   async mayHaveWritten(context) {
-    const { world, consumer, past } = context;
+    const { runtime, consumer, past } = context;
     // A meta that was started for a recovery only waits.
     if (consumer.method !== "copy") return false;
     const ensemble = { ...joinedEnsemble(context), consumer: consumer.name, since: past.fencedBy };
-    return (await findMetasOn(world, await observeMetas(world, consumer), ensemble)).length > 0;
+    return (await findMetasOn(runtime, await observeMetas(runtime, consumer), ensemble)).length > 0;
   },
   /** Pegasus reports only once what a recovery could not bring back. If that was not recorded, we must ask again. */
   mustReplan({ begunSteps, entries }) {

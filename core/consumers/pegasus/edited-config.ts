@@ -7,13 +7,13 @@ import { isDeepStrictEqual } from "node:util";
 import { EditError } from "../../editors/errors";
 import { Refusal } from "../../engine/errors";
 import { isToBeKept, readOriginal } from "../../journal/originals";
-import type { HostAccess } from "../../transports/contract";
+import type { Host } from "../../transports/contract";
 import { hostsListFor, readSettings, writeSettings, type ZooKeeperSettings } from "./config";
 import type { JoinedEnsemble } from "./joined-ensemble";
 import { readUsersConfig, sidesInList } from "./users-config";
 
 export interface ConfigEdit extends JoinedEnsemble {
-  readonly host: HostAccess;
+  readonly host: Host;
   readonly migration: string;
   /** Value of `recover_from_replica_server`; absent if it does not change. */
   readonly recover?: string;

@@ -5,7 +5,8 @@
 import { isRollback, type Between } from "../driver";
 import { ifReachable } from "../../engine/errors";
 import { readUnexpectedStarts } from "../../journal/unexpected-starts";
-import type { HostAccess, World } from "../../transports/contract";
+import type { Host } from "../../transports/contract";
+import type { RuntimeContext } from "../../zookeeper/runtime";
 import { readSettings } from "./config";
 import type { PegasusArgs } from "./args";
 import { observeLoaded } from "./loaded";
@@ -50,11 +51,11 @@ export function joinedEnsemble({ consumer, from, to }: Between<PegasusArgs>): Jo
 export async function namesEnsemble(
   hostsList: string,
   ensemble: JoinedEnsemble,
-  on: { readonly world: World; readonly host: HostAccess },
+  on: { readonly runtime: RuntimeContext; readonly host: Host },
 ): Promise<boolean> {
   if (namesServers(hostsList, ensemble.servers)) return true;
   if (!ensemble.restore) return false;
-  const users = await readUsersConfig(on.host, on.world.migration, ensemble);
+  const users = await readUsersConfig(on.host, on.runtime.migration, ensemble);
   return users !== undefined && sameZooKeeperHosts(hostsList, readSettings(users).hostsList);
 }
 
@@ -64,32 +65,32 @@ export async function namesEnsemble(
  * whose host is out of reach is left out.
  */
 export async function findMetasOn(
-  world: World,
+  runtime: RuntimeContext,
   metas: readonly MetaPort[],
   ensemble: ForbiddenEnsemble,
 ): Promise<string[]> {
   const found = metas.map(async (meta) => {
-    const host = world.host(meta.name);
-    const lists = (await ifReachable(listsOf(world, meta, ensemble))) ?? [];
-    const isOn = await Promise.all(lists.map((list) => namesEnsemble(list, ensemble, { world, host })));
+    const host = runtime.host(meta.name);
+    const lists = (await ifReachable(listsOf(runtime, meta, ensemble))) ?? [];
+    const isOn = await Promise.all(lists.map((list) => namesEnsemble(list, ensemble, { runtime, host })));
     return isOn.includes(true) ? [meta.name] : [];
   });
   return (await Promise.all(found)).flat();
 }
 
 async function listsOf(
-  world: World,
+  runtime: RuntimeContext,
   { name, port }: MetaPort,
   ensemble: ForbiddenEnsemble,
 ): Promise<string[]> {
-  const host = world.host(name);
-  const meta = { world, host, args: { port } };
+  const host = runtime.host(name);
+  const meta = { runtime, host, args: { port } };
   // This comes first: a start that ends meanwhile is then seen by the other looks.
   const file = (await isComingBack(meta)) ? await host.readFile(ensemble.path) : undefined;
   const [loaded, cameBack, starts] = await Promise.all([
     observeLoaded(host, { ...ensemble, port }),
     readCameBackWith(meta),
-    readUnexpectedStarts(world, { ...ensemble, host: name }),
+    readUnexpectedStarts(runtime, { ...ensemble, host: name }),
   ]);
   const unsettled = starts && !starts.settled ? starts.on : [];
   return [file && readSettings(file).hostsList, loaded?.hostsList, cameBack, ...unsettled].filter(

@@ -12,7 +12,7 @@
  * time, and lost them after 12.7 s.
  */
 import { z } from "zod";
-import type { HostAccess } from "../../transports/contract";
+import type { Host } from "../../transports/contract";
 import { getIniValue } from "../../editors/ini/parse-ini";
 import { decodeText } from "../../editors/text";
 import { askConfig } from "./ask-config";
@@ -88,7 +88,7 @@ export function leaseIn(config: Buffer | undefined): Lease {
  * @param otherwise what is used for a server that does not tell them, such as one before Pegasus 2.5
  */
 export async function observeLeases(
-  through: HostAccess,
+  through: Host,
   nodes: readonly ReplicaServer[],
   otherwise: Lease,
 ): Promise<Lease[]> {

@@ -2,33 +2,41 @@
 import { MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
-import type { World } from "../../transports/contract";
+import type { RuntimeContext } from "../../zookeeper/runtime";
 import { formatShellFailure } from "./read/answer";
 import { GET_META_LEVEL, META_LEVELS, readSetMetaLevel, type MetaLevel } from "./read/meta-level";
 import { askShell, type ShellPlace } from "./shell";
 
 const LEVEL_TIMEOUT_MS = 120_000;
 
-export async function isLevel(world: World, shell: ShellPlace, level: MetaLevel): Promise<Observation> {
-  const answer = await askShell(world, shell, GET_META_LEVEL);
+export async function isLevel(
+  runtime: RuntimeContext,
+  shell: ShellPlace,
+  level: MetaLevel,
+): Promise<Observation> {
+  const answer = await askShell(runtime, shell, GET_META_LEVEL);
   if (!answer.ok) return { done: false, found: formatShellFailure(answer.failure) };
   return { done: answer.value === level, found: `level ${answer.value}` };
 }
 
 /** Waits until a meta leads, and sets the level if the meta has started with another one. */
-export async function returnToLevel(world: World, shell: ShellPlace, level: MetaLevel): Promise<void> {
+export async function returnToLevel(
+  runtime: RuntimeContext,
+  shell: ShellPlace,
+  level: MetaLevel,
+): Promise<void> {
   let seen: Observation = { done: false, found: "not asked" };
   await waitFor(
     async () => {
-      seen = await isLevel(world, shell, level);
+      seen = await isLevel(runtime, shell, level);
       return { ...seen, done: seen.done || seen.found.startsWith("level ") };
     },
     { timeoutMs: LEVEL_TIMEOUT_MS, everyMs: 500 },
   );
-  if (!seen.done) await setLevel(world, shell, level);
+  if (!seen.done) await setLevel(runtime, shell, level);
 }
 
-export async function setLevel(world: World, shell: ShellPlace, level: MetaLevel): Promise<void> {
+export async function setLevel(runtime: RuntimeContext, shell: ShellPlace, level: MetaLevel): Promise<void> {
   // The level may come from a journal, and the shell would run a second line in it.
   if (!META_LEVELS.includes(level)) {
     throw new MigrationError(
@@ -37,7 +45,10 @@ export async function setLevel(world: World, shell: ShellPlace, level: MetaLevel
         "Compare the journal on all hosts, and remove the forged lines (SECURITY.md).",
     );
   }
-  const answer = await askShell(world, shell, { command: `set_meta_level ${level}`, read: readSetMetaLevel });
+  const answer = await askShell(runtime, shell, {
+    command: `set_meta_level ${level}`,
+    read: readSetMetaLevel,
+  });
   if (!answer.ok)
     throw new MigrationError(
       "pegasus-level-not-set",

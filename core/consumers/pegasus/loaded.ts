@@ -5,7 +5,7 @@
  * A connection to one of the two ensembles settles it. Without one, config.ini does, unless it has changed since the
  * process began. A meta reads that file only when it starts.
  */
-import type { HostAccess } from "../../transports/contract";
+import type { Host } from "../../transports/contract";
 import { connectionsOfProcesses, listenersOn } from "../../transports/sockets";
 import { readSettings } from "./config";
 import { sidesInList } from "./users-config";
@@ -29,7 +29,7 @@ export interface Loaded {
 }
 
 /** Undefined if no meta runs. @throws HostUnreachable */
-export async function observeLoaded(host: HostAccess, meta: MetaBetween): Promise<Loaded | undefined> {
+export async function observeLoaded(host: Host, meta: MetaBetween): Promise<Loaded | undefined> {
   const pids = (await listenersOn({ host, port: meta.port })).map(({ pid }) => pid);
   if (pids.length === 0) return undefined;
   // The file is read before its age, so that a change in between counts as a change.

@@ -9,7 +9,8 @@ import { setTimeout as pause } from "node:timers/promises";
 import { MigrationError, type Problem } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import { folderOf } from "../../journal/folder";
-import type { HostAccess, World } from "../../transports/contract";
+import type { Host } from "../../transports/contract";
+import type { RuntimeContext } from "../../zookeeper/runtime";
 import { isFree, stopServer } from "../../zookeeper/service/stop-server";
 import { readSettings } from "./config";
 import * as restart from "./restart-command";
@@ -35,8 +36,8 @@ export interface MetaService {
 
 /** A meta server on its host. */
 export interface Meta<Args = MetaService> {
-  readonly world: Pick<World, "migration" | "ending">;
-  readonly host: HostAccess;
+  readonly runtime: Pick<RuntimeContext, "migration" | "ending">;
+  readonly host: Host;
   readonly args: Args;
 }
 
@@ -46,7 +47,7 @@ type MetaAtPort = Meta<Pick<MetaService, "port">>;
 export const COMES_BACK = `its host starts it again if this program is silent for ${restart.PATIENCE_SECONDS} s`;
 
 /** Looks for the programs that a start, and the look at a process, need on the host. */
-export async function checkTools(host: HostAccess): Promise<Problem[]> {
+export async function checkTools(host: Host): Promise<Problem[]> {
   const script = 'for tool; do command -v "$tool" > /dev/null || echo "$tool"; done';
   const { stdout } = await host.script(script, ["setsid", "flock", "timeout", "getconf"]);
   const missing = stdout.split("\n").filter(Boolean);
@@ -115,7 +116,7 @@ export async function readCameBackWith(meta: MetaAtPort): Promise<string | undef
 async function keepHolding(meta: Meta): Promise<void> {
   try {
     do await pause(HOLD_EVERY_MS, undefined, { ref: false });
-    while (!meta.world.ending.aborted && (await tell(meta, "hold again")) === "waits");
+    while (!meta.runtime.ending.aborted && (await tell(meta, "hold again")) === "waits");
   } catch {
     // The host no longer hears us, so it starts the meta. The next look finds that, or reports the host.
   }
@@ -148,6 +149,6 @@ function throwFailure({ host, args }: Meta, said: string): void {
 }
 
 /** The port may come from a journal, so it is made a number. */
-function folderFor({ world, args }: MetaAtPort): string {
-  return `${folderOf(world.migration)}/meta-${Math.trunc(args.port)}`;
+function folderFor({ runtime, args }: MetaAtPort): string {
+  return `${folderOf(runtime.migration)}/meta-${Math.trunc(args.port)}`;
 }

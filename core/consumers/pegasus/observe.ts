@@ -7,7 +7,7 @@ import { namesOf } from "../../arguments/hosts";
 import type { Problem } from "../../engine/errors";
 import { MigrationError } from "../../engine/errors";
 import { checkReplace } from "../../journal/replaceable";
-import type { World } from "../../transports/contract";
+import type { RuntimeContext } from "../../zookeeper/runtime";
 import { addressOf } from "../../zookeeper/args";
 import type { Ensemble } from "../../zookeeper/ensemble";
 import type { ConsumerMove } from "../driver";
@@ -83,21 +83,21 @@ export interface FromJournal {
 }
 
 export async function observePegasus(
-  world: World,
+  runtime: RuntimeContext,
   consumer: PegasusArgs,
   { from, newest, fencedBy, record }: FromJournal,
 ): Promise<PegasusFacts> {
-  const metas = await observeMetas(world, consumer);
+  const metas = await observeMetas(runtime, consumer);
   const shell = shellPlace(consumer, metas);
-  const cluster = await observeCluster(world, shell, metas);
+  const cluster = await observeCluster(runtime, shell, metas);
   const seen = typeof cluster === "string" ? undefined : cluster;
   const root = consumer.clusterRoot ?? seen?.info.zookeeperRoot ?? record?.root;
   const configured = metas.find((meta) => meta.config);
   const config = configured?.config;
   const lease = leaseIn(config);
   const leases =
-    seen && configured ? await observeLeases(world.host(configured.name), seen.nodes, lease) : [lease];
-  const settings = seen && (await observeSettings(world, shell, seen.apps));
+    seen && configured ? await observeLeases(runtime.host(configured.name), seen.nodes, lease) : [lease];
+  const settings = seen && (await observeSettings(runtime, shell, seen.apps));
   // Only for a recovery: a copy takes everything along, and clients may be waiting.
   const left =
     consumer.method === "recover" && root !== undefined && config
@@ -126,14 +126,14 @@ function shellPlace(consumer: PegasusArgs, metas: readonly MetaFacts[]): ShellPl
   return placeOf(consumer, asked, metas.find((meta) => meta.unreachable === undefined)?.name);
 }
 
-export function observeMetas(world: World, consumer: PegasusArgs): Promise<MetaFacts[]> {
-  return Promise.all(namesOf(consumer.metas).map((name) => observeMeta(world, consumer, name)));
+export function observeMetas(runtime: RuntimeContext, consumer: PegasusArgs): Promise<MetaFacts[]> {
+  return Promise.all(namesOf(consumer.metas).map((name) => observeMeta(runtime, consumer, name)));
 }
 
-async function observeMeta(world: World, consumer: PegasusArgs, name: string): Promise<MetaFacts> {
+async function observeMeta(runtime: RuntimeContext, consumer: PegasusArgs, name: string): Promise<MetaFacts> {
   const address = addressOf(consumer.metas, name);
   try {
-    const host = world.host(name);
+    const host = runtime.host(name);
     const [config, ofFile, ofTools, hostNames] = await Promise.all([
       host.readFile(consumer.configPath),
       checkReplace(host, consumer.configPath),
@@ -144,7 +144,7 @@ async function observeMeta(world: World, consumer: PegasusArgs, name: string): P
     const said = hostNames.stdout.split("\n").map((line) => line.trim());
     const names = [name, address, config && explicitNameOf(config), ...said].filter((one) => one);
     const obstacles = [...ofFile, ...ofTools];
-    const comesBack = await isComingBack({ world, host, args: { port } });
+    const comesBack = await isComingBack({ runtime, host, args: { port } });
     return {
       name,
       address,
@@ -164,12 +164,12 @@ async function observeMeta(world: World, consumer: PegasusArgs, name: string): P
 
 /** The cluster as the leading meta reports it, or the reason why there is no answer. */
 export async function observeCluster(
-  world: World,
+  runtime: RuntimeContext,
   shell: ShellPlace,
   metas: readonly Pick<MetaFacts, "name" | "names">[],
 ): Promise<ClusterState | string> {
   try {
-    const answer = await askShell(world, shell, LOOK_AT_CLUSTER);
+    const answer = await askShell(runtime, shell, LOOK_AT_CLUSTER);
     if (!answer.ok) return formatShellFailure(answer.failure);
     const leads = answer.value.info.primaryMetaServer;
     const primary = metas.find((meta) => leads !== undefined && meta.names.includes(leads))?.name;

@@ -31,14 +31,14 @@ export async function refuseOverwriting(
   metas: readonly MetaPort[],
 ): Promise<void> {
   const {
-    world,
+    runtime,
     consumer,
     from,
     to,
     params: { copiesOver, since },
   } = context;
   if (!copiesOver) return;
-  const running = await findMetasOn(world, metas, {
+  const running = await findMetasOn(runtime, metas, {
     ...joinedEnsemble(context),
     consumer: consumer.name,
     since,

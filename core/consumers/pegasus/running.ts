@@ -1,6 +1,7 @@
 /** Finds out which meta servers run. We ask their hosts, since asking a stopped meta ends only with a time-out. */
 import { HostUnreachable, ifDeclared, UnknownHost } from "../../engine/errors";
-import type { HostAccess, World } from "../../transports/contract";
+import type { Host } from "../../transports/contract";
+import type { RuntimeContext } from "../../zookeeper/runtime";
 import { accepts } from "../../transports/sockets";
 import { isFree } from "../../zookeeper/service/stop-server";
 
@@ -11,9 +12,9 @@ export interface MetaPort {
 }
 
 /** Whether no meta runs. A meta that was removed from the arguments counts as down. */
-export async function allDown(world: World, metas: readonly MetaPort[]): Promise<boolean> {
+export async function allDown(runtime: RuntimeContext, metas: readonly MetaPort[]): Promise<boolean> {
   const findings = await Promise.all(
-    metas.map(({ name, port }) => ifDeclared(async () => isFree({ host: world.host(name), port }))),
+    metas.map(({ name, port }) => ifDeclared(async () => isFree({ host: runtime.host(name), port }))),
   );
   return findings.every((observation) => observation?.done ?? true);
 }
@@ -23,22 +24,22 @@ export async function allDown(world: World, metas: readonly MetaPort[]): Promise
  * if they answer to another meta's host. Without this the shell would try for minutes to reach a stopped meta.
  */
 export async function thatMayAnswer<M extends MetaPort & { readonly names: readonly string[] }>(
-  world: World,
+  runtime: RuntimeContext,
   metas: readonly M[],
 ): Promise<readonly M[]> {
-  const states = await Promise.all(metas.map((meta) => stateOf(world, meta)));
+  const states = await Promise.all(metas.map((meta) => stateOf(runtime, meta)));
   const running = metas.filter((_, at) => states[at] === "runs");
   if (running.length > 0) return running;
   const unseen = metas.filter((_, at) => states[at] === "out of reach");
   const witness = metas.find((_, at) => states[at] === "stopped");
   if (!witness) return unseen;
-  const answers = await Promise.all(unseen.map((meta) => answersTo(world.host(witness.name), meta)));
+  const answers = await Promise.all(unseen.map((meta) => answersTo(runtime.host(witness.name), meta)));
   return unseen.filter((_, at) => answers[at]);
 }
 
 /** @param names `host:port`; the host may know the meta by any of them */
 async function answersTo(
-  host: HostAccess,
+  host: Host,
   { port, names }: { readonly port: number; readonly names: readonly string[] },
 ): Promise<boolean> {
   const addresses = names.map((name) => name.slice(0, name.lastIndexOf(":")));
@@ -48,11 +49,11 @@ async function answersTo(
 }
 
 async function stateOf(
-  world: World,
+  runtime: RuntimeContext,
   { name, port }: MetaPort,
 ): Promise<"runs" | "stopped" | "out of reach" | "not declared"> {
   try {
-    return (await isFree({ host: world.host(name), port })).done ? "stopped" : "runs";
+    return (await isFree({ host: runtime.host(name), port })).done ? "stopped" : "runs";
   } catch (error) {
     if (error instanceof UnknownHost) return "not declared";
     if (error instanceof HostUnreachable) return "out of reach";

@@ -12,7 +12,8 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { namesOf } from "../../arguments/hosts";
 import { CommandFailed, HostUnreachable, UnknownHost } from "../../engine/errors";
-import type { HostAccess, RunResult, World } from "../../transports/contract";
+import type { Host, RunResult } from "../../transports/contract";
+import type { RuntimeContext } from "../../zookeeper/runtime";
 import { quote } from "../../transports/quote";
 import type { PegasusArgs } from "./args";
 import type { ShellAnswer } from "./read/answer";
@@ -79,12 +80,12 @@ interface Question<T> {
  * answer
  */
 export async function askShell<T>(
-  world: World,
+  runtime: RuntimeContext,
   place: ShellPlace,
   question: Question<T>,
 ): Promise<ShellAnswer<T>> {
   for (let tried = 1; ; tried++) {
-    const answer = await askShellOnce(world, place, question);
+    const answer = await askShellOnce(runtime, place, question);
     const isVerdict =
       answer.ok || answer.failure.kind !== "server-error" || !NO_VERDICT.includes(answer.failure.code);
     if (isVerdict || tried === TRIES) return answer;
@@ -93,13 +94,13 @@ export async function askShell<T>(
 }
 
 export async function askShellOnce<T>(
-  world: World,
+  runtime: RuntimeContext,
   place: ShellPlace,
   question: Question<T>,
 ): Promise<ShellAnswer<T>> {
   const { metas } = place;
   const wanted = metas.filter(({ name }) => question.through === undefined || name === question.through);
-  const asked = await thatMayAnswer(world, wanted);
+  const asked = await thatMayAnswer(runtime, wanted);
   if (asked.length === 0) return { ok: false, failure: { kind: "nobody-to-ask" } };
   const run = withoutMetas(
     place.run,
@@ -107,7 +108,7 @@ export async function askShellOnce<T>(
   );
   const { timeoutSeconds = ANSWER_WITHIN_SECONDS } = question;
   return readShell(
-    await runScript(world, place, { run: scriptOf(run, question), timeoutSeconds }),
+    await runScript(runtime, place, { run: scriptOf(run, question), timeoutSeconds }),
     question.read,
   );
 }
@@ -134,16 +135,16 @@ export function withoutMetas(run: string, metas: readonly Pick<AskedMeta, "names
 }
 
 async function runScript(
-  world: World,
+  runtime: RuntimeContext,
   place: ShellPlace,
   script: { readonly run: string; readonly timeoutSeconds: number },
 ): Promise<RunResult> {
   if (place.on !== undefined) {
-    const host = await firstOf(world, [place.on, ...(place.others ?? [])]);
+    const host = await firstOf(runtime, [place.on, ...(place.others ?? [])]);
     return host.command(script.run, [], { accept: "any", timeoutMs: script.timeoutSeconds * 1000 });
   }
   try {
-    return await world.command(script);
+    return await runtime.command(script);
   } catch (error) {
     // As on a host, the shell's output says why it ended.
     if (error instanceof CommandFailed) return { code: error.exitCode, stdout: error.output, stderr: "" };
@@ -156,11 +157,11 @@ async function runScript(
  * Pegasus may have received it.
  * @throws HostUnreachable if no host can be reached, or none is declared any more
  */
-async function firstOf(world: World, names: readonly string[]): Promise<HostAccess> {
+async function firstOf(runtime: RuntimeContext, names: readonly string[]): Promise<Host> {
   const found: string[] = [];
   for (const name of names) {
     try {
-      const host = world.host(name);
+      const host = runtime.host(name);
       await host.script("true");
       return host;
     } catch (error) {

@@ -10,7 +10,7 @@
 import { z } from "zod";
 import { MigrationError } from "../../engine/errors";
 import { folderOf, makeFolder } from "../../journal/folder";
-import type { World } from "../../transports/contract";
+import type { RuntimeContext } from "../../zookeeper/runtime";
 import { formatShellFailure, type ShellFailure } from "./read/answer";
 import type { App } from "./read/apps";
 import { envsSchema, getAppEnvs, parseJson, type Envs } from "./read/envs";
@@ -42,25 +42,32 @@ export interface SettingsPlace {
   readonly metas: readonly { readonly name: string }[];
 }
 
-export function settingsPath({ migration }: World, { consumer }: SettingsPlace): string {
+export function settingsPath({ migration }: RuntimeContext, { consumer }: SettingsPlace): string {
   return `${folderOf(migration)}/${consumer}-tables.json`;
 }
 
-export async function saveSettings(world: World, place: SettingsPlace, saved: SavedSettings): Promise<void> {
+export async function saveSettings(
+  runtime: RuntimeContext,
+  place: SettingsPlace,
+  saved: SavedSettings,
+): Promise<void> {
   const text = `${JSON.stringify(saved, undefined, 2)}\n`;
   await Promise.all(
     place.metas.map(async ({ name }) => {
-      await makeFolder(world.host(name), world.migration);
-      await world.host(name).writeFile(settingsPath(world, place), text, { mode: "0600" });
+      await makeFolder(runtime.host(name), runtime.migration);
+      await runtime.host(name).writeFile(settingsPath(runtime, place), text, { mode: "0600" });
     }),
   );
 }
 
 /** Undefined if no meta's host has the file. @throws MigrationError if it is damaged */
-export async function loadSettings(world: World, place: SettingsPlace): Promise<SavedSettings | undefined> {
-  const path = settingsPath(world, place);
+export async function loadSettings(
+  runtime: RuntimeContext,
+  place: SettingsPlace,
+): Promise<SavedSettings | undefined> {
+  const path = settingsPath(runtime, place);
   for (const { name } of place.metas) {
-    const file = await world.host(name).readFile(path);
+    const file = await runtime.host(name).readFile(path);
     if (!file) continue;
     const saved = parseJson(savedSchema, file.toString("utf8"));
     if (saved) return saved;
@@ -82,7 +89,7 @@ const TABLES_PER_RUN = 200;
  * @returns the reason if there is no answer
  */
 export async function observeSettings(
-  world: World,
+  runtime: RuntimeContext,
   shell: ShellPlace,
   apps: readonly App[],
 ): Promise<TableSettings[] | string> {
@@ -91,7 +98,7 @@ export async function observeSettings(
   const envs: Envs[] = [];
   while (envs.length < asked.length) {
     const names = asked.slice(envs.length, envs.length + TABLES_PER_RUN).map(({ name }) => name);
-    const answer = await askShell(world, shell, getAppEnvs(names));
+    const answer = await askShell(runtime, shell, getAppEnvs(names));
     if (!answer.ok) return `get_app_envs: ${formatWithoutEnvs(answer.failure)}`;
     envs.push(...answer.value);
   }

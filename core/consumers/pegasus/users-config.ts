@@ -1,6 +1,6 @@
 /** Finds a meta's config.ini as the user had it on the source. It may use host names, or name only some servers. */
 import { readOriginal, type NamedSides } from "../../journal/originals";
-import type { HostAccess } from "../../transports/contract";
+import type { Host } from "../../transports/contract";
 import { sidesNamed } from "../../zookeeper/named-servers";
 import { readSettings } from "./config";
 
@@ -11,7 +11,7 @@ import { readSettings } from "./config";
  * @param options `servers` and `left`: the servers that the rollback joins and leaves
  */
 export async function readUsersConfig(
-  host: HostAccess,
+  host: Host,
   migration: string,
   options: { readonly path: string; readonly servers: string; readonly left: string },
 ): Promise<Buffer | undefined> {
@@ -29,7 +29,7 @@ export async function readUsersConfig(
 
 /** Which ensembles a `hosts_list` names, with names resolved on the meta's host. */
 export function sidesInList(
-  host: HostAccess,
+  host: Host,
   hostsList: string,
   { servers, left }: { readonly servers: string; readonly left: string },
 ): Promise<NamedSides> {

@@ -6,7 +6,7 @@
  */
 import { MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
-import type { World } from "../../transports/contract";
+import type { RuntimeContext } from "../../zookeeper/runtime";
 import { namesEnsemble, type JoinedEnsemble } from "./joined-ensemble";
 import { observeLoaded } from "./loaded";
 import { observeCluster } from "./observe";
@@ -64,18 +64,18 @@ export type ClusterVerification = {
  * tables
  */
 export async function verifyCluster(
-  world: World,
+  runtime: RuntimeContext,
   expected: Expected,
   { workedSince }: { readonly workedSince: boolean },
 ): Promise<Observation<ClusterVerification>> {
-  const wrong = await metasWrong(world, expected);
+  const wrong = await metasWrong(runtime, expected);
   if (wrong.length > 0) return { done: false, found: wrong.join("; ") };
-  const cluster = await observeCluster(world, expected.shell, []);
+  const cluster = await observeCluster(runtime, expected.shell, []);
   if (typeof cluster === "string") return { done: false, found: cluster };
   // The leading meta reports the list in its own file, and each file may name the servers in its own way.
   const namesThem = await Promise.all(
     expected.metas.map(({ name }) =>
-      namesEnsemble(cluster.info.zookeeperHosts, expected, { world, host: world.host(name) }),
+      namesEnsemble(cluster.info.zookeeperHosts, expected, { runtime, host: runtime.host(name) }),
     ),
   );
   const before = expected.record;
@@ -92,7 +92,7 @@ export async function verifyCluster(
   const apps = cluster.apps.filter(
     (app) => !returned.has(app.id) && ((before.older !== true && !workedSince) || known.has(app.id)),
   );
-  const settings = expected.mayChange === true ? undefined : await loadSettings(world, expected);
+  const settings = expected.mayChange === true ? undefined : await loadSettings(runtime, expected);
   const saved = settings?.isCurrent ? settings.tables : undefined;
   // A recovery restores the names that the tables had when the metas stopped, which was after the record.
   const names = new Map(saved?.map(({ id, name }) => [id, name]));
@@ -109,7 +109,7 @@ export async function verifyCluster(
     ...findUnhealthy(live),
   ];
   if (found.length > 0) return { done: false, found: found.slice(0, 5).join("; ") };
-  const changed = saved ? await checkSettings(world, expected, { saved, apps: live }) : [];
+  const changed = saved ? await checkSettings(runtime, expected, { saved, apps: live }) : [];
   if (changed.length > 0) return { done: false, found: changed.join("; ") };
   const skipped =
     expected.mayChange === true ? "acceptLost is set" : "no meta could be asked for them before";
@@ -131,13 +131,13 @@ function levelFor({ level, freezed }: ClusterRecord, inForce: MetaLevel): MetaLe
   return freezed && inForce === "freezed" ? inForce : level;
 }
 
-async function metasWrong(world: World, expected: Expected): Promise<string[]> {
+async function metasWrong(runtime: RuntimeContext, expected: Expected): Promise<string[]> {
   const answers = await Promise.all(
     expected.metas.map(async ({ name, port }) => {
-      const host = world.host(name);
+      const host = runtime.host(name);
       const loaded = await observeLoaded(host, { ...expected, port });
       if (!loaded) return [`${name} does not run`];
-      if (!(await namesEnsemble(loaded.hostsList, expected, { world, host })))
+      if (!(await namesEnsemble(loaded.hostsList, expected, { runtime, host })))
         return [`${name} runs with hosts_list ${loaded.hostsList}`];
       return loaded.recover ? [`${name} runs with recover_from_replica_server = true`] : [];
     }),
@@ -147,13 +147,13 @@ async function metasWrong(world: World, expected: Expected): Promise<string[]> {
 
 /** `ls` says only how many envs a table has, so the leading meta is asked for their values. */
 async function checkSettings(
-  world: World,
+  runtime: RuntimeContext,
   expected: Expected,
   { saved, apps }: { readonly saved: readonly TableSettings[]; readonly apps: readonly App[] },
 ): Promise<string[]> {
-  const now = await observeSettings(world, expected.shell, apps);
+  const now = await observeSettings(runtime, expected.shell, apps);
   if (typeof now === "string") return [now];
   const changed = findChangedSettings(saved, now).slice(0, 5);
   if (changed.length === 0) return [];
-  return [...changed, `the values of before are in ${settingsPath(world, expected)} on each meta's host`];
+  return [...changed, `the values of before are in ${settingsPath(runtime, expected)} on each meta's host`];
 }

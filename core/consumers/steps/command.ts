@@ -62,7 +62,7 @@ export const userCommand = defineCommandStep({
   observe: runsOnce("it succeeded", "not run by this process"),
   async apply(context) {
     const command = commandOf(context);
-    const { code, stdout } = await context.world.command(command);
+    const { code, stdout } = await context.runtime.command(command);
     const { expect } = command;
     if (expect === undefined) return { exitCode: code };
     // Only the part of the output that matched is kept. The rest is the user's own.
@@ -70,12 +70,12 @@ export const userCommand = defineCommandStep({
     return { exitCode: code, expected: `/${expect}/`, matched };
   },
   // If one command fails, run the others too: a host that is gone must not keep the writers of other hosts paused.
-  async undo({ world, consumer, params, say }) {
+  async undo({ runtime, consumer, params, say }) {
     if (params.list !== "pause" || params.index > 0) return;
     const failures: Error[] = [];
     for (const command of commandsIn({ consumer }, "resume")) {
       try {
-        await world.command(command);
+        await runtime.command(command);
       } catch (error) {
         if (!(error instanceof MigrationError)) throw error;
         const isGone = command.on !== undefined && isTakenOut(error, command.on);

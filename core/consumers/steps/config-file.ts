@@ -188,6 +188,6 @@ function contentOf(file: FoundFile): Buffer {
   throw new Refusal([missingFile(file)]);
 }
 
-function storedAs({ host, world: { migration } }: OnHost, { path }: ConfigFile): EditedFile {
+function storedAs({ host, runtime: { migration } }: OnHost, { path }: ConfigFile): EditedFile {
   return { host, migration, path };
 }

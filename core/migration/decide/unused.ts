@@ -9,8 +9,8 @@ import type { Context } from "../context";
  * part, it serves others too. Then only the declared consumers count, and none of them was repointed.
  */
 export async function isUnused(context: Context): Promise<boolean> {
-  const { world, desired, history } = context;
-  const target = world.ensemble("target");
+  const { runtime, desired, history } = context;
+  const target = runtime.ensemble("target");
   const work = await Promise.all(
     desired.consumers.map((consumer) => mayHaveWritten(context, consumer, "target")),
   );

@@ -21,8 +21,8 @@ export const markFinalized = defineServerStep({
     const done = (await host.readFile(FINALIZED_MARK)) !== undefined;
     return { done, found: done ? "marked" : "not marked" };
   },
-  async apply({ world, host }) {
-    const mark = { migration: world.migration, journal: folderOf(world.migration) };
+  async apply({ runtime, host }) {
+    const mark = { migration: runtime.migration, journal: folderOf(runtime.migration) };
     await host.writeFile(FINALIZED_MARK, `${JSON.stringify(mark)}\n`, { mode: "0600" });
   },
 });

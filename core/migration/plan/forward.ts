@@ -29,19 +29,19 @@ import { askedRoute, chooseRoute } from "../route";
 /** A server that has lost its session needs seconds to find an ensemble that serves again. */
 const WELL_AGAIN_MS = 60_000;
 
-/** Looks at the world before a move forward. The target need not exist yet. */
+/** Observes the hosts before a move forward. The target need not exist yet. */
 export async function observeForward(context: Context): Promise<ForwardFacts> {
-  const { world, desired } = context;
+  const { runtime, desired } = context;
   const fenced = stillFenced(context);
   const consumers = await observeWorking(context, fenced);
   // This comes after the consumers. While we wait for them, other clients find the source again too.
-  const source = world.ensemble("source");
-  const target = world.ensemble("target");
+  const source = runtime.ensemble("source");
+  const target = runtime.ensemble("target");
   const [ensemble, onTarget] = await Promise.all([observeEnsemble(source), observeEnsemble(target)]);
   const [clients, ways, crossReferences] = await Promise.all([
-    observeClients(world, desired, source),
-    observeReachability(world, desired),
-    findCrossReferences(world, ensemble, target),
+    observeClients(runtime, desired, source),
+    observeReachability(runtime, desired),
+    findCrossReferences(runtime, ensemble, target),
   ]);
   const claims = await checkBeforeMove(context, { source: ensemble, target: onTarget }, clients);
   return {
@@ -54,7 +54,7 @@ export async function observeForward(context: Context): Promise<ForwardFacts> {
     fenced,
     clients,
     foreign: foreignClients(ensemble, clients),
-    commands: await checkCommands(world, desired),
+    commands: await checkCommands(runtime, desired),
   };
 }
 

@@ -44,7 +44,7 @@ export interface Brief {
 
 /** @throws Refusal if the target could not load the data */
 export async function reviewForward(
-  context: Pick<Context, "world" | "desired"> & Chosen,
+  context: Pick<Context, "runtime" | "desired"> & Chosen,
   facts: ForwardFacts,
   plan: Plan,
 ): Promise<{ readonly review: Review; readonly brief: Brief }> {
@@ -66,7 +66,7 @@ export async function reviewForward(
       ...warnOfClientLimit(facts, desired),
       ...(source.servers.length === 1 && target.servers.length > 1 ? [NEEDS_TARGET] : []),
       ...warnOfSharedSource(desired, route),
-      ...(await warnOfManaged(context.world, facts, !route.fromKeepsServing)),
+      ...(await warnOfManaged(context.runtime, facts, !route.fromKeepsServing)),
     ],
     files: checksumsOf(consumers.flatMap(({ files = [] }) => files)),
     steps: describeSteps(plan),

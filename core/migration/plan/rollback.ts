@@ -24,15 +24,15 @@ export async function planRollback(
   context: Context,
   mayFollow = true,
 ): Promise<{ plan: Plan; route: Route; consumers: ConsumerState[] }> {
-  const { world, desired, history } = context;
+  const { runtime, desired, history } = context;
   const forward = forwardRoute(history);
   const wanted = rollbackRoute(desired, forward);
   const contradictions = checkRollbackRoute(wanted, forward);
   if (contradictions.length > 0) throw new Refusal(contradictions);
-  const [from, to] = [world.ensemble("target"), world.ensemble("source")];
+  const [from, to] = [runtime.ensemble("target"), runtime.ensemble("source")];
   const [target, source, consumers] = await Promise.all([
-    observeEnsemble(world.ensemble("target")),
-    observeEnsemble(world.ensemble("source")),
+    observeEnsemble(runtime.ensemble("target")),
+    observeEnsemble(runtime.ensemble("source")),
     observeConsumers(context, "source"),
   ]);
   const back = await STRATEGIES[wanted.strategy].observeRollback(context, { source, target });
@@ -41,7 +41,7 @@ export async function planRollback(
     ...back.problems,
     ...(movesAll(route) ? await checkBeforeRollback(context, { source, target }) : []),
     ...consumers.flatMap((one) => checkConsumer(moveOf(desired, one, route), false)),
-    ...(await checkCommands(world, desired)),
+    ...(await checkCommands(runtime, desired)),
   ];
   if (problems.length > 0) throw new Refusal(problems);
   const move = { desired, route, from, to: back.source };
@@ -53,13 +53,13 @@ export async function planRollback(
  * @throws Refusal for each of them, unless the user accepts it
  */
 export async function refuseNewClients({
-  world,
+  runtime,
   desired,
-}: Pick<Context, "world" | "desired">): Promise<void> {
-  const target = world.ensemble("target");
+}: Pick<Context, "runtime" | "desired">): Promise<void> {
+  const target = runtime.ensemble("target");
   const [facts, clients] = await Promise.all([
     observeEnsemble(target),
-    observeClients(world, desired, target),
+    observeClients(runtime, desired, target),
   ]);
   const problems = checkForeign(desired, foreignClients(facts, clients), "target");
   if (problems.length > 0) throw new Refusal(problems);

@@ -4,7 +4,8 @@
  */
 import { onEach } from "../../arguments/hosts";
 import { MigrationError, type Problem } from "../../engine/errors";
-import type { UserCommand, World } from "../../transports/contract";
+import type { UserCommand } from "../../transports/contract";
+import type { RuntimeContext } from "../../zookeeper/runtime";
 import { quote } from "../../transports/quote";
 import type { ExistingArgs } from "../../zookeeper/args";
 import { declaredBy } from "../../consumers/drivers";
@@ -17,13 +18,13 @@ interface Planned extends Pick<UserCommand, "run" | "on"> {
   readonly where: string;
 }
 
-export async function checkCommands(world: World, desired: MigrationArgs): Promise<Problem[]> {
+export async function checkCommands(runtime: RuntimeContext, desired: MigrationArgs): Promise<Problem[]> {
   const commands = commandsOf(desired);
   const places = [...new Set(commands.map(({ on }) => on))];
   const missing = await Promise.all(
     places.map((place) =>
       lookOn(
-        world,
+        runtime,
         place,
         commands.filter(({ on }) => on === place),
       ),
@@ -74,7 +75,7 @@ interface Missing extends Planned {
 }
 
 async function lookOn(
-  world: World,
+  runtime: RuntimeContext,
   on: string | undefined,
   commands: readonly Planned[],
 ): Promise<Missing[]> {
@@ -83,7 +84,7 @@ async function lookOn(
     return [`number=${index}`, ...tries].join(" && ");
   });
   try {
-    const { stdout } = await world.command({ run: `${LOOK}\n${looks.join("\n")}\ntrue`, on });
+    const { stdout } = await runtime.command({ run: `${LOOK}\n${looks.join("\n")}\ntrue`, on });
     return stdout.split("\n").flatMap((line) => {
       const [, index, why = ""] = /^(\d+) (.*)$/.exec(line) ?? [];
       const command = commands[Number(index)];

@@ -19,9 +19,9 @@ export async function checkBeforeMove(
   ensembles: Ensembles,
   clients: ForwardFacts["clients"],
 ): Promise<Problem[]> {
-  const { world, desired, history } = context;
-  const source = world.ensemble("source");
-  const target = world.ensemble("target");
+  const { runtime, desired, history } = context;
+  const source = runtime.ensemble("source");
+  const target = runtime.ensemble("target");
   const replaces = movesAll(askedRoute(desired, "target"));
   const isOurs = holdsOurCopy(history, ensembles.target);
   const problems = await Promise.all([
@@ -42,11 +42,11 @@ export async function checkBeforeRollback(context: Context, ensembles: Ensembles
 }
 
 async function checkStoppable(
-  { world }: Context,
+  { runtime }: Context,
   ensembles: Ensembles,
   side: keyof Ensembles,
 ): Promise<Problem[]> {
-  const ensemble = world.ensemble(side);
+  const ensemble = runtime.ensemble(side);
   const problems = await Promise.all([
     checkVisible(ensemble, ensembles[side]),
     checkMembers(ensemble, ensembles[side], { onlyUndeclared: true }),

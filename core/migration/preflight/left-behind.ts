@@ -5,7 +5,7 @@
 import type { Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
-import type { HostAccess } from "../../transports/contract";
+import type { Host } from "../../transports/contract";
 import { type Server, formatServers } from "../../zookeeper/ensemble";
 import { epochOf } from "../../zookeeper/files/zxid-order";
 import { followOrigin } from "../../zookeeper/live/follow-step";
@@ -34,15 +34,15 @@ export function lastCopied(history: History, side: ActiveSide): Since | undefine
  * @returns what clients have written there since it was left; undefined if that cannot be told
  */
 export async function writesSinceLeft(
-  { world, history }: Context,
+  { runtime, history }: Context,
   side: ActiveSide,
 ): Promise<readonly string[] | undefined> {
   const observers = side === "source" ? earlierMove(history.lastMoveTo("target"))?.observers : [];
-  const ensemble = world.ensemble(side).with({ observers });
+  const ensemble = runtime.ensemble(side).with({ observers });
   const { dataDir, dataLogDir } = ensemble;
   const unfinished = history.pendingMove ?? history.standby;
   const own = lastCopied(history, side);
-  const read = async (host: HostAccess) => {
+  const read = async (host: Host) => {
     if (unfinished && (await hasBackup(host, { dataDir, dataLogDir, run: unfinished.id }))) {
       // This is a copy of ours. The server's own files were checked before they were backed up.
       return changesInCopy(ensemble.server(host.name), unfinished);
@@ -68,7 +68,7 @@ export async function checkReplaced(context: Context, side: ActiveSide): Promise
   return [
     {
       code: "writes-would-be-replaced",
-      where: formatServers(context.world.ensemble(side)),
+      where: formatServers(context.runtime.ensemble(side)),
       found: formatWrites(changes, side),
       expected: `a ${side} as it was left: the move replaces its data`,
       fix:

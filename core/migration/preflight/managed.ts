@@ -3,12 +3,12 @@
  * addresses back into a consumer's file, and try to start the old servers.
  */
 import { ifReachable } from "../../engine/errors";
-import type { World } from "../../transports/contract";
+import type { RuntimeContext } from "../../zookeeper/runtime";
 import type { ForwardFacts } from "../strategies/strategy";
 
 /** @param stopsSource whether the move stops the old servers */
 export async function warnOfManaged(
-  world: World,
+  runtime: RuntimeContext,
   { ensemble, consumers }: Pick<ForwardFacts, "ensemble" | "consumers">,
   stopsSource: boolean,
 ): Promise<string[]> {
@@ -18,8 +18,8 @@ export async function warnOfManaged(
     path: seen?.configPath ?? "",
   }));
   const [files, servers] = await Promise.all([
-    managed(world, edited),
-    managed(world, stopsSource ? stopped : []),
+    managed(runtime, edited),
+    managed(runtime, stopsSource ? stopped : []),
   ]);
   return [
     ...files.map(
@@ -36,10 +36,13 @@ export async function warnOfManaged(
 const SEE = "(docs/runbook.md, Configuration management)";
 
 /** @returns `ck1, ck2: /etc/metrika.xml looks managed (a comment names Puppet)`, once for the same finding */
-async function managed(world: World, files: readonly { host: string; path: string }[]): Promise<string[]> {
+async function managed(
+  runtime: RuntimeContext,
+  files: readonly { host: string; path: string }[],
+): Promise<string[]> {
   const found = await Promise.all(
     files.map(async ({ host, path }) => {
-      const signs = signsIn((await ifReachable(world.host(host).script(SIGNS, [path])))?.stdout ?? "");
+      const signs = signsIn((await ifReachable(runtime.host(host).script(SIGNS, [path])))?.stdout ?? "");
       return {
         host,
         what: signs.length > 0 ? `${path || "ZooKeeper"} looks managed (${signs.join(", ")})` : "",

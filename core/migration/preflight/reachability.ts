@@ -6,7 +6,7 @@
  * If nobody listens on a port yet, the answer is "refused". This shows that the port can be reached.
  */
 import { defineProblem, type Problem } from "../../engine/errors";
-import type { World } from "../../transports/contract";
+import type { RuntimeContext } from "../../zookeeper/runtime";
 import { formatEndpoint } from "../../transports/contract";
 import { tryPort, type Dialled } from "../../zookeeper/client/try-port";
 import type { Server } from "../../zookeeper/ensemble";
@@ -20,10 +20,10 @@ export interface Reachability {
 }
 
 export async function observeReachability(
-  world: World,
+  runtime: RuntimeContext,
   { consumers }: Pick<MigrationArgs, "consumers">,
 ): Promise<Reachability> {
-  const { servers } = world.ensemble("target");
+  const { servers } = runtime.ensemble("target");
   const there = await Promise.all(servers.map(stateOf));
   const hosts = [...new Set(consumers.flatMap(clientsOf).map(({ name }) => name))];
   const tried = await Promise.all(hosts.map((name) => tryFrom(name)));
@@ -35,7 +35,7 @@ export async function observeReachability(
   async function tryFrom(name: string): Promise<Reachability> {
     const dials = await Promise.all(
       servers.map(async ({ address, endpoint: { port } }, at) => {
-        const server = { host: world.host(name), port, address };
+        const server = { host: runtime.host(name), port, address };
         const dialled = await tryPort(server);
         return { ...dialled, to: formatEndpoint(server), isShut: isShut(dialled.kind, there[at]) };
       }),

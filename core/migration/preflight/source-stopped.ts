@@ -1,7 +1,7 @@
 /** Checks in every preview after a move that nobody has enabled the old ensemble again. */
 import { ifReachable, type Problem } from "../../engine/errors";
 import { isPastReturn } from "../../engine/execute";
-import { isLed } from "../../zookeeper/ask";
+import { isLed } from "../../zookeeper/status";
 import type { ServerStatus } from "../../zookeeper/ensemble";
 import { isPortClosed } from "../../zookeeper/live/port-rule";
 import { stopAgainByHand } from "../../zookeeper/snapshot/stayed-fenced";
@@ -12,14 +12,14 @@ import { formatWrites, writesSinceLeft } from "./left-behind";
 
 /** Refuses a source that lets clients in again, although the target has taken over. */
 export async function checkSourceStopped(context: Context): Promise<Problem[]> {
-  const { world, desired, history } = context;
+  const { runtime, desired, history } = context;
   const { pendingMove, standby } = history;
   const move = pendingMove ?? (history.active === "target" ? history.lastMoveTo("target") : undefined);
   const hasTakenOver = move?.plan.operation.to === "target" && (!pendingMove || isPastReturn(pendingMove));
   // The user may have started it again for others, and said so in the arguments.
   const mayServe = routeOfRun(move)?.fromKeepsServing || askedRoute(desired, "target").fromKeepsServing;
   if (!hasTakenOver || mayServe || history.finalized) return [];
-  const source = world.ensemble("source");
+  const source = runtime.ensemble("source");
   const isOpen = async ({ server }: ServerStatus) =>
     !standby || (await ifReachable(isPortClosed(server.endpoint))) === false;
   const serving = (await source.status()).filter(isLed);

@@ -3,20 +3,21 @@
  * already reports a login without root, or tools that are too old.
  */
 import { defineProblem, CommandFailed, HostUnreachable, Refusal, type Problem } from "../../engine/errors";
-import type { HostAccess, World } from "../../transports/contract";
+import type { Host } from "../../transports/contract";
+import type { RuntimeContext } from "../../zookeeper/runtime";
 import { hostMapsOf } from "../args";
 import type { MigrationArgs } from "../args";
 
 /**
  * @throws Refusal with what was found on any host. Hosts that cannot be reached are reported where they are observed.
  */
-export async function tryHosts(world: World, desired: MigrationArgs): Promise<void> {
+export async function tryHosts(runtime: RuntimeContext, desired: MigrationArgs): Promise<void> {
   const names = [...new Set(hostMapsOf(desired).flatMap(Object.keys))];
-  const found = await Promise.all(names.map((name) => problemFor(world.host(name))));
+  const found = await Promise.all(names.map((name) => problemFor(runtime.host(name))));
   if (found.flat().length > 0) throw new Refusal(found.flat());
 }
 
-async function problemFor(host: HostAccess): Promise<readonly Problem[]> {
+async function problemFor(host: Host): Promise<readonly Problem[]> {
   try {
     const { stdout } = await host.script("id -u; id -un; mktemp -d");
     const [id, user, folder = ""] = stdout.split("\n");
@@ -31,7 +32,7 @@ async function problemFor(host: HostAccess): Promise<readonly Problem[]> {
 }
 
 /** Uses the same scripts that move data and edit files, in a turn as in a run. */
-async function useFiles(host: HostAccess, folder: string): Promise<void> {
+async function useFiles(host: Host, folder: string): Promise<void> {
   try {
     const mine = host.inTurn({ file: `${folder}/turn`, owner: "preflight" });
     await mine.writeFile(`${folder}/file`, `tried${"\0".repeat(100)}`);

@@ -5,8 +5,8 @@
  */
 import { editsIn } from "../../consumers/driver";
 import { MigrationError } from "../../engine/errors";
-import type { StepContext } from "../../engine/step";
-import type { World } from "../../transports/contract";
+import type { HandlerContext } from "../../engine/step";
+import type { RuntimeContext } from "../../zookeeper/runtime";
 import type { History } from "../decide/history";
 import { repointStages } from "../plan/consumer-stages";
 import { handlers } from "../session/handlers";
@@ -26,7 +26,7 @@ export const NO_DRIFT: Drift = { changed: [], hosts: [], unseen: [] };
 
 /** @param wanted `to` is the side that the consumer should work with */
 export async function readDrift(
-  world: World,
+  runtime: RuntimeContext,
   { consumer, migration, to }: Wanted,
   history: History,
 ): Promise<Drift> {
@@ -36,7 +36,7 @@ export async function readDrift(
   const looked = await Promise.all(
     edits.map(async (step): Promise<{ changed?: string; unseen?: string }> => {
       try {
-        const observation = await handlers[step.kind]?.observe({ ...ALONE, step, world });
+        const observation = await handlers[step.kind]?.observe({ ...ALONE, step, runtime });
         return observation?.done === false
           ? {
               changed: `${observation.where ?? step.host} was changed since it was repointed: ${observation.found}`,
@@ -57,7 +57,7 @@ export async function readDrift(
 }
 
 /** The context of a step that is looked at outside of a run. */
-const ALONE: Omit<StepContext<World>, "step" | "world"> = {
+const ALONE: Omit<HandlerContext<RuntimeContext>, "step" | "runtime"> = {
   run: "",
   applied: false,
   result: (id) => {

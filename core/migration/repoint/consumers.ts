@@ -13,7 +13,7 @@ import { otherSide } from "../../engine/advice";
 import { ifReachable, MigrationError } from "../../engine/errors";
 import type { ActiveSide, Move, Repointing } from "../../engine/operation";
 import type { Route } from "../../engine/route";
-import type { World } from "../../transports/contract";
+import type { RuntimeContext } from "../../zookeeper/runtime";
 import type { FromTo } from "../../zookeeper/define-step";
 import { addressOf } from "../../zookeeper/args";
 import { connectsFrom } from "../../zookeeper/observe";
@@ -41,7 +41,7 @@ export async function observeConsumer(
   const asked = contextOf(context, consumer, operation);
   const facts = await driver.observe(asked);
   const filesOn = async (name: string) => {
-    const there = { ...asked, facts, host: context.world.host(name) };
+    const there = { ...asked, facts, host: context.runtime.host(name) };
     return loadFiles(there, await driver.configFiles(there));
   };
   // The driver's checks say what is wrong with a host whose files cannot be read.
@@ -95,16 +95,16 @@ export async function mayHaveWritten(context: Context, consumer: Consumer, to: A
 }
 
 function contextOf(
-  { world, desired, history }: Context,
+  { runtime, desired, history }: Context,
   consumer: Consumer,
   { kind: operation, to: side }: Pick<Move | Repointing, "kind" | "to">,
 ): ConsumerContext<Consumer> {
   const { from, to } = ensemblesOf(desired, side);
   return {
-    world,
+    runtime,
     consumer,
-    from: from.on(world),
-    to: to.on(world),
+    from: from.on(runtime),
+    to: to.on(runtime),
     past: pastOf(history, consumer),
     operation,
   };
@@ -134,13 +134,13 @@ export function clientsOf(consumer: Consumer): { name: string; address: string }
  * sees it at another address.
  */
 export async function observeClients(
-  world: World,
+  runtime: RuntimeContext,
   { consumers }: MigrationArgs,
   { clientPort }: Ensemble,
 ): Promise<ReadonlyMap<string, string | undefined>> {
   const ofHosts = await Promise.all(
     consumers.flatMap(clientsOf).map(async ({ name, address }) => {
-      const seen = await ifReachable(connectsFrom(world.host(name), clientPort));
+      const seen = await ifReachable(connectsFrom(runtime.host(name), clientPort));
       return [address, ...(seen ?? [])].map((one) => [one, name] as const);
     }),
   );

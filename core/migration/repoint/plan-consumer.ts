@@ -4,7 +4,7 @@ import { Refusal } from "../../engine/errors";
 import type { ActiveSide, Repointing } from "../../engine/operation";
 import { formatOperation } from "../../engine/operation";
 import type { Plan } from "../../engine/step";
-import type { World } from "../../transports/contract";
+import type { RuntimeContext } from "../../zookeeper/runtime";
 import { withChoices } from "../decide/choices";
 import type { MigrationArgs } from "../args";
 import type { History } from "../decide/history";
@@ -21,12 +21,12 @@ export interface Wanted {
 }
 
 export async function planRepoint(
-  world: World,
+  runtime: RuntimeContext,
   { consumer, migration, to }: Wanted,
   history: History,
 ): Promise<{ plan: Plan; observed: ConsumerState }> {
   const operation: Repointing = { kind: "repoint", consumer: consumer.name, to };
-  const observed = await observeConsumer({ world, desired: migration, history }, consumer, operation);
+  const observed = await observeConsumer({ runtime, desired: migration, history }, consumer, operation);
   const route = routeAfterMove(migration, history, to);
   const problems = [
     ...checkConsumer(moveOf(migration, observed, route), false),

@@ -14,14 +14,14 @@ import type { Plan } from "../../engine/step";
 import type { Span } from "../../engine/timeline";
 import { formatTimeline, timelineOf, writesResumedAt } from "../../engine/timeline";
 import type { Fact } from "../../report/model";
-import type { World } from "../../transports/contract";
+import type { RuntimeContext } from "../../zookeeper/runtime";
 import { hasSameChoices } from "../decide/choices";
 import type { MigrationArgs, RepointArgs } from "../args";
 import type { History } from "../decide/history";
 import { readHistory } from "../decide/history";
 import type { RepointAction } from "../decide/next";
 import { nextOfConsumer } from "../decide/next";
-import { readMigration, withMigrationWorld } from "../session/open";
+import { readMigration, withMigrationRuntime } from "../session/open";
 import { timeOfDay } from "../session/progress";
 import type { Session } from "../session/session";
 import type { Drift } from "./consumer-drift";
@@ -47,9 +47,9 @@ export interface RepointReview {
 /** What a preview shows. */
 export async function reviewRepoint(desired: RepointArgs): Promise<RepointReview> {
   const wanted = wantedOf(desired);
-  return withMigrationWorld(wanted.migration, async (world) => {
-    const { history, act, drift } = await standing(world, wanted);
-    const { plan, observed } = await planRepoint(world, wanted, history);
+  return withMigrationRuntime(wanted.migration, async (runtime) => {
+    const { history, act, drift } = await standing(runtime, wanted);
+    const { plan, observed } = await planRepoint(runtime, wanted, history);
     const found = [...drift.changed, ...drift.unseen].map((line) => ["Found", line] as const);
     const isChanged = drift.changed.length > 0;
     const todo = act.kind !== "nothing" ? plan : isChanged ? repairOf(plan, wanted, drift) : undefined;
@@ -57,7 +57,7 @@ export async function reviewRepoint(desired: RepointArgs): Promise<RepointReview
     const isAlone = history.isSettledOn(wanted.to) && todo !== undefined;
     return {
       steps,
-      diffs: diffsOf(observed.files, world.ensemble(wanted.to)),
+      diffs: diffsOf(observed.files, runtime.ensemble(wanted.to)),
       summary: isAlone ? [["PREVIEW", todo.title], ...found, ["Steps", steps.join("\n")]] : found,
     };
   });
@@ -72,18 +72,18 @@ export interface RepointStatus {
 /** Whether the consumer works with the migration's active side, according to the journal and its files. */
 export async function statusOf(desired: RepointArgs): Promise<RepointStatus> {
   const wanted = wantedOf(desired);
-  return withMigrationWorld(wanted.migration, async (world) => {
-    const { history, act, drift } = await standing(world, wanted);
+  return withMigrationRuntime(wanted.migration, async (runtime) => {
+    const { history, act, drift } = await standing(runtime, wanted);
     const isSettled = history.isSettledOn(wanted.to) && act.kind === "nothing";
     return { awaits: !isSettled || drift.changed.length > 0, drift };
   });
 }
 
-async function standing(world: World, wanted: Wanted) {
-  const history = await readMigration(world, wanted.migration);
+async function standing(runtime: RuntimeContext, wanted: Wanted) {
+  const history = await readMigration(runtime, wanted.migration);
   const act = nextOf(wanted, history);
   const isSettled = history.isSettledOn(wanted.to) && act.kind === "nothing";
-  return { history, act, drift: isSettled ? await readDrift(world, wanted, history) : NO_DRIFT };
+  return { history, act, drift: isSettled ? await readDrift(runtime, wanted, history) : NO_DRIFT };
 }
 
 export function wantedOf(desired: RepointArgs): Wanted {
@@ -100,7 +100,7 @@ function withOwnChecks({ consumer, migration, verify }: RepointArgs): MigrationA
 /** Repoints and verifies one consumer, and resumes its writers, in a session that is already open. */
 export async function repointConsumer(session: Session, wanted: Wanted): Promise<Repointed> {
   const { consumer, to } = wanted;
-  const { world, progress } = session;
+  const { runtime, progress } = session;
   const history = readHistory(await session.runs());
   if (!history.isSettledOn(to)) throw migrationNotThere(to, history);
   const act = nextOf(wanted, history);
@@ -109,7 +109,7 @@ export async function repointConsumer(session: Session, wanted: Wanted): Promise
     const run =
       act.kind === "resume"
         ? await session.resume(act.run)
-        : await session.run((await planRepoint(world, wanted, history)).plan);
+        : await session.run((await planRepoint(runtime, wanted, history)).plan);
     const timeline = timelineOf(run);
     const pause = pauseOf(history, run);
     show(progress, formatTimeline(timeline));
@@ -129,12 +129,12 @@ export async function repointConsumer(session: Session, wanted: Wanted): Promise
 
 /** Corrects files of the consumer that somebody has changed since. Its writers continue meanwhile. */
 async function repair(session: Session, wanted: Wanted, history: History): Promise<Repointed> {
-  const { world, progress } = session;
-  const drift = await readDrift(world, wanted, history);
+  const { runtime, progress } = session;
+  const drift = await readDrift(runtime, wanted, history);
   const { changed, unseen } = drift;
   for (const line of [...changed, ...unseen]) progress.say(line);
   if (changed.length === 0) return { timeline: [] };
-  const { plan } = await planRepoint(world, wanted, history);
+  const { plan } = await planRepoint(runtime, wanted, history);
   return { timeline: timelineOf(await session.run(repairOf(plan, wanted, drift))) };
 }
 

@@ -19,7 +19,7 @@ import { askedRoute, forwardRoute, routeOfRun } from "../route";
 import type { MigrationArgs } from "../args";
 import { migrationId } from "../args";
 import { readHistory } from "../decide/history";
-import { readMigration, withMigrationWorld } from "../session/open";
+import { readMigration, withMigrationRuntime } from "../session/open";
 import { markCharts } from "./chart-marks";
 import { acceptedBy, factsOf, onCallOf, rollbackOf } from "./report-facts";
 import { writePage } from "./report-files";
@@ -57,7 +57,7 @@ async function fileReport(
   failure?: { readonly error: string; readonly since: string },
 ): Promise<string | undefined> {
   try {
-    const { runs } = await withMigrationWorld(desired, (world) => readMigration(world, desired));
+    const { runs } = await withMigrationRuntime(desired, (runtime) => readMigration(runtime, desired));
     const last = runs[runs.length - 1];
     // The operation was refused before it did anything, so there is nothing to report.
     if (!last || (failure && lastEntry(last) < failure.since)) return undefined;

@@ -9,7 +9,7 @@ import { runsOf } from "../../engine/journal";
 import { stepsOf } from "../../engine/step";
 import { folderOf, STATE_FOLDER } from "../../journal/folder";
 import { parseJournals } from "../../journal/remote-journal";
-import type { World } from "../../transports/contract";
+import type { RuntimeContext } from "../../zookeeper/runtime";
 import type { EnsembleArgs } from "../../zookeeper/args";
 import { start } from "../../zookeeper/service/start";
 import { stop } from "../../zookeeper/service/stop";
@@ -26,8 +26,11 @@ export interface FoundMigration {
 }
 
 /** Hosts that do not answer are left out, since a rollback must work without them. */
-export async function migrationsOn(world: World, names: readonly string[]): Promise<FoundMigration[]> {
-  const parts = (await gather(names.map((name) => journalsOn(world, name)))).flat();
+export async function migrationsOn(
+  runtime: RuntimeContext,
+  names: readonly string[],
+): Promise<FoundMigration[]> {
+  const parts = (await gather(names.map((name) => journalsOn(runtime, name)))).flat();
   return [...new Set(parts.map(({ folder }) => folder))].map((folder) => {
     const copies = parts.filter((part) => part.folder === folder);
     const history = readHistory(runsOf(parseJournals(copies.map(({ text }) => text))));
@@ -65,12 +68,16 @@ export function namedStill(ensemble: EnsembleArgs, { history }: FoundMigration):
  * Or it would find nothing to do when it should roll back.
  * @throws Refusal when the target belongs to another migration that is not over
  */
-export async function refuseAnother(world: World, desired: MigrationArgs, history: History): Promise<void> {
+export async function refuseAnother(
+  runtime: RuntimeContext,
+  desired: MigrationArgs,
+  history: History,
+): Promise<void> {
   // It has a move of its own, so nothing may stop it from rolling back.
   if (!history.isSettledOn("source")) return;
-  const others = (await migrationsOn(world, journalHostsOf(desired))).filter(
+  const others = (await migrationsOn(runtime, journalHostsOf(desired))).filter(
     (one) =>
-      one.folder !== folderOf(world.migration) &&
+      one.folder !== folderOf(runtime.migration) &&
       one.hosts.some((name) => name in desired.target.hosts) &&
       !isOver(one),
   );
@@ -96,8 +103,8 @@ const checkAnother = defineProblem(
   },
 );
 
-async function journalsOn(world: World, name: string) {
-  const said = await ifReachable(world.host(name).script(JOURNALS, [STATE_FOLDER]));
+async function journalsOn(runtime: RuntimeContext, name: string) {
+  const said = await ifReachable(runtime.host(name).script(JOURNALS, [STATE_FOLDER]));
   const parts = said?.stdout.split("\u0001").slice(1) ?? [];
   return parts.map((part) => {
     const folder = part.slice(0, part.indexOf("\n"));

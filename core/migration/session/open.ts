@@ -3,7 +3,7 @@ import { namesOf } from "../../arguments/hosts";
 import type { Entry, JournalStore } from "../../engine/journal";
 import { runsOf } from "../../engine/journal";
 import { secretsIn } from "../../report/conceal";
-import type { World } from "../../transports/contract";
+import type { RuntimeContext } from "../../zookeeper/runtime";
 import type { MigrationArgs } from "../args";
 import { argumentsOf, digestsOf, hostMapsOf, migrationId } from "../args";
 import type { History } from "../decide/history";
@@ -13,12 +13,15 @@ import type { Caller } from "./progress";
 import type { Session, Trust } from "./session";
 import { readJournal, withSession } from "./session";
 import { remembered } from "./status";
-import { withWorld } from "./world";
+import { withRuntime } from "./runtime";
 import { DIGESTS } from "../../zookeeper/tree";
 
-export function withMigrationWorld<T>(desired: MigrationArgs, act: (world: World) => Promise<T>): Promise<T> {
+export function withMigrationRuntime<T>(
+  desired: MigrationArgs,
+  act: (runtime: RuntimeContext) => Promise<T>,
+): Promise<T> {
   const secrets = { [DIGESTS]: digestsOf(desired) };
-  return withWorld(
+  return withRuntime(
     {
       migration: migrationId(desired),
       hosts: hostMapsOf(desired),
@@ -36,13 +39,13 @@ export function journalHostsOf(desired: MigrationArgs): string[] {
 }
 
 /** Reads the migration's journal without the lock. */
-export function readEntries(world: World, desired: MigrationArgs): Promise<readonly Entry[]> {
-  return readJournal(world, journalHostsOf(desired), namesOf(desired.source.hosts).length);
+export function readEntries(runtime: RuntimeContext, desired: MigrationArgs): Promise<readonly Entry[]> {
+  return readJournal(runtime, journalHostsOf(desired), namesOf(desired.source.hosts).length);
 }
 
 /** What has happened to the migration so far. Takes no lock: this is for previews, which change nothing. */
-export async function readMigration(world: World, desired: MigrationArgs): Promise<History> {
-  return historyOf(await readEntries(world, desired), desired);
+export async function readMigration(runtime: RuntimeContext, desired: MigrationArgs): Promise<History> {
+  return historyOf(await readEntries(runtime, desired), desired);
 }
 
 export function historyOf(entries: readonly Entry[], desired: MigrationArgs): History {
@@ -66,7 +69,7 @@ export function withMigrationSession<T>(
     checkUndo: (run) => checkUndo(run, desired),
   };
   const hosts = { journalHosts: journalHostsOf(desired), sourceHosts: namesOf(desired.source.hosts).length };
-  return withMigrationWorld(desired, (opened) =>
+  return withMigrationRuntime(desired, (opened) =>
     withSession(
       { opened, ...hosts, caller, concealed: secretsIn(desired), trust, watch, acceptDataLoss },
       act,

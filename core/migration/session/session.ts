@@ -23,17 +23,17 @@ import type { Lock } from "../../journal/lock";
 import { lockHosts } from "../../journal/lock";
 import { readOnce } from "../../journal/read-once";
 import { RemoteJournal } from "../../journal/remote-journal";
-import type { World } from "../../transports/contract";
+import type { RuntimeContext } from "../../zookeeper/runtime";
 import { concealedJournal, concealedProgress } from "./concealed";
 import { crashPoint } from "./crash-point";
 import { handlersFor } from "./handlers";
 import { otherOwner } from "./owner";
 import type { Caller } from "./progress";
-import { inTurn, ownerName } from "./world";
+import { inTurn, ownerName } from "./runtime";
 
 export interface Session {
   /** The hosts, for the commands of this session. */
-  readonly world: World;
+  readonly runtime: RuntimeContext;
   readonly progress: Progress;
   /** The runs so far, the oldest first. */
   runs(): Promise<Run[]>;
@@ -51,11 +51,11 @@ export interface Session {
   readonly lost: AbortSignal;
 }
 
-export type Part = Pick<Execution<World>, "before">;
+export type Part = Pick<Execution<RuntimeContext>, "before">;
 
 export interface SessionOptions {
-  /** The opened hosts. The operation must use {@link Session.world} instead. */
-  readonly opened: World;
+  /** The opened hosts. The operation must use {@link Session.runtime} instead. */
+  readonly opened: RuntimeContext;
   /** Names of the hosts that have the journal and the lock. */
   readonly journalHosts: readonly string[];
   /** How many of them belong to the source, see `journal/quorum.ts`. @default all */
@@ -97,11 +97,13 @@ export async function withSession<T>(
     const owner = ownerName();
     const lock = await lockHosts(hosts, owner, { yields: caller.yields, sourceHosts });
     try {
-      const world = inTurn(opened, owner, caller);
-      const remote = new RemoteJournal(world.migration, hosts, sourceHosts);
+      const runtime = inTurn(opened, owner, caller);
+      const remote = new RemoteJournal(runtime.migration, hosts, sourceHosts);
       // This session goes on with its entries as they were made.
       const store = watch(readOnce(concealedJournal(guarded(remote, lock, trust), concealed)));
-      return await act(openSession({ world, caller, store, owner, trust, acceptDataLoss, lost: lock.lost }));
+      return await act(
+        openSession({ runtime, caller, store, owner, trust, acceptDataLoss, lost: lock.lost }),
+      );
     } finally {
       await lock.release();
     }
@@ -110,12 +112,12 @@ export async function withSession<T>(
 
 /** Reads the journal without the lock: for previews, which change nothing. */
 export async function readJournal(
-  world: World,
+  runtime: RuntimeContext,
   journalHosts: readonly string[],
   sourceHosts?: number,
 ): Promise<readonly Entry[]> {
-  const hosts = journalHosts.map((name) => world.host(name));
-  return new RemoteJournal(world.migration, hosts, sourceHosts).read();
+  const hosts = journalHosts.map((name) => runtime.host(name));
+  return new RemoteJournal(runtime.migration, hosts, sourceHosts).read();
 }
 
 /**
@@ -144,7 +146,7 @@ function guarded(journal: RemoteJournal, lock: Lock, { isTrusted }: Trust): Jour
 }
 
 function openSession({
-  world,
+  runtime,
   caller,
   store,
   owner,
@@ -152,7 +154,7 @@ function openSession({
   acceptDataLoss,
   lost,
 }: {
-  readonly world: World;
+  readonly runtime: RuntimeContext;
   readonly caller: Caller;
   readonly store: JournalStore;
   readonly owner: string;
@@ -173,7 +175,7 @@ function openSession({
   const isOwn = ({ entries: [first] }: Run) =>
     first?.event === "begin" && planned.has(fingerprint(first.plan));
   return {
-    world,
+    runtime,
     progress,
     runs,
     lost,
@@ -182,7 +184,7 @@ function openSession({
       const number = (await runs()).length;
       planned.add(fingerprint(toStored(plan)));
       const journal = await Journal.begin(store, { run, owner, plan, number }, clock);
-      await execute({ plan, journal, handlers: handlersFor(plan.operation), world, progress, ...part });
+      await execute({ plan, journal, handlers: handlersFor(plan.operation), runtime, progress, ...part });
       return reread(run);
     },
     async resume(run, part) {
@@ -194,7 +196,7 @@ function openSession({
         journal,
         earlier: run,
         handlers: handlersFor(run.plan.operation),
-        world,
+        runtime,
         progress,
         acceptDataLoss,
         ...part,
@@ -211,7 +213,7 @@ function openSession({
       await undoRun(run, {
         journal,
         handlers: handlersFor(run.plan.operation),
-        world,
+        runtime,
         progress,
         acceptDataLoss,
       });

@@ -20,10 +20,10 @@ export const live: Strategy = {
   ...snapshot,
   check: (desired, facts) => [...checkSource(desired, facts), ...checkSettings(desired, facts)],
   async review(context, facts) {
-    const { world, desired } = context;
+    const { runtime, desired } = context;
     const problems = await checkHosts(context, facts);
     if (problems.length > 0) throw new Refusal(problems);
-    const review = reviewTree(context, facts, await describeNewest(world, facts));
+    const review = reviewTree(context, facts, await describeNewest(runtime, facts));
     const ending = desired.acceptForeignClients ? await formatEndingSessions(facts.source) : [];
     return {
       ...review,
@@ -37,7 +37,7 @@ export const live: Strategy = {
 
 /** Everything that speaks against following live, and not against moving by snapshot. */
 export async function checkFollowing(
-  context: Pick<Context, "world" | "desired">,
+  context: Pick<Context, "runtime" | "desired">,
   facts: ForwardFacts,
 ): Promise<Problem[]> {
   const problems = checkSettings(context.desired, facts);
@@ -55,11 +55,11 @@ function checkSettings({ target }: MigrationArgs, { ensemble }: ForwardFacts): P
 const checkHosts = oncePerObservation(lookAtHosts);
 
 async function lookAtHosts(
-  { world, desired }: Pick<Context, "world" | "desired">,
+  { runtime, desired }: Pick<Context, "runtime" | "desired">,
   facts: ForwardFacts,
 ): Promise<Problem[]> {
   const { source, target } = facts;
-  const tree = await describeNewest(world, facts);
+  const tree = await describeNewest(runtime, facts);
   // We check both sides, because the rollback needs the same.
   const hosts = [...source.servers, ...target.servers].map(({ host }) => host);
   return [

@@ -8,10 +8,10 @@ export const none: Strategy = {
   check: () => [],
   plan: (move, { ensemble }) => planPart(move, silentIn(ensemble)),
   offline: (move) => planPart(move),
-  async observeRollback({ world }, { source, target }) {
+  async observeRollback({ runtime }, { source, target }) {
     return {
       problems: checkQuorumServes(source),
-      source: withFlags(world.ensemble("source"), source),
+      source: withFlags(runtime.ensemble("source"), source),
       plan: (move) => planPart(move, silentIn(source, target)),
     };
   },

@@ -23,11 +23,11 @@ import { withFlags, withTraitsThen } from "../sides";
 import type { DataMove, Ensembles, Rollback } from "./strategy";
 
 export async function observeSnapshotRollback(context: Context, ensembles: Ensembles): Promise<Rollback> {
-  const { world, desired, history } = context;
-  const target = world.ensemble("target");
+  const { runtime, desired, history } = context;
+  const target = runtime.ensemble("target");
   const forward = history.lastMoveTo("target");
   const source = withTraitsThen(
-    withFlags(world.ensemble("source"), ensembles.source),
+    withFlags(runtime.ensemble("source"), ensembles.source),
     ensembles.source,
     forward,
   );
@@ -40,7 +40,7 @@ export async function observeSnapshotRollback(context: Context, ensembles: Ensem
       seen?.pid === undefined ? [] : [server.name],
     ),
   };
-  const clients = await observeClients(world, desired, target);
+  const clients = await observeClients(runtime, desired, target);
   const foreign = foreignClients(ensembles.target, clients);
   return {
     problems: [
@@ -113,13 +113,13 @@ function formatWhatIsLost(
  * is needed for the clients of the target.
  */
 async function checkSourceClients(
-  { world, desired }: Context,
+  { runtime, desired }: Context,
   source: Ensemble,
   facts: EnsembleFacts,
 ): Promise<Problem[]> {
   if (desired.acceptForeignClients && desired.acceptDataLoss) return [];
   if (!facts.servers.some(({ seen }) => seen?.answer.kind === "serving")) return [];
-  const foreign = foreignClients(facts, await observeClients(world, desired, source));
+  const foreign = foreignClients(facts, await observeClients(runtime, desired, source));
   return checkForeign({ acceptForeignClients: false, fence: "stopSource" }, foreign).map((problem) => ({
     ...problem,
     fix:

@@ -39,7 +39,7 @@ export const snapshot: Strategy = {
   },
   observeRollback: observeSnapshotRollback,
   async review(context, facts) {
-    const review = reviewTree(context, facts, await describeNewest(context.world, facts));
+    const review = reviewTree(context, facts, await describeNewest(context.runtime, facts));
     return { ...review, cannotMove: ["sessions and ephemerals", ...review.cannotMove] };
   },
 };
@@ -134,13 +134,13 @@ export function oncePerObservation<Where, Found>(
 }
 
 async function readNewest(
-  world: Context["world"],
+  runtime: Context["runtime"],
   { ensemble, source }: ForwardFacts,
 ): Promise<TreeSummary | undefined> {
   const leader = ensemble.servers.find(({ server }) => server.name === ensemble.leader?.name);
   const newest = leader?.seen && newestSnapshot(leader.seen);
   if (!leader || !newest) return undefined;
-  const stream = await world.host(leader.server.name).readStream(`${source.dataDir}/version-2/${newest}`);
+  const stream = await runtime.host(leader.server.name).readStream(`${source.dataDir}/version-2/${newest}`);
   try {
     const plain = unpacked(newest, stream as AsyncIterable<Buffer>);
     return (await describeSnapshot(newest, plain)).summary;

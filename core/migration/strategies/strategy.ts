@@ -27,7 +27,11 @@ export interface Strategy {
    * Reads from the source what the data contains. This is the only slow part of a preview.
    * @throws Refusal if the target could not load it
    */
-  review(context: Pick<Context, "world" | "desired">, facts: ForwardFacts, route: Route): Promise<DataReview>;
+  review(
+    context: Pick<Context, "runtime" | "desired">,
+    facts: ForwardFacts,
+    route: Route,
+  ): Promise<DataReview>;
 }
 
 export interface DataMove extends FromTo {

@@ -4,7 +4,7 @@ import type { Problem } from "../../engine/errors";
 import { Refusal } from "../../engine/errors";
 import type { Plan } from "../../engine/step";
 import { checkQuorumServes } from "../../zookeeper/snapshot/observe";
-import { digestsIn, endpointOn, refuseMasked, surveyTree } from "../../zookeeper/tree";
+import { digestsIn, namespaceOn, refuseMasked, surveyTree } from "../../zookeeper/tree";
 import { planTreeMove } from "../../zookeeper/tree/plan";
 import { formatBytes, formatCount, upperBound } from "../plan/bounds";
 import { silentIn, withFlags } from "../sides";
@@ -15,20 +15,20 @@ export const tree: Strategy = {
   check: (_desired, { ensemble }) => checkQuorumServes(ensemble),
   plan: (move, { ensemble }) => planPart(move, silentIn(ensemble)),
   offline: (move) => planPart(move),
-  async observeRollback({ world }, { source, target }) {
+  async observeRollback({ runtime }, { source, target }) {
     return {
       problems: [...checkQuorumServes(source), ...checkQuorumServes(target).map(orRecover)],
-      source: withFlags(world.ensemble("source"), source),
+      source: withFlags(runtime.ensemble("source"), source),
       plan: (move) => planPart(move, silentIn(source, target)),
     };
   },
-  async review({ world }, { consumers }, { roots = [] }) {
-    const { servers } = world.ensemble("source");
-    const endpoint = endpointOn({ name: "source", servers, digest: digestsIn(world) });
+  async review({ runtime }, { consumers }, { roots = [] }) {
+    const { servers } = runtime.ensemble("source");
+    const namespace = namespaceOn({ name: "source", servers, digest: digestsIn(runtime) });
     const left = new Set(consumers.flatMap(excludedBy));
-    const survey = await surveyTree(endpoint, roots, { excluded: (path) => left.has(path) });
+    const survey = await surveyTree(namespace, roots, { excluded: (path) => left.has(path) });
     if (survey.masked.length > 0)
-      throw new Refusal(survey.masked.flatMap((path) => refuseMasked(endpoint, path).problems));
+      throw new Refusal(survey.masked.flatMap((path) => refuseMasked(namespace, path).problems));
     const copy = Math.ceil(8 + upperBound(survey.znodes) / 20_000);
     const size = `under ${formatCount(survey.znodes)} znodes, under ${formatBytes(survey.bytes)}`;
     return {

@@ -1,5 +1,5 @@
 /**
- * {@link HostAccess.append}: appends to a file on the host, with a program that keeps running between the appends.
+ * {@link Host.append}: appends to a file on the host, with a program that keeps running between the appends.
  *
  * A move appends to its journal dozens of times, often while writes are paused. A new program each time would cost one
  * more round trip, and three times the work on the host.

@@ -1,5 +1,5 @@
 /**
- * Opens a host over SSH. This is the {@link HostAccess} that is used in production.
+ * Opens a host over SSH. This is the {@link Host} that is used in production.
  *
  * The arguments are checked at once. The connection is opened at the first call. Errors: {@link Refusal} (arguments,
  * host key), {@link HostUnreachable} (no connection, connection lost, too late), {@link CommandFailed} (exit code),
@@ -7,7 +7,7 @@
  */
 import { isIP } from "node:net";
 import { Refusal } from "../../engine/errors";
-import type { Host, HostAccess } from "../contract";
+import type { HostArgs, Host } from "../contract";
 import { Deadline } from "../deadline";
 import { Appender } from "./append";
 import { ChannelSocket } from "./channel-socket";
@@ -31,7 +31,7 @@ export interface OpenHostOptions {
 }
 
 /** Rejects with a {@link Refusal} with all problems about `host.connection`. Does not connect yet. */
-export async function openHost(name: string, host: Host, options: OpenHostOptions = {}): Promise<HostAccess> {
+export async function openHost(name: string, host: HostArgs, options: OpenHostOptions = {}): Promise<Host> {
   const { deadAfterMs = 10_000, dialTimeoutMs = 10_000, stallMs = 60_000 } = options;
   const where = `${options.where ?? `hosts.${name}`}.connection`;
   const problems = checkConnection(host.connection, where);
@@ -42,7 +42,7 @@ export async function openHost(name: string, host: Host, options: OpenHostOption
   const address = host.address ?? host.connection.host;
   const { host: sshAddress, port = 22 } = host.connection;
   const appenders = new Map<string, Appender>();
-  const accessOf = (writer: Starter): HostAccess => ({
+  const accessOf = (writer: Starter): Host => ({
     name,
     address,
     sshAddress: port === 22 && isIP(sshAddress) !== 0 ? sshAddress : undefined,

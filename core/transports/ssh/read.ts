@@ -16,7 +16,7 @@ import { collect } from "./run";
 const MIB = 1024 * 1024;
 const LIMIT = 64 * MIB;
 
-/** {@link HostAccess.readFile}. */
+/** {@link Host.readFile}. */
 export async function readFile(host: Starter, path: string, stallMs: number): Promise<Buffer | undefined> {
   // We ask for one byte more than allowed, to notice a file that is too large. LC_ALL is set because we check the
   // message below.
@@ -37,7 +37,7 @@ export async function readFile(host: Starter, path: string, stallMs: number): Pr
 }
 
 /**
- * {@link HostAccess.readStream}. Resolves when the host has opened the file, so it rejects for a missing file.
+ * {@link Host.readStream}. Resolves when the host has opened the file, so it rejects for a missing file.
  * @param options.stallMs how long the reader may wait for the next byte
  */
 export async function readStream(

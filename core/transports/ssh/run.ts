@@ -11,7 +11,7 @@ import { launch, start, type Program, type Starter } from "./program";
 /** More output than this must be a mistake in the command, and would fill our memory. */
 const OUTPUT_LIMIT = 64 * 1024 * 1024;
 
-/** {@link HostAccess.run}. The time limit starts when the connection is open. */
+/** {@link Host.run}. The time limit starts when the connection is open. */
 export async function run(
   host: Starter,
   argv: readonly string[],
@@ -20,7 +20,7 @@ export async function run(
   return asText(await collect(host, frame(argv, host.turn?.args), options));
 }
 
-/** {@link HostAccess.command}. The host stops the command when its time is up, so we wait a little longer. */
+/** {@link Host.command}. The host stops the command when its time is up, so we wait a little longer. */
 export async function runUserCommand(
   host: Starter,
   text: string,
@@ -80,7 +80,7 @@ export async function collect(
 const HEARTBEAT_MS = 5_000;
 
 /**
- * {@link HostAccess.hold}: starts `argv`, resolves at its first line, and keeps its standard input open until it is
+ * {@link Host.hold}: starts `argv`, resolves at its first line, and keeps its standard input open until it is
  * released. The program must end when its input ends or is silent for too long. So it ends when this process dies or
  * its network fails.
  * @param options.input what it reads first

@@ -55,7 +55,7 @@ export interface WriteOptions extends FileOptions {
   readonly stallMs: number;
 }
 
-/** {@link HostAccess.writeFile} and {@link HostAccess.writeStream}. */
+/** {@link Host.writeFile} and {@link Host.writeStream}. */
 export async function write(
   host: Starter,
   content: AsyncIterable<Buffer> | Iterable<Buffer>,

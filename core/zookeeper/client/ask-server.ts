@@ -1,10 +1,10 @@
 /** Asks a server with a four-letter word, also while it starts or follows behind our firewall rule. */
 import { setTimeout as pause } from "node:timers/promises";
 import { HostUnreachable, MigrationError } from "../../engine/errors";
-import type { Dialler, Endpoint, HostAccess } from "../../transports/contract";
+import type { Dialler, Endpoint, Host } from "../../transports/contract";
 import { DialFailed, formatEndpoint } from "../../transports/contract";
 import { isListening } from "../../transports/sockets";
-import { RESERVED_ADDRESS, type Late, type SrvrAnswer } from "../ask";
+import { RESERVED_ADDRESS, type Late, type SrvrAnswer } from "../status";
 import type { Answer, Word } from "./fourlw";
 import { parseSrvr } from "./fourlw";
 import { ask, type AskOptions } from "./fourlw/ask";
@@ -75,7 +75,7 @@ async function askPastFirewall(server: Endpoint, word: Word, options: AskOptions
   return runsScripts(host) && !(await isListening({ host, port })) ? refused : second;
 }
 
-function runsScripts(host: Dialler): host is HostAccess {
+function runsScripts(host: Dialler): host is Host {
   return "script" in host;
 }
 

@@ -1,8 +1,8 @@
 /** A real {@link Server}: it is reached through its host. */
 import type { Duplex } from "node:stream";
 import type { Observation } from "../../engine/step";
-import type { Endpoint, HostAccess } from "../../transports/contract";
-import type { Late, SrvrAnswer } from "../ask";
+import type { Endpoint, Host } from "../../transports/contract";
+import type { Late, SrvrAnswer } from "../status";
 import { askPatiently, askSrvr, askWord } from "./ask-server";
 import type { Answer, Word } from "./fourlw";
 import type { ConnectOptions, ZooKeeperClient } from "./zkwire";
@@ -46,11 +46,11 @@ class RemoteServer implements Server {
     return this.#ensemble;
   }
 
-  get host(): HostAccess {
+  get host(): Host {
     return this.#hosts.host(this.name);
   }
 
-  get endpoint(): Endpoint<HostAccess> {
+  get endpoint(): Endpoint<Host> {
     return { host: this.host, port: this.ensemble.clientPort };
   }
 

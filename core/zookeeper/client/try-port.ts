@@ -1,6 +1,6 @@
 /** Tries whether a host can open a TCP connection to a server's port. Nothing is sent. */
 import { HostUnreachable } from "../../engine/errors";
-import type { DialFailure, Endpoint, HostAccess } from "../../transports/contract";
+import type { DialFailure, Endpoint, Host } from "../../transports/contract";
 import { DialFailed } from "../../transports/contract";
 
 /** The result of one dial. It is `untried` if the host has no means for it. */
@@ -9,7 +9,7 @@ export interface Dialled {
   readonly reason: string;
 }
 
-export async function tryPort(server: Endpoint<HostAccess>): Promise<Dialled> {
+export async function tryPort(server: Endpoint<Host>): Promise<Dialled> {
   const { host, port, address } = server;
   try {
     (await host.dial(port, address)).destroy();
@@ -27,7 +27,7 @@ export async function tryPort(server: Endpoint<HostAccess>): Promise<Dialled> {
   }
 }
 
-async function dialByProgram({ host, port, address = host.address }: Endpoint<HostAccess>): Promise<Dialled> {
+async function dialByProgram({ host, port, address = host.address }: Endpoint<Host>): Promise<Dialled> {
   const { stdout } = await host.script(DIAL, [address, String(port)]);
   const [kind, reason] = stdout.trim().split(/ (.*)/s);
   switch (kind) {

@@ -1,7 +1,7 @@
 /** The preflight of an ensemble's folders: where their links lead, and whether they hold files of others. */
 import { posix } from "node:path";
 import type { Problem } from "../../engine/errors";
-import type { HostAccess } from "../../transports/contract";
+import type { Host } from "../../transports/contract";
 import { quote } from "../../transports/quote";
 import type { EnsembleArgs } from "../args";
 import { homeOf } from "../args";
@@ -13,7 +13,7 @@ import { FOLDER_ARGUMENTS, isIn, isSystemFolder, OWN_NAMES } from "./own-folders
  * only keep the ensemble from being repaired.
  * @param host must be root there
  */
-export async function checkFolders(host: HostAccess, args: EnsembleArgs): Promise<Problem[]> {
+export async function checkFolders(host: Host, args: EnsembleArgs): Promise<Problem[]> {
   const given = [homeOf(args), ...FOLDER_ARGUMENTS.map((argument) => args[argument])];
   const lines = [
     `dataDir=${args.dataDir}`,
@@ -58,7 +58,7 @@ function whyMisplaced({ real }: Folder, home: string, all: readonly Folder[]): s
 
 /** One folder may lie in another, and so may the release. The folders between them count as ours if nothing else is there. */
 async function othersIn(
-  host: HostAccess,
+  host: Host,
   { real }: Folder,
   { home, folders }: { readonly home: string; readonly folders: readonly Folder[] },
 ): Promise<string | undefined> {

@@ -3,7 +3,7 @@ import { createReadStream } from "node:fs";
 import { z } from "zod";
 import { Refusal } from "../../engine/errors";
 import type { Observation, Step } from "../../engine/step";
-import type { HostAccess } from "../../transports/contract";
+import type { Host } from "../../transports/contract";
 import { localPath } from "../../transports/local-path";
 import { homeOf, type EnsembleArgs } from "../args";
 import { defineInstallStep } from "./define";
@@ -39,7 +39,8 @@ export const fetchRelease = defineInstallStep({
     await host.run(["rm", "-f", archive]);
     throw new Refusal([
       {
-        code: "release-checksum-differs", where: `${host.name}: ${url ?? path}`,
+        code: "release-checksum-differs",
+        where: `${host.name}: ${url ?? path}`,
         found: observation.found,
         expected: `SHA-512 ${sha512.toLowerCase()}`,
         fix: "Compare distribution.sha512 with the .sha512 file published beside the release. Nothing was installed.",
@@ -48,7 +49,7 @@ export const fetchRelease = defineInstallStep({
   },
 });
 
-async function download(host: HostAccess, url: string, archive: string): Promise<void> {
+async function download(host: Host, url: string, archive: string): Promise<void> {
   const text = `
     if command -v curl >/dev/null; then exec curl -fsSL --retry 3 -o "$2" -- "$1"
     elif command -v wget >/dev/null; then exec wget -q -O "$2" -- "$1"
@@ -56,7 +57,7 @@ async function download(host: HostAccess, url: string, archive: string): Promise
   await host.script(text, [url, archive], { timeoutMs: FETCH_TIMEOUT_MS });
 }
 
-async function archiveIs(host: HostAccess, installed: EnsembleArgs): Promise<Observation<never>> {
+async function archiveIs(host: Host, installed: EnsembleArgs): Promise<Observation<never>> {
   const { code, stdout } = await host.run(["sha512sum", archiveOf(installed)], {
     accept: "any",
     timeoutMs: 120_000,

@@ -7,7 +7,7 @@
  */
 import { defineProblem } from "../../engine/errors";
 import { ifReachable, Refusal } from "../../engine/errors";
-import { runs } from "../ask";
+import { runs } from "../status";
 import type { Ensemble, Server } from "../ensemble";
 
 /** @throws Refusal if a server still runs on a host that we cannot reach */

@@ -3,7 +3,7 @@
  * know, and Java 17 does not know many flags of Java 8. Flags that would take memory, open a port or write a file are
  * left out.
  */
-import type { HostAccess } from "../../transports/contract";
+import type { Host } from "../../transports/contract";
 
 export interface JavaFacts {
   /** `17.0.15`, and its major number (8 for 1.8). Absent if there is no Java on the PATH. */
@@ -12,7 +12,7 @@ export interface JavaFacts {
   readonly refusedFlags?: string;
 }
 
-export async function lookAtJava(host: HostAccess, flags: readonly string[]): Promise<JavaFacts> {
+export async function lookAtJava(host: Host, flags: readonly string[]): Promise<JavaFacts> {
   // zkServer.sh passes the flags as one string, which the shell splits at spaces.
   const words = flags.flatMap((flag) => flag.split(/\s+/)).filter((word) => word !== "" && !DOES.test(word));
   const { stdout } = await host.script(LOOK, words, { timeoutMs: 20_000 });

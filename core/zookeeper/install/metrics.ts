@@ -5,7 +5,7 @@
 import { z } from "zod";
 import type { Observation, Step } from "../../engine/step";
 import { orNotYet, waitFor } from "../../engine/wait";
-import type { HostAccess } from "../../transports/contract";
+import type { Host } from "../../transports/contract";
 import { getText } from "../../transports/http";
 import type { EnsembleArgs } from "../args";
 import { defineInstallStep } from "./define";
@@ -30,7 +30,7 @@ function portOf(installed: EnsembleArgs): number {
   throw new Error("a step waits for metrics that the arguments do not ask for");
 }
 
-function metricsAnswer(host: HostAccess, port: number): Promise<Observation<never>> {
+function metricsAnswer(host: Host, port: number): Promise<Observation<never>> {
   return orNotYet(async () => {
     const { status } = await getText({ host, port }, "/metrics");
     return { done: status === 200, found: `HTTP ${status} from port ${port}` };

@@ -1,6 +1,6 @@
 /** Observes the servers of a managed ensemble: which of its files are on each host, and what each server answers. */
-import type { World } from "../../transports/contract";
-import type { SrvrAnswer } from "../ask";
+import type { RuntimeContext } from "../runtime";
+import type { SrvrAnswer } from "../status";
 import { configFiles } from "../config-files";
 import type { EnsembleArgs } from "../args";
 import { RENAMED_MYID } from "../disable";
@@ -23,23 +23,23 @@ export interface EnsembleObserved {
 
 /** @param hosts from a preflight without problems: every host was reached and has Java */
 export async function observeServers(
-  world: World,
+  runtime: RuntimeContext,
   args: EnsembleArgs,
   hosts: readonly HostFacts[],
 ): Promise<EnsembleObserved> {
-  return { servers: await Promise.all(hosts.map((facts) => observeServer(world, args, facts))) };
+  return { servers: await Promise.all(hosts.map((facts) => observeServer(runtime, args, facts))) };
 }
 
 async function observeServer(
-  world: World,
+  runtime: RuntimeContext,
   args: EnsembleArgs,
   { name, seen }: HostFacts,
 ): Promise<ServerState> {
   const javaMajor = seen?.java?.major ?? 0;
-  const host = world.host(name);
+  const host = runtime.host(name);
   const paths = configFiles(args, name, javaMajor).map((file) => file.path);
   const [answer, ...contents] = await Promise.all([
-    world.ensemble("target").server(name).status(),
+    runtime.ensemble("target").server(name).status(),
     ...paths.map((path) => host.readFile(path)),
   ]);
   const mode = modeOf(answer);

@@ -2,7 +2,8 @@
 import { namesOf } from "../../arguments/hosts";
 import type { Problem } from "../../engine/errors";
 import { CommandFailed, HostUnreachable, Refusal } from "../../engine/errors";
-import type { HostAccess, World } from "../../transports/contract";
+import type { Host } from "../../transports/contract";
+import type { RuntimeContext } from "../runtime";
 import { listenersOnPorts, type Listener } from "../../transports/sockets";
 import type { Server } from "../ensemble";
 import type { EnsembleArgs } from "../args";
@@ -68,14 +69,14 @@ for dir in "$@"; do
 done
 true`;
 
-export async function preflight(world: World, args: EnsembleArgs): Promise<HostFacts[]> {
-  return Promise.all(namesOf(args.hosts).map((name) => observeHost(world, args, name)));
+export async function preflight(runtime: RuntimeContext, args: EnsembleArgs): Promise<HostFacts[]> {
+  return Promise.all(namesOf(args.hosts).map((name) => observeHost(runtime, args, name)));
 }
 
-async function observeHost(world: World, args: EnsembleArgs, name: string): Promise<HostFacts> {
+async function observeHost(runtime: RuntimeContext, args: EnsembleArgs, name: string): Promise<HostFacts> {
   try {
     const folders = [args.installDir, args.dataDir, args.dataLogDir, args.logDir];
-    const server = world.ensemble("target").server(name);
+    const server = runtime.ensemble("target").server(name);
     const { host } = server;
     const asked = new Date();
     const given = [homeOf(args), args.dataDir, args.runAs, ...folders];
@@ -98,7 +99,7 @@ async function observeHost(world: World, args: EnsembleArgs, name: string): Prom
 }
 
 /** Those of the ensemble's ports that somebody listens on. */
-async function portsTaken(host: HostAccess, args: EnsembleArgs): Promise<Map<number, Listener>> {
+async function portsTaken(host: Host, args: EnsembleArgs): Promise<Map<number, Listener>> {
   const taken = await listenersOnPorts(
     host,
     portsOf(args).map(([, port]) => port),

@@ -1,5 +1,5 @@
 /** Where a release is on a host: its archive until it is unpacked, then its folder. */
-import type { HostAccess } from "../../transports/contract";
+import type { Host } from "../../transports/contract";
 import type { EnsembleArgs } from "../args";
 
 export function archiveOf({ installDir, version }: EnsembleArgs): string {
@@ -7,6 +7,6 @@ export function archiveOf({ installDir, version }: EnsembleArgs): string {
 }
 
 /** @param home folder that holds bin/, conf/ and lib/ */
-export async function isUnpacked(host: HostAccess, home: string): Promise<boolean> {
+export async function isUnpacked(host: Host, home: string): Promise<boolean> {
   return (await host.run(["test", "-x", `${home}/bin/zkServer.sh`], { accept: [0, 1] })).code === 0;
 }

@@ -1,7 +1,7 @@
 /** Removes what was installed on a host, after its server is stopped. Removes its data too, if that is asked for. */
 import { z } from "zod";
 import type { Step } from "../../engine/step";
-import type { HostAccess } from "../../transports/contract";
+import type { Host } from "../../transports/contract";
 import { homeOf, type EnsembleArgs } from "../args";
 import { UNIT_PATH } from "../config-files";
 import { defineInstallStep } from "./define";
@@ -54,7 +54,7 @@ export const remove = defineInstallStep({
   },
 });
 
-async function pathsOf(host: HostAccess, { paths, folders }: Removed): Promise<string[]> {
+async function pathsOf(host: Host, { paths, folders }: Removed): Promise<string[]> {
   const pairs = folders.flatMap(({ path, names }) => names.flatMap((name) => [path, name]));
   const found = pairs.length > 0 ? (await host.script(MATCHING, pairs)).stdout.split("\0") : [];
   return [...new Set([...paths, ...found.filter((path) => path !== "")])];

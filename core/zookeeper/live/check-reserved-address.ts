@@ -4,7 +4,7 @@
  */
 import { ifReachable, type Problem } from "../../engine/errors";
 import type { EnsembleArgs } from "../args";
-import { RESERVED_ADDRESS } from "../ask";
+import { RESERVED_ADDRESS } from "../status";
 import type { Ensemble } from "../ensemble";
 
 export async function checkReservedAddress(

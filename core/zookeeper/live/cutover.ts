@@ -7,7 +7,7 @@
  */
 import { Refusal } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { highestZxid } from "../ask";
+import { highestZxid } from "../status";
 import { defineMoveStep, runsOnce } from "../define-step";
 import { knowsContainers } from "../ensemble";
 import { reachesServer } from "../files/choose-set";
@@ -36,7 +36,7 @@ export const cutover = defineMoveStep({
   }),
   observe: runsOnce("nothing is missing", "no cutover yet"),
   async apply(context) {
-    const { world, from, to, params, say } = context;
+    const { runtime, from, to, params, say } = context;
     const relay = await ensureRelay(context);
     const leader = from.server(params.donor);
     const { lastZxid, end } = await relay.finish(leader);
@@ -46,7 +46,7 @@ export const cutover = defineMoveStep({
     if (problems.length > 0) throw new Refusal(problems);
     const ended = await relay.endSessions(keptIn(context));
     say(`${relay.progress().verified} transactions came out the same; ${ended} sessions ended`);
-    await endRelay(world);
+    await endRelay(runtime);
     const zxid = highestZxid(await to.status()) ?? lastZxid;
     return { lastZxid: lastZxid.toString(), zxid: zxid.toString(), end };
   },

@@ -65,10 +65,10 @@ export const followOrigin = defineMoveStep({
     params.again
       ? { action: "make sure that it still follows" }
       : { action: `follow ${params.donor} live until nothing is missing`, undo: "stop following" },
-  async observe({ world, resultIfAny }) {
+  async observe({ runtime, resultIfAny }) {
     // Clients may have written there since the cutover. Following is no longer possible, and no longer needed.
     if (resultIfAny(tail)) return { done: true, found: "past the cutover" };
-    const progress = runningRelay(world)?.progress();
+    const progress = runningRelay(runtime)?.progress();
     if (!progress) return { done: false, found: "not followed" };
     const { behind, toReread } = progress;
     return {
@@ -99,7 +99,7 @@ export const followOrigin = defineMoveStep({
       said = { ...progress, at: now };
     }
   },
-  undo: ({ world }) => endRelay(world),
+  undo: ({ runtime }) => endRelay(runtime),
 });
 
 type Seen = Pick<RelayProgress, "behind" | "verified"> & { /** In milliseconds. */ readonly at: number };

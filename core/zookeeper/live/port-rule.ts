@@ -15,8 +15,8 @@
  */
 import { defineProblem, ifReachable, Refusal, type Problem } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
-import type { Endpoint, HostAccess } from "../../transports/contract";
-import { RESERVED_ADDRESS } from "../ask";
+import type { Endpoint, Host } from "../../transports/contract";
+import { RESERVED_ADDRESS } from "../status";
 import type { Server } from "../ensemble";
 import { FIREWALL } from "./firewall";
 
@@ -34,12 +34,12 @@ export function ruleOf({ ensemble }: Server, silent?: boolean): PortRule {
 }
 
 /** Following may last for weeks. A host that has rebooted since has lost its rule. */
-export async function closeAgain({ host, port }: Endpoint<HostAccess>): Promise<void> {
+export async function closeAgain({ host, port }: Endpoint<Host>): Promise<void> {
   if (!(await isPortClosed({ host, port }))) await close(host, { port });
 }
 
 /** @throws Refusal if the host has no firewall that works */
-export async function close(host: HostAccess, rule: PortRule): Promise<void> {
+export async function close(host: Host, rule: PortRule): Promise<void> {
   const { stdout } = await host.script(CLOSE, argsOf(rule));
   if (stdout.trim() !== "") throw new Refusal([withoutFirewall(host.name, stdout.trim())]);
 }
@@ -49,7 +49,7 @@ export function observationOf(isClosed: boolean, wanted: boolean): Observation<n
 }
 
 /** For a preview: refuses hosts that have no firewall tool, or whose firewall does not work. */
-export async function checkFirewalls(hosts: readonly HostAccess[]): Promise<Problem[]> {
+export async function checkFirewalls(hosts: readonly Host[]): Promise<Problem[]> {
   const looked = await Promise.all(
     hosts.map(async (host) => {
       const why = (await ifReachable(host.script(TRY, argsOf({ port: 0 }))))?.stdout.trim() ?? "";
@@ -66,7 +66,7 @@ const withoutFirewall = defineProblem("live-without-firewall", (where: string, w
   fix: "Install nftables or iptables there, or use strategy snapshot.",
 }));
 
-export async function letIn(host: HostAccess, rule: PortRule): Promise<void> {
+export async function letIn(host: Host, rule: PortRule): Promise<void> {
   await host.script(OPEN, argsOf(rule));
 }
 
@@ -76,7 +76,7 @@ export async function letIn(host: HostAccess, rule: PortRule): Promise<void> {
  * @param state of the connections to end, as `ss` names it
  */
 export async function endConnections(
-  { host, port }: Endpoint<HostAccess>,
+  { host, port }: Endpoint<Host>,
   state: "fin-wait-1" | "connected",
 ): Promise<void> {
   await host.script(`${TOOLS}\n! has ss || ss -K state "$2" sport = ":$port" >/dev/null 2>&1 || true`, [
@@ -89,7 +89,7 @@ function argsOf({ port, silent }: PortRule): string[] {
   return [String(port), silent ? "silent" : ""];
 }
 
-export async function isPortClosed({ host, port }: Endpoint<HostAccess>): Promise<boolean> {
+export async function isPortClosed({ host, port }: Endpoint<Host>): Promise<boolean> {
   const { stdout } = await host.script(
     `${TOOLS}\nif closed_by_nft || closed_by_iptables; then echo closed; fi`,
     argsOf({ port }),

@@ -1,6 +1,6 @@
 /** The firewall rules of `redirect.ts`, for nftables and for iptables. */
 import { isIPv4 } from "node:net";
-import type { HostAccess } from "../../transports/contract";
+import type { Host } from "../../transports/contract";
 import { connectionsOf } from "../../transports/sockets";
 import type { Ensemble } from "../ensemble";
 import { readOwnAddresses, resolveServers } from "../named-servers";
@@ -9,7 +9,7 @@ import { FIREWALL } from "./firewall";
 type FromTo = Readonly<Record<"from" | "to", Pick<Ensemble, "addresses">>>;
 
 /** Removes the rules, if there are any. */
-export async function endRedirect(host: HostAccess): Promise<void> {
+export async function endRedirect(host: Host): Promise<void> {
   await host.script(END);
 }
 
@@ -19,7 +19,7 @@ export async function endRedirect(host: HostAccess): Promise<void> {
  * @param servers `host:port` each
  */
 export async function redirectedAway(
-  host: HostAccess,
+  host: Host,
   servers: readonly string[],
 ): Promise<readonly string[] | undefined> {
   const { stdout: rules } = await host.script(SHOW);
@@ -35,7 +35,7 @@ export async function redirectedAway(
 }
 
 /** @returns why it was not done, or an empty string if it was */
-export async function addRedirect(host: HostAccess, move: FromTo): Promise<string> {
+export async function addRedirect(host: Host, move: FromTo): Promise<string> {
   const pairs = await pairsOf(host, move);
   if (pairs.length === 0) return "no IPv4 address";
   const left = new Set(pairs.map(([address, port]) => `${address}:${port}`));
@@ -54,7 +54,7 @@ type Pair = readonly [from: string, port: string, to: string, toPort: string];
  * Resolves the addresses on that host. One server may replace several. A server on the same host is not replaced,
  * because we reach it through that host too.
  */
-async function pairsOf(host: HostAccess, { from, to }: FromTo): Promise<Pair[]> {
+async function pairsOf(host: Host, { from, to }: FromTo): Promise<Pair[]> {
   const [left, joined] = [from.addresses, to.addresses];
   const known = await resolveServers(host, [...left, ...joined]);
   const own = await readOwnAddresses(host);

@@ -5,7 +5,7 @@
  */
 import { z } from "zod";
 import { Refusal } from "../../engine/errors";
-import type { World } from "../../transports/contract";
+import type { RuntimeContext } from "../runtime";
 import { nameParam, type ContextOf, type FromTo } from "../define-step";
 import { readMyid } from "../disable";
 import type { Ensemble } from "../ensemble";
@@ -26,7 +26,7 @@ export const relayParams = z.object({
 const relays = new WeakMap<AbortSignal, Relay>();
 
 /** The relay that already runs, if it has not failed. */
-export function runningRelay({ ending }: Pick<World, "ending">): Relay | undefined {
+export function runningRelay({ ending }: Pick<RuntimeContext, "ending">): Relay | undefined {
   return relays.get(ending);
 }
 
@@ -35,21 +35,21 @@ export function runningRelay({ ending }: Pick<World, "ending">): Relay | undefin
  * @throws Refusal if one of the ensembles cannot be joined, or if they are no longer the same
  */
 export async function ensureRelay(context: ContextOf<typeof relayParams, FromTo>): Promise<Relay> {
-  const { world, params, result } = context;
-  const running = runningRelay(world);
+  const { runtime, params, result } = context;
+  const running = runningRelay(runtime);
   if (running) return running;
   const seed = BigInt(result(stage).lastZxid);
   const [from, to] = await Promise.all([peersOf(context.from), peersOf(context.to)]);
   const relay = await Relay.start({ from, to, seed, knowsContainers: params.knowsContainers });
-  relays.set(world.ending, relay);
-  relay.ended().catch(() => relays.get(world.ending) === relay && relays.delete(world.ending));
-  world.ending.addEventListener("abort", () => void relay.stop(), { once: true });
+  relays.set(runtime.ending, relay);
+  relay.ended().catch(() => relays.get(runtime.ending) === relay && relays.delete(runtime.ending));
+  runtime.ending.addEventListener("abort", () => void relay.stop(), { once: true });
   return relay;
 }
 
-export async function endRelay(world: World): Promise<void> {
-  await runningRelay(world)?.stop();
-  relays.delete(world.ending);
+export async function endRelay(runtime: RuntimeContext): Promise<void> {
+  await runningRelay(runtime)?.stop();
+  relays.delete(runtime.ending);
 }
 
 /**

@@ -2,7 +2,7 @@
 import { MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
-import { isLed, runs, formatEach, type Answered } from "../ask";
+import { isLed, runs, formatEach, type Answered } from "../status";
 import type { Ensemble } from "../ensemble";
 
 /** Two servers of 3.4.14 were seen to take 42 s when the third was dead. That is more than one initLimit. */

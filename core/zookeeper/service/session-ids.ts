@@ -14,7 +14,7 @@ import { MigrationError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import { defineEnsembleStep, nameParam, runsOnce, versionParam, type ContextOf } from "../define-step";
-import { isLead, isLed, runs, formatAnswer, formatEach } from "../ask";
+import { isLead, isLed, runs, formatAnswer, formatEach } from "../status";
 import { namesIn, observersIn, type Ensemble, type Server, type ServerStatus } from "../ensemble";
 import { probeSessionId } from "../probe";
 import { servesWithQuorum } from "./quorum";

@@ -6,7 +6,7 @@ import { CommandFailed, MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import { isListening } from "../../transports/sockets";
-import { formatAnswer, runs } from "../ask";
+import { formatAnswer, runs } from "../status";
 import { enableServer, enableWhileClosed } from "../disable";
 import type { Server, StartOptions } from "../ensemble";
 import { AWAIT_PORT } from "./stop-server";

@@ -4,7 +4,7 @@
  */
 import { MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
-import type { Endpoint, HostAccess } from "../../transports/contract";
+import type { Endpoint, Host } from "../../transports/contract";
 import { listenersOn, SOCKETS } from "../../transports/sockets";
 
 const STOP_SECONDS = 60;
@@ -23,7 +23,7 @@ interface How {
 
 /** Stops the server and waits until every process that listened is gone. */
 export async function stopServer(
-  { host, port }: Endpoint<HostAccess>,
+  { host, port }: Endpoint<Host>,
   command: string,
   { seconds = STOP_SECONDS, kill = false }: How = {},
 ): Promise<void> {
@@ -74,7 +74,7 @@ await_port() {
 }`;
 
 /** Only whether a process of the host listens. For a ZooKeeper server, ask `observeStopped`. */
-export async function isFree(server: Endpoint<HostAccess>): Promise<Observation<never>> {
+export async function isFree(server: Endpoint<Host>): Promise<Observation<never>> {
   const listeners = await listenersOn(server);
   if (listeners.length === 0) return { done: true, found: `nobody listens on ${server.port}` };
   return {

@@ -8,7 +8,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { ifReachable } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
-import type { Endpoint, HostAccess } from "../../transports/contract";
+import type { Endpoint, Host } from "../../transports/contract";
 import { formatEndpoint } from "../../transports/contract";
 import { askOnce, type Reply } from "../client/ask-server";
 import { listenersOn } from "../../transports/sockets";
@@ -37,13 +37,13 @@ const PORT_FREED_WITHIN_MS = 3000;
  * @throws HostUnreachable if its own host cannot be asked
  */
 export async function observeStopped(
-  world: HostsByName,
-  server: Endpoint<HostAccess>,
+  runtime: HostsByName,
+  server: Endpoint<Host>,
   patienceMs: number = PATIENCE_MS.step,
 ): Promise<Observation<never>> {
   const observe = async () => {
     const listeners = listenersOn(server);
-    const asked = askEverywhere(world, server, Promise.allSettled([listeners, after(patienceMs)]));
+    const asked = askEverywhere(runtime, server, Promise.allSettled([listeners, after(patienceMs)]));
     asked.catch(() => undefined);
     const pids = (await listeners).map(({ pid }) => pid).join(", ");
     if (pids !== "") return { done: true, stopped: false, found: `pid ${pids} listens on ${server.port}` };
@@ -65,15 +65,15 @@ export async function observeStopped(
  * @param timeUp ends the wait for those that have not replied
  */
 export async function askEverywhere(
-  world: HostsByName,
-  { host, port }: Endpoint<HostAccess>,
+  runtime: HostsByName,
+  { host, port }: Endpoint<Host>,
   timeUp: Promise<unknown> = after(PATIENCE_MS.step),
 ): Promise<Reply[]> {
   const addresses = [...new Set([host.address, host.sshAddress ?? host.address])];
   const own = [...new Set([...addresses, "127.0.0.1", "::1"])].map((address) =>
     askOnce({ host, port, address }, timeUp),
   );
-  const others = neighboursOf(world, host.name).flatMap((other) =>
+  const others = neighboursOf(runtime, host.name).flatMap((other) =>
     addresses
       .filter((address) => !isLoopback(address))
       .map(async (address) => {
@@ -93,9 +93,9 @@ function after(ms: number): Promise<void> {
 }
 
 /** The hosts of an ensemble follow each other in the list, so at least one of these is of the same, if it has two. */
-function neighboursOf(world: HostsByName, name: string): HostAccess[] {
-  const names = world.hostNames;
+function neighboursOf(runtime: HostsByName, name: string): Host[] {
+  const names = runtime.hostNames;
   const at = names.indexOf(name);
   const neighbours = new Set([names.at(at - 1), names[(at + 1) % names.length]]);
-  return [...neighbours].flatMap((one) => (one === undefined || one === name ? [] : [world.host(one)]));
+  return [...neighbours].flatMap((one) => (one === undefined || one === name ? [] : [runtime.host(one)]));
 }

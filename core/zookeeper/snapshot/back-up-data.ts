@@ -110,8 +110,8 @@ function refuseWrites({ name, folders }: Server, changes: readonly string[] | un
 
 /** Once the tail is copied, this server has all the data. If the other side cannot serve, this may be the only copy. */
 async function keepOnlyCopy(context: Context): Promise<void> {
-  const { world, server } = context;
-  const other = world.ensemble(server.ensemble.side === "source" ? "target" : "source");
+  const { runtime, server } = context;
+  const other = runtime.ensemble(server.ensemble.side === "source" ? "target" : "source");
   const from = other.with({ observers: context.params.fromObservers });
   if (!(await isComplete(context)) || (await servesWithQuorum(from))) return;
   throw new MigrationError(

@@ -2,7 +2,7 @@
  * Backs up the `version-2` folders of a stopped server, and restores them. Both rename, so they are instant and need no
  * space. A folder that is replaced is deleted only if it has no transaction log: then no server has taken a write in it.
  */
-import type { HostAccess } from "../../transports/contract";
+import type { Host } from "../../transports/contract";
 import { NO_LOG } from "../files/file-name";
 import type { Folders } from "./judge-files";
 
@@ -12,23 +12,23 @@ export interface Backup extends Folders {
 }
 
 /** Leaves empty folders. If the run has a backup already, that one stays. */
-export async function backUp(host: HostAccess, backup: Backup): Promise<void> {
+export async function backUp(host: Host, backup: Backup): Promise<void> {
   await host.script(BACK_UP, argsOf(backup));
 }
 
 /** Does nothing if there is no backup. */
-export async function restore(host: HostAccess, backup: Backup): Promise<void> {
+export async function restore(host: Host, backup: Backup): Promise<void> {
   await host.script(RESTORE, argsOf(backup));
 }
 
 /** Whether there is a backup that was not restored. Then `version-2` does not hold the server's own data. */
-export async function hasBackup(host: HostAccess, backup: Backup): Promise<boolean> {
+export async function hasBackup(host: Host, backup: Backup): Promise<boolean> {
   const { stdout } = await host.script(HAS_BACKUP, argsOf(backup));
   return stdout.trim() === "backup";
 }
 
 /** @returns `empty` if the folders are as {@link backUp} leaves them, or else what was found */
-export async function observeBackup(host: HostAccess, backup: Backup): Promise<string> {
+export async function observeBackup(host: Host, backup: Backup): Promise<string> {
   return (await host.script(OBSERVE, argsOf(backup))).stdout.trim();
 }
 

@@ -6,7 +6,7 @@
  * its log back (`Learner.syncWithLeader`, TRUNC). Then the compacted snapshot holds writes that were never acknowledged.
  */
 import { Refusal } from "../../engine/errors";
-import type { HostAccess } from "../../transports/contract";
+import type { Host } from "../../transports/contract";
 import { chainLogs, type Chain, type LogFacts } from "../files/chain-logs";
 import { reachesServer } from "../files/choose-set";
 import { parseFileName, showZxid } from "../files/file-name";
@@ -19,7 +19,7 @@ import { checkTail, type ServerLimits } from "./unfit";
 import { writeToEach } from "./write-to-each";
 
 export interface TailSource {
-  readonly from: HostAccess;
+  readonly from: Host;
   readonly folders: Folders;
   readonly last: CopiedSet["last"];
   /** The highest zxid that any server of its ensemble is known to have reached. */
@@ -27,7 +27,7 @@ export interface TailSource {
 }
 
 export interface TailTarget {
-  readonly hosts: readonly HostAccess[];
+  readonly hosts: readonly Host[];
   readonly dataLogDir: string;
   readonly limits: ServerLimits;
 }

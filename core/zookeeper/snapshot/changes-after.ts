@@ -1,5 +1,5 @@
 /** Reads from transaction logs what clients have written after a given zxid. The servers need not run. */
-import type { HostAccess } from "../../transports/contract";
+import type { Host } from "../../transports/contract";
 import { parseFileName } from "../files/file-name";
 import { changesOf, type Txn } from "../files/txn";
 import { OpCode } from "../files/txn-types";
@@ -23,7 +23,7 @@ export interface Since {
  *   may be some: `since` is unknown, or a log is missing or corrupt.
  */
 export async function changesAfter(
-  host: HostAccess,
+  host: Host,
   folders: Folders,
   since: Since | undefined,
 ): Promise<readonly string[] | undefined> {

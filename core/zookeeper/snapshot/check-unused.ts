@@ -4,7 +4,7 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { defineProblem, formatSome, ifReachable, type Problem } from "../../engine/errors";
-import type { Endpoint, HostAccess } from "../../transports/contract";
+import type { Endpoint, Host } from "../../transports/contract";
 import { connectionsOf } from "../../transports/sockets";
 import { type Ensemble, formatServers } from "../ensemble";
 import { parseFileName } from "../files/file-name";
@@ -46,7 +46,7 @@ export async function checkNoClients(
 const LASTS_MS = 500;
 
 /** The addresses of the connections that stay. Clients on the server's own host count, too. */
-async function lastingClients({ host, port }: Endpoint<HostAccess>): Promise<string[]> {
+async function lastingClients({ host, port }: Endpoint<Host>): Promise<string[]> {
   const before = await connectionsOf(host, { own: port });
   await pause(LASTS_MS);
   const after = await connectionsOf(host, { own: port });
@@ -96,7 +96,7 @@ const unknownData = defineProblem("target-data-unknown", (target: Ensemble, reac
 }));
 
 /** The children of the root, except /zookeeper. Of a broken file, the part before the break counts. */
-async function readTopZnodes(host: HostAccess, folders: Folders): Promise<string[]> {
+async function readTopZnodes(host: Host, folders: Folders): Promise<string[]> {
   /** Each with the session that owns it, or 0. */
   const owners = new Map<string, bigint>();
   const isTop = (path: string) => path.lastIndexOf("/") === 0 && path !== "/zookeeper";

@@ -4,7 +4,7 @@
  * `bring-tail.ts` copies the rest later.
  */
 import { Refusal } from "../../engine/errors";
-import type { HostAccess } from "../../transports/contract";
+import type { Host } from "../../transports/contract";
 import type { FileSet } from "../files/choose-set";
 import type { TreeSummary } from "../files/tree-summary";
 import { OpCode } from "../files/txn-types";
@@ -16,10 +16,10 @@ import { checkUnfit } from "./unfit";
 
 export interface Staging {
   /** Where the files come from. */
-  readonly from: HostAccess;
+  readonly from: Host;
   readonly folders: Folders;
   /** The host that compacts, and its staging folder. */
-  readonly on: HostAccess;
+  readonly on: Host;
   readonly folder: string;
 }
 
@@ -65,7 +65,7 @@ function settingsFor(set: FileSet, tree: TreeSummary | undefined): string[] {
 export const TTL_SETTINGS = { any: "extendedTypesEnabled=true", of353: "emulate353TTLNodes=true" };
 
 /** Ends an offline server that still runs there, and removes what was staged. */
-export async function removeStaged(on: HostAccess, folder: string): Promise<void> {
+export async function removeStaged(on: Host, folder: string): Promise<void> {
   await on.script(END_OFFLINE, [folder]);
   await on.run(["rm", "-rf", "--", folder]);
 }

@@ -3,7 +3,7 @@
  * The protocol does not tell ensembles apart: servers that can elect each other become one ensemble.
  */
 import type { Problem } from "../../engine/errors";
-import type { World } from "../../transports/contract";
+import type { RuntimeContext } from "../runtime";
 import type { Ensemble } from "../ensemble";
 import { membersIn } from "../members";
 import { resolveNames } from "../named-servers";
@@ -11,22 +11,22 @@ import type { EnsembleFacts, ServerFacts } from "../observe";
 
 /** Resolves each name on the host whose configuration has it. */
 export async function findCrossReferences(
-  world: World,
+  runtime: RuntimeContext,
   { servers }: EnsembleFacts,
   other: Ensemble,
 ): Promise<Problem[]> {
-  return (await Promise.all(servers.map((one) => referencesOf(world, one, other)))).flat();
+  return (await Promise.all(servers.map((one) => referencesOf(runtime, one, other)))).flat();
 }
 
 async function referencesOf(
-  world: World,
+  runtime: RuntimeContext,
   { server, seen }: ServerFacts,
   other: Ensemble,
 ): Promise<Problem[]> {
   const members = membersIn(seen?.config ?? new Map());
   if (members.length === 0) return [];
   const named = members.flatMap(({ hosts }) => hosts);
-  const known = await resolveNames(world.host(server.name), [
+  const known = await resolveNames(runtime.host(server.name), [
     ...named,
     ...other.servers.map(({ address }) => address),
   ]);

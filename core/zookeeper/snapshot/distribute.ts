@@ -10,7 +10,7 @@ import { Readable } from "node:stream";
 import { z } from "zod";
 import { Refusal } from "../../engine/errors";
 import type { Observation, Step } from "../../engine/step";
-import type { HostAccess } from "../../transports/contract";
+import type { Host } from "../../transports/contract";
 import { defineMoveStep, zxidParam } from "../define-step";
 import type { Ensemble } from "../ensemble";
 import { NO_LOG } from "../files/file-name";
@@ -98,7 +98,7 @@ export const distribute = defineMoveStep({
 const EPOCHS_AHEAD = 1000n;
 
 /** A server takes its epoch from these files if they exist and are not behind its snapshot (`QuorumPeer`). */
-async function beginEpoch(hosts: readonly HostAccess[], dataDir: string, epoch: bigint): Promise<void> {
+async function beginEpoch(hosts: readonly Host[], dataDir: string, epoch: bigint): Promise<void> {
   for (const name of ["acceptedEpoch", "currentEpoch"]) {
     await writeToEach(hosts, { folder: dataDir, name }, Readable.from([Buffer.from(String(epoch))]));
   }

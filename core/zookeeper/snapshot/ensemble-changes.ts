@@ -1,7 +1,7 @@
 /** Finds what clients have written on an ensemble, from the logs of its servers. */
 import { formatSome } from "../../engine/errors";
 import { ifReachable } from "../../engine/errors";
-import type { HostAccess } from "../../transports/contract";
+import type { Host } from "../../transports/contract";
 
 /**
  * Every acknowledged write is in the logs of a quorum. So there is none if no server has one, and those that cannot tell
@@ -12,8 +12,8 @@ import type { HostAccess } from "../../transports/contract";
  * @returns undefined if none was found, but there may be some
  */
 export async function changesInEnsemble(
-  { hosts, quorum }: { readonly hosts: readonly HostAccess[]; readonly quorum: number },
-  read: (host: HostAccess) => Promise<readonly string[] | undefined>,
+  { hosts, quorum }: { readonly hosts: readonly Host[]; readonly quorum: number },
+  read: (host: Host) => Promise<readonly string[] | undefined>,
 ): Promise<readonly string[] | undefined> {
   const each = await Promise.all(hosts.map((host) => ifReachable(read(host))));
   const changes = [...new Set(each.flatMap((one) => one ?? []))];

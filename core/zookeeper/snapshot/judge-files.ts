@@ -3,7 +3,7 @@
  * from there on. Each file is read only once. A caller that wants a copy taps the stream.
  */
 import { Refusal } from "../../engine/errors";
-import type { HostAccess } from "../../transports/contract";
+import type { Host } from "../../transports/contract";
 import { BrokenFile } from "../files/broken-file";
 import type { LogFacts } from "../files/chain-logs";
 import type { FileSet, Listing, SnapshotFacts } from "../files/choose-set";
@@ -30,7 +30,7 @@ export interface JudgedFiles extends Listing {
   readonly tree: TreeSummary | undefined;
 }
 
-export async function judgeServer(host: HostAccess, folders: Folders, tap?: Tap): Promise<JudgedFiles> {
+export async function judgeServer(host: Host, folders: Folders, tap?: Tap): Promise<JudgedFiles> {
   const where = `${host.name}:${folders.dataDir}`;
   const snapshots: SnapshotFacts[] = [];
   const named = await listFiles(host, folders);
@@ -60,7 +60,7 @@ export interface NamedFile {
 
 /** The files whose names a server would write, oldest first. All other files are ignored. */
 export async function listFiles(
-  host: Pick<HostAccess, "script">,
+  host: Pick<Host, "script">,
   folders: Folders,
 ): Promise<{ snapshots: NamedFile[]; logs: NamedFile[] }> {
   const list = async (dir: string, kind: "snapshot" | "log"): Promise<NamedFile[]> => {
@@ -101,7 +101,7 @@ export type Usable =
  * @param listed the files that were found there
  */
 export async function judgeFiles(
-  host: HostAccess,
+  host: Host,
   folders: Folders,
   listed: { readonly snapshots: readonly NamedFile[]; readonly logs: readonly NamedFile[] } | undefined,
 ): Promise<Usable> {
@@ -116,7 +116,7 @@ export async function judgeFiles(
 }
 
 interface ServerFile {
-  readonly host: HostAccess;
+  readonly host: Host;
   /** dataDir or dataLogDir. */
   readonly folder: string;
   readonly name: string;

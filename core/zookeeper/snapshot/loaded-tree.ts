@@ -8,7 +8,7 @@
  *   exactly the same files, so for them we only compare the number of znodes.
  */
 import { defineProblem, type Problem } from "../../engine/errors";
-import type { HostAccess } from "../../transports/contract";
+import type { Host } from "../../transports/contract";
 import type { Ensemble, Server } from "../ensemble";
 import { parseFileName, showZxid } from "../files/file-name";
 import { describeSnapshot } from "../files/refit-snapshot";
@@ -67,7 +67,7 @@ export async function compareLoaded(
   return written && compareWritten(host, `${dataDir}/version-2/${written.name}`, expected);
 }
 
-async function compareLogged(host: HostAccess, logFile: string, expected: Expected): Promise<Problem[]> {
+async function compareLogged(host: Host, logFile: string, expected: Expected): Promise<Problem[]> {
   const zxid = BigInt(expected.zxid).toString(16);
   // A server that was restarted since has loaded the clients' writes too.
   const line = `Snapshot loaded in${expected.hasChanged ? `.* zxid is 0x${zxid},` : ""}`;
@@ -83,7 +83,7 @@ async function compareLogged(host: HostAccess, logFile: string, expected: Expect
   ];
 }
 
-async function compareWritten(host: HostAccess, path: string, expected: TreeSums): Promise<Problem[]> {
+async function compareWritten(host: Host, path: string, expected: TreeSums): Promise<Problem[]> {
   const plain = unpacked(path, (await host.readStream(path)) as AsyncIterable<Buffer>);
   const { summary } = await describeSnapshot(path, plain);
   return compareSums(`${host.name}:${path}`, summary, expected);

@@ -1,7 +1,7 @@
 /** The input for planning a move of a whole ensemble's data: what is wanted, and what was found. */
 import type { Route } from "../../engine/route";
 import type { Stage, Step } from "../../engine/step";
-import type { HostAccess } from "../../transports/contract";
+import type { Host } from "../../transports/contract";
 import type { FromTo } from "../define-step";
 import type { Ensemble } from "../ensemble";
 import type { Redirection } from "../live/redirect";
@@ -58,12 +58,12 @@ export function targetOf({ from, to }: FromTo): Ensemble {
 }
 
 /** The staging folder, for a step on the host that compacts. */
-export function stagingOf(context: FromTo & { readonly step: Step }): { host: HostAccess; folder: string } {
+export function stagingOf(context: FromTo & { readonly step: Step }): { host: Host; folder: string } {
   const { host, folders } = targetOf(context).server(context.step.host);
   return { host, folder: `${folders.data}/.pulumi-zookeeper-staging` };
 }
 
 /** Their hosts. @throws UnknownHost if one is not a server of that ensemble */
-export function hostsOf(ensemble: Ensemble, names: readonly string[]): HostAccess[] {
+export function hostsOf(ensemble: Ensemble, names: readonly string[]): Host[] {
   return names.map((name) => ensemble.server(name).host);
 }

@@ -6,7 +6,7 @@ import { z } from "zod";
 import { MigrationError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
-import { formatAnswer } from "../ask";
+import { formatAnswer } from "../status";
 import { defineServerStep, runsOnce, zxidParam } from "../define-step";
 import { showZxid } from "../files/file-name";
 import type { MoveArgs, MoveFacts } from "./move";

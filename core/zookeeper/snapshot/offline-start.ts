@@ -9,7 +9,7 @@
  * begin to expire the sessions that it read, and delete their ephemerals.
  */
 import { MigrationError } from "../../engine/errors";
-import type { HostAccess } from "../../transports/contract";
+import type { Host } from "../../transports/contract";
 import { isListening } from "../../transports/sockets";
 import { parseFileName, showZxid } from "../files/file-name";
 
@@ -32,7 +32,7 @@ export interface OfflineStart {
 const COMPACT_TIMEOUT_MS = 900_000;
 
 /** @returns the name of the snapshot, see {@link compactedPath} */
-export async function compactOffline(host: HostAccess, options: OfflineStart): Promise<string> {
+export async function compactOffline(host: Host, options: OfflineStart): Promise<string> {
   await host.script(START_OFFLINE, argumentsOf(options, await freePort(host)), { timeoutMs: 30_000 });
   const { stdout: state } = await host.script(AWAIT_SNAPSHOT, [options.folder], {
     timeoutMs: COMPACT_TIMEOUT_MS,
@@ -50,7 +50,7 @@ export async function compactOffline(host: HostAccess, options: OfflineStart): P
   );
 }
 
-async function freePort(host: HostAccess): Promise<number> {
+async function freePort(host: Host): Promise<number> {
   let port = 20_000 + (process.pid % 20_000);
   while (await isListening({ host, port })) port++;
   return port;
@@ -58,7 +58,7 @@ async function freePort(host: HostAccess): Promise<number> {
 
 /** The name of the snapshot of exactly `lastZxid`, if there is one. */
 export async function compactedSnapshot(
-  host: HostAccess,
+  host: Host,
   folder: string,
   lastZxid: bigint,
 ): Promise<string | undefined> {

@@ -5,7 +5,7 @@
 import { z } from "zod";
 import { NeedsDecision } from "../../engine/advice";
 import type { Step } from "../../engine/step";
-import { highestZxid } from "../ask";
+import { highestZxid } from "../status";
 import { defineEnsembleStep } from "../define-step";
 import { disableByHand } from "../disable";
 import { type Ensemble, formatServers } from "../ensemble";
@@ -26,11 +26,11 @@ export const stayedFenced = defineEnsembleStep({
   describe: ({ ensemble }) => ({
     action: `the ${ensemble.side === "source" ? "old" : "new"} ensemble does not serve`,
   }),
-  async observe({ world, ensemble }) {
+  async observe({ runtime, ensemble }) {
     // A host that we cannot reach, or that does not reach its own server, may still serve others.
     const [own, ...replies] = await Promise.all([
       ensemble.status().then(highestZxid),
-      ...ensemble.servers.map(({ endpoint }) => askEverywhere(world, endpoint)),
+      ...ensemble.servers.map(({ endpoint }) => askEverywhere(runtime, endpoint)),
     ]);
     const zxid = own ?? replies.flat().find((reply) => reply.zxid !== undefined)?.zxid;
     const found = zxid === undefined ? "does not serve" : `serves, at zxid ${showZxid(zxid)}`;

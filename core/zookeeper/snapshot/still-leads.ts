@@ -9,7 +9,7 @@ import { z } from "zod";
 import { Refusal } from "../../engine/errors";
 import type { Observation, Step } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
-import { formatEach, isLead, isLed, runs, type Answered } from "../ask";
+import { formatEach, isLead, isLed, runs, type Answered } from "../status";
 import { defineServerStep, type ContextOf } from "../define-step";
 import { observersIn, type Server } from "../ensemble";
 import { stopId } from "../service/stop";

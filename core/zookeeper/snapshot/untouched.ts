@@ -5,7 +5,7 @@
  * nobody declared may have written, and its acknowledged writes must be moved back too.
  */
 import type { Run } from "../../engine/journal";
-import { highestZxid } from "../ask";
+import { highestZxid } from "../status";
 import type { Ensemble } from "../ensemble";
 import { cutover } from "../live/cutover";
 import { keepSessions } from "../live/kept-sessions";

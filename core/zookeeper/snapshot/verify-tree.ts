@@ -6,7 +6,7 @@
 import { z } from "zod";
 import { Refusal } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { highestZxid } from "../ask";
+import { highestZxid } from "../status";
 import { defineEnsembleStep, runsOnce, type ContextOf } from "../define-step";
 import type { Ensemble, Server } from "../ensemble";
 import { showZxid } from "../files/file-name";

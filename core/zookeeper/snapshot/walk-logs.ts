@@ -1,5 +1,5 @@
 /** Reads the transactions after a given zxid from a server's logs. The server need not run. */
-import type { HostAccess } from "../../transports/contract";
+import type { Host } from "../../transports/contract";
 import { drain } from "../files/drain";
 import { unread, walkLog } from "../files/log";
 import { txnOf, type Txn } from "../files/txn";
@@ -22,7 +22,7 @@ interface Logs {
 
 /** Of a corrupt log, the part before the break is visited. @returns false if there was one */
 export async function walkLogs(
-  host: HostAccess,
+  host: Host,
   { dataLogDir, logs, after, end }: Logs,
   visit: (txn: Txn, file: string, payload: Buffer) => void,
 ): Promise<boolean> {

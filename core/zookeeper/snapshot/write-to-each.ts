@@ -1,5 +1,5 @@
 /** Writes one stream to all servers at the same time, and reads it only once. The file gets the owner of its folder. */
-import type { HostAccess } from "../../transports/contract";
+import type { Host } from "../../transports/contract";
 import { tee } from "./tee";
 
 /**
@@ -8,7 +8,7 @@ import { tee } from "./tee";
  * @throws Error if they read back different contents
  */
 export async function writeToEach(
-  hosts: readonly HostAccess[],
+  hosts: readonly Host[],
   { folder, name }: { readonly folder: string; readonly name: string },
   bytes: AsyncIterable<Buffer>,
 ): Promise<string> {

@@ -18,19 +18,19 @@ export const backUpData = defineTreeStep({
   result: z.object({ znodes: z.number(), path: z.string(), bytes: z.number(), sha256: z.string() }).partial(),
   describe: ({ roots }) => ({ action: `keep a dump of ${roots.join(", ")} as found, beside the journal` }),
   async observe(context) {
-    const { world, host, run, applied } = context;
+    const { runtime, host, run, applied } = context;
     if (applied) return { done: true, found: "backed up" };
     const { to, roots } = treeIn(context);
     const { znodes } = await surveyTree(to, roots);
     if (znodes === 0) return { done: true, found: "nothing is there", result: { znodes } };
-    const done = await isKept(world, host, dumpOf(run));
+    const done = await isKept(runtime, host, dumpOf(run));
     return { done, found: done ? "backed up" : `${znodes} znodes` };
   },
   async apply(context) {
-    const { world, host, run, say } = context;
+    const { runtime, host, run, say } = context;
     const { to, roots, excluded } = treeIn(context);
     const dump = dumpTree(to, roots, { excluded });
-    const kept = await keepDump(world, { host, name: dumpOf(run) }, dump);
+    const kept = await keepDump(runtime, { host, name: dumpOf(run) }, dump);
     say(`what was there is kept in ${kept.path}`);
     return { ...kept };
   },

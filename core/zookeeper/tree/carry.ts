@@ -7,7 +7,7 @@
  * watcher sees none. A parent's final ACL is set after its pairs, because it may not let us create any more.
  */
 import type { Acl, MultiOp } from "../client/zkwire";
-import { childPath } from "./endpoint";
+import { childPath } from "./namespace";
 import { TreeStopped } from "./errors";
 import type { TreeWriter } from "./write";
 

@@ -6,7 +6,7 @@
  * the target does not count as a difference: it cannot be set back, and never gives a number twice.
  */
 import { isMasked, sameAcl, formatAcl } from "./acl";
-import { childPath, type TreeEndpoint } from "./endpoint";
+import { childPath, type Namespace } from "./namespace";
 import { Frontier, type Directory, type Group, type Visitor } from "./frontier";
 import { addRoots, checkRoots, READERS, visited, WALK, type TreeOptions } from "./options";
 import { Meter } from "./progress";
@@ -39,8 +39,8 @@ export interface TreeComparison {
 }
 
 export interface CompareRequest {
-  readonly source: TreeEndpoint;
-  readonly target: TreeEndpoint;
+  readonly source: Namespace;
+  readonly target: Namespace;
   readonly roots: readonly string[];
   /** `sequences: false` does not compare sequence counters. @default true */
   readonly options?: TreeOptions & { readonly sequences?: boolean };
@@ -123,12 +123,12 @@ class Comparison implements Visitor<CompareDirectory> {
     for (const [index, directory] of directories.entries()) {
       const { excluded } = this.options;
       const here = visited(
-        this.from.endpoint,
+        this.from.namespace,
         { parent: directory.path, names: source[index]?.children ?? [] },
         excluded,
       );
       const there = visited(
-        this.to.endpoint,
+        this.to.namespace,
         { parent: directory.path, names: target[index]?.children ?? [] },
         excluded,
       );
@@ -169,8 +169,8 @@ class Comparison implements Visitor<CompareDirectory> {
   }
 
   private compareAcl(path: string, here: ZnodeMetadata, there: ZnodeMetadata): void {
-    if (isMasked(here.acl)) throw refuseMasked(this.from.endpoint, path);
-    if (isMasked(there.acl)) throw refuseMasked(this.to.endpoint, path);
+    if (isMasked(here.acl)) throw refuseMasked(this.from.namespace, path);
+    if (isMasked(there.acl)) throw refuseMasked(this.to.namespace, path);
     if (!sameAcl(here.acl, there.acl))
       this.differ({ kind: "acl", path, expected: formatAcl(here.acl), found: formatAcl(there.acl) });
   }

@@ -7,7 +7,7 @@ import type { Acl, MultiOp } from "../client/zkwire";
 import { isMasked, letsIn, openedFor, sameAcl } from "./acl";
 import { Carrier, refuseTakenName } from "./carry";
 import { NO_COUNTS, type CopyCounts } from "./copy-counts";
-import { childPath, isReserved, type Identity } from "./endpoint";
+import { childPath, isReserved, type Identity } from "./namespace";
 import { refuseEphemeral, refuseMasked, refuseReserved } from "./refuse";
 import { Frontier, type Directory, type Group, type Visitor } from "./frontier";
 import { visited, WALK, type CopyOptions } from "./options";
@@ -103,7 +103,7 @@ export class TreeCopy implements Visitor<CopyDirectory> {
       const listed = here[index];
       const before = there.get(directory.path);
       const names = visited(
-        this.from.endpoint,
+        this.from.namespace,
         { parent: directory.path, names: listed?.children ?? [] },
         this.options.excluded,
       );
@@ -136,9 +136,9 @@ export class TreeCopy implements Visitor<CopyDirectory> {
       this.counts.ephemerals++;
       return undefined;
     }
-    if (isMasked(here.acl)) throw refuseMasked(this.from.endpoint, path);
-    if (isReserved(this.to.endpoint, path)) throw refuseReserved(this.to.endpoint, path);
-    if (there && there.stat.ephemeralOwner !== 0n) throw refuseEphemeral(this.to.endpoint, path);
+    if (isMasked(here.acl)) throw refuseMasked(this.from.namespace, path);
+    if (isReserved(this.to.namespace, path)) throw refuseReserved(this.to.namespace, path);
+    if (there && there.stat.ephemeralOwner !== 0n) throw refuseEphemeral(this.to.namespace, path);
     return { path, directory, here, there };
   }
 
@@ -226,7 +226,7 @@ export class TreeCopy implements Visitor<CopyDirectory> {
     there: readonly string[],
   ): Promise<void> {
     const wanted = new Set(here);
-    const names = visited(this.to.endpoint, { parent, names: there }, this.options.excluded);
+    const names = visited(this.to.namespace, { parent, names: there }, this.options.excluded);
     const extras = names.filter((name) => !wanted.has(name)).map((name) => childPath(parent, name));
     if (extras.length === 0) return;
     if (this.options.removeExtras) {

@@ -16,7 +16,7 @@
 import { Refusal, type Problem } from "../../engine/errors";
 import { TreeCopy } from "./copy-visitor";
 import type { CopyCounts } from "./copy-counts";
-import type { TreeEndpoint } from "./endpoint";
+import type { Namespace } from "./namespace";
 import { addRoots, checkRoots, READERS, WRITERS, type CopyOptions } from "./options";
 import { createParents } from "./parents";
 import { TreeReader } from "./read";
@@ -24,8 +24,8 @@ import { surveyTree } from "./survey";
 import { TreeWriter } from "./write";
 
 export interface CopyRequest {
-  readonly source: TreeEndpoint;
-  readonly target: TreeEndpoint;
+  readonly source: Namespace;
+  readonly target: Namespace;
   /** Paths below the chroots, the same on both sides. `/` leaves out the server's own `/zookeeper`. */
   readonly roots: readonly string[];
   readonly options?: CopyOptions;
@@ -82,7 +82,7 @@ async function refuseMissingRoots(from: TreeReader, roots: readonly string[]): P
     if (stat && stat.ephemeralOwner === 0n) return [];
     return {
       code: "tree-root-missing",
-      where: `${from.endpoint.name}: ${root}`,
+      where: `${from.namespace.name}: ${root}`,
       found: stat ? "an ephemeral znode" : "no such znode",
       expected: "the root of the tree to copy",
       fix: "Look for the right path with `ls` in zkCli.sh, and mind the chroot.",
@@ -92,7 +92,7 @@ async function refuseMissingRoots(from: TreeReader, roots: readonly string[]): P
 }
 
 async function refuseSequences(
-  source: TreeEndpoint,
+  source: Namespace,
   roots: readonly string[],
   options: CopyOptions,
 ): Promise<void> {

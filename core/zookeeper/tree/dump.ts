@@ -7,7 +7,7 @@ import { createHash } from "node:crypto";
 import { createGzip } from "node:zlib";
 import { isMasked } from "./acl";
 import { DUMP_FORMAT, DUMP_VERSION, formatLine } from "./dump-format";
-import { childPath, type TreeEndpoint } from "./endpoint";
+import { childPath, type Namespace } from "./namespace";
 import { Frontier, type Directory, type Group, type Visitor } from "./frontier";
 import { addRoots, checkRoots, READERS, visited, WALK, type TreeOptions } from "./options";
 import { Meter } from "./progress";
@@ -20,12 +20,12 @@ import { LIMITS, pieces } from "./write";
  * Ephemerals and excluded znodes are left out too, but they count in the counters of their parents.
  */
 export async function* dumpTree(
-  endpoint: TreeEndpoint,
+  namespace: Namespace,
   roots: readonly string[],
   options: TreeOptions = {},
 ): AsyncGenerator<Buffer> {
-  checkRoots(endpoint, roots);
-  const reader = await TreeReader.open(endpoint, options.readers ?? READERS);
+  checkRoots(namespace, roots);
+  const reader = await TreeReader.open(namespace, options.readers ?? READERS);
   const gzip = createGzip();
   const dump = new Dump(reader, options, gzip);
   try {
@@ -63,7 +63,7 @@ class Dump implements Visitor<DumpDirectory> {
   }
 
   async write(roots: readonly string[]): Promise<void> {
-    const from = this.reader.endpoint.name;
+    const from = this.reader.namespace.name;
     await this.put(formatLine({ format: DUMP_FORMAT, version: DUMP_VERSION, from, roots: [...roots] }));
     addRoots(this.frontier, roots, (path, share) => ({ path, size: 1, share, pending: 1 }));
     await this.frontier.walk(this);
@@ -96,7 +96,7 @@ class Dump implements Visitor<DumpDirectory> {
     for (const [index, directory] of directories.entries()) {
       const found = listed[index];
       const names = visited(
-        this.reader.endpoint,
+        this.reader.namespace,
         { parent: directory.path, names: found?.children ?? [] },
         this.options.excluded,
       );
@@ -125,7 +125,7 @@ class Dump implements Visitor<DumpDirectory> {
     for (const { directory, path, found } of items) {
       const content = contents.get(path);
       if (found && content !== undefined) {
-        if (isMasked(found.acl)) throw refuseMasked(this.reader.endpoint, path);
+        if (isMasked(found.acl)) throw refuseMasked(this.reader.namespace, path);
         const children = everCreated(found.stat) > 0 || undefined;
         const acl = found.acl.map(({ perms, scheme, id }): [number, string, string] => [perms, scheme, id]);
         text += formatLine({ path, data: content?.toString("base64") ?? null, acl, children });

@@ -3,7 +3,7 @@
  */
 import { formatProblem, MigrationError, type Problem } from "../../engine/errors";
 import { Code, KeeperError, RequestTooLarge } from "../client/zkwire";
-import type { TreeEndpoint } from "./endpoint";
+import type { Namespace } from "./namespace";
 
 /** The work stopped part way. What was written stays, and a second run continues from there. */
 export class TreeStopped extends MigrationError {
@@ -20,11 +20,11 @@ export const GIVE_DIGEST =
   "Add the user:password of its owner or of `super` to strategy.digests, and run pulumi up.";
 
 /** Adds what was expected and what to do to a server's bare error code. Other errors are returned unchanged. */
-export function explain(endpoint: TreeEndpoint, error: unknown): unknown {
+export function explain(namespace: Namespace, error: unknown): unknown {
   if (!(error instanceof KeeperError)) return error;
   const advice = ADVICE[error.keeperCode];
   if (!advice || error instanceof RequestTooLarge) return error;
-  const where = `${endpoint.name}, ${error.host}: ${error.path || "/"}`;
+  const where = `${namespace.name}, ${error.host}: ${error.path || "/"}`;
   const Stopped =
     error.keeperCode === Code.noAuth || error.keeperCode === Code.invalidAcl ? StoppedByAcl : TreeStopped;
   return new Stopped({ where, found: `${error.codeName} to ${error.operation}`, ...advice }, error);

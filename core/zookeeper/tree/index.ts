@@ -2,7 +2,7 @@
 export { compareTrees } from "./compare";
 export { copyTree } from "./copy";
 export { dumpTree } from "./dump";
-export { endpointOn, type TreeEndpoint } from "./endpoint";
+export { namespaceOn, type Namespace } from "./namespace";
 export { keepDump } from "./keep-dump";
 export { loadTree } from "./load";
 export { formatProgress } from "./progress";

@@ -1,6 +1,7 @@
 /** Keeps a dump of what is about to be overwritten, beside the journal. */
 import { folderOf, makeFolder } from "../../journal/folder";
-import type { HostAccess, World, Written } from "../../transports/contract";
+import type { Host, Written } from "../../transports/contract";
+import type { RuntimeContext } from "../runtime";
 import { exists } from "../exists";
 
 export interface KeptDump extends Written {
@@ -13,23 +14,23 @@ export interface KeptDump extends Written {
  * @param file where to keep it; `name` is the file's name without its ending
  */
 export async function keepDump(
-  world: World,
-  { host, name }: { readonly host: HostAccess; readonly name: string },
+  runtime: RuntimeContext,
+  { host, name }: { readonly host: Host; readonly name: string },
   dump: AsyncIterable<Buffer>,
 ): Promise<KeptDump> {
-  await makeFolder(host, world.migration);
+  await makeFolder(host, runtime.migration);
   for (let number = 1; ; number++) {
-    const path = dumpPath(world, number === 1 ? name : `${name}-${number}`);
+    const path = dumpPath(runtime, number === 1 ? name : `${name}-${number}`);
     if (await exists(host, path)) continue;
     return { path, ...(await host.writeStream(path, dump, { mode: "0600" })) };
   }
 }
 
 /** Whether a dump of that name was kept. */
-export function isKept(world: World, host: HostAccess, name: string): Promise<boolean> {
-  return exists(host, dumpPath(world, name));
+export function isKept(runtime: RuntimeContext, host: Host, name: string): Promise<boolean> {
+  return exists(host, dumpPath(runtime, name));
 }
 
-function dumpPath(world: World, name: string): string {
-  return `${folderOf(world.migration)}/${name}.dump.gz`;
+function dumpPath(runtime: RuntimeContext, name: string): string {
+  return `${folderOf(runtime.migration)}/${name}.dump.gz`;
 }

@@ -13,7 +13,7 @@ import type { Acl, MultiOp } from "../client/zkwire";
 import { letsIn, openedFor } from "./acl";
 import { Carrier } from "./carry";
 import { parseLine, type DumpEnd, type DumpHeader, type DumpLine, type DumpZnode } from "./dump-format";
-import { at, type TreeEndpoint, type Identity } from "./endpoint";
+import { at, type Namespace, type Identity } from "./namespace";
 import { createEmptyParents } from "./parents";
 import { everCreated } from "./read";
 import { TreeWriter } from "./write";
@@ -67,7 +67,7 @@ async function checkDump(name: string, open: OpenDump): Promise<DumpContents> {
  * @throws Refusal if the dump is damaged, or a root already exists. Nothing was written then
  * @throws TreeStopped, and errors of the wire client, part way. Clear the roots with `removeTree`, then load again
  */
-export async function loadTree(name: string, open: OpenDump, target: TreeEndpoint): Promise<DumpContents> {
+export async function loadTree(name: string, open: OpenDump, target: Namespace): Promise<DumpContents> {
   const contents = await checkDump(name, open);
   const writer = await TreeWriter.open(target, 1);
   try {
@@ -156,13 +156,13 @@ async function presentRoots(writer: TreeWriter, roots: readonly string[]): Promi
   const problems = roots.flatMap((root, index): Problem | [] => {
     const stat = stats[index];
     if (!stat) return [];
-    const top = at(writer.endpoint, root) === "/";
+    const top = at(writer.namespace, root) === "/";
     present.set(root, everCreated(stat));
     // `/` cannot be removed, and always has the server's own child.
     if (top && stat.numChildren <= 1) return [];
     return {
       code: "dump-root-not-empty",
-      where: `${writer.endpoint.name}: ${at(writer.endpoint, root)}`,
+      where: `${writer.namespace.name}: ${at(writer.namespace, root)}`,
       found: `a znode with ${stat.numChildren} children`,
       expected: top ? "no children but /zookeeper" : "nothing there",
       fix: "Back up what is there with a dump of its own, remove it, and load again.",

@@ -1,6 +1,6 @@
 /** Options of every walk over a tree. */
 import { MigrationError } from "../../engine/errors";
-import { isPath, isReserved, splitPath, type TreeEndpoint } from "./endpoint";
+import { isPath, isReserved, splitPath, type Namespace } from "./namespace";
 import type { Directory, Frontier, WalkOptions } from "./frontier";
 import type { OnProgress } from "./progress";
 
@@ -31,16 +31,17 @@ export const WRITERS = 3;
 export const WALK: WalkOptions = { batch: 500, workers: 10 };
 
 /** @throws MigrationError for a root that is not a path, or that lies within another */
-export function checkRoots(endpoint: TreeEndpoint, roots: readonly string[]): void {
+export function checkRoots(namespace: Namespace, roots: readonly string[]): void {
   const say = (root: string, found: string, expected: string) =>
     new MigrationError(
       "tree-root-invalid",
-      `${endpoint.name}: root ${root}: found ${found}; expected ${expected}.`,
+      `${namespace.name}: root ${root}: found ${found}; expected ${expected}.`,
     );
   if (roots.length === 0) throw say("(none)", "no root", "at least one, such as /pegasus/onebox");
   for (const root of roots) {
     if (!isPath(root)) throw say(root, "no path", "one such as /pegasus/onebox, without a slash at its end");
-    if (isReserved(endpoint, root)) throw say(root, "the server's own part of the tree", "one of the users'");
+    if (isReserved(namespace, root))
+      throw say(root, "the server's own part of the tree", "one of the users'");
     const outer = roots.find((other) => other !== root && root.startsWith(other === "/" ? "/" : `${other}/`));
     if (outer || roots.indexOf(root) !== roots.lastIndexOf(root))
       throw say(root, `it within ${outer ?? root}, another root`, "roots apart from each other");
@@ -61,12 +62,12 @@ export function addRoots<D extends Directory>(
 
 /** Children that the walk visits. */
 export function visited(
-  endpoint: TreeEndpoint,
+  namespace: Namespace,
   { parent, names }: { readonly parent: string; readonly names: readonly string[] },
   excluded: TreeOptions["excluded"],
 ): string[] {
   return names.filter((name) => {
     const path = `${parent === "/" ? "" : parent}/${name}`;
-    return !isReserved(endpoint, path) && !excluded?.(path);
+    return !isReserved(namespace, path) && !excluded?.(path);
   });
 }

@@ -3,7 +3,7 @@
  */
 import { OPEN_ACL } from "../client/zkwire";
 import { isMasked } from "./acl";
-import { at, splitPath } from "./endpoint";
+import { at, splitPath } from "./namespace";
 import { GIVE_DIGEST, StoppedByAcl } from "./errors";
 import type { TreeReader } from "./read";
 import type { TreeWriter } from "./write";
@@ -12,8 +12,8 @@ import type { TreeWriter } from "./write";
  * Matches parents from the root upwards, because the chroots may differ. If the source has fewer, the others are open.
  */
 export async function createParents(from: TreeReader, writer: TreeWriter, root: string): Promise<void> {
-  const wanted = ancestors(at(writer.endpoint, root));
-  const like = ancestors(at(from.endpoint, root));
+  const wanted = ancestors(at(writer.namespace, root));
+  const like = ancestors(at(from.namespace, root));
   const missing = await writer.single(async (client) => {
     const stats = await Promise.all(wanted.map((path) => client.exists(path)));
     return wanted.filter((_, index) => !stats[index]);
@@ -21,14 +21,14 @@ export async function createParents(from: TreeReader, writer: TreeWriter, root: 
   for (const path of missing.reverse()) {
     const model = like[wanted.indexOf(path)];
     const acl = model === undefined ? OPEN_ACL : await from.aclOnServer(model);
-    if (isMasked(acl)) throw maskedAbove(from.endpoint.name, model ?? "/");
+    if (isMasked(acl)) throw maskedAbove(from.namespace.name, model ?? "/");
     await writer.single((client) => client.create(path, null, { acl }));
   }
 }
 
 /** Creates the znodes above a root if there is no source to take ACLs from. */
 export async function createEmptyParents(writer: TreeWriter, root: string): Promise<void> {
-  for (const path of ancestors(at(writer.endpoint, root)).reverse()) {
+  for (const path of ancestors(at(writer.namespace, root)).reverse()) {
     await writer.single(async (client) => {
       if (!(await client.exists(path))) await client.create(path, null);
     });

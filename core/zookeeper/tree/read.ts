@@ -13,7 +13,7 @@ import {
   type Stat,
   type ZooKeeperClient,
 } from "../client/zkwire";
-import { at, type TreeEndpoint } from "./endpoint";
+import { at, type Namespace } from "./namespace";
 import { explain } from "./errors";
 import { Sessions } from "./sessions";
 
@@ -32,20 +32,20 @@ const SLICE = 50;
 
 export class TreeReader {
   private constructor(
-    readonly endpoint: TreeEndpoint,
+    readonly namespace: Namespace,
     private readonly sessions: Sessions,
     private readonly inBulk: boolean,
   ) {}
 
-  static async open(endpoint: TreeEndpoint, sessions: number): Promise<TreeReader> {
-    const inBulk = await readsInBulk(endpoint);
-    return new TreeReader(endpoint, await Sessions.open(endpoint, sessions), inBulk);
+  static async open(namespace: Namespace, sessions: number): Promise<TreeReader> {
+    const inBulk = await readsInBulk(namespace);
+    return new TreeReader(namespace, await Sessions.open(namespace, sessions), inBulk);
   }
 
   /** ACL and stat of each path. Undefined if there is no znode. */
   describe(paths: readonly string[]): Promise<(ZnodeMetadata | undefined)[]> {
     return this.sliced(paths, (client, slice) =>
-      client.getACLs(slice.map((path) => at(this.endpoint, path))),
+      client.getACLs(slice.map((path) => at(this.namespace, path))),
     );
   }
 
@@ -58,14 +58,14 @@ export class TreeReader {
   contents(paths: readonly string[]): Promise<(Buffer | null | undefined)[]> {
     if (this.inBulk) return this.explained(this.sessions.use((client) => this.bulk(client, paths)));
     return this.sliced(paths, (client, slice) =>
-      client.getDatas(slice.map((path) => at(this.endpoint, path))),
+      client.getDatas(slice.map((path) => at(this.namespace, path))),
     );
   }
 
   /** Children and stat at the same moment. Undefined if there is no znode. */
   children(paths: readonly string[]): Promise<(Listed | undefined)[]> {
     return this.sliced(paths, (client, slice) =>
-      Promise.all(slice.map((path) => orNothing(client.getChildren(at(this.endpoint, path))))),
+      Promise.all(slice.map((path) => orNothing(client.getChildren(at(this.namespace, path))))),
     );
   }
 
@@ -75,11 +75,11 @@ export class TreeReader {
 
   private async bulk(client: ZooKeeperClient, paths: readonly string[]) {
     if (paths.length === 0) return [];
-    const results = await client.multiRead(paths.map((path) => at(this.endpoint, path)));
+    const results = await client.multiRead(paths.map((path) => at(this.namespace, path)));
     return results.map((result, index) => {
       if (!("code" in result)) return result.data;
       if (result.code === Code.noNode) return undefined;
-      const path = at(this.endpoint, paths[index] ?? "");
+      const path = at(this.namespace, paths[index] ?? "");
       throw new KeeperError(client.session.host, { operation: "getData", path }, result.code);
     });
   }
@@ -98,7 +98,7 @@ export class TreeReader {
     try {
       return await work;
     } catch (error) {
-      throw explain(this.endpoint, error);
+      throw explain(this.namespace, error);
     }
   }
 }
@@ -124,8 +124,8 @@ async function orNothing<T>(work: Promise<T>): Promise<T | undefined> {
  * Servers before 3.4.6 do not answer a request that they do not know. Then the answer to the next request comes in its
  * place, which ends the connection too.
  */
-async function readsInBulk(endpoint: TreeEndpoint): Promise<boolean> {
-  const client = await endpoint.open();
+async function readsInBulk(namespace: Namespace): Promise<boolean> {
+  const client = await namespace.open();
   try {
     await Promise.all([client.multiRead(["/"]), client.exists("/")]);
     return true;

@@ -1,31 +1,31 @@
 /** Errors for znodes at which a copy stops. Going on would lose something, or write what nobody can fix. */
-import { at, type TreeEndpoint } from "./endpoint";
+import { at, type Namespace } from "./namespace";
 import { GIVE_DIGEST, StoppedByAcl, TreeStopped } from "./errors";
 
-export function refuseMasked(endpoint: TreeEndpoint, path: string): TreeStopped {
+export function refuseMasked(namespace: Namespace, path: string): TreeStopped {
   return new StoppedByAcl({
     code: "tree-acl-hidden",
-    where: `${endpoint.name}: ${at(endpoint, path)}`,
+    where: `${namespace.name}: ${at(namespace, path)}`,
     found: "an ACL with a digest that the server hides from us",
     expected: "to read it: the hidden one, written elsewhere, would lock its owner out",
     fix: GIVE_DIGEST,
   });
 }
 
-export function refuseEphemeral(endpoint: TreeEndpoint, path: string): TreeStopped {
+export function refuseEphemeral(namespace: Namespace, path: string): TreeStopped {
   return new TreeStopped({
     code: "tree-ephemeral-in-the-way",
-    where: `${endpoint.name}: ${at(endpoint, path)}`,
+    where: `${namespace.name}: ${at(namespace, path)}`,
     found: "an ephemeral znode of a live client",
     expected: "a persistent one, as it is on the other side, or none",
     fix: "Stop that client, and run it again.",
   });
 }
 
-export function refuseReserved(endpoint: TreeEndpoint, path: string): TreeStopped {
+export function refuseReserved(namespace: Namespace, path: string): TreeStopped {
   return new TreeStopped({
     code: "tree-path-reserved",
-    where: `${endpoint.name}: ${at(endpoint, path)}`,
+    where: `${namespace.name}: ${at(namespace, path)}`,
     found: "data of the other side that would have to go to the server's own part of the tree",
     expected: "a target for it outside /zookeeper",
     fix: "Choose another chroot for the target, or exclude it.",

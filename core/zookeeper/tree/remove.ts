@@ -4,7 +4,7 @@
  * If there is an ephemeral below, a client still works there, and nothing is removed.
  */
 import { Refusal } from "../../engine/errors";
-import { childPath, type TreeEndpoint } from "./endpoint";
+import { childPath, type Namespace } from "./namespace";
 import { checkRoots, READERS, type TreeOptions } from "./options";
 import { TreeReader } from "./read";
 import { refuseEphemeral } from "./refuse";
@@ -17,26 +17,26 @@ import { LIMITS, pieces, TreeWriter } from "./write";
  * @throws Refusal if clients still hold ephemerals. Nothing was deleted then
  */
 export async function removeTree(
-  endpoint: TreeEndpoint,
+  namespace: Namespace,
   roots: readonly string[],
   options: Pick<TreeOptions, "readers"> = {},
 ): Promise<number> {
-  checkRoots(endpoint, roots);
-  const { ephemerals } = await surveyTree(endpoint, roots, options);
+  checkRoots(namespace, roots);
+  const { ephemerals } = await surveyTree(namespace, roots, options);
   if (ephemerals > 0) {
     throw new Refusal([
       {
         code: "tree-has-ephemerals",
-        where: `${endpoint.name}: ${roots.join(", ")}`,
+        where: `${namespace.name}: ${roots.join(", ")}`,
         found: `${ephemerals} ephemeral znodes of live clients`,
         expected: "none below what is to be removed",
         fix: "Stop those clients (`cons` lists them), and run it again.",
       },
     ]);
   }
-  const reader = await TreeReader.open(endpoint, options.readers ?? READERS);
+  const reader = await TreeReader.open(namespace, options.readers ?? READERS);
   try {
-    const writer = await TreeWriter.open(endpoint, 1);
+    const writer = await TreeWriter.open(namespace, 1);
     try {
       return await removeBelow(reader, writer, roots);
     } finally {
@@ -80,7 +80,7 @@ async function* childrenFirst(reader: TreeReader, paths: readonly string[]): Asy
     for (const [index, path] of window.entries()) {
       const stat = described[index]?.stat;
       if (!stat) continue;
-      if (stat.ephemeralOwner !== 0n) throw refuseEphemeral(reader.endpoint, path);
+      if (stat.ephemeralOwner !== 0n) throw refuseEphemeral(reader.namespace, path);
       if (stat.numChildren > 0) {
         const [listed] = await reader.children([path]);
         yield* childrenFirst(

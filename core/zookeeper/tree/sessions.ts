@@ -6,7 +6,7 @@
  * session costs two transactions, so a target that has nothing to read gets only one.
  */
 import type { ZooKeeperClient } from "../client/zkwire";
-import type { TreeEndpoint } from "./endpoint";
+import type { Namespace } from "./namespace";
 
 export class Sessions {
   private turn = 0;
@@ -15,14 +15,14 @@ export class Sessions {
   private readonly opening = new Set<Promise<void>>();
 
   private constructor(
-    private readonly endpoint: TreeEndpoint,
+    private readonly namespace: Namespace,
     private most: number,
     private readonly clients: ZooKeeperClient[],
   ) {}
 
   /** Opens one session, synced with the leader. More are opened when they are needed, up to `most` in total. */
-  static async open(endpoint: TreeEndpoint, most: number): Promise<Sessions> {
-    return new Sessions(endpoint, most, [await openSynced(endpoint)]);
+  static async open(namespace: Namespace, most: number): Promise<Sessions> {
+    return new Sessions(namespace, most, [await openSynced(namespace)]);
   }
 
   async use<T>(work: (client: ZooKeeperClient) => Promise<T>): Promise<T> {
@@ -47,7 +47,7 @@ export class Sessions {
    */
   private grow(): void {
     if (this.closed || this.clients.length + this.opening.size >= this.most) return;
-    const opened = openSynced(this.endpoint).then(
+    const opened = openSynced(this.namespace).then(
       (client) => void this.clients.push(client),
       () => void (this.most = this.clients.length),
     );
@@ -56,8 +56,8 @@ export class Sessions {
   }
 }
 
-async function openSynced(endpoint: TreeEndpoint): Promise<ZooKeeperClient> {
-  const client = await endpoint.open();
+async function openSynced(namespace: Namespace): Promise<ZooKeeperClient> {
+  const client = await namespace.open();
   try {
     await client.sync();
     return client;

@@ -3,7 +3,7 @@
  * copy before anything is written.
  */
 import { isMasked } from "./acl";
-import { childPath, type TreeEndpoint } from "./endpoint";
+import { childPath, type Namespace } from "./namespace";
 import { Frontier, type Directory, type Group, type Visitor } from "./frontier";
 import { addRoots, checkRoots, READERS, visited, WALK, type TreeOptions } from "./options";
 import { Meter } from "./progress";
@@ -41,12 +41,12 @@ const SEQUENTIAL = /\d{10}$/;
 
 /** Roots that do not exist count as empty. Also throws the errors of the wire client. */
 export async function surveyTree(
-  endpoint: TreeEndpoint,
+  namespace: Namespace,
   roots: readonly string[],
   options: TreeOptions = {},
 ): Promise<TreeSurvey> {
-  checkRoots(endpoint, roots);
-  const reader = await TreeReader.open(endpoint, options.readers ?? READERS);
+  checkRoots(namespace, roots);
+  const reader = await TreeReader.open(namespace, options.readers ?? READERS);
   try {
     const survey = new Survey(reader, options);
     addRoots(survey.frontier, roots, (path, share) => ({ path, size: 1, share }));
@@ -95,7 +95,7 @@ class Survey implements Visitor<SurveyDirectory> {
       const all = listed[index]?.children ?? [];
       const stat = listed[index]?.stat;
       const names = visited(
-        this.reader.endpoint,
+        this.reader.namespace,
         { parent: directory.path, names: all },
         this.options.excluded,
       );

@@ -1,10 +1,10 @@
 /** Which parts of a tree are copied, and from where to where. */
 import { z } from "zod";
-import type { World } from "../../transports/contract";
+import type { RuntimeContext } from "../runtime";
 import type { ContextOf, FromTo } from "../define-step";
 import { nameParam, sideParam, stepDefiner } from "../define-step";
 import { namesIn, type Ensemble } from "../ensemble";
-import { endpointOn, type TreeEndpoint } from "./endpoint";
+import { namespaceOn, type Namespace } from "./namespace";
 
 /** With only the servers that are used. */
 export interface TreePart extends FromTo {
@@ -15,8 +15,8 @@ export interface TreePart extends FromTo {
 }
 
 export interface Tree {
-  readonly from: TreeEndpoint;
-  readonly to: TreeEndpoint;
+  readonly from: Namespace;
+  readonly to: Namespace;
   readonly roots: readonly string[];
   readonly excluded: (path: string) => boolean;
 }
@@ -38,21 +38,24 @@ export const defineTreeStep = stepDefiner({
 /** These znodes were found in the consumers' files. They are only compared, and can only leave something out. */
 export const treeParams = z.object({ excluded: z.array(z.string()) });
 
-export function treeIn({ world, from, to, roots, params }: ContextOf<typeof treeParams, Subject>): Tree {
-  return treeOf(world, { from, to, roots, excluded: params.excluded });
+export function treeIn({ runtime, from, to, roots, params }: ContextOf<typeof treeParams, Subject>): Tree {
+  return treeOf(runtime, { from, to, roots, excluded: params.excluded });
 }
 
 /** The name of the secret that has one `user:password` in each line. */
 export const DIGESTS = "strategy.digests";
 
 /** The identities that every session of a copy has, on both sides. */
-export function digestsIn(world: Pick<World, "secret">): () => string[] {
-  return () => world.secret(DIGESTS)?.split("\n") ?? [];
+export function digestsIn(runtime: Pick<RuntimeContext, "secret">): () => string[] {
+  return () => runtime.secret(DIGESTS)?.split("\n") ?? [];
 }
 
-export function treeOf(world: Pick<World, "secret">, { from, to, roots, excluded }: TreePart): Tree {
+export function treeOf(
+  runtime: Pick<RuntimeContext, "secret">,
+  { from, to, roots, excluded }: TreePart,
+): Tree {
   const end = (ensemble: Ensemble) =>
-    endpointOn({ name: namesIn(ensemble).join(","), servers: ensemble.servers, digest: digestsIn(world) });
+    namespaceOn({ name: namesIn(ensemble).join(","), servers: ensemble.servers, digest: digestsIn(runtime) });
   const left = new Set(excluded);
   return { from: end(from), to: end(to), roots, excluded: (path) => left.has(path) };
 }

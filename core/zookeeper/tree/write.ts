@@ -5,7 +5,7 @@
  * parents still exist before their children.
  */
 import type { Acl, MultiOp, Stat, ZooKeeperClient } from "../client/zkwire";
-import { at, type TreeEndpoint } from "./endpoint";
+import { at, type Namespace } from "./namespace";
 import { explain } from "./errors";
 import { Sessions } from "./sessions";
 
@@ -20,17 +20,17 @@ export const LIMITS: BatchLimits = { bytes: 512 * 1024, count: 500 };
 
 export class TreeWriter {
   private constructor(
-    readonly endpoint: TreeEndpoint,
+    readonly namespace: Namespace,
     private readonly sessions: Sessions,
     readonly limits: BatchLimits,
   ) {}
 
   static async open(
-    endpoint: TreeEndpoint,
+    namespace: Namespace,
     sessions: number,
     limits: BatchLimits = LIMITS,
   ): Promise<TreeWriter> {
-    return new TreeWriter(endpoint, await Sessions.open(endpoint, sessions), limits);
+    return new TreeWriter(namespace, await Sessions.open(namespace, sessions), limits);
   }
 
   /** Applies the operations in this order, all on one session. Each multi is all or nothing. */
@@ -47,12 +47,12 @@ export class TreeWriter {
   }
 
   async setAcl(path: string, acl: readonly Acl[]): Promise<void> {
-    await this.single((client) => client.setACL(at(this.endpoint, path), acl));
+    await this.single((client) => client.setACL(at(this.namespace, path), acl));
   }
 
   /** The znode's stat. Undefined if there is no znode. */
   stat(path: string): Promise<Stat | undefined> {
-    return this.single((client) => client.exists(at(this.endpoint, path)));
+    return this.single((client) => client.exists(at(this.namespace, path)));
   }
 
   /** For the few requests that have no method of their own. */
@@ -71,18 +71,18 @@ export class TreeWriter {
 
   private readonly resolved = (operation: MultiOp): MultiOp => ({
     ...operation,
-    path: at(this.endpoint, operation.path),
+    path: at(this.namespace, operation.path),
   });
 
   private sizeOf(operation: MultiOp): number {
-    return operationBytes(operation) + (this.endpoint.chroot?.length ?? 0);
+    return operationBytes(operation) + (this.namespace.chroot?.length ?? 0);
   }
 
   private async settled<T>(work: Promise<T>): Promise<T> {
     try {
       return await work;
     } catch (error) {
-      throw explain(this.endpoint, error);
+      throw explain(this.namespace, error);
     }
   }
 }

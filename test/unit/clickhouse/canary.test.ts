@@ -1,6 +1,6 @@
 /** The statements of the canary, on fake servers. */
 import { runCanary } from "../../../core/consumers/clickhouse/canary";
-import { FakeHost } from "../world";
+import { FakeHost } from "../runtime";
 import { play } from "./scene";
 
 const LEFT_OVER = "pulumi_zookeeper_canary_1_0badf00d";

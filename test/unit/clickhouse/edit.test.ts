@@ -4,8 +4,8 @@ import { consumerHandlers } from "../../../core/consumers/drivers";
 import { tryEditStep } from "../../../core/consumers/clickhouse/steps/try-edit";
 import type { Step } from "../../../core/engine/step";
 import { folderOf } from "../../../core/journal/folder";
-import { worldOf } from "../consumer-scene";
-import { contextOf } from "../world";
+import { runtimeOf } from "../consumer-scene";
+import { contextOf } from "../runtime";
 import { BACK, ensemble, FORWARD, play, xml } from "./scene";
 
 const PATH = "/etc/clickhouse-server/metrika.xml";
@@ -16,16 +16,16 @@ const configOf = (server: string) => xml(ensemble("zookeeper-servers", server));
 const [OLD, NEW] = [configOf("10.0.0.11"), configOf("10.0.0.21")];
 
 function scene(files: Record<string, string>) {
-  const world = worldOf(FORWARD, ["ck1"]);
-  const host = world.host("ck1");
+  const runtime = runtimeOf(FORWARD, ["ck1"]);
+  const host = runtime.host("ck1");
   const server = play(host, { loaded: "", resolves: ["10.0.0.11 zk-old1"] }, files);
   return {
     host,
     server,
-    kept: `${folderOf(world.migration)}/originals${PATH}`,
+    kept: `${folderOf(runtime.migration)}/originals${PATH}`,
     read: (path: string) => host.files.get(path)?.toString(),
     run: (step: Step, verb: "apply" | "undo" = "apply") =>
-      consumerHandlers[step.kind]?.[verb]?.(contextOf(step, world)),
+      consumerHandlers[step.kind]?.[verb]?.(contextOf(step, runtime)),
   };
 }
 

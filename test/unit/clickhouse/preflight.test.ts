@@ -3,7 +3,7 @@ import { checkClickHouse } from "../../../core/consumers/clickhouse/check";
 import { observeClickHouse } from "../../../core/consumers/clickhouse/observe";
 import { formatProblem } from "../../../core/engine/errors";
 import { moving, NEVER_MOVED } from "../consumer-scene";
-import { World, type FakeHost } from "../world";
+import { FakeRuntime, type FakeHost } from "../runtime";
 import { desired, ensemble, play, xml, type FakeServer } from "./scene";
 
 const FILE = "/etc/clickhouse-server/config.d/zookeeper.xml";
@@ -18,15 +18,20 @@ const owning = (host: FakeHost, address: string) =>
 interface Case extends Partial<FakeServer> {
   readonly files?: Record<string, string>;
   readonly args?: Record<string, unknown>;
-  readonly prepare?: (world: World) => void;
+  readonly prepare?: (runtime: FakeRuntime) => void;
 }
 
 async function preview({ files = { [FILE]: xml(MAIN) }, args, prepare, ...server }: Case) {
-  const world = new World(["ck1", "zk-old1"]);
-  play(world.host("ck1"), { loaded: MAIN, sessions: { default: "10.0.0.11" }, ...server }, files);
-  prepare?.(world);
+  const runtime = new FakeRuntime(["ck1", "zk-old1"]);
+  play(runtime.host("ck1"), { loaded: MAIN, sessions: { default: "10.0.0.11" }, ...server }, files);
+  prepare?.(runtime);
   const consumer = desired({ hosts: { ck1: { connection: { host: "10.0.0.31" } } }, ...args });
-  const facts = await observeClickHouse({ ...moving(consumer), world, past: NEVER_MOVED, operation: "move" });
+  const facts = await observeClickHouse({
+    ...moving(consumer),
+    runtime,
+    past: NEVER_MOVED,
+    operation: "move",
+  });
   const refused = checkClickHouse({ ...moving(consumer), facts }, true).map(formatProblem);
   const [found] = facts.servers;
   const edited = found?.configuration?.edited.map(({ path, elements }) => `${path} ${elements.join(" ")}`);
@@ -69,7 +74,7 @@ test.each<[string, Case, string[]]>([
       loaded: ensemble("zookeeper", "localhost"),
       sessions: { default: "localhost" },
       files: { [FILE]: xml(ensemble("zookeeper", "localhost")) },
-      prepare: (world) => owning(world.host("ck1"), "10.0.0.11"),
+      prepare: (runtime) => owning(runtime.host("ck1"), "10.0.0.11"),
     },
     [`${FILE} zookeeper`],
   ],
@@ -146,7 +151,7 @@ test.each<[string, Case, string]>([
     "an auxiliary ensemble on another address of the source",
     {
       loaded: MAIN + auxiliary("192.0.2.11"),
-      prepare: (world) => owning(world.host("zk-old1"), "192.0.2.11"),
+      prepare: (runtime) => owning(runtime.host("zk-old1"), "192.0.2.11"),
     },
     "auxiliary_zookeepers/second names the old servers too, by other addresses: 192.0.2.11:2181",
   ],

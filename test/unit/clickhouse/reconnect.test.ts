@@ -3,18 +3,18 @@ import type { ReplicaServerFacts } from "../../../core/consumers/clickhouse/obse
 import { planFence, type Move } from "../../../core/consumers/clickhouse/plan";
 import { reconnect, reconnectStep } from "../../../core/consumers/clickhouse/steps/reconnect";
 import { stepsOf } from "../../../core/engine/step";
-import { ensembleAt, moving, NEVER_MOVED, worldOf } from "../consumer-scene";
-import { contextOf } from "../world";
+import { ensembleAt, moving, NEVER_MOVED, runtimeOf } from "../consumer-scene";
+import { contextOf } from "../runtime";
 import { desired, ensemble, FORWARD, play, RESTART, type FakeServer } from "./scene";
 
 const ON_TARGET = { loaded: ensemble("zookeeper", "10.0.0.21"), sessions: { default: "10.0.0.21" } };
 const ON_SOURCE = { loaded: ensemble("zookeeper", "10.0.0.11"), sessions: { default: "10.0.0.11" } };
 
 function scene(given: Partial<FakeServer>, direction = FORWARD) {
-  const world = worldOf(direction, ["ck1"]);
-  const host = world.host("ck1");
+  const runtime = runtimeOf(direction, ["ck1"]);
+  const host = runtime.host("ck1");
   const server = play(host, given);
-  const context = contextOf(reconnectStep(direction, { name: "ck1" }), world);
+  const context = contextOf(reconnectStep(direction, { name: "ck1" }), runtime);
   return {
     host,
     server,

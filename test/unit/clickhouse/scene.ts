@@ -4,7 +4,7 @@ import { clickhouseSchema, type ClickHouseArgs } from "../../../core/consumers/c
 import { DialFailed } from "../../../core/transports/contract";
 import { moving } from "../consumer-scene";
 import { formatSockets } from "../sockets";
-import type { FakeHost } from "../world";
+import type { FakeHost } from "../runtime";
 
 export const RESTART = "restart it";
 

@@ -3,8 +3,8 @@ import {
   checkNoneWasStarted,
   checkNoneWasStartedStep,
 } from "../../../core/consumers/clickhouse/steps/check-none-was-started";
-import { worldOf } from "../consumer-scene";
-import { contextOf } from "../world";
+import { runtimeOf } from "../consumer-scene";
+import { contextOf } from "../runtime";
 import { FORWARD } from "./scene";
 
 /** @param ranOn what we saw of each server that had to be stopped again */
@@ -13,7 +13,7 @@ function contextAfter(ranOn: Readonly<Record<string, string>>) {
   const results = new Map(
     ["ck1", "ck2"].map((name) => [`clickhouse ${name} is down`, ranOn[name] ? { ranOn: ranOn[name] } : {}]),
   );
-  return { ...contextOf(step, worldOf(FORWARD, ["ck1"])), result: (id: string) => results.get(id)! };
+  return { ...contextOf(step, runtimeOf(FORWARD, ["ck1"])), result: (id: string) => results.get(id)! };
 }
 
 const apply = async (ranOn: Readonly<Record<string, string>>) =>

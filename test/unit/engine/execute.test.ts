@@ -6,10 +6,10 @@ import { another, begin, handlers, MemoryStore, planOf, Settings, step } from ".
 const THREE = planOf([step("a")], [step("b1"), step("b2")], [step("c")]);
 
 test("each step is looked at, applied, looked at again, and every act is announced before", async () => {
-  const [world, store] = [new Settings(), new MemoryStore()];
-  const execution = await begin(planOf([step("a")]), world, store);
+  const [runtime, store] = [new Settings(), new MemoryStore()];
+  const execution = await begin(planOf([step("a")]), runtime, store);
   const results = await execute(execution);
-  expect(world.notes).toEqual(["observe a", "apply a", "observe a"]);
+  expect(runtime.notes).toEqual(["observe a", "apply a", "observe a"]);
   expect(store.entries.map((entry) => entry.event)).toEqual(["begin", "intent", "done", "end"]);
   expect(store.entries.map((entry) => entry.seq)).toEqual([0, 1, 2, 3]);
   expect(results.get("a")).toEqual({ made: "a" });
@@ -18,33 +18,33 @@ test("each step is looked at, applied, looked at again, and every act is announc
 });
 
 test("the intents of a stage are written before any of its acts, and no stage begins before the last ended", async () => {
-  const [world, store] = [new Settings(), new MemoryStore()];
-  await execute(await begin(THREE, world, store));
+  const [runtime, store] = [new Settings(), new MemoryStore()];
+  await execute(await begin(THREE, runtime, store));
   const steps = store.entries.map((entry) =>
     "step" in entry ? `${entry.event} ${entry.step}` : entry.event,
   );
   expect(steps.slice(0, 5)).toEqual(["begin", "intent a", "done a", "intent b1", "intent b2"]);
   expect(steps.slice(5, 7).sort()).toEqual(["done b1", "done b2"]);
   expect(steps.slice(7)).toEqual(["intent c", "done c", "end"]);
-  expect(world.only("apply").at(-1)).toBe("c");
+  expect(runtime.only("apply").at(-1)).toBe("c");
 });
 
 test("what is already so is not done, and its result is what the look found", async () => {
-  const [world, store] = [new Settings(), new MemoryStore()];
-  world.values.set("a", "set");
-  const execution = await begin(planOf([step("a")]), world, store);
+  const [runtime, store] = [new Settings(), new MemoryStore()];
+  runtime.values.set("a", "set");
+  const execution = await begin(planOf([step("a")]), runtime, store);
   const results = await execute(execution);
-  expect(world.notes).toEqual(["observe a"]);
+  expect(runtime.notes).toEqual(["observe a"]);
   expect(results.get("a")).toEqual({ from: "observe" });
   expect(execution.said).toEqual(["zk1  set a  already done"]);
 });
 
 test("a failure waits for the other steps of its stage, stops what follows, and stands in the journal", async () => {
-  const [world, store] = [new Settings(), new MemoryStore()];
-  world.failing.add("apply b1");
-  await expect(execute(await begin(THREE, world, store))).rejects.toThrow("apply b1 failed");
-  expect(world.values.get("b2")).toBe("set");
-  expect(world.values.has("c")).toBe(false);
+  const [runtime, store] = [new Settings(), new MemoryStore()];
+  runtime.failing.add("apply b1");
+  await expect(execute(await begin(THREE, runtime, store))).rejects.toThrow("apply b1 failed");
+  expect(runtime.values.get("b2")).toBe("set");
+  expect(runtime.values.has("c")).toBe(false);
   expect(store.entries).toContainEqual(
     expect.objectContaining({ event: "failed", step: "b1", reason: "apply b1 failed" }),
   );
@@ -79,9 +79,9 @@ test("a step may use what an earlier one left, and nothing that is not there", a
     },
   } as typeof handlers;
   const plan = planOf([step("a")], [step("b", { kind: "read" })]);
-  const world = new Settings();
-  world.values.set("b", "other");
-  const execution = await begin(plan, world, new MemoryStore());
+  const runtime = new Settings();
+  runtime.values.set("b", "other");
+  const execution = await begin(plan, runtime, new MemoryStore());
   await expect(execute({ ...execution, handlers: reading })).rejects.toThrow("other [step-without-effect]");
   const lonely = await begin(planOf([step("b", { kind: "read" })]), new Settings(), new MemoryStore());
   await expect(execute({ ...lonely, handlers: reading })).rejects.toThrow('step "b" needs the result of "a"');
@@ -96,8 +96,8 @@ describe("going on after a kill", () => {
   test.each(Array.from({ length: whole }, (_, index) => index))(
     "killed before append %i: everything is done once it was gone on with, and nothing finished is done again",
     async (left) => {
-      const [world, store] = [new Settings(), new MemoryStore()];
-      const execution = await begin(THREE, world, store);
+      const [runtime, store] = [new Settings(), new MemoryStore()];
+      const execution = await begin(THREE, runtime, store);
       store.left = left;
       const killed = await execute(execution).then(
         () => false,
@@ -106,10 +106,10 @@ describe("going on after a kill", () => {
       expect(killed).toBe(left < whole - 1);
       store.left = Infinity;
       const done = new Set(store.runs[0]!.results.keys());
-      world.notes.length = 0;
-      await execute(another(world, store));
-      expect([...world.values.keys()].sort()).toEqual(["a", "b1", "b2", "c"]);
-      expect(world.only("apply").filter((id) => done.has(id))).toEqual([]);
+      runtime.notes.length = 0;
+      await execute(another(runtime, store));
+      expect([...runtime.values.keys()].sort()).toEqual(["a", "b1", "b2", "c"]);
+      expect(runtime.only("apply").filter((id) => done.has(id))).toEqual([]);
       expect(store.runs[0]).toMatchObject({ outcome: "done", restarted: false });
       expect([...store.runs[0]!.results.keys()].sort()).toEqual(["a", "b1", "b2", "c"]);
     },
@@ -118,51 +118,51 @@ describe("going on after a kill", () => {
   const LASTING = planOf([step("stop", { lasting: true })], [step("copy")], [step("start")]);
 
   async function stoppedAfterCopy() {
-    const [world, store] = [new Settings(), new MemoryStore()];
-    world.failing.add("apply start");
-    await expect(execute(await begin(LASTING, world, store))).rejects.toThrow("apply start failed");
-    world.failing.clear();
-    world.notes.length = 0;
-    return { world, store };
+    const [runtime, store] = [new Settings(), new MemoryStore()];
+    runtime.failing.add("apply start");
+    await expect(execute(await begin(LASTING, runtime, store))).rejects.toThrow("apply start failed");
+    runtime.failing.clear();
+    runtime.notes.length = 0;
+    return { runtime, store };
   }
 
   test("what had to last and does is only looked at", async () => {
-    const { world, store } = await stoppedAfterCopy();
-    await execute(another(world, store));
-    expect(world.only("apply")).toEqual(["start"]);
+    const { runtime, store } = await stoppedAfterCopy();
+    await execute(another(runtime, store));
+    expect(runtime.only("apply")).toEqual(["start"]);
   });
 
   test("without a host that is out of reach it does not start over: nothing is done, and what to bring about is told", async () => {
-    const [world, store] = [new Settings(), new MemoryStore()];
+    const [runtime, store] = [new Settings(), new MemoryStore()];
     const stops = [step("stop", { lasting: true }), step("stop zk2", { host: "zk2", lasting: true })];
     const plan = planOf(stops, [step("copy")], [step("start")]);
-    world.failing.add("apply start");
-    await expect(execute(await begin(plan, world, store))).rejects.toThrow("apply start failed");
-    world.failing.clear();
-    world.values.delete("stop");
-    world.notes.length = 0;
+    runtime.failing.add("apply start");
+    await expect(execute(await begin(plan, runtime, store))).rejects.toThrow("apply start failed");
+    runtime.failing.clear();
+    runtime.values.delete("stop");
+    runtime.notes.length = 0;
     const set = handlers["set"]!;
     const observe: typeof set.observe = async (context) => {
       const observation = await set.observe(context);
       return context.step.host === "zk2" ? { ...observation, outOfReach: true } : observation;
     };
-    const again = { ...another(world, store), handlers: { set: { ...set, observe } } };
+    const again = { ...another(runtime, store), handlers: { set: { ...set, observe } } };
     await expect(execute(again)).rejects.toThrow(
       'zk1: "set stop" is no longer in effect: nothing. The run would have to start over, but cannot reach zk2. ' +
         "Bring the host back and run the same command again. Or run pulumi up with the other side active: that keeps " +
         "what was written there.",
     );
-    expect(world.only("apply")).toEqual([]);
+    expect(runtime.only("apply")).toEqual([]);
     expect(store.runs[0]?.restarted).toBe(false);
   });
 
   test("what had to last and no longer does: the run starts over and does not trust its own marks", async () => {
-    const { world, store } = await stoppedAfterCopy();
-    world.values.delete("stop");
-    const execution = another(world, store);
+    const { runtime, store } = await stoppedAfterCopy();
+    runtime.values.delete("stop");
+    const execution = another(runtime, store);
     await execute(execution);
     expect(execution.said[0]).toBe('zk1: "set stop" is no longer in effect: nothing; starting over');
-    expect(world.only("apply")).toEqual(["stop", "copy", "start"]);
+    expect(runtime.only("apply")).toEqual(["stop", "copy", "start"]);
     expect(store.runs[0]).toMatchObject({ outcome: "done", restarted: true });
   });
 
@@ -171,14 +171,14 @@ describe("going on after a kill", () => {
     ["after", "apply start", ["start"]],
   ])("what holds until a later step is looked at %s that step began", async (_, failing, applied) => {
     const plan = planOf([step("stop", { holdsUntil: "start" })], [step("copy")], [step("start")]);
-    const [world, store] = [new Settings(), new MemoryStore()];
-    world.failing.add(failing);
-    await expect(execute(await begin(plan, world, store))).rejects.toThrow(`${failing} failed`);
-    world.failing.clear();
-    world.notes.length = 0;
-    world.values.delete("stop");
-    await execute(another(world, store));
-    expect(world.only("apply")).toEqual(applied);
+    const [runtime, store] = [new Settings(), new MemoryStore()];
+    runtime.failing.add(failing);
+    await expect(execute(await begin(plan, runtime, store))).rejects.toThrow(`${failing} failed`);
+    runtime.failing.clear();
+    runtime.notes.length = 0;
+    runtime.values.delete("stop");
+    await execute(another(runtime, store));
+    expect(runtime.only("apply")).toEqual(applied);
   });
 
   test.each([
@@ -193,37 +193,37 @@ describe("going on after a kill", () => {
         [step("observe")],
         [step("ask")],
       );
-      const [world, store] = [new Settings(), new MemoryStore()];
-      world.failing.add("apply ask");
-      await expect(execute(await begin(plan, world, store))).rejects.toThrow("apply ask failed");
-      world.failing.clear();
-      world.notes.length = 0;
-      world.values.delete(gone);
-      await execute(another(world, store));
-      expect(world.only("apply")).toEqual(applied);
+      const [runtime, store] = [new Settings(), new MemoryStore()];
+      runtime.failing.add("apply ask");
+      await expect(execute(await begin(plan, runtime, store))).rejects.toThrow("apply ask failed");
+      runtime.failing.clear();
+      runtime.notes.length = 0;
+      runtime.values.delete(gone);
+      await execute(another(runtime, store));
+      expect(runtime.only("apply")).toEqual(applied);
       expect(store.runs[0]).toMatchObject({ outcome: "done", restarted: false });
     },
   );
 
   test("killed once more after it started over: still nothing from before is trusted", async () => {
-    const { world, store } = await stoppedAfterCopy();
-    world.values.delete("stop");
+    const { runtime, store } = await stoppedAfterCopy();
+    runtime.values.delete("stop");
     store.left = 3; // rewound; intent stop; done stop, intent copy
-    await expect(execute(another(world, store))).rejects.toThrow("killed");
+    await expect(execute(another(runtime, store))).rejects.toThrow("killed");
     store.left = Infinity;
-    world.notes.length = 0;
-    await execute(another(world, store));
-    expect(world.only("apply")).toEqual(["copy", "start"]);
+    runtime.notes.length = 0;
+    await execute(another(runtime, store));
+    expect(runtime.only("apply")).toEqual(["copy", "start"]);
   });
 });
 
 test("a run that stops before a phase is unfinished, and another process continues there", async () => {
-  const [world, store] = [new Settings(), new MemoryStore()];
+  const [runtime, store] = [new Settings(), new MemoryStore()];
   const { stages, ...rest } = planOf([step("a")]);
   const plan = { ...rest, stages: [...stages, { phase: "fence" as const, steps: [step("b")] }] };
-  await execute({ ...(await begin(plan, world, store)), before: "fence" });
-  expect([world.only("apply"), store.runs[0]?.outcome]).toEqual([["a"], undefined]);
+  await execute({ ...(await begin(plan, runtime, store)), before: "fence" });
+  expect([runtime.only("apply"), store.runs[0]?.outcome]).toEqual([["a"], undefined]);
   expect([...(store.runs[0]?.results.keys() ?? [])]).toEqual(["a"]);
-  await execute(another(world, store));
-  expect([world.only("apply"), store.runs[0]?.outcome]).toEqual([["a", "b"], "done"]);
+  await execute(another(runtime, store));
+  expect([runtime.only("apply"), store.runs[0]?.outcome]).toEqual([["a", "b"], "done"]);
 });

@@ -50,23 +50,23 @@ export class Settings {
 
 export const handlers: Handlers<Settings> = {
   set: {
-    async observe({ step: { id }, world, applied }) {
-      world.note("observe", id);
-      const value = world.values.get(id);
+    async observe({ step: { id }, runtime, applied }) {
+      runtime.note("observe", id);
+      const value = runtime.values.get(id);
       return {
         done: value === "set",
         found: value ?? "nothing",
         result: { from: applied ? "apply" : "observe" },
       };
     },
-    async apply({ step: { id }, world }) {
-      world.note("apply", id);
-      world.values.set(id, "set");
+    async apply({ step: { id }, runtime }) {
+      runtime.note("apply", id);
+      runtime.values.set(id, "set");
       return { made: id };
     },
-    async undo({ step: { id }, world }) {
-      world.note("undo", id);
-      world.values.delete(id);
+    async undo({ step: { id }, runtime }) {
+      runtime.note("undo", id);
+      runtime.values.delete(id);
     },
   },
 };
@@ -112,17 +112,17 @@ export const clock = () => new Date("2026-01-02T03:04:05Z");
 
 export async function begin(
   plan: Plan,
-  world: Settings,
+  runtime: Settings,
   store: MemoryStore,
 ): Promise<Execution<Settings> & { said: string[] }> {
   const said: string[] = [];
   const journal = await Journal.begin(store, { run: "run-1", owner: "ana", plan }, clock);
-  return { plan, world, handlers, journal, said, progress: { say: (line) => said.push(line) } };
+  return { plan, runtime, handlers, journal, said, progress: { say: (line) => said.push(line) } };
 }
 
 /** Another process that continues the run in the journal. */
 export function another(
-  world: Settings,
+  runtime: Settings,
   store: MemoryStore,
 ): Execution<Settings> & { said: string[]; earlier: Run } {
   const earlier = store.runs[0]!;
@@ -130,7 +130,7 @@ export function another(
   const journal = Journal.resume(store, earlier, clock);
   return {
     plan: earlier.plan,
-    world,
+    runtime,
     handlers,
     journal,
     earlier,

@@ -11,7 +11,7 @@ const plan = planOf(
   [step("guard", { kind: "guard", guardsUndo: true })],
   [step("b")],
 );
-let world: Settings;
+let runtime: Settings;
 let store: MemoryStore;
 let verdict: Error | undefined;
 
@@ -20,27 +20,27 @@ const guarded: Handlers<Settings> = {
   guard: {
     ...handlers["set"]!,
     async undo() {
-      world.note("undo", "guard");
+      runtime.note("undo", "guard");
       if (verdict) throw verdict;
     },
   },
 };
-const next = (more = {}) => ({ ...another(world, store), handlers: guarded, ...more });
+const next = (more = {}) => ({ ...another(runtime, store), handlers: guarded, ...more });
 const undo = (more = {}) => undoRun(store.runs[0]!, next(more));
 
 async function run(): Promise<void> {
-  await execute({ ...(await begin(plan, world, store)), handlers: guarded });
+  await execute({ ...(await begin(plan, runtime, store)), handlers: guarded });
 }
 
 beforeEach(() => {
-  [world, store, verdict] = [new Settings(), new MemoryStore(), undefined];
+  [runtime, store, verdict] = [new Settings(), new MemoryStore(), undefined];
 });
 
 test("is undone first, as the preview says", async () => {
   await run();
   expect(describeUndo(store.runs[0]!).map((line) => line.split(" ").at(-1))).toEqual(["guard", "b", "a"]);
   await undo();
-  expect(world.only("undo")).toEqual(["guard", "b", "a"]);
+  expect(runtime.only("undo")).toEqual(["guard", "b", "a"]);
 });
 
 test("that finds something to lose leaves the run as it was, and past its point of no return", async () => {
@@ -53,22 +53,22 @@ test("that finds something to lose leaves the run as it was, and past its point 
   verdict = new CannotUndo("fake-failure", "written");
   await expect(undo()).rejects.toThrow("written");
 
-  expect(world.only("undo")).toEqual(["guard", "guard"]);
+  expect(runtime.only("undo")).toEqual(["guard", "guard"]);
   expect(store.runs[0]).toMatchObject({ outcome: "done", isUndoing: false, restarted: false, results });
   expect(isPastReturn(store.runs[0]!)).toBe(true);
 });
 
 test("keeps a run from starting over, which then goes on where it was", async () => {
-  world.failing.add("apply b");
+  runtime.failing.add("apply b");
   await expect(run()).rejects.toThrow();
-  world.failing.clear();
-  world.values.delete("a");
+  runtime.failing.clear();
+  runtime.values.delete("a");
   verdict = new CannotUndo("fake-failure", "written");
 
   await expect(execute(next())).rejects.toThrow("written");
   await execute(next());
 
-  expect(world.only("apply")).toEqual(["a", "guard", "b", "b"]);
+  expect(runtime.only("apply")).toEqual(["a", "guard", "b", "b"]);
 });
 
 test("gives way if the loss is accepted, and says what it has found", async () => {

@@ -8,24 +8,24 @@ import { another, begin, MemoryStore, planOf, Settings, step } from "./scene";
 const PLAN = planOf([step("a")], [step("b1"), step("b2")], [step("kept", { undo: undefined })], [step("c")]);
 
 async function done() {
-  const [world, store] = [new Settings(), new MemoryStore()];
-  await execute(await begin(PLAN, world, store));
-  return { world, store };
+  const [runtime, store] = [new Settings(), new MemoryStore()];
+  await execute(await begin(PLAN, runtime, store));
+  return { runtime, store };
 }
 
 test("undoes what was begun, latest first, and leaves what has no rollback", async () => {
-  const { world, store } = await done();
-  const execution = another(world, store);
+  const { runtime, store } = await done();
+  const execution = another(runtime, store);
   await undoRun(execution.earlier, execution);
-  expect(world.only("undo")).toEqual(["c", "b1", "b2", "a"]);
-  expect([...world.values.keys()]).toEqual(["kept"]);
+  expect(runtime.only("undo")).toEqual(["c", "b1", "b2", "a"]);
+  expect([...runtime.values.keys()]).toEqual(["kept"]);
   expect(store.runs[0]).toMatchObject({ outcome: "taken back" });
   expect(execution.said[0]).toMatch(/^zk1 {2}unset c {2}\d/);
 });
 
 test("what was done side by side is undone side by side: servers that only start together would wait for ever", async () => {
-  const { world, store } = await done();
-  const { earlier, ...execution } = another(world, store);
+  const { runtime, store } = await done();
+  const { earlier, ...execution } = another(runtime, store);
   const set = execution.handlers["set"]!;
   const arrived: string[] = [];
   let all = () => {};
@@ -42,38 +42,38 @@ test("what was done side by side is undone side by side: servers that only start
 });
 
 test("a step that was only intended is undone too: it may have been half done", async () => {
-  const [world, store] = [new Settings(), new MemoryStore()];
-  world.failing.add("apply b1");
-  await expect(execute(await begin(PLAN, world, store))).rejects.toThrow();
-  const execution = another(world, store);
+  const [runtime, store] = [new Settings(), new MemoryStore()];
+  runtime.failing.add("apply b1");
+  await expect(execute(await begin(PLAN, runtime, store))).rejects.toThrow();
+  const execution = another(runtime, store);
   await undoRun(execution.earlier, execution);
-  expect(world.only("undo")).toEqual(["b1", "b2", "a"]);
+  expect(runtime.only("undo")).toEqual(["b1", "b2", "a"]);
 });
 
 test("goes on after a failure, tells all of them, and does the rest the next time", async () => {
-  const { world, store } = await done();
-  world.failing.add("undo b2").add("undo a");
-  const execution = another(world, store);
+  const { runtime, store } = await done();
+  runtime.failing.add("undo b2").add("undo a");
+  const execution = another(runtime, store);
   const error = await undoRun(execution.earlier, execution).catch((reason: unknown) => reason);
   expect(error).toBeInstanceOf(UndoFailed);
   expect((error as UndoFailed).message).toBe(
     "unset b2: undo b2 failed\nunset a: undo a failed [undo-failed]",
   );
-  expect(world.only("undo")).toEqual(["c", "b1", "b2", "a"]);
+  expect(runtime.only("undo")).toEqual(["c", "b1", "b2", "a"]);
   expect(store.runs[0]?.outcome).toBeUndefined();
 
-  world.failing.clear();
-  world.notes.length = 0;
-  const again = another(world, store);
+  runtime.failing.clear();
+  runtime.notes.length = 0;
+  const again = another(runtime, store);
   await undoRun(again.earlier, again);
-  expect(world.only("undo").filter((id) => id !== "kept")).toEqual(["b2", "a"]);
+  expect(runtime.only("undo").filter((id) => id !== "kept")).toEqual(["b2", "a"]);
   expect(store.runs[0]?.outcome).toBe("taken back");
 });
 
 describe("what a host that never comes back cannot undo", () => {
   const failing = async (id: string, error: Error) => {
-    const { world, store } = await done();
-    const { earlier, ...execution } = another(world, store);
+    const { runtime, store } = await done();
+    const { earlier, ...execution } = another(runtime, store);
     const set = execution.handlers["set"]!;
     const undo: typeof set.undo = async (context) => {
       if (context.step.id === id) throw error;
@@ -81,17 +81,17 @@ describe("what a host that never comes back cannot undo", () => {
     };
     const undoWith = (canSkipUndo: typeof set.canSkipUndo) =>
       undoRun(earlier, { ...execution, handlers: { set: { ...set, undo, canSkipUndo } } });
-    return { world, store, undoWith, said: execution.said };
+    return { runtime, store, undoWith, said: execution.said };
   };
 
   test("stays where its handler says so, once all else is undone; the run has ended then", async () => {
-    const { world, store, undoWith, said } = await failing(
+    const { runtime, store, undoWith, said } = await failing(
       "b2",
       new MigrationError("fake-failure", "zk1: no route"),
     );
     const left: string[][] = [];
     await undoWith(async ({ step: { id } }, failure) => {
-      left.push([id, failure.message, ...world.values.keys()]);
+      left.push([id, failure.message, ...runtime.values.keys()]);
       return true;
     });
     expect(left).toEqual([["b2", "zk1: no route [fake-failure]", "b2", "kept"]]);
@@ -138,10 +138,10 @@ describe("what a host that never comes back cannot undo", () => {
 });
 
 test("a rollback that was interrupted goes by what the steps had found, as it did the first time", async () => {
-  const { world, store } = await done();
+  const { runtime, store } = await done();
   const seen: unknown[] = [];
   const undoOnce = async () => {
-    const { earlier, ...execution } = another(world, store);
+    const { earlier, ...execution } = another(runtime, store);
     const set = execution.handlers["set"]!;
     const undo: typeof set.undo = async (context) => {
       if (context.step.id === "b1") seen.push(context.result("a"));
@@ -149,34 +149,34 @@ test("a rollback that was interrupted goes by what the steps had found, as it di
     };
     await undoRun(earlier, { ...execution, handlers: { set: { ...set, undo } } });
   };
-  world.failing.add("undo b1");
+  runtime.failing.add("undo b1");
   await expect(undoOnce()).rejects.toThrow("undo b1 failed");
-  world.failing.clear();
+  runtime.failing.clear();
   await undoOnce();
   expect(seen).toEqual([{ made: "a" }, { made: "a" }]);
 });
 
 test("a run that is half undone can be gone on with: everything is done again", async () => {
-  const { world, store } = await done();
+  const { runtime, store } = await done();
   store.left = 3; // undoing c, undone c, undoing b1 and b2
-  const execution = another(world, store);
+  const execution = another(runtime, store);
   await expect(undoRun(execution.earlier, execution)).rejects.toThrow("killed");
   store.left = Infinity;
   expect(store.runs[0]?.outcome).toBeUndefined();
-  await execute(another(world, store));
-  expect([...world.values.keys()].sort()).toEqual(["a", "b1", "b2", "c", "kept"]);
+  await execute(another(runtime, store));
+  expect([...runtime.values.keys()].sort()).toEqual(["a", "b1", "b2", "c", "kept"]);
   expect(store.runs[0]?.outcome).toBe("done");
 });
 
 test("past the point of no return once that step was intended", async () => {
   const plan = planOf([step("a")], [step("b", { pointOfNoReturn: true })]);
-  const [world, store] = [new Settings(), new MemoryStore()];
-  world.failing.add("apply a");
-  await expect(execute(await begin(plan, world, store))).rejects.toThrow();
+  const [runtime, store] = [new Settings(), new MemoryStore()];
+  runtime.failing.add("apply a");
+  await expect(execute(await begin(plan, runtime, store))).rejects.toThrow();
   expect(isPastReturn(store.runs[0]!)).toBe(false);
-  world.failing.clear();
-  world.failing.add("apply b");
-  await expect(execute(another(world, store))).rejects.toThrow();
+  runtime.failing.clear();
+  runtime.failing.add("apply b");
+  await expect(execute(another(runtime, store))).rejects.toThrow();
   expect(isPastReturn(store.runs[0]!)).toBe(true);
 });
 
@@ -192,16 +192,16 @@ test("whatever the plan, and wherever it was killed: gone on with it is done, un
           steps.map((lasting, index) => step(`${stage}.${index}`, lasting ? { lasting: true } : {})),
         ),
       );
-      const [world, store] = [new Settings(), new MemoryStore()];
-      const execution = await begin(plan, world, store);
+      const [runtime, store] = [new Settings(), new MemoryStore()];
+      const execution = await begin(plan, runtime, store);
       store.left = first;
       await execute(execution).catch(() => undefined);
       store.left = second;
-      if (store.runs[0]?.outcome === undefined) await execute(another(world, store)).catch(() => undefined);
+      if (store.runs[0]?.outcome === undefined) await execute(another(runtime, store)).catch(() => undefined);
       store.left = Infinity;
-      const last = another(world, store);
+      const last = another(runtime, store);
       await (back ? undoRun(last.earlier, last) : execute(last));
-      expect(world.values.size).toBe(back ? 0 : shape.flat().length);
+      expect(runtime.values.size).toBe(back ? 0 : shape.flat().length);
       expect(store.runs[0]?.outcome).toBe(back ? "taken back" : "done");
     }),
     { numRuns: 200 },

@@ -1,14 +1,14 @@
 /** A file that is a mount point is written in place; an interrupted write loses nothing. */
 import { folderOf } from "../../../core/journal/folder";
 import { readEdited, replaceContent } from "../../../core/journal/originals";
-import { World } from "../world";
+import { FakeRuntime } from "../runtime";
 
 const PATH = "/etc/clickhouse-server/metrika.xml";
 
 /** @param mounted whether the file is a mount point; `cat` copies as it does on a host */
 function hostWith(content: string, mounted: boolean) {
-  const world = new World(["ck1"]);
-  const host = world.host("ck1");
+  const runtime = new FakeRuntime(["ck1"]);
+  const host = runtime.host("ck1");
   host.files.set(PATH, Buffer.from(content));
   host.run = async () => ({ code: 0, stdout: "644 0:0\n", stderr: "" });
   host.answer = (text, [from = "", to = ""]) => {
@@ -19,7 +19,7 @@ function hostWith(content: string, mounted: boolean) {
     }
     return "";
   };
-  return { host, migration: world.migration, path: PATH };
+  return { host, migration: runtime.migration, path: PATH };
 }
 
 test("a file that has the wanted bytes is left alone, whatever would be in the way of a write", async () => {

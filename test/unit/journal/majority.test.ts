@@ -4,7 +4,7 @@ import { lockHosts } from "../../../core/journal/lock";
 import { RemoteJournal } from "../../../core/journal/remote-journal";
 import { withSession } from "../../../core/migration/session/session";
 import { planOf } from "../engine/scene";
-import { FakeHost, World } from "../world";
+import { FakeHost, FakeRuntime } from "../runtime";
 
 const PATH = "/var/lib/pulumi-zookeeper/migration-1/journal.jsonl";
 
@@ -64,11 +64,11 @@ describe("what a killed writer left on one host, read under the lock", () => {
   }
 
   async function outcome(hosts: readonly FakeHost[]) {
-    const world = new World([]);
-    for (const host of hosts) world.hosts.set(host.name, host);
+    const runtime = new FakeRuntime([]);
+    for (const host of hosts) runtime.hosts.set(host.name, host);
     const names = hosts.map(({ name }) => name);
     const caller = { say: () => undefined };
-    return withSession({ opened: world, journalHosts: names, caller }, (session) => session.runs()).then(
+    return withSession({ opened: runtime, journalHosts: names, caller }, (session) => session.runs()).then(
       (runs) => runs[0]?.outcome,
       (error: Error) => error.message,
     );

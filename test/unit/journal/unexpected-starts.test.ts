@@ -9,38 +9,41 @@ import {
   settleUnexpectedStarts,
 } from "../../../core/journal/unexpected-starts";
 import { desired } from "../clickhouse/scene";
-import { moving, worldOf } from "../consumer-scene";
+import { moving, runtimeOf } from "../consumer-scene";
 import { formatSockets } from "../sockets";
-import { contextOf, World } from "../world";
+import { contextOf, FakeRuntime } from "../runtime";
 
 const SERVER = { host: "ck1", consumer: "ck", since: "move-1" };
 const MOVE = moving(desired({ name: SERVER.consumer, stop: "stop it" }));
 const STEP = ensureServerIsDownStep(MOVE, { name: "ck1" }, SERVER.since);
 
 test("each ensemble that it ran on is kept, until what it wrote is brought over", async () => {
-  const world = new World(["ck1"]);
-  expect(await readUnexpectedStarts(world, SERVER)).toBeUndefined();
-  await recordUnexpectedStart(world, SERVER, "left");
-  await recordUnexpectedStart(world, SERVER, "joined");
-  await recordUnexpectedStart(world, SERVER, "left");
-  expect(await readUnexpectedStarts(world, SERVER)).toMatchObject({ on: ["left", "joined"], settled: false });
-  await settleUnexpectedStarts(world, SERVER, (on) => on === "left");
-  expect(await readUnexpectedStarts(world, SERVER)).toMatchObject({ on: ["joined"], settled: false });
-  await settleUnexpectedStarts(world, SERVER, () => true);
-  expect(await readUnexpectedStarts(world, SERVER)).toMatchObject({ settled: true });
-  await recordUnexpectedStart(world, SERVER, "left");
-  expect(await readUnexpectedStarts(world, SERVER)).toMatchObject({ on: ["left"], settled: false });
+  const runtime = new FakeRuntime(["ck1"]);
+  expect(await readUnexpectedStarts(runtime, SERVER)).toBeUndefined();
+  await recordUnexpectedStart(runtime, SERVER, "left");
+  await recordUnexpectedStart(runtime, SERVER, "joined");
+  await recordUnexpectedStart(runtime, SERVER, "left");
+  expect(await readUnexpectedStarts(runtime, SERVER)).toMatchObject({
+    on: ["left", "joined"],
+    settled: false,
+  });
+  await settleUnexpectedStarts(runtime, SERVER, (on) => on === "left");
+  expect(await readUnexpectedStarts(runtime, SERVER)).toMatchObject({ on: ["joined"], settled: false });
+  await settleUnexpectedStarts(runtime, SERVER, () => true);
+  expect(await readUnexpectedStarts(runtime, SERVER)).toMatchObject({ settled: true });
+  await recordUnexpectedStart(runtime, SERVER, "left");
+  expect(await readUnexpectedStarts(runtime, SERVER)).toMatchObject({ on: ["left"], settled: false });
 });
 
 test("what an earlier move's fence found is no longer true", async () => {
-  const world = new World(["ck1"]);
-  await recordUnexpectedStart(world, SERVER, "left");
-  expect(await readUnexpectedStarts(world, { ...SERVER, since: "move-2" })).toBeUndefined();
+  const runtime = new FakeRuntime(["ck1"]);
+  await recordUnexpectedStart(runtime, SERVER, "left");
+  expect(await readUnexpectedStarts(runtime, { ...SERVER, since: "move-2" })).toBeUndefined();
 });
 
 test("stopped, and cut off before anybody heard of it: the next look still tells on what it ran", async () => {
-  const world = worldOf(MOVE, ["ck1"]);
-  const host = world.host("ck1");
+  const runtime = runtimeOf(MOVE, ["ck1"]);
+  const host = runtime.host("ck1");
   let runs = true;
   host.answer = (text) => {
     if (text === "stop it") {
@@ -50,8 +53,8 @@ test("stopped, and cut off before anybody heard of it: the next look still tells
     return formatSockets(text, { listener: runs ? 7 : undefined, peers: ["10.0.0.11:2181"] }) ?? "";
   };
   const down = ensureServerIsDown.handler;
-  await expect(down.apply(contextOf(STEP, world))).rejects.toThrow("the connection is gone");
-  expect(await down.observe(contextOf(STEP, world))).toMatchObject({
+  await expect(down.apply(contextOf(STEP, runtime))).rejects.toThrow("the connection is gone");
+  expect(await down.observe(contextOf(STEP, runtime))).toMatchObject({
     done: true,
     result: { ranOn: "connected to 10.0.0.11:2181" },
   });

@@ -12,7 +12,7 @@ import { migration } from "../../../core/resources/migration";
 import { repoint } from "../../../core/resources/repoint";
 import { handlers } from "../../../core/migration/session/handlers";
 import { setProgressSink } from "../../../core/migration/session/progress";
-import { FakeHost } from "../world";
+import { FakeHost } from "../runtime";
 import { answering } from "../zookeeper/answering";
 import { ensembleInput, existing } from "../zookeeper/samples";
 import { play, playing, toy } from "./toy-consumer";
@@ -32,10 +32,10 @@ let failing: Record<string, Error>;
 beforeEach(() => {
   [state, failing] = [{ on: "source", isPaused: false }, {}];
   setProgressSink(() => undefined);
-  fake.world.hosts.set("toy1", new FakeHost("toy1"));
+  fake.runtime.hosts.set("toy1", new FakeHost("toy1"));
   runs(NEW, "serving");
   // Its host reaches every server.
-  fake.world.host("toy1").dial = async () => answering("follower");
+  fake.runtime.host("toy1").dial = async () => answering("follower");
   // It has used the target before it was repointed there, so a rollback is planned.
   jest
     .spyOn(toy, "mayHaveWritten")

@@ -7,7 +7,7 @@ import { checkCommands } from "../../../core/migration/preflight/check-commands"
 import { migrationSchema } from "../../../core/migration/schema";
 import type { UserCommand } from "../../../core/transports/contract";
 import { runLocally } from "../../../core/transports/local";
-import { World } from "../world";
+import { FakeRuntime } from "../runtime";
 import { ensembleInput, existing } from "../zookeeper/samples";
 
 let bin: string;
@@ -37,7 +37,7 @@ async function problems(commands: { start?: string; stop?: string; verify?: User
     consumers: verify ? [{ ...consumer, stop: "true", restart: "true" }] : [],
     verify: verify ? { clickhouse: [verify] } : {},
   });
-  const here = Object.assign(new World([]), {
+  const here = Object.assign(new FakeRuntime([]), {
     command: ({ run }: UserCommand) => runLocally(`PATH=${bin}:$PATH\n${run}`, 20),
   });
   return (await checkCommands(here, desired)).map(formatProblem);

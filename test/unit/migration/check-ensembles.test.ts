@@ -2,7 +2,7 @@
 import { fake, migration, moved, NEW, OLD, preview, runs } from "./fake-migration";
 import { Readable } from "node:stream";
 import { planRollback } from "../../../core/migration/plan/rollback";
-import { RESERVED_ADDRESS } from "../../../core/zookeeper/ask";
+import { RESERVED_ADDRESS } from "../../../core/zookeeper/status";
 import { endOf } from "../sockets";
 import { answering, type State } from "../zookeeper/answering";
 import { recorded } from "../zookeeper/files/recorded";
@@ -14,18 +14,18 @@ const withSource = (names: string[]) =>
 
 /** Changes what some scripts print on that host. */
 function prints(name: string, answer: (text: string, args: readonly string[]) => string | undefined): void {
-  const host = fake.world.host(name);
+  const host = fake.runtime.host(name);
   const before = host.answer;
   host.answer = (text, args, stdin) => answer(text, args) ?? before?.(text, args, stdin) ?? "";
 }
 
 function edit(names: string[], change: (text: string) => string): void {
-  for (const { files } of names.map((name) => fake.world.host(name)))
+  for (const { files } of names.map((name) => fake.runtime.host(name)))
     files.set("/etc/zoo.cfg", Buffer.from(change(String(files.get("/etc/zoo.cfg")))));
 }
 
 function answers(name: string, state: State, words: Record<string, string> = {}): void {
-  fake.world.host(name).dial = async () => answering(state, undefined, words);
+  fake.runtime.host(name).dial = async () => answering(state, undefined, words);
 }
 
 describe("members", () => {
@@ -99,7 +99,7 @@ describe("members", () => {
     runs(OLD, "stopped");
     runs(NEW, "serving", { cfg: "server.4=10.0.0.24:2888:3888" });
     const desired = migration();
-    await expect(planRollback({ world: fake.world, desired, history: moved(desired) })).rejects.toThrow(
+    await expect(planRollback({ runtime: fake.runtime, desired, history: moved(desired) })).rejects.toThrow(
       "server.4=10.0.0.24:2888:3888, a member that is not in target.hosts",
     );
   });
@@ -120,12 +120,12 @@ describe("the configuration", () => {
   });
 
   test("a file that is gone", async () => {
-    fake.world.host("zk-old2").files.delete("/etc/zoo.cfg");
+    fake.runtime.host("zk-old2").files.delete("/etc/zoo.cfg");
     expect(await preview(migration())).toContain("cannot be read, /etc/zoo.cfg");
   });
 
   test("a server that listens on one address cannot follow", async () => {
-    fake.world.host("zk-old2").dial = async (_, address) =>
+    fake.runtime.host("zk-old2").dial = async (_, address) =>
       answering(address === RESERVED_ADDRESS ? "stopped" : "follower");
     expect(await preview(migration({ strategy: "live" }))).toContain(
       `does not answer at ${RESERVED_ADDRESS}`,
@@ -164,7 +164,7 @@ describe("the target", () => {
       if (text.includes("$1=%s")) return "logs=100 log.1\n";
       return text.includes('"%s %f') && folder?.endsWith("log") ? "100 log.1\n" : undefined;
     });
-    Object.assign(fake.world.host("zk-new2"), {
+    Object.assign(fake.runtime.host("zk-new2"), {
       readStream: async () => Readable.from([recorded("3.7.1", "log.1")]),
     });
     expect(await preview(migration())).toMatch(/did not put there: \/\w+.*kind: tree/);

@@ -34,7 +34,7 @@ function verifying(password: string, verify: readonly UserCommand[]) {
 
 function journalsWith(desired: MigrationArgs, text: string): string[] {
   const journal = `${folderOf(migrationId(desired))}/journal.jsonl`;
-  return [...OLD, ...NEW].filter((name) => fake.world.host(name).files.get(journal)?.includes(text));
+  return [...OLD, ...NEW].filter((name) => fake.runtime.host(name).files.get(journal)?.includes(text));
 }
 
 test("a failed command that prints a secret leaves it in no journal and no log", async () => {

@@ -6,7 +6,7 @@ import { readDrift } from "../../../core/migration/repoint/consumer-drift";
 import { migrationSchema } from "../../../core/migration/schema";
 import { readHistory } from "../../../core/migration/decide/history";
 import { planOf, runWith } from "../engine/scene";
-import { World } from "../world";
+import { FakeRuntime } from "../runtime";
 import { ensembleInput, existing, hosts } from "../zookeeper/samples";
 
 const PATH = "/etc/clickhouse-server/metrika.xml";
@@ -16,25 +16,25 @@ const migration = migrationSchema.parse({
   consumers: { ck: { kind: "clickhouse", hosts: hosts(["ck1", "ck2"], "10.0.0.31"), configPath: PATH } },
 });
 
-function driftOn(world: World, ...runs: Operation[]) {
+function driftOn(runtime: FakeRuntime, ...runs: Operation[]) {
   const [consumer] = migration.consumers;
   if (!consumer) throw new Error("no consumer");
   const history = readHistory(
     runs.map((operation) => runWith({ plan: { ...planOf(), operation }, outcome: "done" })),
   );
-  return readDrift(world.having(argumentsOf(migration)), { consumer, migration, to: "target" }, history);
+  return readDrift(runtime.having(argumentsOf(migration)), { consumer, migration, to: "target" }, history);
 }
 
 const REPOINTED: Operation = { kind: "repoint", consumer: "ck", to: "target" };
 
 test("a host that cannot be reached is named, and is not taken for one that has nothing to do", async () => {
-  const world = new World(["ck1", "ck2"]);
-  world.host("ck1").files.set(PATH, Buffer.from(naming("10.9.9.9")));
-  world
+  const runtime = new FakeRuntime(["ck1", "ck2"]);
+  runtime.host("ck1").files.set(PATH, Buffer.from(naming("10.9.9.9")));
+  runtime
     .host("ck1")
-    .files.set(`${folderOf(world.migration)}/originals${PATH}`, Buffer.from(naming("10.0.0.11")));
-  world.host("ck2").down = "no route to it";
-  expect(await driftOn(world, REPOINTED)).toEqual({
+    .files.set(`${folderOf(runtime.migration)}/originals${PATH}`, Buffer.from(naming("10.0.0.11")));
+  runtime.host("ck2").down = "no route to it";
+  expect(await driftOn(runtime, REPOINTED)).toEqual({
     changed: [
       expect.stringContaining(`ck1:${PATH} was changed since it was repointed: it names 10.9.9.9:2181`),
     ],
@@ -44,7 +44,7 @@ test("a host that cannot be reached is named, and is not taken for one that has 
 });
 
 test("what was never repointed is as its owners want it", async () => {
-  expect(await driftOn(new World([]))).toEqual({ changed: [], hosts: [], unseen: [] });
+  expect(await driftOn(new FakeRuntime([]))).toEqual({ changed: [], hosts: [], unseen: [] });
 });
 
 function naming(address: string): string {

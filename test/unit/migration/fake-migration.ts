@@ -15,7 +15,7 @@ import { handlers } from "../../../core/migration/session/handlers";
 import { argumentsOf } from "../../../core/migration/args";
 import { runWith } from "../engine/scene";
 import { shellHost } from "../shell";
-import { contextOf, World } from "../world";
+import { contextOf, FakeRuntime } from "../runtime";
 import { answering, type State } from "../zookeeper/answering";
 import { ensemble, ensembleInput, existing, hosts } from "../zookeeper/samples";
 
@@ -26,7 +26,7 @@ export const caller = { say: () => undefined };
 
 /** Made anew for each test. The source serves, and the target is stopped. */
 export const fake = {
-  world: new World([]),
+  runtime: new FakeRuntime([]),
   /** An empty folder of this machine. */
   folder: "",
   /** The kinds of transactions that every log has since the fence. */
@@ -34,7 +34,7 @@ export const fake = {
 };
 
 jest.mock("../../../core/transports/ssh", () => ({
-  openHost: async (name: string) => fake.world.host(name),
+  openHost: async (name: string) => fake.runtime.host(name),
 }));
 jest.mock("../../../core/migration/preflight/try-hosts", () => ({ tryHosts: async () => undefined }));
 jest.mock("../../../core/migration/preflight/check-commands", () => ({
@@ -50,7 +50,7 @@ jest.mock("../../../core/zookeeper/snapshot/changes-after", () => ({
 
 beforeEach(() => {
   fake.folder = mkdtempSync(join(tmpdir(), "fake-migration-"));
-  fake.world = new World([...OLD, ...NEW, "ck1"]).having(argumentsOf(migration()));
+  fake.runtime = new FakeRuntime([...OLD, ...NEW, "ck1"]).having(argumentsOf(migration()));
   fake.writtenSince = [];
   runs(OLD, "serving");
   runs(NEW, "stopped");
@@ -76,7 +76,7 @@ export function runs(
   { client = false, file = "/etc/zoo.cfg", cfg = "" } = {},
 ): void {
   names.forEach((name, at) => {
-    const host = fake.world.host(name);
+    const host = fake.runtime.host(name);
     const state: State = how === "stopped" ? "stopped" : at === 0 ? "leader" : "follower";
     const [{ dataDir }, tens] = OLD.includes(name) ? [existing, 1] : [ensemble(), 2];
     const members = [1, 2, 3].map((id) => `server.${id}=10.0.0.${tens}${id}:2888:3888`);
@@ -121,6 +121,6 @@ export function dataFolder(): string {
 export function onShell(step: Step, state: State = "stopped") {
   const host = shellHost(step.host);
   host.dial = async () => answering(state);
-  fake.world.hosts.set(step.host, host);
-  return { host, handler: handlers[step.kind]!, context: contextOf(step, fake.world) };
+  fake.runtime.hosts.set(step.host, host);
+  return { host, handler: handlers[step.kind]!, context: contextOf(step, fake.runtime) };
 }

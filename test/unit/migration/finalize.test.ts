@@ -19,7 +19,7 @@ import { existing } from "../zookeeper/samples";
 const CLEANING = { finalized: true, cleanUpSource: true };
 function cleaning(dataDir: string) {
   const source = ensembleOf("source", { ...existing, dataDir, clientPort: 1 });
-  fake.world.having({ ensemble: () => source });
+  fake.runtime.having({ ensemble: () => source });
   return onShell(cleanSourceStep(source.server("zk-old1")));
 }
 
@@ -40,13 +40,13 @@ test("it undoes a standby, and disables the old servers unless the move has left
 test("cleanUpSource is refused where the source serves others, also if the arguments no longer say so", async () => {
   expect(() => migration({ ...CLEANING, fence: "consumersOnly" })).toThrow("would be deleted");
   const history = moved(migration({ fence: "consumersOnly" }));
-  const [problem] = await checkFinalize({ world: fake.world, desired: migration(CLEANING), history });
+  const [problem] = await checkFinalize({ runtime: fake.runtime, desired: migration(CLEANING), history });
   expect(problem?.found).toContain("left running for other clients");
 });
 
 test("cleanUpSource is refused where the source has taken writes, whatever is accepted", async () => {
   const desired = migration({ ...CLEANING, acceptDataLoss: true });
-  const check = () => checkFinalize({ world: fake.world, desired, history: moved(desired) });
+  const check = () => checkFinalize({ runtime: fake.runtime, desired, history: moved(desired) });
   expect(await check()).toEqual([]);
   fake.writtenSince = ["create /others"];
   expect(await check()).toMatchObject([{ found: expect.stringContaining("create /others") }]);

@@ -14,17 +14,17 @@ import { previewMigration } from "../../../core/migration/preview";
 import { sidesOf, withTraitsThen } from "../../../core/migration/sides";
 import { withMigrationSession } from "../../../core/migration/session/open";
 import { runWith } from "../engine/scene";
-import { FakeHost } from "../world";
+import { FakeHost } from "../runtime";
 
 const journalOf = (desired: MigrationArgs) => `${folderOf(migrationId(desired))}/journal.jsonl`;
 const holders = (desired: MigrationArgs, text: string) =>
-  [...OLD, ...NEW].filter((name) => fake.world.host(name).files.get(journalOf(desired))?.includes(text));
+  [...OLD, ...NEW].filter((name) => fake.runtime.host(name).files.get(journalOf(desired))?.includes(text));
 const readLocked = (desired: MigrationArgs) =>
   withMigrationSession(desired, caller, (session) => session.runs());
 
 function write(desired: MigrationArgs, lines: readonly unknown[], hosts = ["zk-old3"]): void {
   const text = lines.map((one) => JSON.stringify(one)).join("\n");
-  for (const name of hosts) fake.world.host(name).files.set(journalOf(desired), Buffer.from(text));
+  for (const name of hosts) fake.runtime.host(name).files.set(journalOf(desired), Buffer.from(text));
 }
 
 /** A move that was interrupted in this step. */
@@ -176,6 +176,6 @@ test("the three old hosts are enough for the lock and the journal if five new on
     target: { ...target, hosts: { ...target.hosts, ...Object.fromEntries(more) } },
   });
   for (const name of Object.keys(desired.target.hosts))
-    fake.world.hosts.set(name, Object.assign(new FakeHost(name), { down: "no route" }));
+    fake.runtime.hosts.set(name, Object.assign(new FakeHost(name), { down: "no route" }));
   expect(await readLocked(desired)).toEqual([]);
 });

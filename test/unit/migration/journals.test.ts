@@ -10,7 +10,7 @@ import { migrationsOn, namedStill, refuseAnother } from "../../../core/migration
 import { runsOf } from "../../../core/engine/journal";
 import { planOf, step } from "../engine/scene";
 import { ensemble, ensembleInput, existing, OLD_HOSTS } from "../zookeeper/samples";
-import { World } from "../world";
+import { FakeRuntime } from "../runtime";
 
 const OLD = ["zk-old1", "zk-old2", "zk-old3"];
 const NEW = ["zk-new1", "zk-new2", "zk-new3"];
@@ -43,18 +43,18 @@ function journal(...runs: readonly Told[]): Entry[] {
 }
 
 /** Hosts of both ensembles, of which some have the journal of a migration. */
-function worldWith(migration: string, entries: readonly Entry[], hosts: readonly string[] = EVERYWHERE) {
-  const world = new World(EVERYWHERE);
+function runtimeWith(migration: string, entries: readonly Entry[], hosts: readonly string[] = EVERYWHERE) {
+  const runtime = new FakeRuntime(EVERYWHERE);
   const text = entries.map((entry) => `\n${JSON.stringify(entry)}\n`).join("");
   for (const name of hosts) {
-    world.host(name).answer = (script) =>
+    runtime.host(name).answer = (script) =>
       script.includes("migration-*") ? `\u0001${FOLDER}/${migration}\n${text}` : "";
   }
-  return world;
+  return runtime;
 }
 
-const refusal = (world: World, own: readonly Entry[] = []) =>
-  refuseAnother(world, desired, readHistory(runsOf(own))).then(
+const refusal = (runtime: FakeRuntime, own: readonly Entry[] = []) =>
+  refuseAnother(runtime, desired, readHistory(runsOf(own))).then(
     () => "",
     (error: Error) => error.message,
   );
@@ -62,7 +62,7 @@ const refusal = (world: World, own: readonly Entry[] = []) =>
 const THERE = journal([FORWARD, "done"]);
 
 test("another migration's data on the target is a refusal: where its journal lies, which, and what to put back", async () => {
-  expect(await refusal(worldWith("migration-2", THERE, NEW))).toBe(
+  expect(await refusal(runtimeWith("migration-2", THERE, NEW))).toBe(
     `${FOLDER}/migration-2 on zk-new1, zk-new2, zk-new3: found another migration of these hosts, whose data is on its target: ` +
       "move to the target, begun 2026-01-02T03:04:05Z; expected the source and target of that migration, or one that is back on " +
       "its source or finalized. Nothing was changed. Set the hosts and ports of source and target back to what they were, and run " +
@@ -73,26 +73,26 @@ test("another migration's data on the target is a refusal: where its journal lie
 
 test("also for one that has been there and back itself since", async () => {
   const own = journal([FORWARD, "done"], [BACK, "done"]);
-  expect(await refusal(worldWith("migration-2", THERE), own)).toContain("[another-migration]");
+  expect(await refusal(runtimeWith("migration-2", THERE), own)).toContain("[another-migration]");
 });
 
 test("so is one that is half done, in either direction; a rollback that was undone is not its last move", async () => {
-  expect(await refusal(worldWith("migration-2", journal([FORWARD])))).toContain(
+  expect(await refusal(runtimeWith("migration-2", journal([FORWARD])))).toContain(
     "half done: move to the target",
   );
-  expect(await refusal(worldWith("migration-2", journal([FORWARD, "done"], [BACK])))).toContain(
+  expect(await refusal(runtimeWith("migration-2", journal([FORWARD, "done"], [BACK])))).toContain(
     "half done: move to the source",
   );
   const stayed = journal([FORWARD, "done"], [BACK, "taken back"]);
-  expect(await refusal(worldWith("migration-2", stayed))).toContain("on its target: move to the target");
+  expect(await refusal(runtimeWith("migration-2", stayed))).toContain("on its target: move to the target");
 });
 
 test("one host of the target that answers is enough, and those that do not are skipped", async () => {
-  const world = worldWith("migration-2", THERE);
-  for (const name of [...OLD, "zk-new1", "zk-new2"]) world.host(name).down = "no route";
-  expect(await refusal(world)).toContain("migration-2 on zk-new3: found");
-  world.host("zk-new3").down = "no route";
-  expect(await refusal(world)).toBe("");
+  const runtime = runtimeWith("migration-2", THERE);
+  for (const name of [...OLD, "zk-new1", "zk-new2"]) runtime.host(name).down = "no route";
+  expect(await refusal(runtime)).toContain("migration-2 on zk-new3: found");
+  runtime.host("zk-new3").down = "no route";
+  expect(await refusal(runtime)).toBe("");
 });
 
 test.each<[string, string, readonly Entry[], readonly string[]]>([
@@ -107,12 +107,12 @@ test.each<[string, string, readonly Entry[], readonly string[]]>([
   ["one that was undone", "migration-2", journal([FORWARD, "taken back"]), EVERYWHERE],
   ["one that brought the data to what is the source now", "migration-2", THERE, OLD],
 ])("nothing is said about %s", async (_what, migration, entries, hosts) => {
-  expect(await refusal(worldWith(migration, entries, hosts))).toBe("");
+  expect(await refusal(runtimeWith(migration, entries, hosts))).toBe("");
 });
 
 test("a migration whose own data is on the target, or half way, is never kept from rolling back", async () => {
-  expect(await refusal(worldWith("migration-2", THERE), THERE)).toBe("");
-  expect(await refusal(worldWith("migration-2", THERE), journal([FORWARD]))).toBe("");
+  expect(await refusal(runtimeWith("migration-2", THERE), THERE)).toBe("");
+  expect(await refusal(runtimeWith("migration-2", THERE), journal([FORWARD]))).toBe("");
 });
 
 describe("an ensemble whose data rolled back", () => {
@@ -127,7 +127,7 @@ describe("an ensemble whose data rolled back", () => {
     [repoint("target"), "done"],
   ];
   const named = async (hosts: typeof OLD_HOSTS | undefined, ...runs: readonly Told[]) => {
-    const [found] = await migrationsOn(worldWith("migration-2", journal(...runs)), NEW);
+    const [found] = await migrationsOn(runtimeWith("migration-2", journal(...runs)), NEW);
     return namedStill(ensemble(hosts && { hosts }), found!);
   };
 

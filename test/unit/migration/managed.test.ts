@@ -5,18 +5,20 @@ import { join } from "node:path";
 import type { FoundFile } from "../../../core/consumers/config-files";
 import { warnOfManaged } from "../../../core/migration/preflight/managed";
 import { shellHost } from "../shell";
-import { World } from "../world";
+import { FakeRuntime } from "../runtime";
 
 /** @param processes what the host's processes are called. Those of this machine, and its cron jobs, are hidden. */
 async function warningsFor(text: string, processes = ""): Promise<string> {
   const folder = mkdtempSync(join(tmpdir(), "managed-"));
   const path = join(folder, "metrika.xml");
   writeFileSync(path, text);
-  const world = new World([]);
-  world.hosts.set("ck1", shellHost("ck1", `xargs() { echo '${processes}'; }; cat() { :; }; ls() { :; }`));
+  const runtime = new FakeRuntime([]);
+  runtime.hosts.set("ck1", shellHost("ck1", `xargs() { echo '${processes}'; }; cat() { :; }; ls() { :; }`));
   const files = [{ host: "ck1", path, content: Buffer.from(text) } as FoundFile];
   const facts = { ensemble: { servers: [] }, consumers: [{ consumer: { kind: "toy", name: "toy" }, files }] };
-  const warnings = await warnOfManaged(world, facts, true).finally(() => rmSync(folder, { recursive: true }));
+  const warnings = await warnOfManaged(runtime, facts, true).finally(() =>
+    rmSync(folder, { recursive: true }),
+  );
   return warnings.join("\n");
 }
 

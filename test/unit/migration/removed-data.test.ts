@@ -10,7 +10,7 @@ test("writes on a target since its rollback are not deleted", async () => {
   const rollback = runWith({ id: "run-2", plan: planMoveOffline(desired, "source"), outcome: "done" });
   const rolledBack = readHistory([...moved(desired).runs, rollback]);
   const check = (...histories: (typeof rolledBack)[]) =>
-    checkRemovedData(fake.world.ensemble("target"), histories);
+    checkRemovedData(fake.runtime.ensemble("target"), histories);
   expect(await check(rolledBack)).toEqual([]);
 
   fake.writtenSince = ["create /late"];

@@ -8,7 +8,7 @@ import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { planRollback } from "../../../core/migration/plan/rollback";
 import { handlers } from "../../../core/migration/session/handlers";
 import { isDisabled, disableServer } from "../../../core/zookeeper/disable";
-import { contextOf } from "../world";
+import { contextOf } from "../runtime";
 import { existing } from "../zookeeper/samples";
 
 const SHARED = { strategy: "snapshot", fence: "consumersOnly" };
@@ -16,8 +16,9 @@ const SHARED = { strategy: "snapshot", fence: "consumersOnly" };
 /** @param then the arguments at the time of the move */
 async function plan(now: object, then = now): Promise<Plan> {
   runs(NEW, "serving");
-  return (await planRollback({ world: fake.world, desired: migration(now), history: moved(migration(then)) }))
-    .plan;
+  return (
+    await planRollback({ runtime: fake.runtime, desired: migration(now), history: moved(migration(then)) })
+  ).plan;
 }
 
 const undone = (of: Plan, begunSteps = stepsOf(of)) => describeUndo({ plan: of, begunSteps }).join("\n");
@@ -50,7 +51,7 @@ test("a rollback that fails early starts a shared source again, as the journal s
 test("after a rollback or standby is undone, the old servers still cannot start", async () => {
   const dataDir = dataFolder();
   const desired = migration({ source: { ...existing, dataDir, clientPort: 1 } });
-  fake.world.having(argumentsOf(desired));
+  fake.runtime.having(argumentsOf(desired));
   const steps = stepsOf(planMoveOffline(desired, "source")).filter(({ host }) => host === "zk-old1");
   const server = { dataDir, dataLogDir: dataDir, alone: false };
   const start = onShell(
@@ -61,7 +62,7 @@ test("after a rollback or standby is undone, the old servers still cannot start"
   await start.handler.apply(start.context);
   expect(await isDisabled(start.host, server)).toBe(false);
   const toUndo = steps.filter(({ undo, kind }) => undo && kind !== "zk.closePort");
-  for (const step of toUndo.reverse()) await handlers[step.kind]!.undo?.(contextOf(step, fake.world));
+  for (const step of toUndo.reverse()) await handlers[step.kind]!.undo?.(contextOf(step, fake.runtime));
   expect(await isDisabled(start.host, server)).toBe(true);
 });
 
@@ -78,14 +79,14 @@ test("a target that does not answer does not count as unused", async () => {
   const desired = migration({ strategy: "snapshot", consumers: [CLICKHOUSE], acceptForeignClients: true });
   const verified = { znodes: 4, digest: "1", aclDigest: "1", zxid: "4", servers: NEW, trees: NEW, probe: "" };
   const history = moved(desired, new Map([["prove", { ...verified, zxidAfterProof: "0x5" }]]));
-  expect(await isUnused({ world: fake.world, desired, history })).toBe(false);
+  expect(await isUnused({ runtime: fake.runtime, desired, history })).toBe(false);
 });
 
 test.each(["zk-old2", "zk-new2"])("a rollback is planned by snapshot while %s is down", async (name) => {
   const follows = async () => stepsOf(await plan({})).some(({ kind }) => kind === "zk.follow");
   runs(OLD, "stopped");
   expect(await follows()).toBe(true);
-  fake.world.host(name).down = "no route";
+  fake.runtime.host(name).down = "no route";
   expect(await follows()).toBe(false);
 });
 
@@ -93,7 +94,7 @@ test("a rollback from a target that nobody leads is planned by snapshot", async 
   runs(OLD, "stopped");
   runs(NEW, "stopped");
   const desired = migration({ acceptDataLoss: true });
-  const { plan: planned } = await planRollback({ world: fake.world, desired, history: moved(desired) });
+  const { plan: planned } = await planRollback({ runtime: fake.runtime, desired, history: moved(desired) });
   expect(planned.route).toMatchObject({ to: "source", strategy: "snapshot" });
 });
 

@@ -6,15 +6,15 @@ import { secretsIn } from "../../../core/report/conceal";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { migrationSchema } from "../../../core/migration/schema";
 import { handlers } from "../../../core/migration/session/handlers";
-import { withMigrationWorld } from "../../../core/migration/session/open";
+import { withMigrationRuntime } from "../../../core/migration/session/open";
 import { copyTree } from "../../../core/zookeeper/tree/copy";
-import type { TreeEndpoint } from "../../../core/zookeeper/tree/endpoint";
+import type { Namespace } from "../../../core/zookeeper/tree/namespace";
 import { refuseEphemeral, refuseMasked } from "../../../core/zookeeper/tree/refuse";
-import { contextOf } from "../world";
+import { contextOf } from "../runtime";
 
 jest.mock("../../../core/zookeeper/tree/copy", () => ({ copyTree: jest.fn() }));
 jest.mock("../../../core/zookeeper/tree/survey", () => ({
-  async surveyTree(endpoint: TreeEndpoint) {
+  async surveyTree(endpoint: Namespace) {
     const isOwner = (await endpoint.identities?.())?.some(({ id }) => id.startsWith("app:"));
     return { znodes: 5, bytes: 5, masked: isOwner ? [] : ["/app/locked"] };
   },
@@ -42,8 +42,8 @@ test.each([
 ])("the first copy is stopped by %s", async (_what, refuse, digests, outcome) => {
   jest.mocked(copyTree).mockImplementation(({ source }) => Promise.reject(refuse(source, "/app/a")));
   const step = stepsOf(planMoveOffline(tree(digests), "source")).find(({ kind }) => kind === "tree.copy")!;
-  const copied = withMigrationWorld(tree(digests), (world) =>
-    handlers[step.kind]!.apply({ ...contextOf(step, fake.world), world }),
+  const copied = withMigrationRuntime(tree(digests), (runtime) =>
+    handlers[step.kind]!.apply({ ...contextOf(step, fake.runtime), runtime }),
   );
   expect(
     await copied.then(

@@ -14,7 +14,7 @@ import { existing } from "../zookeeper/samples";
 import type { Cluster } from "./cluster";
 import { copyOf, hasData, isDisabled, isOpen, lostOn, newCluster, settle, SIDES, write } from "./cluster";
 
-/** What the rest of the world does at each crash point of a move that began on the side `from`. */
+/** What everybody else does at each crash point of a move that began on the side `from`. */
 const SURROUNDINGS = {
   "clients that know one ensemble": write,
   "clients that know both, and a supervisor"(cluster: Cluster) {

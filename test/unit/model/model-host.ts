@@ -7,7 +7,7 @@ import type { RunResult } from "../../../core/transports/contract";
 import { RENAMED_MYID } from "../../../core/zookeeper/disable";
 import { NO_LOG } from "../../../core/zookeeper/files/file-name";
 import { SRVR_3_4_14 } from "../transports/fourlw-recorded";
-import { FakeHost } from "../world";
+import { FakeHost } from "../runtime";
 import { answering } from "../zookeeper/answering";
 import { ensemble, existing } from "../zookeeper/samples";
 import { hasData, hasLog, isDisabled, settle, zxidOf, type Cluster, type Machine } from "./cluster";

@@ -3,7 +3,7 @@
  * other kinds of steps run their own code. A fake keeps the params, texts, flags and place in the plan of the real step.
  */
 import { MigrationError } from "../../../core/engine/errors";
-import type { Handler, JsonObject, StepContext } from "../../../core/engine/step";
+import type { Handler, JsonObject, HandlerContext } from "../../../core/engine/step";
 import { hasData, mostAdvanced, settle, zxidOf, type Cluster, type Machine, type Write } from "./cluster";
 
 type Fake = Pick<Handler<unknown>, "observe" | "apply" | "undo">;
@@ -25,7 +25,7 @@ const SUMS = { znodes: 4, digest: "1", aclDigest: "1" };
 
 export function fakeSteps(current: () => Process): Readonly<Record<string, Fake>> {
   /** The ensemble that gets the data is the one that this run has backed up. */
-  const moveOf = ({ run }: StepContext<unknown>): Move => {
+  const moveOf = ({ run }: HandlerContext<unknown>): Move => {
     const process = current();
     const { cluster } = process;
     const side = cluster.machines.find(({ backups }) => `version-2.aside-${run}` in backups)?.side;

@@ -1,6 +1,6 @@
 import { CommandFailed, Refusal } from "../../../core/engine/errors";
 import { deliverMonitoring } from "../../../core/monitoring/deliver";
-import type { HostAccess, RunResult } from "../../../core/transports/contract";
+import type { Host, RunResult } from "../../../core/transports/contract";
 
 const CONFIG = "/etc/prometheus/prometheus.yml";
 const RULES = "/etc/prometheus/zookeeper/rules/zookeeper.yml";
@@ -113,7 +113,7 @@ class HostOfAMap {
     this.files = new Map(Object.entries(files));
   }
 
-  access(): HostAccess {
+  access(): Host {
     const unused = () => Promise.reject(new Error("not part of a delivery"));
     return {
       name: "prom1",

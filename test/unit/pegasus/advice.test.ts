@@ -12,7 +12,7 @@ import { planRollback } from "../../../core/migration/plan/rollback";
 import { verifyCopy } from "../../../core/zookeeper/tree/verify-copy";
 import { runWith } from "../engine/scene";
 import { formatSockets } from "../sockets";
-import { contextOf, FakeHost } from "../world";
+import { contextOf, FakeHost } from "../runtime";
 import { hosts } from "../zookeeper/samples";
 import { recordedRun } from "./recorded";
 import { askedRoute } from "../../../core/migration/route";
@@ -36,16 +36,16 @@ beforeEach(() => {
     "/config.ini",
     Buffer.from(`[meta_server]\ncluster_root = /p\n[zookeeper]\nhosts_list = ${TARGET}\n`),
   );
-  fake.world.hosts.set("m1", meta);
+  fake.runtime.hosts.set("m1", meta);
   runs(NEW, "serving");
 });
 
 test("once a meta has run on the target, acceptLost and active: source copy over the source's tables", async () => {
   const consumers = [{ ...PEGASUS, method: "copy", acceptLost: true }];
   const desired = migration({ consumers, strategy: { kind: "tree", roots: ["/p"] }, active: "source" });
-  const context = { world: fake.world, desired, history: moved(desired) };
+  const context = { runtime: fake.runtime, desired, history: moved(desired) };
   const since = context.history.fencedBy("pegasus");
-  await recordUnexpectedStart(fake.world, { host: "m1", consumer: "pegasus", since }, TARGET);
+  await recordUnexpectedStart(fake.runtime, { host: "m1", consumer: "pegasus", since }, TARGET);
 
   expect(await isUnused(context)).toBe(false);
   const { plan } = await planRollback(context);
@@ -60,7 +60,7 @@ test("after a recovery with losses, the rollback recovers too, and the error say
   const recover = stepsOf(plan).find(({ kind }) => kind === "pg.recover")!;
   const history = readHistory([...moved(desired).runs, runWith({ plan, begunSteps: [recover] })]);
 
-  const [observed] = await observeConsumers({ world: fake.world, desired, history }, "source");
+  const [observed] = await observeConsumers({ runtime: fake.runtime, desired, history }, "source");
   expect(
     stepsOf({ stages: repointStages(desired, observed!, askedRoute(desired, "source")) }),
   ).toContainEqual(expect.objectContaining({ kind: "pg.recover" }));
@@ -69,10 +69,10 @@ test("after a recovery with losses, the rollback recovers too, and the error say
     "ERR_SERVICE_ALREADY_RUNNING",
     "ERR_OK\n=============================\nWARNING: partition(1.0) only collects 2/3 of replicas, may lost data\n=============================",
   );
-  fake.world.host("m1").answer = (text) => formatSockets(text, { listener: 7 }) ?? answer;
+  fake.runtime.host("m1").answer = (text) => formatSockets(text, { listener: 7 }) ?? answer;
   const step = { ...recover, params: { ...recover.params, record: RECORD } };
   await expect(
-    handlers["pg.recover"]!.apply(contextOf(step, fake.world.having(argumentsOf(desired)))),
+    handlers["pg.recover"]!.apply(contextOf(step, fake.runtime.having(argumentsOf(desired)))),
   ).rejects.toThrow(
     /only 2 of 3 replicas.*acceptLost: true and run pulumi up. The other side would not have it either/,
   );

@@ -2,7 +2,7 @@
 import { recordUnexpectedStart } from "../../../core/journal/unexpected-starts";
 import { findMetasOn } from "../../../core/consumers/pegasus/joined-ensemble";
 import { DialFailed } from "../../../core/transports/contract";
-import { World } from "../world";
+import { FakeRuntime } from "../runtime";
 import { hosts } from "../zookeeper/samples";
 import { handlers, stepIn } from "./scene";
 
@@ -15,11 +15,11 @@ function contextAfter(ranOn: Readonly<Record<string, string>>, acceptLost = fals
   const results = new Map(
     ["m1", "m2"].map((name) => [`meta ${name} is down`, ranOn[name] ? { ranOn: [ranOn[name]] } : {}]),
   );
-  const world = new World(["new", "m1", "m2"]);
+  const runtime = new FakeRuntime(["new", "m1", "m2"]);
   for (const name of ["m1", "m2"])
-    world.host(name).dial = () =>
+    runtime.host(name).dial = () =>
       Promise.reject(new DialFailed(name, "refused", { reason: "nobody listens", fix: "Start it." }));
-  const context = stepIn(world, "pg.copyAgain", {
+  const context = stepIn(runtime, "pg.copyAgain", {
     params: { since: "move-1", root: "/p", queue: "/p/lock" },
     args: { metas: hosts(["m1", "m2"], "10.0.0.51"), acceptLost },
     source: LEFT,
@@ -35,7 +35,7 @@ test.each([
   ["one was, and did not tell on which", { m2: "unknown" }, false],
 ])("%s", async (_, ranOn, done) => {
   expect(await handler.observe(contextAfter(ranOn))).toMatchObject({ done });
-  // A run that has started over applies without a look. It must copy nothing then: this test's world cannot copy.
+  // A run that has started over applies without a look. It must copy nothing then: this test's runtime cannot copy.
   if (done) expect(await handler.apply(contextAfter(ranOn))).toEqual({});
 });
 
@@ -48,9 +48,9 @@ test("two metas on two ensembles: nothing is copied, and both are named", async 
   await expect(handler.apply(context)).rejects.toThrow("Leave active as it is");
   // If the loss is accepted, we continue with the side that is joined, as it is.
   const accepting = contextAfter({ m1: LEFT, m2: JOINED }, true);
-  const { world } = accepting;
+  const { runtime } = accepting;
   for (const [host, on] of Object.entries({ m1: LEFT, m2: JOINED }))
-    await recordUnexpectedStart(world, { host, consumer: "pegasus", since: "move-1" }, on);
+    await recordUnexpectedStart(runtime, { host, consumer: "pegasus", since: "move-1" }, on);
   expect(await handler.apply(accepting)).toEqual({ leftBehind: ["m1"] });
   // If we are killed before a meta server leads there, rolling back must still know that one did.
   const metas = ["m1", "m2"].map((name) => ({ name, port: 34601 }));
@@ -63,6 +63,6 @@ test("two metas on two ensembles: nothing is copied, and both are named", async 
       path: "/config.ini",
       restore: false,
     }) as const;
-  expect(await findMetasOn(world, metas, onEnsemble(JOINED))).toEqual(["m2"]);
-  expect(await findMetasOn(world, metas, onEnsemble(LEFT))).toEqual([]);
+  expect(await findMetasOn(runtime, metas, onEnsemble(JOINED))).toEqual(["m2"]);
+  expect(await findMetasOn(runtime, metas, onEnsemble(LEFT))).toEqual([]);
 });

@@ -1,6 +1,6 @@
 /** When we keep an original, and what we put back if a run was killed before, between or after its edits. */
 import { folderOf } from "../../../core/journal/folder";
-import { World } from "../world";
+import { FakeRuntime } from "../runtime";
 import { handlers, stepIn, type Stepping } from "./scene";
 
 const PATH = "/pegasus/bin/config.ini";
@@ -15,9 +15,9 @@ function configOf(servers: string, recover = ""): string {
 
 /** A meta server's host with its file, and with the original if one was kept. It can write files and keep originals. */
 function hostWith(config: string, original?: string) {
-  const world = new World(["pg-meta1"]);
-  const host = world.host("pg-meta1");
-  const kept = `${folderOf(world.migration)}/originals${PATH}`;
+  const runtime = new FakeRuntime(["pg-meta1"]);
+  const host = runtime.host("pg-meta1");
+  const kept = `${folderOf(runtime.migration)}/originals${PATH}`;
   host.files.set(PATH, Buffer.from(config));
   if (original !== undefined) host.files.set(kept, Buffer.from(original));
   host.run = async () => ({ code: 0, stdout: "644 0:0\n", stderr: "" });
@@ -28,7 +28,7 @@ function hostWith(config: string, original?: string) {
     return { code: 0, stdout: "", stderr: "" };
   };
   const textOf = (path: string) => host.files.get(path)?.toString();
-  return { world, config: () => textOf(PATH), original: () => textOf(kept) };
+  return { runtime, config: () => textOf(PATH), original: () => textOf(kept) };
 }
 
 const toTarget = (recover?: string): Stepping => ({
@@ -37,27 +37,27 @@ const toTarget = (recover?: string): Stepping => ({
   source: SOURCE,
   target: TARGET,
 });
-const contextOf = (step: Stepping, world: World) => stepIn(world, "pg.edit", step);
+const contextOf = (step: Stepping, runtime: FakeRuntime) => stepIn(runtime, "pg.edit", step);
 const { "pg.edit": edit } = handlers;
 
 test("the first edit keeps the file; undoing it gives the very bytes", async () => {
   const host = hostWith(configOf(SOURCE));
-  await edit?.apply(contextOf(toTarget(), host.world));
+  await edit?.apply(contextOf(toTarget(), host.runtime));
   expect(host.config()).toBe(configOf(TARGET));
   expect(host.original()).toBe(configOf(SOURCE));
-  await edit?.undo?.(contextOf(toTarget(), host.world));
+  await edit?.undo?.(contextOf(toTarget(), host.runtime));
   expect(host.config()).toBe(configOf(SOURCE));
 });
 
 test("killed before the original was kept: nothing was edited, and nothing is when it is undone", async () => {
   const host = hostWith(configOf(SOURCE));
-  await edit?.undo?.(contextOf(toTarget(), host.world));
+  await edit?.undo?.(contextOf(toTarget(), host.runtime));
   expect(host.config()).toBe(configOf(SOURCE));
 });
 
 test("what an interrupted rollback left, with the recovery's switch on, is not taken for an original", async () => {
   const host = hostWith(configOf(SOURCE, "recover_from_replica_server = true\n"), configOf(SOURCE));
-  await edit?.apply(contextOf(toTarget("true"), host.world));
+  await edit?.apply(contextOf(toTarget("true"), host.runtime));
   expect(host.config()).toBe(configOf(TARGET, "recover_from_replica_server = true\n"));
   expect(host.original()).toBe(configOf(SOURCE));
 });
@@ -65,7 +65,7 @@ test("what an interrupted rollback left, with the recovery's switch on, is not t
 test("a file that somebody changed since is the new original", async () => {
   const changed = configOf(SOURCE).replace("/pegasus/c", "/pegasus/d");
   const host = hostWith(changed, configOf(SOURCE));
-  await edit?.apply(contextOf(toTarget(), host.world));
+  await edit?.apply(contextOf(toTarget(), host.runtime));
   expect(host.original()).toBe(changed);
 });
 
@@ -75,19 +75,21 @@ test.each([
   ["it names neither", "10.9.9.9:2181"],
 ])("a list that was changed after the move is put right, and the original stays: %s", async (_, servers) => {
   const host = hostWith(configOf(servers), configOf(SOURCE));
-  await edit?.apply(contextOf(toTarget(), host.world));
+  await edit?.apply(contextOf(toTarget(), host.runtime));
   expect([host.config(), host.original()]).toEqual([configOf(TARGET), configOf(SOURCE)]);
 });
 
 test("the first edit also keeps a file that names the source by a load balancer", async () => {
   const host = hostWith(configOf("10.9.9.9:2181"));
-  await edit?.apply(contextOf(toTarget(), host.world));
+  await edit?.apply(contextOf(toTarget(), host.runtime));
   expect(host.original()).toBe(configOf("10.9.9.9:2181"));
 });
 
 test("with method recover, an edit without a recovery also turns the recovery off", async () => {
   const host = hostWith(configOf(SOURCE, "recover_from_replica_server = true\n"));
-  await edit?.apply(contextOf({ ...toTarget(), args: { configPath: PATH, method: "recover" } }, host.world));
+  await edit?.apply(
+    contextOf({ ...toTarget(), args: { configPath: PATH, method: "recover" } }, host.runtime),
+  );
   expect(host.config()).toBe(configOf(TARGET, "recover_from_replica_server = false\n"));
 });
 
@@ -104,18 +106,18 @@ describe("put back where no original was kept", () => {
   test("a file that was never edited is the user's, whichever way it names the source", async () => {
     const host = hostWith(configOf(SOURCE));
     for (const step of [toSource(), toSource("false")]) {
-      expect(await edit?.observe(contextOf(step, host.world))).toMatchObject({ done: true });
-      await edit?.apply(contextOf(step, host.world));
+      expect(await edit?.observe(contextOf(step, host.runtime))).toMatchObject({ done: true });
+      await edit?.apply(contextOf(step, host.runtime));
       expect(host.config()).toBe(configOf(SOURCE));
     }
   });
 
   test("a recovery's switch goes into it and out again", async () => {
     const host = hostWith(configOf(SOURCE));
-    await edit?.apply(contextOf(toSource("true"), host.world));
+    await edit?.apply(contextOf(toSource("true"), host.runtime));
     expect(host.config()).toContain("recover_from_replica_server = true");
     expect(host.config()).toContain(`hosts_list = ${SOURCE}`);
-    await edit?.apply(contextOf(toSource("false"), host.world));
+    await edit?.apply(contextOf(toSource("false"), host.runtime));
     expect(host.config()).toBe(configOf(SOURCE));
   });
 
@@ -127,7 +129,7 @@ describe("put back where no original was kept", () => {
     "a file that names %s came later, or has lost its original: it gets the source's addresses",
     async (_, list) => {
       const host = hostWith(configOf(list));
-      await edit?.apply(contextOf(toSource(), host.world));
+      await edit?.apply(contextOf(toSource(), host.runtime));
       expect(host.config()).toBe(configOf(ADDRESSES));
       expect(host.original()).toBeUndefined();
     },
@@ -135,10 +137,10 @@ describe("put back where no original was kept", () => {
 
   test("one that came later gets a recovery's switch, and loses it again", async () => {
     const host = hostWith(configOf(TARGET));
-    await edit?.apply(contextOf(toSource("true"), host.world));
+    await edit?.apply(contextOf(toSource("true"), host.runtime));
     expect(host.config()).toBe(configOf(ADDRESSES, "recover_from_replica_server = true\n"));
-    expect(await edit?.observe(contextOf(toSource("false"), host.world))).toMatchObject({ done: false });
-    await edit?.apply(contextOf(toSource("false"), host.world));
+    expect(await edit?.observe(contextOf(toSource("false"), host.runtime))).toMatchObject({ done: false });
+    await edit?.apply(contextOf(toSource("false"), host.runtime));
     expect(host.config()).toBe(configOf(ADDRESSES, "recover_from_replica_server = false\n"));
   });
 });

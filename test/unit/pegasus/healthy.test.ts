@@ -1,6 +1,6 @@
 /** The health check of a freezed cluster. A cluster is freezed while too few replica servers are ALIVE. */
 import type { JsonObject } from "../../../core/engine/step";
-import { World } from "../world";
+import { FakeRuntime } from "../runtime";
 import { recordedCluster } from "./recorded";
 import { runMeta } from "./running-meta";
 import { handlers, stepIn } from "./scene";
@@ -8,16 +8,16 @@ import { handlers, stepIn } from "./scene";
 const SERVERS = "127.0.7.100:22181";
 
 /** A healthy cluster, recorded from a real one, that reports this level. */
-function clusterAt(level: string): World {
-  const world = new World(["pg-meta1"]);
-  const host = world.host("pg-meta1");
+function clusterAt(level: string): FakeRuntime {
+  const runtime = new FakeRuntime(["pg-meta1"]);
+  const host = runtime.host("pg-meta1");
   const cluster = recordedCluster("shell_cluster_info.txt", "shell_nodes_d.txt").replace(
     ": steady",
     `: ${level}`,
   );
   host.answer = (text) => (text.includes("cluster_info") ? cluster : "");
   runMeta(host, SERVERS);
-  return world;
+  return runtime;
 }
 
 function contextAt(level: string, freezed: boolean, { nodes = [] as JsonObject[], args = {} } = {}) {

@@ -1,18 +1,19 @@
 /** The level that a cluster gets back once its metas lead again. */
 import { httpSaying } from "../clickhouse/scene";
 import { formatSockets } from "../sockets";
-import { World } from "../world";
+import { FakeRuntime } from "../runtime";
 import { PREAMBLE } from "./recorded";
 import { handlers, RECORD, stepIn } from "./scene";
 
 const METAS = ["pg-meta1", "pg-meta2"].map((name) => ({ name, port: 34601, names: [`${name}:34601`] }));
-const levelIn = (world: World) => stepIn(world, "pg.level", { params: { metas: METAS, record: RECORD } });
+const levelIn = (runtime: FakeRuntime) =>
+  stepIn(runtime, "pg.level", { params: { metas: METAS, record: RECORD } });
 
 /** A cluster that reports these levels one by one, and then always the last one. @returns the levels that we set */
 async function bringOn(levels: string[]): Promise<string[]> {
-  const world = new World(["pg-meta1", "pg-meta2"]);
+  const runtime = new FakeRuntime(["pg-meta1", "pg-meta2"]);
   const told: string[] = [];
-  world.host("pg-meta1").answer = (text) => {
+  runtime.host("pg-meta1").answer = (text) => {
     const sockets = formatSockets(text, { listener: 7 });
     if (sockets !== undefined) return sockets;
     const set = /set_meta_level (\w+)/.exec(text)?.[1];
@@ -21,8 +22,8 @@ async function bringOn(levels: string[]): Promise<string[]> {
     const says = set ? "control meta level ok, the old level" : "current meta level";
     return `${PREAMBLE}${says} is fl_${level}\ndsn exit with code 0\n`;
   };
-  await handlers["pg.level"]?.apply(levelIn(world));
-  expect(await handlers["pg.level"]?.observe(levelIn(world))).toMatchObject({ done: true });
+  await handlers["pg.level"]?.apply(levelIn(runtime));
+  expect(await handlers["pg.level"]?.observe(levelIn(runtime))).toMatchObject({ done: true });
   return told;
 }
 
@@ -31,19 +32,19 @@ test("it is set where the metas started with another one", async () => {
   expect(await bringOn(["steady"])).toEqual([]);
 });
 
-function blindIn(world: World) {
+function blindIn(runtime: FakeRuntime) {
   const params = { metas: METAS, shellOn: "pg-meta1", copiesOver: false };
-  return { ...stepIn(world, "pg.blind", { host: "pg-meta1", params }), result: () => RECORD };
+  return { ...stepIn(runtime, "pg.blind", { host: "pg-meta1", params }), result: () => RECORD };
 }
 
 /** Two hosts whose meta servers do not run. Any use of a shell fails the test. */
 function downEverywhere() {
-  const world = new World(["pg-meta1", "pg-meta2"]);
-  world.host("pg-meta1").answer = (text) => {
+  const runtime = new FakeRuntime(["pg-meta1", "pg-meta2"]);
+  runtime.host("pg-meta1").answer = (text) => {
     if (formatSockets(text, {}) === "" || text === "true") return "";
     throw new Error(`asked: ${text}`);
   };
-  return { world, context: blindIn(world) };
+  return { runtime, context: blindIn(runtime) };
 }
 
 test("where no meta runs none is made blind, also by a run that has started over and does not look first", async () => {
@@ -52,11 +53,11 @@ test("where no meta runs none is made blind, also by a run that has started over
 });
 
 test("where no meta runs none is given its level back; one that is out of reach may run", async () => {
-  const { world, context } = downEverywhere();
+  const { runtime, context } = downEverywhere();
   await expect(handlers["pg.blind"]!.undo!(context)).resolves.toBeUndefined();
-  world.host("pg-meta2").down = "no answer";
+  runtime.host("pg-meta2").down = "no answer";
   const hostsList = { name: "hosts_list", section: "zookeeper", type: "FV_STRING", value: "zk1:2181" };
-  world.host("pg-meta2").dial = async () => httpSaying(JSON.stringify(hostsList));
+  runtime.host("pg-meta2").dial = async () => httpSaying(JSON.stringify(hostsList));
   await expect(handlers["pg.blind"]!.undo!(context)).rejects.toThrow(
     "asked: printf '%s\\n' 'get_meta_level'",
   );
@@ -65,9 +66,9 @@ test("where no meta runs none is given its level back; one that is out of reach 
 describe("the host that the shell was planned on does not come back", () => {
   /** pg-meta1 has the shell, pg-meta2 leads and is blind. */
   function ledBy2(names: string[]) {
-    const world = new World(names);
+    const runtime = new FakeRuntime(names);
     const told: string[] = [];
-    world.host("pg-meta2").answer = (text) => {
+    runtime.host("pg-meta2").answer = (text) => {
       const sockets = formatSockets(text, { listener: 7 });
       if (sockets !== undefined) return sockets;
       const set = /set_meta_level (\w+)/.exec(text)?.[1];
@@ -75,13 +76,13 @@ describe("the host that the shell was planned on does not come back", () => {
       const says = set ? "control meta level ok, the old level" : "current meta level";
       return text === "true" ? "" : `${PREAMBLE}${says} is fl_blind\ndsn exit with code 0\n`;
     };
-    const context = blindIn(world);
-    return { world, told, undo: () => handlers["pg.blind"]!.undo!(context) };
+    const context = blindIn(runtime);
+    return { runtime, told, undo: () => handlers["pg.blind"]!.undo!(context) };
   }
 
   test("where it is out of reach, the level is set back through another meta's", async () => {
-    const { world, told, undo } = ledBy2(["pg-meta1", "pg-meta2"]);
-    world.host("pg-meta1").down = "no route";
+    const { runtime, told, undo } = ledBy2(["pg-meta1", "pg-meta2"]);
+    runtime.host("pg-meta1").down = "no route";
     await undo();
     expect(told).toEqual(["steady"]);
   });
@@ -93,8 +94,8 @@ describe("the host that the shell was planned on does not come back", () => {
   });
 
   test("one that was taken out counts as down: where no other runs, nobody is asked", async () => {
-    const { world, told, undo } = ledBy2(["pg-meta2"]);
-    world.host("pg-meta2").answer = (text) => {
+    const { runtime, told, undo } = ledBy2(["pg-meta2"]);
+    runtime.host("pg-meta2").answer = (text) => {
       if (formatSockets(text, {}) === "") return "";
       throw new Error(`asked: ${text}`);
     };

@@ -17,7 +17,7 @@ import type { Route } from "../../../core/engine/route";
 import { httpSaying } from "../clickhouse/scene";
 import { moving } from "../consumer-scene";
 import { runWith } from "../engine/scene";
-import { FakeHost } from "../world";
+import { FakeHost } from "../runtime";
 
 const connection = { host: "10.0.0.1", insecureIgnoreHostKey: true };
 

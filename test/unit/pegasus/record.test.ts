@@ -3,7 +3,7 @@ import { folderOf } from "../../../core/journal/folder";
 import { Refusal } from "../../../core/engine/errors";
 import type { JsonObject } from "../../../core/engine/step";
 import { recordUnexpectedStart, settleUnexpectedStarts } from "../../../core/journal/unexpected-starts";
-import { World } from "../world";
+import { FakeRuntime } from "../runtime";
 import { recordedCluster, recordedRun } from "./recorded";
 import { runMeta } from "./running-meta";
 import { handlers, LEASE, RECORD, stepIn, type Stepping } from "./scene";
@@ -17,9 +17,9 @@ const OVER = { metas: METAS, copiesOver: true };
 const blindCluster = (hostsList: string) => clusterAt("blind", hostsList);
 
 /** A cluster recorded from a real one, except for the level in force. It was set to steady. */
-function clusterAt(level: string, hostsList = SOURCE): World {
-  const world = new World(["pg-meta1"]);
-  const host = world.host("pg-meta1");
+function clusterAt(level: string, hostsList = SOURCE): FakeRuntime {
+  const runtime = new FakeRuntime(["pg-meta1"]);
+  const host = runtime.host("pg-meta1");
   const cluster = recordedCluster(
     "shell_cluster_info_blind.txt",
     "shell_nodes_d_blind.txt",
@@ -31,31 +31,31 @@ function clusterAt(level: string, hostsList = SOURCE): World {
     return "";
   };
   runMeta(host, hostsList);
-  return world;
+  return runtime;
 }
 
-function recordOn(world: World, more: JsonObject = {}, { args }: Stepping = {}) {
+function recordOn(runtime: FakeRuntime, more: JsonObject = {}, { args }: Stepping = {}) {
   const params = { ...OVER, strict: false, lease: LEASE, ...more };
   return handlers["pg.record"]!.apply(
-    stepIn(world, "pg.record", { params, args, source: SOURCE, target: TARGET }),
+    stepIn(runtime, "pg.record", { params, args, source: SOURCE, target: TARGET }),
   );
 }
 
 test("a run that starts over gives back the level that it found at first, not the one that it has set", async () => {
-  const world = blindCluster(SOURCE);
-  const kept = `${folderOf(world.migration)}/pegasus-record.json`;
-  expect(await recordOn(world)).toMatchObject({ level: "blind", apps: [{}, {}, {}] });
+  const runtime = blindCluster(SOURCE);
+  const kept = `${folderOf(runtime.migration)}/pegasus-record.json`;
+  expect(await recordOn(runtime)).toMatchObject({ level: "blind", apps: [{}, {}, {}] });
 
-  const earlier = JSON.parse(world.host("pg-meta1").files.get(kept)!.toString());
-  world.host("pg-meta1").files.set(kept, Buffer.from(JSON.stringify({ ...earlier, level: "steady" })));
-  const again = await recordOn(world);
+  const earlier = JSON.parse(runtime.host("pg-meta1").files.get(kept)!.toString());
+  runtime.host("pg-meta1").files.set(kept, Buffer.from(JSON.stringify({ ...earlier, level: "steady" })));
+  const again = await recordOn(runtime);
   expect(again).toMatchObject({ level: "steady", apps: [{}, {}, {}] });
   expect(again).not.toHaveProperty("run");
 
   // Another run's record says nothing about what this one found.
   const other = { ...earlier, level: "steady", run: "run-0" };
-  world.host("pg-meta1").files.set(kept, Buffer.from(JSON.stringify(other)));
-  expect(await recordOn(world)).toMatchObject({ level: "blind" });
+  runtime.host("pg-meta1").files.set(kept, Buffer.from(JSON.stringify(other)));
+  expect(await recordOn(runtime)).toMatchObject({ level: "blind" });
 });
 
 test("too few replica servers are ALIVE: the level that is given back is the one that was set, not freezed", async () => {
@@ -64,8 +64,8 @@ test("too few replica servers are ALIVE: the level that is given back is the one
 });
 
 test("a recovery goes by the replica servers that are ALIVE: one that was, and has not reported yet, is waited for", async () => {
-  const world = blindCluster(SOURCE);
-  const host = world.host("pg-meta1");
+  const runtime = blindCluster(SOURCE);
+  const host = runtime.host("pg-meta1");
   const { answer } = host;
   let looks = 0;
   host.answer = (text, ...more) => {
@@ -77,7 +77,7 @@ test("a recovery goes by the replica servers that are ALIVE: one that was, and h
   };
   const nodes = [{ address: "pg-rep2:34802", alive: true }];
   const earlier = { ...RECORD, nodes };
-  const record = await recordOn(world, { earlier }, { args: { method: "recover" } });
+  const record = await recordOn(runtime, { earlier }, { args: { method: "recover" } });
   expect(record).toMatchObject({ nodes: [{}, { address: "pg-rep2:34802", alive: true }, {}] });
   expect(looks).toBe(2);
 });
@@ -91,15 +91,15 @@ test("after a repointing by half the metas have the level of a start: what was r
 });
 
 test("a meta that ran on the side that is copied over, and was stopped since: refused until that is brought along", async () => {
-  const world = blindCluster(SOURCE);
+  const runtime = blindCluster(SOURCE);
   const meta = { host: "pg-meta1", consumer: "pegasus", since: "move-1" };
-  await recordUnexpectedStart(world, meta, `${TARGET}/chroot`);
+  await recordUnexpectedStart(runtime, meta, `${TARGET}/chroot`);
   const fenced = { since: meta.since };
-  await expect(recordOn(world, fenced)).rejects.toThrow(Refusal);
+  await expect(recordOn(runtime, fenced)).rejects.toThrow(Refusal);
   // Once the cluster works again, that start does not matter any more.
-  expect(await recordOn(world)).toMatchObject({ primary: "pg-meta1" });
-  await settleUnexpectedStarts(world, meta, () => true);
-  expect(await recordOn(world, fenced)).toMatchObject({ primary: "pg-meta1" });
+  expect(await recordOn(runtime)).toMatchObject({ primary: "pg-meta1" });
+  await settleUnexpectedStarts(runtime, meta, () => true);
+  expect(await recordOn(runtime, fenced)).toMatchObject({ primary: "pg-meta1" });
 });
 
 test("a meta that runs on the side that is copied over: refused, with its name and what keeps what it wrote", async () => {
@@ -111,20 +111,20 @@ test("a meta that runs on the side that is copied over: refused, with its name a
 test.each(["pg.stop", "pg.blind"])(
   "one that was started there after the cluster was recorded: %s refuses, so that nothing is copied over it",
   async (kind) => {
-    const world = blindCluster(TARGET);
+    const runtime = blindCluster(TARGET);
     const params = kind === "pg.stop" ? { ...OVER, which: "primary" } : OVER;
-    const applied = handlers[kind]!.apply(stepIn(world, kind, { params, target: TARGET }));
+    const applied = handlers[kind]!.apply(stepIn(runtime, kind, { params, target: TARGET }));
     await expect(applied).rejects.toThrow(Refusal);
-    const texts = world.host("pg-meta1").scripts.map(({ text }) => text);
+    const texts = runtime.host("pg-meta1").scripts.map(({ text }) => text);
     expect(texts.join("\n")).not.toMatch(/stop-meta|set_meta_level/);
   },
 );
 
 test("a meta that was never edited runs on the side that is copied over, which its file names in its own way: refused", async () => {
   const names = "zk-old1:2181,zk-old2:2181";
-  const world = blindCluster(names);
-  const { answer } = world.host("pg-meta1");
-  world.host("pg-meta1").answer = (text, args, stdin) =>
+  const runtime = blindCluster(names);
+  const { answer } = runtime.host("pg-meta1");
+  runtime.host("pg-meta1").answer = (text, args, stdin) =>
     text.includes("getent") ? "10.0.0.1 zk-old1\n" : (answer?.(text, args, stdin) ?? "");
-  await expect(recordOn(world, { to: "source" })).rejects.toThrow(Refusal);
+  await expect(recordOn(runtime, { to: "source" })).rejects.toThrow(Refusal);
 });

@@ -1,6 +1,6 @@
 /** Only the meta server that waits for `recover` gets it. If it is gone, the shell would need minutes to give up. */
 import { formatSockets } from "../sockets";
-import { World } from "../world";
+import { FakeRuntime } from "../runtime";
 import { handlers, RECORD, stepIn } from "./scene";
 
 const STEP = {
@@ -9,22 +9,22 @@ const STEP = {
 };
 
 /** Any use of a shell fails the test. */
-function silent(): World {
-  const world = new World(["pg-meta1", "pg-meta2"]);
-  for (const [, host] of world.hosts) {
+function silent(): FakeRuntime {
+  const runtime = new FakeRuntime(["pg-meta1", "pg-meta2"]);
+  for (const [, host] of runtime.hosts) {
     host.answer = (text) => {
       const sockets = formatSockets(text, {});
       if (sockets !== undefined) return sockets;
       throw new Error(`asked: ${text}`);
     };
   }
-  return world;
+  return runtime;
 }
 
 test("its host is out of reach, or it has ended: said at once, and no shell is started", async () => {
-  const world = silent();
-  const recover = () => handlers["pg.recover"]!.apply(stepIn(world, "pg.recover", STEP));
+  const runtime = silent();
+  const recover = () => handlers["pg.recover"]!.apply(stepIn(runtime, "pg.recover", STEP));
   await expect(recover()).rejects.toThrow("pg-meta2: the meta server that waited for recover has ended");
-  world.host("pg-meta2").down = "no route";
+  runtime.host("pg-meta2").down = "no route";
   await expect(recover()).rejects.toThrow("no route");
 });

@@ -1,6 +1,6 @@
 /** A fake host on which a meta server runs that has loaded its file. */
 import { formatSockets } from "../sockets";
-import type { FakeHost } from "../world";
+import type { FakeHost } from "../runtime";
 
 export const CONFIG_PATH = "/pegasus/config.ini";
 

@@ -4,7 +4,7 @@ import { pegasusSchema, type PegasusArgs } from "../../../core/consumers/pegasus
 import type { ActiveSide } from "../../../core/engine/operation";
 import type { JsonObject } from "../../../core/engine/step";
 import type { Ensemble } from "../../../core/zookeeper/ensemble";
-import { contextOf, fakeEnsemble, type World } from "../world";
+import { contextOf, fakeEnsemble, type FakeRuntime } from "../runtime";
 import { CONFIG_PATH } from "./running-meta";
 
 export const handlers = consumerHandlers;
@@ -31,23 +31,26 @@ export interface Stepping {
   /** @default the first meta */
   readonly host?: string;
   readonly params?: JsonObject;
-  /** The consumer's. Its metas are the world's hosts that have `meta` in their names, unless they are given here. */
+  /** The consumer's. Its metas are the runtime's hosts that have `meta` in their names, unless they are given here. */
   readonly args?: object;
   /** Connect strings. */
   readonly source?: string;
   readonly target?: string;
 }
 
-export function stepIn(world: World, kind: string, stepping: Stepping = {}) {
+export function stepIn(runtime: FakeRuntime, kind: string, stepping: Stepping = {}) {
   const { params, args, source = "10.0.0.1:2181", target = "10.0.1.1:2181" } = stepping;
   const consumer = pegasusArgs(
-    world.hostNames.filter((name) => name.includes("meta")),
+    runtime.hostNames.filter((name) => name.includes("meta")),
     args,
   );
   const { host = Object.keys(consumer.metas)[0] ?? "" } = stepping;
-  world.having({ consumer: () => consumer, ensemble: (side) => ensembleOn(side, { source, target }[side]) });
+  runtime.having({
+    consumer: () => consumer,
+    ensemble: (side) => ensembleOn(side, { source, target }[side]),
+  });
   const step = { id: kind, host, kind, params: { consumer: "pegasus", to: "target", ...params }, says: kind };
-  return contextOf(step, world);
+  return contextOf(step, runtime);
 }
 
 /** Its hosts are named like their addresses. */

@@ -4,7 +4,7 @@ import { askShell, withoutMetas, type ShellPlace } from "../../../core/consumers
 import { DialFailed } from "../../../core/transports/contract";
 import { httpSaying } from "../clickhouse/scene";
 import { formatSockets } from "../sockets";
-import { World } from "../world";
+import { FakeRuntime } from "../runtime";
 import { PREAMBLE } from "./recorded";
 
 const METAS = ["pg-meta1", "pg-meta2"].map((name) => ({ name, port: 34601, names: [`${name}:34601`] }));
@@ -20,9 +20,9 @@ const PLACE: ShellPlace = {
  * @param says the shell's answers, one after the other
  */
 function cluster(running: readonly string[], ...says: string[]) {
-  const world = new World(["pg-meta1", "pg-meta2"]);
+  const runtime = new FakeRuntime(["pg-meta1", "pg-meta2"]);
   const asked: string[] = [];
-  for (const [name, host] of world.hosts) {
+  for (const [name, host] of runtime.hosts) {
     host.answer = (text) => {
       const sockets = formatSockets(text, { listener: running.includes(name) ? 7 : undefined });
       if (sockets !== undefined) return sockets;
@@ -31,7 +31,7 @@ function cluster(running: readonly string[], ...says: string[]) {
       return `${PREAMBLE}${says.length > 1 ? says.shift() : says[0]}\ndsn exit with code 0\n`;
     };
   }
-  return { world, asked, ask: () => askShell(world, PLACE, GET_META_LEVEL) };
+  return { runtime, asked, ask: () => askShell(runtime, PLACE, GET_META_LEVEL) };
 }
 const STEADY = "current meta level is fl_steady";
 
@@ -48,11 +48,13 @@ test("the metas that run are asked, and no other", async () => {
 test("a question through one meta goes to no other, even if that one is stopped", async () => {
   const question = { ...GET_META_LEVEL, through: "pg-meta2" };
   const both = cluster(["pg-meta1", "pg-meta2"], STEADY);
-  expect(await askShell(both.world, PLACE, question)).toMatchObject({ ok: true });
+  expect(await askShell(both.runtime, PLACE, question)).toMatchObject({ ok: true });
   expect(both.asked).toEqual(["pg-meta2:34601"]);
 
   const other = cluster(["pg-meta1"], STEADY);
-  expect(await askShell(other.world, PLACE, question)).toMatchObject({ failure: { kind: "nobody-to-ask" } });
+  expect(await askShell(other.runtime, PLACE, question)).toMatchObject({
+    failure: { kind: "nobody-to-ask" },
+  });
 });
 
 test("where every meta is stopped, the shell is not run", async () => {
@@ -62,11 +64,11 @@ test("where every meta is stopped, the shell is not run", async () => {
 });
 
 test("one whose host is out of reach is asked where no other runs, if it answers to the host of another", async () => {
-  const { world, asked, ask } = cluster([], STEADY);
-  world.host("pg-meta2").down = "no route";
+  const { runtime, asked, ask } = cluster([], STEADY);
+  runtime.host("pg-meta2").down = "no route";
   const dialled: (string | undefined)[] = [];
   const option = '{"name":"hosts_list","section":"zookeeper","type":"FV_STRING","value":"zk1:2181"}';
-  world.host("pg-meta2").dial = async (_port, address) => {
+  runtime.host("pg-meta2").dial = async (_port, address) => {
     dialled.push(address);
     return httpSaying(option);
   };
@@ -76,9 +78,9 @@ test("one whose host is out of reach is asked where no other runs, if it answers
 });
 
 test("one that is lost with its host is not asked: the shell would try for minutes", async () => {
-  const { world, asked, ask } = cluster([], STEADY);
-  world.host("pg-meta2").down = "no route";
-  world.host("pg-meta2").dial = (port, address) =>
+  const { runtime, asked, ask } = cluster([], STEADY);
+  runtime.host("pg-meta2").down = "no route";
+  runtime.host("pg-meta2").dial = (port, address) =>
     Promise.reject(
       new DialFailed("pg-meta1", "unanswered", {
         reason: `${address}:${port}: no answer`,

@@ -8,7 +8,7 @@ import { offlinePegasus } from "../../../core/consumers/pegasus/observe";
 import { CLUSTER_INFO } from "../../../core/consumers/pegasus/read/cluster-info";
 import { askShell, askShellOnce, type ShellPlace } from "../../../core/consumers/pegasus/shell";
 import { formatSockets } from "../sockets";
-import { World } from "../world";
+import { FakeRuntime } from "../runtime";
 import { recordedRun } from "./recorded";
 
 const NAMES = ["pg-meta1", "pg-meta2", "pg-meta3"];
@@ -17,18 +17,18 @@ const PLACE = { run: "run.sh shell", on: "pg-meta1", others: ["pg-meta2", "pg-me
 const ANYWHERE: ShellPlace = { ...PLACE, metas };
 
 /** Hosts whose shell answers `cluster_info`. */
-function hostsOf(...names: string[]): World {
-  const world = new World(names);
+function hostsOf(...names: string[]): FakeRuntime {
+  const runtime = new FakeRuntime(names);
   const { stdout } = recordedRun("shell_cluster_info.txt");
   for (const name of names)
-    world.host(name).answer = (text) =>
+    runtime.host(name).answer = (text) =>
       formatSockets(text, { listener: 7 }) ?? (text.includes("run.sh shell") ? stdout : "");
-  return world;
+  return runtime;
 }
 
-const ask = (world: World, place: ShellPlace) => askShell(world, place, CLUSTER_INFO);
-const askedOn = (world: World) =>
-  [...world.hosts.values()].filter(({ scripts }) => scripts.some(({ text }) => text.includes("run.sh")));
+const ask = (runtime: FakeRuntime, place: ShellPlace) => askShell(runtime, place, CLUSTER_INFO);
+const askedOn = (runtime: FakeRuntime) =>
+  [...runtime.hosts.values()].filter(({ scripts }) => scripts.some(({ text }) => text.includes("run.sh")));
 
 test("a text is frozen with every meta's host, a place of the user's own as it is", () => {
   const host = (name: string) => ({ connection: { host: name } });
@@ -50,26 +50,26 @@ test("a text is frozen with every meta's host, a place of the user's own as it i
 });
 
 test("it is asked on the next host where one is out of reach, or was removed from the arguments", async () => {
-  const world = hostsOf("pg-meta2", "pg-meta3");
-  world.host("pg-meta2").down = "no route";
-  expect(await ask(world, ANYWHERE)).toMatchObject({ ok: true });
+  const runtime = hostsOf("pg-meta2", "pg-meta3");
+  runtime.host("pg-meta2").down = "no route";
+  expect(await ask(runtime, ANYWHERE)).toMatchObject({ ok: true });
   const question = { ...CLUSTER_INFO, file: "a:1" };
-  expect(await askShellOnce(world, ANYWHERE, question)).toMatchObject({
+  expect(await askShellOnce(runtime, ANYWHERE, question)).toMatchObject({
     ok: true,
   });
-  expect(askedOn(world).map(({ name }) => name)).toEqual(["pg-meta3"]);
+  expect(askedOn(runtime).map(({ name }) => name)).toEqual(["pg-meta3"]);
 });
 
 test("on one host alone where that lets us in, whatever the shell says", async () => {
-  const world = hostsOf("pg-meta1", "pg-meta2", "pg-meta3");
-  world.host("pg-meta1").answer = (text) => formatSockets(text, { listener: 7 }) ?? "no such shell";
-  expect(await ask(world, ANYWHERE)).toMatchObject({ ok: false });
-  expect(askedOn(world).map(({ name }) => name)).toEqual(["pg-meta1"]);
+  const runtime = hostsOf("pg-meta1", "pg-meta2", "pg-meta3");
+  runtime.host("pg-meta1").answer = (text) => formatSockets(text, { listener: 7 }) ?? "no such shell";
+  expect(await ask(runtime, ANYWHERE)).toMatchObject({ ok: false });
+  expect(askedOn(runtime).map(({ name }) => name)).toEqual(["pg-meta1"]);
 });
 
 test("what was under way when its host was lost is not asked again on another", async () => {
-  const world = hostsOf("pg-meta1", "pg-meta2", "pg-meta3");
-  world.host("pg-meta1").answer = (text) => {
+  const runtime = hostsOf("pg-meta1", "pg-meta2", "pg-meta3");
+  runtime.host("pg-meta1").answer = (text) => {
     const sockets = formatSockets(text, { listener: 7 });
     if (sockets !== undefined || text === "true") return sockets ?? "";
     throw new HostUnreachable("pg-meta1", {
@@ -78,23 +78,23 @@ test("what was under way when its host was lost is not asked again on another", 
       fix: "Try again.",
     });
   };
-  await expect(ask(world, ANYWHERE)).rejects.toThrow("pg-meta1: the connection was lost");
-  expect(askedOn(world).map(({ name }) => name)).toEqual(["pg-meta1"]);
+  await expect(ask(runtime, ANYWHERE)).rejects.toThrow("pg-meta1: the connection was lost");
+  expect(askedOn(runtime).map(({ name }) => name)).toEqual(["pg-meta1"]);
 });
 
 test("where none is left, each is named with what was found, and what to do", async () => {
-  const world = hostsOf("pg-meta2");
-  world.host("pg-meta2").down = "no route";
-  await expect(ask(world, { ...ANYWHERE, others: ["pg-meta2"] })).rejects.toThrow(
+  const runtime = hostsOf("pg-meta2");
+  runtime.host("pg-meta2").down = "no route";
+  await expect(ask(runtime, { ...ANYWHERE, others: ["pg-meta2"] })).rejects.toThrow(
     "pg-meta1, pg-meta2: cannot run Pegasus's shell on any host (pg-meta1: removed from the arguments; pg-meta2: no route); expected one that " +
       "accepts the login and runs it. Bring one of them back, or declare it again, and run the same command again.",
   );
 });
 
 test("a place of the user's own has no other host: when it is out of reach, that is an error", async () => {
-  const world = hostsOf("pg-meta2");
-  const asked = ask(world, { run: "run.sh shell", on: "pg-meta1", metas });
+  const runtime = hostsOf("pg-meta2");
+  const asked = ask(runtime, { run: "run.sh shell", on: "pg-meta1", metas });
   await expect(asked).rejects.toThrow(HostUnreachable);
   await expect(asked).rejects.toThrow("pg-meta1: removed from the arguments");
-  expect(askedOn(world)).toEqual([]);
+  expect(askedOn(runtime)).toEqual([]);
 });

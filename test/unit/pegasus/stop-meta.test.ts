@@ -1,7 +1,7 @@
 /** When a fenced meta server may stay as it is because its host never comes back. */
 import { HostUnreachable } from "../../../core/engine/errors";
 import { formatSockets } from "../sockets";
-import { World } from "../world";
+import { FakeRuntime } from "../runtime";
 import { PREAMBLE, recordedRun } from "./recorded";
 import { handlers, stepIn } from "./scene";
 
@@ -14,13 +14,13 @@ const METAS = ["pg-meta1", "pg-meta2"].map((name) => ({ name, port: 34601, names
 
 /** @param says what the shell on pg-meta1 answers to cluster_info */
 function canStayStopped(says: string, failure: Error = GONE, args: object = {}): Promise<boolean> {
-  const world = new World(["pg-meta1", "pg-meta2"]);
-  world.host("pg-meta1").answer = (text) =>
+  const runtime = new FakeRuntime(["pg-meta1", "pg-meta2"]);
+  runtime.host("pg-meta1").answer = (text) =>
     formatSockets(text, { listener: 7 }) ?? (text.includes("cluster_info") ? says : "");
-  world.host("pg-meta2").down = "no route";
+  runtime.host("pg-meta2").down = "no route";
   const params = { metas: METAS, shellOn: "pg-meta2", copiesOver: false, which: "backup" };
   return handlers["pg.stop"]!.canSkipUndo!(
-    stepIn(world, "pg.stop", { host: "pg-meta2", params, args }),
+    stepIn(runtime, "pg.stop", { host: "pg-meta2", params, args }),
     failure,
   );
 }

@@ -10,7 +10,7 @@ import {
   saveSettings,
 } from "../../../core/consumers/pegasus/table-settings";
 import { formatSockets } from "../sockets";
-import { World } from "../world";
+import { FakeRuntime } from "../runtime";
 import { PREAMBLE, recordedCluster, recordedRun } from "./recorded";
 import { handlers, LEASE, RECORD, stepIn } from "./scene";
 
@@ -25,12 +25,12 @@ const NONE = recordedRun("shell_get_app_envs_j_none.txt");
 const bodyOf = ({ stdout }: { stdout: string }) => stdout.slice(stdout.indexOf("\nOK\n") + 1, -END.length);
 
 /** Running metas. Their shell prints what `answer` returns for the script that runs it. */
-function worldWith(answer: (script: string) => string): World {
-  const world = new World(METAS.map(({ name }) => name));
-  for (const host of world.hosts.values())
+function runtimeWith(answer: (script: string) => string): FakeRuntime {
+  const runtime = new FakeRuntime(METAS.map(({ name }) => name));
+  for (const host of runtime.hosts.values())
     host.answer = (text) =>
       formatSockets(text, { listener: 7 }) ?? (text.includes(SHELL.run) ? answer(text) : "");
-  return world;
+  return runtime;
 }
 
 const table = (id: number, envs: Record<string, string>) => ({ id, name: `t${id}`, isDropped: false, envs });
@@ -53,7 +53,7 @@ test.each([
   ],
 ])("%s: no envs are made up, and no value is shown", async (_, printed, reason) => {
   const found = await observeSettings(
-    worldWith(() => printed),
+    runtimeWith(() => printed),
     SHELL,
     [app(1, 2), app(2, 2)],
   );
@@ -63,7 +63,7 @@ test.each([
 
 test("450 tables with envs take three runs of the shell, and a table without envs is not asked", async () => {
   let runs = 0;
-  const world = worldWith((script) => {
+  const runtime = runtimeWith((script) => {
     runs++;
     const answers = [...script.matchAll(/use (t\d+)/g)].map(
       ([, name]) => `OK\n{"app_envs": {"of": "${name}"}}\n`,
@@ -71,7 +71,7 @@ test("450 tables with envs take three runs of the shell, and a table without env
     return PREAMBLE + answers.join("") + END;
   });
   const ids = Array.from({ length: 450 }, (_, at) => at + 2);
-  const found = await observeSettings(world, SHELL, [app(1, 0), ...ids.map((id) => app(id, 1))]);
+  const found = await observeSettings(runtime, SHELL, [app(1, 0), ...ids.map((id) => app(id, 1))]);
   expect(found).toEqual([table(1, {}), ...ids.map((id) => table(id, { of: `t${id}` }))]);
   expect(runs).toBe(3);
 });
@@ -100,11 +100,11 @@ describe("before the metas stop", () => {
   const EARLIER = { isCurrent: true, tables: [table(3, { of: "the last move" })] };
 
   async function record(answer: (script: string) => string, more: JsonObject = {}) {
-    const world = worldWith(answer);
-    await saveSettings(world, PLACE, EARLIER);
+    const runtime = runtimeWith(answer);
+    await saveSettings(runtime, PLACE, EARLIER);
     const params = { metas: METAS, copiesOver: false, strict: false, lease: LEASE, ...more };
-    const result = await handlers["pg.record"]!.apply(stepIn(world, "pg.record", { params }));
-    return { result, saved: await loadSettings(world, { ...PLACE, metas: METAS.slice(1) }) };
+    const result = await handlers["pg.record"]!.apply(stepIn(runtime, "pg.record", { params }));
+    return { result, saved: await loadSettings(runtime, { ...PLACE, metas: METAS.slice(1) }) };
   }
   const answering = (script: string) => (script.includes("get_app_envs") ? SOME.stdout : cluster);
   const earlier = { ...RECORD, hostsList: "10.0.0.1:2181", recovers: true };
@@ -137,7 +137,7 @@ describe("what recover says about a canary", () => {
   function recover(hints: string) {
     const rule = "=".repeat(29);
     const head = `Wait seconds: 100\nSkip bad nodes: false\nSkip lost partitions: false\nNode list:\n${rule}\na:1\n${rule}\n`;
-    const world = worldWith(
+    const runtime = runtimeWith(
       () => `${PREAMBLE}${head}Recover result: ERR_OK\n${rule}\n${hints}${rule}\n${END}`,
     );
     const record = {
@@ -147,7 +147,7 @@ describe("what recover says about a canary", () => {
         { id: 11, name: "orders" },
       ],
     };
-    return handlers["pg.recover"]!.apply(stepIn(world, "pg.recover", { params: { metas: METAS, record } }));
+    return handlers["pg.recover"]!.apply(stepIn(runtime, "pg.recover", { params: { metas: METAS, record } }));
   }
   const fewer = (partition: string) =>
     `WARNING: partition(${partition}) only collects 2/3 of replicas, may lost data\n`;

@@ -2,7 +2,7 @@
 import { folderOf } from "../../../core/journal/folder";
 import { namesEnsemble } from "../../../core/consumers/pegasus/joined-ensemble";
 import { readUsersConfig } from "../../../core/consumers/pegasus/users-config";
-import { World } from "../world";
+import { FakeRuntime } from "../runtime";
 
 const PATH = "/pegasus/bin/config.ini";
 const ARGS = {
@@ -19,14 +19,14 @@ const RESOLVES: Readonly<Record<string, string>> = {
 };
 
 function hostWith(config: string) {
-  const world = new World(["pg-meta1"]);
-  const host = world.host("pg-meta1");
+  const runtime = new FakeRuntime(["pg-meta1"]);
+  const host = runtime.host("pg-meta1");
   host.files.set(PATH, Buffer.from(config));
   host.answer = (text, names) =>
     text.includes("getent")
       ? names.map((name) => (RESOLVES[name] ? `${RESOLVES[name]} ${name}\n` : "")).join("")
       : "";
-  return { world, host };
+  return { runtime, host };
 }
 
 const listing = (servers: string) => `[zookeeper]\nhosts_list = ${servers}\n`;
@@ -44,26 +44,26 @@ test.each([
   ["by another port of the source's hosts", "zk-old1:2182", false],
   ["by none", "", false],
 ])("a list %s", async (_, servers, isTheirs) => {
-  const { world, host } = hostWith(listing(servers));
-  const users = await readUsersConfig(host, world.migration, ARGS);
+  const { runtime, host } = hostWith(listing(servers));
+  const users = await readUsersConfig(host, runtime.migration, ARGS);
   expect(users?.toString()).toBe(isTheirs ? listing(servers) : undefined);
-  expect(await namesEnsemble(servers, ARGS, { world, host })).toBe(isTheirs);
+  expect(await namesEnsemble(servers, ARGS, { runtime, host })).toBe(isTheirs);
 });
 
 test("the ensembles may go by names themselves", async () => {
-  const { world, host } = hostWith(listing("10.0.0.1:2181"));
+  const { runtime, host } = hostWith(listing("10.0.0.1:2181"));
   const args = { ...ARGS, servers: "zk-old1:2181", left: "zk-new1:2181" };
-  expect(await readUsersConfig(host, world.migration, args)).toBeDefined();
+  expect(await readUsersConfig(host, runtime.migration, args)).toBeDefined();
   expect(
-    await readUsersConfig(host, world.migration, { ...args, servers: args.left, left: args.servers }),
+    await readUsersConfig(host, runtime.migration, { ...args, servers: args.left, left: args.servers }),
   ).toBeUndefined();
 });
 
 test("an original is the user's whatever it names; a file that an edit has left the recovery's switch in is not", async () => {
-  const { world, host } = hostWith(
+  const { runtime, host } = hostWith(
     `${listing("10.0.0.1:2181")}[meta_server]\nrecover_from_replica_server = true\n`,
   );
-  expect(await readUsersConfig(host, world.migration, ARGS)).toBeUndefined();
-  host.files.set(`${folderOf(world.migration)}/originals${PATH}`, Buffer.from(listing("zk-older:2181")));
-  expect((await readUsersConfig(host, world.migration, ARGS))?.toString()).toBe(listing("zk-older:2181"));
+  expect(await readUsersConfig(host, runtime.migration, ARGS)).toBeUndefined();
+  host.files.set(`${folderOf(runtime.migration)}/originals${PATH}`, Buffer.from(listing("zk-older:2181")));
+  expect((await readUsersConfig(host, runtime.migration, ARGS))?.toString()).toBe(listing("zk-older:2181"));
 });

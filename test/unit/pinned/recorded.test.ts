@@ -16,7 +16,7 @@ import { moveData } from "../../../core/migration/migration";
 import { previewMigration } from "../../../core/migration/preview";
 import { migrationSchema } from "../../../core/migration/schema";
 import { historyOf } from "../../../core/migration/session/open";
-import { FakeHost } from "../world";
+import { FakeHost } from "../runtime";
 
 interface Stored {
   readonly type: string;
@@ -40,9 +40,9 @@ const argsWith = (active: string) =>
 const historyAt = (moment: Moment) => historyOf(parseJournals([journalAt(moment)]), argsWith("target"));
 
 function putOnHosts(moment: Moment): void {
-  fake.world.hosts.set("ck2", new FakeHost("ck2"));
+  fake.runtime.hosts.set("ck2", new FakeHost("ck2"));
   for (const name of [...OLD, ...NEW])
-    fake.world.host(name).files.set(`${folderOf(stored.id)}/journal.jsonl`, Buffer.from(journalAt(moment)));
+    fake.runtime.host(name).files.set(`${folderOf(stored.id)}/journal.jsonl`, Buffer.from(journalAt(moment)));
 }
 
 test("every line is read as an entry", () => {

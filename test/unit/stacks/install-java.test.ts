@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import * as pulumi from "@pulumi/pulumi";
 import { utils } from "ssh2";
-import type { Connection, Host } from "../../../core/transports/contract";
+import type { Connection, HostArgs } from "../../../core/transports/contract";
 import { installJava } from "../../../stacks/install-java";
 
 const hostKey = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIIxk3uZ3H3J0eYk5oIhsfq0V2m7q5nE7Y1m4CFCvXcYa";
@@ -42,7 +42,7 @@ afterEach(() => {
   rmSync(folder, { recursive: true });
 });
 
-async function requested(host: Host): Promise<Inputs> {
+async function requested(host: HostArgs): Promise<Inputs> {
   const version = await new Promise((done) => void installJava({ zk1: host })["zk1"]?.apply(done));
   expect(version).toBe("17.0.15");
   return inputs;

@@ -10,7 +10,7 @@ import {
 } from "../../../core/transports/sockets";
 import { endOf } from "../sockets";
 import { shellHost } from "../shell";
-import { FakeHost } from "../world";
+import { FakeHost } from "../runtime";
 
 const host = shellHost("zk1");
 

@@ -3,7 +3,7 @@ import { Duplex } from "node:stream";
 import { setTimeout as pause } from "node:timers/promises";
 import { askPatiently, askSrvr } from "../../../core/zookeeper/client/ask-server";
 import { SRVR_3_4_14 } from "../transports/fourlw-recorded";
-import { FakeHost } from "../world";
+import { FakeHost } from "../runtime";
 
 /** @param takesMs the delay of each connection, in order. The last one counts for all later ones */
 function answeringAfter(...takesMs: number[]): { host: FakeHost; open: Duplex[] } {

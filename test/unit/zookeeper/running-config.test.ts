@@ -1,6 +1,6 @@
 /** A server runs with what ZooKeeper reads from its files, not with their text. */
 import { readRunningConfig } from "../../../core/zookeeper/running-config";
-import { FakeHost } from "../world";
+import { FakeHost } from "../runtime";
 
 function started(config: string, files: Readonly<Record<string, string>>) {
   const host = new FakeHost("zk1");

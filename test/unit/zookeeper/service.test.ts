@@ -6,22 +6,22 @@ import { sessionIds, sessionIdsSteps } from "../../../core/zookeeper/service/ses
 import { start, startStep } from "../../../core/zookeeper/service/start";
 import { stop, stopStep } from "../../../core/zookeeper/service/stop";
 import { formatSockets } from "../sockets";
-import { contextOf, fakeEnsemble, World } from "../world";
+import { contextOf, fakeEnsemble, FakeRuntime } from "../runtime";
 import { answering, type State } from "./answering";
 
 /** @param synced the synced followers in the leader's mntr. Absent if it does not allow mntr */
 function lookAt(modes: readonly State[], synced?: number) {
-  const { world } = ensembleOf(modes, synced);
-  const ensemble = world.ensemble("source");
+  const { runtime } = ensembleOf(modes, synced);
+  const ensemble = runtime.ensemble("source");
   const step = joinedStep(ensemble, ensemble.server("zk1"), 1);
-  return joined.handler.observe(contextOf(step, world));
+  return joined.handler.observe(contextOf(step, runtime));
 }
 
 function ensembleOf(modes: readonly State[], synced?: number) {
   const names = modes.map((_, at) => `zk${at + 1}`);
-  const world = new World(names).having({ ensemble: (side) => fakeEnsemble(side, names) });
-  modes.forEach((mode, at) => (world.host(names[at]!).dial = async () => answering(mode, synced)));
-  return { world };
+  const runtime = new FakeRuntime(names).having({ ensemble: (side) => fakeEnsemble(side, names) });
+  modes.forEach((mode, at) => (runtime.host(names[at]!).dial = async () => answering(mode, synced)));
+  return { runtime };
 }
 
 test.each<[boolean, string, readonly State[]]>([
@@ -30,31 +30,31 @@ test.each<[boolean, string, readonly State[]]>([
   [false, "only one of the others serves", ["unreachable", "leader", "stopped"]],
   [false, "the others have no leader", ["unreachable", "read-only", "read-only"]],
 ])("%s: a stopped server may stay so where %s", async (may, _, modes) => {
-  const { world } = ensembleOf(modes);
+  const { runtime } = ensembleOf(modes);
   let seconds = 0;
   const clock = jest.spyOn(performance, "now").mockImplementation(() => (seconds += 5) * 1000);
-  const answered = await canStayStopped(world).finally(() => clock.mockRestore());
+  const answered = await canStayStopped(runtime).finally(() => clock.mockRestore());
   expect(answered).toBe(may);
 });
 
 test("a server that may stay stopped: a follower that has not synced with the new leader yet is waited for", async () => {
-  const { world } = ensembleOf(["unreachable", "leader", "no quorum"]);
+  const { runtime } = ensembleOf(["unreachable", "leader", "no quorum"]);
   let asked = 0;
-  world.host("zk3").dial = async () => answering(++asked < 3 ? "no quorum" : "follower");
-  expect(await canStayStopped(world)).toBe(true);
+  runtime.host("zk3").dial = async () => answering(++asked < 3 ? "no quorum" : "follower");
+  expect(await canStayStopped(runtime)).toBe(true);
 });
 
 test("a stopped server that is started again has not come back before a quorum serves", async () => {
-  const { world } = ensembleOf(["leader", "no quorum", "stopped"]);
+  const { runtime } = ensembleOf(["leader", "no quorum", "stopped"]);
   let asked = 0;
-  world.host("zk2").dial = async () => answering(++asked < 3 ? "no quorum" : "follower");
-  await stop.handler.undo!(contextOf(stopOf(world), world));
+  runtime.host("zk2").dial = async () => answering(++asked < 3 ? "no quorum" : "follower");
+  await stop.handler.undo!(contextOf(stopOf(runtime), runtime));
   expect(asked).toBe(3);
 });
 
 test("a stopped server that is started again does not wait for those that nobody sees run", async () => {
-  const { world } = ensembleOf(["no quorum", "late", "late"]);
-  await expect(stop.handler.undo!(contextOf(stopOf(world), world))).resolves.toBeUndefined();
+  const { runtime } = ensembleOf(["no quorum", "late", "late"]);
+  await expect(stop.handler.undo!(contextOf(stopOf(runtime), runtime))).resolves.toBeUndefined();
 });
 
 test.each([
@@ -62,8 +62,8 @@ test.each([
   ["a supervisor is about to start it", undefined, true],
   ["nobody has started it", undefined, false],
 ])("the start command fails: %s", async (_, listener, isStarting) => {
-  const { world } = ensembleOf(["stopped"]);
-  const host = world.host("zk1");
+  const { runtime } = ensembleOf(["stopped"]);
+  const host = runtime.host("zk1");
   let begun = false;
   const comesUp = listener !== undefined || isStarting;
   host.dial = async () => answering(begun && comesUp ? "standalone" : "stopped");
@@ -73,8 +73,8 @@ test.each([
     begun = true;
     throw new CommandFailed("zk1", "zkServer.sh start", { code: 1, output: "already running" });
   };
-  const ensemble = world.ensemble("source");
-  const context = contextOf(startStep(ensemble, ensemble.server("zk1")), world);
+  const ensemble = runtime.ensemble("source");
+  const context = contextOf(startStep(ensemble, ensemble.server("zk1")), runtime);
   const started = start.handler.apply(context);
   if (comesUp) await expect(started).resolves.toBeUndefined();
   else
@@ -87,24 +87,24 @@ test.each<[readonly State[], readonly string[], RegExp]>([
   [["follower", "leader", "follower"], ["zk1", "zk3"], /^$/],
   [["follower", "leader", "stopped"], [], /^zk3 nobody listens: session ids not checked/],
 ])("session ids before a live move: of %j, only %j are restarted", async (modes, restarted, warning) => {
-  const { world } = ensembleOf(modes);
-  const ensemble = world.ensemble("source").with({ version: "3.4.5" });
+  const { runtime } = ensembleOf(modes);
+  const ensemble = runtime.ensemble("source").with({ version: "3.4.5" });
   const [step] = sessionIdsSteps(ensemble, true) as [Step];
   const said: string[] = [];
-  await sessionIds.handler.apply({ ...contextOf(step, world), say: (line) => said.push(line) });
-  const stopped = [...world.hosts.values()].filter(({ scripts }) =>
+  await sessionIds.handler.apply({ ...contextOf(step, runtime), say: (line) => said.push(line) });
+  const stopped = [...runtime.hosts.values()].filter(({ scripts }) =>
     scripts.some((one) => one.args.includes(ensemble.commands.stop)),
   );
   expect(stopped.map(({ name }) => name)).toEqual(restarted);
   expect(said.join("\n")).toMatch(warning);
 });
 
-function canStayStopped(world: World): Promise<boolean> {
-  return stop.handler.canSkipUndo!(contextOf(stopOf(world), world), new Error("no route"));
+function canStayStopped(runtime: FakeRuntime): Promise<boolean> {
+  return stop.handler.canSkipUndo!(contextOf(stopOf(runtime), runtime), new Error("no route"));
 }
 
-function stopOf(world: World, how: Parameters<typeof stopStep>[2] = {}): Step {
-  return stopStep(world.ensemble("source"), { name: "zk1" }, how);
+function stopOf(runtime: FakeRuntime, how: Parameters<typeof stopStep>[2] = {}): Step {
+  return stopStep(runtime.ensemble("source"), { name: "zk1" }, how);
 }
 
 test.each<[string, boolean, readonly State[], boolean]>([
@@ -112,23 +112,23 @@ test.each<[string, boolean, readonly State[], boolean]>([
   ["the tail has come, and a quorum is out of reach", true, ["unreachable", "unreachable", "stopped"], false],
   ["the tail has not come", false, ["unreachable", "stopped", "stopped"], false],
 ])("a stopped server whose host is out of reach: %s", async (_, brought, modes, holds) => {
-  const { world } = ensembleOf(modes);
-  world.host("zk1").down = "no route";
-  const step = stopOf(world, { mayBeLostAfter: "tail" });
-  const looked = stop.handler.observe({ ...contextOf(step, world), has: (id) => brought && id === "tail" });
+  const { runtime } = ensembleOf(modes);
+  runtime.host("zk1").down = "no route";
+  const step = stopOf(runtime, { mayBeLostAfter: "tail" });
+  const looked = stop.handler.observe({ ...contextOf(step, runtime), has: (id) => brought && id === "tail" });
   if (holds) expect(await looked).toMatchObject({ done: true });
   else await expect(looked).rejects.toThrow("zk1: no route");
 });
 
 describe("a server that is left", () => {
-  const left = (world: World) => contextOf(stopOf(world, { disable: true }), world);
+  const left = (runtime: FakeRuntime) => contextOf(stopOf(runtime, { disable: true }), runtime);
 
   /** @param isKept whether it cannot start by itself */
   function lookAtLeft(isKept: boolean, applied: boolean) {
-    const { world } = ensembleOf(["stopped", "stopped", "stopped"]);
-    world.host("zk1").answer = (text) =>
+    const { runtime } = ensembleOf(["stopped", "stopped", "stopped"]);
+    runtime.host("zk1").answer = (text) =>
       formatSockets(text, {}) ?? (text.includes("is_disabled") && isKept ? "yes\n" : "");
-    return stop.handler.observe({ ...left(world), applied });
+    return stop.handler.observe({ ...left(runtime), applied });
   }
 
   test("is down, and cannot start by itself", async () => {
@@ -147,9 +147,9 @@ describe("a server that is left", () => {
   });
 
   test("has a host that does not come back in time: what to do on it is told", async () => {
-    const { world } = ensembleOf(["stopped", "stopped", "stopped"]);
-    world.host("zk1").down = "no route";
-    const undone = stop.handler.undo!(left(world));
+    const { runtime } = ensembleOf(["stopped", "stopped", "stopped"]);
+    runtime.host("zk1").down = "no route";
+    const undone = stop.handler.undo!(left(runtime));
     await expect(undone).rejects.toThrow(
       /^zk1: no route\. .*\n .* mv \/data\/myid\.stopped\S* \/data\/myid && zkServer\.sh start\n\[undo-start-host-unreachable\]$/,
     );

@@ -3,18 +3,18 @@ import { PassThrough } from "node:stream";
 import { HostUnreachable } from "../../../core/engine/errors";
 import { observeStopped, PATIENCE_MS } from "../../../core/zookeeper/service/stopped";
 import { formatSockets } from "../sockets";
-import { World } from "../world";
+import { FakeRuntime } from "../runtime";
 import { answering } from "./answering";
 
-let world: World;
-beforeEach(() => (world = new World(["zk1", "zk2", "zk3"])));
+let runtime: FakeRuntime;
+beforeEach(() => (runtime = new FakeRuntime(["zk1", "zk2", "zk3"])));
 
 const observe = (patienceMs?: number) =>
-  observeStopped(world, { host: world.host("zk1"), port: 2181 }, patienceMs);
+  observeStopped(runtime, { host: runtime.host("zk1"), port: 2181 }, patienceMs);
 
 /** Lets zk2 reach another server at zk1's address than zk1 itself does. */
 function onlyFromZk2(dial: () => Promise<ReturnType<typeof answering>>): void {
-  Object.assign(world.host("zk2"), { network: undefined, dial });
+  Object.assign(runtime.host("zk2"), { network: undefined, dial });
 }
 
 test("nobody listens, and every address refuses", async () => {
@@ -22,12 +22,12 @@ test("nobody listens, and every address refuses", async () => {
 });
 
 test("a process that listens is not stopped, however silent it is", async () => {
-  world.host("zk1").answer = (text) => formatSockets(text, { listener: 7 }) ?? "";
+  runtime.host("zk1").answer = (text) => formatSockets(text, { listener: 7 }) ?? "";
   expect(await observe()).toEqual({ done: false, found: "pid 7 listens on 2181" });
 });
 
 test.each(["zk1", "127.0.0.1", "::1"])("no process listens, but it answers at %s", async (at) => {
-  world.host("zk1").dial = async (_, address) => answering(address === at ? "no quorum" : "stopped");
+  runtime.host("zk1").dial = async (_, address) => answering(address === at ? "no quorum" : "stopped");
   expect(await observe()).toEqual({ done: false, found: expect.stringContaining(`an answer at ${at}:2181`) });
 });
 
@@ -38,7 +38,7 @@ test("it answers only to another host", async () => {
 
 test("an answer from where our own rule leads another host does not count", async () => {
   onlyFromZk2(async () => answering("follower"));
-  world.host("zk2").answer = (text) => (text.includes("with_either show") ? "ip daddr zk1 tcp dport" : "");
+  runtime.host("zk2").answer = (text) => (text.includes("with_either show") ? "ip daddr zk1 tcp dport" : "");
   expect(await observe()).toMatchObject({ done: true });
 });
 

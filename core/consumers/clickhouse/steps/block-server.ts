@@ -40,7 +40,7 @@ export const blockServer = defineClickHouseStep({
   },
   async apply(context) {
     const { uid, side } = context.params;
-    await addBlock(blockOf(context), uid, context.world.ensemble(side).addresses);
+    await addBlock(blockOf(context), uid, context.runtime.ensemble(side).addresses);
     // Any request ends the connection at once. Its answer does not matter.
     await query(serverOf(context), "SELECT count() FROM system.zookeeper WHERE path = '/'", 250).catch(
       (error: unknown) => {
@@ -59,11 +59,15 @@ export const blockServer = defineClickHouseStep({
   canSkipUndo: async ({ step }, failure) => isTakenOut(failure, step.host),
 });
 
-async function disconnected({ host, world, params: { side, uid } }: Context<Params>): Promise<Observation> {
-  const { isFrom, found } = await connected(host, { from: world.ensemble(side), to: { addresses: [] } }, uid);
+async function disconnected({ host, runtime, params: { side, uid } }: Context<Params>): Promise<Observation> {
+  const { isFrom, found } = await connected(
+    host,
+    { from: runtime.ensemble(side), to: { addresses: [] } },
+    uid,
+  );
   return { done: !isFrom, found: isFrom ? `still ${found}` : "blocked" };
 }
 
-function blockOf({ host, world: { migration }, consumer, params: { side } }: Context<Params>): Block {
+function blockOf({ host, runtime: { migration }, consumer, params: { side } }: Context<Params>): Block {
   return { host, migration, consumer: consumer.name, side };
 }

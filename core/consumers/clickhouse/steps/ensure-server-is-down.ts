@@ -61,9 +61,9 @@ export const ensureServerIsDown = defineClickHouseStep({
     return observation.done ? { ...observation, result: await resultOf(context) } : observation;
   },
   async apply(context) {
-    const { host, consumer, world } = context;
+    const { host, consumer, runtime } = context;
     const { done: isOnJoined, found } = await connected(host, context);
-    if (!isOnJoined) await recordUnexpectedStart(world, serverOf(context), found);
+    if (!isOnJoined) await recordUnexpectedStart(runtime, serverOf(context), found);
     await host.command(consumer.stop, [], { timeoutMs: SERVICE_TIMEOUT_MS });
     return resultOf(context);
   },
@@ -72,7 +72,7 @@ export const ensureServerIsDown = defineClickHouseStep({
 async function isFenced(context: Context<Params>): Promise<Observation<never>> {
   const {
     host,
-    world: { migration },
+    runtime: { migration },
     consumer: { name: consumer },
     from: { side },
   } = context;
@@ -85,7 +85,7 @@ async function isFenced(context: Context<Params>): Promise<Observation<never>> {
 }
 
 async function resultOf(context: Context<Params>): Promise<z.output<typeof result>> {
-  const starts = await readUnexpectedStarts(context.world, serverOf(context));
+  const starts = await readUnexpectedStarts(context.runtime, serverOf(context));
   return starts ? { ranOn: starts.on.join(", then ") } : {};
 }
 

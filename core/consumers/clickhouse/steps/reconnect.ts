@@ -168,7 +168,13 @@ async function readEnsembles(server: ClickHouseServer): Promise<Loaded["ensemble
   }
 }
 
-function blocksOf({ host, world: { migration }, consumer, from, to }: Context): Record<"from" | "to", Block> {
+function blocksOf({
+  host,
+  runtime: { migration },
+  consumer,
+  from,
+  to,
+}: Context): Record<"from" | "to", Block> {
   const block = { host, migration, consumer: consumer.name };
   return { from: { ...block, side: from.side }, to: { ...block, side: to.side } };
 }

@@ -36,9 +36,9 @@ export const tryCanary = defineClickHouseStep({
     };
   },
   observe: runsOnce("the canary worked", "not tried yet"),
-  async apply({ world, consumer, params: { ensemble } }) {
+  async apply({ runtime, consumer, params: { ensemble } }) {
     const { database, cluster } = consumer.query;
-    const asked = namesOf(consumer.hosts).map((name) => serverOf({ host: world.host(name), consumer }));
-    return runCanary(asked, { database, cluster, ensemble, migration: world.migration });
+    const asked = namesOf(consumer.hosts).map((name) => serverOf({ host: runtime.host(name), consumer }));
+    return runCanary(asked, { database, cluster, ensemble, migration: runtime.migration });
   },
 });

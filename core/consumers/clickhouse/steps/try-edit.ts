@@ -30,13 +30,13 @@ export const tryEdit = defineClickHouseStep({
   }),
   observe: runsOnce("it was written", "not tried yet"),
   async apply(context) {
-    const { host, world } = context;
+    const { host, runtime } = context;
     const configuration = await readConfiguration(context);
     const { unread, edited } = configuration;
     if (unread) throw unread;
     if (edited.length === 0) throw new Refusal([noPlace({ name: host.name, configuration }, "migration")]);
     for (const { path } of edited) {
-      const file = { host, migration: world.migration, path };
+      const file = { host, migration: runtime.migration, path };
       await rewrite(file, await readEdited(file, "ClickHouse's configuration"));
     }
     await writeRecord(context, edited);

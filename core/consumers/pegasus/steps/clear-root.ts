@@ -8,11 +8,11 @@ import { waitFor } from "../../../engine/wait";
 import {
   digestsIn,
   dumpTree,
-  endpointOn,
+  namespaceOn,
   keepDump,
   removeTree,
   surveyTree,
-  type TreeEndpoint,
+  type Namespace,
 } from "../../../zookeeper/tree";
 import { namesIn } from "../../../zookeeper/ensemble";
 import { rootOf } from "../check";
@@ -47,19 +47,19 @@ export const clearRoot = definePegasusStep({
     action: `back up what ${shown} holds there as a dump beside the journal, and empty it`,
   }),
   async observe(context) {
-    const { endpoint, roots } = await rootsOf(context);
-    const { znodes } = await surveyTree(endpoint, roots);
+    const { namespace, roots } = await rootsOf(context);
+    const { znodes } = await surveyTree(namespace, roots);
     const isMarked = await withEnsemble(context.to, (client) => client.exists(markOf(context)));
     // The root itself, and the mark.
     const done = isMarked !== undefined && znodes === 2;
     return { done, found: `${done ? "nothing" : `${znodes} znodes`} below ${roots.join(", ")}` };
   },
   async apply(context) {
-    const { consumer, host, world, run, say } = context;
-    const { endpoint, roots } = await rootsOf(context);
+    const { consumer, host, runtime, run, say } = context;
+    const { namespace, roots } = await rootsOf(context);
     const observation = await waitFor(
       async () => {
-        const { ephemerals, znodes } = await surveyTree(endpoint, roots);
+        const { ephemerals, znodes } = await surveyTree(namespace, roots);
         return {
           znodes,
           done: ephemerals === 0,
@@ -68,11 +68,11 @@ export const clearRoot = definePegasusStep({
       },
       { timeoutMs: SESSIONS_GONE_MS, everyMs: 500 },
     );
-    if (!observation.done) throw usedRoot(endpoint.name, observation.found);
+    if (!observation.done) throw usedRoot(namespace.name, observation.found);
     if (observation.znodes === 0) return mark(context);
     const name = `${consumer.name}-root-${run}`;
-    const { path, bytes, sha256 } = await keepDump(world, { host, name }, dumpTree(endpoint, roots));
-    const removed = await removeTree(endpoint, roots);
+    const { path, bytes, sha256 } = await keepDump(runtime, { host, name }, dumpTree(namespace, roots));
+    const removed = await removeTree(namespace, roots);
     await mark(context);
     say(`${removed} znodes backed up in ${path} and removed`);
     return { dump: path, sha256, bytes, removed };
@@ -95,20 +95,20 @@ function mark(context: Recorded): Promise<void> {
 }
 
 /** The root, and also the lock if it is not below the root. */
-async function rootsOf(context: Recorded): Promise<{ endpoint: TreeEndpoint; roots: string[] }> {
-  const { consumer, host, world, to } = context;
+async function rootsOf(context: Recorded): Promise<{ namespace: Namespace; roots: string[] }> {
+  const { consumer, host, runtime, to } = context;
   const config = await host.readFile(consumer.configPath);
   if (!config)
     throw new MigrationError("pegasus-config-gone", `${host.name}:${consumer.configPath}: no such file`);
   const root = rootIn(context);
   const lock = lockPathOf(config, root);
-  const endpoint = endpointOn({
+  const namespace = namespaceOn({
     name: namesIn(to).join(", "),
     servers: to.servers,
     chroot: chrootOf(readSettings(config).hostsList),
-    digest: digestsIn(world),
+    digest: digestsIn(runtime),
   });
-  return { endpoint, roots: lock === root || lock.startsWith(`${root}/`) ? [root] : [root, lock] };
+  return { namespace, roots: lock === root || lock.startsWith(`${root}/`) ? [root] : [root, lock] };
 }
 
 function usedRoot(where: string, found: string): Refusal {

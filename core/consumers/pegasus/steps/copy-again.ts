@@ -53,7 +53,7 @@ export const copyAgain = definePegasusStep({
       consumer,
       from,
       to,
-      world,
+      runtime,
       say,
       params: { root, queue },
     } = context;
@@ -62,7 +62,10 @@ export const copyAgain = definePegasusStep({
     if (elsewhere.length === 0) return {};
     if (joined.length === 0) {
       say(`${elsewhere.join(", ")} was started since the copy: copying what it may have written`);
-      const copied = await copyAndVerify(treeOf(world, { from, to, roots: [root], excluded: [queue] }), say);
+      const copied = await copyAndVerify(
+        treeOf(runtime, { from, to, roots: [root], excluded: [queue] }),
+        say,
+      );
       await settle(context);
       return copied;
     }
@@ -99,11 +102,11 @@ function startedSince({ consumer, to, result }: Context<typeof params>): {
 }
 
 /** That a meta ran on the joined ensemble stays recorded until it is repointed. It is needed for rolling back. */
-async function settle({ consumer, to, world, params: { since } }: Context<typeof params>): Promise<void> {
+async function settle({ consumer, to, runtime, params: { since } }: Context<typeof params>): Promise<void> {
   const isSettled = (on: string) => !namesServers(on, to.connectString);
   await Promise.all(
     namesOf(consumer.metas).map((host) =>
-      settleUnexpectedStarts(world, { host, consumer: consumer.name, since }, isSettled),
+      settleUnexpectedStarts(runtime, { host, consumer: consumer.name, since }, isSettled),
     ),
   );
 }

@@ -54,7 +54,7 @@ export function metasOf({ consumer, params }: Context): AskedMeta[] {
 }
 
 /** The meta on the step's host. */
-export function metaOf({ world, host, consumer, params }: Context<typeof metaParams>): Meta {
+export function metaOf({ runtime, host, consumer, params }: Context<typeof metaParams>): Meta {
   const { start, stop, configPath: path } = consumer;
   const port = params.metas.find(({ name }) => name === host.name)?.port;
   if (port === undefined)
@@ -62,7 +62,7 @@ export function metaOf({ world, host, consumer, params }: Context<typeof metaPar
       host.name,
       params.metas.map(({ name }) => name),
     );
-  return { world, host, args: { port, path, start, stop, comesBack: params.comesBack } };
+  return { runtime, host, args: { port, path, start, stop, comesBack: params.comesBack } };
 }
 
 export function settingsOf(context: Context): SettingsPlace {

@@ -128,12 +128,12 @@ function editOf(context: Context<typeof params>): ConfigEdit {
   const {
     consumer,
     host,
-    world,
+    runtime,
     params: { recovery },
   } = context;
   const recover =
     recovery === "begins" ? "true" : recovery || consumer.method === "recover" ? "false" : undefined;
-  return { ...joinedEnsemble(context), host, migration: world.migration, recover };
+  return { ...joinedEnsemble(context), host, migration: runtime.migration, recover };
 }
 
 function whereOf({ host, consumer }: Context<typeof params>): string {

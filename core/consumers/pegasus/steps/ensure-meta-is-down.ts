@@ -64,7 +64,7 @@ export const ensureMetaIsDown = definePegasusStep({
   },
   async apply(context) {
     for (const on of await ensemblesUsed(context))
-      await recordUnexpectedStart(context.world, serverOf(context), on);
+      await recordUnexpectedStart(context.runtime, serverOf(context), on);
     await stopService(metaOf(context));
     return startsOf(context);
   },
@@ -96,7 +96,7 @@ async function listInFile({ host, consumer }: Context<typeof params>): Promise<s
 }
 
 async function startsOf(context: Context<typeof params>): Promise<z.output<typeof result>> {
-  const starts = await readUnexpectedStarts(context.world, serverOf(context));
+  const starts = await readUnexpectedStarts(context.runtime, serverOf(context));
   return starts ? { ranOn: starts.on, settled: starts.settled } : {};
 }
 

@@ -9,7 +9,8 @@ import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import { folderOf, makeFolder } from "../../../journal/folder";
 import { runsOnce } from "../../../zookeeper/define-step";
-import type { HostAccess, World } from "../../../transports/contract";
+import type { Host } from "../../../transports/contract";
+import type { RuntimeContext } from "../../../zookeeper/runtime";
 import { findTroubles } from "../check";
 import { leaseIn, leaseSchema, observeLeases, withoutMeta } from "../leases";
 import { observeCluster, type ClusterState, type Pegasus } from "../observe";
@@ -75,11 +76,11 @@ export const recordCluster = definePegasusStep({
   }),
   observe: runsOnce("recorded", "not recorded by this process"),
   async apply(context) {
-    const { consumer, world, run } = context;
+    const { consumer, runtime, run } = context;
     const { earlier, strict, since } = context.params;
     const metas = metasOf(context);
-    const file = `${folderOf(world.migration)}/${consumer.name}-record.json`;
-    const fileHost = world.host(metas[0]?.name ?? context.host.name);
+    const file = `${folderOf(runtime.migration)}/${consumer.name}-record.json`;
+    const fileHost = runtime.host(metas[0]?.name ?? context.host.name);
     const saved = await readSaved(fileHost, file);
     const own = saved?.run === run ? saved.record : undefined;
     await refuseOverwriting(context, metas);
@@ -88,7 +89,7 @@ export const recordCluster = definePegasusStep({
       return asOfNow(last, context);
     };
     // No meta can be asked any more, so we use what was recorded before they stopped.
-    if (await allDown(world, metas)) {
+    if (await allDown(runtime, metas)) {
       const last = saved?.record ?? earlier;
       if (last) return withoutAsking(last);
       throw new MigrationError(
@@ -115,7 +116,7 @@ export const recordCluster = definePegasusStep({
       level: before?.level ?? made.level,
       freezed: made.freezed || before?.freezed === true,
     };
-    await makeFolder(fileHost, world.migration);
+    await makeFolder(fileHost, runtime.migration);
     const text = `${JSON.stringify({ ...record, run }, undefined, 2)}\n`;
     await fileHost.writeFile(file, text, { mode: "0600" });
     return record;
@@ -125,27 +126,27 @@ export const recordCluster = definePegasusStep({
 /** Saves the tables' settings as the leading meta tells them. If none does, those of the last move are outdated. */
 async function recordSettings(context: Recording, cluster: ClusterState | undefined): Promise<void> {
   const {
-    world,
+    runtime,
     params: { since, earlier, strict },
   } = context;
   const place = settingsOf(context);
   // The meta of a half-done recovery tells the envs of the replicas' records.
   if (since !== undefined && earlier?.recovers) return;
-  const tables = cluster && (await observeSettings(world, shellOf(context), cluster.apps));
-  if (typeof tables === "object") return saveSettings(world, place, { isCurrent: true, tables });
+  const tables = cluster && (await observeSettings(runtime, shellOf(context), cluster.apps));
+  if (typeof tables === "object") return saveSettings(runtime, place, { isCurrent: true, tables });
   if (tables !== undefined && strict)
     throw new MigrationError(
       "pegasus-envs-unknown",
       `${tables}. The envs must be known before the metas stop.`,
     );
-  const saved = await loadSettings(world, place);
-  if (saved) await saveSettings(world, place, { ...saved, isCurrent: false });
+  const saved = await loadSettings(runtime, place);
+  if (saved) await saveSettings(runtime, place, { ...saved, isCurrent: false });
 }
 
 /** Waits until every replica server that was ALIVE is so again. It may not have reported yet to a restarted meta. */
 async function observeReported(context: Recording): Promise<ClusterState | string> {
   const {
-    world,
+    runtime,
     consumer,
     params: { earlier },
   } = context;
@@ -154,7 +155,7 @@ async function observeReported(context: Recording): Promise<ClusterState | strin
   const wanted = consumer.method === "recover" ? aliveIn(earlier?.nodes ?? []) : [];
   const { cluster } = await waitFor(
     async () => {
-      const cluster = await observeCluster(world, shell, metas);
+      const cluster = await observeCluster(runtime, shell, metas);
       const missing = typeof cluster === "string" ? [] : findMissingNodes(wanted, cluster.nodes);
       return { done: missing.length === 0, found: missing.join("; "), cluster };
     },
@@ -165,7 +166,7 @@ async function observeReported(context: Recording): Promise<ClusterState | strin
 
 /** The last record in the file beside the journal, and the run that wrote it. */
 async function readSaved(
-  host: HostAccess,
+  host: Host,
   file: string,
 ): Promise<{ readonly run: string; readonly record: ClusterRecord } | undefined> {
   const saved = await host.readFile(file);
@@ -183,7 +184,7 @@ function asOfNow(earlier: ClusterRecord, { from, consumer }: Recording): Cluster
 
 async function makeRecord(context: Recording, cluster: ClusterState): Promise<ClusterRecord> {
   const {
-    world,
+    runtime,
     consumer,
     params: { strict, lease },
   } = context;
@@ -196,8 +197,8 @@ async function makeRecord(context: Recording, cluster: ClusterState): Promise<Cl
       `${troubles.join("; ")}. Every node must be ALIVE and every partition healthy before the metas stop.`,
     );
   }
-  const leases = await observeLeases(world.host(names[0] ?? ""), cluster.nodes, lease);
-  const level = await levelSet(world, shell, cluster.info.level);
+  const leases = await observeLeases(runtime.host(names[0] ?? ""), cluster.nodes, lease);
+  const level = await levelSet(runtime, shell, cluster.info.level);
   return {
     primary: cluster.primary ?? names[0] ?? "",
     level,
@@ -216,9 +217,9 @@ async function makeRecord(context: Recording, cluster: ClusterState): Promise<Cl
  * set. `get_meta_level` reports the level that was set. Source: Pegasus `meta_service::get_function_level` and
  * `on_control_meta_level`.
  */
-async function levelSet(world: World, shell: ShellPlace, inForce: MetaLevel): Promise<MetaLevel> {
+async function levelSet(runtime: RuntimeContext, shell: ShellPlace, inForce: MetaLevel): Promise<MetaLevel> {
   if (inForce !== "freezed") return inForce;
-  const answer = await askShell(world, shell, GET_META_LEVEL);
+  const answer = await askShell(runtime, shell, GET_META_LEVEL);
   if (!answer.ok)
     throw new MigrationError(
       "pegasus-level-unknown",

@@ -114,8 +114,8 @@ async function untilAnswered(context: Recovering): Promise<RecoveryVerdict> {
 }
 
 async function recover(context: Recovering): Promise<RecoveryVerdict> {
-  const { consumer, params, world } = context;
-  const answer = await askShellOnce(world, shellOf(context), {
+  const { consumer, params, runtime } = context;
+  const answer = await askShellOnce(runtime, shellOf(context), {
     command: `recover -f FILE -w ${RECOVER_WAIT_SECONDS}${flagsOf(consumer)}`,
     file: recoverNodeList(recordIn(params).nodes),
     read: readRecover,
@@ -135,7 +135,7 @@ async function runsOrFail(context: Recovering): Promise<void> {
 }
 
 async function stillWaits(context: Recovering): Promise<boolean> {
-  const answer = await askShell(context.world, shellOf(context), CLUSTER_INFO);
+  const answer = await askShell(context.runtime, shellOf(context), CLUSTER_INFO);
   return !answer.ok && answer.failure.kind === "server-error" && answer.failure.code === "ERR_UNDER_RECOVERY";
 }
 

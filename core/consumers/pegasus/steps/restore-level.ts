@@ -24,7 +24,7 @@ export const restoreLevel = definePegasusStep({
     const { level } = recordIn(context.params);
     return context.applied
       ? { done: true, found: `level ${level}` }
-      : isLevel(context.world, shellOf(context), level);
+      : isLevel(context.runtime, shellOf(context), level);
   },
-  apply: (context) => returnToLevel(context.world, shellOf(context), recordIn(context.params).level),
+  apply: (context) => returnToLevel(context.runtime, shellOf(context), recordIn(context.params).level),
 });

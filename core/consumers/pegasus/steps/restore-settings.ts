@@ -34,18 +34,18 @@ export const restoreTableSettings = definePegasusStep({
     return { done: !isMarked, found: isMarked ? "the settings of the replicas' records" : "restored" };
   },
   async apply(context) {
-    const { consumer, world, say } = context;
+    const { consumer, runtime, say } = context;
     // It would not see what we write, and would write over it.
-    if ((await askShell(world, shellOf(context), CLUSTER_INFO)).ok)
+    if ((await askShell(runtime, shellOf(context), CLUSTER_INFO)).ok)
       throw new MigrationError(
         "pegasus-meta-leads-too-early",
         "found a meta server that leads; expected none. Stop it, and run the same command again.",
       );
-    const saved = await loadSettings(world, settingsOf(context));
+    const saved = await loadSettings(runtime, settingsOf(context));
     if (!saved) {
       throw new MigrationError(
         "pegasus-saved-envs-missing",
-        `found no ${settingsPath(world, settingsOf(context))} on any meta's host; expected the saved envs. ` +
+        `found no ${settingsPath(runtime, settingsOf(context))} on any meta's host; expected the saved envs. ` +
           "Put it back and run the same command again, or run pulumi up with the other side active.",
       );
     }

@@ -30,15 +30,15 @@ export const saveTableSettings = definePegasusStep({
   describe: () => ({ action: "save each table's envs from the ensemble that is left" }),
   observe: runsOnce("saved", "not saved by this process"),
   async apply(context) {
-    const { consumer, from, host, world, say } = context;
+    const { consumer, from, host, runtime, say } = context;
     const root = rootIn(context);
     const config = await readEdited(
-      { host, path: consumer.configPath, migration: world.migration },
+      { host, path: consumer.configPath, migration: runtime.migration },
       "the meta server's config.ini",
     );
     const [left, saved] = await Promise.all([
       observeMetadata(from, { root, lock: lockPathOf(config, root) }),
-      loadSettings(world, settingsOf(context)),
+      loadSettings(runtime, settingsOf(context)),
     ]);
     const read = left?.tables ?? [];
     const isKnown = read.length > 0 || saved?.isCurrent === true;
@@ -53,7 +53,7 @@ export const saveTableSettings = definePegasusStep({
     }
     if (read.length === 0) say(formatFallback(saved));
     const tables = new Map([...stillUsable(saved), ...read].map((table) => [table.id, table]));
-    await saveSettings(world, settingsOf(context), { isCurrent: true, tables: [...tables.values()] });
+    await saveSettings(runtime, settingsOf(context), { isCurrent: true, tables: [...tables.values()] });
     return { tables: tables.size, fromEnsemble: read.length, lost };
   },
 });

@@ -26,26 +26,26 @@ export const setBlind = definePegasusStep({
   params: clusterParams.extend(overwritingParams.shape),
   describe: () => ({ action: "set_meta_level blind", undo: "set_meta_level to what it was" }),
   async observe(context) {
-    const { world, applied } = context;
+    const { runtime, applied } = context;
     // The leading meta has confirmed it, and no table can be created until the metas are back.
     if (applied) return { done: true, found: "level blind" };
-    if (await allDown(world, metasOf(context))) return { done: true, found: "no meta runs" };
-    return isLevel(world, shellOf(context), "blind");
+    if (await allDown(runtime, metasOf(context))) return { done: true, found: "no meta runs" };
+    return isLevel(runtime, shellOf(context), "blind");
   },
   async apply(context) {
-    const { world } = context;
+    const { runtime } = context;
     // If the run has started over, `look` was not called before this.
-    if (await allDown(world, metasOf(context))) return;
+    if (await allDown(runtime, metasOf(context))) return;
     // What a meta wrote must not be overwritten. We also check this before a meta is stopped.
     await refuseOverwriting(context, metasOf(context));
-    await setLevel(world, shellOf(context), "blind");
+    await setLevel(runtime, shellOf(context), "blind");
   },
   async undo(context) {
-    const { world, result } = context;
+    const { runtime, result } = context;
     // A meta that is started later gets the level that it starts with. A meta that is out of reach may lead.
-    if ((await ifReachable(allDown(world, metasOf(context)))) === true) return;
+    if ((await ifReachable(allDown(runtime, metasOf(context)))) === true) return;
     await returnToLevel(
-      world,
+      runtime,
       shellOf(context),
       result(recordCluster, recordId(context.consumer.name)).level,
     );

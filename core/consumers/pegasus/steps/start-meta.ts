@@ -13,7 +13,7 @@ import type { Observation, Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import { nameParam } from "../../../zookeeper/define-step";
 import { accepts } from "../../../transports/sockets";
-import { formatAnswer } from "../../../zookeeper/ask";
+import { formatAnswer } from "../../../zookeeper/status";
 import type { Ensemble } from "../../../zookeeper/ensemble";
 import { isFree } from "../../../zookeeper/service/stop-server";
 import { joinedEnsemble, namesEnsemble } from "../joined-ensemble";
@@ -129,10 +129,10 @@ function loadedBy(context: Starting): Promise<Loaded | undefined> {
   return observeLoaded(context.host, { ...metaOf(context).args, ...joinedEnsemble(context) });
 }
 
-async function letPrimaryGoFirst({ params: { metas, behind }, host, world }: Starting): Promise<void> {
+async function letPrimaryGoFirst({ params: { metas, behind }, host, runtime }: Starting): Promise<void> {
   const first = metas.find(({ name }) => name === behind);
   if (!first) return;
-  const primary = { host, port: first.port, address: world.host(first.name).address };
+  const primary = { host, port: first.port, address: runtime.host(first.name).address };
   const listens = async () => ({ done: await accepts(primary, HEAD_START_MS), found: "" });
   await waitFor(listens, { timeoutMs: HEAD_START_MS });
 }
@@ -145,14 +145,14 @@ interface Whose {
 async function isUp(context: Starting, whose: Whose): Promise<Observation> {
   const {
     host,
-    world,
+    runtime,
     params: { metas, until },
   } = context;
   const loaded = await loadedBy(context);
   if (!loaded) return { done: false, found: `nobody listens on ${metaOf(context).args.port}` };
   const difference = await findDifference(loaded, context, whose);
   if (difference !== undefined) return { done: false, found: difference };
-  const answer = await askShell(world, shellOf(context), { ...CLUSTER_INFO, through: host.name });
+  const answer = await askShell(runtime, shellOf(context), { ...CLUSTER_INFO, through: host.name });
   if (answer.ok) {
     const primary = answer.value.primaryMetaServer;
     // A backup may lead instead if its host boots meanwhile.

@@ -6,7 +6,8 @@ import { z } from "zod";
 import { HostUnreachable, ifReachable, isTakenOut, MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
-import type { HostAccess, World } from "../../../transports/contract";
+import type { Host } from "../../../transports/contract";
+import type { RuntimeContext } from "../../../zookeeper/runtime";
 import { joinedEnsemble } from "../joined-ensemble";
 import { observeLoaded } from "../loaded";
 import {
@@ -74,31 +75,31 @@ export const stopMeta = definePegasusStep({
     await stopService(meta);
   },
   async undo(context) {
-    const { host, world, to } = context;
+    const { host, runtime, to } = context;
     const meta = metaOf(context);
     await startService(meta);
     // Its host may have started it while its file named the other side. The file has been put back since.
     const loaded = await observeLoaded(host, { ...meta.args, ...joinedEnsemble(context) });
     if (loaded && (!loaded.isCertain || namesServers(loaded.hostsList, to.connectString)))
       await restartService(meta);
-    await waitForLeader(world, host, shellOf(context));
+    await waitForLeader(runtime, host, shellOf(context));
   },
   /** One meta may be missing if another one leads. */
   async canSkipUndo(context, failure) {
-    const { step, world } = context;
+    const { step, runtime } = context;
     if (isTakenOut(failure, step.host)) return true;
     if (!(failure instanceof HostUnreachable)) return false;
-    return (await ifReachable(askShell(world, shellOf(context), CLUSTER_INFO)))?.ok === true;
+    return (await ifReachable(askShell(runtime, shellOf(context), CLUSTER_INFO)))?.ok === true;
   },
 });
 
 /** A meta that has just started does not know yet which one leads. */
-async function waitForLeader(world: World, host: HostAccess, shell: ShellPlace): Promise<void> {
+async function waitForLeader(runtime: RuntimeContext, host: Host, shell: ShellPlace): Promise<void> {
   // Ask on this host, too. The shell's own host may be the reason for this undo.
   const place = shell.on === undefined ? shell : { ...shell, others: [...(shell.others ?? []), host.name] };
   const observation = await waitFor(
     async () => {
-      const answer = await askShell(world, place, CLUSTER_INFO);
+      const answer = await askShell(runtime, place, CLUSTER_INFO);
       return { done: answer.ok, found: answer.ok ? "one leads" : formatShellFailure(answer.failure) };
     },
     { timeoutMs: LEAD_TIMEOUT_MS, everyMs: 500 },

@@ -21,5 +21,5 @@ export const tryCanary = definePegasusStep({
     verifies: "Pegasus's own work goes through",
   }),
   observe: runsOnce("the canary worked", "not tried yet"),
-  apply: (context) => runCanary(context.world, shellOf(context), context.run),
+  apply: (context) => runCanary(context.runtime, shellOf(context), context.run),
 });

@@ -67,7 +67,7 @@ export const unlockBackups = definePegasusStep({
 });
 
 async function removeLocks(context: Context<typeof params>, queue: string, via: Server): Promise<number> {
-  const { world } = context;
+  const { runtime } = context;
   const metas = metasOf(context).filter(({ name }) => context.params.backups.includes(name));
   const client = await via.connect();
   try {
@@ -76,7 +76,7 @@ async function removeLocks(context: Context<typeof params>, queue: string, via: 
       const owner = String((await client.getData(`${queue}/${child}`)).data);
       const meta = metas.find(({ names }) => names.includes(owner));
       // We look after the node was listed. So it cannot belong to a meta that was started since.
-      if (!meta || !(await isFree({ host: world.host(meta.name), port: meta.port })).done) continue;
+      if (!meta || !(await isFree({ host: runtime.host(meta.name), port: meta.port })).done) continue;
       await client.delete(`${queue}/${child}`);
       removed++;
     }

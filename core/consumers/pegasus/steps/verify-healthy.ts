@@ -79,12 +79,12 @@ export const verifyHealthy = definePegasusStep({
 });
 
 function verifyTree(context: Context<typeof recordedParams>): Promise<Observation<ClusterVerification>> {
-  const { world, result } = context;
+  const { runtime, result } = context;
   const args = expectedOf(context);
   const workedSince = args.metas.some(
     ({ name }) => result(ensureMetaIsDown, downId(name)).ranOn !== undefined,
   );
-  return verifyCluster(world, args, { workedSince });
+  return verifyCluster(runtime, args, { workedSince });
 }
 
 /** How long clients had to wait until the leases had run out, and how long after that until they were served again. */

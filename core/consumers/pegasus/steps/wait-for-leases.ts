@@ -7,7 +7,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { runsOnce } from "../../../zookeeper/define-step";
-import type { World } from "../../../transports/contract";
+import type { RuntimeContext } from "../../../zookeeper/runtime";
 import { isFree } from "../../../zookeeper/service/stop-server";
 import type { Pegasus } from "../observe";
 import type { MetaPort } from "../running";
@@ -38,7 +38,7 @@ export const waitForLeases = definePegasusStep({
     const { seconds } = context.params;
     const until = performance.now() + seconds * 1000;
     for (;;) {
-      await allDownOrFail(context.world, metasOf(context));
+      await allDownOrFail(context.runtime, metasOf(context));
       const left = until - performance.now();
       if (left <= 0) return { seconds, endedAt: new Date().toISOString() };
       await pause(Math.min(left, 1000));
@@ -46,9 +46,9 @@ export const waitForLeases = definePegasusStep({
   },
 });
 
-async function allDownOrFail(world: World, metas: readonly MetaPort[]): Promise<void> {
+async function allDownOrFail(runtime: RuntimeContext, metas: readonly MetaPort[]): Promise<void> {
   for (const { name, port } of metas) {
-    const observation = await isFree({ host: world.host(name), port });
+    const observation = await isFree({ host: runtime.host(name), port });
     if (!observation.done)
       throw new MigrationError(
         "pegasus-meta-started-in-lease-wait",

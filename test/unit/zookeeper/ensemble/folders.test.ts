@@ -18,7 +18,7 @@ import { planRemoval } from "../../../../core/zookeeper/install/plan-removal";
 import { remove } from "../../../../core/zookeeper/install/remove";
 import { ensembleOf } from "../../../../core/zookeeper/ensemble-of";
 import { shellHost } from "../../shell";
-import { contextOf, World } from "../../world";
+import { contextOf, FakeRuntime } from "../../runtime";
 import { ensemble, ensembleInput } from "../samples";
 
 const HOME = "opt/apache-zookeeper-3.7.1-bin";
@@ -127,9 +127,9 @@ test("removeData removes what ZooKeeper and we have made, and a folder only if n
   files(...OURS, `${HOME}/bin/zkServer.sh`, "data/mysql/version-2", "logs/syslog");
   const desired = { ...at(), removeData: true };
   const step = stepsOf(planRemoval(desired, ensembleOf("target", desired), { servers: [] })).at(-1)!;
-  const world = new World([]).having({ installed: () => desired });
-  world.hosts.set(step.host, shellHost(step.host));
-  const context = contextOf(step, world);
+  const runtime = new FakeRuntime([]).having({ installed: () => desired });
+  runtime.hosts.set(step.host, shellHost(step.host));
+  const context = contextOf(step, runtime);
   expect(await remove.handler.observe(context)).toMatchObject({ done: false });
   await remove.handler.apply(context);
   expect(await remove.handler.observe(context)).toMatchObject({ done: true });

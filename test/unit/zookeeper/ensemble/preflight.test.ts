@@ -13,7 +13,7 @@ import { isDisabled, disableServer } from "../../../../core/zookeeper/disable";
 import { argumentsOfInstall } from "../../../../core/zookeeper/arguments";
 import { type EnsembleArgs } from "../../../../core/zookeeper/args";
 import { shellHost } from "../../shell";
-import { World } from "../../world";
+import { FakeRuntime } from "../../runtime";
 import { ensemble } from "../samples";
 
 const GOOD: SeenHost = {
@@ -134,8 +134,8 @@ test("a version-2 that belongs to somebody else, and flags that this machine's J
   const dataDir = mkdtempSync(join(tmpdir(), "pulumi-zookeeper-preflight-"));
   mkdirSync(join(dataDir, "version-2"));
   writeFileSync(join(dataDir, "version-2/snapshot.0"), "");
-  const world = new World(["zk1"]);
-  world.hosts.set("zk1", shellHost("zk1"));
+  const runtime = new FakeRuntime(["zk1"]);
+  runtime.hosts.set("zk1", shellHost("zk1"));
   const observe = async (runAs: string, flags: string[]) => {
     const wanted = ensemble({
       hosts: { zk1: { connection: { host: "10.0.0.21" } } },
@@ -143,7 +143,7 @@ test("a version-2 that belongs to somebody else, and flags that this machine's J
       runAs,
       jvm: { flags },
     });
-    return (await observeHosts(world, wanted))[0]?.seen;
+    return (await observeHosts(runtime, wanted))[0]?.seen;
   };
   const owner = userInfo().username;
   const [wrong, right] = await Promise.all([
@@ -173,12 +173,12 @@ test("the file with which we keep a server down is not refused, although it belo
   const runAs = userInfo().uid === 0 ? "daemon" : userInfo().username;
   execFileSync("chown", [runAs, join(dataDir, "version-2")]);
   const host = shellHost("zk1");
-  const world = new World(["zk1"]);
-  world.hosts.set("zk1", host);
+  const runtime = new FakeRuntime(["zk1"]);
+  runtime.hosts.set("zk1", host);
   const server = { dataDir, dataLogDir: dataDir, alone: true };
   await disableServer(host, server);
   const wanted = ensemble({ hosts: { zk1: { connection: { host: "10.0.0.21" } } }, dataDir, runAs });
-  const [kept, facts] = [await isDisabled(host, server), await observeHosts(world, wanted)];
+  const [kept, facts] = [await isDisabled(host, server), await observeHosts(runtime, wanted)];
   rmSync(dataDir, { recursive: true });
   expect([kept, facts[0]?.seen?.foreignFiles]).toEqual([true, new Map()]);
 });
@@ -203,10 +203,10 @@ test.each([
     mkdirSync(conf, { recursive: true });
     writeFileSync(join(conf, "zoo.cfg"), `tickTime=2000\ndataDir=${installDir}/${configured}\n`);
   }
-  const world = new World(["zk1"]);
-  world.host("zk1").answer = (text, args) => execFileSync("sh", ["-c", text, "sh", ...args]).toString();
+  const runtime = new FakeRuntime(["zk1"]);
+  runtime.host("zk1").answer = (text, args) => execFileSync("sh", ["-c", text, "sh", ...args]).toString();
   const hosts = { zk1: { connection: { host: "10.0.0.21" } } };
-  const [facts] = await observeHosts(world, ensemble({ hosts, installDir, dataDir: `${installDir}/data` }));
+  const [facts] = await observeHosts(runtime, ensemble({ hosts, installDir, dataDir: `${installDir}/data` }));
   rmSync(installDir, { recursive: true });
   expect(facts?.seen).toMatchObject({ unpacked: false });
   expect(facts?.seen?.otherVersion).toBe(other);
@@ -217,11 +217,11 @@ test("a JVM that prints other lines first has a version all the same", async () 
   echo "Picked up JAVA_TOOL_OPTIONS: -Dlog4j2.formatMsgNoLookups=true" >&2
   echo 'openjdk version "17.0.15" 2025-04-15' >&2
 }`;
-  const world = new World(["zk1"]);
-  world.host("zk1").answer = (text, args) =>
+  const runtime = new FakeRuntime(["zk1"]);
+  runtime.host("zk1").answer = (text, args) =>
     execFileSync("sh", ["-c", `${java}\n${text}`, "sh", ...args]).toString();
   const [facts] = await observeHosts(
-    world,
+    runtime,
     ensemble({ hosts: { zk1: { connection: { host: "10.0.0.21" } } } }),
   );
   expect(facts?.seen?.java?.major).toBe(17);
@@ -237,6 +237,6 @@ test.each([
   expect(readJavaVersion(line)?.major).toBe(major);
 });
 
-function observeHosts(world: World, args: EnsembleArgs) {
-  return preflight(world.having(argumentsOfInstall(args)), args);
+function observeHosts(runtime: FakeRuntime, args: EnsembleArgs) {
+  return preflight(runtime.having(argumentsOfInstall(args)), args);
 }

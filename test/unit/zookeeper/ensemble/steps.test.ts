@@ -7,7 +7,7 @@ import type { JsonObject } from "../../../../core/engine/step";
 import { UNIT_PATH } from "../../../../core/zookeeper/config-files";
 import { ensembleHandlers } from "../../../../core/zookeeper/install/kinds";
 import { type EnsembleArgs } from "../../../../core/zookeeper/args";
-import { contextOf, World } from "../../world";
+import { contextOf, FakeRuntime } from "../../runtime";
 import { ensemble } from "../samples";
 
 const scene = mkdtempSync(join(tmpdir(), "pulumi-zookeeper-steps-"));
@@ -44,11 +44,11 @@ function contextFor(kind: string, change: Partial<EnsembleArgs>, args: JsonObjec
   const folders = { installDir: scene, dataDir: path("data"), dataLogDir: path("log"), logDir: path("log") };
   const hosts = { zk1: { connection: { host: "10.0.0.21" } } };
   const installed = { ...ensemble({ hosts }), runAs: userInfo().username, ...folders, ...change };
-  const world = new World(["zk1"]).having({ installed: () => installed });
+  const runtime = new FakeRuntime(["zk1"]).having({ installed: () => installed });
   const env = { ...process.env, PATH: `${path("bin")}:${process.env["PATH"]}` };
-  world.host("zk1").answer = (text, given) =>
+  runtime.host("zk1").answer = (text, given) =>
     execFileSync("sh", ["-c", text, "sh", ...given], { env, stdio: "pipe" }).toString();
-  return contextOf({ id: kind, host: "zk1", kind, params: args, says: kind }, world);
+  return contextOf({ id: kind, host: "zk1", kind, params: args, says: kind }, runtime);
 }
 
 const HOME = "apache-zookeeper-3.7.1-bin";

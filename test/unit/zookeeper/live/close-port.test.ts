@@ -2,7 +2,7 @@
 import type { Step } from "../../../../core/engine/step";
 import { closePort, closePortStep, holdClientsStep } from "../../../../core/zookeeper/live/close-port";
 import { formatSockets } from "../../sockets";
-import { contextOf, World } from "../../world";
+import { contextOf, FakeRuntime } from "../../runtime";
 import { ensemble } from "../samples";
 import { ensembleOf } from "../../../../core/zookeeper/ensemble-of";
 
@@ -11,10 +11,10 @@ const server = side.servers[0]!;
 
 /** Whether clients are let in. */
 async function letsIn(step: Step, listener?: number): Promise<boolean> {
-  const world = new World([server.name]).having({ ensemble: () => side });
-  const host = world.host(server.name);
+  const runtime = new FakeRuntime([server.name]).having({ ensemble: () => side });
+  const host = runtime.host(server.name);
   host.answer = (text) => (listener === undefined ? "" : (formatSockets(text, { listener }) ?? ""));
-  await closePort.handler.undo?.(contextOf(step, world));
+  await closePort.handler.undo?.(contextOf(step, runtime));
   return host.scripts.some(({ text }) => text.includes("nft delete table"));
 }
 

@@ -1,7 +1,7 @@
 /** What the logs say about writes since a zxid. The logs of real servers are recorded ones. */
 import { changesAfter } from "../../../../core/zookeeper/snapshot/changes-after";
 import { changesInEnsemble } from "../../../../core/zookeeper/snapshot/ensemble-changes";
-import { FakeHost } from "../../world";
+import { FakeHost } from "../../runtime";
 import { logOf, recorded } from "../files/recorded";
 import { Disk } from "./disk";
 

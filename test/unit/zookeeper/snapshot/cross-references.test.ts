@@ -1,7 +1,7 @@
 /** Ensembles that list each other's servers would become one. We find addresses, names, and lists in another file. */
 import { formatProblem } from "../../../../core/engine/errors";
 import { findCrossReferences } from "../../../../core/zookeeper/snapshot/cross-references";
-import { fakeEnsemble, World } from "../../world";
+import { fakeEnsemble, FakeRuntime } from "../../runtime";
 import { ensemble, existing, serving } from "../samples";
 import { ensembleOf } from "../../../../core/zookeeper/ensemble-of";
 
@@ -12,14 +12,14 @@ const named = fakeEnsemble("target", ["new1.example"]);
 const KNOWN: Readonly<Record<string, string>> = { "zk-new1": "10.0.0.21", "new1.example": "10.0.0.21" };
 
 async function find(members: Readonly<Record<string, string>>, other = target) {
-  const world = new World(["zk-old1"]);
-  world.host("zk-old1").answer = (_, names) =>
+  const runtime = new FakeRuntime(["zk-old1"]);
+  runtime.host("zk-old1").answer = (_, names) =>
     names.map((name) => (KNOWN[name] === undefined ? "" : `${KNOWN[name]} ${name}\n`)).join("");
   const config = new Map(
     Object.entries({ "server.1": "zk-old1:2888:3888", "other.1": "10.0.0.21", ...members }),
   );
   const one = serving(source, "zk-old1", "leader", { config, configPath: "/etc/zookeeper/zoo.cfg" });
-  return (await findCrossReferences(world, { servers: [one] }, other)).map(formatProblem);
+  return (await findCrossReferences(runtime, { servers: [one] }, other)).map(formatProblem);
 }
 
 test.each([

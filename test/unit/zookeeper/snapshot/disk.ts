@@ -1,6 +1,6 @@
 import { Readable } from "node:stream";
-import type { HostAccess, ReadOptions } from "../../../../core/transports/contract";
-import { FakeHost } from "../../world";
+import type { Host, ReadOptions } from "../../../../core/transports/contract";
+import { FakeHost } from "../../runtime";
 import { collect, inChunks } from "../files/recorded";
 
 /** The log folder of a server whose dataLogDir is `/logs`. */
@@ -11,7 +11,7 @@ export class Disk extends FakeHost {
   constructor(name: string, files: Readonly<Record<string, Buffer>> = {}) {
     super(name);
     for (const [file, bytes] of Object.entries(files)) this.files.set(`${LOGS}/${file}`, bytes);
-    const access: Partial<HostAccess> = {
+    const access: Partial<Host> = {
       run: async () => ({ code: 0, stdout: "1000:1000\n", stderr: "" }),
       readStream: async (path: string, options: ReadOptions = {}) =>
         Readable.from(inChunks((this.files.get(path) ?? Buffer.alloc(0)).subarray(options.start ?? 0), 900)),

@@ -2,18 +2,18 @@
 import { noWrites } from "../../../../core/zookeeper/snapshot/no-writes";
 import { parseSrvr } from "../../../../core/zookeeper/client/fourlw";
 import { SRVR_3_4_14 } from "../../transports/fourlw-recorded";
-import { contextOf, fakeEnsemble, World } from "../../world";
+import { contextOf, fakeEnsemble, FakeRuntime } from "../../runtime";
 import { answering, type State } from "../answering";
 
 /** Runs the step with a server that is in these states, one for each look, and then stays in the last. */
 function waitWith(timeoutMs: number, ...states: State[]): Promise<unknown> {
-  const world = new World(["zk1"]).having({ ensemble: (side) => fakeEnsemble(side, ["zk1"]) });
-  world.host("zk1").dial = async () => answering((states.length > 1 ? states.shift() : states[0])!);
+  const runtime = new FakeRuntime(["zk1"]).having({ ensemble: (side) => fakeEnsemble(side, ["zk1"]) });
+  runtime.host("zk1").dial = async () => answering((states.length > 1 ? states.shift() : states[0])!);
   const step = noWrites.step(
-    { server: world.ensemble("source").server("zk1") },
+    { server: runtime.ensemble("source").server("zk1") },
     { params: { unchangedMs: 0, timeoutMs } },
   );
-  return noWrites.handler.apply(contextOf(step, world));
+  return noWrites.handler.apply(contextOf(step, runtime));
 }
 
 test("a server that is in an election is asked again until it serves", async () => {

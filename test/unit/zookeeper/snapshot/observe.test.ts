@@ -9,7 +9,7 @@ import {
   checkQuorumServes,
   foreignClients,
 } from "../../../../core/zookeeper/snapshot/observe";
-import { World } from "../../world";
+import { FakeRuntime } from "../../runtime";
 import { logOf } from "../files/recorded";
 import { existing, serving } from "../samples";
 import { ensembleOf } from "../../../../core/zookeeper/ensemble-of";
@@ -78,24 +78,24 @@ describe("the rollback", () => {
   const gone = source.servers.map((server) => ({ server, unreachable: "no route" }));
 
   test("a leader that serves from memory, with nothing left on its disk, is no donor", async () => {
-    const world = new World(source.servers.map(({ name }) => name));
-    const choice = await chooseAnyhow(source.on(world), { ...facts(), acceptDataLoss: false });
+    const runtime = new FakeRuntime(source.servers.map(({ name }) => name));
+    const choice = await chooseAnyhow(source.on(runtime), { ...facts(), acceptDataLoss: false });
     expect(choice.chosen).toBeUndefined();
     expect(said(choice.problems)).toContainEqual(expect.stringContaining("found no snapshot and no log"));
   });
 
   test("a gap in the logs of the leader and a follower: both say so, and how to lose nothing", async () => {
-    const world = new World(source.servers.map(({ name }) => name));
+    const runtime = new FakeRuntime(source.servers.map(({ name }) => name));
     const logs = [{ name: "log.1", bytes: 100 }];
     const servers = facts().servers.map(({ server, seen }) => {
       const log = server.name === "zk-old3" ? logOf(1n, 2n, 3n) : logOf(1n, 3n);
-      Object.assign(world.host(server.name), {
+      Object.assign(runtime.host(server.name), {
         answer: () => "100 log.1\n",
         readStream: async () => Readable.from([log]),
       });
       return { server, seen: { ...seen!, logs } };
     });
-    const choice = await chooseAnyhow(source.on(world), { ...facts({ servers }), acceptDataLoss: false });
+    const choice = await chooseAnyhow(source.on(runtime), { ...facts({ servers }), acceptDataLoss: false });
     expect(choice.chosen?.donor).toBe("zk-old3");
     expect(said(choice.problems)).toEqual([
       expect.stringMatching(/^zk-old1: .*log\.1: 0x3 directly after 0x1 .*Restart ZooKeeper on zk-old2/),
@@ -107,8 +107,8 @@ describe("the rollback", () => {
   test("without any usable disk: every server says why", async () => {
     const silent = { answer: { kind: "unanswered" } as never };
     const servers = [serving(source, "zk-old1", "follower", silent), ...gone.slice(1)];
-    const world = new World(["zk-old1"]);
-    const choice = await chooseAnyhow(source.on(world), { servers, acceptDataLoss: true });
+    const runtime = new FakeRuntime(["zk-old1"]);
+    const choice = await chooseAnyhow(source.on(runtime), { servers, acceptDataLoss: true });
     expect(choice.chosen).toBeUndefined();
     expect(said(choice.problems)).toEqual([
       expect.stringMatching(/^zk-old1: found no snapshot and no log; /),

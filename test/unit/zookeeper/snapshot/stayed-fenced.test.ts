@@ -3,22 +3,22 @@ import type { Step } from "../../../../core/engine/step";
 import { DialFailed } from "../../../../core/transports/contract";
 import { stayedFenced, stayedFencedStep } from "../../../../core/zookeeper/snapshot/stayed-fenced";
 import { formatSockets } from "../../sockets";
-import { contextOf, World } from "../../world";
+import { contextOf, FakeRuntime } from "../../runtime";
 import { ensemble } from "../samples";
 import { ensembleOf } from "../../../../core/zookeeper/ensemble-of";
 import type { ActiveSide } from "../../../../core/engine/operation";
 
 const sideOf = (side: ActiveSide) => ensembleOf(side, ensemble({ service: "systemd" }));
-const world = () => new World(["zk-new1", "zk-new2", "zk-new3"]).having({ ensemble: sideOf });
+const runtime = () => new FakeRuntime(["zk-new1", "zk-new2", "zk-new3"]).having({ ensemble: sideOf });
 const { handler } = stayedFenced;
 const message = (step: Step) =>
-  handler.apply(contextOf(step, world())).then(
+  handler.apply(contextOf(step, runtime())).then(
     () => "",
     (error: Error) => error.message,
   );
 
 test("a stopped server does not serve, and neither does one whose host is gone", async () => {
-  const hosts = world();
+  const hosts = runtime();
   for (const host of hosts.hosts.values()) {
     host.dial = () =>
       Promise.reject(
@@ -44,7 +44,7 @@ test("on the way to the target, it is stopped again; rolling back keeps all only
 });
 
 test("a server that a supervisor runs is told with the command that stops it for good", async () => {
-  const hosts = world();
+  const hosts = runtime();
   hosts.host("zk-new2").answer = (text) =>
     formatSockets(text, { listener: 7 }) ??
     "systemd (zk.service, Restart=always)\nsystemctl stop zk\nsystemctl start zk\n";

@@ -1,7 +1,7 @@
 /** Whether the server from which a move was planned still leads. If not, we refuse and say what each server answers. */
 import { Refusal } from "../../../../core/engine/errors";
 import { stillLeads } from "../../../../core/zookeeper/snapshot/still-leads";
-import { contextOf, fakeEnsemble, World } from "../../world";
+import { contextOf, fakeEnsemble, FakeRuntime } from "../../runtime";
 import { answering, type State } from "../answering";
 
 // These tests do not wait. The first look decides.
@@ -15,9 +15,9 @@ const step = stillLeads.step(
 );
 
 function ensemble(...states: readonly State[]) {
-  const world = new World(NAMES).having({ ensemble: () => source });
-  states.forEach((state, at) => (world.host(NAMES[at]!).dial = async () => answering(state)));
-  return contextOf(step, world);
+  const runtime = new FakeRuntime(NAMES).having({ ensemble: () => source });
+  states.forEach((state, at) => (runtime.host(NAMES[at]!).dial = async () => answering(state)));
+  return contextOf(step, runtime);
 }
 
 const leads = stillLeads.handler;

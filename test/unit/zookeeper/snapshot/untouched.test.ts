@@ -4,12 +4,12 @@ import { parseSrvr } from "../../../../core/zookeeper/client/fourlw";
 import { cutover } from "../../../../core/zookeeper/live/cutover";
 import { touchedSince } from "../../../../core/zookeeper/snapshot/untouched";
 import { SRVR_3_4_14 } from "../../transports/fourlw-recorded";
-import { fakeEnsemble, World } from "../../world";
+import { fakeEnsemble, FakeRuntime } from "../../runtime";
 import { answering } from "../answering";
 
-const world = new World(["zk-new1"]);
-world.host("zk-new1").dial = async () => answering("leader");
-const target = fakeEnsemble("target", ["zk-new1"]).on(world);
+const runtime = new FakeRuntime(["zk-new1"]);
+runtime.host("zk-new1").dial = async () => answering("leader");
+const target = fakeEnsemble("target", ["zk-new1"]).on(runtime);
 const now = parseSrvr(SRVR_3_4_14).zxid ?? 0n;
 
 /** A move that followed live. `zxid` is the last one on the target after the cutover. */

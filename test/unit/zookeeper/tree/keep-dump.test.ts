@@ -1,6 +1,6 @@
 /** A dump is the only copy of what is overwritten, so no later dump replaces it. */
 import { keepDump } from "../../../../core/zookeeper/tree";
-import { World, type FakeHost } from "../../world";
+import { FakeRuntime, type FakeHost } from "../../runtime";
 
 /** A host whose files can be looked for, and written as a stream. */
 function writable(host: FakeHost): FakeHost {
@@ -23,12 +23,12 @@ async function* dumpOf(text: string): AsyncGenerator<Buffer> {
 }
 
 test("each gets a name of its own, which is the one that is told", async () => {
-  const world = new World(["zk-old1"]);
-  const host = writable(world.host("zk-old1"));
+  const runtime = new FakeRuntime(["zk-old1"]);
+  const host = writable(runtime.host("zk-old1"));
   const texts = ["the user's", "left by the first try", "by the second"];
   const kept: string[] = [];
   const file = { host, name: "set-aside-run-1" };
-  for (const text of texts) kept.push((await keepDump(world, file, dumpOf(text))).path);
+  for (const text of texts) kept.push((await keepDump(runtime, file, dumpOf(text))).path);
   expect(kept.map((path) => path.replace(/^.*\//, ""))).toEqual([
     "set-aside-run-1.dump.gz",
     "set-aside-run-1-2.dump.gz",

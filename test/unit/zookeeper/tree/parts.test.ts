@@ -1,7 +1,7 @@
 /** The parts of a tree copy that need no server: limits, ACLs, counters, paths, progress, lines of a dump. */
 import { isMasked, letsIn, openedFor, sameAcl, formatAcl } from "../../../../core/zookeeper/tree/acl";
 import { formatLine, parseLine } from "../../../../core/zookeeper/tree/dump-format";
-import { at, childPath, endpointOn, isReserved, splitPath } from "../../../../core/zookeeper/tree/endpoint";
+import { at, childPath, namespaceOn, isReserved, splitPath } from "../../../../core/zookeeper/tree/namespace";
 import { Meter, formatProgress, type TreeProgress } from "../../../../core/zookeeper/tree/progress";
 import { everCreated } from "../../../../core/zookeeper/tree/read";
 import { pieces } from "../../../../core/zookeeper/tree/write";
@@ -60,7 +60,7 @@ test("paths: the top, chroots, and whose /zookeeper is", () => {
     "/c/a",
   ]);
   expect([isReserved(plain, "/zookeeper"), isReserved(below, "/zookeeper")]).toEqual([true, false]);
-  expect(() => endpointOn({ name: "zk", servers: [], chroot: "c" })).toThrow(/found the chroot c; expected/);
+  expect(() => namespaceOn({ name: "zk", servers: [], chroot: "c" })).toThrow(/found the chroot c; expected/);
 });
 
 test("progress: the end is told, and what is left follows from what is done", () => {

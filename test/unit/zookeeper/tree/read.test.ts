@@ -2,7 +2,7 @@
 import { Code } from "../../../../core/zookeeper/client/zkwire";
 import { serverAt } from "../../../../core/zookeeper/client/zkwire/connect";
 import { OpCode } from "../../../../core/zookeeper/client/zkwire/records";
-import { endpointOn } from "../../../../core/zookeeper/tree/endpoint";
+import { namespaceOn } from "../../../../core/zookeeper/tree/namespace";
 import { TreeReader } from "../../../../core/zookeeper/tree/read";
 import { FakeServer } from "../../transports/fake-server";
 
@@ -25,7 +25,7 @@ class OldServer extends FakeServer {
 test("servers that do not answer a bulk read are asked for each znode", async () => {
   const dial = async () => new OldServer();
   const reader = await TreeReader.open(
-    endpointOn({
+    namespaceOn({
       name: "zk-old",
       servers: [serverAt({ host: { name: "zk-old1", address: "10.0.0.11", dial }, port: 2181 })],
     }),

@@ -1,23 +1,17 @@
 /** Fake hosts with their files in a map. A test answers scripts with `answer`. Ports refuse. Any other request is an error. */
 import { createHash } from "node:crypto";
 import { HostUnreachable, UnknownHost, MigrationError } from "../../core/engine/errors";
-import type { Step, StepContext } from "../../core/engine/step";
+import type { Step, HandlerContext } from "../../core/engine/step";
 import { DialFailed } from "../../core/transports/contract";
-import type {
-  HostAccess,
-  Held,
-  RunResult,
-  World as WorldContract,
-  Written,
-} from "../../core/transports/contract";
+import type { Host, Held, RunResult, Written } from "../../core/transports/contract";
 import type { ActiveSide } from "../../core/engine/operation";
 import type { ExistingArgs } from "../../core/zookeeper/args";
-import type { Arguments } from "../../core/zookeeper/arguments";
+import type { Arguments, RuntimeContext } from "../../core/zookeeper/runtime";
 import { NO_ARGUMENTS } from "../../core/zookeeper/arguments";
 import type { Ensemble } from "../../core/zookeeper/ensemble";
 import { ensembleOf } from "../../core/zookeeper/ensemble-of";
 
-export class FakeHost implements HostAccess {
+export class FakeHost implements Host {
   readonly files = new Map<string, Buffer>();
   readonly scripts: { text: string; args: readonly string[]; stdin: string }[] = [];
   /** The reason why the host cannot be reached. Absent if it can be. */
@@ -51,7 +45,7 @@ export class FakeHost implements HostAccess {
     return { code: 0, stdout: this.answer?.(text, args, stdin) ?? "", stderr: "" };
   }
 
-  command: HostAccess["command"] = (text, args) => this.script(text, args);
+  command: Host["command"] = (text, args) => this.script(text, args);
 
   async readFile(path: string): Promise<Buffer | undefined> {
     this.reach();
@@ -87,11 +81,11 @@ export class FakeHost implements HostAccess {
 
   /** The other hosts that it reaches, by their address. */
   network?: ReadonlyMap<string, FakeHost>;
-  private accept: HostAccess["dial"] = () =>
+  private accept: Host["dial"] = () =>
     Promise.reject(new DialFailed(this.name, "refused", { reason: "nobody listens", fix: "" }));
 
   /** A test sets what this host's ports do. A connection to another host of the network gets what is set there. */
-  get dial(): HostAccess["dial"] {
+  get dial(): Host["dial"] {
     const { accept } = this;
     return (port, address) => {
       const other = address === this.address ? undefined : this.network?.get(address ?? "");
@@ -99,7 +93,7 @@ export class FakeHost implements HostAccess {
     };
   }
 
-  set dial(accept: HostAccess["dial"]) {
+  set dial(accept: Host["dial"]) {
     this.accept = accept;
   }
 
@@ -109,7 +103,7 @@ export class FakeHost implements HostAccess {
   }
 }
 
-export class World implements WorldContract {
+export class FakeRuntime implements RuntimeContext {
   readonly migration = "migration-1";
   readonly ending = new AbortController().signal;
   readonly hosts: Map<string, FakeHost>;
@@ -165,9 +159,17 @@ export function fakeEnsemble(
 }
 
 /** What a handler gets for a step that has not been applied yet. */
-export function contextOf(step: Step, world: World): StepContext<World> {
+export function contextOf(step: Step, runtime: FakeRuntime): HandlerContext<FakeRuntime> {
   const none = () => {
     throw new Error("not in this test");
   };
-  return { step, world, run: "run-1", applied: false, result: none, has: () => false, say: () => undefined };
+  return {
+    step,
+    runtime,
+    run: "run-1",
+    applied: false,
+    result: none,
+    has: () => false,
+    say: () => undefined,
+  };
 }

@@ -4,15 +4,15 @@ import { CommandFailed, gather, Refusal, UnknownHost } from "../../engine/errors
 import type { Progress } from "../../engine/progress";
 import { TURN_FILE } from "../../journal/folder";
 import { secretsIn } from "../../report/conceal";
-import type { HostAccess, Hosts, RunResult, UserCommand, World } from "../../transports/contract";
+import type { Host, Hosts, RunResult, UserCommand } from "../../transports/contract";
 import { runLocally } from "../../transports/local";
 import { openHost } from "../../transports/ssh";
-import type { Arguments } from "../../zookeeper/arguments";
+import type { Arguments, RuntimeContext } from "../../zookeeper/runtime";
 import { argumentsOn, NO_ARGUMENTS } from "../../zookeeper/arguments";
 import { gatherHosts } from "../args";
 import { concealError } from "./concealed";
 
-export interface WorldOptions {
+export interface RuntimeOptions {
   /** Name of the migration or ensemble, and of its folder on every host. */
   readonly migration: string;
   readonly hosts: readonly Hosts[];
@@ -24,15 +24,18 @@ export interface WorldOptions {
 }
 
 /** @throws Refusal with all problems about the arguments of the connections */
-export async function withWorld<T>(options: WorldOptions, act: (world: World) => Promise<T>): Promise<T> {
+export async function withRuntime<T>(
+  options: RuntimeOptions,
+  act: (runtime: RuntimeContext) => Promise<T>,
+): Promise<T> {
   const { hosts, problems } = gatherHosts(options.hosts);
   if (problems.length > 0) throw new Refusal(problems);
   const opened = await gather(Object.entries(hosts).map(([name, host]) => openHost(name, host)));
   const byName = new Map(opened.map((host) => [host.name, host]));
 
   const ending = new AbortController();
-  const world: World = {
-    ...argumentsOn(options.args ?? NO_ARGUMENTS, () => world),
+  const runtime: RuntimeContext = {
+    ...argumentsOn(options.args ?? NO_ARGUMENTS, () => runtime),
     migration: options.migration,
     ending: ending.signal,
     hostNames: [...byName.keys()],
@@ -41,14 +44,14 @@ export async function withWorld<T>(options: WorldOptions, act: (world: World) =>
       if (host) return host;
       throw new UnknownHost(name, [...byName.keys()]);
     },
-    command: (command) => runCommand(world, command),
+    command: (command) => runCommand(runtime, command),
     secret: (name) => options.secrets?.[name],
   };
   // After a failure, connections are closed, so that commands which are still running do not disturb the next
   // operation.
   let leaves = false;
   try {
-    const result = await act(world);
+    const result = await act(runtime);
     leaves = true;
     return result;
   } catch (error) {
@@ -60,15 +63,15 @@ export async function withWorld<T>(options: WorldOptions, act: (world: World) =>
   }
 }
 
-/** The same hosts, for the commands of one session. See {@link HostAccess.inTurn}. */
-export function inTurn(world: World, owner: string, progress: Progress): World {
-  const hosts = new Map<string, HostAccess>();
-  const mine: World = {
-    ...world,
-    ...argumentsOn(world, () => mine),
+/** The same hosts, for the commands of one session. See {@link Host.inTurn}. */
+export function inTurn(runtime: RuntimeContext, owner: string, progress: Progress): RuntimeContext {
+  const hosts = new Map<string, Host>();
+  const mine: RuntimeContext = {
+    ...runtime,
+    ...argumentsOn(runtime, () => mine),
     host(name) {
       const turn = { file: TURN_FILE, owner, say: (line: string) => progress.say(line) };
-      const host = hosts.get(name) ?? world.host(name).inTurn(turn);
+      const host = hosts.get(name) ?? runtime.host(name).inTurn(turn);
       hosts.set(name, host);
       return host;
     },
@@ -82,10 +85,10 @@ export function ownerName(): string {
   return `${userInfo().username}@${hostname()}, pid ${process.pid}, since ${new Date().toISOString()}`;
 }
 
-async function runCommand(world: Pick<World, "host">, command: UserCommand): Promise<RunResult> {
+async function runCommand(runtime: Pick<RuntimeContext, "host">, command: UserCommand): Promise<RunResult> {
   const { run, on, timeoutSeconds = 60 } = command;
   if (on === undefined) return judge("ops", command, await runLocally(run, timeoutSeconds));
-  const there = await world.host(on).command(run, [], { timeoutMs: timeoutSeconds * 1000, accept: "any" });
+  const there = await runtime.host(on).command(run, [], { timeoutMs: timeoutSeconds * 1000, accept: "any" });
   return judge(on, command, there);
 }
 

@@ -9,7 +9,7 @@ import { HostUnreachable, MigrationError } from "../../engine/errors";
 import type { ConnectOptions, ZooKeeperClient } from "../client/zkwire";
 import type { Server } from "../ensemble";
 
-export interface TreeEndpoint {
+export interface Namespace {
   /** Names the ensemble in errors: `zk-old`. */
   readonly name: string;
   /** In front of every path, for example `/clickhouse`. @default none */
@@ -25,7 +25,7 @@ export interface Identity {
   readonly id: string;
 }
 
-export interface TreeEndpointOptions {
+export interface NamespaceOptions {
   readonly name: string;
   /** Sessions are spread over them in turn. A server that cannot be reached is left out from then on. */
   readonly servers: readonly Pick<Server, "connect">[];
@@ -35,8 +35,8 @@ export interface TreeEndpointOptions {
   readonly connect?: Omit<ConnectOptions, "chroot">;
 }
 
-/** An endpoint on the servers of one ensemble. @throws MigrationError if the chroot is not a path */
-export function endpointOn(options: TreeEndpointOptions): TreeEndpoint {
+/** A namespace on the servers of one ensemble. @throws MigrationError if the chroot is not a path */
+export function namespaceOn(options: NamespaceOptions): Namespace {
   const { name, servers, digest = () => [] } = options;
   const chroot = options.chroot?.replace(/\/+$/, "") ?? "";
   if (chroot !== "" && !isPath(chroot))
@@ -82,8 +82,8 @@ export function endpointOn(options: TreeEndpointOptions): TreeEndpoint {
 }
 
 /** The path on the server. */
-export function at(endpoint: TreeEndpoint, path: string): string {
-  const chroot = endpoint.chroot ?? "";
+export function at(namespace: Namespace, path: string): string {
+  const chroot = namespace.chroot ?? "";
   return path === "/" ? chroot || "/" : chroot + path;
 }
 
@@ -102,8 +102,8 @@ export function splitPath(path: string): { readonly parent: string; readonly nam
 /**
  * Whether this is the server's own part of the tree. That is only at the very top: deeper down, the name is the user's.
  */
-export function isReserved(endpoint: TreeEndpoint, path: string): boolean {
-  return at(endpoint, path) === "/zookeeper";
+export function isReserved(namespace: Namespace, path: string): boolean {
+  return at(namespace, path) === "/zookeeper";
 }
 
 export function isPath(path: string): boolean {

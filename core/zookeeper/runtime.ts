@@ -1,0 +1,21 @@
+/** The current arguments, as steps see them. A step's params only name things, and these find them. */
+import type { ActiveSide } from "../engine/operation";
+import type { Connections, UserCommand } from "../transports/contract";
+import type { EnsembleArgs } from "./args";
+import type { Ensemble } from "./ensemble";
+
+export interface Arguments {
+  /** An ensemble that is installed or removed counts as the target. */
+  ensemble(side: ActiveSide): Ensemble;
+  /** The arguments of the target. */
+  installed(): EnsembleArgs;
+  /** The znodes that the strategy `tree` copies. @throws MigrationError if the arguments have another strategy */
+  treeRoots(): readonly string[];
+  /** All arguments of that consumer. Its driver knows their type. @throws MigrationError if there is none of that name */
+  consumer(name: string): { readonly kind: string; readonly name: string };
+  /** The user's own checks of that consumer. */
+  verifyCommands(consumer: string): readonly UserCommand[];
+}
+
+/** What one operation works with: its opened hosts, and the current arguments with ensembles that can be asked. */
+export interface RuntimeContext extends Connections, Arguments {}
