@@ -10,7 +10,7 @@ import type { Problem } from "../engine/errors";
 import type { Run } from "../engine/journal";
 import type { ActiveSide } from "../engine/operation";
 import type { Route } from "../engine/route";
-import { stepsOf, type Handler, type JsonObject, type Stage, type Step } from "../engine/step";
+import { stepsOf, type JsonObject, type Stage, type Step } from "../engine/step";
 import type { Host } from "../transports/contract";
 import type { RuntimeContext } from "../zookeeper/runtime";
 import type { DefinedHandler, FromTo } from "../zookeeper/define-step";

@@ -30,7 +30,6 @@ const step = z.object({
   kind: name,
   params: object,
   hasUndo: flag,
-  restarts: flag,
   lasting: flag,
   holdsUntil: z.string().optional(),
   startsAgain: flag,

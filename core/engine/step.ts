@@ -60,8 +60,6 @@ export interface Step {
   readonly says: string;
   /** Its few words in the preview's summary, if it edits a file, restarts a server or proves something. @default says */
   readonly brief?: string;
-  /** It makes a consumer's server use the other ensemble, by a start, a restart or a reload. */
-  readonly restarts?: true;
   /** What it proves when it is done, for the report: `the business's own check`. Absent when it proves nothing. */
   readonly proves?: string;
   /** What is done to undo it. Absent when there is nothing to undo. */

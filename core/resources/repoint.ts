@@ -11,7 +11,7 @@ import { callerOf } from "../migration/session/progress";
 import { logged } from "../migration/reports/progress-log";
 import { reported } from "../migration/reports/report";
 import { formatFacts } from "../report/plan-text";
-import { reviewRepoint, statusOf } from "../migration/repoint/repoint";
+import { reviewRepoint, statusOf, wantedOf } from "../migration/repoint/repoint";
 import type { Lifecycle, Properties } from "./lifecycle";
 import {
   accepted,
@@ -117,7 +117,7 @@ async function carryOut(id: string, inputs: Properties): Promise<Properties> {
   try {
     const desired = readArgs(repointSchema, inputs);
     const progress = logged(callerOf(urnOf(inputs)), desired.migration.reports);
-    const { value, report } = await reported({ desired: desired.migration, progress }, () =>
+    const { value, report } = await reported({ desired: wantedOf(desired).migration, progress }, () =>
       repointOrRollBack(desired, progress),
     );
     const { timeline, writePauseSeconds } = value;

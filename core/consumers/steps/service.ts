@@ -139,7 +139,6 @@ export function defineServiceSteps<Args extends ServiceArgs>(schema: ConsumerSch
     restart.step(subject, {
       ...on("restart", subject, host),
       params: { mayReload },
-      restarts: true,
       pointOfNoReturn: true,
       startsAgain: true,
     });

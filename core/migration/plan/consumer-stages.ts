@@ -80,7 +80,7 @@ export function repointStages(args: MigrationArgs, state: ConsumerState, route: 
 
 /** The step until which `from` must stay stopped. In a rolling restart, the hosts that wait would still write there. */
 function lastToLeave(stages: readonly Stage[]): Step | undefined {
-  const restarts = stages.flatMap(({ steps }) => steps.find((step) => step.restarts === true) ?? []);
+  const restarts = stages.flatMap(({ steps }) => steps.find((step) => step.role === "restart") ?? []);
   return restarts.length > 1
     ? restarts.at(-1)
     : stepsOf({ stages }).find((step) => step.pointOfNoReturn === true);

@@ -100,7 +100,7 @@ function clientsOf({ consumerHosts: known, otherClients: others }: Brief): strin
 /** `ck1, ck2 restart (/usr/local/sbin/ck restart)`: what makes the servers use the other ensemble. */
 function restartsIn(stages: readonly Stage[]): string {
   return formatRows(
-    stages.map(({ phase, steps }) => ({ phase, steps: steps.filter(({ restarts }) => restarts) })),
+    stages.map(({ phase, steps }) => ({ phase, steps: steps.filter(({ role }) => role === "restart") })),
   );
 }
 

@@ -25,7 +25,6 @@ export function reconnectStep(subject: Subject, { name, version }: ReplicaServer
     id: reconnectId(name),
     host: name,
     params: { canReload: version === undefined ? undefined : reloadsZooKeeper(version) },
-    restarts: true,
     pointOfNoReturn: true,
     startsAgain: true,
   });

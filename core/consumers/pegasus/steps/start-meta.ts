@@ -42,7 +42,6 @@ export function startPrimaryStep(pegasus: Pegasus, meta: MetaFacts): Step {
     id: startId(meta.name),
     host: meta.name,
     params: { ...clusterOf(pegasus), until: "leads" },
-    restarts: true,
     startsAgain: true,
     pointOfNoReturn: true,
   });
@@ -57,7 +56,6 @@ export function startBackupStep(pegasus: Pegasus, meta: MetaFacts, primary: Meta
     id: startId(meta.name),
     host: meta.name,
     params: { ...clusterOf(pegasus), until: "leads", behind: primary.name },
-    restarts: true,
     startsAgain: true,
   });
 }
