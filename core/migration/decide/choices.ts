@@ -44,7 +44,10 @@ function choicesOf(args: MigrationArgs, operation: Operation): string {
     consumers: args.consumers
       .filter(({ name }) => operation.kind !== "repoint" || name === operation.consumer)
       // If a command should have stopped the writers and did not, the corrected one must run.
-      .map((one: ConsumerArgs) => [declaredBy(one).choices, isMove ? one.writers?.pause : []]),
+      .map((one: ConsumerArgs) => [
+        declaredBy(one).choices,
+        isMove ? [one.writers?.pause, one.writers?.addresses] : [],
+      ]),
   });
 }
 
