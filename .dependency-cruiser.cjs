@@ -18,6 +18,24 @@ const LAYERS = [
   ["core/engine/", "core/editors/"],
 ];
 
+/**
+ * The same within core/migration/. The last line is what all of it shares. The files that are not listed, such as
+ * migration.ts and preview.ts, are above all lines.
+ */
+const MIGRATION = [
+  "reports/",
+  "repoint/",
+  "(install|removed-data)\\.ts$",
+  "session/",
+  "decide/",
+  "handlers\\.ts$",
+  "finalize/",
+  "plan/",
+  "strategies/",
+  "preflight/",
+  "(args|consumers|context|history|route|sides)\\.ts$",
+].map((part) => `^core/migration/${part}`);
+
 const PRODUCTS = "^core/(zookeeper|consumers|monitoring)/";
 /**
  * Clients of one protocol each, and what a kernel tells: they work through a host that they are handed. Beside them, how
@@ -48,6 +66,12 @@ module.exports = {
         },
       })),
     ),
+    ...MIGRATION.map((part, at) => ({
+      name: "only-downwards-in-migration",
+      severity: "error",
+      from: { path: part },
+      to: { path: "^core/migration/", pathNot: MIGRATION.slice(at) },
+    })),
     {
       name: "no-loose-file-in-core",
       severity: "error",

@@ -1,6 +1,6 @@
 /** What every decision about a migration is based on. */
 import type { RuntimeContext } from "../zookeeper/runtime";
-import type { History } from "./decide/history";
+import type { History } from "./history";
 import type { MigrationArgs } from "./args";
 
 export interface Context {

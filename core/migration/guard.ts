@@ -17,7 +17,7 @@ import { CannotUndo, UndoFailed } from "../engine/undo";
 import type { Run } from "../engine/journal";
 import type { ActiveSide } from "../engine/operation";
 import type { Session } from "./session/session";
-import { hasFenced, readHistory } from "./decide/history";
+import { hasFenced, readHistory } from "./history";
 
 export interface Guarded {
   readonly to: ActiveSide;

@@ -19,7 +19,7 @@ import type { Caller } from "./session/progress";
 import { tryHosts } from "./preflight/try-hosts";
 import { checkSourceStopped } from "./preflight/source-stopped";
 import type { Context } from "./context";
-import { isStandby } from "./decide/history";
+import { isStandby } from "./history";
 import type { Action } from "./decide/next";
 import { howToMove, isSettled, next } from "./decide/next";
 import { checkResume, checkUndo } from "./decide/check-run";

@@ -5,7 +5,7 @@ import { changesAfter } from "../zookeeper/snapshot/changes-after";
 import { changesInEnsemble } from "../zookeeper/snapshot/ensemble-changes";
 import { earlierMove } from "../zookeeper/snapshot/earlier-move";
 import { formatWrites, lastCopied } from "./preflight/left-behind";
-import type { History } from "./decide/history";
+import type { History } from "./history";
 
 /**
  * An ensemble that no move has left is not checked: its data is what `removeData` is about.

@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from "node:util";
 import { Refusal, MigrationError } from "../engine/errors";
 import { describeSteps } from "../engine/plan-text";
 import { checkNames } from "../migration/repoint/check-consumers";
-import { offlineConsumers } from "../migration/repoint/consumers";
+import { offlineConsumers } from "../migration/consumers";
 import type { MigrationArgs } from "../migration/args";
 import { readArguments } from "../arguments/read";
 import { migrationId } from "../migration/args";

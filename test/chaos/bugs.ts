@@ -26,7 +26,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a move that was killed is forgotten, and planned anew",
-    file: "core/migration/decide/history.ts",
+    file: "core/migration/history.ts",
     text: "const unfinished = lastMove?.outcome === undefined ? lastMove : undefined;",
     instead: "const unfinished = undefined as typeof lastMove;",
   },

@@ -3,7 +3,7 @@
  * a cluster that works as before, so all traps can share one lab.
  */
 import type { MigrationArgs } from "../../core/migration/args";
-import { handlers } from "../../core/migration/session/handlers";
+import { handlers } from "../../core/migration/handlers";
 import { copyTree, namespaceOn } from "../../core/zookeeper/tree";
 import { serviceCommand } from "../../core/zookeeper/ensemble-of";
 import { serverAt } from "../../core/zookeeper/client/zkwire/connect";

@@ -6,7 +6,7 @@ import { formatProblem } from "../../core/engine/errors";
 import { readArguments } from "../../core/arguments/read";
 import { migrationSchema } from "../../core/migration/schema";
 import { reviewEnsemble } from "../../core/migration/install";
-import { readHistory } from "../../core/migration/decide/history";
+import { readHistory } from "../../core/migration/history";
 import { checkForward, observeForward } from "../../core/migration/plan/forward";
 import { withMigrationRuntime } from "../../core/migration/session/open";
 import { query } from "../lab/clickhouse";

@@ -20,7 +20,7 @@ import { folderOf } from "../../journal/folder";
 import type { DefinedHandler } from "../../zookeeper/define-step";
 import type { MigrationArgs } from "../args";
 import { argumentsOf, hostMapsOf, migrationId } from "../args";
-import { handlers, isAllowed } from "../session/handlers";
+import { handlers, isAllowed } from "../handlers";
 import { placesOf } from "./choices";
 import { refuseOlder } from "./next";
 

@@ -12,8 +12,8 @@ import { formatRun } from "../../engine/journal";
 import type { ActiveSide, Move, Repointing } from "../../engine/operation";
 import { formatOperation } from "../../engine/operation";
 import { FORMAT } from "../../engine/stored-plan";
-import type { History, RunOf } from "./history";
-import { isUndoneButForFolders, readHistory } from "./history";
+import type { History, RunOf } from "../history";
+import { isUndoneButForFolders, readHistory } from "../history";
 
 export interface Goal {
   readonly active: ActiveSide;

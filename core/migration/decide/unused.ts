@@ -1,7 +1,7 @@
 /** The one thing that `next.ts` needs to know from the hosts. */
 import { backUpData } from "../../zookeeper/snapshot/back-up-data";
 import { touchedSince } from "../../zookeeper/snapshot/untouched";
-import { mayHaveWritten } from "../repoint/consumers";
+import { mayHaveWritten } from "../consumers";
 import type { Context } from "../context";
 
 /**

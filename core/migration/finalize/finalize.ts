@@ -9,7 +9,7 @@ import { joinedStep } from "../../zookeeper/service/joined";
 import { ensembleOf } from "../../zookeeper/ensemble-of";
 import { formatWrites, writesSinceLeft } from "../preflight/left-behind";
 import type { Context } from "../context";
-import type { History } from "../decide/history";
+import type { History } from "../history";
 import { migrationId, type MigrationArgs } from "../args";
 import { askedRoute, hasStoppedSource } from "../route";
 import { cleanSourceStep } from "./clean-source";

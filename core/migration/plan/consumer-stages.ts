@@ -9,7 +9,7 @@ import type { Redirection } from "../../zookeeper/live/redirect";
 import { stayedFencedStep } from "../../zookeeper/snapshot/stayed-fenced";
 import { writersGoneStep } from "../../zookeeper/snapshot/writers-gone";
 import type { MigrationArgs } from "../args";
-import { excludedBy, moveOf } from "../repoint/consumers";
+import { excludedBy, moveOf } from "../consumers";
 import type { DataMove } from "../strategies/strategy";
 
 /**

@@ -9,7 +9,7 @@ import { observeEnsemble } from "../../zookeeper/observe";
 import { findCrossReferences } from "../../zookeeper/snapshot/cross-references";
 import { foreignClients } from "../../zookeeper/snapshot/observe";
 import { checkSupervisors } from "../../zookeeper/supervisor";
-import { checkConsumer, moveOf, observeClients, observeConsumers } from "../repoint/consumers";
+import { checkConsumer, moveOf, observeClients, observeConsumers } from "../consumers";
 import { checkBeforeMove } from "../preflight/check-ensembles";
 import { checkCommands } from "../preflight/check-commands";
 import { checkForeign, checkNewer } from "../preflight/check-move";
@@ -20,7 +20,7 @@ import type { MigrationArgs } from "../args";
 import { withFlags } from "../sides";
 import { STRATEGIES } from "../strategies/kinds";
 import { checkFollowing } from "../strategies/live";
-import type { ForwardFacts } from "../strategies/strategy";
+import type { ForwardFacts } from "../preflight/facts";
 import { withConsumers } from "./consumer-stages";
 import { checksBefore } from "./verify";
 import type { Chosen } from "../route";
@@ -38,14 +38,14 @@ export async function observeForward(context: Context): Promise<ForwardFacts> {
   const source = runtime.ensemble("source");
   const target = runtime.ensemble("target");
   const [ensemble, onTarget] = await Promise.all([observeEnsemble(source), observeEnsemble(target)]);
-  const [clients, ways, crossReferences] = await Promise.all([
+  const [clients, reachability, crossReferences] = await Promise.all([
     observeClients(runtime, desired, source),
     observeReachability(runtime, desired),
     findCrossReferences(runtime, ensemble, target),
   ]);
   const claims = await checkBeforeMove(context, { source: ensemble, target: onTarget }, clients);
   return {
-    ways,
+    reachability,
     source: withFlags(source, ensemble),
     target,
     ensemble,
@@ -95,7 +95,7 @@ export function checkForward(desired: MigrationArgs, facts: ForwardFacts, route:
     ...STRATEGIES[route.strategy].check(desired, facts),
     ...facts.ensembleProblems,
     ...checkNewer(desired, ensemble),
-    ...facts.ways.problems,
+    ...facts.reachability.problems,
     ...(route.fromKeepsServing ? [] : checkSupervisors(ensemble, source)),
     ...(route.fromKeepsServing ? [] : checkForeign(desired, foreign)),
     ...consumers.flatMap((one) =>

@@ -6,7 +6,7 @@ import type { ConsumerState } from "../../consumers/driver";
 import type { ActiveSide, Operation } from "../../engine/operation";
 import type { Route } from "../../engine/route";
 import type { Plan } from "../../engine/step";
-import { offlineConsumers } from "../repoint/consumers";
+import { offlineConsumers } from "../consumers";
 import type { MigrationArgs } from "../args";
 import { sidesOf } from "../sides";
 import { askedRoute, rollbackRoute } from "../route";

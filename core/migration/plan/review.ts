@@ -10,12 +10,13 @@ import type { Plan } from "../../engine/step";
 import { clientLimitOf, readClientLimit } from "../../zookeeper/config-files";
 import { countZnodes } from "../../zookeeper/observe";
 import { warnOfManaged } from "../preflight/managed";
-import { describeConsumer, moveOf } from "../repoint/consumers";
+import { describeConsumer, moveOf } from "../consumers";
 import type { Context } from "../context";
 import type { MigrationArgs } from "../args";
 import type { Chosen } from "../route";
 import { STRATEGIES } from "../strategies/kinds";
-import type { DataReview, ForwardFacts } from "../strategies/strategy";
+import type { ForwardFacts } from "../preflight/facts";
+import type { DataReview } from "../strategies/strategy";
 import type { Route } from "../../engine/route";
 import { movesAll } from "../../engine/route";
 import type { Ensemble } from "../../zookeeper/ensemble";
@@ -151,5 +152,5 @@ function formatOtherClients(facts: ForwardFacts, desired: MigrationArgs, route: 
       ? `NOT a consumer: will be cut off, as accepted${keepsSessions ? ", unless it knows both ensembles" : ""}`
       : "NOT a consumer: refused with fence stopSource";
   const foreign = [...facts.foreign.keys()].sort().map((address) => `${address}: ${fate}`);
-  return [...foreign, ...facts.ways.untried];
+  return [...foreign, ...facts.reachability.untried];
 }

@@ -5,7 +5,7 @@ import type { Route } from "../../engine/route";
 import type { Plan } from "../../engine/step";
 import { observeEnsemble } from "../../zookeeper/observe";
 import { foreignClients } from "../../zookeeper/snapshot/observe";
-import { checkConsumer, moveOf, observeClients, observeConsumers } from "../repoint/consumers";
+import { checkConsumer, moveOf, observeClients, observeConsumers } from "../consumers";
 import { checkBeforeRollback } from "../preflight/check-ensembles";
 import { checkCommands } from "../preflight/check-commands";
 import { checkForeign } from "../preflight/check-move";

@@ -10,7 +10,7 @@ import { driverOf } from "../../consumers/drivers";
 import type { Route } from "../../engine/route";
 import { stagesOf, type Stage } from "../../engine/step";
 import { argumentsOf, type MigrationArgs } from "../args";
-import { moveOf } from "../repoint/consumers";
+import { moveOf } from "../consumers";
 
 /** One check after the other, in the user's order. */
 function verifyStages(args: MigrationArgs, consumer: ConsumerArgs, list: "preflight" | "verify"): Stage[] {

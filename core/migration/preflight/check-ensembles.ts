@@ -7,9 +7,9 @@ import type { EnsembleFacts } from "../../zookeeper/observe";
 import { checkNoClients, checkNoZnodes } from "../../zookeeper/snapshot/check-unused";
 import { distribute } from "../../zookeeper/snapshot/distribute";
 import type { Context } from "../context";
-import type { History } from "../decide/history";
+import type { History } from "../history";
 import { askedRoute } from "../route";
-import type { Ensembles, ForwardFacts } from "../strategies/strategy";
+import type { Ensembles, ForwardFacts } from "./facts";
 import { checkReplaced } from "./left-behind";
 import { movesAll } from "../../engine/route";
 

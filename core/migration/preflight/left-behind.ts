@@ -17,7 +17,7 @@ import { stage } from "../../zookeeper/snapshot/stage";
 import { tail } from "../../zookeeper/snapshot/tail";
 import { changesWhileFollowing } from "../../zookeeper/snapshot/while-following";
 import type { Context } from "../context";
-import type { History } from "../decide/history";
+import type { History } from "../history";
 
 /** The last transaction of that side which the other one got. Undefined if no move has copied all its data. */
 export function lastCopied(history: History, side: ActiveSide): Since | undefined {

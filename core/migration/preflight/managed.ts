@@ -4,7 +4,7 @@
  */
 import { ifReachable } from "../../engine/errors";
 import type { RuntimeContext } from "../../zookeeper/runtime";
-import type { ForwardFacts } from "../strategies/strategy";
+import type { ForwardFacts } from "./facts";
 
 /** @param stopsSource whether the move stops the old servers */
 export async function warnOfManaged(

@@ -10,7 +10,7 @@ import type { RuntimeContext } from "../../zookeeper/runtime";
 import { formatEndpoint } from "../../transports/contract";
 import { tryPort, type Dialled } from "../../zookeeper/client/try-port";
 import type { Server } from "../../zookeeper/ensemble";
-import { clientsOf } from "../repoint/consumers";
+import { clientsOf } from "../consumers";
 import type { MigrationArgs } from "../args";
 
 export interface Reachability {

@@ -7,9 +7,9 @@ import { editsIn } from "../../consumers/driver";
 import { MigrationError } from "../../engine/errors";
 import type { HandlerContext } from "../../engine/step";
 import type { RuntimeContext } from "../../zookeeper/runtime";
-import type { History } from "../decide/history";
+import type { History } from "../history";
 import { repointStages } from "../plan/consumer-stages";
-import { handlers } from "../session/handlers";
+import { handlers } from "../handlers";
 import type { Wanted } from "./plan-consumer";
 import { routeAfterMove } from "../route";
 

@@ -7,12 +7,12 @@ import type { Plan } from "../../engine/step";
 import type { RuntimeContext } from "../../zookeeper/runtime";
 import { withChoices } from "../decide/choices";
 import type { MigrationArgs } from "../args";
-import type { History } from "../decide/history";
+import type { History } from "../history";
 import { repointStages } from "../plan/consumer-stages";
 import { checkRouteAfterMove, routeAfterMove } from "../route";
 import { withVerify } from "../plan/verify";
 import type { Consumer } from "../../consumers/drivers";
-import { checkConsumer, moveOf, observeConsumer } from "./consumers";
+import { checkConsumer, moveOf, observeConsumer } from "../consumers";
 
 export interface Wanted {
   readonly consumer: Consumer;

@@ -12,7 +12,7 @@ import { conceal, secretsIn } from "../../report/conceal";
 import type { Diff, Fact } from "../../report/model";
 import type { PlanReview } from "../../report/page/plan-page";
 import { planPage } from "../../report/page/plan-page";
-import { afterMove, describeConsumer, moveOf, offlineConsumers } from "../repoint/consumers";
+import { afterMove, describeConsumer, moveOf, offlineConsumers } from "../consumers";
 import { reviewEnsemble } from "../install";
 import { repointStages } from "../plan/consumer-stages";
 import type { MigrationArgs } from "../args";

@@ -7,7 +7,7 @@ import type { Fact } from "../../report/model";
 import type { Hosts } from "../../transports/contract";
 import { addressOf } from "../../zookeeper/args";
 import { declaredBy } from "../../consumers/drivers";
-import { clientsOf } from "../repoint/consumers";
+import { clientsOf } from "../consumers";
 import type { EitherEnsemble, MigrationArgs } from "../args";
 import { gatherHosts, isManaged } from "../args";
 import { planRollbackOffline } from "../plan/offline";

@@ -15,7 +15,7 @@ import { WRITES_PAUSE, type Fact, type Report } from "../../report/model";
 import type { PlanReview } from "../../report/page/plan-page";
 import type { EnsembleArgs } from "../../zookeeper/args";
 import { warnOfVersion } from "../../zookeeper/vulnerabilities";
-import { describeConsumer, moveOf } from "../repoint/consumers";
+import { describeConsumer, moveOf } from "../consumers";
 import { repointStages } from "../plan/consumer-stages";
 import type { MigrationArgs } from "../args";
 import type { Brief, Review } from "../plan/review";

@@ -14,8 +14,8 @@ import type { EnsembleArgs } from "../../zookeeper/args";
 import { start } from "../../zookeeper/service/start";
 import { stop } from "../../zookeeper/service/stop";
 import type { MigrationArgs } from "../args";
-import type { History } from "../decide/history";
-import { isUndoneButForFolders, readHistory } from "../decide/history";
+import type { History } from "../history";
+import { isUndoneButForFolders, readHistory } from "../history";
 import { journalHostsOf } from "./open";
 
 export interface FoundMigration {

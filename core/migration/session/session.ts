@@ -26,7 +26,7 @@ import { RemoteJournal } from "../../journal/remote-journal";
 import type { RuntimeContext } from "../../zookeeper/runtime";
 import { concealedJournal, concealedProgress } from "./concealed";
 import { crashPoint } from "./crash-point";
-import { handlersFor } from "./handlers";
+import { handlersFor } from "../handlers";
 import { otherOwner } from "./owner";
 import type { Caller } from "./progress";
 import { inTurn, ownerName } from "./runtime";

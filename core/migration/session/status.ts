@@ -8,8 +8,8 @@ import type { Entry, JournalStore } from "../../engine/journal";
 import { runsOf } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
 import { formatOperation } from "../../engine/operation";
-import type { History } from "../decide/history";
-import { hasFenced, readHistory } from "../decide/history";
+import type { History } from "../history";
+import { hasFenced, readHistory } from "../history";
 
 /** What the command that runs now asks for. */
 interface Asked {

@@ -14,7 +14,8 @@ import { checkFirewalls } from "../../zookeeper/live/port-rule";
 import type { MigrationArgs } from "../args";
 import type { Context } from "../context";
 import { describeNewest, checkSource, oncePerObservation, reviewTree, snapshot } from "./snapshot";
-import type { ForwardFacts, Strategy } from "./strategy";
+import type { ForwardFacts } from "../preflight/facts";
+import type { Strategy } from "./strategy";
 
 export const live: Strategy = {
   ...snapshot,

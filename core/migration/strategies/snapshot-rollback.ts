@@ -18,9 +18,10 @@ import type { MigrationArgs } from "../args";
 import type { Context } from "../context";
 import { checkForeign, checkQuorum } from "../preflight/check-move";
 import { checkReplaced, lastCopied } from "../preflight/left-behind";
-import { observeClients } from "../repoint/consumers";
+import { observeClients } from "../consumers";
 import { withFlags, withTraitsThen } from "../sides";
-import type { DataMove, Ensembles, Rollback } from "./strategy";
+import type { Ensembles } from "../preflight/facts";
+import type { DataMove, Rollback } from "./strategy";
 
 export async function observeSnapshotRollback(context: Context, ensembles: Ensembles): Promise<Rollback> {
   const { runtime, desired, history } = context;

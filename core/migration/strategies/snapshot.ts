@@ -18,10 +18,11 @@ import { planMove } from "../../zookeeper/snapshot/plan";
 import { checkUnfit, kindsDeletedBy, limitsOf } from "../../zookeeper/snapshot/unfit";
 import type { MigrationArgs } from "../args";
 import type { Context } from "../context";
-import { formatBytes, formatCount, upperBound } from "../plan/bounds";
+import { formatBytes, formatCount, upperBound } from "./bounds";
 import { checkSessions } from "../preflight/check-move";
 import { moveArgsOf, observeSnapshotRollback } from "./snapshot-rollback";
-import type { DataMove, DataReview, ForwardFacts, Strategy } from "./strategy";
+import type { ForwardFacts } from "../preflight/facts";
+import type { DataMove, DataReview, Strategy } from "./strategy";
 
 export const snapshot: Strategy = {
   check: (desired, facts) => [...checkSource(desired, facts), ...checkLogins(facts.ensemble, desired.target)],

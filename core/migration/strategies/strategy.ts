@@ -2,12 +2,10 @@
  * What a migration needs from a strategy. The strategy decides how the data gets from one ensemble to the other. Each
  * strategy is a file in this folder, and `kinds.ts` lists them. `../route.ts` picks one.
  */
-import type { ConsumerState } from "../../consumers/driver";
 import type { Problem } from "../../engine/errors";
 import type { Plan, Stage } from "../../engine/step";
 import type { Redirection } from "../../zookeeper/live/redirect";
-import type { EnsembleFacts } from "../../zookeeper/observe";
-import type { Reachability } from "../preflight/reachability";
+import type { Ensembles, ForwardFacts } from "../preflight/facts";
 import type { Context } from "../context";
 import type { MigrationArgs } from "../args";
 import type { Route } from "../../engine/route";
@@ -45,31 +43,6 @@ export interface DataMove extends FromTo {
   /** See {@link ForwardFacts.clients}. Missing for an offline plan. */
   readonly clients?: ForwardFacts["clients"];
   readonly desired: MigrationArgs;
-}
-
-/** Everything that a move forward is planned from. The review prints it. */
-export interface ForwardFacts {
-  readonly source: Ensemble;
-  readonly target: Ensemble;
-  readonly ensemble: EnsembleFacts;
-  /** Where the two ensembles are not what the arguments claim: their members, their processes, an unused target. */
-  readonly ensembleProblems: readonly Problem[];
-  readonly consumers: readonly ConsumerState[];
-  /** Addresses of the consumers, with the names of their hosts, and addresses of their writers. */
-  readonly clients: ReadonlyMap<string, string | undefined>;
-  /** All other clients that are connected, with their number of connections. */
-  readonly foreign: ReadonlyMap<string, number>;
-  readonly ways: Reachability;
-  /** Consumers that a rollback left fenced. They cannot be healthy, and need not be. */
-  readonly fenced: ReadonlySet<string>;
-  /** Problems about the user's own commands. */
-  readonly commands: readonly Problem[];
-}
-
-/** Both sides as they were found before a rollback. */
-export interface Ensembles {
-  readonly source: EnsembleFacts;
-  readonly target: EnsembleFacts;
 }
 
 export interface Rollback {

@@ -1,12 +1,12 @@
 /** Copies a part of the tree over the network (`core/zookeeper/tree/`), while both ensembles keep serving others. */
-import { excludedBy } from "../repoint/consumers";
+import { excludedBy } from "../consumers";
 import type { Problem } from "../../engine/errors";
 import { Refusal } from "../../engine/errors";
 import type { Plan } from "../../engine/step";
 import { checkQuorumServes } from "../../zookeeper/snapshot/observe";
 import { digestsIn, namespaceOn, refuseMasked, surveyTree } from "../../zookeeper/tree";
 import { planTreeMove } from "../../zookeeper/tree/plan";
-import { formatBytes, formatCount, upperBound } from "../plan/bounds";
+import { formatBytes, formatCount, upperBound } from "./bounds";
 import { silentIn, withFlags } from "../sides";
 import type { DataMove, Strategy } from "./strategy";
 import { moveTo } from "../../engine/operation";

@@ -6,7 +6,7 @@ import { caller, migration, NEW, OLD, runs } from "./fake-migration";
 import { otherSide } from "../../../core/engine/advice";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { moveData } from "../../../core/migration/migration";
-import { handlers } from "../../../core/migration/session/handlers";
+import { handlers } from "../../../core/migration/handlers";
 import { runsOnce } from "../../../core/zookeeper/define-step";
 import { expired } from "../../../core/zookeeper/live/diverged";
 import { bringTail } from "../../../core/zookeeper/snapshot/bring-tail";

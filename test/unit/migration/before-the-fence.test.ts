@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { blockServer } from "../../../core/consumers/clickhouse/steps/block-server";
 import type { Phase } from "../../../core/engine/step";
-import { offlineConsumers } from "../../../core/migration/repoint/consumers";
+import { offlineConsumers } from "../../../core/migration/consumers";
 import { migrationSchema } from "../../../core/migration/schema";
 import { planRollbackOffline, planMoveOffline } from "../../../core/migration/plan/offline";
 import { repointStages } from "../../../core/migration/plan/consumer-stages";

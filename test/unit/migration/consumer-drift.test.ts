@@ -4,7 +4,7 @@ import type { Operation } from "../../../core/engine/operation";
 import { folderOf } from "../../../core/journal/folder";
 import { readDrift } from "../../../core/migration/repoint/consumer-drift";
 import { migrationSchema } from "../../../core/migration/schema";
-import { readHistory } from "../../../core/migration/decide/history";
+import { readHistory } from "../../../core/migration/history";
 import { planOf, runWith } from "../engine/scene";
 import { FakeRuntime } from "../runtime";
 import { ensembleInput, existing, hosts } from "../zookeeper/samples";

@@ -4,7 +4,7 @@ import { readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { moveTo } from "../../../core/engine/operation";
 import { stepsOf } from "../../../core/engine/step";
-import { readHistory } from "../../../core/migration/decide/history";
+import { readHistory } from "../../../core/migration/history";
 import { next } from "../../../core/migration/decide/next";
 import { goalOf } from "../../../core/migration/decide/goal";
 import { cleanSourceStep } from "../../../core/migration/finalize/clean-source";

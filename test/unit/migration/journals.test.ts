@@ -5,7 +5,7 @@ import { moveTo, formatOperation } from "../../../core/engine/operation";
 import type { Plan, Step } from "../../../core/engine/step";
 import { toStored } from "../../../core/engine/stored-plan";
 import { migrationSchema } from "../../../core/migration/schema";
-import { readHistory } from "../../../core/migration/decide/history";
+import { readHistory } from "../../../core/migration/history";
 import { migrationsOn, namedStill, refuseAnother } from "../../../core/migration/session/journals";
 import { runsOf } from "../../../core/engine/journal";
 import { planOf, step } from "../engine/scene";

@@ -6,7 +6,7 @@ import type { Outcome, Run } from "../../../core/engine/journal";
 import type { ActiveSide, Operation } from "../../../core/engine/operation";
 import { moveTo } from "../../../core/engine/operation";
 import type { Step } from "../../../core/engine/step";
-import { readHistory } from "../../../core/migration/decide/history";
+import { readHistory } from "../../../core/migration/history";
 import type { Action, Goal } from "../../../core/migration/decide/next";
 import { howToMove, isSettled, next, nextOfConsumer } from "../../../core/migration/decide/next";
 import { planOf, runWith, step } from "../engine/scene";

@@ -1,6 +1,6 @@
 /** What `removeData` refuses, on fake hosts. */
 import { fake, migration, moved } from "./fake-migration";
-import { readHistory } from "../../../core/migration/decide/history";
+import { readHistory } from "../../../core/migration/history";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { checkRemovedData } from "../../../core/migration/removed-data";
 import { runWith } from "../engine/scene";

@@ -1,7 +1,7 @@
 /** Steps around a repointing: the check that the ensemble it leaves stays stopped, on both ways, and the canary. */
 import { migrationSchema } from "../../../core/migration/schema";
 import type { ActiveSide } from "../../../core/engine/operation";
-import { offlineConsumers } from "../../../core/migration/repoint/consumers";
+import { offlineConsumers } from "../../../core/migration/consumers";
 import { repointStages } from "../../../core/migration/plan/consumer-stages";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { ensembleInput, existing, hosts } from "../zookeeper/samples";

@@ -6,7 +6,7 @@ import { isUnused } from "../../../core/migration/decide/unused";
 import { argumentsOf } from "../../../core/migration/args";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { planRollback } from "../../../core/migration/plan/rollback";
-import { handlers } from "../../../core/migration/session/handlers";
+import { handlers } from "../../../core/migration/handlers";
 import { isDisabled, disableServer } from "../../../core/zookeeper/disable";
 import { contextOf } from "../runtime";
 import { existing } from "../zookeeper/samples";

@@ -8,7 +8,7 @@ import { followOrigin } from "../../../core/zookeeper/live/follow-step";
 import { runWith, step } from "../engine/scene";
 import { ensembleInput, existing } from "../zookeeper/samples";
 import { targetStartsWithData } from "../../../core/migration/args";
-import { readHistory } from "../../../core/migration/decide/history";
+import { readHistory } from "../../../core/migration/history";
 import { onlyFollowingFailed } from "../../../core/migration/fallback";
 import {
   askedRoute,

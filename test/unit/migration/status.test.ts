@@ -3,7 +3,7 @@ import type { Outcome, Run } from "../../../core/engine/journal";
 import type { Operation } from "../../../core/engine/operation";
 import { moveTo } from "../../../core/engine/operation";
 import type { Plan, Step } from "../../../core/engine/step";
-import { readHistory } from "../../../core/migration/decide/history";
+import { readHistory } from "../../../core/migration/history";
 import { remembered, formatStatus, formatWrites, WRITES_GO_ON } from "../../../core/migration/session/status";
 import { MemoryStore, planOf, runWith, step } from "../engine/scene";
 

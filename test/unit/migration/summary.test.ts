@@ -2,7 +2,7 @@
 import { migrationSchema } from "../../../core/migration/schema";
 import { rowsOfPlan } from "../../../core/engine/plan-text";
 import { formatFacts } from "../../../core/report/plan-text";
-import { offlineConsumers } from "../../../core/migration/repoint/consumers";
+import { offlineConsumers } from "../../../core/migration/consumers";
 import { repointStages } from "../../../core/migration/plan/consumer-stages";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { installFacts, previewFacts, summaryOf, warningsOf } from "../../../core/migration/reports/summary";

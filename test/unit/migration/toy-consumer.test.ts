@@ -1,11 +1,11 @@
 /** A new kind of consumer needs nothing but its own object, and a place in the list of kinds. */
 import type { Stage } from "../../../core/engine/step";
 import { stepsOf } from "../../../core/engine/step";
-import { offlineConsumers } from "../../../core/migration/repoint/consumers";
+import { offlineConsumers } from "../../../core/migration/consumers";
 import { repointStages } from "../../../core/migration/plan/consumer-stages";
 import { migrationSchema } from "../../../core/migration/schema";
 import { planRollbackOffline, planMoveOffline } from "../../../core/migration/plan/offline";
-import { handlers } from "../../../core/migration/session/handlers";
+import { handlers } from "../../../core/migration/handlers";
 import { readConfiguration } from "../../../stacks/configuration";
 import { ensembleInput, existing } from "../zookeeper/samples";
 import { play } from "./toy-consumer";

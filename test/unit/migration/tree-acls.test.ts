@@ -5,7 +5,7 @@ import { stepsOf } from "../../../core/engine/step";
 import { secretsIn } from "../../../core/report/conceal";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { migrationSchema } from "../../../core/migration/schema";
-import { handlers } from "../../../core/migration/session/handlers";
+import { handlers } from "../../../core/migration/handlers";
 import { withMigrationRuntime } from "../../../core/migration/session/open";
 import { copyTree } from "../../../core/zookeeper/tree/copy";
 import type { Namespace } from "../../../core/zookeeper/tree/namespace";

@@ -2,7 +2,7 @@
 import type { ActiveSide } from "../../../core/engine/operation";
 import { moveData } from "../../../core/migration/migration";
 import { migrationSchema } from "../../../core/migration/schema";
-import { handlers } from "../../../core/migration/session/handlers";
+import { handlers } from "../../../core/migration/handlers";
 import type { Since } from "../../../core/zookeeper/snapshot/changes-after";
 import { ensembleInput, existing } from "../zookeeper/samples";
 import { zxidOf, type Cluster, type Folder } from "./cluster";

@@ -2,15 +2,15 @@
  * Reads from the journal what has happened to a migration so far: which side is active, and what was left half done.
  * `next.ts` decides what follows from it. Pure.
  */
-import type { LastDone, Worked } from "../../consumers/driver";
-import { isPastReturn } from "../../engine/execute";
-import type { Run } from "../../engine/journal";
-import type { ActiveSide, Move, Operation, Repointing } from "../../engine/operation";
-import type { Phase, Plan, Step } from "../../engine/step";
-import { FORMAT } from "../../engine/stored-plan";
-import { closePort } from "../../zookeeper/live/close-port";
-import { start } from "../../zookeeper/service/start";
-import { backUpData } from "../../zookeeper/snapshot/back-up-data";
+import type { LastDone, Worked } from "../consumers/driver";
+import { isPastReturn } from "../engine/execute";
+import type { Run } from "../engine/journal";
+import type { ActiveSide, Move, Operation, Repointing } from "../engine/operation";
+import type { Phase, Plan, Step } from "../engine/step";
+import { FORMAT } from "../engine/stored-plan";
+import { closePort } from "../zookeeper/live/close-port";
+import { start } from "../zookeeper/service/start";
+import { backUpData } from "../zookeeper/snapshot/back-up-data";
 
 export interface History {
   /** The side whose data counts. This is the source until a move forward has finished. */

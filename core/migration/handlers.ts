@@ -1,16 +1,16 @@
 /** Every kind of step, who carries it out, and which operations may have it. */
-import type { Operation } from "../../engine/operation";
-import type { DefinedHandler } from "../../zookeeper/define-step";
-import { handlersOf } from "../../zookeeper/define-step";
-import { ensembleHandlers } from "../../zookeeper/install/kinds";
-import { serviceHandlers } from "../../zookeeper/service/kinds";
-import { snapshotHandlers } from "../../zookeeper/snapshot/kinds";
-import { stayedFenced } from "../../zookeeper/snapshot/stayed-fenced";
-import { treeHandlers } from "../../zookeeper/tree/kinds";
-import { consumerHandlers } from "../../consumers/drivers";
-import { cleanSource } from "../finalize/clean-source";
-import { disableSource } from "../finalize/disable-source";
-import { markFinalized } from "../finalize/mark-finalized";
+import type { Operation } from "../engine/operation";
+import type { DefinedHandler } from "../zookeeper/define-step";
+import { handlersOf } from "../zookeeper/define-step";
+import { ensembleHandlers } from "../zookeeper/install/kinds";
+import { serviceHandlers } from "../zookeeper/service/kinds";
+import { snapshotHandlers } from "../zookeeper/snapshot/kinds";
+import { stayedFenced } from "../zookeeper/snapshot/stayed-fenced";
+import { treeHandlers } from "../zookeeper/tree/kinds";
+import { consumerHandlers } from "../consumers/drivers";
+import { cleanSource } from "./finalize/clean-source";
+import { disableSource } from "./finalize/disable-source";
+import { markFinalized } from "./finalize/mark-finalized";
 
 type Handlers = Readonly<Record<string, DefinedHandler>>;
 

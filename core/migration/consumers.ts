@@ -1,29 +1,23 @@
 /** The consumers of a migration, of any kind. */
-import { namesOf } from "../../arguments/hosts";
-import { loadFiles } from "../../consumers/config-files";
-import type {
-  ConsumerArgs,
-  ConsumerContext,
-  ConsumerMove,
-  ConsumerState,
-  Past,
-} from "../../consumers/driver";
-import type { Problem } from "../../engine/errors";
-import { otherSide } from "../../engine/advice";
-import { ifReachable, MigrationError } from "../../engine/errors";
-import type { ActiveSide, Move, Repointing } from "../../engine/operation";
-import type { Route } from "../../engine/route";
-import type { RuntimeContext } from "../../zookeeper/runtime";
-import type { FromTo } from "../../zookeeper/define-step";
-import { addressOf } from "../../zookeeper/args";
-import { connectsFrom } from "../../zookeeper/observe";
-import type { Context } from "../context";
-import type { MigrationArgs } from "../args";
-import { argumentsOf } from "../args";
-import type { History } from "../decide/history";
-import type { Consumer } from "../../consumers/drivers";
-import { declaredBy, driverOf } from "../../consumers/drivers";
-import type { Ensemble } from "../../zookeeper/ensemble";
+import { namesOf } from "../arguments/hosts";
+import { loadFiles } from "../consumers/config-files";
+import type { ConsumerArgs, ConsumerContext, ConsumerMove, ConsumerState, Past } from "../consumers/driver";
+import type { Problem } from "../engine/errors";
+import { otherSide } from "../engine/advice";
+import { ifReachable, MigrationError } from "../engine/errors";
+import type { ActiveSide, Move, Repointing } from "../engine/operation";
+import type { Route } from "../engine/route";
+import type { RuntimeContext } from "../zookeeper/runtime";
+import type { FromTo } from "../zookeeper/define-step";
+import { addressOf } from "../zookeeper/args";
+import { connectsFrom } from "../zookeeper/observe";
+import type { Context } from "./context";
+import type { MigrationArgs } from "./args";
+import { argumentsOf } from "./args";
+import type { History } from "./history";
+import type { Consumer } from "../consumers/drivers";
+import { declaredBy, driverOf } from "../consumers/drivers";
+import type { Ensemble } from "../zookeeper/ensemble";
 
 /** Looks at every consumer before it goes to that side, all at the same time. */
 export function observeConsumers(context: Context, to: ActiveSide): Promise<ConsumerState[]> {
