@@ -2,7 +2,6 @@
  * Finds the journals of all migrations on a host. If Pulumi's state was lost or the list of hosts has changed, Pulumi
  * does not know what was begun there before. Then only the journals on the hosts say where the data is.
  */
-import { namesOf } from "../../arguments/hosts";
 import { defineProblem } from "../../engine/errors";
 import { gather, ifReachable, Refusal } from "../../engine/errors";
 import { runsOf } from "../../engine/journal";
