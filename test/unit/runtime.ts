@@ -155,7 +155,7 @@ export function fakeEnsemble(
     start: "zkServer.sh start",
     stop: "zkServer.sh stop",
     ...more,
-  } as ExistingArgs);
+  });
 }
 
 /** What a handler gets for a step that has not been applied yet. */

@@ -25,7 +25,8 @@ export const cleanSource = defineServerStep({
     const { done, found } = await server.observeStopped(PATIENCE_MS.preview);
     if (!done) {
       throw new MigrationError(
-        "source-started-before-cleanup", `${host.name}: somebody has started the server again (${found}). Nothing was removed there. Run pulumi up again: it checks for new writes first.`,
+        "source-started-before-cleanup",
+        `${host.name}: somebody has started the server again (${found}). Nothing was removed there. Run pulumi up again: it checks for new writes first.`,
       );
     }
     await host.script(`${DATA}\ndata -exec rm -rf {} +`, [folders.data, folders.log]);

@@ -10,7 +10,7 @@ import { ensembleOf } from "../../zookeeper/ensemble-of";
 import { formatWrites, writesSinceLeft } from "../preflight/left-behind";
 import type { Context } from "../context";
 import type { History } from "../history";
-import { migrationId, type MigrationArgs } from "../args";
+import type { MigrationArgs } from "../args";
 import { askedRoute, hasStoppedSource } from "../route";
 import { cleanSourceStep } from "./clean-source";
 import { disableSourceStep } from "./disable-source";

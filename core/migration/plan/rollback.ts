@@ -31,8 +31,8 @@ export async function planRollback(
   if (contradictions.length > 0) throw new Refusal(contradictions);
   const [from, to] = [runtime.ensemble("target"), runtime.ensemble("source")];
   const [target, source, consumers] = await Promise.all([
-    observeEnsemble(runtime.ensemble("target")),
-    observeEnsemble(runtime.ensemble("source")),
+    observeEnsemble(from),
+    observeEnsemble(to),
     observeConsumers(context, "source"),
   ]);
   const back = await STRATEGIES[wanted.strategy].observeRollback(context, { source, target });

@@ -195,7 +195,7 @@ describe("session", () => {
   });
 
   test("silence for two thirds of the session is a loss; a ping goes out before", async () => {
-    const { server, client } = await open({}, 120);
+    const { server, client } = await open({}, 900);
     expect(await settled(client.sync("/"))).toMatchObject({
       reason: expect.stringContaining("nothing was heard"),
     });
