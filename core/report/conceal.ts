@@ -1,6 +1,6 @@
 /**
  * Replaces the values of all secret arguments wherever they appear, also in the output of the user's own commands. Reports
- * and plan pages use it, and `run/session/concealed.ts` does for the journal, the progress and errors.
+ * and plan pages use it, and `migration/session/concealed.ts` does for the journal, the progress and errors.
  */
 
 const SECRET_KEY = /passw(?:or)?d|passphrase|privateKey$|secret|token/i;

@@ -1,4 +1,4 @@
-/** Pulumi's calls for a `ZooKeeperEnsemble`. The work is done in `run/ensemble.ts`. */
+/** Pulumi's calls for a `ZooKeeperEnsemble`. The work is done in `migration/install.ts`. */
 import { isDeepStrictEqual } from "node:util";
 import { namesOf } from "../arguments/hosts";
 import type { Problem } from "../engine/errors";

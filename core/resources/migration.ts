@@ -1,4 +1,4 @@
-/** Pulumi's calls for a `ZkDataMigration`. The work is done in `run/migration/migration.ts`. */
+/** Pulumi's calls for a `ZkDataMigration`. The work is done in `migration/migration.ts`. */
 import { isDeepStrictEqual } from "node:util";
 import { Refusal, MigrationError } from "../engine/errors";
 import { describeSteps } from "../engine/plan-text";

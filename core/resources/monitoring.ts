@@ -1,4 +1,4 @@
-/** Pulumi's calls for a `ZooKeeperMonitoring`. The work is done in `run/monitoring.ts`. */
+/** Pulumi's calls for a `ZooKeeperMonitoring`. The work is done in `deliver-monitoring.ts`. */
 import { isDeepStrictEqual } from "node:util";
 import { Refusal } from "../engine/errors";
 import { monitoringSchema } from "./monitoring-args";

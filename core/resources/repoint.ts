@@ -1,4 +1,4 @@
-/** Pulumi's calls for a `ConsumerRepoint`. The work is done in `run/consumers/repoint.ts`. */
+/** Pulumi's calls for a `ConsumerRepoint`. The work is done in `migration/repoint/repoint.ts`. */
 import { isDeepStrictEqual } from "node:util";
 import { Refusal, MigrationError } from "../engine/errors";
 import { readArguments } from "../arguments/read";
