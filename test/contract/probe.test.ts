@@ -6,7 +6,7 @@
 import { join } from "node:path";
 import type { Host } from "../../core/transports/contract";
 import type { Server } from "../../core/zookeeper/ensemble";
-import { probeWrite } from "../../core/zookeeper/probe";
+import { probeSessionId, probeWrite } from "../../core/zookeeper/probe";
 import { makeAssets } from "../lab/assets";
 import { fakeEnsemble } from "../unit/runtime";
 import { loopback, startZooKeeper } from "./zookeeper";
@@ -41,11 +41,7 @@ afterAll(() => ensemble?.remove());
 
 test("servers that give out the same session ids pass", async () => {
   const ids = new Set<bigint>();
-  for (const server of servers) {
-    const client = await server.connect();
-    ids.add(client.session.sessionId);
-    await client.close();
-  }
+  for (const server of servers) ids.add(await probeSessionId(server));
   expect(ids.size).toBe(1);
 
   await probeWrite(servers);
