@@ -31,6 +31,8 @@ interface Files<Args> {
   configFiles(context: HostContext<Args>): Promise<readonly ConfigFile[]>;
   /** For the reviewer: the paths, as far as the arguments have them. */
   formatFiles(consumer: Args): string;
+  /** For a server that loads its files by itself: makes it do so now, since its clients wait. It may fail in silence. */
+  loadNow?(context: HostContext<Args>): Promise<unknown>;
 }
 
 /** Defines the step that edits all files of one host. Its `loads` says when the server takes a changed file. */
@@ -54,10 +56,17 @@ export function defineEditStep<Args extends ConsumerArgs>(kind: string, files: F
       };
     },
     async observe(context) {
+      // Clients are waiting, and files that are right already are not written.
+      if (context.params.loads === "atOnce" && !context.applied && !context.has(context.step.id))
+        return { done: false, found: "not edited yet" };
       const all = await Promise.all((await planned(context)).map(observationOf));
       return all.find(({ done }) => !done) ?? { done: true, found: all[0]?.found ?? "" };
     },
-    apply: async (context) => write(await planned(context)),
+    async apply(context) {
+      const result = await write(await planned(context));
+      if (context.params.loads === "atOnce") await files.loadNow?.(context);
+      return result;
+    },
     async undo(context) {
       const changes = await changesOn(context, { from: context.to, to: context.from, restores: true });
       // The original is kept before the first edit. If there is none, nothing was edited.

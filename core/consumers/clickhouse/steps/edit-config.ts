@@ -5,12 +5,14 @@ import type { ConfigFile } from "../../config-files";
 import type { HostContext } from "../../driver";
 import { defineEditStep } from "../../steps/config-file";
 import { clickhouseSchema, type ClickHouseArgs } from "../args";
+import { serverOf } from "../asked-server";
 import { checkEditable, noPlace } from "../check-configuration";
 import { configFileOf } from "../config-file";
 import { readConfiguration } from "../configuration";
 import type { ClickHouseFacts, ReplicaServerFacts } from "../observe";
 import { reloadsZooKeeper } from "../version";
 import type { Subject } from "./define";
+import { reload } from "./try-reload";
 
 export function editConfigStep(subject: Subject, server: ReplicaServerFacts): Step {
   const { name, version } = server;
@@ -25,7 +27,13 @@ export function editConfigStep(subject: Subject, server: ReplicaServerFacts): St
   });
 }
 
-export const editConfig = defineEditStep("ck.edit", { schema: clickhouseSchema, configFiles, formatFiles });
+export const editConfig = defineEditStep("ck.edit", {
+  schema: clickhouseSchema,
+  configFiles,
+  formatFiles,
+  // If this fails, the next step repeats it and reports it.
+  loadNow: (context) => reload(serverOf(context)),
+});
 
 /** @throws Refusal in a step, if there is no file to edit, or one of them cannot be edited. Then none is. */
 export async function configFiles(
