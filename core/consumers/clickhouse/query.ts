@@ -72,6 +72,17 @@ export async function query(server: ClickHouseServer, sql: string, timeoutMs = 1
   return lines.map((line) => line.split("\t").map(unescapeCell));
 }
 
+/** Makes the server load its files. @returns why it has failed, if it has */
+export async function reload(server: ClickHouseServer): Promise<MigrationError | undefined> {
+  try {
+    await query(server, "SYSTEM RELOAD CONFIG", 60_000);
+    return undefined;
+  } catch (error) {
+    if (error instanceof MigrationError) return error;
+    throw error;
+  }
+}
+
 function firstLine(text: string): string {
   return (text.trim().split("\n")[0] ?? "").slice(0, 300);
 }

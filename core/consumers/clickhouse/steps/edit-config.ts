@@ -10,9 +10,9 @@ import { checkEditable, noPlace } from "../check-configuration";
 import { configFileOf } from "../config-file";
 import { readConfiguration } from "../configuration";
 import type { ClickHouseFacts, ReplicaServerFacts } from "../observe";
+import { reload } from "../query";
 import { reloadsZooKeeper } from "../version";
 import type { Subject } from "./define";
-import { reload } from "./try-reload";
 
 export function editConfigStep(subject: Subject, server: ReplicaServerFacts): Step {
   const { name, version } = server;

@@ -14,10 +14,9 @@ import { formatNodes, sidesOfNodes } from "../config-file";
 import { connected } from "../../connected";
 import { elementOf, readLoaded, readSessions, type Loaded } from "../loaded";
 import type { ReplicaServerFacts } from "../observe";
-import { query, type ClickHouseServer } from "../query";
+import { query, reload, type ClickHouseServer } from "../query";
 import { readVersion, reloadsZooKeeper } from "../version";
 import { SERVICE_TIMEOUT_MS } from "../../steps/service";
-import { reload } from "./try-reload";
 import { defineClickHouseStep, type Context, type Subject } from "./define";
 
 export function reconnectStep(subject: Subject, { name, version }: ReplicaServerFacts): Step {

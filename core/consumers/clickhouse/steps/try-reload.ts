@@ -3,12 +3,12 @@
  * file is broken: a server with a broken file goes on with what it had, so nobody may have noticed.
  */
 import { z } from "zod";
-import { Refusal, MigrationError, textOf } from "../../../engine/errors";
+import { Refusal, textOf, type MigrationError } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import { isRollback } from "../../driver";
 import { serverOf } from "../asked-server";
 import type { ReplicaServerFacts } from "../observe";
-import { query, QueryFailed, type ClickHouseServer } from "../query";
+import { QueryFailed, reload } from "../query";
 import type { When } from "./try-edit";
 import { defineClickHouseStep, type Context, type Subject } from "./define";
 
@@ -58,17 +58,6 @@ async function failureOf(context: Context): Promise<MigrationError | undefined> 
   const failure = await reload(serverOf(context));
   // A rollback does not insist on the grant. It can wait until the server reloads by itself.
   return failure && isDenied(failure) && isRollback(context) ? undefined : failure;
-}
-
-/** @returns why it has failed, if it has */
-export async function reload(server: ClickHouseServer): Promise<MigrationError | undefined> {
-  try {
-    await query(server, "SYSTEM RELOAD CONFIG", 60_000);
-    return undefined;
-  } catch (error) {
-    if (error instanceof MigrationError) return error;
-    throw error;
-  }
 }
 
 function isDenied(failure: MigrationError): boolean {
