@@ -3,6 +3,7 @@ import type { Operation } from "../engine/operation";
 import type { DefinedHandler } from "../zookeeper/define-step";
 import { handlersOf } from "../zookeeper/define-step";
 import { ensembleHandlers } from "../zookeeper/install/kinds";
+import { joined } from "../zookeeper/service/joined";
 import { serviceHandlers } from "../zookeeper/service/kinds";
 import { snapshotHandlers } from "../zookeeper/snapshot/kinds";
 import { stayedFenced } from "../zookeeper/snapshot/stayed-fenced";
@@ -20,7 +21,7 @@ const OF_INSTALLATION = { ...ensembleHandlers, ...serviceHandlers };
 const ALLOWED: Readonly<Record<Operation["kind"], Handlers>> = {
   move: { ...serviceHandlers, ...snapshotHandlers, ...treeHandlers, ...consumerHandlers },
   repoint: { ...consumerHandlers, ...handlersOf([stayedFenced]) },
-  finalize: handlersOf([disableSource, cleanSource, markFinalized]),
+  finalize: handlersOf([joined, disableSource, cleanSource, markFinalized]),
   install: OF_INSTALLATION,
   remove: OF_INSTALLATION,
 };
