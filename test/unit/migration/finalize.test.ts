@@ -4,6 +4,7 @@ import { readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { moveTo } from "../../../core/engine/operation";
 import { stepsOf } from "../../../core/engine/step";
+import { isAllowed } from "../../../core/migration/handlers";
 import { readHistory } from "../../../core/migration/history";
 import { next } from "../../../core/migration/decide/next";
 import { goalOf } from "../../../core/migration/decide/goal";
@@ -71,4 +72,9 @@ test("a standalone server still cannot start after cleanUpSource", async () => {
   expect(await isDisabled(host, server)).toBe(true);
   expect(readdirSync(join(dataDir, "version-2"))).toEqual([NO_LOG]);
   expect(await handler.observe(context)).toMatchObject({ done: true });
+});
+
+test("every kind of its steps is allowed in that operation", () => {
+  const plan = planFinalize(migration({ cleanUpSource: true }));
+  expect(stepsOf(plan).filter(({ kind }) => !isAllowed(plan.operation, kind))).toEqual([]);
 });
