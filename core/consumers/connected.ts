@@ -4,7 +4,7 @@ import type { NamedSides } from "../journal/originals";
 import type { Host } from "../transports/contract";
 import { connectionsOf } from "../transports/sockets";
 import type { Ensemble } from "../zookeeper/ensemble";
-import { isLoopback, readOwnAddresses, resolveServers } from "../zookeeper/named-servers";
+import { isLoopback, readOwnAddresses, resolveServers, splitServer } from "../zookeeper/named-servers";
 
 /** The ensemble that a consumer leaves, and the one that it joins. */
 export type Sides = Readonly<Record<"from" | "to", Pick<Ensemble, "addresses">>>;
@@ -26,11 +26,6 @@ export async function aliasesOn(
       const [address, port] = splitServer(one);
       return own.has(address) || isLoopback(address) ? [one, `${LOOPBACK}:${port}`] : [one];
     });
-}
-
-export function splitServer(server: string): [host: string, port: string] {
-  const colon = server.lastIndexOf(":");
-  return [server.slice(0, colon), server.slice(colon + 1)];
 }
 
 /**

@@ -11,10 +11,13 @@ export async function resolveServers(
   host: Host,
   servers: readonly string[],
 ): Promise<ReadonlyMap<string, readonly string[]>> {
-  const known = await resolveNames(host, servers.map(nameOf));
+  const known = await resolveNames(
+    host,
+    servers.map((server) => splitServer(server)[0]),
+  );
   return new Map(
     servers.map((server) => {
-      const name = nameOf(server);
+      const [name] = splitServer(server);
       return [server, (known.get(name) ?? [name]).map((ip) => `${ip}${server.slice(name.length)}`)];
     }),
   );
@@ -72,7 +75,8 @@ for name in "$@"; do
   echo "$found" | awk -v name="$name" 'NF {print $1, name}' | sort -u
 done`;
 
-/** The host of `host:port`. */
-function nameOf(server: string): string {
-  return server.slice(0, server.lastIndexOf(":"));
+/** The two parts of `host:port`. */
+export function splitServer(server: string): [host: string, port: string] {
+  const colon = server.lastIndexOf(":");
+  return [server.slice(0, colon), server.slice(colon + 1)];
 }

@@ -13,7 +13,8 @@ import type { ActiveSide } from "../../engine/operation";
 import type { Endpoint, Host } from "../../transports/contract";
 import { listenersOn, listeningUids } from "../../transports/sockets";
 import { FIREWALL } from "../../zookeeper/live/firewall";
-import { aliasesOn, LOOPBACK, splitServer } from "../connected";
+import { splitServer } from "../../zookeeper/named-servers";
+import { aliasesOn, LOOPBACK } from "../connected";
 
 /** The rules for one consumer and one ensemble. */
 export interface Block {

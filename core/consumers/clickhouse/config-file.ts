@@ -12,8 +12,9 @@ import { findYamlEnsemble, listYamlEnsembles } from "../../editors/yaml/find-ens
 import { setYamlNodes } from "../../editors/yaml/set-zookeeper-nodes";
 import type { NamedSides } from "../../journal/originals";
 import type { Host } from "../../transports/contract";
+import { splitServer } from "../../zookeeper/named-servers";
 import type { ConfigFile } from "../config-files";
-import { sidesOn, splitServer, type Sides } from "../connected";
+import { sidesOn, type Sides } from "../connected";
 
 export interface Node {
   readonly host: string;

@@ -4,6 +4,7 @@ import type { Host } from "../../transports/contract";
 import type { RuntimeContext } from "../../zookeeper/runtime";
 import { accepts } from "../../transports/sockets";
 import { isFree } from "../../zookeeper/service/stop-server";
+import { splitServer } from "../../zookeeper/named-servers";
 
 export interface MetaPort {
   /** Name of its host. */
@@ -42,7 +43,7 @@ async function answersTo(
   host: Host,
   { port, names }: { readonly port: number; readonly names: readonly string[] },
 ): Promise<boolean> {
-  const addresses = names.map((name) => name.slice(0, name.lastIndexOf(":")));
+  const addresses = names.map((name) => splitServer(name)[0]);
   return (await Promise.all(addresses.map((address) => accepts({ host, port, address }, 3000)))).includes(
     true,
   );
