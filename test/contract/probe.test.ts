@@ -40,11 +40,13 @@ beforeAll(async () => {
 afterAll(() => ensemble?.remove());
 
 test("servers that give out the same session ids pass", async () => {
-  const ids = new Set<bigint>();
-  for (const server of servers) ids.add(await probeSessionId(server));
-  expect(ids.size).toBe(1);
-
   await probeWrite(servers);
+
+  // Without the lowest 16 bits, which count sessions. A server that applies the end of a session late also closes its
+  // own new session with that id. The probe then opens another, and this server's count is ahead.
+  const firstIds = new Set<bigint>();
+  for (const server of servers) firstIds.add((await probeSessionId(server)) >> 16n);
+  expect(firstIds.size).toBe(1);
 });
 
 test("a server of another ensemble is found out", async () => {
