@@ -21,9 +21,9 @@ export interface StandbyOptions {
 }
 
 export async function standByForStack({ stack }: StandbyOptions): Promise<void> {
-  const desired = readArgs(migrationSchema, migrationIn(exportStack(stack)));
+  const args = readArgs(migrationSchema, migrationIn(exportStack(stack)));
   const say = (line: string) => console.log(`${timeOfDay()}  ${line}`);
-  await standBy(desired, { ...callerOf(undefined), say, show: say });
+  await standBy(args, { ...callerOf(undefined), say, show: say });
 }
 
 function exportStack(stack: string | undefined): string {

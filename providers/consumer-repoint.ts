@@ -42,7 +42,7 @@ export class ConsumerRepoint extends OwnResource {
   constructor(name: string, args: ConsumerRepointArgs, options?: pulumi.CustomResourceOptions) {
     const outputs = ["plan", "report", "rollbackPlan", "timeline", "writePauseSeconds"];
     const resource = { name, type: "ConsumerRepoint", parent: options?.parent, outputs };
-    const desired = {
+    const inputs = {
       consumer: args.consumer,
       migration: args.migration.args as DeepInput<Migration>,
       verify: args.verify,
@@ -50,7 +50,7 @@ export class ConsumerRepoint extends OwnResource {
     super(
       thinProvider("repoint"),
       name,
-      propertiesOf<Repoint>(repointSchema, desired, resource),
+      propertiesOf<Repoint>(repointSchema, inputs, resource),
       pulumi.mergeOptions({ dependsOn: [args.migration] }, options),
       moduleOf(resource.type),
       resource.type,

@@ -65,7 +65,7 @@ export class ZkDataMigration extends OwnResource {
 
   constructor(name: string, args: ZkDataMigrationArgs, options?: pulumi.CustomResourceOptions) {
     const ensembles = [args.source, args.target].filter((one) => one instanceof ZooKeeperEnsemble);
-    const desired = {
+    const inputs = {
       ...args,
       source: args.source instanceof ZooKeeperEnsemble ? args.source.args : args.source,
       target: args.target.args as DeepInput<Ensemble>,
@@ -76,11 +76,11 @@ export class ZkDataMigration extends OwnResource {
     super(
       thinProvider("migration"),
       name,
-      propertiesOf(migrationSchema, desired, resource),
+      propertiesOf(migrationSchema, inputs, resource),
       pulumi.mergeOptions({ dependsOn: ensembles }, options),
       moduleOf(resource.type),
       resource.type,
     );
-    this.args = desired;
+    this.args = inputs;
   }
 }

@@ -36,11 +36,11 @@ export class ZooKeeperMonitoring extends OwnResource {
     const outputs = ["plan", "changed"];
     const resource = { name, type: "ZooKeeperMonitoring", parent: options?.parent, outputs };
     const { migration, ...choices } = args;
-    const desired = { ...choices, migration: migration.args as DeepInput<Migration> };
+    const inputs = { ...choices, migration: migration.args as DeepInput<Migration> };
     super(
       thinProvider("monitoring"),
       name,
-      propertiesOf(monitoringSchema, desired as Arguments<Watched>, resource),
+      propertiesOf(monitoringSchema, inputs as Arguments<Watched>, resource),
       pulumi.mergeOptions({ dependsOn: [migration] }, options),
       moduleOf(resource.type),
       resource.type,

@@ -29,8 +29,8 @@ export function isNewInput(): boolean {
 export function readArguments<T extends z.ZodType>(
   schema: T,
   value: unknown,
-): { readonly desired: z.output<T> } | { readonly problems: Problem[] } {
+): { readonly args: z.output<T> } | { readonly problems: Problem[] } {
   const result = schema.safeParse(value);
-  if (result.success) return { desired: result.data };
+  if (result.success) return { args: result.data };
   return { problems: result.error.issues.flatMap((issue) => checkIssue(schema, value, issue)) };
 }

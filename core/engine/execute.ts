@@ -25,7 +25,7 @@ export class StepFailed extends MigrationError {
     cause: MigrationError,
   ) {
     const { code, message, problems } = cause;
-    super(code, `${failed.host}: ${failed.says}: ${message}`, { cause, problems, step: failed.id });
+    super(code, `${failed.host}: ${failed.description}: ${message}`, { cause, problems, step: failed.id });
   }
 }
 
@@ -109,7 +109,7 @@ async function whereToResume<Runtime>(
   const broken = checked.find(isNotDone);
   if (broken) {
     const { step, observation } = broken;
-    const because = `${step.host}: "${step.says}" is no longer in effect: ${observation.found}`;
+    const because = `${step.host}: "${step.description}" is no longer in effect: ${observation.found}`;
     const unreachable = checked.filter((one) => one.observation.outOfReach);
     if (unreachable.length > 0) throw cannotStartOver(because, unreachable);
     await passGuards(earlier, execution);

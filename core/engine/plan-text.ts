@@ -18,7 +18,7 @@ export function describeSteps(plan: Plan, noReturn = NO_RETURN): string[] {
   return rows.flatMap((row, index) => {
     const number = String(index + 1).padStart(digits, "0");
     const undo = row.undo ? `   undo: ${row.undo}` : "";
-    const line = `${number} ${row.hosts.padEnd(hostWidth)}  ${row.says}${undo}`;
+    const line = `${number} ${row.hosts.padEnd(hostWidth)}  ${row.description}${undo}`;
     return index === last ? [noReturn, line] : [line];
   });
 }
@@ -27,7 +27,10 @@ export function describeSteps(plan: Plan, noReturn = NO_RETURN): string[] {
 export function describeUndo({ plan, begunSteps }: Pick<Run, "plan" | "begunSteps">): string[] {
   const stages = plan.stages.map(({ phase, steps }): Stage => {
     const undone = steps.filter((step) => step.undo !== undefined && begunSteps.includes(step));
-    return { phase, steps: undone.map((step) => ({ ...step, says: step.undo ?? "", undo: undefined })) };
+    return {
+      phase,
+      steps: undone.map((step) => ({ ...step, description: step.undo ?? "", undo: undefined })),
+    };
   });
   const { title, operation } = plan;
   stages.reverse();
@@ -45,7 +48,7 @@ const NO_RETURN = "-- from here on, rolling back means copying the data back --"
 export interface PlanRow {
   readonly phase: Phase;
   readonly hosts: string;
-  readonly says: string;
+  readonly description: string;
   readonly undo?: string;
   readonly pointOfNoReturn: boolean;
 }
@@ -57,20 +60,20 @@ export function rowsOfPlan(plan: Pick<Plan, "stages">): PlanRow[] {
 function rowsOf(stage: Stage): PlanRow[] {
   const rows = new Map<string, { hosts: string[]; undo?: string; pointOfNoReturn: boolean }>();
   for (const step of stage.steps) {
-    const row = rows.get(step.says);
+    const row = rows.get(step.description);
     if (row) row.hosts.push(step.host);
     else {
-      rows.set(step.says, {
+      rows.set(step.description, {
         hosts: [step.host],
         undo: step.undo,
         pointOfNoReturn: step.pointOfNoReturn === true,
       });
     }
   }
-  return [...rows].map(([says, row]) => ({
+  return [...rows].map(([description, row]) => ({
     ...row,
     phase: stage.phase,
-    says,
+    description,
     hosts: row.hosts.join(", "),
   }));
 }

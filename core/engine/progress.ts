@@ -16,7 +16,7 @@ export interface Progress {
   say(line: string): void;
   /** What is being done right now. The next line replaces it. @default say */
   show?(line: string): void;
-  /** The steps of another phase begin. @default says nothing */
+  /** The steps of another phase begin. @default description nothing */
   begin?(phase: Phase): void;
   /** Called after the step's line is shown. A step that is done is not yet in the journal. @default nothing */
   step?(event: StepEvent): void;
@@ -29,6 +29,6 @@ export function show(progress: Progress, line: string): void {
 export function emit(progress: Progress, event: StepEvent): void {
   const { step, state, seconds } = event;
   const took = state === "already done" ? state : `${seconds.toFixed(1)} s`;
-  show(progress, `${step.host}  ${state === "undone" ? step.undo : step.says}  ${took}`);
+  show(progress, `${step.host}  ${state === "undone" ? step.undo : step.description}  ${took}`);
   progress.step?.(event);
 }

@@ -57,11 +57,11 @@ export interface Step {
   /** Names of what it is about, and facts that were found when planning. Never a command, a folder or a secret. */
   readonly params: JsonObject;
   /** For the reviewer, without the host: `stop (follower)`. */
-  readonly says: string;
-  /** Its few words in the preview's summary, if it edits a file, restarts a server or proves something. @default says */
+  readonly description: string;
+  /** Its few words in the preview's summary, if it edits a file, restarts a server or proves something. @default description */
   readonly brief?: string;
   /** What it proves when it is done, for the report: `the business's own check`. Absent when it proves nothing. */
-  readonly proves?: string;
+  readonly verifies?: string;
   /** What is done to undo it. Absent when there is nothing to undo. */
   readonly undo?: string;
   /** Its effect must last until the plan ends. A run that is resumed checks it again. */
@@ -86,7 +86,7 @@ export interface Step {
 }
 
 /** What follows from a step's kind, its params and the arguments. A journal does not have it. */
-export type Texts = Pick<Step, "role" | "says" | "undo" | "brief" | "proves">;
+export type Texts = Pick<Step, "role" | "description" | "undo" | "brief" | "verifies">;
 
 export interface Stage {
   readonly phase: Phase;

@@ -22,8 +22,14 @@ export interface StoredPlan extends Omit<Plan, "stages"> {
 export type Describe = (step: StoredStep, operation: Operation) => Texts | undefined;
 
 export function toStored(plan: Plan): StoredPlan {
-  const store = ({ role: _role, says: _says, brief: _brief, proves: _proves, undo, ...step }: Step) =>
-    undo === undefined ? step : { ...step, hasUndo: true as const };
+  const store = ({
+    role: _role,
+    description: _description,
+    brief: _brief,
+    verifies: _verifies,
+    undo,
+    ...step
+  }: Step) => (undo === undefined ? step : { ...step, hasUndo: true as const });
   return { ...plan, stages: plan.stages.map(({ phase, steps }) => ({ phase, steps: steps.map(store) })) };
 }
 
@@ -36,7 +42,7 @@ export function printable(text: string): string {
 export function fromStored(plan: StoredPlan, describe?: Describe): Plan {
   const read = ({ hasUndo, ...step }: StoredStep): Step => {
     const named = printable(`${step.id} [${step.kind}]`);
-    const { undo = `undo ${named}`, ...texts } = describe?.(step, plan.operation) ?? { says: named };
+    const { undo = `undo ${named}`, ...texts } = describe?.(step, plan.operation) ?? { description: named };
     return { ...step, ...texts, ...(hasUndo && { undo }) };
   };
   return {

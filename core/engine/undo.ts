@@ -124,7 +124,7 @@ const WITHOUT_IT =
 /** Some steps could not be undone. All others were. */
 export class UndoFailed extends MigrationError {
   constructor(readonly failures: readonly Failure[]) {
-    const each = failures.map(({ step, error }) => `${step.undo ?? step.says}: ${error.message}`);
+    const each = failures.map(({ step, error }) => `${step.undo ?? step.description}: ${error.message}`);
     const isLost = failures.some(({ error }) => error instanceof HostUnreachable);
     super("undo-failed", [...each, ...(isLost ? [WITHOUT_IT] : [])].join("\n"));
   }

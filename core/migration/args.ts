@@ -164,13 +164,13 @@ export function isManaged(ensemble: EitherEnsemble): ensemble is EnsembleArgs {
  * The name of a migration on the hosts. It is made from the two ensembles alone. So another checkout, another backend,
  * or a stack whose state was lost finds the same journal and the same lock.
  */
-export function migrationId(desired: Pick<MigrationArgs, "source" | "target">): string {
-  const both = `${connectStringOf(desired.source)} ${connectStringOf(desired.target)}`;
+export function migrationId(args: Pick<MigrationArgs, "source" | "target">): string {
+  const both = `${connectStringOf(args.source)} ${connectStringOf(args.target)}`;
   return `migration-${createHash("sha256").update(both).digest("hex").slice(0, 12)}`;
 }
 
-export function ensembleId(desired: EnsembleArgs): string {
-  return `ensemble-${createHash("sha256").update(connectStringOf(desired)).digest("hex").slice(0, 12)}`;
+export function ensembleId(args: EnsembleArgs): string {
+  return `ensemble-${createHash("sha256").update(connectStringOf(args)).digest("hex").slice(0, 12)}`;
 }
 
 /** The arguments as steps see them. */
@@ -200,9 +200,9 @@ export function argumentsOf(args: MigrationArgs): Arguments {
 }
 
 /** The hosts of both sides and of every consumer. */
-export function hostMapsOf(desired: MigrationArgs): Hosts[] {
-  const ofConsumers = desired.consumers.map((one) => declaredBy(one).hosts);
-  return [desired.source.hosts, desired.target.hosts, ...ofConsumers];
+export function hostMapsOf(args: MigrationArgs): Hosts[] {
+  const ofConsumers = args.consumers.map((one) => declaredBy(one).hosts);
+  return [args.source.hosts, args.target.hosts, ...ofConsumers];
 }
 
 /** All hosts of a migration by name. Checks about two different hosts with the same name. */

@@ -22,7 +22,7 @@ import type { Ensemble } from "../zookeeper/ensemble";
 /** Looks at every consumer before it goes to that side, all at the same time. */
 export function observeConsumers(context: Context, to: ActiveSide): Promise<ConsumerState[]> {
   return Promise.all(
-    context.desired.consumers.map((one) => observeConsumer(context, one, { kind: "move", to })),
+    context.args.consumers.map((one) => observeConsumer(context, one, { kind: "move", to })),
   );
 }
 
@@ -89,11 +89,11 @@ export async function mayHaveWritten(context: Context, consumer: Consumer, to: A
 }
 
 function contextOf(
-  { runtime, desired, history }: Context,
+  { runtime, args, history }: Context,
   consumer: Consumer,
   { kind: operation, to: side }: Pick<Move | Repointing, "kind" | "to">,
 ): ConsumerContext<Consumer> {
-  const { from, to } = ensemblesOf(desired, side);
+  const { from, to } = ensemblesOf(args, side);
   return {
     runtime,
     consumer,

@@ -5,11 +5,11 @@ import type { MigrationArgs } from "./args";
 
 export interface Context {
   readonly runtime: RuntimeContext;
-  readonly desired: MigrationArgs;
+  readonly args: MigrationArgs;
   readonly history: History;
 }
 
 /** Names of the consumers that did not follow the last move, in either direction. */
-export function stillFenced({ desired, history }: Pick<Context, "desired" | "history">): ReadonlySet<string> {
-  return new Set(desired.consumers.map(({ name }) => name).filter(history.awaitsRepointing));
+export function stillFenced({ args, history }: Pick<Context, "args" | "history">): ReadonlySet<string> {
+  return new Set(args.consumers.map(({ name }) => name).filter(history.awaitsRepointing));
 }

@@ -54,11 +54,11 @@ export interface Moved {
 }
 
 /** Brings the data to `to`. The consumers stay fenced until their own resources repoint and release them. */
-export async function moveData(desired: MigrationArgs, to: ActiveSide, caller: Caller): Promise<Moved> {
-  return withMigrationSession(desired, caller, async (session) => {
-    await refuseAnother(session.runtime, desired, readHistory(await session.runs()));
+export async function moveData(args: MigrationArgs, to: ActiveSide, caller: Caller): Promise<Moved> {
+  return withMigrationSession(args, caller, async (session) => {
+    await refuseAnother(session.runtime, args, readHistory(await session.runs()));
     await session.own("migration");
-    return activate(session, { ...desired, active: to });
+    return activate(session, { ...args, active: to });
   });
 }
 
@@ -66,10 +66,10 @@ export async function moveData(desired: MigrationArgs, to: ActiveSide, caller: C
  * The rollback of `pulumi destroy`: brings the data to the source, and releases every consumer there.
  * @returns false if another resource has taken over the migration, for example after a rename. Then nothing is touched.
  */
-export async function rollBack(desired: MigrationArgs, caller: Caller): Promise<boolean> {
-  return withMigrationSession({ ...desired, active: "source" }, caller, async (session) => {
+export async function rollBack(args: MigrationArgs, caller: Caller): Promise<boolean> {
+  return withMigrationSession({ ...args, active: "source" }, caller, async (session) => {
     const owner = await session.otherOwner("migration");
-    if (owner === undefined) await returnToSource(session, desired);
+    if (owner === undefined) await returnToSource(session, args);
     else caller.say(formatTakenOver("migration", owner));
     return owner === undefined;
   });
@@ -80,8 +80,8 @@ export async function rollBack(desired: MigrationArgs, caller: Caller): Promise<
  * consumers roll back to the source at once, including what was written on the target.
  * @throws `rolled-back` once they are there, or the repointing's own error if the user chose to stop
  */
-export async function repointOrRollBack(desired: RepointArgs, caller: Caller): Promise<Repointed> {
-  const wanted = wantedOf(desired);
+export async function repointOrRollBack(args: RepointArgs, caller: Caller): Promise<Repointed> {
+  const wanted = wantedOf(args);
   const { migration } = wanted;
   return withMigrationSession(migration, caller, async (session) => {
     try {
@@ -102,81 +102,81 @@ export async function repointOrRollBack(desired: RepointArgs, caller: Caller): P
   });
 }
 
-async function returnToSource(session: Session, desired: MigrationArgs): Promise<void> {
-  await activate(session, { ...desired, active: "source", finalized: false });
+async function returnToSource(session: Session, args: MigrationArgs): Promise<void> {
+  await activate(session, { ...args, active: "source", finalized: false });
   const history = readHistory(await session.runs());
-  for (const consumer of desired.consumers) {
+  for (const consumer of args.consumers) {
     if (!history.awaitsRelease(consumer.name)) continue;
-    await repointConsumer(session, { consumer, migration: desired, to: "source" });
+    await repointConsumer(session, { consumer, migration: args, to: "source" });
   }
 }
 
-/** Carries out everything that {@link next} decides for `desired`. */
-async function activate(session: Session, desired: MigrationArgs): Promise<Moved> {
-  const acts = next(readHistory(await session.runs()), goalOf(desired));
+/** Carries out everything that {@link next} decides for `args`. */
+async function activate(session: Session, args: MigrationArgs): Promise<Moved> {
+  const acts = next(readHistory(await session.runs()), goalOf(args));
   let last: Run | undefined;
   try {
-    for (const act of acts) last = await carryOut(session, desired, act);
+    for (const act of acts) last = await carryOut(session, args, act);
   } catch (error) {
     if (!(error instanceof CannotUndo)) throw error;
     // The journal now says that the move is past its point of no return. So it is finished, and rolled back by a copy.
     session.progress.say(error.message);
-    return activate(session, desired);
+    return activate(session, args);
   }
   const timeline = last && last.plan.operation.kind === "move" ? timelineOf(last) : [];
   if (timeline.length > 0) show(session.progress, formatTimeline(timeline));
   // Somebody may be waiting for the next step. So we read the whole journal only if nothing was moved.
-  return { active: desired.active, timeline, history: readHistory(last ? [last] : await session.runs()) };
+  return { active: args.active, timeline, history: readHistory(last ? [last] : await session.runs()) };
 }
 
 /** @returns the run that was carried out, or undefined if one was undone */
-async function carryOut(session: Session, desired: MigrationArgs, act: Action): Promise<Run | undefined> {
+async function carryOut(session: Session, args: MigrationArgs, act: Action): Promise<Run | undefined> {
   switch (act.kind) {
     case "resume":
       // Before the guard, which would take the refusal for a step that has failed.
-      checkResume(act.run, desired);
-      if (isStandby(act.run)) await refuseNewClients({ runtime: session.runtime, desired });
-      return guard(session, guardedBy(desired, act.run.plan.operation.to), () => session.resume(act.run));
+      checkResume(act.run, args);
+      if (isStandby(act.run)) await refuseNewClients({ runtime: session.runtime, args });
+      return guard(session, guardedBy(args, act.run.plan.operation.to), () => session.resume(act.run));
     case "undo":
     case "tidy":
       // `next` has refused a run of 0.2, unless only folders are left of it. The next move backs them up.
-      if (act.run.format === FORMAT) await undoPending(session, desired, act.run);
+      if (act.run.format === FORMAT) await undoPending(session, args, act.run);
       return undefined;
     case "move":
-      return move(session, desired, act.to);
+      return move(session, args, act.to);
     case "finalize":
-      return finalize(session, desired);
+      return finalize(session, args);
   }
 }
 
-async function finalize(session: Session, desired: MigrationArgs): Promise<Run> {
+async function finalize(session: Session, args: MigrationArgs): Promise<Run> {
   const history = readHistory(await session.runs());
-  const problems = await checkFinalize({ runtime: session.runtime, desired, history });
+  const problems = await checkFinalize({ runtime: session.runtime, args, history });
   if (problems.length > 0) throw new Refusal(problems);
-  return session.run(planFinalize(desired, history));
+  return session.run(planFinalize(args, history));
 }
 
-async function move(session: Session, desired: MigrationArgs, to: ActiveSide): Promise<Run | undefined> {
+async function move(session: Session, args: MigrationArgs, to: ActiveSide): Promise<Run | undefined> {
   const { runtime, progress } = session;
   const history = readHistory(await session.runs());
-  const how = await howToMove(history, to, () => isUnused({ runtime, desired, history }));
+  const how = await howToMove(history, to, () => isUnused({ runtime, args, history }));
   if (how.kind === "undo") {
     progress.say("nobody has used the target yet: the source continues with its own, unchanged files");
     for (const run of history.halfRepointed) await session.undoRun(run);
-    await undoHarmless(session, how.run, hostsOfSide(desired, "target"));
+    await undoHarmless(session, how.run, hostsOfSide(args, "target"));
     return undefined;
   }
-  const context = await finishLastMove(session, { runtime, desired, history }, to);
+  const context = await finishLastMove(session, { runtime, args, history }, to);
   const begin = (planned: Plan) =>
-    guard(session, guardedBy(desired, to), () => session.run(withChoices(planned, desired)));
+    guard(session, guardedBy(args, to), () => session.run(withChoices(planned, args)));
   if (to === "target") return begin(await planThere(context));
   const { plan, route } = await planRollback(context);
   try {
     return await begin(plan);
   } catch (error) {
-    if (!mayFallBack(desired, route) || !onlyFollowingFailed(error)) throw error;
+    if (!mayFallBack(args, route) || !onlyFollowingFailed(error)) throw error;
     progress.say("the new ensemble cannot follow the old one live: moving by snapshot instead");
-    const again = await planRollback({ runtime, desired, history: readHistory(await session.runs()) }, false);
+    const again = await planRollback({ runtime, args, history: readHistory(await session.runs()) }, false);
     return begin(again.plan);
   }
 }
@@ -187,12 +187,12 @@ async function move(session: Session, desired: MigrationArgs, to: ActiveSide): P
  * @returns the context afterwards
  */
 async function finishLastMove(session: Session, context: Context, to: ActiveSide): Promise<Context> {
-  const { desired, history } = context;
+  const { args, history } = context;
   // The other side of a whole ensemble's move does not serve.
-  if (movesAll(askedRoute(desired, to))) return context;
-  const migration = { ...desired, active: history.active };
+  if (movesAll(askedRoute(args, to))) return context;
+  const migration = { ...args, active: history.active };
   let repointed = false;
-  for (const consumer of desired.consumers) {
+  for (const consumer of args.consumers) {
     if (!history.awaitsRepointing(consumer.name) || !(await mayHaveWritten(context, consumer, to))) continue;
     session.progress.say(
       `${consumer.name} was started on the ${to} after the last move: that move is finished first, so that nothing it wrote is lost`,
@@ -204,35 +204,35 @@ async function finishLastMove(session: Session, context: Context, to: ActiveSide
 }
 
 async function planThere(context: Context): Promise<Plan> {
-  const { desired } = context;
+  const { args } = context;
   const facts = await observeForward(context);
   const { route } = await chooseForward(context, facts);
-  return { ...planForward(desired, facts, route), found: foundOf(desired, facts, route) };
+  return { ...planForward(args, facts, route), found: foundOf(args, facts, route) };
 }
 
-export function guardedBy(desired: MigrationArgs, to: ActiveSide): Guarded {
+export function guardedBy(args: MigrationArgs, to: ActiveSide): Guarded {
   return {
     to,
-    destinationHosts: hostsOfSide(desired, to),
-    consumers: desired.consumers.map(({ name }) => name),
+    destinationHosts: hostsOfSide(args, to),
+    consumers: args.consumers.map(({ name }) => name),
   };
 }
 
-function hostsOfSide(desired: MigrationArgs, side: ActiveSide): ReadonlySet<string> {
-  return new Set(namesOf(desired[side].hosts));
+function hostsOfSide(args: MigrationArgs, side: ActiveSide): ReadonlySet<string> {
+  return new Set(namesOf(args[side].hosts));
 }
 
 /**
  * Undoes a move in the other direction, or one that the user no longer wants as planned. The next one is planned
  * again.
  */
-async function undoPending(session: Session, desired: MigrationArgs, run: RunOf<Move>): Promise<void> {
+async function undoPending(session: Session, args: MigrationArgs, run: RunOf<Move>): Promise<void> {
   const { to } = run.plan.operation;
   try {
-    await undoHarmless(session, run, hostsOfSide(desired, to));
+    await undoHarmless(session, run, hostsOfSide(args, to));
   } catch (error) {
     // A rollback that is planned again does not need a target that serves. It uses the files that are left there.
-    const isAnother = to === "source" && desired.active === "source";
+    const isAnother = to === "source" && args.active === "source";
     if (!isAnother || !(error instanceof UndoFailed) || (await targetServes(session.runtime))) throw error;
     session.progress.say(
       `${error.text}; the target cannot serve any more, the rollback is planned from what is left`,

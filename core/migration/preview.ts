@@ -40,13 +40,13 @@ export type Preview =
   | { readonly isSettled: true; readonly takesOver?: string };
 
 /** @throws Refusal if the migration is refused before anything is planned */
-export async function previewMigration(desired: MigrationArgs, caller: Caller): Promise<Preview> {
-  return withMigrationRuntime(desired, async (runtime) => {
-    const { history, acts, owner } = await decide(runtime, desired, caller);
-    await refuseAnother(runtime, desired, history);
-    const context = { runtime, desired, history };
+export async function previewMigration(args: MigrationArgs, caller: Caller): Promise<Preview> {
+  return withMigrationRuntime(args, async (runtime) => {
+    const { history, acts, owner } = await decide(runtime, args, caller);
+    await refuseAnother(runtime, args, history);
+    const context = { runtime, args, history };
     const problems = [
-      ...(desired.active === "target" ? await checkSourceStopped(context) : []),
+      ...(args.active === "target" ? await checkSourceStopped(context) : []),
       ...(acts.some(({ kind }) => kind === "finalize") ? await checkFinalize(context) : []),
     ];
     if (problems.length > 0) return { problems };
@@ -56,18 +56,18 @@ export async function previewMigration(desired: MigrationArgs, caller: Caller): 
       case "tidy":
         return { isSettled: true, takesOver: owner && formatTakesOver(owner) };
       case "resume":
-        checkResume(first.run, desired);
+        checkResume(first.run, args);
         if (isStandby(first.run)) await refuseNewClients(context);
         return shown([["Goes on", `with the ${formatRun(first.run)}`]], describeSteps(first.run.plan));
       case "undo":
-        return undoRun(first.run, desired, formatThen(then, desired));
+        return undoRun(first.run, args, formatThen(then, args));
       case "finalize": {
         const { closes, steps } = reviewFinalize(context);
         return shown([["Closes", closes]], steps);
       }
       case "move": {
         const how = await howToMove(history, first.to, () => isUnused(context));
-        if (how.kind === "undo") return undoRun(how.run, desired, "nothing: nobody has used the target yet");
+        if (how.kind === "undo") return undoRun(how.run, args, "nothing: nobody has used the target yet");
         return first.to === "target" ? previewForward(context, caller) : previewRollback(context, caller);
       }
     }
@@ -75,37 +75,37 @@ export async function previewMigration(desired: MigrationArgs, caller: Caller): 
 }
 
 async function previewForward(context: Context, progress: Progress): Promise<Preview> {
-  const { runtime, desired } = context;
-  await tryHosts(runtime, desired);
+  const { runtime, args } = context;
+  await tryHosts(runtime, args);
   const facts = await observeForward(context);
   const { route, instead } = await chooseForward(context, facts);
   const { consumers } = facts;
-  const problems = checkForward(desired, facts, route);
+  const problems = checkForward(args, facts, route);
   if (problems.length > 0) {
-    await writePlanPage({ desired, route, problems, consumers }, progress);
+    await writePlanPage({ args, route, problems, consumers }, progress);
     return { problems };
   }
-  const plan = planForward(desired, facts, route);
-  const { review, brief } = await reviewForward({ runtime, desired, route, instead }, facts, plan);
-  const chosen = isChosen(desired) ? route.strategy : undefined;
+  const plan = planForward(args, facts, route);
+  const { review, brief } = await reviewForward({ runtime, args, route, instead }, facts, plan);
+  const chosen = isChosen(args) ? route.strategy : undefined;
   return {
     plan: review,
     chosen,
-    ...(await writePlanPage({ desired, route, plan, review, brief, consumers }, progress)),
+    ...(await writePlanPage({ args, route, plan, review, brief, consumers }, progress)),
   };
 }
 
 async function previewRollback(context: Context, progress: Progress): Promise<Preview> {
-  const { desired } = context;
+  const { args } = context;
   const { plan, route, consumers } = await planRollback(context);
   return {
     plan: { moves: plan.title, steps: describeSteps(plan) },
-    ...(await writePlanPage({ desired, route, plan, consumers }, progress)),
+    ...(await writePlanPage({ args, route, plan, consumers }, progress)),
   };
 }
 
-function undoRun(read: Run, desired: MigrationArgs, then: string): Preview {
-  const { run } = checkUndo(read, desired);
+function undoRun(read: Run, args: MigrationArgs, then: string): Preview {
+  const { run } = checkUndo(read, args);
   const summary = [["Undoes", `the ${formatRun(run)}`] as const, ["Then", then] as const];
   return shown(summary, describeUndo(run));
 }
@@ -125,20 +125,20 @@ function formatThen(then: Action | undefined, { active }: MigrationArgs): string
 }
 
 /** Whether `up` has nothing to do for that migration. */
-export async function isAsWanted(desired: MigrationArgs, caller: Caller): Promise<boolean> {
-  return withMigrationRuntime(desired, async (runtime) => {
-    const { acts, owner } = await decide(runtime, desired, caller);
+export async function isAsWanted(args: MigrationArgs, caller: Caller): Promise<boolean> {
+  return withMigrationRuntime(args, async (runtime) => {
+    const { acts, owner } = await decide(runtime, args, caller);
     return isSettled(acts) && owner === undefined;
   });
 }
 
 /** The side that has the data, as the journal says. Pulumi's state may come from a backup. */
-export async function activeSideOf(desired: MigrationArgs): Promise<ActiveSide> {
-  return withMigrationRuntime(desired, async (runtime) => (await readMigration(runtime, desired)).active);
+export async function activeSideOf(args: MigrationArgs): Promise<ActiveSide> {
+  return withMigrationRuntime(args, async (runtime) => (await readMigration(runtime, args)).active);
 }
 
-async function decide(runtime: RuntimeContext, desired: MigrationArgs, caller: Caller) {
-  const entries = await readEntries(runtime, desired);
-  const history = historyOf(entries, desired);
-  return { history, acts: next(history, goalOf(desired)), owner: otherOwner(entries, "migration", caller) };
+async function decide(runtime: RuntimeContext, args: MigrationArgs, caller: Caller) {
+  const entries = await readEntries(runtime, args);
+  const history = historyOf(entries, args);
+  return { history, acts: next(history, goalOf(args)), owner: otherOwner(entries, "migration", caller) };
 }

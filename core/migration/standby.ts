@@ -40,34 +40,34 @@ const SAY_EVERY_MS = 60_000;
  * @throws MigrationError if the source cannot follow, or if another run has taken over
  */
 export async function standBy(asked: MigrationArgs, caller: Caller): Promise<void> {
-  const desired = { ...asked, active: "source", finalized: false } as const;
-  await withMigrationSession(desired, { ...caller, yields: true }, async (session) => {
+  const args = { ...asked, active: "source", finalized: false } as const;
+  await withMigrationSession(args, { ...caller, yields: true }, async (session) => {
     const history = readHistory(await session.runs());
     if (history.finalized) return caller.say("the migration is finalized: there is no rollback to prepare");
     if (history.active === "source") return caller.say("the data is on the source: nothing to prepare");
     if (history.standby) refuseOlder(history.standby);
     if (history.pendingMove) throw new Refusal([halfDone(history.pendingMove.plan.operation)]);
-    await prepare(session, desired, history);
+    await prepare(session, args, history);
     caller.say("ready: the source follows, and pulumi up or pulumi destroy can roll back at any time");
     await followUntilTaken(session);
   });
 }
 
-async function prepare(session: Session, desired: MigrationArgs, history: History): Promise<void> {
+async function prepare(session: Session, args: MigrationArgs, history: History): Promise<void> {
   const { runtime } = session;
   const { standby } = history;
-  const guarded = guardedBy(desired, "source");
-  if (standby && goalOf(desired).isStillWanted(standby)) {
+  const guarded = guardedBy(args, "source");
+  if (standby && goalOf(args).isStillWanted(standby)) {
     await guard(session, guarded, () => session.resume(standby, WAITS));
     return;
   }
   if (standby) await undoHarmless(session, standby, guarded.destinationHosts);
-  const how = await howToMove(history, "source", () => isUnused({ runtime, desired, history }));
+  const how = await howToMove(history, "source", () => isUnused({ runtime, args, history }));
   if (how.kind === "undo") throw new Refusal([UNUSED]);
-  const { plan, route } = await planRollback({ runtime, desired, history });
+  const { plan, route } = await planRollback({ runtime, args, history });
   if (route.strategy !== "live") throw new Refusal([CANNOT_FOLLOW]);
   const operation: Move = { ...moveTo("source"), standby: true };
-  await guard(session, guarded, () => session.run(withChoices({ ...plan, operation }, desired), WAITS));
+  await guard(session, guarded, () => session.run(withChoices({ ...plan, operation }, args), WAITS));
 }
 
 /** @throws MigrationError when another run takes over, or when the source cannot follow any longer */

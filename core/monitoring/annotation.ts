@@ -14,6 +14,6 @@ export interface AnnotationBody {
 }
 
 /** @param says one line for the reader, without secrets */
-export function annotationOf(moment: Moment, at: Date, says: string): AnnotationBody {
-  return { time: at.getTime(), tags: [OURS, moment], text: says };
+export function annotationOf(moment: Moment, at: Date, description: string): AnnotationBody {
+  return { time: at.getTime(), tags: [OURS, moment], text: description };
 }

@@ -116,8 +116,8 @@ export const DEFAULT_THRESHOLDS: Thresholds = {
 };
 
 /** Fills in the defaults. @throws {@link Refusal} for arguments with which a rule would not work. */
-export function completeMonitoring(desired: MonitoringArgs): Monitoring {
-  const problems = [...sideProblems(desired), ...contactProblems(desired.onCall)];
+export function completeMonitoring(args: MonitoringArgs): Monitoring {
+  const problems = [...sideProblems(args), ...contactProblems(args.onCall)];
   if (problems.length > 0) throw new Refusal(problems);
   return {
     runbook: "docs/runbook.md",
@@ -126,8 +126,8 @@ export function completeMonitoring(desired: MonitoringArgs): Monitoring {
     maxClientCnxns: 60,
     clientHosts: 1,
     bothServe: false,
-    ...defined(desired),
-    thresholds: { ...DEFAULT_THRESHOLDS, ...defined(desired.thresholds ?? {}) },
+    ...defined(args),
+    thresholds: { ...DEFAULT_THRESHOLDS, ...defined(args.thresholds ?? {}) },
   };
 }
 
@@ -145,8 +145,8 @@ export function sidesOf(
 }
 
 /** What the alerts cannot see with these arguments, as sentences for the preview and the report. */
-export function unwatched(desired: MonitoringArgs): string[] {
-  return sidesOf(desired).flatMap((side) => [
+export function unwatched(args: MonitoringArgs): string[] {
+  return sidesOf(args).flatMap((side) => [
     ...(side.metrics.kind === "none"
       ? [
           `${side.ensemble}: has no metrics, so no alert sees its clients and writes. Set metrics to { kind: "textfile" }, or look with srvr and cons.`,
@@ -158,8 +158,8 @@ export function unwatched(desired: MonitoringArgs): string[] {
   ]);
 }
 
-function sideProblems(desired: MonitoringArgs): Problem[] {
-  const sides = sidesOf(desired);
+function sideProblems(args: MonitoringArgs): Problem[] {
+  const sides = sidesOf(args);
   const problems: Problem[] = [];
   for (const side of sides) {
     const where = `monitoring.${side.side}`;
@@ -189,15 +189,15 @@ function sideProblems(desired: MonitoringArgs): Problem[] {
         fix: "Set nodeExporter to its port, or metrics to none.",
       });
   }
-  if (desired.old?.ensemble === desired.new.ensemble)
+  if (args.old?.ensemble === args.new.ensemble)
     problems.push({
       code: "monitoring-same-ensemble-name",
       where: "monitoring.old.ensemble",
-      found: `${desired.new.ensemble} on both sides`,
+      found: `${args.new.ensemble} on both sides`,
       expected: "two names",
       fix: "Give the ensembles different names. Otherwise their servers count as one quorum.",
     });
-  if (desired.old?.role === "serving" && desired.new.role === "serving" && !desired.bothServe)
+  if (args.old?.role === "serving" && args.new.role === "serving" && !args.bothServe)
     problems.push({
       code: "monitoring-both-serving",
       where: "monitoring",

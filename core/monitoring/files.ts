@@ -26,8 +26,8 @@ export interface MonitoringFile {
 export const RULES = "rules/zookeeper.yml";
 
 /** @throws {@link Refusal} for arguments with which a rule would not work. */
-export function monitoringFiles(desired: MonitoringArgs): MonitoringFile[] {
-  const monitoring = completeMonitoring(desired);
+export function monitoringFiles(args: MonitoringArgs): MonitoringFile[] {
+  const monitoring = completeMonitoring(args);
   const jobs = scrapeJobs(monitoring);
   return [
     yamlFile("prometheus.yml", {

@@ -24,7 +24,7 @@ export type StepState = "done" | "failed" | "undone" | "not finished" | "not beg
 export interface ReportedStep {
   readonly phase: Phase;
   readonly host: string;
-  readonly says: string;
+  readonly description: string;
   readonly state: StepState;
   /** What was found on the host after the step, or why it failed. */
   readonly found?: string;
@@ -34,7 +34,7 @@ export interface ReportedStep {
 export interface Verification {
   readonly host: string;
   readonly shows: string;
-  readonly says: string;
+  readonly description: string;
   readonly found: string;
   readonly at: string;
   /** What was compared, by name. */
@@ -132,7 +132,12 @@ function reportRun(run: Run): ReportedRun {
     outcome: outcomeOf(run),
     phases: [...timelineOf(run).map(({ phase, ...span }) => ({ ...span, name: phase })), ...undoOf(run)],
     steps: run.plan.stages.flatMap(({ phase, steps }) =>
-      steps.map((step) => ({ phase, host: step.host, says: step.says, ...lastOf(run, step.id) })),
+      steps.map((step) => ({
+        phase,
+        host: step.host,
+        description: step.description,
+        ...lastOf(run, step.id),
+      })),
     ),
     restarted: run.entries.flatMap((entry) => (entry.event === "rewound" ? [entry.because] : [])),
   };
@@ -167,12 +172,12 @@ function lastOf(run: Run, id: string): Pick<ReportedStep, "state" | "found" | "t
 function verificationsOf(run: Run): Verification[] {
   return stepsOf(run.plan).flatMap((step) => {
     const done = lastDone(run, step.id);
-    if (step.proves === undefined || !done || run.results.get(step.id) === undefined) return [];
+    if (step.verifies === undefined || !done || run.results.get(step.id) === undefined) return [];
     return [
       {
         host: step.host,
-        shows: step.proves,
-        says: step.says,
+        shows: step.verifies,
+        description: step.description,
         found: done.found,
         at: done.at,
         compared: formatResult(done.result ?? {}),

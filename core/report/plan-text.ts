@@ -7,10 +7,10 @@ export function planText(review: PlanReview): string {
   let number = 0;
   const chapters = review.chapters.map(({ title, rows }) => {
     const width = Math.max(...rows.map(({ hosts }) => hosts.length));
-    const lines = rows.map(({ hosts, says, undo, pointOfNoReturn }) => {
+    const lines = rows.map(({ hosts, description, undo, pointOfNoReturn }) => {
       const end = undo === undefined ? "" : `   undo: ${undo}`;
       const mark = pointOfNoReturn ? "!" : " ";
-      return `${String(++number).padStart(4)}${mark} ${hosts.padEnd(width)}  ${says}${end}`;
+      return `${String(++number).padStart(4)}${mark} ${hosts.padEnd(width)}  ${description}${end}`;
     });
     return section(title, lines);
   });

@@ -34,8 +34,8 @@ export function reviewMonitoring(args: MonitoringArguments): {
   readonly files: readonly MonitoringFile[];
   readonly unwatched: readonly string[];
 } {
-  const desired = desiredOf(args, args.migration.active);
-  return { files: monitoringFiles(desired), unwatched: unwatched(desired) };
+  const watched = argsOf(args, args.migration.active);
+  return { files: monitoringFiles(watched), unwatched: unwatched(watched) };
 }
 
 /** Writes the files for the active side, and makes the calling resource their owner, see {@link removeMonitoring}. */
@@ -79,7 +79,7 @@ async function putMonitoring(
   active: ActiveSide,
   progress: Progress,
 ): Promise<{ readonly changed: readonly string[] }> {
-  const files = monitoringFiles(desiredOf(args, active));
+  const files = monitoringFiles(argsOf(args, active));
   await writeHere(args, files);
   const { host: hosts, directory, config, promtool, reload } = args;
   const [name] = hosts ? namesOf(hosts) : [];
@@ -111,7 +111,7 @@ async function writeHere(
   }
 }
 
-function desiredOf(args: MonitoringArguments, active: ActiveSide): MonitoringArgs {
+function argsOf(args: MonitoringArguments, active: ActiveSide): MonitoringArgs {
   const { migration, source, target, host: _host, config: _config, promtool: _promtool, ...rest } = args;
   const { reload: _reload, files: _files, ...chosen } = rest;
   const roles = rolesOf(args, active);

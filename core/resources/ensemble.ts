@@ -34,24 +34,24 @@ export const ensemble: Lifecycle = {
   async check(olds, news) {
     const read = readForCheck(ensembleSchema, news);
     if ("answer" in read) return read.answer;
-    const { desired } = read;
+    const { args } = read;
     const before = Object.keys(olds).length > 0 ? readStored(ensembleSchema, argumentsOf(olds)) : undefined;
-    const old = before && "desired" in before ? before.desired : undefined;
-    const same = old !== undefined && isDeepStrictEqual(old, desired);
+    const old = before && "args" in before ? before.args : undefined;
+    const same = old !== undefined && isDeepStrictEqual(old, args);
     // After a removal that was killed, Pulumi's state is not up to date. The journal is.
-    if (same && !(await isUnsettled(desired, callerOf(urnOf(news), urnOf(olds)))))
+    if (same && !(await isUnsettled(args, callerOf(urnOf(news), urnOf(olds)))))
       return accepted(news, { plan: olds["plan"] });
     // If the first installation has failed, all arguments may still be corrected.
-    const fixed = old && olds["neverRan"] !== true ? checkFixed(old, desired) : [];
+    const fixed = old && olds["neverRan"] !== true ? checkFixed(old, args) : [];
     if (fixed.length > 0) return refused(news, fixed);
-    const review = await reviewEnsemble(desired);
+    const review = await reviewEnsemble(args);
     if (review.problems.length > 0) {
       // A rollback must be possible with a broken ensemble.
       return same ? accepted(news, { plan: olds["plan"] }) : refused(news, review.problems);
     }
     if (!review.plan) return accepted(news, { unsettled: same || undefined });
     const { plan, diffs } = review;
-    if (isReview(news)) callerOf(urnOf(news)).say(formatFacts(installFacts(desired, plan, diffs)));
+    if (isReview(news)) callerOf(urnOf(news)).say(formatFacts(installFacts(args, plan, diffs)));
     const parts = partsOf({ installs: plan.title, steps: describeSteps(plan), ...diffs });
     return accepted(news, { plan: parts, unsettled: same || undefined });
   },
@@ -64,10 +64,10 @@ export const ensemble: Lifecycle = {
   },
 
   async create(inputs) {
-    const desired = readArgs(ensembleSchema, inputs);
-    const id = ensembleId(desired);
+    const args = readArgs(ensembleSchema, inputs);
+    const id = ensembleId(args);
     try {
-      return { id, outs: await ensure(desired, inputs, callerOf(urnOf(inputs))) };
+      return { id, outs: await ensure(args, inputs, callerOf(urnOf(inputs))) };
     } catch (error) {
       // After a refusal nothing was changed, so the resource does not exist.
       throw error instanceof Refusal
@@ -77,11 +77,11 @@ export const ensemble: Lifecycle = {
   },
 
   async update(id, olds, news) {
-    const desired = readArgs(ensembleSchema, news);
+    const args = readArgs(ensembleSchema, news);
     const { neverRan } = olds;
     try {
-      if (neverRan === true) await removeFailed(olds, desired);
-      return { outs: await ensure(desired, news, callerOf(urnOf(news), urnOf(olds))) };
+      if (neverRan === true) await removeFailed(olds, args);
+      return { outs: await ensure(args, news, callerOf(urnOf(news), urnOf(olds))) };
     } catch (error) {
       throw error instanceof Refusal ? plainError(error) : initError(error, id, { ...news, neverRan });
     }
@@ -109,19 +109,19 @@ async function removeFailed(olds: Properties, wanted: EnsembleArgs): Promise<voi
   if (checkFixed(failed, wanted).length > 0) await removeEnsemble(failed, callerOf(urnOf(olds)));
 }
 
-async function ensure(desired: EnsembleArgs, inputs: Properties, caller: Caller): Promise<Properties> {
-  const timeline = await ensureEnsemble(desired, caller);
-  const ids = serverIds(desired);
+async function ensure(args: EnsembleArgs, inputs: Properties, caller: Caller): Promise<Properties> {
+  const timeline = await ensureEnsemble(args, caller);
+  const ids = serverIds(args);
   return outputs({
     ...inputs,
-    connectString: connectStringOf(desired),
+    connectString: connectStringOf(args),
     servers: Object.fromEntries(
-      namesOf(desired.hosts).map((name) => [
+      namesOf(args.hosts).map((name) => [
         name,
-        { id: ids.get(name), address: addressOf(desired.hosts, name), clientPort: desired.clientPort },
+        { id: ids.get(name), address: addressOf(args.hosts, name), clientPort: args.clientPort },
       ]),
     ),
-    rollbackPlan: `stop the servers, remove the release from ${desired.installDir}; the data ${desired.removeData ? "is removed too" : "stays"}`,
+    rollbackPlan: `stop the servers, remove the release from ${args.installDir}; the data ${args.removeData ? "is removed too" : "stays"}`,
     timeline,
     drift: [],
   });
@@ -130,12 +130,11 @@ async function ensure(desired: EnsembleArgs, inputs: Properties, caller: Caller)
 /** Checks about changes that are not possible on an installed ensemble. */
 function checkFixed(old: EnsembleArgs, wanted: EnsembleArgs): Problem[] {
   const problems: Problem[] = [];
-  const hosts = (desired: EnsembleArgs) =>
-    namesOf(desired.hosts)
-      .map((name) => `${name}=${addressOf(desired.hosts, name)}`)
+  const hosts = (args: EnsembleArgs) =>
+    namesOf(args.hosts)
+      .map((name) => `${name}=${addressOf(args.hosts, name)}`)
       .join(", ");
-  const ids = (desired: EnsembleArgs) =>
-    [...serverIds(desired)].map(([name, id]) => `${name}=${id}`).join(", ");
+  const ids = (args: EnsembleArgs) => [...serverIds(args)].map(([name, id]) => `${name}=${id}`).join(", ");
   const fix =
     "Create a second ZooKeeperEnsemble on the new hosts, move the data to it with a ZkDataMigration, then remove this one.";
   if (hosts(old) !== hosts(wanted)) {

@@ -72,7 +72,7 @@ export function urnOf(properties: Properties): string | undefined {
 /** @throws MigrationError with all problems. That should not happen, since `check` has accepted these properties. */
 export function readArgs<T extends z.ZodType>(schema: T, properties: Properties): z.output<T> {
   const result = readStored(schema, argumentsOf(properties));
-  if ("desired" in result) return result.desired;
+  if ("args" in result) return result.args;
   throw new Refusal(result.problems);
 }
 
@@ -80,13 +80,13 @@ export function readArgs<T extends z.ZodType>(schema: T, properties: Properties)
 export function readForCheck<T extends z.ZodType>(
   schema: T,
   news: Properties,
-): { readonly desired: z.output<T> } | { readonly answer: CheckResult } {
+): { readonly args: z.output<T> } | { readonly answer: CheckResult } {
   if (hasUnknown(news)) {
     const plan = "not known yet: it needs values that are known only after other resources are created";
     return { answer: accepted(news, { plan }) };
   }
   const read = readArguments(schema, argumentsOf(news));
-  if ("desired" in read) return read;
+  if ("args" in read) return read;
   return { answer: refused(news, read.problems) };
 }
 

@@ -40,24 +40,24 @@ export const migration: Lifecycle = {
   async check(olds, news) {
     const read = readForCheck(migrationSchema, news);
     if ("answer" in read) return read.answer;
-    const { desired } = read;
-    const problems = checkNames(desired);
+    const { args } = read;
+    const problems = checkNames(args);
     if (problems.length > 0) return refused(news, problems);
-    if (isClosed(olds, desired)) {
+    if (isClosed(olds, args)) {
       return accepted(news, { plan: olds["plan"], planPage: olds["planPage"] });
     }
     try {
       const caller = callerOf(urnOf(news), urnOf(olds));
-      const shown = await previewMigration(isReview(news) ? desired : await asReviewed(desired), caller);
-      if ("plan" in shown && shown.chosen) await writeReviewed(desired, shown.chosen);
+      const shown = await previewMigration(isReview(news) ? args : await asReviewed(args), caller);
+      if ("plan" in shown && shown.chosen) await writeReviewed(args, shown.chosen);
       if ("isSettled" in shown) {
         const { takesOver } = shown;
         const isAsBefore = takesOver === undefined && olds["plan"] !== undefined;
-        if (isReview(news)) caller.say(formatFacts(settledFacts(desired, takesOver)));
+        if (isReview(news)) caller.say(formatFacts(settledFacts(args, takesOver)));
         const plan = isAsBefore ? olds["plan"] : partsOf({ takesOver });
         return accepted(news, { plan, planPage: olds["planPage"] });
       }
-      if ("problems" in shown) return refused(news, conceal(shown.problems, secretsIn(desired)));
+      if ("problems" in shown) return refused(news, conceal(shown.problems, secretsIn(args)));
       const { plan, summary, page } = shown;
       if (isReview(news)) caller.say(formatFacts(previewFacts(summary, page)));
       const { files = {}, ...parts } = plan as { readonly files?: Readonly<Record<string, string>> };
@@ -70,31 +70,31 @@ export const migration: Lifecycle = {
 
   async diff(_id, olds, news) {
     if (!isDeepStrictEqual(argumentsOf(olds), argumentsOf(news))) return { changes: true };
-    const desired = readArgs(migrationSchema, news);
-    if (desired.finalized) return { changes: false };
+    const args = readArgs(migrationSchema, news);
+    if (args.finalized) return { changes: false };
     // After a rollback that was killed, Pulumi's state is not up to date. The journal is.
     try {
-      return { changes: !(await isAsWanted(desired, callerOf(urnOf(news), urnOf(olds)))) };
+      return { changes: !(await isAsWanted(args, callerOf(urnOf(news), urnOf(olds)))) };
     } catch (error) {
       throw plainError(error);
     }
   },
 
   async create(inputs) {
-    const desired = readArgs(migrationSchema, inputs);
-    return { id: migrationId(desired), outs: await move(desired, inputs, callerOf(urnOf(inputs))) };
+    const args = readArgs(migrationSchema, inputs);
+    return { id: migrationId(args), outs: await move(args, inputs, callerOf(urnOf(inputs))) };
   },
 
   async update(_id, olds, news) {
-    const desired = readArgs(migrationSchema, news);
-    return { outs: await move(desired, news, callerOf(urnOf(news), urnOf(olds))) };
+    const args = readArgs(migrationSchema, news);
+    return { outs: await move(args, news, callerOf(urnOf(news), urnOf(olds))) };
   },
 
   async read(id, props) {
-    const desired = readArgs(migrationSchema, props);
-    if (desired.finalized) return { id, props };
+    const args = readArgs(migrationSchema, props);
+    if (args.finalized) return { id, props };
     try {
-      return { id, props: outputs({ ...props, activeSide: await activeSideOf(desired) }) };
+      return { id, props: outputs({ ...props, activeSide: await activeSideOf(args) }) };
     } catch (error) {
       throw plainError(error);
     }
@@ -103,13 +103,13 @@ export const migration: Lifecycle = {
   async delete(_id, props) {
     try {
       refuseNewerState(props);
-      const desired = readArgs(migrationSchema, props);
+      const args = readArgs(migrationSchema, props);
       const by = callerOf(urnOf(props));
-      if (desired.finalized) return by.say("the migration is finalized: no host is touched");
-      const caller = logged(by, desired.reports);
+      if (args.finalized) return by.say("the migration is finalized: no host is touched");
+      const caller = logged(by, args.reports);
       const isLeftAlone = (touched: boolean) => !touched;
-      const back = { ...desired, active: "source" as const };
-      await reported({ desired: back, progress: caller }, () => rollBack(desired, caller), isLeftAlone).catch(
+      const back = { ...args, active: "source" as const };
+      await reported({ args: back, progress: caller }, () => rollBack(args, caller), isLeftAlone).catch(
         withStoredArguments,
       );
     } catch (error) {
@@ -128,29 +128,25 @@ function withStoredArguments(error: unknown): never {
   throw error;
 }
 
-async function move(desired: MigrationArgs, inputs: Properties, by: Caller): Promise<Properties> {
-  const caller = logged(by, desired.reports);
+async function move(args: MigrationArgs, inputs: Properties, by: Caller): Promise<Properties> {
+  const caller = logged(by, args.reports);
   try {
     const { value: moved, report } = await reported(
-      { desired, progress: caller },
-      async () => moveData(await asReviewed(desired), desired.active, caller),
+      { args, progress: caller },
+      async () => moveData(await asReviewed(args), args.active, caller),
       // Fenced consumers are waiting for their repointing. That writes the report.
-      ({ timeline }) => timeline.length > 0 && desired.consumers.length > 0,
+      ({ timeline }) => timeline.length > 0 && args.consumers.length > 0,
     );
-    await writeReviewed(desired, undefined);
+    await writeReviewed(args, undefined);
     return outputs({
       ...inputs,
       activeSide: moved.active,
       timeline: moved.timeline,
       report,
-      rollbackPlan: desired.finalized
+      rollbackPlan: args.finalized
         ? ["finalized: destroy removes the resources and touches no host"]
         : describeSteps(
-            planRollbackOffline(
-              desired,
-              offlineConsumers(desired, moved.history),
-              forwardRoute(moved.history),
-            ),
+            planRollbackOffline(args, offlineConsumers(args, moved.history), forwardRoute(moved.history)),
           ),
     });
   } catch (error) {
@@ -159,14 +155,14 @@ async function move(desired: MigrationArgs, inputs: Properties, by: Caller): Pro
 }
 
 /** The arguments, with what `auto` has chosen in the preview. */
-async function asReviewed(desired: MigrationArgs): Promise<MigrationArgs> {
-  const chooses = desired.active === "target" && isChosen(desired);
-  return chooses ? { ...desired, reviewed: await readReviewed(desired) } : desired;
+async function asReviewed(args: MigrationArgs): Promise<MigrationArgs> {
+  const chooses = args.active === "target" && isChosen(args);
+  return chooses ? { ...args, reviewed: await readReviewed(args) } : args;
 }
 
 /** Whether it was already finalized with the same arguments. Nothing can change now, and the old hosts may be gone. */
-function isClosed(olds: Properties, desired: MigrationArgs): boolean {
-  if (olds["plan"] === undefined || !desired.finalized) return false;
+function isClosed(olds: Properties, args: MigrationArgs): boolean {
+  if (olds["plan"] === undefined || !args.finalized) return false;
   const before = readArguments(migrationSchema, argumentsOf(olds));
-  return "desired" in before && isDeepStrictEqual(before.desired, desired);
+  return "args" in before && isDeepStrictEqual(before.args, args);
 }

@@ -26,7 +26,7 @@ export const monitoring: Lifecycle = {
     if ("answer" in read) return read.answer;
     try {
       const { reviewMonitoring } = await run();
-      const { files, unwatched } = reviewMonitoring(read.desired);
+      const { files, unwatched } = reviewMonitoring(read.args);
       const plan = { files: files.map(({ path }) => path), unwatched };
       return accepted(news, { plan });
     } catch (error) {

@@ -34,14 +34,14 @@ export const repoint: Lifecycle = {
   async check(olds, news) {
     const read = readForCheck(repointSchema, news);
     if ("answer" in read) return read.answer;
-    const problems = [...checkNames(read.desired.migration), ...checkUnknown(read.desired)];
+    const problems = [...checkNames(read.args.migration), ...checkUnknown(read.args)];
     if (problems.length > 0) return refused(news, problems);
     const before = readArguments(repointSchema, argumentsOf(olds));
     const isSame =
-      olds["plan"] !== undefined && "desired" in before && isDeepStrictEqual(before.desired, read.desired);
+      olds["plan"] !== undefined && "args" in before && isDeepStrictEqual(before.args, read.args);
     try {
-      if (isSame && !(await isDrifted(read.desired))) return accepted(news, { plan: olds["plan"] });
-      const { summary, steps, diffs } = await reviewRepoint(read.desired);
+      if (isSame && !(await isDrifted(read.args))) return accepted(news, { plan: olds["plan"] });
+      const { summary, steps, diffs } = await reviewRepoint(read.args);
       if (isReview(news) && summary.length > 0) callerOf(urnOf(news)).say(formatFacts(summary));
       return accepted(news, { plan: partsOf({ steps, ...diffs }) });
     } catch (error) {
@@ -53,11 +53,11 @@ export const repoint: Lifecycle = {
   async diff(_id, olds, news) {
     const same = isDeepStrictEqual(argumentsOf(olds), argumentsOf(news));
     if (!same || olds["incomplete"] === true) return { changes: true };
-    const desired = readArgs(repointSchema, news);
-    if (desired.migration.finalized) return { changes: false };
+    const args = readArgs(repointSchema, news);
+    if (args.migration.finalized) return { changes: false };
     // Pulumi's state may be out of date: after a repointing in the other direction that was killed, or an edit by hand.
     try {
-      const { awaits, drift } = await statusOf(desired);
+      const { awaits, drift } = await statusOf(args);
       for (const line of drift.unseen) callerOf(urnOf(news)).say(line);
       return { changes: awaits };
     } catch (error) {
@@ -76,10 +76,10 @@ export const repoint: Lifecycle = {
   },
 
   async read(id, props) {
-    const desired = readArgs(repointSchema, props);
-    if (desired.migration.finalized) return { id, props };
+    const args = readArgs(repointSchema, props);
+    if (args.migration.finalized) return { id, props };
     try {
-      const { changed, unseen } = (await statusOf(desired)).drift;
+      const { changed, unseen } = (await statusOf(args)).drift;
       const drift = [...changed, ...unseen];
       logDrift(props, drift);
       return { id, props: outputs({ ...props, drift }) };
@@ -108,17 +108,17 @@ export const repoint: Lifecycle = {
 };
 
 /** Whether the consumer's files have changed since the plan was made. */
-async function isDrifted(desired: RepointArgs): Promise<boolean> {
-  if (desired.migration.finalized) return false;
-  return (await statusOf(desired)).drift.changed.length > 0;
+async function isDrifted(args: RepointArgs): Promise<boolean> {
+  if (args.migration.finalized) return false;
+  return (await statusOf(args)).drift.changed.length > 0;
 }
 
 async function carryOut(id: string, inputs: Properties): Promise<Properties> {
   try {
-    const desired = readArgs(repointSchema, inputs);
-    const progress = logged(callerOf(urnOf(inputs)), desired.migration.reports);
-    const { value, report } = await reported({ desired: wantedOf(desired).migration, progress }, () =>
-      repointOrRollBack(desired, progress),
+    const args = readArgs(repointSchema, inputs);
+    const progress = logged(callerOf(urnOf(inputs)), args.migration.reports);
+    const { value, report } = await reported({ args: wantedOf(args).migration, progress }, () =>
+      repointOrRollBack(args, progress),
     );
     const { timeline, writePauseSeconds } = value;
     return outputs({

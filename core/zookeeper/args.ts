@@ -246,7 +246,7 @@ interface Mistake extends OwnWords {
   readonly path: string[];
 }
 
-function problemsOf(args: EnsembleDesiredBase): Mistake[] {
+function problemsOf(args: ComparedArgs): Mistake[] {
   const problems: Mistake[] = [];
   const names = namesOf(args.hosts);
   const ids = serverIds(args);
@@ -318,7 +318,7 @@ function problemsOf(args: EnsembleDesiredBase): Mistake[] {
   return problems;
 }
 
-type EnsembleDesiredBase = Pick<
+type ComparedArgs = Pick<
   EnsembleArgs,
   "hosts" | "myIds" | "clientPort" | "peerPort" | "electionPort" | "metrics" | "zooCfg"
 >;

@@ -77,7 +77,7 @@ export interface Description {
   readonly undo?: string;
   /** See {@link Step.brief}. */
   readonly brief?: string;
-  /** See {@link Step.proves}. */
+  /** See {@link Step.verifies}. */
   readonly verifies?: string;
 }
 
@@ -157,7 +157,11 @@ export function stepDefiner<Names extends z.ZodRawShape, Subject extends object>
     };
     const textsOf = (step: Subject & { readonly params: Params }, hostName: string): Texts => {
       const { action, undo: undoes, brief, verifies, ...own } = definition.describe({ ...step, hostName });
-      return { role: own.role ?? role, says: action, ...defined({ undo: undoes, brief, proves: verifies }) };
+      return {
+        role: own.role ?? role,
+        description: action,
+        ...defined({ undo: undoes, brief, verifies: verifies }),
+      };
     };
     // Assigned and not spread, so that `host` stays a getter.
     const contextOf = (context: HandlerContext<RuntimeContext>) => {

@@ -60,15 +60,15 @@ async function benchFollow({ minutes }: { readonly minutes: number }): Promise<v
   const over = join(folder, "over");
   const lab = await bootLab({ znodes: 20_000, replace: true, say: console.log });
   try {
-    const desired = desiredOf(lab, { run: `until [ -e ${over} ]; do sleep 0.2; done`, minutes });
-    await ensureEnsemble(desired.target, { say: () => undefined });
+    const args = argsOf(lab, { run: `until [ -e ${over} ]; do sleep 0.2; done`, minutes });
+    await ensureEnsemble(args.target, { say: () => undefined });
     const servers = `${lab.inventory.old},${lab.inventory.new}`;
     const writers = await Promise.all(
       Array.from({ length: WRITERS }, () => SessionWriter.start(servers, { keep: KEEP })),
     );
     const fenced = new AbortController();
     const begin = (phase: Phase) => phase === "fence" && fenced.abort();
-    const moved = moveData(desired, "target", { say: console.log, begin });
+    const moved = moveData(args, "target", { say: console.log, begin });
     moved.catch(() => undefined);
     const watched = once(fenced.signal, "abort").then(() => watch(lab, minutes));
     const samples = await Promise.race([watched, moved.then(endedEarly)]);
@@ -85,7 +85,7 @@ function endedEarly(): never {
   throw new Error("the move has ended, though its writers were never paused");
 }
 
-function desiredOf(
+function argsOf(
   { inventory }: Lab,
   { run, minutes }: { readonly run: string; readonly minutes: number },
 ): MigrationArgs {

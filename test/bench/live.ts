@@ -77,13 +77,13 @@ async function measure(znodes: number): Promise<Pauses> {
   const say = (line: string) => console.log(`${znodes} znodes  ${line}`);
   const lab = await bootLab({ scenario: "zookeeper", znodes, replace: true });
   try {
-    const desired = desiredOf(lab);
-    await ensureEnsemble(desired.target, { say });
+    const args = argsOf(lab);
+    await ensureEnsemble(args.target, { say });
     await letServe(lab, "old-zookeeper");
     const { old, new: target } = lab.inventory;
-    const forward = await pauseOf([old, target], () => moveData(desired, "target", { say }));
+    const forward = await pauseOf([old, target], () => moveData(args, "target", { say }));
     await letServe(lab, "new-zookeeper");
-    const back = await pauseOf([target, old], () => moveData(desired, "source", { say }));
+    const back = await pauseOf([target, old], () => moveData(args, "source", { say }));
     return { znodes, forward, back };
   } finally {
     await lab.down();
@@ -101,7 +101,7 @@ async function letServe(lab: Lab, role: Role): Promise<void> {
   }
 }
 
-function desiredOf({ inventory }: Lab): MigrationArgs {
+function argsOf({ inventory }: Lab): MigrationArgs {
   const args = labArguments(inventory);
   const target = { ...args.target, startsWithData: true };
   return migrationSchema.parse({

@@ -85,7 +85,7 @@ async function moveOnce(
   scene: PegasusScene,
   { method, strategy, way }: { method: Method; strategy: Options["strategy"]; way: "forward" | "back" },
 ): Promise<Move> {
-  const desired = scene.desired(method, (_consumer, args) => {
+  const args = scene.args(method, (_consumer, args) => {
     args["active"] = way === "forward" ? "target" : "source";
     if (strategy) args["strategy"] = strategy;
   });
@@ -94,7 +94,7 @@ async function moveOnce(
     let stopped = "";
     let saidStoppedMs = 0;
     for (let tried = 1; tried <= TRIES; tried++) {
-      const { said, failed } = await scene.scene.up(desired);
+      const { said, failed } = await scene.scene.up(args);
       saidStoppedMs = readStoppedMs(said) ?? 0;
       if (failed === "") break;
       stopped ||= failed;

@@ -20,7 +20,7 @@ import { Load, NEVER_PAUSED, type LoadOptions } from "../lab/load/process";
 import { must } from "../lab/shell";
 import { until } from "../lab/wait";
 import { ageEnsemble } from "./switchover/age";
-import { desiredOf, pausesWriters, runOurs, type Choices } from "./switchover/ours";
+import { argsOf, pausesWriters, runOurs, type Choices } from "./switchover/ours";
 import { runPublished } from "./switchover/published";
 import type { Measured, Phases } from "./switchover/table";
 import { insertsTable, phasesTable } from "./switchover/table";
@@ -62,8 +62,8 @@ async function benchSwitchover(options: Options): Promise<void> {
   const { clickhouseVersion } = options;
   const lab = await bootLab({ znodes: Number(options.znodes), clickhouseVersion, replace: true, say });
   try {
-    const forward = desiredOf(lab.inventory, "target", options);
-    const back = desiredOf(lab.inventory, "source", options);
+    const forward = argsOf(lab.inventory, "target", options);
+    const back = argsOf(lab.inventory, "source", options);
     // The hosts print text at login. A person ignores it, but the script would take it for an answer.
     await Promise.all(lab.specs.map(({ name }) => must(lab.host(name).enter(["rm", "/root/.bashrc"]))));
     await ageEnsemble(lab);

@@ -26,7 +26,7 @@ const PARTS: Readonly<Record<string, readonly AlertCase[]>> = {
 const CASES = Object.values(PARTS).flat();
 
 const folder = mkdtempSync(join(tmpdir(), "monitoring-"));
-const desired: MonitoringArgs = {
+const args: MonitoringArgs = {
   old: {
     ensemble: "zk-old",
     servers: { old1: "10.77.0.11" },
@@ -37,11 +37,11 @@ const desired: MonitoringArgs = {
   onCall: [{ name: "Ada", contact: "+44 20 7946 0000" }, { name: "Grace" }],
   directory: folder,
 };
-const monitoring = completeMonitoring(desired);
+const monitoring = completeMonitoring(args);
 const alerts = Object.values(alertGroups(monitoring)).flat();
 
 beforeAll(() => {
-  for (const { path, content } of monitoringFiles(desired)) {
+  for (const { path, content } of monitoringFiles(args)) {
     mkdirSync(dirname(join(folder, path)), { recursive: true });
     writeFileSync(join(folder, path), content);
   }
@@ -115,7 +115,7 @@ function testRules(tests: readonly unknown[], evaluation_interval: string) {
   return promtool("test", "rules", path);
 }
 
-function unitTest({ alert: alertname, says, interval = "15s", input, at, fires }: AlertCase) {
+function unitTest({ alert: alertname, description, interval = "15s", input, at, fires }: AlertCase) {
   const alert = alerts.find(({ name }) => name === alertname);
   if (!alert) throw new Error(`no alert is called ${alertname}`);
   const rule = alertRule(alert, monitoring);
@@ -124,7 +124,7 @@ function unitTest({ alert: alertname, says, interval = "15s", input, at, fires }
     exp_annotations: { ...rule.annotations, summary },
   }));
   return {
-    name: `${alertname}: ${says}`,
+    name: `${alertname}: ${description}`,
     interval,
     input_series: inputOf(input),
     alert_rule_test: [{ eval_time: at, alertname, exp_alerts }],

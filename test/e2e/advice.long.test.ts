@@ -38,7 +38,7 @@ beforeAll(async () => {
 afterAll(() => scene?.close());
 afterAll(() => rmSync(reports, { recursive: true }));
 
-const desired = (change: object = {}) => scene.desired((args) => Object.assign(args, change));
+const args = (change: object = {}) => scene.args((args) => Object.assign(args, change));
 
 /**
  * Runs `pulumi up` as advised. Its preview accepts, it succeeds, and the active side has every write.
@@ -77,23 +77,23 @@ test("a new server does not start, and a client writes on the others: once that 
     return undo?.(context);
   });
 
-  const { failed } = await withoutStart("zk-new3", NEW_SERVER, () => scene.up(desired()));
+  const { failed } = await withoutStart("zk-new3", NEW_SERVER, () => scene.up(args()));
 
   expect(failed).toMatch(/zk-new3.*create \/early.*nothing is undone.*run the same command again/s);
-  await follow(desired());
+  await follow(args());
 });
 
 test("an old server does not start, and a client writes on the others: acceptDataLoss gives up only those writes", async () => {
   await withoutStart("zk-old3", OLD_SERVER, async () => {
-    const stopped = await scene.up(desired({ active: "source" }));
+    const stopped = await scene.up(args({ active: "source" }));
     expect(stopped.failed).toContain("pulumi up with active: target makes the target serve again");
     await writeOn(["zk-old1", "zk-old2"], "/stray");
 
-    const kept = await scene.up(desired());
+    const kept = await scene.up(args());
     expect(kept.failed).toMatch(/nothing is undone.*set acceptDataLoss: true and active: target/s);
     expect(formatStatus()).toContain("Go on to the source: pulumi config set active source && pulumi up");
 
-    await follow(desired({ acceptDataLoss: true }));
+    await follow(args({ acceptDataLoss: true }));
   });
   await scene.on("zk-old1", `grep -rq /stray/n4 ${ZK_DATA_LOG_DIR}/version-2.aside-*`);
 });
@@ -112,13 +112,13 @@ test("destroy is refused until an argument is changed: up with active: source ta
     );
 
     const changed = { acceptForeignClients: true, active: "source" };
-    await follow(desired(changed));
+    await follow(args(changed));
     expect(await destroy(changed)).toMatchObject({ failed: "" });
   });
 });
 
 test("most new hosts are gone for good after a live cutover: with acceptDataLoss the source serves again", async () => {
-  const live = (change = {}) => desired({ strategy: "live", ...change });
+  const live = (change = {}) => args({ strategy: "live", ...change });
   expect((await scene.up(live(), diesAt(after("open")))).failed).toContain("dies here");
   await power("kill");
 
@@ -132,7 +132,7 @@ test("most new hosts are gone for good after a live cutover: with acceptDataLoss
 
 test("most new hosts lose power after a client has written: once they are back, the same command keeps that", async () => {
   const { failed } = await betweenSteps(
-    (onStep) => scene.up(desired(), onStep),
+    (onStep) => scene.up(args(), onStep),
     after("zk.joined"),
     async () => {
       acknowledged.push(...(await write(scene.lab.inventory.new, "/unseen", 5)));
@@ -142,11 +142,11 @@ test("most new hosts lose power after a client has written: once they are back, 
 
   expect(failed).toMatch(/Undoing it failed too.*Bring the hosts back, and run the same command again/s);
   await power("start");
-  await follow(desired());
+  await follow(args());
 });
 
 test("a rollback has to start over, and a host is missing: once it is back, the same command keeps what a client wrote", async () => {
-  const back = desired({ active: "source" });
+  const back = args({ active: "source" });
   expect((await scene.up(back, diesAt(after("zk.joined")))).failed).toContain("dies here");
   acknowledged.push(...(await write(scene.lab.inventory.old, "/meanwhile", 5)));
   await scene.lab.host("zk-new2").kill();
@@ -159,9 +159,9 @@ test("a rollback has to start over, and a host is missing: once it is back, the 
 });
 
 test("no old server starts in an undo: once somebody has started that ensemble, the same command ends the undo", async () => {
-  const back = desired({ active: "source" });
+  const back = args({ active: "source" });
   const { oldEnsemble } = scene.lab;
-  expect((await scene.up(desired(), diesAt(after("zk.joined")))).failed).toContain("dies here");
+  expect((await scene.up(args(), diesAt(after("zk.joined")))).failed).toContain("dies here");
 
   const { failed } = await withoutStart("zk-old1", OLD_SERVER, () =>
     withoutStart("zk-old2", OLD_SERVER, () => withoutStart("zk-old3", OLD_SERVER, () => scene.up(back))),
@@ -174,8 +174,8 @@ test("no old server starts in an undo: once somebody has started that ensemble, 
 });
 
 test("somebody starts a new server in an undo: once it is stopped, the same command restores its folders", async () => {
-  const back = desired({ active: "source" });
-  expect((await scene.up(desired(), diesAt(after("zk.joined")))).failed).toContain("dies here");
+  const back = args({ active: "source" });
+  expect((await scene.up(args(), diesAt(after("zk.joined")))).failed).toContain("dies here");
   const { undo } = backUpData.handler;
   const meddling = jest.spyOn(backUpData.handler, "undo").mockImplementation(async (context) => {
     if (context.step.host === "zk-new1") {
@@ -197,7 +197,7 @@ test("somebody starts a new server in an undo: once it is stopped, the same comm
 test("a new host is out of reach at a live cutover: without the file and after a reboot, its server serves clients", async () => {
   const host = scene.lab.host("zk-new3");
   const alone = connectString([host.spec]);
-  const live = desired({ strategy: "live" });
+  const live = args({ strategy: "live" });
 
   const { said, failed } = await betweenSteps(
     (onStep) => scene.up(live, onStep),
@@ -219,7 +219,7 @@ test("a new host is out of reach at a live cutover: without the file and after a
 });
 
 test("a rollback cannot start over, and its host stays away: with active: target the other two serve again", async () => {
-  const back = desired({ active: "source" });
+  const back = args({ active: "source" });
   expect((await scene.up(back, diesAt(after("zk.joined")))).failed).toContain("dies here");
   await scene.lab.host("zk-new2").kill();
   await scene.on("zk-old2", `${OLD_SERVER} stop`);
@@ -228,7 +228,7 @@ test("a rollback cannot start over, and its host stays away: with active: target
     /cannot reach zk-new2.*pulumi up with the other side active/s,
   );
 
-  await follow(desired(), connectString(scene.newEnsemble.filter(({ name }) => name !== "zk-new2")));
+  await follow(args(), connectString(scene.newEnsemble.filter(({ name }) => name !== "zk-new2")));
 });
 
 function newServer(verb: "start" | "stop"): string {

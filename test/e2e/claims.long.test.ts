@@ -29,15 +29,15 @@ const oldServers = () => scene.lab.inventory.old;
 const newServers = () => scene.lab.inventory.new;
 
 function moving(strategy: "live" | "snapshot", change?: (args: Arguments) => void): MigrationArgs {
-  return scene.desired((args) => {
+  return scene.args((args) => {
     args["strategy"] = strategy;
     change?.(args);
   });
 }
 
 /** The reasons against, or the word `accepted`. */
-async function preview(desired: MigrationArgs): Promise<string> {
-  const shown = await previewMigration(desired, { say: () => undefined });
+async function preview(args: MigrationArgs): Promise<string> {
+  const shown = await previewMigration(args, { say: () => undefined });
   return "problems" in shown ? shown.problems.map(formatProblem).join("\n") : "accepted";
 }
 
@@ -120,7 +120,7 @@ test("servers on zookeeper.properties are checked and move live, and no client o
   const withoutLogs = moving("live", (args) => delete onFile(args)["dataLogDir"]);
   expect(await preview(withoutLogs)).toContain(`${file}: found dataLogDir=${ZK_DATA_LOG_DIR}`);
 
-  const desired = moving("live", onFile);
+  const args = moving("live", onFile);
   const gotIn: string[] = [];
   const connectOn = (name: string) => async () =>
     gotIn.push(
@@ -128,7 +128,7 @@ test("servers on zookeeper.properties are checked and move live, and no client o
     );
 
   const there = await betweenSteps(
-    (onStep) => scene.forward(desired, onStep),
+    (onStep) => scene.forward(args, onStep),
     after("zk.prove"),
     connectOn("zk-new2"),
   );
@@ -136,7 +136,7 @@ test("servers on zookeeper.properties are checked and move live, and no client o
   await write(newServers(), "/after", 3);
   const tree = await readTree(newServers());
   const back = await betweenSteps(
-    (onStep) => scene.back(desired, onStep),
+    (onStep) => scene.back(args, onStep),
     after("zk.prove"),
     connectOn("zk-old2"),
   );
@@ -160,33 +160,33 @@ test("a move by snapshot needs no right on / or /zookeeper: there, back, and the
   for (const path of ["/zookeeper/quota", "/zookeeper", "/"])
     await admin.setACL(path, [{ perms: 31, scheme: "digest", id: "admin:x1nq8J5GOJVPY6zgzhtTtA9izLc=" }]);
   await admin.close();
-  const desired = moving("snapshot");
+  const args = moving("snapshot");
   const children = (servers: string) => withZooKeeper(servers, (session) => session.children("/app"));
 
-  expect(await scene.forward(desired)).toMatchObject({ failed: "" });
+  expect(await scene.forward(args)).toMatchObject({ failed: "" });
   await write(newServers(), "/app/after", 1);
-  expect(await scene.back(desired)).toMatchObject({ failed: "" });
+  expect(await scene.back(args)).toMatchObject({ failed: "" });
   expect(await children(oldServers())).toContain("after");
-  expect(await scene.forward(desired)).toMatchObject({ failed: "" });
+  expect(await scene.forward(args)).toMatchObject({ failed: "" });
   expect(await children(newServers())).toContain("after");
 });
 
 test("a target that others use is not overwritten, whether it runs or not, until its data is renamed", async () => {
-  const desired = moving("snapshot");
-  await onNew(serviceCommand(desired.target, "start"));
+  const args = moving("snapshot");
+  await onNew(serviceCommand(args.target, "start"));
   await untilQuorum(scene.newEnsemble);
-  expect(await preview(desired)).toBe("accepted");
+  expect(await preview(args)).toBe("accepted");
 
   await withZooKeeper(newServers(), async () => {
-    expect(await preview(desired)).toContain(`found clients of the target at ${BRIDGE_ADDRESS};`);
+    expect(await preview(args)).toContain(`found clients of the target at ${BRIDGE_ADDRESS};`);
   });
   await write(newServers(), "/theirs", 1);
   const refusal = /znodes that this migration did not put there: \/theirs;.*kind: tree/;
-  expect((await scene.forward(desired)).failed).toMatch(refusal);
+  expect((await scene.forward(args)).failed).toMatch(refusal);
   expect(await readTree(newServers())).toHaveProperty(["/theirs/n0"]);
 
-  await onNew(serviceCommand(desired.target, "stop"));
-  expect(await preview(desired)).toMatch(refusal);
+  await onNew(serviceCommand(args.target, "stop"));
+  expect(await preview(args)).toMatch(refusal);
   await onNew(`for dir in ${ZK_DATA_DIR} ${ZK_DATA_LOG_DIR}; do mv $dir/version-2 $dir/theirs; done`);
-  expect(await preview(desired)).toBe("accepted");
+  expect(await preview(args)).toBe("accepted");
 });

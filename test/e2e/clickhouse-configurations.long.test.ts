@@ -42,8 +42,8 @@ afterAll(async () => {
   await scene.close();
 });
 
-function desired(consumer: object = {}, migration: object = {}): MigrationArgs {
-  return scene.desired((args) => {
+function args(consumer: object = {}, migration: object = {}): MigrationArgs {
+  return scene.args((args) => {
     args.consumers = args["lab consumers"] as Arguments["consumers"];
     Object.assign(args.consumers["clickhouse"]!, consumer);
     Object.assign(args, { reports: folder }, migration);
@@ -51,7 +51,7 @@ function desired(consumer: object = {}, migration: object = {}): MigrationArgs {
 }
 
 /** The reasons against, or the summary. */
-async function preview(migration = desired()): Promise<string> {
+async function preview(migration = args()): Promise<string> {
   const { said, failed } = await tell(async (say) => {
     const shown = await previewMigration(migration, { say: () => undefined });
     if ("problems" in shown) shown.problems.forEach((one) => say(`REFUSED ${formatProblem(one)}`));
@@ -104,11 +104,11 @@ describe("the server is asked what it uses", () => {
   test("a metrika.xml that nothing includes is refused as configPath, and otherwise left alone", async () => {
     const stale = `<yandex><zookeeper-servers>${node(old)}</zookeeper-servers></yandex>`;
     await onBoth((host) => put(host, METRIKA_XML, stale));
-    expect(await preview(desired({ configPath: METRIKA_XML }))).toContain(
+    expect(await preview(args({ configPath: METRIKA_XML }))).toContain(
       `REFUSED ck1:${METRIKA_XML}: found that ClickHouse does not load this file; it takes its ZooKeeper nodes from ${ZOOKEEPER_XML} (zookeeper)`,
     );
     expect(await preview()).toContain(`Edits  ck1, ck2 ${ZOOKEEPER_XML}`);
-    await expectUp(desired());
+    await expectUp(args());
     expect(await read(ck1, METRIKA_XML)).toBe(stale);
   });
 
@@ -135,13 +135,13 @@ describe("the server is asked what it uses", () => {
       Promise.all(names.map((name) => query(ck1, `INSERT INTO lab.${name}_t VALUES (${id})`)));
     const before = await pids();
 
-    const said = await expectUp(desired({ element: "zookeeper" }));
+    const said = await expectUp(args({ element: "zookeeper" }));
     const target = scene.newEnsemble.map(({ address }) => address);
     const hosts = (await sessionsOf(ck2)).split("\n").map((row) => row.split("\t")[1]);
     expect(hosts.filter((host) => target.includes(host ?? ""))).toHaveLength(names.length);
     await insertEverywhere(1);
 
-    await expectUp(desired({}, { active: "source" }));
+    await expectUp(args({}, { active: "source" }));
     await insertEverywhere(2);
     for (const [path, text] of Object.entries(files)) expect(await read(ck1, path)).toBe(text.trim());
     for (const name of names) {
@@ -178,7 +178,7 @@ describe("the server is asked what it uses", () => {
   test("a cluster that is not healthy, and a user who does not see the tables: refused, with what to do", async () => {
     await query(ck1, "CREATE USER blind");
     await query(ck1, "GRANT SELECT ON system.* TO blind");
-    expect(await preview(desired({ query: { user: "blind" } }))).toMatch(
+    expect(await preview(args({ query: { user: "blind" } }))).toMatch(
       /REFUSED ck1: .*SHOW TABLES.*GRANT SHOW ON \*\.\* TO blind/,
     );
     await scene.on("ck2", `${CLICKHOUSE_SERVICE} stop`);
@@ -226,7 +226,7 @@ describe("what the cutover needs is tried before the fence", () => {
     );
 
     await put(ck2, `${CONFIG_D}/drop.xml`, xml("<max_table_size_to_drop>never</max_table_size_to_drop>"));
-    const { said, failed } = await scene.up(desired());
+    const { said, failed } = await scene.up(args());
     expect(failed).toMatch(/ck2: found that SYSTEM RELOAD CONFIG fails: .*never/);
     expect(said).not.toMatch(FENCED);
   });
@@ -236,14 +236,14 @@ describe("what the cutover needs is tried before the fence", () => {
     await query(ck1, "CREATE USER mover");
     for (const grant of grants) await query(ck1, `GRANT ${grant} TO mover`);
     const mover = { query: { user: "mover" } };
-    const { said, failed } = await scene.up(desired(mover));
+    const { said, failed } = await scene.up(args(mover));
     expect(failed).toContain("GRANT SYSTEM RELOAD CONFIG ON *.* TO mover");
     expect(said).not.toMatch(FENCED);
 
     await query(ck1, "GRANT SYSTEM RELOAD CONFIG ON *.* TO mover");
-    await expectUp(desired(mover));
+    await expectUp(args(mover));
     await query(ck1, "REVOKE SYSTEM RELOAD CONFIG ON *.* FROM mover");
-    await underLoad(() => expectUp(desired(mover, { active: "source" })));
+    await underLoad(() => expectUp(args(mover, { active: "source" })));
   });
 
   test("HTTPS: the certificate is verified", async () => {
@@ -261,13 +261,13 @@ describe("what the cutover needs is tried before the fence", () => {
     });
     await untilWritable(scene.lab.clickhouse);
 
-    expect(await preview(desired({ query: { https: true } }))).toMatch(
+    expect(await preview(args({ query: { https: true } }))).toMatch(
       /REFUSED ck1: .*self.signed.*query\.caFile/,
     );
-    expect(
-      await preview(desired({ query: { https: true, caFile, serverName: "other.example.com" } })),
-    ).toMatch(/REFUSED ck1: .*other\.example\.com/);
-    await expectUp(desired({ query: { https: true, caFile } }));
+    expect(await preview(args({ query: { https: true, caFile, serverName: "other.example.com" } }))).toMatch(
+      /REFUSED ck1: .*other\.example\.com/,
+    );
+    await expectUp(args({ query: { https: true, caFile } }));
   });
 });
 
@@ -280,7 +280,7 @@ describe("the canary", () => {
     );
 
   test("runs again at once after a kill, and leaves nothing", async () => {
-    const migration = desired({ query: { cluster: "lab_cluster" } });
+    const migration = args({ query: { cluster: "lab_cluster" } });
     expect((await scene.forward(migration)).failed).toBe("");
     expect((await scene.up(migration, diesAt(after("ck.canary")))).failed).toContain("dies here");
     // As a kill in the middle leaves it.
@@ -302,7 +302,7 @@ describe("the canary", () => {
         host,
         `CREATE DATABASE rdb ENGINE = Replicated('/clickhouse/rdb', '${shard}', '{replica}')`,
       );
-    await expectUp(desired({ query: { database: "rdb", cluster: "lab_cluster" } }));
+    await expectUp(args({ query: { database: "rdb", cluster: "lab_cluster" } }));
     // The other replica finishes its DROP a moment later.
     await until("nothing is left", async () => (await leftBehind()) || undefined);
   });
@@ -310,7 +310,7 @@ describe("the canary", () => {
 
 describe("the edit is the cutover", () => {
   test("killed right after it: what the server then writes to the target is rolled back with the rest", async () => {
-    const migration = desired();
+    const migration = args();
     const { failed } = await scene.up(migration, diesAt(after("ck.edit")));
     expect(failed).toContain("dies here");
     await insertRow(scene.lab.clickhouse, "after the edit", 1);
@@ -323,7 +323,7 @@ describe("the edit is the cutover", () => {
 });
 
 describe("fence consumersOnly", () => {
-  const shared = (more: object = {}) => desired({}, { fence: "consumersOnly", ...more });
+  const shared = (more: object = {}) => args({}, { fence: "consumersOnly", ...more });
 
   test("no server is stopped, and no insert or SELECT fails, there and back", async () => {
     const before = await pids();

@@ -26,8 +26,8 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
   });
   afterAll(() => scene?.close());
 
-  const desired = (active: ActiveSide) =>
-    scene.desired((args) => {
+  const args = (active: ActiveSide) =>
+    scene.args((args) => {
       args.consumers = args["lab consumers"] as Arguments["consumers"];
       args["active"] = active;
     });
@@ -39,7 +39,7 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
   test.each(CLICKHOUSE_LOSSES)("%s %s on the way to the %s", async (name, fault, to, place) => {
     const written = ++row;
     await insert(written);
-    await moveLosing(scene, desired(to), { name, fault, place });
+    await moveLosing(scene, args(to), { name, fault, place });
     await expectRows(written);
   });
 
@@ -63,14 +63,14 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
     }
 
     test("fence consumersOnly: a server of ClickHouse boots", async () => {
-      const onlyConsumers = (active: ActiveSide) => ({ ...desired(active), fence: "consumersOnly" as const });
+      const onlyConsumers = (active: ActiveSide) => ({ ...args(active), fence: "consumersOnly" as const });
       const failed = await refusedThenBack(onlyConsumers, async () => undefined);
       expect(failed).toContain("ck1 (connected to 10.");
       expect(failed).toContain("was started after it was fenced");
     });
 
     test("fence stopSource: the old host boots, which starts no server, and somebody starts it all the same", async () => {
-      const failed = await refusedThenBack(desired, async () => {
+      const failed = await refusedThenBack(args, async () => {
         for (const { name } of scene.lab.oldEnsemble) {
           await scene.lab.host(name).kill();
           await scene.lab.host(name).start();
@@ -93,18 +93,18 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
 
   test("ck2 never comes back: taken out of the arguments, it keeps nobody from going on or back", async () => {
     const without = (active: ActiveSide) => {
-      const [clickhouse] = desired(active).consumers;
+      const [clickhouse] = args(active).consumers;
       if (clickhouse?.kind !== "clickhouse") throw new Error("the lab's consumer is ClickHouse");
       const { ck2: _gone, ...hosts } = clickhouse.hosts;
-      return { ...desired(active), consumers: [{ ...clickhouse, hosts }] };
+      return { ...args(active), consumers: [{ ...clickhouse, hosts }] };
     };
     const written = ++row;
     await insert(written);
     const dies = diesAt(after("ck.edit", { host: "ck2" }));
-    expect((await within(scene.up(desired("target"), dies))).failed).toContain("dies here");
+    expect((await within(scene.up(args("target"), dies))).failed).toContain("dies here");
     await scene.lab.host("ck2").kill();
-    expect((await within(scene.up(desired("target")))).failed).toContain("ck2");
-    expect((await within(scene.up(desired("source")))).failed).toContain("ck2");
+    expect((await within(scene.up(args("target")))).failed).toContain("ck2");
+    expect((await within(scene.up(args("source")))).failed).toContain("ck2");
 
     expect(await within(scene.up(without("source")))).toMatchObject({ failed: "" });
     await untilWritable(scene.lab.clickhouse.slice(0, 1));
@@ -119,16 +119,16 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
     const written = ++row;
     await insert(written);
     const dies = diesAt(after("zk.start"));
-    expect((await within(scene.up(desired("target"), dies))).failed).toContain("dies here");
-    const previewOf = (active: ActiveSide) => previewMigration(desired(active), { say: () => undefined });
+    expect((await within(scene.up(args("target"), dies))).failed).toContain("dies here");
+    const previewOf = (active: ActiveSide) => previewMigration(args(active), { say: () => undefined });
     const begun = expect.stringMatching(/^(with )?the move to the target, begun \S+ by /);
     expect(await previewOf("target")).toMatchObject({ plan: { "Goes on": begun } });
     expect(await previewOf("source")).toMatchObject({
       plan: { Undoes: begun, Then: "the source serves as before" },
     });
-    expect(await within(scene.up(desired("source")))).toMatchObject({ failed: "" });
+    expect(await within(scene.up(args("source")))).toMatchObject({ failed: "" });
 
-    expect(await within(scene.up(desired("target")))).toMatchObject({ failed: "" });
+    expect(await within(scene.up(args("target")))).toMatchObject({ failed: "" });
     await expectRows(written);
   });
 });

@@ -18,12 +18,12 @@ describe.each(["25.8", "18.16"] as const)("ClickHouse %s", (clickhouseVersion) =
   let rows = 0;
 
   test.each(CLICKHOUSE_LOSSES)("%s %s on the way to the %s", async (name, fault, to, place) => {
-    const desired = scene.desired((args) => {
+    const args = scene.args((args) => {
       args.consumers = args["lab consumers"] as Arguments["consumers"];
       args["active"] = to;
     });
     await insertRow(scene.lab.clickhouse, "faults", ++rows);
-    expect(await moveLosing(scene, desired, { name, fault, place })).toMatch(/live until nothing is missing/);
+    expect(await moveLosing(scene, args, { name, fault, place })).toMatch(/live until nothing is missing/);
     await expectRowsOf(scene.lab.clickhouse, "faults", rows);
   });
 });

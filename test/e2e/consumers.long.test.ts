@@ -41,8 +41,8 @@ function withWriters(args: Arguments): void {
   });
 }
 
-function desired(change: (args: Arguments) => void = () => undefined): MigrationArgs {
-  return scene.desired((args) => {
+function args(change: (args: Arguments) => void = () => undefined): MigrationArgs {
+  return scene.args((args) => {
     withWriters(args);
     change(args);
   });
@@ -55,7 +55,7 @@ const addresses = (servers: readonly { address: string }[]) => servers.map(({ ad
 /** A move forward. Once the source is stopped, a target host loses its power. */
 const forwardLosing = (victim: LabHost) =>
   betweenSteps(
-    (onStep) => scene.forward(desired(), onStep),
+    (onStep) => scene.forward(args(), onStep),
     LEADER_STOPPED,
     () => victim.kill(),
   );
@@ -69,7 +69,7 @@ async function repointAll(migration: MigrationArgs): Promise<Told> {
 describe("before a move", () => {
   test("a migration that begins with the source active touches no consumer", async () => {
     const before = await config("ck1");
-    const stay = desired((args) => {
+    const stay = args((args) => {
       args["active"] = "source";
       args.consumers["clickhouse"]!["restart"] = "false";
     });
@@ -81,7 +81,7 @@ describe("before a move", () => {
 
   test("a consumer alone is not repointed before its data is there, and nothing of it is touched", async () => {
     const before = await config("ck1");
-    const { failed } = await repointAll(desired());
+    const { failed } = await repointAll(args());
     expect(failed).toContain("the migration's active side is source; expected target");
     expect(failed).toContain("No consumer was touched.");
     expect(await config("ck1")).toBe(before);
@@ -90,7 +90,7 @@ describe("before a move", () => {
   });
 
   test("a cluster that ClickHouse does not know is a refusal before anybody is fenced", async () => {
-    const wrong = desired((args) =>
+    const wrong = args((args) =>
       Object.assign(args.consumers["clickhouse"]!, { query: { cluster: "nowhere" } }),
     );
     const { failed } = await scene.forward(wrong);
@@ -111,7 +111,7 @@ describe("the first move", () => {
       for (const [name, host] of Object.entries({ ...args.source.hosts, ...args.target.hosts }))
         host.address = name;
     };
-    const stopped = desired((args) => {
+    const stopped = args((args) => {
       named(args);
       Object.assign(args.consumers["clickhouse"]!, { fence: "stopped", query: { cluster: "lab_cluster" } });
     });
@@ -124,7 +124,7 @@ describe("the first move", () => {
     await expectRowsOf(scene.lab.clickhouse, "names", 1);
     expect(await config("ck1")).toContain("<host>zk-new1</host>");
 
-    expect((await scene.up({ ...desired(named), active: "source" })).failed).toBe("");
+    expect((await scene.up({ ...args(named), active: "source" })).failed).toBe("");
     await expectRowsOf(scene.lab.clickhouse, "names", 1);
   });
 
@@ -145,8 +145,8 @@ describe("the first move", () => {
     expect(await writers()).toEqual(["pause", "resume"]);
 
     await victim.start();
-    expect((await scene.forward(desired())).failed).toBe("");
-    expect((await repointAll(desired())).failed).toBe("");
+    expect((await scene.forward(args())).failed).toBe("");
+    expect((await repointAll(args())).failed).toBe("");
     expect(await readTree(scene.lab.inventory.new, "/seed")).toEqual(before);
     await untilWritable(scene.lab.clickhouse);
     expect(await writers()).toEqual(["pause", "resume", "pause", "resume"]);
@@ -156,7 +156,7 @@ describe("the first move", () => {
 describe("after a move", () => {
   // This moves only if the test before has not ended on the target.
   beforeEach(async () => {
-    expect((await scene.up(desired())).failed).toBe("");
+    expect((await scene.up(args())).failed).toBe("");
     await scene.on("ck1", "rm -f /var/tmp/writers");
   });
 
@@ -177,7 +177,7 @@ describe("after a move", () => {
     const changed = `ck1:${METRIKA_XML} was changed since it was repointed: it names 10.9.9.9:2181, `;
     expect(await sees()).toEqual([[expect.stringContaining(changed)], { changes: true }]);
 
-    const { said, failed } = await repointAll(desired());
+    const { said, failed } = await repointAll(args());
     expect(failed).toBe("");
     expect(said).toContain(changed);
     expect(await config("ck1")).toBe(moved);
@@ -186,7 +186,7 @@ describe("after a move", () => {
   });
 
   test("from a rollback that stopped half way, forward again: ClickHouse is not asked to work before it can, joins nothing that is not proved, and stays fenced where that fails", async () => {
-    const back = desired((args) => {
+    const back = args((args) => {
       args["active"] = "source";
       args.consumers["clickhouse"]!["restart"] = "false";
     });
@@ -203,21 +203,21 @@ describe("after a move", () => {
     expect(await writers()).toEqual(["pause", "pause"]);
 
     await victim.start();
-    expect((await scene.forward(desired())).failed).toBe("");
-    expect((await repointAll(desired())).failed).toBe("");
+    expect((await scene.forward(args())).failed).toBe("");
+    expect((await repointAll(args())).failed).toBe("");
     await untilWritable(scene.lab.clickhouse);
     expect((await writers()).slice(-2)).toEqual(["pause", "resume"]);
   });
 
   test("there and back and there again before ClickHouse had followed: its writers go on all the same", async () => {
-    expect((await scene.back(desired())).failed).toBe("");
-    expect((await scene.up(desired())).failed).toBe("");
+    expect((await scene.back(args())).failed).toBe("");
+    expect((await scene.up(args())).failed).toBe("");
     await untilWritable(scene.lab.clickhouse);
     expect(await writers()).toEqual(["pause", "pause", "resume"]);
   });
 
   test("until ClickHouse is repointed to the source the target is left stopped; started by hand, it is told to be stopped again", async () => {
-    const back = desired((args) => (args["active"] = "source"));
+    const back = args((args) => (args["active"] = "source"));
     expect((await scene.back(back)).failed).toBe("");
 
     const another = scene.target((target) => Object.assign(target["jvm"] as object, { maxHeap: "640m" }));
@@ -254,7 +254,7 @@ describe("after a move", () => {
 });
 
 describe("fence consumersOnly", () => {
-  const others = () => desired((args) => (args["fence"] = "consumersOnly"));
+  const others = () => args((args) => (args["fence"] = "consumersOnly"));
   beforeAll(() => scene.reset());
 
   test("anyone who writes on is found out, and ClickHouse runs on the source again", async () => {
@@ -310,7 +310,7 @@ describe("fence consumersOnly", () => {
       const refusal = expect.stringMatching(
         /migration-\w+ on .*zk-new1.*: found another migration of these hosts, whose data is on its target: move zk-old1, zk-old2, zk-old3 to zk-new1/,
       );
-      expect((await scene.up(desired(changed))).failed).toEqual(refusal);
+      expect((await scene.up(args(changed))).failed).toEqual(refusal);
       const { failures } = await zkDataMigration.check({}, scene.arguments(changed));
       expect(failures).toEqual([expect.objectContaining({ reason: refusal })]);
     }

@@ -19,8 +19,8 @@ beforeAll(async () => {
 afterAll(() => scene?.close());
 beforeEach(() => untilWritable(scene.lab.clickhouse));
 
-function desired(change: (args: Arguments) => void = () => undefined): MigrationArgs {
-  return scene.desired((args) => {
+function args(change: (args: Arguments) => void = () => undefined): MigrationArgs {
+  return scene.args((args) => {
     args.consumers = args["lab consumers"] as Arguments["consumers"];
     args["strategy"] = "live";
     change(args);
@@ -39,42 +39,42 @@ async function expectRows(): Promise<void> {
 test("it writes on the new servers before it is restarted, there and back by destroy", async () => {
   const startOf = () => scene.on("ck1", "stat -c %Y /proc/$(cat /run/clickhouse-server.pid)");
   const before = await startOf();
-  const moved = await scene.up(desired(), diesAt(after("ck.edit")));
+  const moved = await scene.up(args(), diesAt(after("ck.edit")));
   expect(moved.failed).toContain("dies here");
   expect(await startOf()).toBe(before);
   await insert();
 
-  expect(await scene.up(desired())).toMatchObject({ failed: "" });
+  expect(await scene.up(args())).toMatchObject({ failed: "" });
   expect(await startOf()).not.toBe(before);
   await expectRows();
-  const back = await scene.destroy(desired());
+  const back = await scene.destroy(args());
   expect(back).toMatchObject({ failed: "", said: expect.stringMatching(/without a restart/) });
   expect(back.said).toMatch(/follow zk-new\d live until nothing is missing/);
   await expectRows();
 });
 
 test("the rollback before it is repointed brings along what it wrote", async () => {
-  expect((await scene.forward(desired())).failed).toBe("");
+  expect((await scene.forward(args())).failed).toBe("");
   await insert();
-  expect(await scene.up(desired((args) => (args["active"] = "source")))).toMatchObject({ failed: "" });
+  expect(await scene.up(args((args) => (args["active"] = "source")))).toMatchObject({ failed: "" });
   await expectRows();
   expect(await scene.on("ck1", `cat ${METRIKA_XML}`)).not.toContain(scene.newEnsemble[0]?.address ?? "none");
 });
 
 test("somebody removes all rules of a firewall before it is repointed: all replicas are restarted", async () => {
-  expect((await scene.forward(desired())).failed).toBe("");
+  expect((await scene.forward(args())).failed).toBe("");
   await insert();
   // If it is cut off while it fetches the first part of a table, ClickHouse itself refuses to start.
   await expectRowsOf(scene.lab.clickhouse, "over", rows);
   await scene.on("ck2", "nft flush ruleset; /usr/local/bin/clickhouse-service restart");
   await insert();
-  expect(await scene.up(desired())).toMatchObject({ failed: "" });
+  expect(await scene.up(args())).toMatchObject({ failed: "" });
   await untilQuorum(scene.newEnsemble);
   await expectRows();
 });
 
 test("by default, the rollback moves by snapshot if an old host has no firewall, and says so", async () => {
-  const byDefault = desired((args) => delete args["strategy"]);
+  const byDefault = args((args) => delete args["strategy"]);
   expect(await scene.up(byDefault)).toMatchObject({ failed: "" });
   await insert();
   const back = await withoutFirewall(scene.lab.host("zk-old2"), () =>
@@ -86,20 +86,20 @@ test("by default, the rollback moves by snapshot if an old host has no firewall,
 });
 
 test("a new server goes down when the operator dies after it went over: nothing is undone", async () => {
-  const died = await scene.forward(desired(), diesAt(after("ck.goOver")));
+  const died = await scene.forward(args(), diesAt(after("ck.goOver")));
   expect(died.failed).toContain("dies here");
   await insert();
   await scene.lab.host("zk-new2").kill();
-  const { said, failed } = await scene.up(desired());
+  const { said, failed } = await scene.up(args());
   expect(said).not.toMatch(/starting over|undoing/);
   await scene.lab.host("zk-new2").start();
-  if (failed !== "") expect(await scene.up(desired())).toMatchObject({ failed: "" });
+  if (failed !== "") expect(await scene.up(args())).toMatchObject({ failed: "" });
   await expectRows();
   expect(await Promise.all(scene.lab.oldEnsemble.map(modeOf))).not.toContain("leader");
 });
 
 test("a rollback by snapshot is killed after its test write: the second proof passes too", async () => {
-  const back = { ...desired(), strategy: "snapshot", active: "source" } as const;
+  const back = { ...args(), strategy: "snapshot", active: "source" } as const;
   expect((await scene.up(back, diesAt(after("zk.prove")))).failed).toContain("dies here");
   expect(await scene.up(back)).toMatchObject({ failed: "", said: expect.stringContaining("verify: znodes") });
   await expectRows();

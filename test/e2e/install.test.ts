@@ -22,22 +22,22 @@ afterAll(() => scene.close());
 test("downloaded, checked, run by systemd, changed server by server, and removed with its unit", async () => {
   const { path, sha512 } = scene.lab.inventory.distribution;
   await withDownload(path, async (url) => {
-    const desired = (maxHeap: string): EnsembleArgs =>
+    const args = (maxHeap: string): EnsembleArgs =>
       scene.target((target) => {
         Object.assign(target, { service: "systemd", distribution: { url, sha512 } });
         Object.assign(target["jvm"] as object, { maxHeap });
       });
-    const installed = await tell((say) => ensureEnsemble(desired("512m"), { say }));
+    const installed = await tell((say) => ensureEnsemble(args("512m"), { say }));
     expect(installed.failed).toBe("");
     expect(installed.said).toContain(`fetch ${url}, check its SHA-512`);
     await expectServing("-Xmx512m");
     expect(await asked()).toEqual(["daemon-reload", "enable zookeeper", "start zookeeper"]);
 
-    expect((await tell((say) => ensureEnsemble(desired("448m"), { say }))).failed).toBe("");
+    expect((await tell((say) => ensureEnsemble(args("448m"), { say }))).failed).toBe("");
     await expectServing("-Xmx448m");
     expect((await asked()).slice(3)).toEqual(["stop zookeeper", "start zookeeper"]);
 
-    expect((await tell((say) => removeEnsemble(desired("448m"), { say }))).failed).toBe("");
+    expect((await tell((say) => removeEnsemble(args("448m"), { say }))).failed).toBe("");
     expect((await asked()).slice(5)).toEqual(["stop zookeeper", "disable zookeeper", "daemon-reload"]);
     for (const { name } of scene.newEnsemble) {
       expect(await scene.on(name, `ls -d ${UNIT} /opt/zookeeper/apache-* 2>/dev/null || true`)).toBe("");
@@ -46,9 +46,9 @@ test("downloaded, checked, run by systemd, changed server by server, and removed
 });
 
 test("removed without a host that is dead, but not without one that is cut off from the operator alone", async () => {
-  const desired = scene.target();
-  await scene.install(desired);
-  const remove = () => tell((say) => removeEnsemble(desired, { say }));
+  const args = scene.target();
+  await scene.install(args);
+  const remove = () => tell((say) => removeEnsemble(args, { say }));
   await cutOffFromOperator(scene, "zk-new3");
   expect((await remove()).failed).toContain("its server runs, as zk-new1 and zk-new2 can see");
   await reconnectToOperator(scene, "zk-new3");

@@ -33,8 +33,8 @@ const onEach = (hosts: readonly HostSpec[], script: string) =>
   Promise.all(hosts.map(({ name }) => scene.on(name, script)));
 
 /** The migration with ClickHouse as its consumer. */
-function desired(change: Readonly<Record<string, unknown>> = {}): MigrationArgs {
-  return scene.desired((args) => {
+function args(change: Readonly<Record<string, unknown>> = {}): MigrationArgs {
+  return scene.args((args) => {
     args.consumers = args["lab consumers"] as typeof args.consumers;
     Object.assign(args, { strategy: "auto", ...change });
   });
@@ -82,21 +82,21 @@ async function standByOnce(): Promise<void> {
   const say = () => {
     if (isPrepared) throw new Error("the operator's process dies here");
   };
-  const { failed } = await tell(() => standBy(desired(), { say, show: () => undefined, step }));
+  const { failed } = await tell(() => standBy(args(), { say, show: () => undefined, step }));
   expect(failed).toContain("dies here");
 }
 
 describe("a target that clients have written to is not undone", () => {
   test("auto does not change to snapshot by itself", async () => {
     const told = await withoutFirewall(scene.lab.host("zk-new2"), () =>
-      scene.forward({ ...desired(), reviewed: "live" }),
+      scene.forward({ ...args(), reviewed: "live" }),
     );
     expect(told.failed).toMatch(/zk-new2.*use strategy snapshot.*the source serves again, untouched/s);
     expect(told.said).not.toContain("stop (leader)");
   });
 
   test("a client writes as soon as the servers start, and the operator dies: the rollback copies that", async () => {
-    const bySnapshot = desired({ strategy: "snapshot" });
+    const bySnapshot = args({ strategy: "snapshot" });
     expect((await scene.forward(bySnapshot, diesAt(after("zk.joined")))).failed).toContain("dies here");
     const written = await write(scene.lab.inventory.new, "/early", 10);
 
@@ -121,7 +121,7 @@ describe("a target that clients have written to is not undone", () => {
   test("a client writes after the live move was found unused: the source is not started, and the rollback copies that", async () => {
     // Without a consumer no connection is redirected, and the move can be undone.
     await onEach(scene.lab.clickhouse, "clickhouse-service stop");
-    const alone = scene.desired((args) => (args["strategy"] = "live"));
+    const alone = scene.args((args) => (args["strategy"] = "live"));
     expect(await scene.forward(alone)).toMatchObject({ failed: "" });
     let written: string[] = [];
     const { undo } = undoGuard.handler;
@@ -140,7 +140,7 @@ describe("a target that clients have written to is not undone", () => {
   });
 
   test("it took writes and then lost its quorum, before a consumer was repointed: the rollback copies its files", async () => {
-    const bySnapshot = desired({ strategy: "snapshot" });
+    const bySnapshot = args({ strategy: "snapshot" });
     expect(await scene.forward(bySnapshot)).toMatchObject({ failed: "" });
     const written = await write(scene.lab.inventory.new, "/by-hand", 10);
     await onEach(scene.newEnsemble, serviceCommand(scene.target(), "stop"));
@@ -153,7 +153,7 @@ describe("a target that clients have written to is not undone", () => {
 });
 
 describe("a source that others share", () => {
-  const shared = (change = {}) => desired({ strategy: "snapshot", fence: "consumersOnly", ...change });
+  const shared = (change = {}) => args({ strategy: "snapshot", fence: "consumersOnly", ...change });
   const back = (change = {}) => shared({ active: "source", ...change });
   let written: string[];
 
@@ -191,7 +191,7 @@ describe("a source that others share", () => {
 
     expect((await scene.up(back())).failed).toContain("create /others in the source's logs since the fence");
     expect(() => shared({ finalized: true, cleanUpSource: true })).toThrow("other clients would be deleted");
-    const disguised = desired({ finalized: true, cleanUpSource: true });
+    const disguised = args({ finalized: true, cleanUpSource: true });
     const refusal = /cleanUpSource: .*left running for other clients, and create \/others/;
     expect(await preview(disguised)).toMatch(refusal);
     expect((await scene.up(disguised)).failed).toMatch(refusal);
@@ -220,21 +220,21 @@ describe("a source that was left stays down", () => {
       `{ echo '${header}'; cat ${METRIKA}; } >/root/wanted.xml && cat /root/wanted.xml >${METRIKA}`,
     );
     await onEach(old(), `sed -i '1i # Ansible managed' ${scene.lab.inventory.source.home}/conf/zoo.cfg`);
-    const shown = await preview(desired());
+    const shown = await preview(args());
     expect(shown).toContain(`ck1, ck2: ${METRIKA} looks managed (a comment names Puppet)`);
     expect(shown).toMatch(/zk-old1, zk-old2, zk-old3: \S+zoo.cfg looks managed \(a comment names Ansible\)/);
   });
 
   test("when an agent restores myid and a consumer's file, and starts everything", async () => {
-    expect(await scene.up(desired())).toMatchObject({ failed: "" });
+    expect(await scene.up(args())).toMatchObject({ failed: "" });
     await agentRuns();
     await expectDown(old());
     await scene.on("ck2", `cat /root/wanted.xml >${METRIKA}`);
     await insert(0, 1);
 
-    const [consumer] = desired().consumers;
+    const [consumer] = args().consumers;
     const repaired = await tell((say) =>
-      repointOrRollBack({ consumer: consumer!, migration: desired() }, { say }),
+      repointOrRollBack({ consumer: consumer!, migration: args() }, { say }),
     );
 
     expect(repaired).toMatchObject({ failed: "", said: expect.stringContaining("was changed since") });
@@ -244,19 +244,19 @@ describe("a source that was left stays down", () => {
   test("if somebody enables it all the same, the preview says so, and its advice works", async () => {
     await onEach(old(), `rm ${ZK_DATA_LOG_DIR}/version-2/log.7fffffffffffffff; ${OLD_SERVER} start`);
     await untilQuorum(old());
-    const refusal = await preview(desired());
+    const refusal = await preview(args());
     expect(refusal).toMatch(/found the old ensemble serving again.*No client has written there yet/);
 
     await onEach(old(), /on each of its hosts: (.*); then run/.exec(refusal)?.[1] ?? "false");
     await agentRuns();
 
     await expectDown(old());
-    expect(await preview(desired())).toMatch(/^accepted/);
+    expect(await preview(args())).toMatch(/^accepted/);
   });
 
   test("when its hosts reboot while it follows, and nobody puts the firewall rule back", async () => {
     await standByOnce();
-    expect(await preview(desired())).toMatch(/^accepted/);
+    expect(await preview(args())).toMatch(/^accepted/);
     await reboot(old());
     await agentRuns();
     await expectDown(old());
@@ -266,9 +266,9 @@ describe("a source that was left stays down", () => {
     await standByOnce();
     await onEach(old(), "nft flush ruleset");
     await write(scene.lab.inventory.old, "/stray", 3);
-    expect(await preview(desired())).toMatch(/serving again, and create \/stray in the source's logs/);
+    expect(await preview(args())).toMatch(/serving again, and create \/stray in the source's logs/);
 
-    const cleaning = desired({ finalized: true, cleanUpSource: true });
+    const cleaning = args({ finalized: true, cleanUpSource: true });
     expect((await scene.up(cleaning)).failed).toMatch(/cleanUpSource: .*create \/stray/);
 
     await expectDown(old());
@@ -277,15 +277,15 @@ describe("a source that was left stays down", () => {
       "1",
       "1",
     ]);
-    expect(await scene.up(desired({ active: "source", acceptDataLoss: true }))).toMatchObject({ failed: "" });
+    expect(await scene.up(args({ active: "source", acceptDataLoss: true }))).toMatchObject({ failed: "" });
   });
 
   test("after standby and finalized, with its data removed", async () => {
     await untilWritable(scene.lab.clickhouse);
-    expect(await scene.up(desired())).toMatchObject({ failed: "" });
+    expect(await scene.up(args())).toMatchObject({ failed: "" });
     await standByOnce();
 
-    expect(await scene.up(desired({ finalized: true, cleanUpSource: true }))).toMatchObject({ failed: "" });
+    expect(await scene.up(args({ finalized: true, cleanUpSource: true }))).toMatchObject({ failed: "" });
 
     await reboot(old());
     await agentRuns();

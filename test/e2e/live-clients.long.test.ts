@@ -30,19 +30,19 @@ const SILENT = { say: () => undefined };
 test("one session, from before the move until after destroy", async () => {
   const { newEnsemble, lab } = scene;
   const { oldEnsemble } = lab;
-  const desired = scene.desired((args) => {
+  const args = scene.args((args) => {
     args["strategy"] = "live";
     args["acceptForeignClients"] = true;
     args.target["startsWithData"] = true;
   });
   const client = await SessionWriter.start(connectString([...oldEnsemble, ...newEnsemble]));
-  await ensureEnsemble(desired.target, SILENT);
+  await ensureEnsemble(args.target, SILENT);
 
-  await move(newEnsemble, desired, "target");
-  await withCoarseClocks(scene, () => move(oldEnsemble, desired, "source"));
+  await move(newEnsemble, args, "target");
+  await withCoarseClocks(scene, () => move(oldEnsemble, args, "source"));
   await expectOwnSessionIds();
-  await move(newEnsemble, desired, "target");
-  await rollBack(desired, SILENT);
+  await move(newEnsemble, args, "target");
+  await rollBack(args, SILENT);
 
   const { acknowledged, missing, lost, longestGapMs } = await client.end();
   console.log(`${acknowledged} writes, longest gap ${longestGapMs} ms`);
@@ -54,10 +54,10 @@ test.each([
   ["is undone", false],
   ["is followed by a rollback", true],
 ])("the old servers have their own session ids after a move by snapshot that %s", async (_, isUsed) => {
-  const desired = scene.desired((args) => (args["strategy"] = "snapshot"));
-  expect((await scene.forward(desired)).failed).toBe("");
+  const args = scene.args((args) => (args["strategy"] = "snapshot"));
+  expect((await scene.forward(args)).failed).toBe("");
   if (isUsed) await write(scene.lab.inventory.new, "/used", 1);
-  const { said, failed } = await withCoarseClocks(scene, () => scene.back(desired));
+  const { said, failed } = await withCoarseClocks(scene, () => scene.back(args));
   expect([failed, said.includes("verify: znodes")]).toEqual(["", isUsed]);
   await expectOwnSessionIds();
 });
@@ -77,12 +77,12 @@ function clientPortOf({ address }: HostSpec) {
 /** Moves, and keeps trying to connect to the destination. It must accept nobody but the relay before the cutover. */
 async function move(
   destination: readonly HostSpec[],
-  desired: MigrationArgs,
+  args: MigrationArgs,
   to: "target" | "source",
 ): Promise<void> {
   const over = new AbortController();
   const opened = destination.map((host) => firstOpen(host, over.signal));
-  const { timeline } = await moveData(desired, to, SILENT).finally(() => over.abort());
+  const { timeline } = await moveData(args, to, SILENT).finally(() => over.abort());
   const [follow, change] = [spanOf(timeline, "follow"), spanOf(timeline, "switch")];
   expect(Date.parse(follow.to)).toBeLessThanOrEqual(Date.parse(change.from));
   for (const at of await Promise.all(opened)) expect(at).toBeGreaterThanOrEqual(Date.parse(change.from));

@@ -18,7 +18,7 @@ afterAll(() => pegasus?.close());
 
 function by(method: Method, active: ActiveSide, choices: Record<string, unknown> = {}) {
   const change = { canary: true, healthTimeoutSeconds: 20, ...choices };
-  return { ...pegasus.desired(method, (consumer) => Object.assign(consumer, change)), active };
+  return { ...pegasus.args(method, (consumer) => Object.assign(consumer, change)), active };
 }
 
 const configure = (command: string) => pegasus.shell(`use orders\n${command}`);

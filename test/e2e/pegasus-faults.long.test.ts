@@ -41,16 +41,16 @@ test.each<[string, keyof typeof cut, Method, ActiveSide, Place]>([
   ["pg-rep2", "loses its power", "recover", "target", after("pg.lease")],
   ["zk-old2", "loses its power", "recover", "source", after("pg.lease")],
 ])("%s %s, %s on the way to the %s", async (name, fault, method, active, place) => {
-  const desired = by(method, active);
+  const args = by(method, active);
 
   const told = await happening(
-    (onStep) => pegasus.scene.up(desired, onStep),
+    (onStep) => pegasus.scene.up(args, onStep),
     place,
     () => cut[fault].begin(name),
   );
   await cut[fault].end(name);
   expectSaid(told, name);
-  expect(await within(pegasus.scene.up(desired))).toMatchObject({ failed: "" });
+  expect(await within(pegasus.scene.up(args))).toMatchObject({ failed: "" });
 
   // A replica server that was switched off runs as another process now.
   if (name.startsWith("pg-rep"))

@@ -18,7 +18,7 @@ import { PegasusScene, type ClusterLook } from "./direct/pegasus";
 import { after, PRIMARY_META_STOPPED, type Place } from "./direct/places";
 
 const FOLDER = join(checkout(), `.lab/killed-${LAB_NUMBER}`);
-const [DESIRED, POINTS] = [join(FOLDER, "desired.json"), join(FOLDER, "points.txt")];
+const [ARGS, POINTS] = [join(FOLDER, "args.json"), join(FOLDER, "points.txt")];
 /** Its host waits 5 s. The rest is for a start on a busy machine. */
 const LEADS_WITHIN_MS = 30_000;
 
@@ -34,7 +34,7 @@ beforeAll(async () => {
 });
 afterAll(() => pegasus?.close());
 
-const to = (active: ActiveSide) => ({ ...pegasus.desired("copy"), active });
+const to = (active: ActiveSide) => ({ ...pegasus.args("copy"), active });
 
 test.each(["target", "source"] as const)(
   "a kill at every journal entry on the way to the %s leaves a meta that serves",
@@ -42,7 +42,7 @@ test.each(["target", "source"] as const)(
     expect(await pegasus.scene.up(to(active === "target" ? "source" : "target"))).toMatchObject({
       failed: "",
     });
-    writeFileSync(DESIRED, JSON.stringify(to(active)));
+    writeFileSync(ARGS, JSON.stringify(to(active)));
     writeFileSync(POINTS, "");
     const madeOn = new Set<string>();
     let known = 0;
@@ -68,7 +68,7 @@ test.each(["target", "source"] as const)(
 );
 
 test("a kill at every journal entry of the undo of the stops leaves a meta that serves", async () => {
-  writeFileSync(DESIRED, JSON.stringify(to("source")));
+  writeFileSync(ARGS, JSON.stringify(to("source")));
   writeFileSync(POINTS, "");
 
   for (;;) {
@@ -144,7 +144,7 @@ test("a meta that its host has started again writes and ends: the same command c
 
 /** Runs until the next new point. @returns false if it has ended well instead */
 async function isKilled(): Promise<boolean> {
-  const child = spawn(process.execPath, [join(FOLDER, "killed.cjs"), DESIRED, POINTS], {
+  const child = spawn(process.execPath, [join(FOLDER, "killed.cjs"), ARGS, POINTS], {
     stdio: ["ignore", "pipe", "inherit"],
   });
   const [said, [code, signal]] = await Promise.all([text(child.stdout), once(child, "close")]);

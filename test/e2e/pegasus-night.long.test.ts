@@ -45,14 +45,14 @@ const onMetas = (script: string, ...args: string[]) =>
 const noted = () => pegasus.scene.on("pg-meta1", `cat ${LOG} 2>/dev/null || true`);
 
 function night(method: Method, change: (args: Record<string, unknown>) => void = () => undefined) {
-  return pegasus.desired(method, (consumer, args) => {
+  return pegasus.args(method, (consumer, args) => {
     Object.assign(consumer, { canary: true, shell: "/root/gate-shell" });
     args["verify"] = { pegasus: [{ run: `echo checked >> ${LOG}`, on: "pg-meta1" }] };
     change(args);
   });
 }
 
-const up = (desired: MigrationArgs) => pegasus.scene.up(desired);
+const up = (args: MigrationArgs) => pegasus.scene.up(args);
 
 /** Expects the same cluster as before, on that side. Only the records of dropped tables are left of the canaries. */
 async function expectOn(side: "old" | "new"): Promise<void> {
@@ -97,27 +97,27 @@ test("a cluster that makes no tables already: refused, and no meta was touched",
 });
 
 test("a cluster that makes no tables on the target: it stays there, says both commands, and goes on once fixed", async () => {
-  const desired = night("copy");
+  const args = night("copy");
   await onMetas("touch /root/broken");
 
-  const { failed } = await up(desired);
+  const { failed } = await up(args);
 
   expect(failed).toMatch(/create pulumi_zookeeper_canary_.*ERR_INVALID_STATE/);
   expect(failed).toMatch(/pegasus stays fenced.*pulumi up again.*pulumi destroy/s);
   await onMetas("rm /root/broken");
-  expect((await up(desired)).failed).toBe("");
+  expect((await up(args)).failed).toBe("");
   await expectOn("new");
-  expect((await up({ ...desired, active: "source" })).failed).toBe("");
+  expect((await up({ ...args, active: "source" })).failed).toBe("");
   await expectOn("old");
 });
 
 test("onFailure rollBack: it rolls back by itself", async () => {
-  const desired = night("copy", (args) => (args["onFailure"] = "rollBack"));
+  const args = night("copy", (args) => (args["onFailure"] = "rollBack"));
   await onMetas("touch /root/broken");
 
-  const { failed } = await up(desired);
+  const { failed } = await up(args);
 
   expect(failed).toContain("[rolled-back]");
   await expectOn("old");
-  expect((await up({ ...desired, active: "source" })).failed).toBe("");
+  expect((await up({ ...args, active: "source" })).failed).toBe("");
 });

@@ -14,11 +14,11 @@ test.each([
   const originals = await pegasus.configs();
 
   for (const method of ["copy", "recover"] as const) {
-    const desired = pegasus.desired(method);
-    expect(await pegasus.scene.up(desired)).toMatchObject({ failed: "" });
+    const args = pegasus.args(method);
+    expect(await pegasus.scene.up(args)).toMatchObject({ failed: "" });
     await pegasus.expectOn("new", before);
 
-    expect(await pegasus.scene.up({ ...desired, active: "source" })).toMatchObject({ failed: "" });
+    expect(await pegasus.scene.up({ ...args, active: "source" })).toMatchObject({ failed: "" });
     await pegasus.expectOn("old", before);
     expect(await pegasus.configs()).toEqual(originals);
   }

@@ -45,12 +45,12 @@ test.each<[Method, ActiveSide, Place]>([
 ])(
   "a table that is made on a meta whose host boots after the fence comes along: %s to the %s",
   async (method, active, place) => {
-    const desired = by(method, active);
+    const args = by(method, active);
     const table = `by_${method}_to_${active}`;
     const left = active === "target" ? "old" : "new";
 
     const told = await betweenSteps(
-      (onStep) => pegasus.scene.up(desired, onStep),
+      (onStep) => pegasus.scene.up(args, onStep),
       place,
       () => cut["loses its power"].begin("pg-meta2"),
     );
@@ -60,18 +60,18 @@ test.each<[Method, ActiveSide, Place]>([
     expect(await pegasus.shell("cluster_info")).toContain(pegasus.ensemble(left));
     await make(table);
 
-    expect(await within(pegasus.scene.up(desired))).toMatchObject({ failed: "" });
+    expect(await within(pegasus.scene.up(args))).toMatchObject({ failed: "" });
     await pegasus.expectOn(active === "target" ? "new" : "old", before);
   },
 );
 
 test("a run that starts over gives back the level of before, not the one that it has set", async () => {
   expect(await within(pegasus.scene.up(by("copy", "target")))).toMatchObject({ failed: "" });
-  const desired = by("copy", "source");
+  const args = by("copy", "source");
   const { primary, backup } = await pegasus.leader();
 
   const told = await betweenSteps(
-    (onStep) => pegasus.scene.up(desired, onStep),
+    (onStep) => pegasus.scene.up(args, onStep),
     after("pg.blind"),
     () => cutOffFromOperator(pegasus.scene, primary),
   );
@@ -79,21 +79,21 @@ test("a run that starts over gives back the level of before, not the one that it
   await reconnectToOperator(pegasus.scene, primary);
   await pegasus.service(backup, "start");
 
-  const again = await within(pegasus.scene.up(desired));
+  const again = await within(pegasus.scene.up(args));
   expect(again).toMatchObject({ failed: "", said: expect.stringContaining("starting over") });
   await pegasus.expectOn("old", before);
 });
 
 test("a meta is started when all were stopped: the run starts over, and keeps what it set aside at first", async () => {
   expect(await within(pegasus.scene.up(by("copy", "target")))).toMatchObject({ failed: "" });
-  const desired = by("copy", "source");
+  const args = by("copy", "source");
   await make("after_the_move");
   const { backup } = await pegasus.leader();
   const dies = diesAt(PRIMARY_META_STOPPED);
-  expect((await within(pegasus.scene.up(desired, dies))).failed).toContain("dies here");
+  expect((await within(pegasus.scene.up(args, dies))).failed).toContain("dies here");
   await pegasus.service(backup, "start");
 
-  const again = await within(pegasus.scene.up(desired));
+  const again = await within(pegasus.scene.up(args));
   expect(again).toMatchObject({ failed: "", said: expect.stringContaining("starting over") });
   await pegasus.expectOn("old", before);
   const first = await dumpBefore("zk-old1", "set-aside-*-2.dump.gz");
@@ -104,13 +104,13 @@ test("a meta is started when all were stopped: the run starts over, and keeps wh
 
 test("somebody writes on the side that is left: once they are gone, the same command copies what they wrote", async () => {
   expect(await within(pegasus.scene.up(by("copy", "target")))).toMatchObject({ failed: "" });
-  const desired = by("copy", "source");
+  const args = by("copy", "source");
   const writer = await writeOn(pegasus.scene.newEnsemble[0]);
-  const stopped = await within(pegasus.scene.up(desired));
+  const stopped = await within(pegasus.scene.up(args));
   await writer.stop();
   expect(stopped.failed).toContain("the two sides differ after the copy");
 
-  expect(await within(pegasus.scene.up(desired))).toMatchObject({ failed: "" });
+  expect(await within(pegasus.scene.up(args))).toMatchObject({ failed: "" });
   await pegasus.expectOn("old", before);
   // It came along, and a recovery would lose it.
   expect((await within(pegasus.scene.up(by("recover", "target")))).failed).toContain(SOMEBODY_ELSES);
@@ -119,12 +119,12 @@ test("somebody writes on the side that is left: once they are gone, the same com
 });
 
 test("a meta is started before it shall recover: the run starts over, and keeps the root as it was set aside at first", async () => {
-  const desired = by("recover", "target");
+  const args = by("recover", "target");
   const dies = diesAt(after("pg.edit", { host: "pg-meta2" }));
-  expect((await within(pegasus.scene.up(desired, dies))).failed).toContain("dies here");
+  expect((await within(pegasus.scene.up(args, dies))).failed).toContain("dies here");
   await pegasus.service("pg-meta1", "start");
 
-  const again = await within(pegasus.scene.up(desired));
+  const again = await within(pegasus.scene.up(args));
   expect(again).toMatchObject({ failed: "", said: expect.stringContaining("starting over") });
   await pegasus.expectOn("new", before);
   expect(await dumpBefore("pg-meta1", "pegasus-root-*-2.dump.gz")).toContain('"app_name":"stat"');
@@ -148,14 +148,14 @@ test("a table that somebody drops once it is recorded stops the repointing, unti
   );
   expect(told.failed).toMatch(/table to_be_dropped .* is gone.*acceptLost: true/);
 
-  const accepting = pegasus.desired("copy", (consumer) => (consumer["acceptLost"] = true));
+  const accepting = pegasus.args("copy", (consumer) => (consumer["acceptLost"] = true));
   expect(await within(pegasus.scene.up({ ...accepting, active: "target" }))).toMatchObject({ failed: "" });
   before = { ...(await pegasus.observe()), level: before.level };
   await pegasus.expectOn("new", before);
 });
 
 test("too few replica servers are ALIVE in a rollback: once they are fixed, the same command gives back the level of before", async () => {
-  const desired = by("copy", "source");
+  const args = by("copy", "source");
   const dead = ["pg-rep1", "pg-rep2"];
   await Promise.all(dead.map(cut["loses its power"].begin));
   await until("a freezed cluster", async () => {
@@ -163,10 +163,10 @@ test("too few replica servers are ALIVE in a rollback: once they are fixed, the 
     return info.includes(": freezed") ? undefined : info;
   });
 
-  const stopped = await within(pegasus.scene.up(desired));
+  const stopped = await within(pegasus.scene.up(args));
   expect(stopped.failed).toContain("not healthy 30 s after the metas started");
   await Promise.all(dead.map(cut["loses its power"].end));
-  expect(await within(pegasus.scene.up(desired))).toMatchObject({ failed: "" });
+  expect(await within(pegasus.scene.up(args))).toMatchObject({ failed: "" });
 
   before = { ...before, replicaServers: (await pegasus.observe()).replicaServers };
   await pegasus.expectOn("old", before);

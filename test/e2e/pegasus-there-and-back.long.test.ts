@@ -43,12 +43,12 @@ test.each([
   "method %s: there and back, twice, and a mistake in the new list is put right",
   async (method, lease, felt) => {
     await pegasus.setLease(lease);
-    const desired = pegasus.desired(method);
+    const args = pegasus.args(method);
     const before = await pegasus.observe();
     const originals = await pegasus.configs();
     await expectBack(before, originals);
 
-    await felt(() => up(desired));
+    await felt(() => up(args));
     await pegasus.expectOn("new", before);
 
     const table = `made_after_${method}`;
@@ -61,19 +61,19 @@ test.each([
       `${before.tables.length + 1} ${table} AVAILABLE 4/3 {"region":"eu"}`,
     ]);
 
-    await felt(() => up({ ...desired, active: "source" }));
+    await felt(() => up({ ...args, active: "source" }));
     await expectBack(withMore, originals);
 
-    await up(desired);
+    await up(args);
     await pegasus.expectOn("new", withMore);
 
     const moved = await pegasus.configs();
     await setHostsList("pg-meta1", "10.9.9.9:2181");
-    expect(await up(desired)).toContain(`pg-meta1:${PEGASUS_CONFIG} was changed`);
+    expect(await up(args)).toContain(`pg-meta1:${PEGASUS_CONFIG} was changed`);
     expect(await pegasus.configs()).toEqual(moved);
     await pegasus.expectOn("new", withMore);
 
-    expect((await pegasus.scene.destroy(desired)).failed).toBe("");
+    expect((await pegasus.scene.destroy(args)).failed).toBe("");
     await expectBack(withMore, originals);
   },
 );
@@ -81,10 +81,10 @@ test.each([
 test("there by copy, back by recovery, there by copy again: the metas' lock has counted on meanwhile", async () => {
   const before = await pegasus.observe();
   const originals = await pegasus.configs();
-  await up(pegasus.desired("copy"));
-  await up({ ...pegasus.desired("recover"), active: "source" });
+  await up(pegasus.args("copy"));
+  await up({ ...pegasus.args("recover"), active: "source" });
   await expectBack(before, originals);
-  await up(pegasus.desired("copy"));
+  await up(pegasus.args("copy"));
   await pegasus.expectOn("new", before);
 });
 
@@ -113,8 +113,8 @@ function setHostsList(meta: string, list: string): Promise<string> {
   return pegasus.scene.on(meta, `sed -i "s/^\\( *hosts_list *=\\).*/\\1 $1/" ${PEGASUS_CONFIG}`, list);
 }
 
-async function up(desired: MigrationArgs): Promise<string> {
-  const { said, failed } = await pegasus.scene.up(desired);
+async function up(args: MigrationArgs): Promise<string> {
+  const { said, failed } = await pegasus.scene.up(args);
   expect(failed).toBe("");
   return said;
 }

@@ -52,7 +52,7 @@ afterEach(async () => {
 });
 
 const wrapped = (method: Method, change: (consumer: Record<string, unknown>) => void = () => undefined) =>
-  pegasus.desired(method, (consumer) => {
+  pegasus.args(method, (consumer) => {
     const shell = `/root/wrapped-shell --cluster ${metaList(pegasus.lab.specs)}`;
     Object.assign(consumer, { shell, start: "/root/wrapped-start" });
     change(consumer);
@@ -60,9 +60,9 @@ const wrapped = (method: Method, change: (consumer: Record<string, unknown>) => 
 const onMetas = (script: string, ...args: string[]) =>
   Promise.all(pegasus.metas.map(({ name }) => pegasus.scene.on(name, script, ...args)));
 
-const up = (desired: MigrationArgs) => (onStep?: OnStep) => pegasus.scene.up(desired, onStep);
-const goBack = async (desired: MigrationArgs) =>
-  expect((await pegasus.scene.up({ ...desired, active: "source" })).failed).toBe("");
+const up = (args: MigrationArgs) => (onStep?: OnStep) => pegasus.scene.up(args, onStep);
+const goBack = async (args: MigrationArgs) =>
+  expect((await pegasus.scene.up({ ...args, active: "source" })).failed).toBe("");
 
 /** Makes the shell print this text, in the form of a recorded real answer, with exit code 0. */
 const formatInstead = (word: string, text: string) =>
@@ -130,8 +130,8 @@ test("a primary that does not stop: undone, with the level that was there", asyn
 });
 
 test("recover with ERR_TRY_AGAIN: nothing was written, and the rollback needs no recovery", async () => {
-  const desired = wrapped("recover");
-  const { failed } = await betweenSteps(up(desired), after("start for recovery"), () =>
+  const args = wrapped("recover");
+  const { failed } = await betweenSteps(up(args), after("start for recovery"), () =>
     pegasus.service("pg-rep3", "stop"),
   );
 
@@ -140,7 +140,7 @@ test("recover with ERR_TRY_AGAIN: nothing was written, and the rollback needs no
   );
   expect(failed).toContain("[consumer-stays-fenced]");
   await pegasus.service("pg-rep3", "start");
-  const { said, failed: backFailed } = await pegasus.scene.up({ ...desired, active: "source" });
+  const { said, failed: backFailed } = await pegasus.scene.up({ ...args, active: "source" });
   expect(backFailed).toBe("");
   expect(said).not.toContain("recover -f");
   before = { ...before, replicaServers: (await pegasus.observe()).replicaServers };
@@ -149,11 +149,11 @@ test("recover with ERR_TRY_AGAIN: nothing was written, and the rollback needs no
 });
 
 test("a lost partition: refused, and gone on with once its replica is back", async () => {
-  const desired = wrapped("recover");
+  const args = wrapped("recover");
   const folder = "/pegasus/data/replica/reps/1.0.pegasus";
   const onReplicas = (script: string) =>
     Promise.all(pegasus.replicaServers.map(({ name }) => pegasus.scene.on(name, script)));
-  const { failed } = await betweenSteps(up(desired), after("start for recovery"), async () => {
+  const { failed } = await betweenSteps(up(args), after("start for recovery"), async () => {
     await onReplicas(`${PEGASUS_SERVICE} stop && mv ${folder} /root/lost && ${PEGASUS_SERVICE} start`);
     await untilRecoverable();
   });
@@ -162,36 +162,36 @@ test("a lost partition: refused, and gone on with once its replica is back", asy
   expect(failed).toContain("skipLostPartitions: true (-l)");
   await onReplicas(`${PEGASUS_SERVICE} stop && mv /root/lost ${folder} && ${PEGASUS_SERVICE} start`);
   await untilRecoverable();
-  expect((await pegasus.scene.up(desired)).failed).toBe("");
+  expect((await pegasus.scene.up(args)).failed).toBe("");
   before = { ...before, replicaServers: (await pegasus.observe()).replicaServers };
   expect(await startsWith(pegasus.ensemble("new"))).toEqual(["false", "false", "true"]);
-  await goBack(desired);
+  await goBack(args);
 });
 
 test("recover on a root that somebody has filled meanwhile: the meta ends by itself, and the rollback is free", async () => {
-  const desired = wrapped("recover");
-  const { failed } = await betweenSteps(up(desired), after("pg.lease"), () =>
+  const args = wrapped("recover");
+  const { failed } = await betweenSteps(up(args), after("pg.lease"), () =>
     copyTree({ source: endpoint("old"), target: endpoint("new"), roots: [PEGASUS_ROOT] }),
   );
 
   expect(failed).toContain("the meta server ended by itself after it was started");
   expect(failed).toContain("find apps from remote storage");
-  await goBack(desired);
+  await goBack(args);
 });
 
 test.each(["up with active: source", "destroy"])(
   "the target cannot be reached when the metas start: %s brings the cluster back",
   async (command) => {
-    const desired = wrapped("recover");
+    const args = wrapped("recover");
     try {
-      const { failed } = await betweenSteps(up(desired), after("pg.lease"), () => newEnsemble("stop"));
+      const { failed } = await betweenSteps(up(args), after("pg.lease"), () => newEnsemble("stop"));
       expect(failed).toContain("the meta server ended by itself after it was started");
       expect(failed).toContain("ERR_TIMEOUT means an ensemble that it cannot reach");
       expect(failed).toContain("[consumer-stays-fenced]");
       const { said, failed: backFailed } =
         command === "destroy"
-          ? await pegasus.scene.destroy(desired)
-          : await pegasus.scene.up({ ...desired, active: "source" });
+          ? await pegasus.scene.destroy(args)
+          : await pegasus.scene.up({ ...args, active: "source" });
       expect(backFailed).toBe("");
       expect(said).not.toContain("recover -f");
     } finally {
@@ -201,28 +201,28 @@ test.each(["up with active: source", "destroy"])(
 );
 
 test("a backup meta that cannot reach the target does not count as started", async () => {
-  const desired = wrapped("copy");
+  const args = wrapped("copy");
   const { backup } = await pegasus.leader();
   const route = (verb: string) =>
     pegasus.scene.on(backup, `ip route ${verb} blackhole ${pegasus.scene.newEnsemble[0]?.address}/32`);
 
-  const { failed } = await betweenSteps(up(desired), after("pg.stayedDown"), () => route("add"));
+  const { failed } = await betweenSteps(up(args), after("pg.stayedDown"), () => route("add"));
   await route("del");
 
   expect(failed).toContain(`${backup}: the meta server ended by itself after it was started`);
-  expect((await pegasus.scene.up(desired)).failed).toBe("");
-  await goBack(desired);
+  expect((await pegasus.scene.up(args)).failed).toBe("");
+  await goBack(args);
 });
 
 test("the wait for the leases, cut short by force: the cluster is broken, and nobody calls it done", async () => {
-  const desired = wrapped("recover", (consumer) => (consumer["healthTimeoutSeconds"] = 15));
+  const args = wrapped("recover", (consumer) => (consumer["healthTimeoutSeconds"] = 15));
   await pegasus.setLease(60);
   originals = await pegasus.configs();
   const waiting = handlers["pg.lease"];
   if (!waiting) throw new Error("nobody waits for the leases");
   const noWait = { ...waiting, apply: async () => undefined };
   const forced = jest.replaceProperty(handlers, "pg.lease", noWait);
-  const { failed } = await pegasus.scene.up(desired);
+  const { failed } = await pegasus.scene.up(args);
   forced.restore();
 
   expect(failed).toMatch(/not healthy 15 s after the metas started: .*partitions are fully healthy/);
@@ -233,21 +233,21 @@ test("the wait for the leases, cut short by force: the cluster is broken, and no
   expect(died.join("\n")).toContain("not running");
   await pegasus.setLease(3);
   await untilRecoverable();
-  await goBack(desired);
+  await goBack(args);
   originals = await pegasus.configs();
   before = { ...before, replicaServers: (await pegasus.observe()).replicaServers };
 });
 
 test("a meta is started while the leases run out: once it is stopped, the same command recovers", async () => {
-  const desired = wrapped("recover");
-  const { failed } = await betweenSteps(up(desired), after("pg.down"), async () => {
+  const args = wrapped("recover");
+  const { failed } = await betweenSteps(up(args), after("pg.down"), async () => {
     await pegasus.service("pg-meta2", "start");
     await pegasus.observe();
   });
 
   expect(failed).toMatch(/pg-meta2: .*the leases had to run out. Stop it, and run the same command again/);
   await pegasus.service("pg-meta2", "stop");
-  await goOn(desired);
+  await goOn(args);
 });
 
 test("a recovery finds two replicas of three: with acceptLost it goes on, and every table is whole again", async () => {

@@ -52,12 +52,12 @@ async function problemsOfTarget(change: (target: Ensemble) => void): Promise<str
 /** What a preview says about the migration. */
 async function problemsOfMove(change: (args: Arguments) => void): Promise<string> {
   const { said, failed } = await tell(async (say) => {
-    const desired = scene.desired(change);
-    const problems = await withMigrationRuntime(desired, async (runtime) =>
+    const args = scene.args(change);
+    const problems = await withMigrationRuntime(args, async (runtime) =>
       checkForward(
-        desired,
-        await observeForward({ runtime, desired, history: readHistory([]) }),
-        askedRoute(desired, "target"),
+        args,
+        await observeForward({ runtime, args, history: readHistory([]) }),
+        askedRoute(args, "target"),
       ),
     );
     problems.forEach((problem) => say(formatProblem(problem)));
@@ -339,8 +339,8 @@ describe("the release", () => {
   test("a wrong SHA-512 of a file that the hosts download", async () => {
     const { path, sha512 } = scene.lab.inventory.distribution;
     await withDownload(path, async (url) => {
-      const desired = scene.target((target) => (target["distribution"] = { url, sha512: WRONG }));
-      const { failed } = await tell((say) => ensureEnsemble(desired, { say }));
+      const args = scene.target((target) => (target["distribution"] = { url, sha512: WRONG }));
+      const { failed } = await tell((say) => ensureEnsemble(args, { say }));
       expect(failed).toContain(`zk-new1: ${url}: found SHA-512 ${sha512}; expected SHA-512 ${WRONG}`);
       expect(failed).toContain("Nothing was installed.");
     });

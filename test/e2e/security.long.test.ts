@@ -57,18 +57,18 @@ afterAll(async () => {
 test("the sudoers list of SECURITY.md is enough, modes and owners are right, and nothing in a path is run", async () => {
   const asUser = ["setpriv", "--reuid", PLAIN_USER, "--clear-groups", "sudo", "-n", "cat", "/etc/shadow"];
   expect((await scene.lab.host("zk-new1").exec(asUser)).stderr).toMatch(/password is required|not allowed/);
-  const [desired, back] = [desiredTo("target"), desiredTo("source")];
+  const [args, back] = [argsTo("target"), argsTo("source")];
   const before = await readTree(scene.lab.inventory.old);
   const config = await ownedBy("ck1", METRIKA_XML);
 
-  await scene.install(desired.target);
-  const elsewhere = desiredTo("target", (args) =>
+  await scene.install(args.target);
+  const elsewhere = argsTo("target", (args) =>
     Object.assign(args.source, { dataDir: DATA, dataLogDir: LOGS }),
   );
   // The zoo.cfg of a running server names its folders, and the arguments must agree with it.
   expect((await scene.forward(elsewhere)).failed).toContain(`expected dataDir=${DATA}, as the arguments say`);
 
-  expect(await scene.up(desired)).toMatchObject({ failed: "" });
+  expect(await scene.up(args)).toMatchObject({ failed: "" });
   expect(await readTree(scene.lab.inventory.new)).toMatchObject(before);
 
   expect(await ownedBy("ck1", METRIKA_XML)).toBe(config);
@@ -87,8 +87,8 @@ test("the sudoers list of SECURITY.md is enough, modes and owners are right, and
 });
 
 test("a run that root on one old host has forged is refused and stays there; once it is removed, the move works", async () => {
-  const desired = desiredTo("target");
-  const journal = `${folderOf(migrationId(desired))}/journal.jsonl`;
+  const args = argsTo("target");
+  const journal = `${folderOf(migrationId(args))}/journal.jsonl`;
   const here = join(mkdtempSync(join(tmpdir(), "forged-")), "pwned");
   const undo = [{ run: `touch ${here}` }, { run: "touch /pwned", on: "ck1" }];
   const steps = [
@@ -112,7 +112,7 @@ test("a run that root on one old host has forged is refused and stays there; onc
   await scene.on("zk-new1", "mkdir -p /srv/precious");
   await scene.on("zk-old3", 'printf "\\n%s\\n" "$2" >> "$1"', journal, lines.join("\n"));
 
-  const { failed } = await scene.up(desiredTo("source"));
+  const { failed } = await scene.up(argsTo("source"));
   const hasRunHere = existsSync(here);
   rmSync(dirname(here), { recursive: true });
   expect({ hasRunHere, there: await findOn(scene.lab, "-name pwned") }).toEqual({
@@ -121,24 +121,24 @@ test("a run that root on one old host has forged is refused and stays there; onc
   });
   expect(await scene.on("zk-new1", "ls -d /srv/precious")).toBe("/srv/precious");
   expect(failed).toContain("None of it was run");
-  await expect(previewMigration(desired, { say: () => undefined })).rejects.toThrow("touch /pwned");
+  await expect(previewMigration(args, { say: () => undefined })).rejects.toThrow("touch /pwned");
   for (const { name } of [...scene.lab.oldEnsemble, ...scene.newEnsemble]) {
     const count = await scene.on(name, 'grep -c forged "$1" || true', journal);
     expect({ name, count }).toEqual({ name, count: name === "zk-old3" ? "3" : "0" });
   }
 
   await scene.on("zk-old3", 'sed -i /forged/d "$1"', journal);
-  expect(await scene.up(desired)).toMatchObject({ failed: "" });
+  expect(await scene.up(args)).toMatchObject({ failed: "" });
 });
 
 test("every run so far passes that check, with all that it found on the hosts", async () => {
-  const desired = desiredTo("target");
-  const entries = await withMigrationRuntime(desired, (runtime) => readEntries(runtime, desired));
+  const args = argsTo("target");
+  const entries = await withMigrationRuntime(args, (runtime) => readEntries(runtime, args));
   const begins = entries.filter((entry) => entry.event === "begin");
   expect(begins.length).toBeGreaterThan(3);
-  for (const run of historyOf(entries, desired).runs) checkResume({ ...run, results: new Map() }, desired);
+  for (const run of historyOf(entries, args).runs) checkResume({ ...run, results: new Map() }, args);
   const beginsOf = ({ run }: { run: string }) => begins.filter((begin) => begin.run === run);
-  expect(entries.filter((entry) => !isTrusted(entry, beginsOf(entry), desired))).toEqual([]);
+  expect(entries.filter((entry) => !isTrusted(entry, beginsOf(entry), args))).toEqual([]);
 });
 
 test.each(["installDir", "dataDir", "dataLogDir", "logDir", "runAs", "version"])(
@@ -165,8 +165,8 @@ done`;
 const FOREIGN = `find /opt/zookeeper /var/lib/pulumi-zookeeper /etc/clickhouse-server \\
   \\( -user "$1" -o -perm /022 -not -type l \\) 2>/dev/null; true`;
 
-function desiredTo(active: "target" | "source", change?: (args: Arguments) => void): MigrationArgs {
-  return scene.desired((args) => {
+function argsTo(active: "target" | "source", change?: (args: Arguments) => void): MigrationArgs {
+  return scene.args((args) => {
     args.consumers = args["lab consumers"] as Arguments["consumers"];
     args["active"] = active;
     args.target["distribution"] = { path: tarball, sha512: scene.lab.inventory.distribution.sha512 };

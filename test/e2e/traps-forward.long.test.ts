@@ -200,11 +200,11 @@ describe("a znode above the default jute.maxbuffer", () => {
     expect(refused.failed).toContain("-Djute.maxbuffer=4194304");
     expect(refused.failed).toContain("the source serves again, untouched");
 
-    const desired = scene.desired(({ target }) => {
+    const args = scene.args(({ target }) => {
       (target["jvm"] as { flags: string[] }).flags.push("-Djute.maxbuffer=4194304");
     });
-    await scene.install(desired.target);
-    expect(await scene.forward(desired)).toMatchObject({ failed: "" });
+    await scene.install(args.target);
+    expect(await scene.forward(args)).toMatchObject({ failed: "" });
     const client = await connectZooKeeper({ host: dialDirectly(scene.newEnsemble[0]), port: 2181 });
     expect((await client.exists("/big"))?.dataLength).toBe(BIG);
     await client.close();
@@ -212,31 +212,31 @@ describe("a znode above the default jute.maxbuffer", () => {
 });
 
 test("TTL and container znodes, which 3.4 does not know: the rollback asks before it makes them persistent", async () => {
-  const desired = scene.desired((args) => {
+  const args = scene.args((args) => {
     // A live move cannot take such znodes along.
     args["strategy"] = "snapshot";
     args.target["zooCfg"] = { extendedTypesEnabled: "true" };
   });
-  await scene.install(desired.target);
-  expect(await scene.forward(desired)).toMatchObject({ failed: "" });
+  await scene.install(args.target);
+  expect(await scene.forward(args)).toMatchObject({ failed: "" });
   const client = await connectZooKeeper({ host: dialDirectly(scene.newEnsemble[0]), port: 2181 });
   await client.create2("/lease", Buffer.from("x"), { mode: { ttlMs: 3_600_000 } });
   await client.create("/box", null, { mode: "container" });
   await client.create("/box/child", null);
   await client.create("/kept", Buffer.from("written on the new side"));
-  expect((await scene.back(desired)).failed).toContain(
+  expect((await scene.back(args)).failed).toContain(
     "1 connection to the target, and no consumer at that address",
   );
   await client.close();
 
-  const refused = await scene.back(desired);
+  const refused = await scene.back(args);
   expect(refused.failed).toContain("found 1 container znode to load, for example /box");
   expect(refused.failed).toContain("found 1 TTL znode to load, for example /lease");
   expect(refused.failed).toContain("acceptDataLoss: true");
   expect(refused.failed).toContain("the target still serves, with all its data");
   expect(Object.keys(await readTree(newServers()))).toContain("/kept");
 
-  expect(await scene.back({ ...desired, acceptDataLoss: true })).toMatchObject({ failed: "" });
+  expect(await scene.back({ ...args, acceptDataLoss: true })).toMatchObject({ failed: "" });
   const tree = await readTree(oldServers());
   expect(tree).toMatchObject({ "/kept": expect.anything(), "/lease": expect.anything() });
   // It must not be a container any more. 3.4 would take it for an ephemeral of a dead session and delete it, but not

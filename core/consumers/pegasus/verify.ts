@@ -122,8 +122,8 @@ export async function verifyCluster(
     envs: saved ? "the same values as were saved" : `not compared: ${skipped}`,
     partitionsFullyHealthy: live.reduce((sum, app) => sum + app.partitions, 0),
   };
-  const says = `${verification.primary} leads, level ${verification.level}, ${verification.nodesAlive} nodes ALIVE, ${verification.tables} tables with ${verification.partitionsFullyHealthy} partitions fully healthy`;
-  return { done: true, found: says, result: verification };
+  const text = `${verification.primary} leads, level ${verification.level}, ${verification.nodesAlive} nodes ALIVE, ${verification.tables} tables with ${verification.partitionsFullyHealthy} partitions fully healthy`;
+  return { done: true, found: text, result: verification };
 }
 
 /** The expected level. If it was `freezed` before, it may still be: no more nodes must be ALIVE than before. */

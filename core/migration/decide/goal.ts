@@ -3,12 +3,12 @@ import type { MigrationArgs } from "../args";
 import { hasSameChoices } from "./choices";
 import type { Goal } from "./next";
 
-export function goalOf(desired: MigrationArgs): Goal {
+export function goalOf(args: MigrationArgs): Goal {
   return {
-    active: desired.active,
-    finalized: desired.finalized,
-    acceptDataLoss: desired.acceptDataLoss,
-    consumers: desired.consumers.map(({ name }) => name),
-    isStillWanted: ({ plan }) => hasSameChoices(plan, desired),
+    active: args.active,
+    finalized: args.finalized,
+    acceptDataLoss: args.acceptDataLoss,
+    consumers: args.consumers.map(({ name }) => name),
+    isStillWanted: ({ plan }) => hasSameChoices(plan, args),
   };
 }

@@ -9,13 +9,13 @@ import type { Context } from "../context";
  * part, it serves others too. Then only the declared consumers count, and none of them was repointed.
  */
 export async function isUnused(context: Context): Promise<boolean> {
-  const { runtime, desired, history } = context;
+  const { runtime, args, history } = context;
   const target = runtime.ensemble("target");
   const work = await Promise.all(
-    desired.consumers.map((consumer) => mayHaveWritten(context, consumer, "target")),
+    args.consumers.map((consumer) => mayHaveWritten(context, consumer, "target")),
   );
   if (work.includes(true)) return false;
   const seen = await touchedSince(history.undoable, target);
   const gotAll = history.undoable && backUpData.isIn(history.undoable.plan);
-  return gotAll ? seen === "untouched" : desired.consumers.length > 0;
+  return gotAll ? seen === "untouched" : args.consumers.length > 0;
 }

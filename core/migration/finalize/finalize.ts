@@ -17,17 +17,17 @@ import { disableSourceStep } from "./disable-source";
 import { markFinalizedStep } from "./mark-finalized";
 
 /** What a preview shows of finalizing. */
-export function reviewFinalize({ desired, history }: Context): { closes: string; steps: string[] } {
+export function reviewFinalize({ args, history }: Context): { closes: string; steps: string[] } {
   return {
     closes: "the rollback, for good: destroy then removes the resources and touches no host",
-    steps: describeSteps(planFinalize(desired, history), "-- from here on there is no rollback --"),
+    steps: describeSteps(planFinalize(args, history), "-- from here on there is no rollback --"),
   };
 }
 
 /** The reasons against `cleanUpSource`. No argument overrides them, since no copy would be left. */
 export async function checkFinalize(context: Context): Promise<Problem[]> {
-  const { desired, history } = context;
-  if (!desired.cleanUpSource) return [];
+  const { args, history } = context;
+  if (!args.cleanUpSource) return [];
   const changes = await writesSinceLeft(context, "source");
   const isShared = !hasStoppedSource(history);
   if (!isShared && changes?.length === 0) return [];
@@ -47,18 +47,17 @@ export async function checkFinalize(context: Context): Promise<Problem[]> {
 }
 
 /** @param history absent for a plan that is only shown */
-export function planFinalize(desired: MigrationArgs, history?: History): Plan {
-  const isStopped =
-    !askedRoute(desired, "target").fromKeepsServing && (!history || hasStoppedSource(history));
-  const target = ensembleOf("target", desired.target);
-  const source = ensembleOf("source", desired.source);
+export function planFinalize(args: MigrationArgs, history?: History): Plan {
+  const isStopped = !askedRoute(args, "target").fromKeepsServing && (!history || hasStoppedSource(history));
+  const target = ensembleOf("target", args.target);
+  const source = ensembleOf("source", args.source);
   const first = target.servers[0];
   const stages: Stage[] = [
     { phase: "clean up", steps: first ? [joinedStep(target, first, 60_000)] : [] },
     { phase: "clean up", steps: first && isStopped ? [disableSourceStep(source, first)] : [] },
     {
       phase: "clean up",
-      steps: desired.cleanUpSource ? source.servers.map(cleanSourceStep) : [],
+      steps: args.cleanUpSource ? source.servers.map(cleanSourceStep) : [],
     },
     {
       phase: "clean up",

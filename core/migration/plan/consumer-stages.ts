@@ -21,8 +21,8 @@ export function withConsumers(
   consumers: readonly ConsumerState[],
   fenced: ReadonlySet<string> = new Set(),
 ): DataMove {
-  const { desired, route } = move;
-  const moves = consumers.map((one) => moveOf(desired, one, route));
+  const { args, route } = move;
+  const moves = consumers.map((one) => moveOf(args, one, route));
   const stages = moves.flatMap((one) =>
     fenced.has(one.consumer.name) ? withoutUndo(fenceStages(one)) : fenceStages(one),
   );

@@ -31,7 +31,7 @@ const WELL_AGAIN_MS = 60_000;
 
 /** Observes the hosts before a move forward. The target need not exist yet. */
 export async function observeForward(context: Context): Promise<ForwardFacts> {
-  const { runtime, desired } = context;
+  const { runtime, args } = context;
   const fenced = stillFenced(context);
   const consumers = await observeWorking(context, fenced);
   // This comes after the consumers. While we wait for them, other clients find the source again too.
@@ -39,8 +39,8 @@ export async function observeForward(context: Context): Promise<ForwardFacts> {
   const target = runtime.ensemble("target");
   const [ensemble, onTarget] = await Promise.all([observeEnsemble(source), observeEnsemble(target)]);
   const [clients, reachability, crossReferences] = await Promise.all([
-    observeClients(runtime, desired, source),
-    observeReachability(runtime, desired),
+    observeClients(runtime, args, source),
+    observeReachability(runtime, args),
     findCrossReferences(runtime, ensemble, target),
   ]);
   const claims = await checkBeforeMove(context, { source: ensemble, target: onTarget }, clients);
@@ -54,7 +54,7 @@ export async function observeForward(context: Context): Promise<ForwardFacts> {
     fenced,
     clients,
     foreign: foreignClients(ensemble, clients),
-    commands: await checkCommands(runtime, desired),
+    commands: await checkCommands(runtime, args),
   };
 }
 
@@ -63,9 +63,9 @@ export async function observeForward(context: Context): Promise<ForwardFacts> {
  * consumers work with it.
  */
 async function observeWorking(context: Context, fenced: ReadonlySet<string>): Promise<ConsumerState[]> {
-  const { desired, history } = context;
+  const { args, history } = context;
   const problemsOf = (one: ConsumerState, healthMatters: boolean) =>
-    checkConsumer(moveOf(desired, one, askedRoute(desired, "target")), healthMatters);
+    checkConsumer(moveOf(args, one, askedRoute(args, "target")), healthMatters);
   const isWell = (one: ConsumerState) =>
     fenced.has(one.consumer.name) || problemsOf(one, true).length === problemsOf(one, false).length;
   let consumers: ConsumerState[] = [];
@@ -85,36 +85,33 @@ async function observeWorking(context: Context, fenced: ReadonlySet<string>): Pr
 }
 
 export function chooseForward(context: Context, facts: ForwardFacts): Promise<Chosen> {
-  return chooseRoute(context.desired, () => checkFollowing(context, facts));
+  return chooseRoute(context.args, () => checkFollowing(context, facts));
 }
 
 /** All reasons against moving forward. */
-export function checkForward(desired: MigrationArgs, facts: ForwardFacts, route: Route): Problem[] {
+export function checkForward(args: MigrationArgs, facts: ForwardFacts, route: Route): Problem[] {
   const { ensemble, source, foreign, consumers } = facts;
   return [
-    ...STRATEGIES[route.strategy].check(desired, facts),
+    ...STRATEGIES[route.strategy].check(args, facts),
     ...facts.ensembleProblems,
-    ...checkNewer(desired, ensemble),
+    ...checkNewer(args, ensemble),
     ...facts.reachability.problems,
     ...(route.fromKeepsServing ? [] : checkSupervisors(ensemble, source)),
-    ...(route.fromKeepsServing ? [] : checkForeign(desired, foreign)),
+    ...(route.fromKeepsServing ? [] : checkForeign(args, foreign)),
     ...consumers.flatMap((one) =>
-      checkConsumer(moveOf(desired, one, route), !facts.fenced.has(one.consumer.name)),
+      checkConsumer(moveOf(args, one, route), !facts.fenced.has(one.consumer.name)),
     ),
     ...facts.commands,
   ];
 }
 
 /** @throws Refusal with every problem */
-export function planForward(desired: MigrationArgs, facts: ForwardFacts, route: Route): Plan {
+export function planForward(args: MigrationArgs, facts: ForwardFacts, route: Route): Plan {
   const { source, target, consumers, fenced } = facts;
-  const problems = checkForward(desired, facts, route);
+  const problems = checkForward(args, facts, route);
   if (problems.length > 0) throw new Refusal(problems);
   const sides = { route, from: source, to: target };
-  const plan = STRATEGIES[route.strategy].plan(
-    withConsumers({ desired, ...sides }, consumers, fenced),
-    facts,
-  );
+  const plan = STRATEGIES[route.strategy].plan(withConsumers({ args, ...sides }, consumers, fenced), facts);
   const working = consumers.filter((one) => !fenced.has(one.consumer.name));
-  return { ...plan, stages: [...checksBefore(desired, working, route), ...plan.stages] };
+  return { ...plan, stages: [...checksBefore(args, working, route), ...plan.stages] };
 }

@@ -20,38 +20,38 @@ import { checksBefore, withVerify } from "./verify";
  * @param forward the route of the move to the target, if it is known
  */
 export function planRollbackOffline(
-  desired: MigrationArgs,
+  args: MigrationArgs,
   consumers: readonly ConsumerState[],
   forward?: Route,
 ): Plan {
-  const route = rollbackRoute(desired, forward);
-  const move = planRoute(desired, route, consumers);
-  const release = consumers.flatMap((one) => repointStages(desired, one, route));
+  const route = rollbackRoute(args, forward);
+  const move = planRoute(args, route, consumers);
+  const release = consumers.flatMap((one) => repointStages(args, one, route));
   return { ...move, stages: [...move.stages, ...release] };
 }
 
 export function planMoveOffline(
-  desired: MigrationArgs,
+  args: MigrationArgs,
   to: ActiveSide,
-  consumers: readonly ConsumerState[] = offlineConsumers(desired),
+  consumers: readonly ConsumerState[] = offlineConsumers(args),
 ): Plan {
-  return planRoute(desired, askedRoute(desired, to), consumers);
+  return planRoute(args, askedRoute(args, to), consumers);
 }
 
-function planRoute(desired: MigrationArgs, route: Route, consumers: readonly ConsumerState[]): Plan {
+function planRoute(args: MigrationArgs, route: Route, consumers: readonly ConsumerState[]): Plan {
   const { to } = route;
-  const move = withConsumers({ desired, route, ...sidesOf(desired, to) }, consumers);
+  const move = withConsumers({ args, route, ...sidesOf(args, to) }, consumers);
   const plan = STRATEGIES[route.strategy].offline(move);
-  const checks = to === "target" ? checksBefore(desired, consumers, route) : [];
+  const checks = to === "target" ? checksBefore(args, consumers, route) : [];
   return { ...plan, stages: [...checks, ...plan.stages] };
 }
 
 /** A move or a repointing. Other operations, and consumers that are no longer declared, have no steps. */
-export function planOperationOffline(desired: MigrationArgs, operation: Operation): Pick<Plan, "stages"> {
-  if (operation.kind === "move") return planMoveOffline(desired, operation.to);
+export function planOperationOffline(args: MigrationArgs, operation: Operation): Pick<Plan, "stages"> {
+  if (operation.kind === "move") return planMoveOffline(args, operation.to);
   if (operation.kind !== "repoint") return { stages: [] };
-  const consumer = offlineConsumers(desired).find((one) => one.consumer.name === operation.consumer);
+  const consumer = offlineConsumers(args).find((one) => one.consumer.name === operation.consumer);
   if (!consumer) return { stages: [] };
-  const stages = repointStages(desired, consumer, askedRoute(desired, operation.to));
-  return { stages: withVerify(stages, desired, consumer.consumer) };
+  const stages = repointStages(args, consumer, askedRoute(args, operation.to));
+  return { stages: withVerify(stages, args, consumer.consumer) };
 }

@@ -45,35 +45,35 @@ export interface Brief {
 
 /** @throws Refusal if the target could not load the data */
 export async function reviewForward(
-  context: Pick<Context, "runtime" | "desired"> & Chosen,
+  context: Pick<Context, "runtime" | "args"> & Chosen,
   facts: ForwardFacts,
   plan: Plan,
 ): Promise<{ readonly review: Review; readonly brief: Brief }> {
-  const { desired, route, instead } = context;
+  const { args, route, instead } = context;
   const { pause, pauseParts, ...data } = await STRATEGIES[route.strategy].review(context, facts, route);
   const { source, target, ensemble, consumers } = facts;
   const goesOn = movesAll(route) ? "" : "; the source goes on";
   const review = {
     moves:
       `${ensemble.version ?? "?"} ${formatWithLeader(source, ensemble.leader?.name)} → ` +
-      `${desired.target.version} ${formatWithLeader(target)}${goesOn}`,
+      `${args.target.version} ${formatWithLeader(target)}${goesOn}`,
     from: source.connectString,
     to: target.connectString,
     ...data,
     pause: pauseParts === undefined ? pause : `${pause}: ${pauseParts}`,
-    clients: formatClients(facts, desired, route),
+    clients: formatClients(facts, args, route),
     warnings: [
       ...(instead === undefined ? [] : [`by snapshot, with a longer pause than live, because of ${instead}`]),
-      ...warnOfClientLimit(facts, desired),
+      ...warnOfClientLimit(facts, args),
       ...(source.servers.length === 1 && target.servers.length > 1 ? [NEEDS_TARGET] : []),
-      ...warnOfSharedSource(desired, route),
+      ...warnOfSharedSource(args, route),
       ...(await warnOfManaged(context.runtime, facts, !route.fromKeepsServing)),
     ],
     files: checksumsOf(consumers.flatMap(({ files = [] }) => files)),
     steps: describeSteps(plan),
   };
   const consumerHosts = connectedConsumers(facts).map(({ host }) => host);
-  return { review, brief: { pause, consumerHosts, otherClients: formatOtherClients(facts, desired, route) } };
+  return { review, brief: { pause, consumerHosts, otherClients: formatOtherClients(facts, args, route) } };
 }
 
 /** See `journal/quorum.ts`. */
@@ -81,14 +81,14 @@ const NEEDS_TARGET =
   "a rollback needs hosts of the target too: the single old host is no majority for the journal";
 
 /** What other arguments cannot do if the whole ensemble is copied, and the source goes on serving others. */
-function warnOfSharedSource(desired: MigrationArgs, route: Route): string[] {
+function warnOfSharedSource(args: MigrationArgs, route: Route): string[] {
   if (!movesAll(route) || !route.fromKeepsServing) return [];
   const rollBack =
     "onFailure: rollBack stops the source to copy the data back. It does not while other clients are connected or have " +
     "written there: the consumers then stay fenced";
   return [
-    ...(desired.onFailure === "rollBack" ? [rollBack] : []),
-    ...(desired.cleanUpSource
+    ...(args.onFailure === "rollBack" ? [rollBack] : []),
+    ...(args.cleanUpSource
       ? ["cleanUpSource will be refused, since other clients go on using the source"]
       : []),
   ];
@@ -110,16 +110,16 @@ function warnOfClientLimit({ ensemble }: ForwardFacts, { target }: MigrationArgs
 }
 
 /** What a move forward was planned from, for its report. */
-export function foundOf(desired: MigrationArgs, facts: ForwardFacts, route: Route): Record<string, string> {
+export function foundOf(args: MigrationArgs, facts: ForwardFacts, route: Route): Record<string, string> {
   const { ensemble } = facts;
-  const clients = formatClients(facts, desired, route);
+  const clients = formatClients(facts, args, route);
   return {
     source: `ZooKeeper ${ensemble.version ?? "?"}, leader ${ensemble.leader?.name ?? "none"}`,
     znodes: `${countZnodes(ensemble)}, as the leader counted them`,
     clients: clients.length > 0 ? clients.join("\n") : "none connected",
     ...Object.fromEntries(
       facts.consumers.flatMap((one) => {
-        const { found } = describeConsumer(moveOf(desired, one, route));
+        const { found } = describeConsumer(moveOf(args, one, route));
         return found.length > 0 ? [[one.consumer.name, found.join("\n")]] : [];
       }),
     ),
@@ -131,9 +131,9 @@ function formatWithLeader({ servers }: Ensemble, leader?: string): string {
   return servers.map(({ name }) => (name === leader ? `${name} (leader)` : name)).join(" ");
 }
 
-function formatClients(facts: ForwardFacts, desired: MigrationArgs, route: Route): string[] {
+function formatClients(facts: ForwardFacts, args: MigrationArgs, route: Route): string[] {
   const known = connectedConsumers(facts).map(({ host, address }) => `${host} (${address}): consumer`);
-  return [...known, ...formatOtherClients(facts, desired, route)];
+  return [...known, ...formatOtherClients(facts, args, route)];
 }
 
 /** Writers come and go between the review and the run, so they are left out. */
@@ -144,11 +144,11 @@ function connectedConsumers(facts: ForwardFacts): { host: string; address: strin
   );
 }
 
-function formatOtherClients(facts: ForwardFacts, desired: MigrationArgs, route: Route): string[] {
+function formatOtherClients(facts: ForwardFacts, args: MigrationArgs, route: Route): string[] {
   const keepsSessions = route.strategy === "live";
   const fate = route.fromKeepsServing
     ? "stays on the source"
-    : desired.acceptForeignClients
+    : args.acceptForeignClients
       ? `NOT a consumer: will be cut off, as accepted${keepsSessions ? ", unless it knows both ensembles" : ""}`
       : "NOT a consumer: refused with fence stopSource";
   const foreign = [...facts.foreign.keys()].sort().map((address) => `${address}: ${fate}`);

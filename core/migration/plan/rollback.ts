@@ -24,9 +24,9 @@ export async function planRollback(
   context: Context,
   mayFollow = true,
 ): Promise<{ plan: Plan; route: Route; consumers: ConsumerState[] }> {
-  const { runtime, desired, history } = context;
+  const { runtime, args, history } = context;
   const forward = forwardRoute(history);
-  const wanted = rollbackRoute(desired, forward);
+  const wanted = rollbackRoute(args, forward);
   const contradictions = checkRollbackRoute(wanted, forward);
   if (contradictions.length > 0) throw new Refusal(contradictions);
   const [from, to] = [runtime.ensemble("target"), runtime.ensemble("source")];
@@ -40,11 +40,11 @@ export async function planRollback(
   const problems = [
     ...back.problems,
     ...(movesAll(route) ? await checkBeforeRollback(context, { source, target }) : []),
-    ...consumers.flatMap((one) => checkConsumer(moveOf(desired, one, route), false)),
-    ...(await checkCommands(runtime, desired)),
+    ...consumers.flatMap((one) => checkConsumer(moveOf(args, one, route), false)),
+    ...(await checkCommands(runtime, args)),
   ];
   if (problems.length > 0) throw new Refusal(problems);
-  const move = { desired, route, from, to: back.source };
+  const move = { args, route, from, to: back.source };
   return { plan: back.plan(withConsumers(move, consumers, stillFenced(context))), route, consumers };
 }
 
@@ -52,15 +52,12 @@ export async function planRollback(
  * A rollback that waits was planned days ago. It would cut off clients that came since.
  * @throws Refusal for each of them, unless the user accepts it
  */
-export async function refuseNewClients({
-  runtime,
-  desired,
-}: Pick<Context, "runtime" | "desired">): Promise<void> {
+export async function refuseNewClients({ runtime, args }: Pick<Context, "runtime" | "args">): Promise<void> {
   const target = runtime.ensemble("target");
   const [facts, clients] = await Promise.all([
     observeEnsemble(target),
-    observeClients(runtime, desired, target),
+    observeClients(runtime, args, target),
   ]);
-  const problems = checkForeign(desired, foreignClients(facts, clients), "target");
+  const problems = checkForeign(args, foreignClients(facts, clients), "target");
   if (problems.length > 0) throw new Refusal(problems);
 }

@@ -18,8 +18,8 @@ interface Planned extends Pick<UserCommand, "run" | "on"> {
   readonly where: string;
 }
 
-export async function checkCommands(runtime: RuntimeContext, desired: MigrationArgs): Promise<Problem[]> {
-  const commands = commandsOf(desired);
+export async function checkCommands(runtime: RuntimeContext, args: MigrationArgs): Promise<Problem[]> {
+  const commands = commandsOf(args);
   const places = [...new Set(commands.map(({ on }) => on))];
   const missing = await Promise.all(
     places.map((place) =>

@@ -19,10 +19,10 @@ export async function checkBeforeMove(
   ensembles: Ensembles,
   clients: ForwardFacts["clients"],
 ): Promise<Problem[]> {
-  const { runtime, desired, history } = context;
+  const { runtime, args, history } = context;
   const source = runtime.ensemble("source");
   const target = runtime.ensemble("target");
-  const replaces = movesAll(askedRoute(desired, "target"));
+  const replaces = movesAll(askedRoute(args, "target"));
   const isOurs = holdsOurCopy(history, ensembles.target);
   const problems = await Promise.all([
     checkVisible(source, ensembles.source),

@@ -25,16 +25,16 @@ export function checkForeign(
 }
 
 export function checkNewer(
-  desired: Pick<MigrationArgs, "target">,
+  args: Pick<MigrationArgs, "target">,
   ensemble: Pick<EnsembleFacts, "version">,
 ): Problem[] {
   const { version } = ensemble;
-  if (version === undefined || !gt(version, desired.target.version)) return [];
+  if (version === undefined || !gt(version, args.target.version)) return [];
   return [
     {
       code: "target-version-older",
       where: "target.version",
-      found: `${desired.target.version}, while the source runs ${version}`,
+      found: `${args.target.version}, while the source runs ${version}`,
       expected: "the source's version or a newer one",
       fix: "An older server may not read a newer one's files. Choose a newer target version.",
     },

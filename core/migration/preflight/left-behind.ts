@@ -62,7 +62,7 @@ async function changesInCopy(server: Server, { plan, found: results }: Run): Pro
 
 /** The reason against replacing the data of that side by a move. */
 export async function checkReplaced(context: Context, side: ActiveSide): Promise<Problem[]> {
-  if (context.desired.acceptDataLoss) return [];
+  if (context.args.acceptDataLoss) return [];
   const changes = await writesSinceLeft(context, side);
   if (changes?.length === 0) return [];
   return [

@@ -12,12 +12,12 @@ import { formatWrites, writesSinceLeft } from "./left-behind";
 
 /** Refuses a source that lets clients in again, although the target has taken over. */
 export async function checkSourceStopped(context: Context): Promise<Problem[]> {
-  const { runtime, desired, history } = context;
+  const { runtime, args, history } = context;
   const { pendingMove, standby } = history;
   const move = pendingMove ?? (history.active === "target" ? history.lastMoveTo("target") : undefined);
   const hasTakenOver = move?.plan.operation.to === "target" && (!pendingMove || isPastReturn(pendingMove));
   // The user may have started it again for others, and said so in the arguments.
-  const mayServe = routeOfRun(move)?.fromKeepsServing || askedRoute(desired, "target").fromKeepsServing;
+  const mayServe = routeOfRun(move)?.fromKeepsServing || askedRoute(args, "target").fromKeepsServing;
   if (!hasTakenOver || mayServe || history.finalized) return [];
   const source = runtime.ensemble("source");
   const isOpen = async ({ server }: ServerStatus) =>

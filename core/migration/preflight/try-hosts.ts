@@ -11,8 +11,8 @@ import type { MigrationArgs } from "../args";
 /**
  * @throws Refusal with what was found on any host. Hosts that cannot be reached are reported where they are observed.
  */
-export async function tryHosts(runtime: RuntimeContext, desired: MigrationArgs): Promise<void> {
-  const names = [...new Set(hostMapsOf(desired).flatMap(Object.keys))];
+export async function tryHosts(runtime: RuntimeContext, args: MigrationArgs): Promise<void> {
+  const names = [...new Set(hostMapsOf(args).flatMap(Object.keys))];
   const found = await Promise.all(names.map((name) => problemFor(runtime.host(name))));
   if (found.flat().length > 0) throw new Refusal(found.flat());
 }

@@ -26,7 +26,7 @@ export async function planRepoint(
   history: History,
 ): Promise<{ plan: Plan; observed: ConsumerState }> {
   const operation: Repointing = { kind: "repoint", consumer: consumer.name, to };
-  const observed = await observeConsumer({ runtime, desired: migration, history }, consumer, operation);
+  const observed = await observeConsumer({ runtime, args: migration, history }, consumer, operation);
   const route = routeAfterMove(migration, history, to);
   const problems = [
     ...checkConsumer(moveOf(migration, observed, route), false),

@@ -45,8 +45,8 @@ export interface RepointReview {
 }
 
 /** What a preview shows. */
-export async function reviewRepoint(desired: RepointArgs): Promise<RepointReview> {
-  const wanted = wantedOf(desired);
+export async function reviewRepoint(args: RepointArgs): Promise<RepointReview> {
+  const wanted = wantedOf(args);
   return withMigrationRuntime(wanted.migration, async (runtime) => {
     const { history, act, drift } = await standing(runtime, wanted);
     const { plan, observed } = await planRepoint(runtime, wanted, history);
@@ -70,8 +70,8 @@ export interface RepointStatus {
 }
 
 /** Whether the consumer works with the migration's active side, according to the journal and its files. */
-export async function statusOf(desired: RepointArgs): Promise<RepointStatus> {
-  const wanted = wantedOf(desired);
+export async function statusOf(args: RepointArgs): Promise<RepointStatus> {
+  const wanted = wantedOf(args);
   return withMigrationRuntime(wanted.migration, async (runtime) => {
     const { history, act, drift } = await standing(runtime, wanted);
     const isSettled = history.isSettledOn(wanted.to) && act.kind === "nothing";
@@ -86,9 +86,9 @@ async function standing(runtime: RuntimeContext, wanted: Wanted) {
   return { history, act, drift: isSettled ? await readDrift(runtime, wanted, history) : NO_DRIFT };
 }
 
-export function wantedOf(desired: RepointArgs): Wanted {
-  const migration = withOwnChecks(desired);
-  return { consumer: desired.consumer, migration, to: migration.active };
+export function wantedOf(args: RepointArgs): Wanted {
+  const migration = withOwnChecks(args);
+  return { consumer: args.consumer, migration, to: migration.active };
 }
 
 /** The consumer's own checks replace those of the migration. */

@@ -24,7 +24,7 @@ import { pauseIn, summaryOf, warningsOf } from "./summary";
 import type { Route } from "../../engine/route";
 
 export interface PlanToShow {
-  readonly desired: MigrationArgs;
+  readonly args: MigrationArgs;
   readonly route: Route;
   /** Absent when the plan is refused. */
   readonly plan?: Plan;
@@ -44,12 +44,12 @@ export interface ShownPlan {
 }
 
 export async function writePlanPage(shown: PlanToShow, progress: Progress): Promise<ShownPlan> {
-  const { desired } = shown;
-  const review = conceal(await reviewOf(shown), secretsIn(desired));
+  const { args } = shown;
+  const review = conceal(await reviewOf(shown), secretsIn(args));
   const { summary } = review;
   try {
     const page = { html: planPage(review), data: review };
-    return { summary, page: await writePage(desired, `plan-${migrationId(desired)}`, page) };
+    return { summary, page: await writePage(args, `plan-${migrationId(args)}`, page) };
   } catch (error) {
     progress.say(`the plan could not be written as a page: ${(error as Error).message}`);
     return { summary };
@@ -57,7 +57,7 @@ export async function writePlanPage(shown: PlanToShow, progress: Progress): Prom
 }
 
 async function reviewOf({
-  desired,
+  args,
   route,
   plan,
   review,
@@ -65,38 +65,38 @@ async function reviewOf({
   problems,
   consumers,
 }: PlanToShow): Promise<PlanReview> {
-  const install = desired.active === "target" ? await reviewEnsemble(desired.target) : undefined;
-  const moves = consumers.map((one) => moveOf(desired, one, route));
+  const install = args.active === "target" ? await reviewEnsemble(args.target) : undefined;
+  const moves = consumers.map((one) => moveOf(args, one, route));
   const chapters = [
     { title: "Install the new ensemble", stages: install?.plan?.stages ?? [] },
     { title: "Move the data", stages: plan?.stages ?? [] },
     ...consumers.map((one) => ({
       title: `Repoint ${one.consumer.name}`,
-      stages: plan ? repointStages(desired, one, route) : [],
+      stages: plan ? repointStages(args, one, route) : [],
     })),
   ]
     .filter(({ stages }) => stages.length > 0)
     .map(({ title, stages }) => ({ title, rows: rowsOfPlan({ stages }) }));
   return {
-    migration: migrationId(desired),
-    title: plan?.title ?? `move to the ${desired.active}`,
-    summary: plan ? summaryOf({ desired, route, plan, review, brief, consumers }, chapters) : [],
-    facts: [...factsOf(desired, route), ...foundIn(review), ...moves.flatMap(foundAt)],
+    migration: migrationId(args),
+    title: plan?.title ?? `move to the ${args.active}`,
+    summary: plan ? summaryOf({ args, route, plan, review, brief, consumers }, chapters) : [],
+    facts: [...factsOf(args, route), ...foundIn(review), ...moves.flatMap(foundAt)],
     refused: [...(problems ?? []), ...(install?.problems ?? [])],
-    accepted: acceptedBy(desired, route),
+    accepted: acceptedBy(args, route),
     chapters,
     pause: pauseIn(chapters),
-    warnings: install ? warningsOf(desired.target) : [],
+    warnings: install ? warningsOf(args.target) : [],
     diffs: [
       ...moves.flatMap(({ files, to }) => diffsIn(diffsOf(files, to))),
       ...diffsIn(install?.diffs ?? {}),
     ],
     ...rollbackOf(
-      desired,
-      { ...desired, forward: route },
-      consumers.length > 0 ? consumers.map(afterMove) : offlineConsumers(desired),
+      args,
+      { ...args, forward: route },
+      consumers.length > 0 ? consumers.map(afterMove) : offlineConsumers(args),
     ),
-    onCall: onCallOf(desired),
+    onCall: onCallOf(args),
     written: new Date().toISOString(),
   };
 }

@@ -15,19 +15,16 @@ import { hostMapsOf } from "../args";
 import type { Route } from "../../engine/route";
 import { formatStrategy } from "../../engine/route";
 
-export function factsOf(desired: MigrationArgs, route: Route): Fact[] {
+export function factsOf(args: MigrationArgs, route: Route): Fact[] {
   const { to } = route;
-  const source = formatEnsemble(desired.source);
-  const target = formatEnsemble(desired.target);
+  const source = formatEnsemble(args.source);
+  const target = formatEnsemble(args.target);
   return [
     ["from", to === "target" ? source : target],
     ["to", to === "target" ? target : source],
     ["strategy", formatStrategy(route)],
-    [
-      "old ensemble",
-      desired.fence === "stopSource" ? "stopped by the move" : "goes on serving other clients",
-    ],
-    ...desired.consumers.map((consumer): Fact => [
+    ["old ensemble", args.fence === "stopSource" ? "stopped by the move" : "goes on serving other clients"],
+    ...args.consumers.map((consumer): Fact => [
       `consumer ${consumer.name}`,
       `${consumer.kind}: ${clientsOf(consumer)
         .map(({ name, address }) => `${name} (${address})`)
@@ -37,23 +34,23 @@ export function factsOf(desired: MigrationArgs, route: Route): Fact[] {
 }
 
 /** The risks that the user has accepted in the arguments. */
-export function acceptedBy(desired: MigrationArgs, route: Route): string[] {
-  const { hosts } = gatherHosts(hostMapsOf(desired));
+export function acceptedBy(args: MigrationArgs, route: Route): string[] {
+  const { hosts } = gatherHosts(hostMapsOf(args));
   const careless = namesOf(hosts).filter((name) => hosts[name]?.connection.insecureIgnoreHostKey);
   return [
-    ...(desired.acceptDataLoss ? ["acceptDataLoss: a move that would lose something may go on"] : []),
-    ...(desired.acceptForeignClients
+    ...(args.acceptDataLoss ? ["acceptDataLoss: a move that would lose something may go on"] : []),
+    ...(args.acceptForeignClients
       ? [
           "acceptForeignClients: clients that are not consumers are cut off" +
             (route.strategy === "live" ? ", unless they know both ensembles" : ""),
         ]
       : []),
-    ...(desired.fence === "consumersOnly" ? ["fence consumersOnly: the source goes on serving others"] : []),
-    ...(desired.cleanUpSource ? ["cleanUpSource: finalizing removes the source's data"] : []),
+    ...(args.fence === "consumersOnly" ? ["fence consumersOnly: the source goes on serving others"] : []),
+    ...(args.cleanUpSource ? ["cleanUpSource: finalizing removes the source's data"] : []),
     ...(careless.length > 0
       ? [`insecureIgnoreHostKey: the host key of ${careless.join(", ")} was not checked`]
       : []),
-    ...desired.consumers.flatMap((consumer) =>
+    ...args.consumers.flatMap((consumer) =>
       declaredBy(consumer).accepted.map((choice) => `${consumer.name}: ${choice}`),
     ),
   ];
@@ -61,7 +58,7 @@ export function acceptedBy(desired: MigrationArgs, route: Route): string[] {
 
 /** @param consumers as they will be when the rollback begins */
 export function rollbackOf(
-  desired: MigrationArgs,
+  args: MigrationArgs,
   {
     active,
     finalized,
@@ -78,7 +75,7 @@ export function rollbackOf(
     };
   }
   return {
-    rollback: describeSteps(planRollbackOffline(desired, consumers, forward)),
+    rollback: describeSteps(planRollbackOffline(args, consumers, forward)),
     rollbackUntil:
       "You can roll back until you set finalized: true. Run pulumi destroy, or set active: source and run pulumi up. Both keep the data that was written since the move, and do this:",
   };

@@ -27,7 +27,7 @@ import { outcomeFacts } from "./summary";
 import { formatFacts } from "../../report/plan-text";
 
 export interface Reporting {
-  readonly desired: MigrationArgs;
+  readonly args: MigrationArgs;
   readonly progress: Progress;
 }
 
@@ -53,22 +53,22 @@ export async function reported<T>(
 
 /** @returns the path of the page; undefined when nothing was done, or the page could not be written */
 async function fileReport(
-  { desired, progress }: Reporting,
+  { args, progress }: Reporting,
   failure?: { readonly error: string; readonly since: string },
 ): Promise<string | undefined> {
   try {
-    const { runs } = await withMigrationRuntime(desired, (runtime) => readMigration(runtime, desired));
+    const { runs } = await withMigrationRuntime(args, (runtime) => readMigration(runtime, args));
     const last = runs[runs.length - 1];
     // The operation was refused before it did anything, so there is nothing to report.
     if (!last || (failure && lastEntry(last) < failure.since)) return undefined;
-    const report = makeReport(desired, runs, failure?.error);
+    const report = makeReport(args, runs, failure?.error);
     const switchover = latestSwitchover(runs);
     const name = `${stampOf(report)}-${nameOf(switchover[0])}`;
-    const page = await writePage(desired, name, { html: reportPage(report), data: report });
+    const page = await writePage(args, name, { html: reportPage(report), data: report });
     progress.say(
-      formatFacts(failure ? [["Report", page]] : outcomeFacts(desired, switchover, { report, page })),
+      formatFacts(failure ? [["Report", page]] : outcomeFacts(args, switchover, { report, page })),
     );
-    await markCharts(desired, switchover, progress);
+    await markCharts(args, switchover, progress);
     return page;
   } catch (error) {
     progress.say(
@@ -79,21 +79,21 @@ async function fileReport(
 }
 
 /** The report about the latest switchover. */
-function makeReport(desired: MigrationArgs, runs: readonly Run[], error: string | undefined): Report {
+function makeReport(args: MigrationArgs, runs: readonly Run[], error: string | undefined): Report {
   const switchover = latestSwitchover(runs);
   const history = readHistory(runs);
   const forward = forwardRoute(history);
-  const route = routeOfRun(moveOf(switchover)) ?? forward ?? askedRoute(desired, "target");
+  const route = routeOfRun(moveOf(switchover)) ?? forward ?? askedRoute(args, "target");
   const report = reportOf(switchover, runs.slice(0, runs.length - switchover.length), {
-    migration: migrationId(desired),
-    facts: [...factsOf(desired, route), ["versions", formatVersions()]],
-    accepted: acceptedBy(desired, route),
-    onCall: onCallOf(desired),
+    migration: migrationId(args),
+    facts: [...factsOf(args, route), ["versions", formatVersions()]],
+    accepted: acceptedBy(args, route),
+    onCall: onCallOf(args),
     error,
-    ...rollbackOf(desired, { ...history, forward }, offlineConsumers(desired, history)),
+    ...rollbackOf(args, { ...history, forward }, offlineConsumers(args, history)),
     written: new Date().toISOString(),
   });
-  return conceal(report, secretsIn(desired));
+  return conceal(report, secretsIn(args));
 }
 
 function latestSwitchover(runs: readonly Run[]): Run[] {

@@ -10,34 +10,34 @@ import { migrationId, type MigrationArgs } from "../args";
 import { reportsFolder } from "./report-files";
 
 /** @returns undefined if no preview has chosen since the last move */
-export async function readReviewed(desired: MigrationArgs): Promise<string | undefined> {
-  const text = await readFile(pathOf(desired), "utf8").catch((error: NodeJS.ErrnoException) => {
+export async function readReviewed(args: MigrationArgs): Promise<string | undefined> {
+  const text = await readFile(pathOf(args), "utf8").catch((error: NodeJS.ErrnoException) => {
     if (error.code === "ENOENT") return undefined;
-    throw unusable(desired, error);
+    throw unusable(args, error);
   });
   return text?.trim() || undefined;
 }
 
 /** @param strategy undefined to forget the last choice */
-export async function writeReviewed(desired: MigrationArgs, strategy: string | undefined): Promise<void> {
+export async function writeReviewed(args: MigrationArgs, strategy: string | undefined): Promise<void> {
   // Nothing depends on forgetting: the next preview chooses again.
-  if (strategy === undefined) return rm(pathOf(desired), { force: true }).catch(() => undefined);
+  if (strategy === undefined) return rm(pathOf(args), { force: true }).catch(() => undefined);
   try {
-    await mkdir(reportsFolder(desired.reports), { recursive: true });
-    await writeFile(pathOf(desired), `${strategy}\n`, { mode: 0o600 });
+    await mkdir(reportsFolder(args.reports), { recursive: true });
+    await writeFile(pathOf(args), `${strategy}\n`, { mode: 0o600 });
   } catch (error) {
-    throw unusable(desired, error as Error);
+    throw unusable(args, error as Error);
   }
 }
 
-function pathOf(desired: MigrationArgs): string {
-  return join(reportsFolder(desired.reports), `plan-${migrationId(desired)}.strategy`);
+function pathOf(args: MigrationArgs): string {
+  return join(reportsFolder(args.reports), `plan-${migrationId(args)}.strategy`);
 }
 
-function unusable(desired: MigrationArgs, { message }: Error): MigrationError {
+function unusable(args: MigrationArgs, { message }: Error): MigrationError {
   return new MigrationError(
     "reviewed-strategy-unusable",
-    `${pathOf(desired)}: found ${message}; expected a file that keeps the choice of strategy auto from the preview until ` +
+    `${pathOf(args)}: found ${message}; expected a file that keeps the choice of strategy auto from the preview until ` +
       "pulumi up. Set reports to a folder that you can write, or set strategy to live or snapshot.",
   );
 }

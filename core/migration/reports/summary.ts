@@ -23,7 +23,7 @@ import { mayFallBack } from "../route";
 import type { Route } from "../../engine/route";
 
 export interface Reviewed {
-  readonly desired: MigrationArgs;
+  readonly args: MigrationArgs;
   readonly route: Route;
   readonly plan: Plan;
   readonly consumers: readonly ConsumerState[];
@@ -45,24 +45,24 @@ const MAY_FALL_BACK =
   "if the source cannot follow live, the rollback goes on by snapshot: a longer pause, and all sessions end";
 
 export function summaryOf(reviewed: Reviewed, chapters: readonly Chapter[]): Fact[] {
-  const { desired, route, plan, consumers, review, brief } = reviewed;
-  const { active } = desired;
-  const repointings = consumers.map((one) => ({ one, stages: repointStages(desired, one, route) }));
-  const warnings = [...(review?.warnings ?? []), ...(mayFallBack(desired, route) ? [MAY_FALL_BACK] : [])];
+  const { args, route, plan, consumers, review, brief } = reviewed;
+  const { active } = args;
+  const repointings = consumers.map((one) => ({ one, stages: repointStages(args, one, route) }));
+  const warnings = [...(review?.warnings ?? []), ...(mayFallBack(args, route) ? [MAY_FALL_BACK] : [])];
   const facts: Fact[] = [
     review ? ["Move", review.moves] : ["Plan", plan.title],
     ["Data", review?.size ?? ""],
     ["Clients", brief ? clientsOf(brief) : ""],
     [WRITES_PAUSE, formatPause(chapters, brief)],
     ...consumers.flatMap((one): Fact[] =>
-      describeConsumer(moveOf(desired, one, route)).impact.map((line) => [one.consumer.name, line]),
+      describeConsumer(moveOf(args, one, route)).impact.map((line) => [one.consumer.name, line]),
     ),
     [
       "Edits",
       join(repointings.map(({ stages }) => formatRows([{ phase: "repoint", steps: editsIn(stages) }]))),
     ],
     ["Restarts", join(repointings.map(({ stages }) => restartsIn(stages)))],
-    ["Checks", join([...new Set(repointings.flatMap(({ one, stages }) => checksOf(desired, one, stages)))])],
+    ["Checks", join([...new Set(repointings.flatMap(({ one, stages }) => checksOf(args, one, stages)))])],
     ...warnings.map((warning): Fact => ["Warning", warning]),
     ["Rollback", rollbackFrom(active)],
   ];
@@ -106,16 +106,21 @@ function restartsIn(stages: readonly Stage[]): string {
 
 function checksOf({ verify }: MigrationArgs, one: ConsumerState, stages: readonly Stage[]): string[] {
   const own = (verify[one.consumer.name] ?? []).map(({ run }) => run);
-  const builtIn = stepsOf({ stages }).flatMap(({ kind, proves, says, brief = says }) =>
-    proves !== undefined && kind !== userCommand.kind ? [brief] : [],
+  const builtIn = stepsOf({ stages }).flatMap(({ kind, verifies, description, brief = description }) =>
+    verifies !== undefined && kind !== userCommand.kind ? [brief] : [],
   );
   return [...builtIn, ...own];
 }
 
 function formatRows(stages: readonly Stage[]): string {
-  const steps = stepsOf({ stages }).map((step): Step => ({ ...step, says: step.brief ?? step.says }));
+  const steps = stepsOf({ stages }).map((step): Step => ({
+    ...step,
+    description: step.brief ?? step.description,
+  }));
   return join(
-    rowsOfPlan({ stages: [{ phase: "repoint", steps }] }).map(({ hosts, says }) => `${hosts} ${says}`),
+    rowsOfPlan({ stages: [{ phase: "repoint", steps }] }).map(
+      ({ hosts, description }) => `${hosts} ${description}`,
+    ),
   );
 }
 
@@ -147,11 +152,11 @@ export function settledFacts({ active, finalized }: MigrationArgs, takesOver?: s
  * @param switchover the runs that the report is about
  */
 export function outcomeFacts(
-  desired: MigrationArgs,
+  args: MigrationArgs,
   switchover: readonly Run[],
   { report, page }: { readonly report: Report; readonly page: string },
 ): Fact[] {
-  const { active, finalized, consumers } = desired;
+  const { active, finalized, consumers } = args;
   const repointed = switchover.filter(({ plan }) => plan.operation.kind === "repoint").length;
   if (repointed < consumers.length) return [["Report", page]];
   const pause = report.writePause ? `; writes were paused for ${report.writePause.seconds.toFixed(1)} s` : "";
@@ -172,17 +177,17 @@ function rollbackFrom(active: ActiveSide): string {
 
 /** The review of an installation, or of a change to a running ensemble. */
 export function installFacts(
-  desired: EnsembleArgs,
+  args: EnsembleArgs,
   { stages }: Pick<Plan, "stages">,
   diffs: Readonly<Record<string, readonly string[]>>,
 ): Fact[] {
   return [
     [
       stages.length === 0 ? "Keep" : "Install",
-      `ZooKeeper ${desired.version} on ${namesOf(desired.hosts).join(", ")}`,
+      `ZooKeeper ${args.version} on ${namesOf(args.hosts).join(", ")}`,
     ],
     ...changesIn(diffs).map(([where, lines]) => ["Edit", `${where}\n${lines.join("\n")}`] as const),
-    ...warningsOf(desired).map((warning) => ["Warning", warning] as const),
+    ...warningsOf(args).map((warning) => ["Warning", warning] as const),
   ];
 }
 

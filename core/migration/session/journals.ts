@@ -69,15 +69,15 @@ export function namedStill(ensemble: EnsembleArgs, { history }: FoundMigration):
  */
 export async function refuseAnother(
   runtime: RuntimeContext,
-  desired: MigrationArgs,
+  args: MigrationArgs,
   history: History,
 ): Promise<void> {
   // It has a move of its own, so nothing may stop it from rolling back.
   if (!history.isSettledOn("source")) return;
-  const others = (await migrationsOn(runtime, journalHostsOf(desired))).filter(
+  const others = (await migrationsOn(runtime, journalHostsOf(args))).filter(
     (one) =>
       one.folder !== folderOf(runtime.migration) &&
-      one.hosts.some((name) => name in desired.target.hosts) &&
+      one.hosts.some((name) => name in args.target.hosts) &&
       !isOver(one),
   );
   if (others.length > 0) throw new Refusal(others.map(checkAnother));

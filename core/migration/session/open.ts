@@ -17,62 +17,59 @@ import { withRuntime } from "./runtime";
 import { DIGESTS } from "../../zookeeper/tree";
 
 export function withMigrationRuntime<T>(
-  desired: MigrationArgs,
+  args: MigrationArgs,
   act: (runtime: RuntimeContext) => Promise<T>,
 ): Promise<T> {
-  const secrets = { [DIGESTS]: digestsOf(desired) };
+  const secrets = { [DIGESTS]: digestsOf(args) };
   return withRuntime(
     {
-      migration: migrationId(desired),
-      hosts: hostMapsOf(desired),
-      args: argumentsOf(desired),
+      migration: migrationId(args),
+      hosts: hostMapsOf(args),
+      args: argumentsOf(args),
       secrets,
-      concealed: secretsIn(desired),
+      concealed: secretsIn(args),
     },
     act,
   );
 }
 
 /** The servers of both sides have the journal and the lock. Those of the source come first, see `journal/quorum.ts`. */
-export function journalHostsOf(desired: MigrationArgs): string[] {
-  return [...new Set([...namesOf(desired.source.hosts), ...namesOf(desired.target.hosts)])];
+export function journalHostsOf(args: MigrationArgs): string[] {
+  return [...new Set([...namesOf(args.source.hosts), ...namesOf(args.target.hosts)])];
 }
 
 /** Reads the migration's journal without the lock. */
-export function readEntries(runtime: RuntimeContext, desired: MigrationArgs): Promise<readonly Entry[]> {
-  return readJournal(runtime, journalHostsOf(desired), namesOf(desired.source.hosts).length);
+export function readEntries(runtime: RuntimeContext, args: MigrationArgs): Promise<readonly Entry[]> {
+  return readJournal(runtime, journalHostsOf(args), namesOf(args.source.hosts).length);
 }
 
 /** What has happened to the migration so far. Takes no lock: this is for previews, which change nothing. */
-export async function readMigration(runtime: RuntimeContext, desired: MigrationArgs): Promise<History> {
-  return historyOf(await readEntries(runtime, desired), desired);
+export async function readMigration(runtime: RuntimeContext, args: MigrationArgs): Promise<History> {
+  return historyOf(await readEntries(runtime, args), args);
 }
 
-export function historyOf(entries: readonly Entry[], desired: MigrationArgs): History {
-  return readHistory(runsOf(entries, describeWith(desired)));
+export function historyOf(entries: readonly Entry[], args: MigrationArgs): History {
+  return readHistory(runsOf(entries, describeWith(args)));
 }
 
 /** Opens a session with the lock, see {@link withSession}. */
 export function withMigrationSession<T>(
-  desired: MigrationArgs,
+  args: MigrationArgs,
   caller: Caller,
   act: (session: Session) => Promise<T>,
 ): Promise<T> {
-  const { acceptDataLoss } = desired;
-  const consumers = desired.consumers.map(({ name }) => name);
+  const { acceptDataLoss } = args;
+  const consumers = args.consumers.map(({ name }) => name);
   const watch = (journal: JournalStore) =>
-    remembered(journal, { migration: migrationId(desired), consumers, active: desired.active });
+    remembered(journal, { migration: migrationId(args), consumers, active: args.active });
   const trust: Trust = {
-    describe: describeWith(desired),
-    isTrusted: (entry, begins) => isTrusted(entry, begins, desired),
-    checkResume: (run) => checkResume(run, desired),
-    checkUndo: (run) => checkUndo(run, desired),
+    describe: describeWith(args),
+    isTrusted: (entry, begins) => isTrusted(entry, begins, args),
+    checkResume: (run) => checkResume(run, args),
+    checkUndo: (run) => checkUndo(run, args),
   };
-  const hosts = { journalHosts: journalHostsOf(desired), sourceHosts: namesOf(desired.source.hosts).length };
-  return withMigrationRuntime(desired, (opened) =>
-    withSession(
-      { opened, ...hosts, caller, concealed: secretsIn(desired), trust, watch, acceptDataLoss },
-      act,
-    ),
+  const hosts = { journalHosts: journalHostsOf(args), sourceHosts: namesOf(args.source.hosts).length };
+  return withMigrationRuntime(args, (opened) =>
+    withSession({ opened, ...hosts, caller, concealed: secretsIn(args), trust, watch, acceptDataLoss }, act),
   );
 }

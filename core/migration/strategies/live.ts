@@ -19,13 +19,13 @@ import type { Strategy } from "./strategy";
 
 export const live: Strategy = {
   ...snapshot,
-  check: (desired, facts) => [...checkSource(desired, facts), ...checkSettings(desired, facts)],
+  check: (args, facts) => [...checkSource(args, facts), ...checkSettings(args, facts)],
   async review(context, facts) {
-    const { runtime, desired } = context;
+    const { runtime, args } = context;
     const problems = await checkHosts(context, facts);
     if (problems.length > 0) throw new Refusal(problems);
     const review = reviewTree(context, facts, await describeNewest(runtime, facts));
-    const ending = desired.acceptForeignClients ? await formatEndingSessions(facts.source) : [];
+    const ending = args.acceptForeignClients ? await formatEndingSessions(facts.source) : [];
     return {
       ...review,
       cannotMove: ["sessions and ephemerals of the consumers", ...review.cannotMove, ...ending],
@@ -38,10 +38,10 @@ export const live: Strategy = {
 
 /** Everything that speaks against following live, and not against moving by snapshot. */
 export async function checkFollowing(
-  context: Pick<Context, "runtime" | "desired">,
+  context: Pick<Context, "runtime" | "args">,
   facts: ForwardFacts,
 ): Promise<Problem[]> {
-  const problems = checkSettings(context.desired, facts);
+  const problems = checkSettings(context.args, facts);
   return problems.length > 0 ? problems : checkHosts(context, facts);
 }
 
@@ -56,7 +56,7 @@ function checkSettings({ target }: MigrationArgs, { ensemble }: ForwardFacts): P
 const checkHosts = oncePerObservation(lookAtHosts);
 
 async function lookAtHosts(
-  { runtime, desired }: Pick<Context, "runtime" | "desired">,
+  { runtime, args }: Pick<Context, "runtime" | "args">,
   facts: ForwardFacts,
 ): Promise<Problem[]> {
   const { source, target } = facts;
@@ -64,8 +64,8 @@ async function lookAtHosts(
   // We check both sides, because the rollback needs the same.
   const hosts = [...source.servers, ...target.servers].map(({ host }) => host);
   return [
-    ...(tree ? checkTree(formatServers(source), tree, desired.target) : []),
+    ...(tree ? checkTree(formatServers(source), tree, args.target) : []),
     ...(await checkFirewalls(hosts)),
-    ...(await checkReservedAddress(facts.source, desired.target)),
+    ...(await checkReservedAddress(facts.source, args.target)),
   ];
 }

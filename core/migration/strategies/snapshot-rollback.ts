@@ -24,7 +24,7 @@ import type { Ensembles } from "../preflight/facts";
 import type { DataMove, Rollback } from "./strategy";
 
 export async function observeSnapshotRollback(context: Context, ensembles: Ensembles): Promise<Rollback> {
-  const { runtime, desired, history } = context;
+  const { runtime, args, history } = context;
   const target = runtime.ensemble("target");
   const forward = history.lastMoveTo("target");
   const source = withTraitsThen(
@@ -32,7 +32,7 @@ export async function observeSnapshotRollback(context: Context, ensembles: Ensem
     ensembles.source,
     forward,
   );
-  const { acceptDataLoss } = desired;
+  const { acceptDataLoss } = args;
   const choice = await chooseAnyhow(target, { ...ensembles.target, acceptDataLoss });
   const hosts = {
     reachableFrom: reachable(ensembles.target),
@@ -41,15 +41,15 @@ export async function observeSnapshotRollback(context: Context, ensembles: Ensem
       seen?.pid === undefined ? [] : [server.name],
     ),
   };
-  const clients = await observeClients(runtime, desired, target);
+  const clients = await observeClients(runtime, args, target);
   const foreign = foreignClients(ensembles.target, clients);
   return {
     problems: [
-      ...formatWhatIsLost(choice, desired, forward),
+      ...formatWhatIsLost(choice, args, forward),
       ...checkQuorum(source, hosts.reachableTo),
       ...(await checkSourceClients(context, source, ensembles.source)),
       ...(await checkReplaced(context, "source")),
-      ...checkForeign(desired, foreign, "target"),
+      ...checkForeign(args, foreign, "target"),
     ],
     source,
     // Nobody can follow an ensemble that has no leader. And the relay needs every host, since any of them may come to lead.
@@ -73,26 +73,26 @@ export async function observeSnapshotRollback(context: Context, ensembles: Ensem
 }
 
 export function moveArgsOf(move: DataMove): MoveArgs {
-  const { route, from, to, desired, consumerFence, redirections, clients } = move;
+  const { route, from, to, args, consumerFence, redirections, clients } = move;
   return {
     route,
     from,
     to,
     consumerFence: [...consumerFence.check, ...consumerFence.stop],
     redirections,
-    acceptDataLoss: desired.acceptDataLoss,
-    consumersAt: desired.acceptForeignClients ? [...(clients?.keys() ?? [])] : undefined,
+    acceptDataLoss: args.acceptDataLoss,
+    consumersAt: args.acceptForeignClients ? [...(clients?.keys() ?? [])] : undefined,
   };
 }
 
 /** If the target has no usable files, only the source's own are left. Says what would be lost with them. */
 function formatWhatIsLost(
   choice: DonorChoice,
-  desired: MigrationArgs,
+  args: MigrationArgs,
   forward: Run | undefined,
 ): readonly Problem[] {
   if (choice.chosen) return choice.problems;
-  if (desired.acceptDataLoss) return [];
+  if (args.acceptDataLoss) return [];
   const lastZxid = tail.resultIn(forward)?.lastZxid;
   const then = lastZxid === undefined ? "the fence" : `zxid 0x${BigInt(lastZxid).toString(16)}`;
   return [
@@ -114,13 +114,13 @@ function formatWhatIsLost(
  * is needed for the clients of the target.
  */
 async function checkSourceClients(
-  { runtime, desired }: Context,
+  { runtime, args }: Context,
   source: Ensemble,
   facts: EnsembleFacts,
 ): Promise<Problem[]> {
-  if (desired.acceptForeignClients && desired.acceptDataLoss) return [];
+  if (args.acceptForeignClients && args.acceptDataLoss) return [];
   if (!facts.servers.some(({ seen }) => seen?.answer.kind === "serving")) return [];
-  const foreign = foreignClients(facts, await observeClients(runtime, desired, source));
+  const foreign = foreignClients(facts, await observeClients(runtime, args, source));
   return checkForeign({ acceptForeignClients: false, fence: "stopSource" }, foreign).map((problem) => ({
     ...problem,
     fix:

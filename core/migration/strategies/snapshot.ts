@@ -25,7 +25,7 @@ import type { ForwardFacts } from "../preflight/facts";
 import type { DataMove, DataReview, Strategy } from "./strategy";
 
 export const snapshot: Strategy = {
-  check: (desired, facts) => [...checkSource(desired, facts), ...checkLogins(facts.ensemble, desired.target)],
+  check: (args, facts) => [...checkSource(args, facts), ...checkLogins(facts.ensemble, args.target)],
   plan(move, { ensemble, clients }) {
     const { chosen } = chooseServing(ensemble);
     if (!chosen) throw new Error("a source without a leader should have been refused");
@@ -46,11 +46,11 @@ export const snapshot: Strategy = {
 };
 
 /** The reasons against copying the source's files. */
-export function checkSource(desired: MigrationArgs, { ensemble, source }: ForwardFacts): Problem[] {
+export function checkSource(args: MigrationArgs, { ensemble, source }: ForwardFacts): Problem[] {
   return [
     ...chooseServing(ensemble).problems,
     ...checkFolders(ensemble, source),
-    ...checkSessions(desired, ensemble),
+    ...checkSessions(args, ensemble),
   ];
 }
 
@@ -74,11 +74,11 @@ function firstOf({ servers: [first] }: Ensemble): string {
  * @throws Refusal if the target could not load it
  */
 export function reviewTree(
-  { desired }: Pick<Context, "desired">,
+  { args }: Pick<Context, "args">,
   facts: ForwardFacts,
   tree: TreeSummary | undefined,
 ): DataReview {
-  const limits = limitsOf(facts.target, desired.acceptDataLoss);
+  const limits = limitsOf(facts.target, args.acceptDataLoss);
   const unfit = tree ? checkUnfit(formatServers(facts.target), limits, tree) : [];
   if (unfit.length > 0) throw new Refusal(unfit);
   // The leader's current count. Its newest snapshot may be days old.

@@ -14,7 +14,7 @@ import type { FromTo } from "../../zookeeper/define-step";
 
 export interface Strategy {
   /** The reasons against going forward from the source as it was found. Pure. */
-  check(desired: MigrationArgs, facts: ForwardFacts): Problem[];
+  check(args: MigrationArgs, facts: ForwardFacts): Problem[];
   /** Plans the move to the target. Pure. */
   plan(move: DataMove, facts: ForwardFacts): Plan;
   /** Plans a move between two healthy ensembles, from the arguments alone. Pure. */
@@ -25,11 +25,7 @@ export interface Strategy {
    * Reads from the source what the data contains. This is the only slow part of a preview.
    * @throws Refusal if the target could not load it
    */
-  review(
-    context: Pick<Context, "runtime" | "desired">,
-    facts: ForwardFacts,
-    route: Route,
-  ): Promise<DataReview>;
+  review(context: Pick<Context, "runtime" | "args">, facts: ForwardFacts, route: Route): Promise<DataReview>;
 }
 
 export interface DataMove extends FromTo {
@@ -42,7 +38,7 @@ export interface DataMove extends FromTo {
   readonly excluded: readonly string[];
   /** See {@link ForwardFacts.clients}. Missing for an offline plan. */
   readonly clients?: ForwardFacts["clients"];
-  readonly desired: MigrationArgs;
+  readonly args: MigrationArgs;
 }
 
 export interface Rollback {

@@ -12,7 +12,7 @@ import type { DataMove, Strategy } from "./strategy";
 import { moveTo } from "../../engine/operation";
 
 export const tree: Strategy = {
-  check: (_desired, { ensemble }) => checkQuorumServes(ensemble),
+  check: (_args, { ensemble }) => checkQuorumServes(ensemble),
   plan: (move, { ensemble }) => planPart(move, silentIn(ensemble)),
   offline: (move) => planPart(move),
   async observeRollback({ runtime }, { source, target }) {

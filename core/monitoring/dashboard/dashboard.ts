@@ -74,7 +74,7 @@ function panel(chart: Chart): Builder<Panel> {
   const common = chart.kind === "stat" ? new Stat().colorMode(BigValueColorMode.None) : new Line();
   common
     .title(chart.title)
-    .description(chart.says)
+    .description(chart.description)
     .datasource(PROMETHEUS)
     .unit(chart.unit)
     .height(chart.kind === "stat" ? 4 : 8)

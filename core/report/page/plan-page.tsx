@@ -145,7 +145,7 @@ function Steps({ rows, before, pause }: StepsToShow) {
               <td class="soft step">{before + index + 1}</td>
               <td class="phase">{row.phase}</td>
               <td class="hosts">{hostsOf(row)}</td>
-              <td>{row.says}</td>
+              <td>{row.description}</td>
               <td class="soft undo">{row.undo ?? ""}</td>
             </tr>
           ))}

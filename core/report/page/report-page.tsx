@@ -74,13 +74,15 @@ export function reportPage(report: Report): string {
 
 function Outcome({ report }: { report: Report }) {
   const { outcome } = report;
-  const says = {
+  const description = {
     done: "done",
     undone: "undone: nothing was moved",
     "not finished": "not finished",
   }[outcome];
   return (
-    <span class={`badge ${outcome === "done" ? "good" : outcome === "undone" ? "warn" : "bad"}`}>{says}</span>
+    <span class={`badge ${outcome === "done" ? "good" : outcome === "undone" ? "warn" : "bad"}`}>
+      {description}
+    </span>
   );
 }
 
@@ -96,7 +98,7 @@ function Verifications({ report }: { report: Report }) {
               · {one.host} · {formatTime(one.at)}
             </span>
           </p>
-          <p class="soft">{one.says}</p>
+          <p class="soft">{one.description}</p>
           <dl>
             <dt>found</dt>
             <dd>{one.found}</dd>
@@ -146,7 +148,7 @@ function Run({ run }: { run: ReportedRun }) {
               <tr>
                 <td class="phase">{step.phase}</td>
                 <td class="host">{step.host}</td>
-                <td>{step.says}</td>
+                <td>{step.description}</td>
                 <td class={TONES[step.state]}>
                   {[...(step.state === "done" ? [] : [step.state]), ...(step.found ? [step.found] : [])].join(
                     ": ",

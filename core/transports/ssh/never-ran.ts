@@ -10,7 +10,7 @@ export interface Login {
 type Reason = Omit<Problem, "where">;
 
 export function neverRan(login: Login, code: number, said: string): Refusal {
-  const sudo = SUDO.find(({ says }) => says.test(said));
+  const sudo = SUDO.find(({ pattern }) => pattern.test(said));
   const reason = sudo ? bySudo(login.user, sudo) : byShell(login.user, code, said);
   return new Refusal([{ where: login.name, ...reason }]);
 }
@@ -32,7 +32,7 @@ function byShell(user: string, code: number, said: string): Reason {
 
 interface SudoAnswer {
   readonly code: ErrorCode;
-  readonly says: RegExp;
+  readonly pattern: RegExp;
   found(user: string): string;
   fix(user: string): string;
 }
@@ -44,38 +44,38 @@ const ALLOW = (user: string) =>
 const SUDO: readonly SudoAnswer[] = [
   {
     code: "sudo-needs-terminal",
-    says: /^sudo: .*must have a tty/m,
+    pattern: /^sudo: .*must have a tty/m,
     found: () => "that sudo wants a terminal (requiretty)",
     fix: (user) =>
       `Add this line to sudoers (\`visudo\`): \`Defaults:${user} !requiretty\`, or log in as root.`,
   },
   {
     code: "sudo-account-locked",
-    says: /^sudo: account validation failure/m,
+    pattern: /^sudo: account validation failure/m,
     found: (user) => `that the account of ${user} is locked or expired, according to sudo`,
     fix: (user) => `Check it with \`chage -l ${user}\` as root.`,
   },
   {
     code: "sudo-needs-password",
-    says: /^sudo: .*(password is required|authentication is required)/m,
+    pattern: /^sudo: .*(password is required|authentication is required)/m,
     found: (user) => `that sudo asks ${user} for a password`,
     fix: ALLOW,
   },
   {
     code: "sudo-not-allowed",
-    says: /not allowed to (execute|run)|is not in the sudoers file|may not run sudo/m,
+    pattern: /not allowed to (execute|run)|is not in the sudoers file|may not run sudo/m,
     found: (user) => `that sudo does not allow ${user} to run it`,
     fix: ALLOW,
   },
   {
     code: "sudo-missing",
-    says: /sudo: (command )?not found|not found: sudo/m,
+    pattern: /sudo: (command )?not found|not found: sudo/m,
     found: () => "no sudo",
     fix: () => "Install it, or log in as root without `sudo: true`.",
   },
   {
     code: "sudo-broken",
-    says: /^sudo: /m,
+    pattern: /^sudo: /m,
     found: () => "that sudo does not work",
     fix: () => "Try `sudo -n sh -c id` there by hand.",
   },

@@ -23,11 +23,7 @@ export function pausesWriters({ clickhouseVersion, fence }: Choices): boolean {
 }
 
 /** The lab's stack configuration as checked arguments. It names the load as the writers if they must be paused. */
-export function desiredOf(
-  inventory: Inventory,
-  active: "target" | "source",
-  choices: Choices,
-): MigrationArgs {
+export function argsOf(inventory: Inventory, active: "target" | "source", choices: Choices): MigrationArgs {
   const { fence, strategy } = choices;
   const config = stackConfig(inventory, { withLoad: pausesWriters(choices) }) as Record<string, Plain>;
   const { ssh = {}, source = {}, target = {}, consumers = {} } = config;
@@ -43,12 +39,12 @@ export function desiredOf(
 }
 
 /** Moves the data, repoints ClickHouse and resumes its writers, as `pulumi up` does. */
-export async function runOurs(desired: MigrationArgs, say: (line: string) => void): Promise<Phases> {
-  const { active, consumers } = desired;
+export async function runOurs(args: MigrationArgs, say: (line: string) => void): Promise<Phases> {
+  const { active, consumers } = args;
   const [consumer] = consumers;
   if (!consumer) throw new Error("no consumer to repoint");
-  const moved = await moveData(desired, active, { say });
-  const repointed = await repointOrRollBack({ consumer, migration: desired, verify: [] }, { say });
+  const moved = await moveData(args, active, { say });
+  const repointed = await repointOrRollBack({ consumer, migration: args, verify: [] }, { say });
   return [...moved.timeline, ...repointed.timeline].map(({ phase, seconds }) => ({ name: phase, seconds }));
 }
 

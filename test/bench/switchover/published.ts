@@ -11,15 +11,15 @@ import type { Phases } from "./table";
 
 /** @throws Error with the script's output if one of its commands fails */
 export async function runPublished(
-  desired: MigrationArgs,
+  args: MigrationArgs,
   inventory: Inventory,
   to: "target" | "source",
 ): Promise<Phases> {
-  const sides = sidesOf(desired, to);
+  const sides = sidesOf(args, to);
   const addresses = (servers: readonly { readonly address: string }[]) =>
     servers.map(({ address }) => address).join(" ");
   const hosts = Object.values(inventory.hosts);
-  const clickhouse = desired.consumers.find(({ kind }) => kind === "clickhouse");
+  const clickhouse = args.consumers.find(({ kind }) => kind === "clickhouse");
   const child = spawn("bash", [join(__dirname, "published-procedure.sh")], {
     stdio: ["ignore", "pipe", "pipe"],
     env: {

@@ -31,7 +31,7 @@ export async function roundTrip(one: Case): Promise<Trip> {
   const pauses: string[] = [];
   let doing = "installing";
   try {
-    const desired = scene.desired((args) => {
+    const args = scene.args((args) => {
       const zooCfg = { ...(change["zooCfg"] as object), ...(newKinds ? { [EXTENDED]: "true" } : {}) };
       Object.assign(args.target, change, { zooCfg, removeData: true });
       args["strategy"] = strategy ?? "snapshot";
@@ -52,18 +52,18 @@ export async function roundTrip(one: Case): Promise<Trip> {
       const wrong = [...differences(before, await readTree(serverOf(to))), ...(await strangersIn(from, to))];
       if (wrong.length > 0) throw new Error(`${wrong.length} differences: ${wrong.slice(0, 3).join("; ")}`);
     };
-    const forward = async () => [...(await moveData(desired, "target", progress)).timeline];
-    const back = async () => [...(await moveData(desired, "source", progress)).timeline];
-    await ensureEnsemble(desired.target, progress);
+    const forward = async () => [...(await moveData(args, "target", progress)).timeline];
+    const back = async () => [...(await moveData(args, "source", progress)).timeline];
+    await ensureEnsemble(args.target, progress);
     await move("up", oldEnsemble, scene.newEnsemble, forward);
     await move("back", scene.newEnsemble, oldEnsemble, back);
     await move("up again", oldEnsemble, scene.newEnsemble, forward);
     await move("destroy", scene.newEnsemble, oldEnsemble, async () => {
-      await rollBack(desired, progress);
+      await rollBack(args, progress);
       return [];
     });
     doing = "removing";
-    await removeEnsemble(desired.target, progress);
+    await removeEnsemble(args.target, progress);
     return { pauses };
   } catch (error) {
     console.error(`${said.slice(-20).join("\n")}\n${(error as Error).stack}`);

@@ -6,7 +6,7 @@
 export interface AlertCase {
   readonly alert: string;
   /** What the case is about, for the test's name. */
-  readonly says: string;
+  readonly description: string;
   /** Time between two values and between two evaluations. @default "15s" */
   readonly interval?: "15s" | "5m";
   /** Series → values in promtool's notation, one every {@link interval}. */
@@ -41,13 +41,13 @@ export function series(name: string, labels: Readonly<Record<string, string>>): 
 export function pair(
   alert: string,
   at: string,
-  fires: { says: string; input: AlertCase["input"]; labels: Record<string, string>; summary: string },
-  silent: { says: string; input: AlertCase["input"] },
+  fires: { description: string; input: AlertCase["input"]; labels: Record<string, string>; summary: string },
+  silent: { description: string; input: AlertCase["input"] },
 ): AlertCase[] {
   const { labels, summary } = fires;
   return [
-    { alert, at, says: fires.says, input: fires.input, fires: [{ labels, summary }] },
-    { alert, at, says: silent.says, input: silent.input, fires: [] },
+    { alert, at, description: fires.description, input: fires.input, fires: [{ labels, summary }] },
+    { alert, at, description: silent.description, input: silent.input, fires: [] },
   ];
 }
 

@@ -1,5 +1,5 @@
 /**
- * `killed.ts DESIRED.json POINTS`: does what `pulumi up` does, and kills itself with SIGKILL before or after a write to
+ * `killed.ts ARGS.json POINTS`: does what `pulumi up` does, and kills itself with SIGKILL before or after a write to
  * the journal. It takes the first such point that is not yet in the file POINTS, and adds it. So if it is run until it
  * ends by itself, it was killed before and after every entry. In the move, that begins with the first stop of a meta.
  */
@@ -9,7 +9,7 @@ import { RemoteJournal } from "../../../core/journal/remote-journal";
 import type { MigrationArgs } from "../../../core/migration/args";
 import { moveData, repointOrRollBack } from "../../../core/migration/migration";
 
-const [desiredFile = "", pointsFile = ""] = process.argv.slice(2);
+const [argsFile = "", pointsFile = ""] = process.argv.slice(2);
 const tried = new Set(readFileSync(pointsFile, "utf8").split("\n"));
 const FENCED = /^(stop meta|unlock backups|prove the copy)/;
 let operation = "move";
@@ -35,7 +35,7 @@ RemoteJournal.prototype.append = async function (entries) {
 };
 
 async function up(): Promise<void> {
-  const migration = JSON.parse(readFileSync(desiredFile, "utf8")) as MigrationArgs;
+  const migration = JSON.parse(readFileSync(argsFile, "utf8")) as MigrationArgs;
   const caller = { say: (line: string) => console.log(line) };
   await moveData(migration, migration.active, caller);
   operation = "repoint";

@@ -42,5 +42,5 @@ export function faultsOf(scene: () => PegasusScene) {
 
 /** Uses a shorter time limit than the default, because waiting for a dead host to become healthy tests nothing. */
 export function impatient(pegasus: PegasusScene, method: Method, active: ActiveSide): MigrationArgs {
-  return { ...pegasus.desired(method, (consumer) => (consumer["healthTimeoutSeconds"] = 30)), active };
+  return { ...pegasus.args(method, (consumer) => (consumer["healthTimeoutSeconds"] = 30)), active };
 }

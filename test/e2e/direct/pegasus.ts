@@ -176,11 +176,11 @@ export class PegasusScene extends PegasusCluster {
   }
 
   /** A migration with the lab's cluster as its consumer, by that method and with the strategy that belongs to it. */
-  desired(
+  args(
     method: Method,
     change: (consumer: Consumer, args: Arguments) => void = () => undefined,
   ): MigrationArgs {
-    return this.scene.desired((args) => {
+    return this.scene.args((args) => {
       const consumer = (args["lab consumers"] as Arguments["consumers"])["pegasus"] ?? {};
       consumer["method"] = method;
       if (method === "recover") args["strategy"] = { kind: "none" };

@@ -88,7 +88,7 @@ export class Prometheus {
     change(args);
     const read = readArguments(monitoringSchema, args);
     if ("problems" in read) throw new Error(read.problems.map(formatProblem).join("\n"));
-    await ensureMonitoring(read.desired, { say: () => undefined });
+    await ensureMonitoring(read.args, { say: () => undefined });
     await this.scene.on(PROMETHEUS_HOST, HURRY, FOLDER);
     await until("Prometheus answers", async () => {
       const seen = await this.count("vector(1)").catch((error: Error) => error.message);

@@ -92,46 +92,46 @@ export class Scene {
   }
 
   /** @throws Error with the problems, if the arguments are refused */
-  desired(change?: (args: Arguments) => void): MigrationArgs {
+  args(change?: (args: Arguments) => void): MigrationArgs {
     const read = readArguments(migrationSchema, this.arguments(change));
-    if ("desired" in read) return read.desired;
+    if ("args" in read) return read.args;
     throw new Error(read.problems.map(formatProblem).join("\n"));
   }
 
   target(change?: (args: Ensemble) => void): EnsembleArgs {
     const read = readArguments(ensembleSchema, this.arguments((args) => change?.(args.target)).target);
-    if ("desired" in read) return read.desired;
+    if ("args" in read) return read.args;
     throw new Error(read.problems.map(formatProblem).join("\n"));
   }
 
-  async install(desired: EnsembleArgs): Promise<void> {
-    await ensureEnsemble(desired, { say: () => undefined });
+  async install(args: EnsembleArgs): Promise<void> {
+    await ensureEnsemble(args, { say: () => undefined });
   }
 
-  forward(desired = this.desired(), onStep?: OnStep): Promise<Told> {
-    return this.move(desired, "target", onStep);
+  forward(args = this.args(), onStep?: OnStep): Promise<Told> {
+    return this.move(args, "target", onStep);
   }
 
-  back(desired = this.desired(), onStep?: OnStep): Promise<Told> {
-    return this.move(desired, "source", onStep);
+  back(args = this.args(), onStep?: OnStep): Promise<Told> {
+    return this.move(args, "source", onStep);
   }
 
   /** What `pulumi up` does with the migration and its consumers: the move, and every repointing. */
-  up(desired: MigrationArgs, onStep?: OnStep): Promise<Told> {
-    const { active } = desired;
+  up(args: MigrationArgs, onStep?: OnStep): Promise<Told> {
+    const { active } = args;
     return tell(async (say) => {
-      await moveData(desired, active, { say, step: onStep });
-      for (const consumer of desired.consumers)
+      await moveData(args, active, { say, step: onStep });
+      for (const consumer of args.consumers)
         await repointOrRollBack(
-          { consumer, migration: desired, verify: desired.verify[consumer.name] ?? [] },
+          { consumer, migration: args, verify: args.verify[consumer.name] ?? [] },
           { say, step: onStep },
         );
     });
   }
 
   /** What `pulumi destroy` does with them. */
-  destroy(desired: MigrationArgs, onStep?: OnStep): Promise<Told> {
-    return tell((say) => rollBack(desired, { say, step: onStep }));
+  destroy(args: MigrationArgs, onStep?: OnStep): Promise<Told> {
+    return tell((say) => rollBack(args, { say, step: onStep }));
   }
 
   /** Name of the old ensemble's leader. */
@@ -167,8 +167,8 @@ export class Scene {
     await Promise.all(this.newEnsemble.map(({ name }) => this.on(name, put, script)));
   }
 
-  protected move(desired: MigrationArgs, to: ActiveSide, onStep?: OnStep): Promise<Told> {
-    return tell((say) => moveData(desired, to, { say, step: onStep }));
+  protected move(args: MigrationArgs, to: ActiveSide, onStep?: OnStep): Promise<Told> {
+    return tell((say) => moveData(args, to, { say, step: onStep }));
   }
 }
 

@@ -30,19 +30,19 @@ export const CLICKHOUSE_LOSSES: [string, Fault, ActiveSide, Place][] = [
  */
 export async function moveLosing(
   scene: Scene,
-  desired: MigrationArgs,
+  args: MigrationArgs,
   { name, fault, place }: { readonly name: string; readonly fault: Fault; readonly place: Place },
 ): Promise<string> {
   const { begin, end } = FAULTS[fault];
   const told = await happening(
-    (onStep) => scene.up(desired, onStep),
+    (onStep) => scene.up(args, onStep),
     place,
     () => begin(scene, name),
   );
   await end(scene, name);
   expectSaid(told, name);
   // A ClickHouse that boots while its ensemble is fenced does not come up. The move has to start it.
-  const again = await within(scene.up(desired));
+  const again = await within(scene.up(args));
   expect(again).toMatchObject({ failed: "" });
   return `${told.said}\n${again.said}`;
 }

@@ -116,5 +116,5 @@ async function diesInTheFence(scene: FaultScene, name: string, place: Place): Pr
 /** Rolls back until the source has all data. Then the operator's process dies. */
 async function bringEverything(scene: FaultScene): Promise<void> {
   const dies = diesAt(scene.places.afterLastWrites);
-  expect((await within(scene.back(scene.desired(), dies))).failed).toContain("dies here");
+  expect((await within(scene.back(scene.args(), dies))).failed).toContain("dies here");
 }

@@ -121,7 +121,7 @@ export const ON_THE_WAY_FORWARD: Faults = {
     try {
       const told = await happening(
         (onStep) =>
-          scene.forward(scene.desired(), (event) => {
+          scene.forward(scene.args(), (event) => {
             if (LAST_WRITES.isAt(event)) setOperatorClock(-HOUR_MS);
             onStep(event);
           }),

@@ -74,17 +74,17 @@ export class FaultScene extends Scene {
 
   /** Starts a move, and calls `happen` at that place. */
   moveWhile(to: ActiveSide, place: Place, happen: () => Promise<unknown>): Promise<Told> {
-    return happening((onStep) => this.move(this.desired(), to, onStep), place, happen);
+    return happening((onStep) => this.move(this.args(), to, onStep), place, happen);
   }
 
   /** The same, but the next step waits for `happen`. */
   moveWaitingFor(to: ActiveSide, place: Place, happen: () => Promise<unknown>): Promise<Told> {
-    return betweenSteps((onStep) => this.move(this.desired(), to, onStep), place, happen);
+    return betweenSteps((onStep) => this.move(this.args(), to, onStep), place, happen);
   }
 
   /** Runs the same command again. It must succeed, and that side must have every znode. */
   async thenAgain(to: ActiveSide): Promise<void> {
-    const told = await within(this.move(this.desired(), to));
+    const told = await within(this.move(this.args(), to));
     expect(told).toMatchObject({ failed: "" });
     await this.expectWhole(to);
   }
@@ -95,7 +95,7 @@ export class FaultScene extends Scene {
   }
 
   backAcceptingLoss(): Promise<Told> {
-    return this.back({ ...this.desired(), acceptDataLoss: true });
+    return this.back({ ...this.args(), acceptDataLoss: true });
   }
 
   /** The paths that are missing or different on the source, sorted. Later moves no longer have to bring them. */
@@ -122,8 +122,8 @@ export class FaultScene extends Scene {
     await Promise.all(this.lab.specs.map(({ name }) => this.on(name, wait)));
   }
 
-  protected override async move(desired: MigrationArgs, to: ActiveSide, onStep?: OnStep): Promise<Told> {
-    const told = await super.move(desired, to, onStep);
+  protected override async move(args: MigrationArgs, to: ActiveSide, onStep?: OnStep): Promise<Told> {
+    const told = await super.move(args, to, onStep);
     // Otherwise the tests of the default strategy could pass by snapshot. A rollback needs it if the target is broken.
     if (!this.strategy && to === "target") expect(told.said).not.toContain("bring the rest of");
     this.active = told.failed === "" ? to : undefined;

@@ -4,7 +4,7 @@ import { observeClickHouse } from "../../../core/consumers/clickhouse/observe";
 import { formatProblem } from "../../../core/engine/errors";
 import { moving, NEVER_MOVED } from "../consumer-scene";
 import { FakeRuntime, type FakeHost } from "../runtime";
-import { desired, ensemble, play, xml, type FakeServer } from "./scene";
+import { args as clickhouseArgs, ensemble, play, xml, type FakeServer } from "./scene";
 
 const FILE = "/etc/clickhouse-server/config.d/zookeeper.xml";
 const OTHER = "/etc/clickhouse-server/config.d/other.xml";
@@ -25,7 +25,7 @@ async function preview({ files = { [FILE]: xml(MAIN) }, args, prepare, ...server
   const runtime = new FakeRuntime(["ck1", "zk-old1"]);
   play(runtime.host("ck1"), { loaded: MAIN, sessions: { default: "10.0.0.11" }, ...server }, files);
   prepare?.(runtime);
-  const consumer = desired({ hosts: { ck1: { connection: { host: "10.0.0.31" } } }, ...args });
+  const consumer = clickhouseArgs({ hosts: { ck1: { connection: { host: "10.0.0.31" } } }, ...args });
   const facts = await observeClickHouse({
     ...moving(consumer),
     runtime,

@@ -5,7 +5,7 @@ import { reconnect, reconnectStep } from "../../../core/consumers/clickhouse/ste
 import { stepsOf } from "../../../core/engine/step";
 import { ensembleAt, moving, NEVER_MOVED, runtimeOf } from "../consumer-scene";
 import { contextOf } from "../runtime";
-import { desired, ensemble, FORWARD, play, RESTART, type FakeServer } from "./scene";
+import { args, ensemble, FORWARD, play, RESTART, type FakeServer } from "./scene";
 
 const ON_TARGET = { loaded: ensemble("zookeeper", "10.0.0.21"), sessions: { default: "10.0.0.21" } };
 const ON_SOURCE = { loaded: ensemble("zookeeper", "10.0.0.11"), sessions: { default: "10.0.0.11" } };
@@ -126,6 +126,6 @@ test.each<[string, string, Partial<Move>, string[]]>([
     { name: "ck1", blockable: { uid: 101 } },
     { name: "ck2", blockable: { whyNot: "no firewall" } },
   ];
-  const stages = planFence({ ...moving(desired({ fence })), facts: { servers }, ...how });
+  const stages = planFence({ ...moving(args({ fence })), facts: { servers }, ...how });
   expect(stepsOf({ stages }).map(({ id }) => id)).toEqual(expected);
 });

@@ -5,7 +5,7 @@ import { repointStages } from "../../../core/migration/plan/consumer-stages";
 import { migrationSchema } from "../../../core/migration/schema";
 import { moving } from "../consumer-scene";
 import { ensembleInput, existing } from "../zookeeper/samples";
-import { desired } from "./scene";
+import { args } from "./scene";
 
 const MIGRATION = migrationSchema.parse({ source: existing, target: ensembleInput() });
 const WRITERS = { writers: { pause: ["pause"], resume: ["resume"] } };
@@ -35,7 +35,7 @@ function planned({ replica, mayBeRedirected = true, version = "18.16.1", fence }
     version,
     replicas,
   }));
-  const { consumer, route } = moving(desired({ ...WRITERS, canary: false, fence }), {
+  const { consumer, route } = moving(args({ ...WRITERS, canary: false, fence }), {
     strategy: mayBeRedirected ? "live" : "snapshot",
   });
   // The first stage checks that the old ensemble is still stopped.

@@ -9,7 +9,7 @@ import type { FakeHost } from "../runtime";
 export const RESTART = "restart it";
 
 /** Arguments with two hosts and the given options, as a user writes them. */
-export function desired(options: Record<string, unknown> = {}): ClickHouseArgs {
+export function args(options: Record<string, unknown> = {}): ClickHouseArgs {
   const host = (name: string) => ({ connection: { host: name } });
   return clickhouseSchema.parse({
     kind: "clickhouse",
@@ -19,8 +19,8 @@ export function desired(options: Record<string, unknown> = {}): ClickHouseArgs {
   });
 }
 
-export const FORWARD = moving(desired());
-export const BACK = moving(desired(), { to: "source" });
+export const FORWARD = moving(args());
+export const BACK = moving(args(), { to: "source" });
 
 const CONFIG_XML = "/etc/clickhouse-server/config.xml";
 

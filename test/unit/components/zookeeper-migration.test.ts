@@ -39,8 +39,8 @@ test("two ClickHouse consumers: each is repointed by its name in the map, and th
     .filter(({ type }) => type.endsWith(":ConsumerRepoint"))
     .map(({ inputs }) => readArguments(repointSchema, argumentsOf(inputs as Record<string, unknown>)));
   expect(repointed).toHaveLength(2);
-  for (const read of repointed) expect("desired" in read && checkUnknown(read.desired)).toEqual([]);
-  expect(repointed.map((read) => "desired" in read && read.desired.consumer.name).sort()).toEqual([
+  for (const read of repointed) expect("args" in read && checkUnknown(read.args)).toEqual([]);
+  expect(repointed.map((read) => "args" in read && read.args.consumer.name).sort()).toEqual([
     "billing",
     "events",
   ]);

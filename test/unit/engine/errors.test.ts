@@ -20,7 +20,7 @@ test("each problem of a refusal ends with its code, once", () => {
 });
 
 test("a step that fails adds its place and its id, and keeps the code and the problems of the cause", () => {
-  const step = { id: "start zk1", host: "zk1", says: "start" } as Step;
+  const step = { id: "start zk1", host: "zk1", description: "start" } as Step;
   expect(new StepFailed(step, new Refusal([noJava("zk1")]))).toMatchObject({
     code: "java-missing",
     step: "start zk1",

@@ -8,11 +8,11 @@ import { formatTimeline, timelineOf } from "../../../core/engine/timeline";
 import { planOf, step } from "./scene";
 
 test("numbered; what is the same on several hosts of a stage is one line; hosts are one column", () => {
-  const stop = { says: "stop (follower)", undo: "start" };
+  const stop = { description: "stop (follower)", undo: "start" };
   const plan = planOf(
     [step("1", { ...stop, host: "zk1" }), step("2", { ...stop, host: "zk3" })],
-    [step("3", { says: "stop (leader)", host: "zk2", undo: "start" })],
-    [step("4", { says: "fold", host: "zk9", undo: undefined })],
+    [step("3", { description: "stop (leader)", host: "zk2", undo: "start" })],
+    [step("4", { description: "fold", host: "zk9", undo: undefined })],
   );
   expect(describeSteps(plan)).toEqual([
     "01 zk1, zk3  stop (follower)   undo: start",
@@ -22,7 +22,10 @@ test("numbered; what is the same on several hosts of a stage is one line; hosts 
 });
 
 test("the point of no return is a line before its step", () => {
-  const plan = planOf([step("1")], [step("2", { says: "restart", undo: undefined, pointOfNoReturn: true })]);
+  const plan = planOf(
+    [step("1")],
+    [step("2", { description: "restart", undo: undefined, pointOfNoReturn: true })],
+  );
   expect(describeSteps(plan)).toEqual([
     "01 zk1  set 1   undo: unset 1",
     "-- from here on, rolling back means copying the data back --",

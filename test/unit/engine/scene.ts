@@ -27,7 +27,7 @@ export class MemoryStore implements JournalStore {
   }
 
   get runs(): Run[] {
-    return runsOf(this.entries, ({ id }) => ({ says: `set ${id}`, undo: `unset ${id}` }));
+    return runsOf(this.entries, ({ id }) => ({ description: `set ${id}`, undo: `unset ${id}` }));
   }
 }
 
@@ -72,7 +72,7 @@ export const handlers: Handlers<Settings> = {
 };
 
 export function step(id: string, more: Partial<Step> = {}): Step {
-  return { id, host: "zk1", kind: "set", params: {}, says: `set ${id}`, undo: `unset ${id}`, ...more };
+  return { id, host: "zk1", kind: "set", params: {}, description: `set ${id}`, undo: `unset ${id}`, ...more };
 }
 
 export function planOf(...stages: readonly (readonly Step[])[]): Plan {

@@ -75,7 +75,7 @@ test.each([
 ] as const)("arguments of %s", (_, schema, sample) =>
   survives(fc.oneof({ weight: 9, arbitrary: spoilt(sample) }, anything), (value) => {
     const read = readArguments(schema, value);
-    if ("desired" in read) return;
+    if ("args" in read) return;
     expect(read.problems.length).toBeGreaterThan(0);
     for (const { where, found, expected, fix } of read.problems) {
       expect([typeof where, found, expected, fix].every((part) => part !== "")).toBe(true);

@@ -8,13 +8,13 @@ import {
   recordUnexpectedStart,
   settleUnexpectedStarts,
 } from "../../../core/journal/unexpected-starts";
-import { desired } from "../clickhouse/scene";
+import { args } from "../clickhouse/scene";
 import { moving, runtimeOf } from "../consumer-scene";
 import { formatSockets } from "../sockets";
 import { contextOf, FakeRuntime } from "../runtime";
 
 const SERVER = { host: "ck1", consumer: "ck", since: "move-1" };
-const MOVE = moving(desired({ name: SERVER.consumer, stop: "stop it" }));
+const MOVE = moving(args({ name: SERVER.consumer, stop: "stop it" }));
 const STEP = ensureServerIsDownStep(MOVE, { name: "ck1" }, SERVER.since);
 
 test("each ensemble that it ran on is kept, until what it wrote is brought over", async () => {

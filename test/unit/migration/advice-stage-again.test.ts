@@ -53,19 +53,19 @@ describe.each<ActiveSide>(["target", "source"])("to the %s", (to) => {
     ["the trees differ before the origin stops", "live", "still follows", treesDiffer],
     ["the trees differ at the cutover", "live", "tail", treesDiffer],
   ])("%s: the same command begins with a new snapshot", async (_what, strategy, step, fail) => {
-    const desired = migration({ strategy });
+    const args = migration({ strategy });
     if (to === "source") {
-      await moveData(desired, "target", caller);
+      await moveData(args, "target", caller);
       runs(OLD, "stopped");
       runs(NEW, "serving");
     }
     failing = { [step]: fail };
-    await expect(moveData(desired, to, caller)).rejects.toThrow(
+    await expect(moveData(args, to, caller)).rejects.toThrow(
       new RegExp(`un the same command again.*the ${otherSide(to)} (still serves|serves again)`, "s"),
     );
 
     [applied, failing] = [[], {}];
-    const { history } = await moveData(desired, to, caller);
+    const { history } = await moveData(args, to, caller);
 
     expect(history.isSettledOn(to)).toBe(true);
     expect(applied.filter((id) => ["stage", "fold", "tail"].includes(id))).toEqual(["stage", "fold", "tail"]);

@@ -53,15 +53,15 @@ const CASES = [
 
 function kindsBehindTheFence(): Set<string> {
   const stages = CASES.flatMap((one) => {
-    const desired = migrationSchema.parse({ source: existing, target: ensembleInput(), ...one });
-    const consumers = offlineConsumers(desired);
+    const args = migrationSchema.parse({ source: existing, target: ensembleInput(), ...one });
+    const consumers = offlineConsumers(args);
     const repointings = consumers.flatMap((consumer) =>
-      repointStages(desired, consumer, askedRoute(desired, "target")),
+      repointStages(args, consumer, askedRoute(args, "target")),
     );
     return [
-      ...planMoveOffline(desired, "target").stages,
+      ...planMoveOffline(args, "target").stages,
       ...repointings,
-      ...planRollbackOffline(desired, consumers).stages,
+      ...planRollbackOffline(args, consumers).stages,
     ];
   });
   const behind = stages.filter(({ phase }) => BEHIND.includes(phase));

@@ -31,7 +31,7 @@ function program(name: string, text: string): void {
 async function problems(commands: { start?: string; stop?: string; verify?: UserCommand }) {
   const { verify, ...source } = commands;
   const consumer = { kind: "clickhouse", hosts: { ck1: { connection: { host: "10.0.0.31" } } } };
-  const desired = migrationSchema.parse({
+  const args = migrationSchema.parse({
     source: { ...existing, ...source },
     target: ensembleInput(),
     consumers: verify ? [{ ...consumer, stop: "true", restart: "true" }] : [],
@@ -40,7 +40,7 @@ async function problems(commands: { start?: string; stop?: string; verify?: User
   const here = Object.assign(new FakeRuntime([]), {
     command: ({ run }: UserCommand) => runLocally(`PATH=${bin}:$PATH\n${run}`, 20),
   });
-  return (await checkCommands(here, desired)).map(formatProblem);
+  return (await checkCommands(here, args)).map(formatProblem);
 }
 
 test.each([

@@ -98,8 +98,8 @@ describe("members", () => {
   test("a rollback is refused if the target has got another member", async () => {
     runs(OLD, "stopped");
     runs(NEW, "serving", { cfg: "server.4=10.0.0.24:2888:3888" });
-    const desired = migration();
-    await expect(planRollback({ runtime: fake.runtime, desired, history: moved(desired) })).rejects.toThrow(
+    const args = migration();
+    await expect(planRollback({ runtime: fake.runtime, args, history: moved(args) })).rejects.toThrow(
       "server.4=10.0.0.24:2888:3888, a member that is not in target.hosts",
     );
   });

@@ -40,16 +40,16 @@ const OPERATIONS = (["target", "source"] as const).flatMap((to): Operation[] => 
 ]);
 
 /** Every step is begun, and none is done. */
-function begun(desired: MigrationArgs, operation: Operation = FORWARD): Run {
-  const plan = withChoices({ ...planOperationOffline(desired, operation), title: "", operation }, desired);
+function begun(args: MigrationArgs, operation: Operation = FORWARD): Run {
+  const plan = withChoices({ ...planOperationOffline(args, operation), title: "", operation }, args);
   return runWith({ plan, begunSteps: stepsOf(plan) });
 }
 
 /** What is said against resuming and against undoing the run, as it is read with these arguments. */
-function refusals(run: Run, desired: MigrationArgs): string[] {
+function refusals(run: Run, args: MigrationArgs): string[] {
   return [checkResume, checkUndo].map((check) => {
     try {
-      check(reread(run, describeWith(desired)), desired);
+      check(reread(run, describeWith(args)), args);
       return "";
     } catch (error) {
       return (error as Error).message;
@@ -77,21 +77,21 @@ test.each([
 });
 
 test("so is a run with steps and values that only the hosts could tell", () => {
-  const desired = asked();
-  const { from, to } = sidesOf(desired, "source");
+  const args = asked();
+  const { from, to } = sidesOf(args, "source");
   const clients = new Map([["fe80::1", undefined]]);
   const move = {
-    desired: { ...desired, acceptForeignClients: true },
-    route: askedRoute(desired, "source"),
+    args: { ...args, acceptForeignClients: true },
+    route: askedRoute(args, "source"),
     from,
     to: to.with({ version: "3.4.5", juteMaxBuffer: 7 }),
     clients,
   };
   const plan = STRATEGIES[move.route.strategy].offline(withConsumers(move, []));
   expect(stepsOf(plan).map(({ kind }) => kind)).toContain("zk.sessionIds");
-  expect(refusals(runWith({ plan, begunSteps: stepsOf(plan) }), desired)).toEqual(["", ""]);
+  expect(refusals(runWith({ plan, begunSteps: stepsOf(plan) }), args)).toEqual(["", ""]);
   const found = { earlier: { root: "/pegasus/a b", level: "steady", nodes: [], apps: [] } };
-  expect(refusals(changed(begun(desired), "pg.record", found), desired)).toEqual(["", ""]);
+  expect(refusals(changed(begun(args), "pg.record", found), args)).toEqual(["", ""]);
 });
 
 const REPOINT_CK: Repointing = { kind: "repoint", consumer: "ck", to: "target" };
@@ -136,7 +136,7 @@ test.each<[kind: string, params: JsonObject, host: string]>([
   ["zk.start", { side: "source" }, "ck1"],
   ["constructor", {}, "zk-new1"],
 ])("a move with a step %s of its own making is refused: %j on %s", (kind, params, host) => {
-  const steps = [{ id: "x", host, kind, params, says: "", undo: "" }];
+  const steps = [{ id: "x", host, kind, params, description: "", undo: "" }];
   const plan = { title: "", operation: FORWARD, stages: [{ phase: "prepare" as const, steps }] };
   expect(refusals(runWith({ plan, begunSteps: steps }), asked())).not.toContain("");
   expect(

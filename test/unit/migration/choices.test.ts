@@ -20,7 +20,7 @@ const clickhouse = {
   writers: { pause: ["stop-jobs"], resume: ["start-jobs"] },
 };
 type Change = { readonly source?: object; readonly consumer?: object; readonly migration?: object };
-const desired = ({ source, consumer, migration }: Change = {}): MigrationArgs =>
+const args = ({ source, consumer, migration }: Change = {}): MigrationArgs =>
   migrationSchema.parse({
     source: { ...existing, ...source },
     target: ensembleInput(),
@@ -42,7 +42,7 @@ test.each<[string, Change]>([
   ["a host's login", { consumer: { hosts: { ck1: { connection: { ...connection, user: "ops" } } } } }],
   ["the side that is wanted", { migration: { active: "source" } }],
 ])("a half done move is gone on with after a change of %s", (_what, change) => {
-  expect(fingerprintOf(desired(change), BACK)).toBe(fingerprintOf(desired(), BACK));
+  expect(fingerprintOf(args(change), BACK)).toBe(fingerprintOf(args(), BACK));
 });
 
 test.each<[string, Change]>([
@@ -59,21 +59,21 @@ test.each<[string, Change]>([
   ["the target's version", { migration: { target: ensembleInput({ version: "3.8.6" }) } }],
   ["what may be lost", { migration: { acceptDataLoss: true } }],
 ])("it is planned again after a change of %s", (_what, change) => {
-  expect(fingerprintOf(desired(change), BACK)).not.toBe(fingerprintOf(desired(), BACK));
+  expect(fingerprintOf(args(change), BACK)).not.toBe(fingerprintOf(args(), BACK));
 });
 
 test("a repointing is planned again for another file, and for one more check", () => {
-  const before = fingerprintOf(desired(), REPOINT);
-  expect(fingerprintOf(desired({ consumer: { restart: "other" } }), REPOINT)).toBe(before);
-  expect(fingerprintOf(desired({ consumer: { configPath: "/etc/other.xml" } }), REPOINT)).not.toBe(before);
-  expect(fingerprintOf(desired({ migration: { verify: { ck: ["true"] } } }), REPOINT)).not.toBe(before);
+  const before = fingerprintOf(args(), REPOINT);
+  expect(fingerprintOf(args({ consumer: { restart: "other" } }), REPOINT)).toBe(before);
+  expect(fingerprintOf(args({ consumer: { configPath: "/etc/other.xml" } }), REPOINT)).not.toBe(before);
+  expect(fingerprintOf(args({ migration: { verify: { ck: ["true"] } } }), REPOINT)).not.toBe(before);
 });
 
 test("what is left of a run, and what is undone, uses the commands of today; the rest stays as it was done", () => {
   const { plan, begunSteps } = reread(
-    begun(desired()),
+    begun(args()),
     describeWith(
-      desired({
+      args({
         source: { start: "service zookeeper start", dataDir: "/elsewhere" },
         consumer: { restart: "fixed", writers: { pause: ["stop-jobs"], resume: ["fixed-resume"] } },
       }),
@@ -98,13 +98,13 @@ const pegasus = {
 };
 
 test("another command for Pegasus's shell needs no new plan, and no step has it", () => {
-  const asking = (shell: string) => desired({ migration: { consumers: [{ ...pegasus, shell }] } });
+  const asking = (shell: string) => args({ migration: { consumers: [{ ...pegasus, shell }] } });
   expect(fingerprintOf(asking("fixed.sh shell"), BACK)).toBe(fingerprintOf(asking("run.sh shell"), BACK));
   expect(JSON.stringify(begun(asking("run.sh shell")).plan)).not.toContain("run.sh");
 });
 
 test("a cluster of Pegasus is compared as well, though its files are not read for that", () => {
-  const by = (method: string) => desired({ migration: { consumers: [{ ...pegasus, method }] } });
+  const by = (method: string) => args({ migration: { consumers: [{ ...pegasus, method }] } });
   expect(fingerprintOf(by("copy"), BACK)).toBe(fingerprintOf(by("copy"), BACK));
   expect(fingerprintOf(by("copy"), BACK)).not.toBe(fingerprintOf(by("recover"), BACK));
 });

@@ -25,58 +25,56 @@ const planOf = (steps: readonly Step[]): Plan => ({
 });
 
 function verifying(password: string, verify: readonly UserCommand[]) {
-  const desired = migration({
+  const args = migration({
     consumers: [{ ...CLICKHOUSE, query: { password } }],
     verify: { ck: verify },
   });
-  return { desired, plan: planOf(commandSteps({ consumer: desired.consumers[0]!, verify }, "verify")) };
+  return { args, plan: planOf(commandSteps({ consumer: args.consumers[0]!, verify }, "verify")) };
 }
 
-function journalsWith(desired: MigrationArgs, text: string): string[] {
-  const journal = `${folderOf(migrationId(desired))}/journal.jsonl`;
+function journalsWith(args: MigrationArgs, text: string): string[] {
+  const journal = `${folderOf(migrationId(args))}/journal.jsonl`;
   return [...OLD, ...NEW].filter((name) => fake.runtime.host(name).files.get(journal)?.includes(text));
 }
 
 test("a failed command that prints a secret leaves it in no journal and no log", async () => {
   writeFileSync(join(fake.folder, "client.xml"), "<password>hunter2</password>");
-  const { desired, plan } = verifying("hunter2", [{ run: `cat ${fake.folder}/client.xml; false` }]);
+  const { args, plan } = verifying("hunter2", [{ run: `cat ${fake.folder}/client.xml; false` }]);
   const progress = logged(caller, fake.folder);
   // guard.ts says the message of the error.
-  await withMigrationSession(desired, progress, (session) => session.run(plan)).catch((error: Error) =>
+  await withMigrationSession(args, progress, (session) => session.run(plan)).catch((error: Error) =>
     progress.say(error.message),
   );
-  const journals = journalsWith(desired, "hunter2");
+  const journals = journalsWith(args, "hunter2");
   const log = readFileSync(join(fake.folder, "progress.log"), "utf8").includes("hunter2");
   expect({ journals, log }).toEqual({ journals: [], log: false });
 });
 
 test("nor in what a command has matched, in a quoted output, in the progress, or in the causes of the error", async () => {
   const run = `echo 'hunter"2'`;
-  const { desired, plan } = verifying('hunter"2', [
+  const { args, plan } = verifying('hunter"2', [
     { run, expect: "h.*" },
     { run, expect: "other" },
   ]);
   const said: string[] = [];
-  const error: unknown = await withMigrationSession(desired, { say: (line) => said.push(line) }, (session) =>
+  const error: unknown = await withMigrationSession(args, { say: (line) => said.push(line) }, (session) =>
     session.run(plan),
   ).catch((failure: unknown) => failure);
   expect(said.join()).toContain("echo '•••'");
   expect(inspect(error)).toContain("expected /other/");
   expect([...said, (error as Error).stack, inspect((error as Error).cause)].join()).not.toContain("hunter");
-  expect(journalsWith(desired, "hunter")).toEqual([]);
+  expect(journalsWith(args, "hunter")).toEqual([]);
 });
 
 test("a run is undone from its journal, though its commands and paths have the password in them", async () => {
   const proof = join(fake.folder, "zookeeper");
-  const desired = withPassword("zookeeper", { writers: { pause: ["false"], resume: [`touch ${proof}`] } });
-  const move = planMoveOffline(desired, "target");
+  const args = withPassword("zookeeper", { writers: { pause: ["false"], resume: [`touch ${proof}`] } });
+  const move = planMoveOffline(args, "target");
   const pause = stepsOf(move).filter(({ kind }) => kind === "user.command");
   const plan = { ...move, stages: [...planOf(pause).stages, ...move.stages.slice(0, 3)] };
-  await expect(withMigrationSession(desired, caller, (session) => session.run(plan))).rejects.toThrow(
-    "false",
-  );
-  expect(journalsWith(desired, proof)).toEqual([]);
-  await moveData(desired, "source", caller);
+  await expect(withMigrationSession(args, caller, (session) => session.run(plan))).rejects.toThrow("false");
+  expect(journalsWith(args, proof)).toEqual([]);
+  await moveData(args, "source", caller);
   expect(existsSync(proof)).toBe(true);
 });
 

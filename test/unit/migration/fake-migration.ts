@@ -95,8 +95,8 @@ export function runs(
 }
 
 /** What `pulumi preview` answers: the reasons against, or the word `accepted`. */
-export async function preview(desired: MigrationArgs): Promise<string> {
-  const shown = await previewMigration(desired, caller).catch((error: Error) => {
+export async function preview(args: MigrationArgs): Promise<string> {
+  const shown = await previewMigration(args, caller).catch((error: Error) => {
     if (error.name === "Refusal") return { problems: [error.message] };
     throw error;
   });
@@ -104,8 +104,8 @@ export async function preview(desired: MigrationArgs): Promise<string> {
 }
 
 /** The history after a move to the target. */
-export function moved(desired: MigrationArgs, results = new Map()) {
-  const plan = planMoveOffline(desired, "target");
+export function moved(args: MigrationArgs, results = new Map()) {
+  const plan = planMoveOffline(args, "target");
   return readHistory([runWith({ plan, outcome: "done", begunSteps: stepsOf(plan), results })]);
 }
 

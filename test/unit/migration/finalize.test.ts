@@ -25,29 +25,29 @@ function cleaning(dataDir: string) {
 }
 
 test("it undoes a standby, and disables the old servers unless the move has left them running", () => {
-  const desired = migration({ finalized: true });
+  const args = migration({ finalized: true });
   const plan = {
-    ...planMoveOffline(desired, "source"),
+    ...planMoveOffline(args, "source"),
     operation: { ...moveTo("source"), standby: true as const },
   };
-  const history = readHistory([...moved(desired).runs, runWith({ id: "run-2", plan })]);
-  expect(next(history, goalOf(desired)).map(({ kind }) => kind)).toEqual(["undo", "finalize"]);
-  const kinds = (after = history) => stepsOf(planFinalize(desired, after)).map(({ kind }) => kind);
+  const history = readHistory([...moved(args).runs, runWith({ id: "run-2", plan })]);
+  expect(next(history, goalOf(args)).map(({ kind }) => kind)).toEqual(["undo", "finalize"]);
+  const kinds = (after = history) => stepsOf(planFinalize(args, after)).map(({ kind }) => kind);
   expect(kinds()).toContain("zk.disableSource");
   expect(kinds(moved(migration({ fence: "consumersOnly" })))).not.toContain("zk.disableSource");
-  expect(stepsOf(planFinalize(desired)).filter(({ host }) => OLD.includes(host))).toEqual([]);
+  expect(stepsOf(planFinalize(args)).filter(({ host }) => OLD.includes(host))).toEqual([]);
 });
 
 test("cleanUpSource is refused where the source serves others, also if the arguments no longer say so", async () => {
   expect(() => migration({ ...CLEANING, fence: "consumersOnly" })).toThrow("would be deleted");
   const history = moved(migration({ fence: "consumersOnly" }));
-  const [problem] = await checkFinalize({ runtime: fake.runtime, desired: migration(CLEANING), history });
+  const [problem] = await checkFinalize({ runtime: fake.runtime, args: migration(CLEANING), history });
   expect(problem?.found).toContain("left running for other clients");
 });
 
 test("cleanUpSource is refused where the source has taken writes, whatever is accepted", async () => {
-  const desired = migration({ ...CLEANING, acceptDataLoss: true });
-  const check = () => checkFinalize({ runtime: fake.runtime, desired, history: moved(desired) });
+  const args = migration({ ...CLEANING, acceptDataLoss: true });
+  const check = () => checkFinalize({ runtime: fake.runtime, args, history: moved(args) });
   expect(await check()).toEqual([]);
   fake.writtenSince = ["create /others"];
   expect(await check()).toMatchObject([{ found: expect.stringContaining("create /others") }]);

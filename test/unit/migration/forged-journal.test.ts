@@ -16,20 +16,19 @@ import { withMigrationSession } from "../../../core/migration/session/open";
 import { runWith } from "../engine/scene";
 import { FakeHost } from "../runtime";
 
-const journalOf = (desired: MigrationArgs) => `${folderOf(migrationId(desired))}/journal.jsonl`;
-const holders = (desired: MigrationArgs, text: string) =>
-  [...OLD, ...NEW].filter((name) => fake.runtime.host(name).files.get(journalOf(desired))?.includes(text));
-const readLocked = (desired: MigrationArgs) =>
-  withMigrationSession(desired, caller, (session) => session.runs());
+const journalOf = (args: MigrationArgs) => `${folderOf(migrationId(args))}/journal.jsonl`;
+const holders = (args: MigrationArgs, text: string) =>
+  [...OLD, ...NEW].filter((name) => fake.runtime.host(name).files.get(journalOf(args))?.includes(text));
+const readLocked = (args: MigrationArgs) => withMigrationSession(args, caller, (session) => session.runs());
 
-function write(desired: MigrationArgs, lines: readonly unknown[], hosts = ["zk-old3"]): void {
+function write(args: MigrationArgs, lines: readonly unknown[], hosts = ["zk-old3"]): void {
   const text = lines.map((one) => JSON.stringify(one)).join("\n");
-  for (const name of hosts) fake.runtime.host(name).files.set(journalOf(desired), Buffer.from(text));
+  for (const name of hosts) fake.runtime.host(name).files.set(journalOf(args), Buffer.from(text));
 }
 
 /** A move that was interrupted in this step. */
 function interrupted(step: object, { run = "r", ...more }: Partial<StoredPlan> & { run?: string } = {}) {
-  const steps = [{ id: "x", says: "x", undo: "clean up", hasUndo: true, ...step }];
+  const steps = [{ id: "x", description: "x", undo: "clean up", hasUndo: true, ...step }];
   const plan = { title: "move", operation: moveTo("target"), stages: [{ phase: "prepare", steps }], ...more };
   return [
     { run, seq: 0, at: "2026-01-01T00:00:00Z", event: "begin", format: 2, owner: "ana", number: 99, plan },
@@ -45,111 +44,111 @@ function touching(proof: string) {
 test.each([[["zk-old3"]], [OLD]])(
   "two lines in the journal of %j run no command on the operator's machine",
   async (hosts) => {
-    const desired = migration({ active: "source" });
+    const args = migration({ active: "source" });
     const proof = join(fake.folder, "ran");
-    write(desired, interrupted(touching(proof)), hosts);
-    await expect(moveData(desired, "source", caller)).rejects.toThrow("None of it was run");
-    const copiedTo = holders(desired, "touch").filter((name) => !hosts.includes(name));
+    write(args, interrupted(touching(proof)), hosts);
+    await expect(moveData(args, "source", caller)).rejects.toThrow("None of it was run");
+    const copiedTo = holders(args, "touch").filter((name) => !hosts.includes(name));
     expect({ ran: existsSync(proof), copiedTo }).toEqual({ ran: false, copiedTo: [] });
   },
 );
 
 test("nor do they in the format of version 0.2, and the refusal warns against going back to it", async () => {
-  const desired = migration({ active: "source" });
+  const args = migration({ active: "source" });
   const proof = join(fake.folder, "ran");
-  const { params: args, ...step } = touching(proof);
+  const { params, ...step } = touching(proof);
   write(
-    desired,
-    interrupted({ ...step, args }).map((line) => ({ ...line, format: undefined })),
+    args,
+    interrupted({ ...step, args: params }).map((line) => ({ ...line, format: undefined })),
   );
-  await expect(moveData(desired, "source", caller)).rejects.toThrow("0.2 would run its commands");
-  expect([existsSync(proof), holders(desired, "touch")]).toEqual([false, ["zk-old3"]]);
+  await expect(moveData(args, "source", caller)).rejects.toThrow("0.2 would run its commands");
+  expect([existsSync(proof), holders(args, "touch")]).toEqual([false, ["zk-old3"]]);
 });
 
 test("a run of a later format is not passed over", async () => {
-  const desired = migration();
-  write(desired, [{ ...interrupted({})[0], format: 3 }]);
-  await expect(readLocked(desired)).rejects.toMatchObject({ code: "journal-format-newer" });
+  const args = migration();
+  write(args, [{ ...interrupted({})[0], format: 3 }]);
+  await expect(readLocked(args)).rejects.toMatchObject({ code: "journal-format-newer" });
 });
 
 test("nor is such a run resumed, though it has the fingerprint of the arguments", async () => {
-  const desired = migration();
+  const args = migration();
   const proof = join(fake.folder, "ran");
   write(
-    desired,
+    args,
     interrupted(touching(proof), {
-      choices: withChoices(planMoveOffline(desired, "target"), desired).choices,
+      choices: withChoices(planMoveOffline(args, "target"), args).choices,
     }),
   );
-  expect(await preview(desired)).toContain(`touch ${proof}`);
-  await expect(moveData(desired, "target", caller)).rejects.toThrow("None of it was run");
+  expect(await preview(args)).toContain(`touch ${proof}`);
+  await expect(moveData(args, "target", caller)).rejects.toThrow("None of it was run");
   expect(existsSync(proof)).toBe(false);
 });
 
 test("whatever a journal says of one of the user's commands, the user's own is shown and run", async () => {
   const [forged, own] = [join(fake.folder, "forged"), join(fake.folder, "own")];
   const writers = { pause: ["true"], resume: [`touch ${own}`] };
-  const desired = migration({ active: "source", consumers: [{ ...CLICKHOUSE, writers }] });
+  const args = migration({ active: "source", consumers: [{ ...CLICKHOUSE, writers }] });
   write(
-    desired,
+    args,
     interrupted({
       ...touching(forged),
       params: { consumer: "ck", list: "pause", index: 0 },
       undo: `touch ${forged}`,
     }),
   );
-  expect(await previewMigration(desired, caller)).toMatchObject({
+  expect(await previewMigration(args, caller)).toMatchObject({
     plan: { steps: [`01 ops  touch ${own}`] },
   });
-  await moveData(desired, "source", caller);
+  await moveData(args, "source", caller);
   expect([existsSync(forged), existsSync(own)]).toEqual([false, true]);
 });
 
 test("the preview refuses, and shows the command instead of the step's own words", async () => {
-  const desired = migration({ active: "source" });
-  write(desired, interrupted(touching("/pwned")));
-  const shown = await preview(desired);
+  const args = migration({ active: "source" });
+  write(args, interrupted(touching("/pwned")));
+  const shown = await preview(args);
   expect(shown).toContain("touch /pwned");
   expect(shown).not.toContain("clean up");
 });
 
 test("harmless words for one of our own steps are replaced by its own", async () => {
-  const desired = migration({ active: "source" });
-  const start = stepsOf(planMoveOffline(desired, "target")).find(({ kind }) => kind === "zk.start");
-  write(desired, interrupted({ ...start, undo: "look\u001b[8m" }));
-  expect(await previewMigration(desired, caller)).toMatchObject({
+  const args = migration({ active: "source" });
+  const start = stepsOf(planMoveOffline(args, "target")).find(({ kind }) => kind === "zk.start");
+  write(args, interrupted({ ...start, undo: "look\u001b[8m" }));
+  expect(await previewMigration(args, caller)).toMatchObject({
     plan: { steps: ["01 zk-new1  stop"] },
   });
 });
 
 test("lines that are not entries count as not written, and are not copied", async () => {
-  const desired = migration();
+  const args = migration();
   const climbing = interrupted(
     { host: "zk-new1", kind: "zk.setAside", params: {} },
     { run: "x/../../../etc" },
   );
-  write(desired, [null, 7, {}, { ...climbing[0], run: "r", plan: { stages: 1 } }, ...climbing]);
-  expect(await readLocked(desired)).toEqual([]);
-  expect(holders(desired, "null")).toEqual(["zk-old3"]);
+  write(args, [null, 7, {}, { ...climbing[0], run: "r", plan: { stages: 1 } }, ...climbing]);
+  expect(await readLocked(args)).toEqual([]);
+  expect(holders(args, "null")).toEqual(["zk-old3"]);
 });
 
 test("the user's own run is copied to hosts that lack it, but not a forged result in it", async () => {
-  const desired = migration();
-  const lines = interrupted({}, toStored(planMoveOffline(desired, "target")));
+  const args = migration();
+  const lines = interrupted({}, toStored(planMoveOffline(args, "target")));
   const result = { path: "/etc/shadow" };
-  write(desired, [...lines, { ...lines[1], seq: 2, event: "done", step: "fold", found: "", result }]);
-  await readLocked(desired);
-  expect(holders(desired, '"begin"')).toEqual([...OLD, ...NEW]);
-  expect(holders(desired, "shadow")).toEqual(["zk-old3"]);
+  write(args, [...lines, { ...lines[1], seq: 2, event: "done", step: "fold", found: "", result }]);
+  await readLocked(args);
+  expect(holders(args, '"begin"')).toEqual([...OLD, ...NEW]);
+  expect(holders(args, "shadow")).toEqual(["zk-old3"]);
 });
 
 test("a run that has ended on a quorum is copied, though a consumer was removed since", async () => {
-  const desired = migration();
+  const args = migration();
   const before = migration({ consumers: [CLICKHOUSE] });
   const lines = interrupted({}, toStored(planMoveOffline(before, "target")));
-  write(desired, [...lines, { ...lines[1], seq: 2, event: "end", outcome: "taken back" }], OLD);
-  await readLocked(desired);
-  expect(holders(desired, '"begin"')).toEqual([...OLD, ...NEW]);
+  write(args, [...lines, { ...lines[1], seq: 2, event: "end", outcome: "taken back" }], OLD);
+  await readLocked(args);
+  expect(holders(args, '"begin"')).toEqual([...OLD, ...NEW]);
 });
 
 test("the limits of a stopped source bring no command and no folder into the plan of a rollback", () => {
@@ -160,7 +159,7 @@ test("the limits of a stopped source bring no command and no folder into the pla
     acceptDataLoss: false,
     originLimits: { ...limits, start: "touch /pwned", dataDir: "/etc" },
   };
-  const steps = [{ id: "stage", host: "zk-new1", kind: "zk.stage", says: "", params: args }];
+  const steps = [{ id: "stage", host: "zk-new1", kind: "zk.stage", description: "", params: args }];
   const forward = runWith({
     plan: { title: "", operation: moveTo("target"), stages: [{ phase: "prepare", steps }] },
   });
@@ -172,10 +171,10 @@ test("the three old hosts are enough for the lock and the journal if five new on
   const more = ["zk-new4", "zk-new5"].map(
     (name, at) => [name, { connection: { host: `10.0.0.2${at + 4}` } }] as const,
   );
-  const desired = migration({
+  const args = migration({
     target: { ...target, hosts: { ...target.hosts, ...Object.fromEntries(more) } },
   });
-  for (const name of Object.keys(desired.target.hosts))
+  for (const name of Object.keys(args.target.hosts))
     fake.runtime.hosts.set(name, Object.assign(new FakeHost(name), { down: "no route" }));
-  expect(await readLocked(desired)).toEqual([]);
+  expect(await readLocked(args)).toEqual([]);
 });

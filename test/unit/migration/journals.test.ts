@@ -16,7 +16,7 @@ const OLD = ["zk-old1", "zk-old2", "zk-old3"];
 const NEW = ["zk-new1", "zk-new2", "zk-new3"];
 const EVERYWHERE = [...OLD, ...NEW];
 const FOLDER = "/var/lib/pulumi-zookeeper";
-const desired = migrationSchema.parse({ source: existing, target: ensembleInput() });
+const args = migrationSchema.parse({ source: existing, target: ensembleInput() });
 
 const FORWARD = moveTo("target");
 const BACK = moveTo("source");
@@ -54,7 +54,7 @@ function runtimeWith(migration: string, entries: readonly Entry[], hosts: readon
 }
 
 const refusal = (runtime: FakeRuntime, own: readonly Entry[] = []) =>
-  refuseAnother(runtime, desired, readHistory(runsOf(own))).then(
+  refuseAnother(runtime, args, readHistory(runsOf(own))).then(
     () => "",
     (error: Error) => error.message,
   );

@@ -170,9 +170,9 @@ test("a move is undone instead only if journal and hosts agree that nobody has u
       for (const isUnused of [true, false]) {
         const observe = jest.fn(async () => isUnused);
         const how = await howToMove(readHistory(runsOf(told)), to, observe);
-        const says = how.kind === "plan" ? "plan" : `undo ${how.run.id}`;
-        if (observe.mock.calls.length === 0) expect(says).toBe("plan");
-        else rows.push(`${state}; to the ${to}; ${isUnused ? "unused" : "used"}: ${says}`);
+        const description = how.kind === "plan" ? "plan" : `undo ${how.run.id}`;
+        if (observe.mock.calls.length === 0) expect(description).toBe("plan");
+        else rows.push(`${state}; to the ${to}; ${isUnused ? "unused" : "used"}: ${description}`);
       }
     }
   }

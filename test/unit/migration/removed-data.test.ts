@@ -6,9 +6,9 @@ import { checkRemovedData } from "../../../core/migration/removed-data";
 import { runWith } from "../engine/scene";
 
 test("writes on a target since its rollback are not deleted", async () => {
-  const desired = migration();
-  const rollback = runWith({ id: "run-2", plan: planMoveOffline(desired, "source"), outcome: "done" });
-  const rolledBack = readHistory([...moved(desired).runs, rollback]);
+  const args = migration();
+  const rollback = runWith({ id: "run-2", plan: planMoveOffline(args, "source"), outcome: "done" });
+  const rolledBack = readHistory([...moved(args).runs, rollback]);
   const check = (...histories: (typeof rolledBack)[]) =>
     checkRemovedData(fake.runtime.ensemble("target"), histories);
   expect(await check(rolledBack)).toEqual([]);

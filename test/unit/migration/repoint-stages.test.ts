@@ -10,13 +10,13 @@ import { askedRoute } from "../../../core/migration/route";
 const CLICKHOUSE = { kind: "clickhouse", hosts: hosts(["ck1"], "10.0.0.31") };
 
 function guardOf(to: ActiveSide, options: object = {}) {
-  const desired = migrationSchema.parse({
+  const args = migrationSchema.parse({
     source: existing,
     target: ensembleInput(),
     consumers: [CLICKHOUSE],
     ...options,
   });
-  const first = repointStages(desired, offlineConsumers(desired)[0]!, askedRoute(desired, to))[0]?.steps[0];
+  const first = repointStages(args, offlineConsumers(args)[0]!, askedRoute(args, to))[0]?.steps[0];
   return first?.kind === "zk.stayedFenced" ? first : undefined;
 }
 
@@ -62,16 +62,16 @@ test.each([
   "%s: the canary lives before the fence and after the repointing, and nowhere with canary: false",
   (kind, input) => {
     const canariesWith = (canary: boolean) => {
-      const desired = migrationSchema.parse({
+      const args = migrationSchema.parse({
         source: existing,
         target: ensembleInput(),
         consumers: { [kind]: { ...input, canary } },
       });
-      const stages = [...planMoveOffline(desired, "target").stages];
-      for (const one of offlineConsumers(desired))
-        stages.push(...repointStages(desired, one, askedRoute(desired, "target")));
+      const stages = [...planMoveOffline(args, "target").stages];
+      for (const one of offlineConsumers(args))
+        stages.push(...repointStages(args, one, askedRoute(args, "target")));
       return stages.flatMap(({ phase, steps }) =>
-        steps.filter(({ says }) => /canary/.test(says)).map(({ id }) => `${phase}: ${id}`),
+        steps.filter(({ description }) => /canary/.test(description)).map(({ id }) => `${phase}: ${id}`),
       );
     };
     expect(canariesWith(true)).toEqual([`prepare: canary ${kind} before`, `repoint: canary ${kind}`]);

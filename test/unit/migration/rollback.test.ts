@@ -17,7 +17,7 @@ const SHARED = { strategy: "snapshot", fence: "consumersOnly" };
 async function plan(now: object, then = now): Promise<Plan> {
   runs(NEW, "serving");
   return (
-    await planRollback({ runtime: fake.runtime, desired: migration(now), history: moved(migration(then)) })
+    await planRollback({ runtime: fake.runtime, args: migration(now), history: moved(migration(then)) })
   ).plan;
 }
 
@@ -50,9 +50,9 @@ test("a rollback that fails early starts a shared source again, as the journal s
 
 test("after a rollback or standby is undone, the old servers still cannot start", async () => {
   const dataDir = dataFolder();
-  const desired = migration({ source: { ...existing, dataDir, clientPort: 1 } });
-  fake.runtime.having(argumentsOf(desired));
-  const steps = stepsOf(planMoveOffline(desired, "source")).filter(({ host }) => host === "zk-old1");
+  const args = migration({ source: { ...existing, dataDir, clientPort: 1 } });
+  fake.runtime.having(argumentsOf(args));
+  const steps = stepsOf(planMoveOffline(args, "source")).filter(({ host }) => host === "zk-old1");
   const server = { dataDir, dataLogDir: dataDir, alone: false };
   const start = onShell(
     steps.find(({ kind }) => kind === "zk.start")!,
@@ -76,10 +76,10 @@ test.each(["live", "snapshot"])(
 );
 
 test("a target that does not answer does not count as unused", async () => {
-  const desired = migration({ strategy: "snapshot", consumers: [CLICKHOUSE], acceptForeignClients: true });
+  const args = migration({ strategy: "snapshot", consumers: [CLICKHOUSE], acceptForeignClients: true });
   const verified = { znodes: 4, digest: "1", aclDigest: "1", zxid: "4", servers: NEW, trees: NEW, probe: "" };
-  const history = moved(desired, new Map([["prove", { ...verified, zxidAfterProof: "0x5" }]]));
-  expect(await isUnused({ runtime: fake.runtime, desired, history })).toBe(false);
+  const history = moved(args, new Map([["prove", { ...verified, zxidAfterProof: "0x5" }]]));
+  expect(await isUnused({ runtime: fake.runtime, args, history })).toBe(false);
 });
 
 test.each(["zk-old2", "zk-new2"])("a rollback is planned by snapshot while %s is down", async (name) => {
@@ -93,8 +93,8 @@ test.each(["zk-old2", "zk-new2"])("a rollback is planned by snapshot while %s is
 test("a rollback from a target that nobody leads is planned by snapshot", async () => {
   runs(OLD, "stopped");
   runs(NEW, "stopped");
-  const desired = migration({ acceptDataLoss: true });
-  const { plan: planned } = await planRollback({ runtime: fake.runtime, desired, history: moved(desired) });
+  const args = migration({ acceptDataLoss: true });
+  const { plan: planned } = await planRollback({ runtime: fake.runtime, args, history: moved(args) });
   expect(planned.route).toMatchObject({ to: "source", strategy: "snapshot" });
 });
 

@@ -9,8 +9,8 @@ import { askedRoute } from "../../../core/migration/route";
 import { ensembleOf } from "../../../core/zookeeper/ensemble-of";
 import { namesIn, observersIn } from "../../../core/zookeeper/ensemble";
 
-const desired = existingEnsembleSchema.parse(existing);
-const plain = ensembleOf("source", desired);
+const args = existingEnsembleSchema.parse(existing);
+const plain = ensembleOf("source", args);
 const running = plain.servers.map(({ name }) => serving(plain, name, "follower", { extendedTypes: true }));
 const stopped: ServerFacts[] = running.map(({ server, seen }) => ({
   server,

@@ -15,21 +15,21 @@ const consumers = {
 };
 
 test("a preview of two consumers fits on a screen, and tells who waits from which step to which", () => {
-  const desired = migrationSchema.parse({
+  const args = migrationSchema.parse({
     source: existing,
     target: ensembleInput(),
     consumers,
     verify: { clickhouse: [{ run: "/usr/local/bin/check-orders" }] },
   });
-  const plan = planMoveOffline(desired, "target");
-  const unobserved = offlineConsumers(desired);
+  const plan = planMoveOffline(args, "target");
+  const unobserved = offlineConsumers(args);
   const chapters = [
     plan,
-    ...unobserved.map((one) => ({ stages: repointStages(desired, one, askedRoute(desired, "target")) })),
+    ...unobserved.map((one) => ({ stages: repointStages(args, one, askedRoute(args, "target")) })),
   ].map(({ stages }) => ({ title: "", rows: rowsOfPlan({ stages }) }));
   const text = formatFacts(
     previewFacts(
-      summaryOf({ desired, route: askedRoute(desired, "target"), plan, consumers: unobserved }, chapters),
+      summaryOf({ args, route: askedRoute(args, "target"), plan, consumers: unobserved }, chapters),
       "/reports/plan.html",
     ),
   );
@@ -65,14 +65,14 @@ test("a change to running servers is shown once for all hosts that it is the sam
 });
 
 function summaryWith(consumer: object) {
-  const desired = migrationSchema.parse({ source: existing, target: ensembleInput(), consumers: [consumer] });
+  const args = migrationSchema.parse({ source: existing, target: ensembleInput(), consumers: [consumer] });
   return new Map(
     summaryOf(
       {
-        desired,
-        route: askedRoute(desired, "target"),
-        plan: planMoveOffline(desired, "target"),
-        consumers: offlineConsumers(desired),
+        args,
+        route: askedRoute(args, "target"),
+        plan: planMoveOffline(args, "target"),
+        consumers: offlineConsumers(args),
       },
       [],
     ),

@@ -18,20 +18,20 @@ jest.mock("../../../core/consumers/pegasus/driver", () => ({
 
 const players = { toy1: { connection: { host: "10.0.0.61" } } };
 const consumers = [{ kind: "toy", name: "toy", players }];
-const desired = migrationSchema.parse({ source: existing, target: ensembleInput(), consumers });
-const consumer = offlineConsumers(desired)[0]!;
+const args = migrationSchema.parse({ source: existing, target: ensembleInput(), consumers });
+const consumer = offlineConsumers(args)[0]!;
 const toyStepsOf = (stages: readonly Stage[]) =>
   stepsOf({ stages })
     .map(({ id }) => id)
     .filter((id) => id.includes("toy"));
 
 test("it is tried and fenced by the move, repointed and released after it, and all that once more in a rollback", () => {
-  expect(toyStepsOf(planMoveOffline(desired, "target", [consumer]).stages)).toEqual(["try toy", "stop toy"]);
-  expect(toyStepsOf(repointStages(desired, consumer, askedRoute(desired, "target")))).toEqual([
+  expect(toyStepsOf(planMoveOffline(args, "target", [consumer]).stages)).toEqual(["try toy", "stop toy"]);
+  expect(toyStepsOf(repointStages(args, consumer, askedRoute(args, "target")))).toEqual([
     "edit toy",
     "resume toy",
   ]);
-  expect(toyStepsOf(planRollbackOffline(desired, [consumer]).stages)).toEqual([
+  expect(toyStepsOf(planRollbackOffline(args, [consumer]).stages)).toEqual([
     "stop toy",
     "edit toy",
     "resume toy",

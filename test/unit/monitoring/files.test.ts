@@ -65,7 +65,7 @@ test("a side that nothing watches is said, and brings no rules that could never 
 });
 
 test("rules about the JVM need its numbers, those about text files a text file", () => {
-  const names = (desired: MonitoringArgs) => alertRules(desired).map(({ alert }) => alert);
+  const names = (args: MonitoringArgs) => alertRules(args).map(({ alert }) => alert);
   const without: MonitoringArgs = {
     ...both,
     old: undefined,
@@ -87,9 +87,9 @@ test("the hosts of a textfile side get the script and their own line for cron", 
 });
 
 describe("refused, all problems at once", () => {
-  const place = (desired: MonitoringArgs): string[] => {
+  const place = (args: MonitoringArgs): string[] => {
     try {
-      monitoringFiles(desired);
+      monitoringFiles(args);
     } catch (error) {
       if (error instanceof Refusal) return error.problems.map(({ where }) => where);
       throw error;
@@ -119,19 +119,19 @@ describe("refused, all problems at once", () => {
       { ...both, onCall: [{ name: "" }, { name: "Ada", contact: "{{ x }}" }, { name: "Grace" }] },
       ["monitoring.onCall[0]", "monitoring.onCall[1]"],
     ],
-  ])("%s", (_says, desired, places) => {
-    expect(place(desired)).toEqual(places);
+  ])("%s", (_says, args, places) => {
+    expect(place(args)).toEqual(places);
   });
 });
 
-function yaml(desired: MonitoringArgs, path: string): unknown {
-  const file = monitoringFiles(desired).find((one) => one.path === path);
+function yaml(args: MonitoringArgs, path: string): unknown {
+  const file = monitoringFiles(args).find((one) => one.path === path);
   if (!file) throw new Error(`no ${path}`);
   return parse(file.content);
 }
 
-function alertRules(desired: MonitoringArgs) {
-  return (yaml(desired, "rules/zookeeper.yml") as Rules).groups
+function alertRules(args: MonitoringArgs) {
+  return (yaml(args, "rules/zookeeper.yml") as Rules).groups
     .flatMap(({ rules }) => rules)
     .filter(({ alert }) => alert);
 }

@@ -15,8 +15,8 @@ import { RECORDINGS } from "../../../core/monitoring/recording";
 import { parser } from "@prometheus-io/lezer-promql";
 
 /** Every query of the product, with the name of the place it is in. */
-export function everyQuery(desired: MonitoringArgs): [string, string][] {
-  const alerts = Object.values(alertGroups(completeMonitoring(desired))).flat();
+export function everyQuery(args: MonitoringArgs): [string, string][] {
+  const alerts = Object.values(alertGroups(completeMonitoring(args))).flat();
   return [
     ...RECORDINGS.map(({ record, expr }): [string, string] => [record, expr]),
     ...alerts.map(({ name, expr }): [string, string] => [name, expr]),

@@ -42,8 +42,8 @@ beforeEach(() => {
 
 test("once a meta has run on the target, acceptLost and active: source copy over the source's tables", async () => {
   const consumers = [{ ...PEGASUS, method: "copy", acceptLost: true }];
-  const desired = migration({ consumers, strategy: { kind: "tree", roots: ["/p"] }, active: "source" });
-  const context = { runtime: fake.runtime, desired, history: moved(desired) };
+  const args = migration({ consumers, strategy: { kind: "tree", roots: ["/p"] }, active: "source" });
+  const context = { runtime: fake.runtime, args, history: moved(args) };
   const since = context.history.fencedBy("pegasus");
   await recordUnexpectedStart(fake.runtime, { host: "m1", consumer: "pegasus", since }, TARGET);
 
@@ -54,16 +54,16 @@ test("once a meta has run on the target, acceptLost and active: source copy over
 });
 
 test("after a recovery with losses, the rollback recovers too, and the error says so", async () => {
-  const desired = migration({ consumers: [{ ...PEGASUS, method: "recover" }], strategy: { kind: "none" } });
+  const args = migration({ consumers: [{ ...PEGASUS, method: "recover" }], strategy: { kind: "none" } });
   const operation = { kind: "repoint", consumer: "pegasus", to: "target" } as const;
-  const plan = { title: "repoint", operation, ...planOperationOffline(desired, operation) };
+  const plan = { title: "repoint", operation, ...planOperationOffline(args, operation) };
   const recover = stepsOf(plan).find(({ kind }) => kind === "pg.recover")!;
-  const history = readHistory([...moved(desired).runs, runWith({ plan, begunSteps: [recover] })]);
+  const history = readHistory([...moved(args).runs, runWith({ plan, begunSteps: [recover] })]);
 
-  const [observed] = await observeConsumers({ runtime: fake.runtime, desired, history }, "source");
-  expect(
-    stepsOf({ stages: repointStages(desired, observed!, askedRoute(desired, "source")) }),
-  ).toContainEqual(expect.objectContaining({ kind: "pg.recover" }));
+  const [observed] = await observeConsumers({ runtime: fake.runtime, args, history }, "source");
+  expect(stepsOf({ stages: repointStages(args, observed!, askedRoute(args, "source")) })).toContainEqual(
+    expect.objectContaining({ kind: "pg.recover" }),
+  );
 
   const answer = recordedRun("shell_recover_not_in_recover_mode.txt").stdout.replace(
     "ERR_SERVICE_ALREADY_RUNNING",
@@ -72,7 +72,7 @@ test("after a recovery with losses, the rollback recovers too, and the error say
   fake.runtime.host("m1").answer = (text) => formatSockets(text, { listener: 7 }) ?? answer;
   const step = { ...recover, params: { ...recover.params, record: RECORD } };
   await expect(
-    handlers["pg.recover"]!.apply(contextOf(step, fake.runtime.having(argumentsOf(desired)))),
+    handlers["pg.recover"]!.apply(contextOf(step, fake.runtime.having(argumentsOf(args)))),
   ).rejects.toThrow(
     /only 2 of 3 replicas.*acceptLost: true and run pulumi up. The other side would not have it either/,
   );

@@ -31,9 +31,9 @@ const unknownOption = {
   kind: "error",
   status: 200,
   code: "ERR_OBJECT_NOT_FOUND",
-  says: "ERR_OBJECT_NOT_FOUND: 'nosuch' is not found",
+  text: "ERR_OBJECT_NOT_FOUND: 'nosuch' is not found",
 };
-const unknownPath = { kind: "error", status: 404, says: 'service not found for "nosuch"' };
+const unknownPath = { kind: "error", status: 404, text: 'service not found for "nosuch"' };
 
 const replies: Record<string, readonly [Reader<unknown>, object]> = {
   "http_backup_app.txt": [readApp, toPrimary("/meta/app?name=t1")],
@@ -67,7 +67,7 @@ const replies: Record<string, readonly [Reader<unknown>, object]> = {
       health: { fullyHealthy: 4, unhealthy: 0, writeUnhealthy: 0, readUnhealthy: 0 },
     }),
   ],
-  "http_primary_app_nosuch.txt": [readApp, { kind: "error", status: 404, says: 'table not found: "nosuch"' }],
+  "http_primary_app_nosuch.txt": [readApp, { kind: "error", status: 404, text: 'table not found: "nosuch"' }],
   "http_primary_apps.txt": [readApps, ok(names)],
   "http_primary_apps_detail.txt": [
     readApps,

@@ -91,7 +91,7 @@ test("every kind of hint", () => {
         { kind: "fewer-replicas", partition: "1.0", has: 2, wants: 3 },
         { kind: "lost-partition", partition: "1.1", skipped: false },
         { kind: "lost-partition", partition: "1.2", skipped: true },
-        { kind: "other", severity: "WARNING", says: "WARNING: something new" },
+        { kind: "other", severity: "WARNING", text: "WARNING: something new" },
       ],
     },
   });

@@ -21,7 +21,7 @@ import { FakeHost } from "../runtime";
 
 const connection = { host: "10.0.0.1", insecureIgnoreHostKey: true };
 
-const desiredBy = (method: "copy" | "recover") =>
+const argsBy = (method: "copy" | "recover") =>
   pegasusSchema.parse({
     kind: "pegasus",
     metas: { m1: { connection }, m2: { connection: { ...connection, host: "10.0.0.2" } } },
@@ -38,7 +38,7 @@ const CONFIG = Buffer.from(
 
 /** The facts of a cluster in which m2 leads. */
 function factsOf(method: "copy" | "recover", leftHasNewest = true): PegasusFacts {
-  const offline = offlinePegasus(desiredBy(method));
+  const offline = offlinePegasus(argsBy(method));
   const record = {
     primary: "m2",
     level: "steady",
@@ -59,7 +59,7 @@ const BACK = { ...TREE, to: "source" } as const;
 const NONE = { ...TREE, strategy: "none", roots: undefined } as const;
 
 function moveBy(method: "copy" | "recover", facts = factsOf(method), route: Partial<Route> = TREE) {
-  return { ...moving(desiredBy(method), route), facts };
+  return { ...moving(argsBy(method), route), facts };
 }
 
 /** The ids of the steps, with one line for each stage. */
@@ -88,7 +88,7 @@ test("copy: blind while every meta runs, then they stop; the primary stops last 
 });
 
 test.each(["copy", "recover"] as const)("%s: a plan that is only shown needs no configuration", (method) => {
-  const stop = pegasus.planFence(moving(desiredBy(method), TREE));
+  const stop = pegasus.planFence(moving(argsBy(method), TREE));
   const record = stop.flatMap(({ steps }) => steps).find(({ kind }) => kind === "pg.record");
   expect(record?.params["lease"]).toMatchObject({ fd_lease_seconds: 20 });
 });
@@ -102,7 +102,7 @@ test.each([
   (method, serves, expected) => {
     const move = moveBy(method, factsOf(method), serves ? TREE : {});
     const steps = stepsOf({ stages: [...planFence(move), ...planRepoint(move)] });
-    const told = steps.filter(({ says }) => says.includes("its host starts it again"));
+    const told = steps.filter(({ description }) => description.includes("its host starts it again"));
     expect(told.map(({ id }) => id)).toEqual(expected);
     expect(told.every(({ params }) => params["comesBack"] === true)).toBe(true);
     expect(formatIfLost(move.consumer, move.route).includes("NONE COMES BACK")).toBe(expected.length === 0);
@@ -126,7 +126,7 @@ test("a replica server that does not tell its lease may have any below the grace
   host.dial = async () => httpSaying("ERR_OBJECT_NOT_FOUND: fd_lease_seconds is not found");
   const found = withoutMeta(await observeLeases(host, [{ address: "rep1:34801", alive: true }], meta), 2);
   expect(found).toEqual({ servesFor: 9, stoppedAfter: 65, isAssumed: true });
-  expect(describeImpact(desiredBy("recover"), found).join()).toContain("do not tell their leases");
+  expect(describeImpact(argsBy("recover"), found).join()).toContain("do not tell their leases");
 });
 
 test("the wait is as long as the leases that were recorded, or found, or shipped", () => {
@@ -140,7 +140,7 @@ test("the wait is as long as the leases that were recorded, or found, or shipped
   const found = withoutMeta([leaseIn(Buffer.from("[replication]\nfd_lease_seconds = 40\n"))], 2);
   expect(found).toEqual({ servesFor: 29, stoppedAfter: 43 });
   expect(waitBy({ ...facts, record: undefined, withoutMeta: found })).toBe(43);
-  expect(waitBy({ ...offlinePegasus(desiredBy("recover"), 9), metas: facts.metas })).toBe(9);
+  expect(waitBy({ ...offlinePegasus(argsBy("recover"), 9), metas: facts.metas })).toBe(9);
 });
 
 test.each([
@@ -241,7 +241,7 @@ test("while a recovery is half done, the root that is joined is empty, so a copy
 });
 
 test.each([false, true])("recover: the summary's edit names hosts_list, restore %s", (restore) => {
-  const edits = editsIn(pegasus.planRepoint(moving(desiredBy("recover"), restore ? BACK : TREE)));
+  const edits = editsIn(pegasus.planRepoint(moving(argsBy("recover"), restore ? BACK : TREE)));
   expect(edits.map(({ brief }) => brief?.includes("/config.ini: hosts_list"))).toEqual([true, true]);
 });
 
@@ -258,8 +258,8 @@ test("a shell that does not tell the envs is refused before the fence", () => {
 describe("what a recovery would lose", () => {
   const lossy = { uncarried: ["1 bulk loads: 3"], returning: ["the dropped table gone"] };
   const found = (facts: Partial<PegasusFacts>, acceptLost = false) => {
-    const all = { ...offlinePegasus(desiredBy("recover")), metas: [], ...facts };
-    return checkPegasus({ ...moving({ ...desiredBy("recover"), acceptLost }, NONE), facts: all }, false).map(
+    const all = { ...offlinePegasus(argsBy("recover")), metas: [], ...facts };
+    return checkPegasus({ ...moving({ ...argsBy("recover"), acceptLost }, NONE), facts: all }, false).map(
       (one) => one.found,
     );
   };
@@ -268,7 +268,7 @@ describe("what a recovery would lose", () => {
     expect(found(lossy)).toEqual(["1 bulk loads: 3", "the dropped table gone"]);
     expect(found(lossy, true)).toEqual([]);
     const said = formatRecovered(
-      { ...desiredBy("recover"), acceptLost: true },
+      { ...argsBy("recover"), acceptLost: true },
       { ...factsOf("recover"), ...lossy },
     );
     expect(said).toContain("accepted with acceptLost: 1 bulk loads: 3");

@@ -49,7 +49,13 @@ export function stepIn(runtime: FakeRuntime, kind: string, stepping: Stepping = 
     consumer: () => consumer,
     ensemble: (side) => ensembleOn(side, { source, target }[side]),
   });
-  const step = { id: kind, host, kind, params: { consumer: "pegasus", to: "target", ...params }, says: kind };
+  const step = {
+    id: kind,
+    host,
+    kind,
+    params: { consumer: "pegasus", to: "target", ...params },
+    description: kind,
+  };
   return contextOf(step, runtime);
 }
 

@@ -46,7 +46,7 @@ test("something that is no shell at all", () => {
   const run = { code: 127, stdout: "", stderr: "sh: 1: ./run.sh: not found\n" };
   expect(readShell(run, readNodes)).toEqual({
     ok: false,
-    failure: { kind: "not-a-shell", exitCode: 127, says: "sh: 1: ./run.sh: not found" },
+    failure: { kind: "not-a-shell", exitCode: 127, text: "sh: 1: ./run.sh: not found" },
   });
 });
 

@@ -150,29 +150,29 @@ const failures: Record<string, ShellFailure> = {
   "shell_abort_no_reverse_dns.txt": {
     kind: "aborted",
     exitCode: 134,
-    says: expect.stringMatching(/^F2026.*'10\.77\.0\.1:1' can not be reverse resolved$/),
+    text: expect.stringMatching(/^F2026.*'10\.77\.0\.1:1' can not be reverse resolved$/),
   },
   "shell_app_unknown.txt": {
     kind: "server-error",
     code: "ERR_OBJECT_NOT_FOUND",
-    says: "query app nosuch failed, error=ERR_OBJECT_NOT_FOUND",
+    text: "query app nosuch failed, error=ERR_OBJECT_NOT_FOUND",
   },
-  "shell_bad_option.txt": { kind: "usage", says: "nodes: invalid option -- 'z'" },
+  "shell_bad_option.txt": { kind: "usage", text: "nodes: invalid option -- 'z'" },
   "shell_recover_badhost_not_in_mode.txt": {
     kind: "refused-locally",
-    says: "parse pg-rep9:34809 at file badhost.txt line 3 as host:port failed",
+    text: "parse pg-rep9:34809 at file badhost.txt line 3 as host:port failed",
   },
-  "shell_recover_noarg.txt": { kind: "usage", says: "should specify one of node_list_file/node_list_str" },
-  "shell_recover_nofile.txt": { kind: "refused-locally", says: "open file nosuch.txt failed" },
+  "shell_recover_noarg.txt": { kind: "usage", text: "should specify one of node_list_file/node_list_str" },
+  "shell_recover_nofile.txt": { kind: "refused-locally", text: "open file nosuch.txt failed" },
   "shell_set_meta_level_noarg.txt": {
     kind: "usage",
-    says: "USAGE: set_meta_level <stopped|blind|freezed|steady|lively>",
+    text: "USAGE: set_meta_level <stopped|blind|freezed|steady|lively>",
   },
   "shell_set_meta_level_wrong.txt": {
     kind: "usage",
-    says: "ERROR: parse frozen as meta function level failed",
+    text: "ERROR: parse frozen as meta function level failed",
   },
-  "shell_unknown_command.txt": { kind: "unknown-command", says: "ERROR: invalid subcommand 'clusterinfo'" },
+  "shell_unknown_command.txt": { kind: "unknown-command", text: "ERROR: invalid subcommand 'clusterinfo'" },
 };
 
 /** We must recognise a failure, whatever the caller wanted to read. */

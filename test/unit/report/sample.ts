@@ -15,7 +15,7 @@ const OWNER = "ops@bastion, pid 4711, since 2026-11-28T01:10:20.000Z";
 interface Planned extends Partial<Step> {
   readonly phase: Phase;
   readonly host: string;
-  readonly says: string;
+  readonly description: string;
   /** Seconds that it takes. */
   readonly takes: number;
   readonly found?: string;
@@ -77,29 +77,29 @@ export const forward = sampleRun(
     {
       phase: "prepare",
       host: "ck1",
-      says: "canary: create a replicated table, insert, read",
+      description: "canary: create a replicated table, insert, read",
       takes: 1.2,
-      proves: "ClickHouse's own work goes through",
+      verifies: "ClickHouse's own work goes through",
       found: "the canary worked",
     },
     {
       phase: "prepare",
       host: "zk-new1",
-      says: "stage the newest snapshot and the closed logs of zk-old2 while it serves",
+      description: "stage the newest snapshot and the closed logs of zk-old2 while it serves",
       takes: 3.4,
       undo: "remove what was staged",
     },
     {
       phase: "fence",
       host: "ops",
-      says: "pause writers of clickhouse 1: flink stop 2948",
+      description: "pause writers of clickhouse 1: flink stop 2948",
       takes: 0.8,
       undo: "flink run 2948",
     },
     {
       phase: "fence",
       host: "zk-old1",
-      says: "stop (follower)",
+      description: "stop (follower)",
       takes: 0.9,
       undo: "start",
       found: "nobody listens on 2181",
@@ -107,7 +107,7 @@ export const forward = sampleRun(
     {
       phase: "fence",
       host: "zk-old2",
-      says: "stop (leader)",
+      description: "stop (leader)",
       takes: 1.1,
       undo: "start",
       found: "nobody listens on 2181",
@@ -115,23 +115,23 @@ export const forward = sampleRun(
     {
       phase: "copy",
       host: "zk-new1",
-      says: "bring the rest of zk-old2's log, check the whole set",
+      description: "bring the rest of zk-old2's log, check the whole set",
       takes: 0.7,
       found: "the set is whole",
     },
     {
       phase: "fold",
       host: "zk-new1",
-      says: "compact the files into one snapshot with ZooKeeper 3.7.1, offline",
+      description: "compact the files into one snapshot with ZooKeeper 3.7.1, offline",
       takes: 2.6,
     },
-    { phase: "start", host: "zk-new1", says: "start", takes: 3.1, found: "pid 1209 listens on 2181" },
+    { phase: "start", host: "zk-new1", description: "start", takes: 3.1, found: "pid 1209 listens on 2181" },
     {
       phase: "start",
       host: "zk-new1",
-      says: "same znodes, digest and zxid as folded on every server; probe a write and its sync",
+      description: "same znodes, digest and zxid as folded on every server; probe a write and its sync",
       takes: 0.6,
-      proves: "the tree is whole on every server",
+      verifies: "the tree is whole on every server",
       result: {
         servers: ["zk-new1", "zk-new2", "zk-new3"],
         znodes: 20134,
@@ -152,7 +152,7 @@ export const repointed = sampleRun(
     {
       phase: "repoint",
       host: "ck1",
-      says: "edit /etc/metrika.xml",
+      description: "edit /etc/metrika.xml",
       takes: 0.2,
       result: {
         diffs: [
@@ -174,7 +174,7 @@ export const repointed = sampleRun(
     {
       phase: "repoint",
       host: "ck1",
-      says: "restart (systemctl restart clickhouse-server), connected to the new servers only",
+      description: "restart (systemctl restart clickhouse-server), connected to the new servers only",
       takes: 2.9,
       found: "connected to 172.26.53.28:2181",
       pointOfNoReturn: true,
@@ -182,15 +182,15 @@ export const repointed = sampleRun(
     {
       phase: "repoint",
       host: "ops",
-      says: "verify clickhouse 1: ./count-orders.sh",
+      description: "verify clickhouse 1: ./count-orders.sh",
       takes: 0.5,
-      proves: "the business's own check passes",
+      verifies: "the business's own check passes",
       result: { exitCode: 0, expected: "/^[1-9]/", matched: "4" },
     },
     {
       phase: "release",
       host: "ops",
-      says: "resume writers of clickhouse 1: flink run 2948",
+      description: "resume writers of clickhouse 1: flink run 2948",
       takes: 0.6,
       found: "it succeeded",
     },
@@ -205,15 +205,15 @@ export const undone = sampleRun(
     {
       phase: "prepare",
       host: "zk-new1",
-      says: "stage the newest snapshot",
+      description: "stage the newest snapshot",
       takes: 3,
       undo: "remove what was staged",
     },
-    { phase: "fence", host: "zk-old1", says: "stop (follower)", takes: 1, undo: "start" },
+    { phase: "fence", host: "zk-old1", description: "stop (follower)", takes: 1, undo: "start" },
     {
       phase: "fold",
       host: "zk-new1",
-      says: "compact the files into one snapshot",
+      description: "compact the files into one snapshot",
       takes: 1,
       found: "zk-new1: no space left on device; password hunter22 was refused",
     },

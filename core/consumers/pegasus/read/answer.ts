@@ -10,21 +10,21 @@ import { MigrationError } from "../../../engine/errors";
 /** Why there is no answer. `says` has the shell's own words, on one line. */
 export type ShellFailure =
   /** A meta server answered with an error code, or could not be asked (ERR_NETWORK_FAILURE, ERR_TIMEOUT). */
-  | { readonly kind: "server-error"; readonly code: string; readonly says: string }
+  | { readonly kind: "server-error"; readonly code: string; readonly text: string }
   /** The shell did not accept the arguments. */
-  | { readonly kind: "usage"; readonly says: string }
+  | { readonly kind: "usage"; readonly text: string }
   /** The shell does not know the command. Pegasus 2.6 then aborts while it prints its help. */
-  | { readonly kind: "unknown-command"; readonly says: string }
+  | { readonly kind: "unknown-command"; readonly text: string }
   /** The shell refused before it asked a server: for example, a file is missing or a node does not resolve. */
-  | { readonly kind: "refused-locally"; readonly says: string }
+  | { readonly kind: "refused-locally"; readonly text: string }
   /** The shell ended before it was done: an assertion, a signal, a time limit. */
-  | { readonly kind: "aborted"; readonly exitCode: number; readonly says: string }
+  | { readonly kind: "aborted"; readonly exitCode: number; readonly text: string }
   /** What ran was not a Pegasus shell, for example because the path is wrong or a library is missing. */
-  | { readonly kind: "not-a-shell"; readonly exitCode: number; readonly says: string }
+  | { readonly kind: "not-a-shell"; readonly exitCode: number; readonly text: string }
   /** Every meta server is stopped: the shell was not run. */
   | { readonly kind: "nobody-to-ask" }
   /** An answer, but not to this command. */
-  | { readonly kind: "unreadable"; readonly says: string };
+  | { readonly kind: "unreadable"; readonly text: string };
 
 /** What the shell says about itself before it answers. */
 export interface Preamble {
@@ -53,21 +53,21 @@ export class UnreadableAnswer extends MigrationError {
 export function formatShellFailure(failure: ShellFailure): string {
   switch (failure.kind) {
     case "server-error":
-      return failure.says.includes(failure.code) ? failure.says : `${failure.code}: ${failure.says}`;
+      return failure.text.includes(failure.code) ? failure.text : `${failure.code}: ${failure.text}`;
     case "usage":
-      return `the shell did not accept the arguments: ${failure.says}`;
+      return `the shell did not accept the arguments: ${failure.text}`;
     case "unknown-command":
-      return `the shell does not know the command: ${failure.says}`;
+      return `the shell does not know the command: ${failure.text}`;
     case "refused-locally":
-      return `the shell refused: ${failure.says}`;
+      return `the shell refused: ${failure.text}`;
     case "aborted":
-      return `the shell ended early with exit code ${failure.exitCode}: ${failure.says}`;
+      return `the shell ended early with exit code ${failure.exitCode}: ${failure.text}`;
     case "not-a-shell":
-      return `no Pegasus shell ran (exit code ${failure.exitCode}): ${failure.says}`;
+      return `no Pegasus shell ran (exit code ${failure.exitCode}): ${failure.text}`;
     case "nobody-to-ask":
       return "no meta server runs";
     case "unreadable":
-      return `the shell's answer cannot be read: ${failure.says}`;
+      return `the shell's answer cannot be read: ${failure.text}`;
   }
 }
 

@@ -28,20 +28,20 @@ export type MetaHttpAnswer<T> =
   /** The meta does not follow a primary yet, or no longer does. */
   | { readonly kind: "no-primary" }
   /** An HTTP error status, or an error code with status 200. */
-  | { readonly kind: "error"; readonly status: number; readonly code?: string; readonly says: string }
-  | { readonly kind: "unreadable"; readonly says: string };
+  | { readonly kind: "error"; readonly status: number; readonly code?: string; readonly text: string }
+  | { readonly kind: "unreadable"; readonly text: string };
 
 export function readHttp<T>(reply: HttpReply, read: Reader<T>): MetaHttpAnswer<T> {
   if (reply.status === 307) return redirectFrom(reply);
   const code = /^(ERR_[A-Z_]+)\b/.exec(reply.body.trim())?.[1];
   if (reply.status !== 200 || code !== undefined) {
-    return { kind: "error", status: reply.status, code, says: shorten(reply.body) };
+    return { kind: "error", status: reply.status, code, text: shorten(reply.body) };
   }
   try {
     return { kind: "ok", value: read(reply.body) };
   } catch (error) {
     if (!(error instanceof UnreadableAnswer)) throw error;
-    return { kind: "unreadable", says: error.text };
+    return { kind: "unreadable", text: error.text };
   }
 }
 
@@ -66,12 +66,12 @@ export function readConfigOption(body: string): ConfigOption {
 
 function redirectFrom(reply: HttpReply): MetaHttpAnswer<never> {
   const location = reply.headers["location"];
-  if (location === undefined) return { kind: "unreadable", says: "307 without a Location" };
+  if (location === undefined) return { kind: "unreadable", text: "307 without a Location" };
   // Not parsed as a URL: a meta without a leader sends `http://invalid host_port/…`.
   const match = /^http:\/\/([^/]+)(\/.*)$/.exec(location);
   const [, address, path] = match ?? [];
   if (address === undefined || path === undefined)
-    return { kind: "unreadable", says: `Location: ${shorten(location)}` };
+    return { kind: "unreadable", text: `Location: ${shorten(location)}` };
   if (address.startsWith("invalid ")) return { kind: "no-primary" };
   return { kind: "redirect", address, path };
 }

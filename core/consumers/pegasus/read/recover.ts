@@ -30,7 +30,7 @@ export type RecoveryHint =
       readonly wants: number;
     }
   /** A hint that this program does not know; it is shown as it is. */
-  | { readonly kind: "other"; readonly severity: "ERROR" | "WARNING" | "UNKNOWN"; readonly says: string };
+  | { readonly kind: "other"; readonly severity: "ERROR" | "WARNING" | "UNKNOWN"; readonly text: string };
 
 const RULE = "=============================";
 
@@ -88,7 +88,7 @@ function hintFrom(line: string): RecoveryHint {
   if (fewer?.[1] !== undefined) {
     return { kind: "fewer-replicas", partition: fewer[1], has: Number(fewer[2]), wants: Number(fewer[3]) };
   }
-  return { kind: "other", severity, says: shorten(line) };
+  return { kind: "other", severity, text: shorten(line) };
 }
 
 function setting(lines: readonly string[], name: string, shape: RegExp): string {

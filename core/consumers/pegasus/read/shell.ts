@@ -30,13 +30,13 @@ export function readShell<T>(run: ShellRun, read: Reader<T>): ShellAnswer<T> {
   const said = [...err.lines, ...(opened ? asked : out.lines)];
 
   const unknown = said.find((line) => line.startsWith("ERROR: invalid subcommand"));
-  if (unknown !== undefined) return fail({ kind: "unknown-command", says: unknown });
-  if (opened === undefined) return fail({ kind: "not-a-shell", exitCode: run.code, says: tail(said) });
+  if (unknown !== undefined) return fail({ kind: "unknown-command", text: unknown });
+  if (opened === undefined) return fail({ kind: "not-a-shell", exitCode: run.code, text: tail(said) });
 
   const fatal = [...err.fatal, ...out.fatal][0];
   const closing = asked.findIndex((line) => CLOSING.test(line));
   if (run.code !== 0 || fatal !== undefined || asked[closing] !== "dsn exit with code 0") {
-    return fail({ kind: "aborted", exitCode: run.code, says: shorten(fatal ?? tail(said)) });
+    return fail({ kind: "aborted", exitCode: run.code, text: shorten(fatal ?? tail(said)) });
   }
   const answered = asked.slice(0, closing);
   const failure = findFailure([...err.lines, ...answered]);
@@ -47,8 +47,8 @@ export function readShell<T>(run: ShellRun, read: Reader<T>): ShellAnswer<T> {
   } catch (error) {
     if (!(error instanceof UnreadableAnswer)) throw error;
     const refused = [...err.lines, ...answered].find((line) => REFUSED_LOCALLY.test(line));
-    if (refused !== undefined) return fail({ kind: "refused-locally", says: refused });
-    return fail({ kind: "unreadable", says: error.text });
+    if (refused !== undefined) return fail({ kind: "refused-locally", text: refused });
+    return fail({ kind: "unreadable", text: error.text });
   }
 }
 
@@ -65,13 +65,13 @@ const CLOSING = /^dsn exit with code -?\d+$/;
 function findFailure(lines: readonly string[]): ShellFailure | undefined {
   for (const line of lines) {
     const code = line.startsWith("recover complete with err") ? undefined : SERVER_ERROR.exec(line)?.[1];
-    if (code !== undefined && code !== "ERR_OK") return { kind: "server-error", code, says: line.trim() };
+    if (code !== undefined && code !== "ERR_OK") return { kind: "server-error", code, text: line.trim() };
   }
   const usage = lines.findIndex((line) => line.startsWith("USAGE:"));
   if (usage < 0) return undefined;
   return {
     kind: "usage",
-    says: shorten(lines.slice(0, usage).join(" ").trim() || lines.slice(usage).join(" ")),
+    text: shorten(lines.slice(0, usage).join(" ").trim() || lines.slice(usage).join(" ")),
   };
 }
 

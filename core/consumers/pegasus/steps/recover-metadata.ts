@@ -67,7 +67,7 @@ export const recoverMetadata = definePegasusStep({
 
 /** Some replicas of a dropped canary may be removed already, and two canaries of one run have the same name. */
 function isAboutCanary(hint: RecoveryHint, { apps }: ClusterRecord): boolean {
-  if (hint.kind === "other") return hint.says.includes(`old name(${CANARY_PREFIX}`);
+  if (hint.kind === "other") return hint.text.includes(`old name(${CANARY_PREFIX}`);
   return (
     hint.kind !== "bad-node" && apps.some((app) => isCanary(app) && hint.partition.startsWith(`${app.id}.`))
   );
@@ -157,6 +157,6 @@ function formatHint(hint: RecoveryHint): string {
     case "fewer-replicas":
       return `partition ${hint.partition} had only ${hint.has} of ${hint.wants} replicas, writes may be lost`;
     case "other":
-      return hint.says;
+      return hint.text;
   }
 }

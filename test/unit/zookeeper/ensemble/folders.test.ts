@@ -125,9 +125,9 @@ test("removeData removes what ZooKeeper and we have made, and a folder only if n
   mkdirSync(join(top, "disk"));
   symlinkSync(join(top, "disk"), join(top, "data"));
   files(...OURS, `${HOME}/bin/zkServer.sh`, "data/mysql/version-2", "logs/syslog");
-  const desired = { ...at(), removeData: true };
-  const step = stepsOf(planRemoval(desired, ensembleOf("target", desired), { servers: [] })).at(-1)!;
-  const runtime = new FakeRuntime([]).having({ installed: () => desired });
+  const args = { ...at(), removeData: true };
+  const step = stepsOf(planRemoval(args, ensembleOf("target", args), { servers: [] })).at(-1)!;
+  const runtime = new FakeRuntime([]).having({ installed: () => args });
   runtime.hosts.set(step.host, shellHost(step.host));
   const context = contextOf(step, runtime);
   expect(await remove.handler.observe(context)).toMatchObject({ done: false });

@@ -8,10 +8,10 @@ import { ensemble, serving } from "../samples";
 const HOME = "/opt/zookeeper/apache-zookeeper-3.7.1-bin";
 
 function removalOf(change: Partial<EnsembleInput>) {
-  const desired = ensemble(change);
-  const side = ensembleOf("target", desired);
+  const args = ensemble(change);
+  const side = ensembleOf("target", args);
   const servers = [serving(side, "zk-new2", "leader")];
-  return stepsOf(planRemoval(desired, side, { servers, leader: servers[0]!.server }));
+  return stepsOf(planRemoval(args, side, { servers, leader: servers[0]!.server }));
 }
 
 test("followers stop first, the leader last; the data stays, the release and its unit go", () => {
@@ -24,12 +24,12 @@ test("followers stop first, the leader last; the data stays, the release and its
     "remove zk-new2",
     "remove zk-new3",
   ]);
-  expect(steps[3]?.says).toBe(`remove ${HOME}, /etc/systemd/system/zookeeper.service`);
+  expect(steps[3]?.description).toBe(`remove ${HOME}, /etc/systemd/system/zookeeper.service`);
 });
 
 test("without systemd there is no unit to remove; the data goes where that is asked for", () => {
-  expect(removalOf({ removeData: true })[3]?.says).toBe(
+  expect(removalOf({ removeData: true })[3]?.description).toBe(
     `remove ${HOME}, and ZooKeeper's files in /opt/zookeeper/data, /opt/zookeeper/log, /alidata1/log/zookeeper`,
   );
-  expect(removalOf({})[3]?.says).toBe(`remove ${HOME}`);
+  expect(removalOf({})[3]?.description).toBe(`remove ${HOME}`);
 });

@@ -78,7 +78,7 @@ test("only the file, and only the server, that differs is touched", () => {
     installed(name, name === "zk-new2" ? "leader" : "follower", changed(name)),
   );
   const steps = planEnsemble(ensemble(), observed).stages.flatMap((stage) => stage.steps);
-  expect(steps.map(({ host, says }) => [host, says])).toEqual([
+  expect(steps.map(({ host, description }) => [host, description])).toEqual([
     ["zk-new1", "wait for one leader and 2 synced followers"],
     ["zk-new3", "stop (follower)"],
     ["zk-new3", "write java.env"],
@@ -95,7 +95,7 @@ test("another logDir changes the files that name it", () => {
   const { stages } = planEnsemble(ensemble({ logDir: "/var/log/zk" }), observed);
   expect(stages[2]!.steps[0]).toMatchObject({
     id: "configure zk-new2",
-    says: "write java.env, log4j.properties",
+    description: "write java.env, log4j.properties",
   });
 });
 

@@ -48,7 +48,7 @@ function contextFor(kind: string, change: Partial<EnsembleArgs>, args: JsonObjec
   const env = { ...process.env, PATH: `${path("bin")}:${process.env["PATH"]}` };
   runtime.host("zk1").answer = (text, given) =>
     execFileSync("sh", ["-c", text, "sh", ...given], { env, stdio: "pipe" }).toString();
-  return contextOf({ id: kind, host: "zk1", kind, params: args, says: kind }, runtime);
+  return contextOf({ id: kind, host: "zk1", kind, params: args, description: kind }, runtime);
 }
 
 const HOME = "apache-zookeeper-3.7.1-bin";

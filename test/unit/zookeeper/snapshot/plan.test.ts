@@ -11,11 +11,14 @@ import { namesIn } from "../../../../core/zookeeper/ensemble";
 
 const source = ensembleOf("source", { ...existing, clientPort: 2181 });
 const target = ensembleOf("target", ensemble());
-const pause: Stage = { phase: "fence", steps: [step("pause", { host: "ops", says: "pause writers" })] };
+const pause: Stage = {
+  phase: "fence",
+  steps: [step("pause", { host: "ops", description: "pause writers" })],
+};
 
 const FORWARD: Route = { to: "target", strategy: "snapshot", fromKeepsServing: false, toServesOthers: false };
 
-function plan(desired: Partial<MoveArgs> = {}, facts: Partial<MoveFacts> = {}) {
+function plan(args: Partial<MoveArgs> = {}, facts: Partial<MoveFacts> = {}) {
   return planMove(
     {
       route: FORWARD,
@@ -23,7 +26,7 @@ function plan(desired: Partial<MoveArgs> = {}, facts: Partial<MoveFacts> = {}) {
       to: target,
       consumerFence: [pause],
       acceptDataLoss: false,
-      ...desired,
+      ...args,
     },
     {
       donor: "zk-old2",
