@@ -7,8 +7,10 @@ import { join } from "node:path";
 import { METRIKA_XML, untilWritable } from "../lab/clickhouse";
 import type { Load } from "../lab/load/process";
 import { PegasusCluster } from "./direct/pegasus";
+import { FIRST_STEP } from "./direct/places";
 import { serversOf } from "./harness/connections";
 import { ended } from "./harness/expect";
+import { untilAt } from "./harness/journal";
 import { plantSecrets, type Secrets } from "./harness/secrets";
 import { useStage } from "./harness/stage";
 
@@ -31,8 +33,9 @@ test("one up moves both, one destroy brings both back, and no secret is left or 
   await load.give("pause");
   const planFile = join(stage.pulumi.folder, "plan.json");
   const review = ended(await stage.pulumi.preview(["--diff", "--save-plan", planFile]));
+  const since = new Date();
   const up = stage.pulumi.start(["up", "--yes", "--skip-preview", "--diff", "--plan", planFile]);
-  await up.printed(/prepare, while everything works/, 300_000);
+  await untilAt(stage.lab, FIRST_STEP, since);
   await load.give("resume");
   const text = ended(await up.done);
   // Pulumi prints each line at once, and again at the end.

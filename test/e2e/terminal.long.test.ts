@@ -12,19 +12,17 @@ import { join } from "node:path";
 import { moveData } from "../../core/migration/migration";
 import { migrationSchema } from "../../core/migration/schema";
 import { labArguments } from "../lab/arguments";
-import type { HostSpec } from "../lab/layout";
 import { commandLineOf, sessionMembers, startTime } from "../lab/processes";
 import { TerminalRun } from "../lab/terminal";
 import { until } from "../lab/wait";
 import { ended } from "./harness/expect";
+import { holdOn, WAIT_WHILE_HELD } from "./harness/hold";
 import { untilAt } from "./harness/journal";
 import { after } from "./direct/places";
 import { useStage } from "./harness/stage";
 
 const WIDTHS = [80, 100, 160];
 const ROWS = 50;
-/** While this file exists on a host, a run waits there: before it stops an old server, or resumes the writers. */
-const HOLD = "/root/hold";
 /** A provider checks once a second whether its engine is still there. */
 const PROVIDER_GONE_WITHIN_MS = 20_000;
 
@@ -32,18 +30,15 @@ const PROVIDER_GONE_WITHIN_MS = 20_000;
 const stage = useStage({ scenario: "clickhouse-single", strategy: "snapshot" });
 beforeAll(() =>
   stage.configure((config) => {
-    const wait = `while [ -e ${HOLD} ]; do sleep 0.05; done`;
     const source = config["source"] as { stop: string };
     const { clickhouse } = config["consumers"] as { clickhouse: { writers: object } };
-    source.stop = `${wait}; ${source.stop}`;
-    clickhouse.writers = { pause: [{ run: "true", on: "ck1" }], resume: [{ run: wait, on: "ck1" }] };
+    source.stop = `${WAIT_WHILE_HELD}; ${source.stop}`;
+    clickhouse.writers = {
+      pause: [{ run: "true", on: "ck1" }],
+      resume: [{ run: WAIT_WHILE_HELD, on: "ck1" }],
+    };
   }),
 );
-const on = (hosts: readonly HostSpec[], argv: string[]) =>
-  Promise.all(hosts.map(({ name }) => stage.lab.host(name).exec(argv)));
-const hold = (hosts: readonly HostSpec[]) => on(hosts, ["touch", HOLD]);
-const release = (hosts: readonly HostSpec[]) => on(hosts, ["rm", HOLD]);
-
 const folder = mkdtempSync(join(tmpdir(), "terminal-"));
 const events = join(folder, "events");
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
@@ -104,14 +99,11 @@ test("the review fits on a screen", async () => {
 });
 
 test("^C in the pause says that writes are paused; up goes on, and each way ends with where things stand", async () => {
-  await hold(stage.old);
+  const hold = await holdOn(stage.lab, stage.old);
   const up = record(["up", "--yes", "--skip-preview"]);
+  await hold.untilReached();
   // The resource's row on the screen has no room for this.
-  const paused = async () => {
-    const log = readFileSync(join(stage.pulumi.reports, "progress.log"), "utf8");
-    return /WRITES PAUSED/.test(log) ? undefined : log;
-  };
-  await until("the log tells of the pause", paused, 300_000);
+  expect(readFileSync(join(stage.pulumi.reports, "progress.log"), "utf8")).toContain("WRITES PAUSED");
   up.interrupt();
   await up.shows(/press \^C again/);
   up.interrupt();
@@ -124,7 +116,7 @@ test("^C in the pause says that writes are paused; up goes on, and each way ends
       /pulumi config set active source && pulumi up/,
     ],
   );
-  await release(stage.old);
+  await hold.release();
 
   await ends(["cancel", "--yes"]);
   await shows(
@@ -148,7 +140,7 @@ test("^C in the pause says that writes are paused; up goes on, and each way ends
 
 test("a second operator is refused while a run goes on; its CLI is killed alone, and the next up continues", async () => {
   await ends(["config", "set", "active", "target"]);
-  await hold(stage.old);
+  const hold = await holdOn(stage.lab, stage.old);
   const since = new Date();
   const up = stage.pulumi.start(["up", "--yes", "--skip-preview"]);
   await untilAt(stage.lab, after("zk.leads"), since);
@@ -168,7 +160,7 @@ test("a second operator is refused while a run goes on; its CLI is killed alone,
     PROVIDER_GONE_WITHIN_MS,
   );
   await up.done;
-  await release(stage.old);
+  await hold.release();
 
   ended(await stage.pulumi.run(["cancel", "--yes"]));
   const second = ended(await stage.pulumi.run(["up", "--yes"]));
@@ -176,7 +168,7 @@ test("a second operator is refused while a run goes on; its CLI is killed alone,
 });
 
 test("destroy goes on after the first ^C and ends with the second; the next destroy finishes it", async () => {
-  await hold(stage.clickhouse);
+  const hold = await holdOn(stage.lab, stage.clickhouse);
   const since = new Date();
   const destroy = stage.pulumi.start(["destroy", "--yes", "--skip-preview"]);
   await untilAt(stage.lab, after("zk.stage"), since);
@@ -184,7 +176,7 @@ test("destroy goes on after the first ^C and ends with the second; the next dest
   await untilAt(stage.lab, after("zk.cleanStaging"), since);
   destroy.interrupt();
   expect((await destroy.done).code).not.toBe(0);
-  await release(stage.clickhouse);
+  await hold.release();
 
   await stage.pulumi.run(["cancel", "--yes"]);
   await shows(

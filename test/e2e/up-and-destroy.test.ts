@@ -2,11 +2,11 @@
  * The end-to-end test of `npm test`: the real Pulumi CLI moves an ensemble and ClickHouse with the default strategy,
  * under load. It is killed while writes are paused, the next `up` goes on, and `destroy` rolls back.
  */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
 import { ended } from "./harness/expect";
+import { holdOn, WAIT_WHILE_HELD } from "./harness/hold";
 import { useStage } from "./harness/stage";
-
-/** While this file exists on the ClickHouse host, the writers' pause does not return. */
-const HOLD = "/root/hold";
 
 const stage = useStage();
 
@@ -14,17 +14,20 @@ test("up is killed while writes are paused; the next up goes on, and nothing ack
   stage.configure(
     (config) => {
       const { clickhouse } = config["consumers"] as { clickhouse: { writers: { pause: object[] } } };
-      clickhouse.writers.pause.push({ run: `while [ -e ${HOLD} ]; do sleep 0.05; done`, on: "ck1" });
+      clickhouse.writers.pause.push({ run: WAIT_WHILE_HELD, on: "ck1" });
     },
     { withLoad: true },
   );
   await stage.startLoad();
-  await stage.lab.host("ck1").exec(["touch", HOLD]);
+  const hold = await holdOn(stage.lab, [{ name: "ck1" }]);
 
   const killed = stage.pulumi.start(["up", "--yes", "--skip-preview"]);
-  await killed.printed(/WRITES PAUSED/, 300_000).finally(() => killed.end());
-  expect((await killed.done).output).toMatch(/follow zk-old\d live until nothing is missing/);
-  await stage.lab.host("ck1").exec(["rm", HOLD]);
+  await hold.untilReached().finally(() => killed.end());
+  await killed.done;
+  const progress = readFileSync(join(stage.pulumi.reports, "progress.log"), "utf8");
+  expect(progress).toContain("WRITES PAUSED");
+  expect(progress).toMatch(/follow zk-old\d live until nothing is missing/);
+  await hold.release();
   ended(await stage.pulumi.run(["cancel", "--yes"]));
 
   const up = ended(await stage.pulumi.up());

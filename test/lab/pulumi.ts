@@ -15,7 +15,6 @@ import { checkout } from "./layout";
 import { endSession } from "./processes";
 import { must } from "./shell";
 import { STACK_CONFIG, STACK_NAME } from "./stack-config";
-import { until } from "./wait";
 
 const PROJECT = "pulumi-zookeeper";
 const ENDED_BY_US = 124;
@@ -161,7 +160,6 @@ export class PulumiRun {
   readonly done: Promise<PulumiResult>;
   private readonly child: ChildProcess;
   private text = "";
-  private ended = false;
   private leavesRest = false;
 
   constructor(args: readonly string[], options: PulumiOptions) {
@@ -183,10 +181,7 @@ export class PulumiRun {
       // Processes that the CLI has left behind keep our pipe open, so "close" would never come.
       child.on("exit", () => child.pid !== undefined && !this.leavesRest && endSession(child.pid));
       child.on("close", (code) => resolve({ code: code ?? ENDED_BY_US, output: withoutDots(this.text) }));
-    }).finally(() => {
-      clearTimeout(timer);
-      this.ended = true;
-    });
+    }).finally(() => clearTimeout(timer));
   }
 
   get pid(): number {
@@ -197,21 +192,6 @@ export class PulumiRun {
   /** What it has printed so far. */
   get output(): string {
     return this.text;
-  }
-
-  /**
-   * Waits until it has printed `pattern`.
-   * @throws Error if it does not print that in time
-   */
-  async printed(pattern: RegExp, timeoutMs = 120_000): Promise<void> {
-    await until(
-      `pulumi prints ${String(pattern)}`,
-      async () => {
-        if (pattern.test(this.text)) return undefined;
-        return `it has printed:\n${withoutDots(this.text)}`;
-      },
-      this.ended ? 0 : timeoutMs,
-    );
   }
 
   /** ^C, as a terminal sends it: to the CLI and its group. */

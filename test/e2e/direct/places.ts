@@ -1,6 +1,6 @@
 /** Places in a run at which a test lets something happen. They name steps by kind or id, never by what is said of them. */
 import type { StepEvent } from "../../../core/engine/progress";
-import type { Phase, Step } from "../../../core/engine/step";
+import { stepsOf, type Phase, type Step } from "../../../core/engine/step";
 
 export interface Place {
   /** For messages. */
@@ -29,6 +29,10 @@ export function after(name: string, { host, phase, last = false }: Narrowed = {}
   };
 }
 
+export const FIRST_STEP: Place = {
+  name: "after its first step",
+  isAt: ({ step, state, plan }) => state !== "undone" && step.id === stepsOf(plan)[0]?.id,
+};
 /** The followers are stopped first, and the leader last. */
 export const FOLLOWER_STOPPED = after("zk.stop", { phase: "fence" });
 export const LEADER_STOPPED = after("zk.stop", { phase: "fence", last: true });
