@@ -8,13 +8,13 @@ import { namesOf } from "../../arguments/hosts";
 import { defineProblem, MigrationError, type Problem } from "../../engine/errors";
 import { isShared, movesAll } from "../../engine/route";
 import { stagesOf, type Step } from "../../engine/step";
-import { checkFile, loadFiles } from "../config-files";
-import type { ConsumerContext, ConsumerDriver, ConsumerMove, HostContext } from "../driver";
+import { checkFile, loadFiles, type ConfigFile } from "../config-files";
+import type { ConsumerContext, ConsumerDriver, ConsumerMove, ConsumerSchema, HostContext } from "../driver";
 import { mayJoin } from "../driver";
 import { defineEditStep, defineTrialWriteStep } from "../steps/config-file";
-import { connectionsOfService, defineServiceSteps } from "../steps/service";
+import { connectionsOfService, defineServiceSteps, type ServiceArgs } from "../steps/service";
 import { genericSchema, type GenericArgs } from "./args";
-import { filesOf } from "./files";
+import { filesNamedIn } from "./files";
 
 interface Facts {
   /** What keeps a host from being repointed. */
@@ -23,89 +23,109 @@ interface Facts {
   readonly doubts: readonly Problem[];
 }
 
-type Move = ConsumerMove<GenericArgs, Facts>;
+type ProgramArgs = ServiceArgs & Pick<GenericArgs, "hosts" | "rollout" | "fence">;
 
-const files = {
-  schema: genericSchema,
-  configFiles: async ({ consumer }: HostContext<GenericArgs, Facts>) => filesOf(consumer),
-  formatFiles: (consumer: GenericArgs) =>
-    filesOf(consumer)
-      .map(({ path }) => path)
-      .join(", "),
-};
-const trialWrite = defineTrialWriteStep("generic.tryEdit", files);
-const edit = defineEditStep("generic.edit", files);
-const service = defineServiceSteps(genericSchema);
+export const generic = defineGenericDriver(genericSchema, filesNamedIn);
 
-export const generic = {
-  schema: genericSchema,
-  steps: [trialWrite, edit, ...service.kinds],
-  configFiles: files.configFiles,
-  async observe(context) {
-    const all = await Promise.all(namesOf(context.consumer.hosts).map((name) => observeHost(context, name)));
-    return { obstacles: all.flatMap((one) => one.obstacles), doubts: all.flatMap((one) => one.doubts) };
-  },
-  check: ({ consumer, facts, route }, healthMatters) => [
-    ...facts.obstacles,
-    ...(healthMatters ? facts.doubts : []),
-    ...(movesAll(route) ? [] : [needsEverything(consumer.name)]),
-  ],
-  planPreflight: (move) =>
-    stagesOf(
-      "prepare",
-      onEach(move, (_, host) =>
-        trialWrite.step(move, { id: `try to edit ${move.consumer.name} ${host}`, host, params: {} }),
-      ),
-      onEach(move, service.untilHealthy),
-    ),
-  planFence: (move) => stagesOf("fence", isStopped(move) || mayJoin(move) ? onEach(move, service.stop) : []),
-  planRepoint(move) {
-    const { consumer, route } = move;
-    const hosts = namesOf(consumer.hosts);
-    const mayRun = !isStopped(move) && !(move.past?.fencedBy !== undefined && mayJoin(move));
-    const groups = mayRun && consumer.rollout === "oneByOne" ? hosts.map((host) => [host]) : [hosts];
-    // A program that can reload may also watch its files.
-    const loads = consumer.reload === undefined ? "atStart" : "unknown";
-    const flags = loads === "atStart" ? {} : ({ pointOfNoReturn: true } as const);
-    return stagesOf(
-      "repoint",
-      route.fromKeepsServing ? onEach(move, service.stayedStopped) : [],
-      hosts.map((host) =>
-        edit.step(move, { id: `edit ${consumer.name} ${host}`, host, params: { loads }, ...flags }),
-      ),
-      ...service.rolling(move, groups, { mayReload: mayRun }),
-    );
-  },
-  describe: (move) => ({
-    impact: [
-      isStopped(move) || mayJoin(move)
-        ? "stopped on all hosts while writes are paused"
-        : `without ZooKeeper until it is restarted, ${move.consumer.rollout === "oneByOne" ? "one host after the other" : "on all hosts at once"}`,
+/**
+ * Makes this driver for a kind with a schema of its own. Its steps are named after that kind.
+ * @public for the folder of such a kind
+ */
+export function defineGenericDriver<Args extends ProgramArgs, Schema>(
+  schema: Schema & ConsumerSchema<Args>,
+  filesOf: (consumer: Args) => ConfigFile[],
+): ConsumerDriver<Args, Facts> & { readonly schema: Schema } {
+  const kind = schema.shape.kind.value;
+  const files = {
+    schema,
+    configFiles: async ({ consumer }: HostContext<Args, Facts>) => filesOf(consumer),
+    formatFiles: (consumer: Args) =>
+      filesOf(consumer)
+        .map(({ path }) => path)
+        .join(", "),
+  };
+  const trialWrite = defineTrialWriteStep(`${kind}.tryEdit`, files);
+  const edit = defineEditStep(`${kind}.edit`, files);
+  const service = defineServiceSteps<Args>(schema);
+
+  return {
+    schema,
+    steps: [trialWrite, edit, ...service.kinds],
+    configFiles: files.configFiles,
+    async observe(context) {
+      const { consumer } = context;
+      const all = await Promise.all(
+        namesOf(consumer.hosts).map((name) => observeHost(context, name, filesOf(consumer))),
+      );
+      return { obstacles: all.flatMap((one) => one.obstacles), doubts: all.flatMap((one) => one.doubts) };
+    },
+    check: ({ consumer, facts, route }, healthMatters) => [
+      ...facts.obstacles,
+      ...(healthMatters ? facts.doubts : []),
+      ...(movesAll(route) ? [] : [needsEverything(consumer.name)]),
     ],
-  }),
-  // The program works meanwhile. So only hosts with a changed file are restarted, and those one by one.
-  selectRepair: (stages, hosts) =>
-    hosts.flatMap((host) => {
-      const isThere = (step: Step) => step.host === host && step.kind.startsWith("generic.");
-      return stagesOf("repoint", ...stages.map(({ steps }) => steps.filter(isThere)));
+    planPreflight: (move) =>
+      stagesOf(
+        "prepare",
+        onEach(move, (_, host) =>
+          trialWrite.step(move, { id: `try to edit ${move.consumer.name} ${host}`, host, params: {} }),
+        ),
+        onEach(move, service.untilHealthy),
+      ),
+    planFence: (move) =>
+      stagesOf("fence", isStopped(move) || mayJoin(move) ? onEach(move, service.stop) : []),
+    planRepoint(move) {
+      const { consumer, route } = move;
+      const hosts = namesOf(consumer.hosts);
+      const mayRun = !isStopped(move) && !(move.past?.fencedBy !== undefined && mayJoin(move));
+      const groups = mayRun && consumer.rollout === "oneByOne" ? hosts.map((host) => [host]) : [hosts];
+      // A program that can reload may also watch its files.
+      const loads = consumer.reload === undefined ? "atStart" : "unknown";
+      const flags = loads === "atStart" ? {} : ({ pointOfNoReturn: true } as const);
+      return stagesOf(
+        "repoint",
+        route.fromKeepsServing ? onEach(move, service.stayedStopped) : [],
+        hosts.map((host) =>
+          edit.step(move, { id: `edit ${consumer.name} ${host}`, host, params: { loads }, ...flags }),
+        ),
+        ...service.rolling(move, groups, { mayReload: mayRun }),
+      );
+    },
+    describe: (move) => ({
+      impact: [
+        isStopped(move) || mayJoin(move)
+          ? "stopped on all hosts while writes are paused"
+          : `without ZooKeeper until it is restarted, ${move.consumer.rollout === "oneByOne" ? "one host after the other" : "on all hosts at once"}`,
+      ],
     }),
-} satisfies ConsumerDriver<GenericArgs, Facts>;
+    // The program works meanwhile. So only hosts with a changed file are restarted, and those one by one.
+    selectRepair: (stages, hosts) =>
+      hosts.flatMap((host) => {
+        const isThere = (step: Step) => step.host === host && step.kind.startsWith(`${kind}.`);
+        return stagesOf("repoint", ...stages.map(({ steps }) => steps.filter(isThere)));
+      }),
+  };
+}
 
-function isStopped({ consumer, route }: Move): boolean {
+function isStopped({ consumer, route }: ConsumerMove<ProgramArgs, Facts>): boolean {
   return consumer.fence === "stopped" || isShared(route);
 }
 
-function onEach(move: Move, stepOn: (move: Move, host: string) => Step): Step[] {
+function onEach<Move extends ConsumerMove<ProgramArgs, Facts>>(
+  move: Move,
+  stepOn: (move: Move, host: string) => Step,
+): Step[] {
   return namesOf(move.consumer.hosts).map((host) => stepOn(move, host));
 }
 
-async function observeHost(asked: ConsumerContext<GenericArgs>, name: string): Promise<Facts> {
+async function observeHost(
+  asked: ConsumerContext<ProgramArgs>,
+  name: string,
+  files: ConfigFile[],
+): Promise<Facts> {
   const context = { ...asked, host: asked.runtime.host(name) };
   try {
-    const [found, connection] = await Promise.all([
-      loadFiles(context, filesOf(context.consumer)),
-      connectionsOfService(context),
-    ]);
+    const [found, connection] = await Promise.all([loadFiles(context, files), connectionsOfService(context)]);
     const checked = await Promise.all(found.map((file) => checkFile(context, file)));
     const isConnected = connection.isFrom && !connection.isTo;
     return {

@@ -13,7 +13,7 @@ const BY_EXTENSION: Readonly<Record<string, Format>> = {
   ".yml": "yaml",
 };
 
-export function filesOf({ files }: GenericArgs): ConfigFile[] {
+export function filesNamedIn({ files }: Pick<GenericArgs, "files">): ConfigFile[] {
   return [...new Set(files.map(({ path }) => path))].map((path) => {
     const own = files.filter((file) => file.path === path);
     const format = own.find((file) => file.format)?.format ?? BY_EXTENSION[extname(path)] ?? "env";
