@@ -30,6 +30,11 @@ export const PHASE_NAMES = [
   "clean up",
 ] as const;
 
+/** Whether a phase comes after all the work and its verification: the writers resume in it, or have resumed. */
+export function isClosing(phase: Phase): boolean {
+  return PHASE_NAMES.indexOf(phase) >= PHASE_NAMES.indexOf("release");
+}
+
 /** What a kind of step is for. Summaries and reports select steps by it. */
 export type Role = (typeof ROLE_NAMES)[number];
 

@@ -28,9 +28,9 @@ export function timelineOf(run: Run): Span[] {
   return [...spans].map(([phase, { from, to }]) => ({ phase, ...interval(from, to) }));
 }
 
-/** When writes resumed in that run. Without a release phase, this is the run's end. Undefined before the first step. */
+/** When writes resumed in that run: at the end of `release`, or else of all but `clean up`. Undefined before the first step. */
 export function writesResumedAt(run: Run): string | undefined {
-  const spans = timelineOf(run);
+  const spans = timelineOf(run).filter(({ phase }) => phase !== "clean up");
   const release = spans.find(({ phase }) => phase === "release");
   return (
     release?.to ??

@@ -8,7 +8,7 @@ import { commandSteps } from "../../consumers/steps/command";
 import type { ConsumerArgs, ConsumerState } from "../../consumers/driver";
 import { driverOf } from "../../consumers/drivers";
 import type { Route } from "../../engine/route";
-import { stagesOf, type Stage } from "../../engine/step";
+import { isClosing, stagesOf, type Stage } from "../../engine/step";
 import { argumentsOf, type MigrationArgs } from "../args";
 import { moveOf } from "../consumers";
 
@@ -37,7 +37,7 @@ export function withVerify(
   consumer: ConsumerArgs,
 ): readonly Stage[] {
   const checks = verifyStages(args, consumer, "verify");
-  const release = stages.findIndex((stage) => stage.phase === "release");
+  const release = stages.findIndex(({ phase }) => isClosing(phase));
   const at = release === -1 ? stages.length : release;
   return [...stages.slice(0, at), ...checks, ...stages.slice(at)];
 }

@@ -10,7 +10,7 @@ import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
 import { formatOperation } from "../../engine/operation";
 import { describeSteps } from "../../engine/plan-text";
-import type { Plan } from "../../engine/step";
+import { isClosing, type Plan } from "../../engine/step";
 import type { Span } from "../../engine/timeline";
 import { formatTimeline, timelineOf, writesResumedAt } from "../../engine/timeline";
 import type { Fact } from "../../report/model";
@@ -140,7 +140,7 @@ async function repair(session: Session, wanted: Wanted, history: History): Promi
 
 /** The part of a repointing's plan that corrects changed files. */
 function repairOf(plan: Plan, { consumer }: Wanted, { hosts }: Drift): Plan {
-  const all = plan.stages.filter(({ phase }) => phase !== "release");
+  const all = plan.stages.filter(({ phase }) => !isClosing(phase));
   const stages = driverOf(consumer).selectRepair?.(all, hosts) ?? all;
   return { ...plan, title: `repair the files of ${consumer.name}`, stages };
 }
