@@ -3,9 +3,15 @@
  * is, what was found, what was expected, what to do.
  */
 import { readArguments } from "../../../core/arguments/read";
+import { consumerSchema } from "../../../core/consumers/drivers";
 import { formatProblem } from "../../../core/engine/errors";
 import { migrationSchema } from "../../../core/migration/schema";
 import { ensembleInput, existing, hosts, SHA512 } from "../zookeeper/samples";
+
+/** `clickhouse, pegasus or generic` */
+const KINDS = new Intl.ListFormat("en-GB", { type: "disjunction" }).format(
+  consumerSchema.options.map(({ shape }) => shape.kind.value),
+);
 
 const clickhouse = { kind: "clickhouse", hosts: hosts(["ck1"], "10.0.0.31") };
 const migration = { source: existing, target: ensembleInput(), consumers: { clickhouse } };
@@ -162,12 +168,12 @@ const MISTAKES: readonly [string, unknown, string][] = [
   [
     "a misspelt kind",
     consumer({ kind: "clickhose" }),
-    'consumers.clickhouse.kind: found "clickhose"; expected clickhouse, pegasus or generic. Did you mean clickhouse? [argument-invalid]',
+    `consumers.clickhouse.kind: found "clickhose"; expected ${KINDS}. Did you mean clickhouse? [argument-invalid]`,
   ],
   [
     "no kind",
     consumer({ kind: undefined }),
-    "consumers.clickhouse.kind: found nothing; expected clickhouse, pegasus or generic. Add consumers.clickhouse.kind. [argument-missing]",
+    `consumers.clickhouse.kind: found nothing; expected ${KINDS}. Add consumers.clickhouse.kind. [argument-missing]`,
   ],
   [
     "an argument in small letters",

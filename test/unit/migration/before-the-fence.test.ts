@@ -1,14 +1,14 @@
 /** For every step that runs while writers wait, docs/cutover.md says what has shown before that it can succeed. */
 import { readFileSync } from "node:fs";
 import { blockServer } from "../../../core/consumers/clickhouse/steps/block-server";
-import type { Phase } from "../../../core/engine/step";
-import { offlineConsumers } from "../../../core/migration/consumers";
+import { consumerSchema } from "../../../core/consumers/drivers";
+import type { Operation } from "../../../core/engine/operation";
+import { stepsOf, type Phase } from "../../../core/engine/step";
+import { isAllowed } from "../../../core/migration/handlers";
 import { migrationSchema } from "../../../core/migration/schema";
-import { planRollbackOffline, planMoveOffline } from "../../../core/migration/plan/offline";
-import { repointStages } from "../../../core/migration/plan/consumer-stages";
+import { planOperationOffline } from "../../../core/migration/plan/offline";
 import { sessionIds, sessionIdsOnUndo } from "../../../core/zookeeper/service/session-ids";
 import { ensembleInput, existing } from "../zookeeper/samples";
-import { askedRoute } from "../../../core/migration/route";
 
 const ROWS = readFileSync("docs/cutover.md", "utf8")
   .split("\n")
@@ -51,21 +51,19 @@ const CASES = [
   { consumers: [{ ...pegasus, method: "recover" }], strategy: { kind: "none" } },
 ];
 
+const PLANS = CASES.flatMap((one) => {
+  const args = migrationSchema.parse({ source: existing, target: ensembleInput(), ...one });
+  const operations = (["target", "source"] as const).flatMap((to): Operation[] => [
+    { kind: "move", to },
+    ...args.consumers.map(({ name }) => ({ kind: "repoint" as const, consumer: name, to })),
+  ]);
+  return operations.map((operation) => ({ operation, ...planOperationOffline(args, operation) }));
+});
+
 function kindsBehindTheFence(): Set<string> {
-  const stages = CASES.flatMap((one) => {
-    const args = migrationSchema.parse({ source: existing, target: ensembleInput(), ...one });
-    const consumers = offlineConsumers(args);
-    const repointings = consumers.flatMap((consumer) =>
-      repointStages(args, consumer, askedRoute(args, "target")),
-    );
-    return [
-      ...planMoveOffline(args, "target").stages,
-      ...repointings,
-      ...planRollbackOffline(args, consumers).stages,
-    ];
-  });
+  const stages = PLANS.flatMap((plan) => plan.stages);
   const behind = stages.filter(({ phase }) => BEHIND.includes(phase));
-  // These are only planned for some versions, which a sketch does not know.
+  // These are only planned for some versions, which an offline plan does not know.
   const others = [sessionIds, sessionIdsOnUndo, blockServer];
   return new Set([...behind.flatMap(({ steps }) => steps), ...others].map(({ kind }) => kind));
 }
@@ -73,4 +71,17 @@ function kindsBehindTheFence(): Set<string> {
 test("the table has a row for each of them, and none is empty", () => {
   expect(ROWS.map(({ kind }) => kind).sort()).toEqual([...kindsBehindTheFence()].sort());
   expect(ROWS.flatMap(({ texts }) => texts).filter((text) => text === "")).toEqual([]);
+});
+
+test("every kind of consumer is among the cases", () => {
+  expect(new Set(CASES.flatMap(({ consumers }) => consumers.map(({ kind }) => kind)))).toEqual(
+    new Set(consumerSchema.options.map(({ shape }) => shape.kind.value)),
+  );
+});
+
+test("handlers.ts allows every step for the operation that plans it", () => {
+  const refused = PLANS.flatMap(({ operation, ...plan }) =>
+    stepsOf(plan).flatMap(({ kind }) => (isAllowed(operation, kind) ? [] : `${kind} in ${operation.kind}`)),
+  );
+  expect(refused).toEqual([]);
 });
