@@ -2,6 +2,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { RunError } from "@pulumi/pulumi";
 import { join } from "node:path";
+import { MigrationError } from "../core/engine/errors";
 
 export function refuseStale(): void {
   const dist = join(__dirname, "..");
@@ -10,5 +11,7 @@ export function refuseStale(): void {
   const { hashSources } = require(script) as { hashSources(): string };
   const stamp = join(dist, ".sources");
   if (existsSync(stamp) && readFileSync(stamp, "utf8") === hashSources()) return;
-  throw new RunError("dist/ was not built from these sources. Run: npm run build");
+  throw new RunError(
+    new MigrationError("build-stale", "dist/ was not built from these sources. Run: npm run build").message,
+  );
 }
