@@ -41,7 +41,8 @@ const PRODUCTS = "^core/(zookeeper|consumers|monitoring)/";
  * Clients of one protocol each, and what a kernel tells: they work through a host that they are handed. Beside them, how
  * people write paths of their own machine.
  */
-const PROTOCOLS = "^core/transports/(http|sockets|deadline|dial-within|quote|local-path)";
+const PROTOCOLS =
+  "^core/transports/(http|sockets|programs|look|listen|deadline|dial-within|quote|local-path)";
 
 module.exports = {
   forbidden: [

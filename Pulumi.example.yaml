@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=docs/stack.schema.json
 #
-# An example configuration. Copy it to Pulumi.production.yaml and edit it. docs/getting-started.md explains it.
+# An example configuration. `npx pulumi-zookeeper init` writes one from your hosts: see docs/getting-started.md.
 #
 # If you can type `ssh HOST`, the name or address of a host is enough. For jump hosts and sudo, see docs/jump-host.md.
 # docs/configuration.yaml has all other settings, with their defaults.
@@ -11,9 +11,7 @@ config:
       zk-old1: { connection: { host: 192.0.2.11 } }
       zk-old2: { connection: { host: 192.0.2.12 } }
       zk-old3: { connection: { host: 192.0.2.13 } }
-    dataDir: /opt/zookeeper/data # as in zoo.cfg; has the folder version-2 with snapshots
-    dataLogDir: /opt/zookeeper/log # as in zoo.cfg; leave it out if zoo.cfg has none
-    start: /opt/zookeeper/bin/zkServer.sh start # how you start and stop a server on its own host
+    start: /opt/zookeeper/bin/zkServer.sh start # leave both out if a unit or a container runs the servers
     stop: /opt/zookeeper/bin/zkServer.sh stop
 
   # The new ensemble, which is installed for you.

@@ -1,5 +1,7 @@
 #!/usr/bin/env node
 /**
+ * `npx pulumi-zookeeper init`: writes a stack's file from what runs on the hosts.
+ * `npx pulumi-zookeeper status`: looks at ensembles and consumers after a move.
  * `npx pulumi-zookeeper plan`: prints what the last preview would do, with every step and every diff.
  * `npx pulumi-zookeeper load`: loads znodes that a move has backed up as a dump.
  * `npx pulumi-zookeeper standby`: keeps the rollback prepared.
@@ -11,8 +13,44 @@ import { MigrationError } from "../core/engine/errors";
 import type { PlanReview } from "../core/report/page/plan-page";
 import { planText } from "../core/report/plan-text";
 import { reportsFolder } from "../core/migration/reports/report-files";
+import type { InitOptions } from "./init/init";
 
 const program = new Command("pulumi-zookeeper");
+program
+  .command("init")
+  .description("write a stack's file from what one old server shows; changes nothing on any host")
+  .requiredOption("--source <host>", "a host of the old ensemble, as HOST or HOST:CLIENT_PORT")
+  .requiredOption("--target <hosts>", "the new hosts, with commas between them")
+  .requiredOption("--stack <name>", "the name of the stack; the file is Pulumi.NAME.yaml")
+  .option(
+    "--release <version>",
+    "the release of ZooKeeper to install (3.7.1, or the source's if that is newer)",
+  )
+  .option(
+    "--distribution <file>",
+    "that release as a file here; otherwise each new host fetches it from Apache",
+  )
+  .option(
+    "--ssh-user <user>",
+    "the login on all hosts; any but root uses sudo (as ssh would log in, or else root)",
+  )
+  .option("--ssh-key <file>", "the private key for all hosts (as ssh would choose it)")
+  .option("--accept-host-keys", "accept the keys that are not in known_hosts, without asking")
+  .option("--set <key=value...>", "the answer to a question, such as source.stop=COMMAND")
+  .action(async (options: InitOptions) => {
+    const { init } = await import("./init/init");
+    await init(options);
+  });
+program
+  .command("status")
+  .description("who serves, whether the source has come back, and whether a consumer's file has drifted")
+  .option("--stack <name>", "the stack of the migration; otherwise the selected one")
+  .option("--json", "print it as JSON")
+  .addHelpText("after", "\nExit code: 0 ok, 1 warning, 2 critical, 3 unknown.")
+  .action(async (options: { stack?: string; json?: boolean }) => {
+    const { printStatus } = await import("./status");
+    process.exitCode = await printStatus(options);
+  });
 program
   .command("plan")
   .description("print the plan of the last preview: every step, and every diff")

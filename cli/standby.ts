@@ -1,68 +1,9 @@
-/**
- * `npx pulumi-zookeeper standby`: reads the arguments of the migration from the stack's state. So they need no second
- * place, and secrets stay in memory.
- */
-import { spawnSync } from "node:child_process";
-import { MigrationError } from "../core/engine/errors";
-import { readArgs } from "../core/resources/lifecycle";
-import { migrationSchema } from "../core/migration/schema";
+/** `npx pulumi-zookeeper standby` */
 import { standBy } from "../core/migration/standby";
 import { callerOf, timeOfDay } from "../core/migration/session/progress";
+import { migrationOfStack } from "./stack-state";
 
-interface Resource {
-  readonly type: string;
-  readonly urn: string;
-  readonly inputs?: Readonly<Record<string, unknown>>;
-}
-
-export interface StandbyOptions {
-  /** @default the stack that is selected */
-  readonly stack?: string;
-}
-
-export async function standByForStack({ stack }: StandbyOptions): Promise<void> {
-  const args = readArgs(migrationSchema, migrationIn(exportStack(stack)));
+export async function standByForStack({ stack }: { readonly stack?: string }): Promise<void> {
   const say = (line: string) => console.log(`${timeOfDay()}  ${line}`);
-  await standBy(args, { ...callerOf(undefined), say, show: say });
-}
-
-function exportStack(stack: string | undefined): string {
-  const args = ["stack", "export", "--show-secrets", ...(stack === undefined ? [] : ["--stack", stack])];
-  const { error, status, stdout, stderr } = spawnSync("pulumi", args, {
-    encoding: "utf8",
-    maxBuffer: 2 ** 30,
-  });
-  if (error)
-    throw new MigrationError(
-      "pulumi-cli-missing",
-      `pulumi: ${error.message}. Install the Pulumi CLI, and run this in the project's folder.`,
-    );
-  if (status !== 0)
-    throw new MigrationError("stack-export-failed", `pulumi ${args.join(" ")}: ${stderr.trim()}`);
-  return stdout;
-}
-
-/**
- * The inputs of the stack's migration.
- * @param state as `pulumi stack export --show-secrets` prints it
- */
-export function migrationIn(state: string): Readonly<Record<string, unknown>> {
-  const { deployment } = JSON.parse(state, revealed) as { deployment: { resources?: readonly Resource[] } };
-  const found = (deployment.resources ?? []).filter(({ type }) => type.endsWith(":ZkDataMigration"));
-  const [migration] = found;
-  if (migration?.inputs && found.length === 1) return migration.inputs;
-  const names = found.map(({ urn }) => urn).join(", ") || "none";
-  throw new MigrationError(
-    "stack-without-one-migration",
-    `the stack: found ${found.length} migrations (${names}), expected one. Run pulumi up first, or name another stack with --stack.`,
-  );
-}
-
-/** Pulumi writes a secret as an object with this mark and the value as JSON. */
-const SECRET = "4dabf18193072939515e22adb298388d";
-
-function revealed(_key: string, value: unknown): unknown {
-  if (typeof value !== "object" || value === null || !(SECRET in value)) return value;
-  const { plaintext } = value as { readonly plaintext?: string };
-  return plaintext === undefined ? value : (JSON.parse(plaintext, revealed) as unknown);
+  await standBy(await migrationOfStack(stack), { ...callerOf(undefined), say, show: say });
 }

@@ -71,7 +71,7 @@ export class ZooKeeperMigration extends pulumi.ComponentResource {
     const startsWithData = pulumi.output(move.strategy).apply(targetStartsWithData);
     this.ensemble = new ZooKeeperEnsemble(
       `${name}-ensemble`,
-      { startsWithData, ...target },
+      { startsWithData, inheritFrom: placeOf(move.source), ...target },
       { parent: this },
     );
     this.migration = new ZkDataMigration(
@@ -126,4 +126,10 @@ function named(name: string, consumer: DeepInput<Consumer>): DeepInput<Consumer>
   if (pulumi.Output.isInstance(consumer) || consumer instanceof Promise)
     return pulumi.output(consumer).apply((known) => ({ name, ...known }));
   return { name, ...(consumer as object) } as DeepInput<Consumer>;
+}
+
+/** The source's hosts and port. The schema refuses a source that is missing. */
+function placeOf(source: ZooKeeperMigrationArgs["source"] | undefined): ZooKeeperEnsembleArgs["inheritFrom"] {
+  const args = source instanceof ZooKeeperEnsemble ? source.args : source;
+  return args && { hosts: args.hosts, clientPort: args.clientPort };
 }

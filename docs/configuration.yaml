@@ -40,10 +40,11 @@ config:
           hostKey: ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIIxk3uZ3H3J0eYk5oIhsfq0V2m7q5nE7Y1m4CFCvXcYa # default: as in known_hosts
         address: 192.0.2.111 # the address that clients and other servers use; default: connection.host
         sudo: true
+    # Examples. What you leave out is discovered, and what you write is compared with what runs. See docs/discovery.md.
     clientPort: 2181
-    dataDir: /opt/zookeeper/data # as in zoo.cfg; has the folder version-2 with snapshots
-    dataLogDir: /opt/zookeeper/log # as in zoo.cfg; default: dataDir
-    start: /opt/zookeeper/bin/zkServer.sh start
+    dataDir: /opt/zookeeper/data # as the host sees it; has the folder version-2 with snapshots
+    dataLogDir: /opt/zookeeper/log
+    start: /opt/zookeeper/bin/zkServer.sh start # needed unless a unit, a supervisor or a container runs the servers
     stop: /opt/zookeeper/bin/zkServer.sh stop
 
   # The new ensemble, which is installed for you.
@@ -64,15 +65,17 @@ config:
     dataDir: /opt/zookeeper/data
     dataLogDir: /opt/zookeeper/log
     logDir: /alidata1/log/zookeeper
-    tickTime: 2000 # milliseconds
+    inheritFrom: false # example: inherits nothing. By default, the settings that clients depend on are those of the source
+    notInherited: [skipACL] # example; settings of the source that the new ensemble shall go without
+    tickTime: 2000 # milliseconds; these three are inherited, if the source runs
     initLimit: 10 # ticks
     syncLimit: 5 # ticks
-    zooCfg: { extendedTypesEnabled: "true" } # example; more lines for zoo.cfg, without secrets. maxClientCnxns is 300
+    zooCfg: { extendedTypesEnabled: "true" } # example; more lines for zoo.cfg, without secrets. They win over inherited ones
     metrics: { port: 7000, exportJvmInfo: true } # for Prometheus; `false` turns it off
     jvm: { initialHeap: 4096m, maxHeap: 5120m, flags: ["-Djute.maxbuffer=4194304"] } # the flag is an example
     log4j: { level: INFO, maxFileSize: 256MB, maxBackupIndex: 20 } # also for logback, which ZooKeeper uses from 3.8 on
     runAs: zookeeper # the user; created if it does not exist
-    service: zkServer # or `systemd`, which also starts ZooKeeper when the host boots
+    service: systemd # if all hosts run it; or else `zkServer`, with which nothing starts ZooKeeper after a reboot
     startsWithData: false # `true`: the servers stay stopped until the migration brings their data; so with `strategy: live`
     removeData: false # `true`: `pulumi destroy` also removes the new ensemble's data
 

@@ -107,6 +107,17 @@ export interface EnsembleDistribution {
   readonly sha512: string;
 }
 
+export interface EnsembleInheritFrom {
+  /**
+   * The hosts, each by a short name of your choice. Example: `{ zk1: { connection: { host: 192.0.2.11 } } }`.
+   */
+  readonly hosts: Readonly<Record<string, Host>>;
+  /**
+   * The port that clients dial (that of the running servers if it is left out).
+   */
+  readonly clientPort?: number;
+}
+
 export interface EnsembleMetrics {
   /**
    * The port that Prometheus reads.
@@ -209,18 +220,23 @@ export interface Ensemble {
    */
   readonly logDir?: string;
   /**
-   * The length of a tick in milliseconds.
-   * @default 2000
+   * The running ensemble whose settings for clients are carried over when this one is installed, or false for none (the source of a ZooKeeperMigration if it is left out). Example: `false`.
+   */
+  readonly inheritFrom?: false | EnsembleInheritFrom;
+  /**
+   * The settings of the old ensemble that the new one shall go without. Example: `[skipACL, -Djute.maxbuffer]`.
+   */
+  readonly notInherited?: (string)[];
+  /**
+   * The length of a tick in milliseconds (inherited if it is left out, or else 2000).
    */
   readonly tickTime?: number;
   /**
-   * The ticks that a follower may take to join.
-   * @default 10
+   * The ticks that a follower may take to join (inherited if it is left out, or else 10).
    */
   readonly initLimit?: number;
   /**
-   * The ticks that a follower may lag behind.
-   * @default 5
+   * The ticks that a follower may lag behind (inherited if it is left out, or else 5).
    */
   readonly syncLimit?: number;
   /**
@@ -245,8 +261,7 @@ export interface Ensemble {
    */
   readonly runAs?: string;
   /**
-   * What starts and stops the servers.
-   * @default "zkServer"
+   * What starts and stops the servers (if it is left out: as installed, or else systemd where all hosts run it).
    */
   readonly service?: "zkServer" | "systemd";
   /**
@@ -267,26 +282,25 @@ export interface ExistingEnsemble {
    */
   readonly hosts: Readonly<Record<string, Host>>;
   /**
-   * The port that clients dial.
-   * @default 2181
+   * The port that clients dial (that of the running servers if it is left out).
    */
   readonly clientPort?: number;
   /**
-   * The folder that holds version-2 with the snapshots. Example: `/opt/zookeeper/data`.
+   * The folder that holds version-2 with the snapshots (that of the running servers if it is left out). Example: `/opt/zookeeper/data`.
    */
-  readonly dataDir: string;
+  readonly dataDir?: string;
   /**
-   * The folder that holds version-2 with the transaction logs (dataDir if it is left out). Example: `/opt/zookeeper/data`.
+   * The folder that holds version-2 with the transaction logs (that of the running servers if it is left out). Example: `/opt/zookeeper/data`.
    */
   readonly dataLogDir?: string;
   /**
-   * The command that starts a server on its own host. Example: `/opt/zookeeper/bin/zkServer.sh start`.
+   * The command that starts a server on its own host (that of its unit or container if it is left out). Example: `/opt/zookeeper/bin/zkServer.sh start`.
    */
-  readonly start: string;
+  readonly start?: string;
   /**
-   * The command that stops a server on its own host. Example: `/opt/zookeeper/bin/zkServer.sh stop`.
+   * The command that stops a server on its own host (that of its unit or container if it is left out). Example: `/opt/zookeeper/bin/zkServer.sh stop`.
    */
-  readonly stop: string;
+  readonly stop?: string;
 }
 
 export interface MigrationStrategyTree {
@@ -567,7 +581,7 @@ export interface GenericConsumer {
    */
   readonly healthTimeoutSeconds?: number;
   /**
-   * The user that it runs as (all connections of its host count as its own if it is left out).
+   * The user that it runs as (needed if another program of its host uses ZooKeeper, too).
    */
   readonly runAs?: string;
   /**

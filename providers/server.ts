@@ -11,10 +11,13 @@ import { setProgressSink } from "../core/migration/session/progress";
 import { endWithEngineTold, endWithTerminalTold } from "./ending";
 import { endWithEngine } from "./engine-gone";
 import { engineAddress, engineLog } from "./engine-log";
+import { terminalColumns, wrap } from "./wrap";
+import { MigrationError } from "../core/engine/errors";
 
 const engine = engineAddress();
 const log = engineLog(engine);
-setProgressSink(log.write);
+const columns = engine === undefined ? undefined : terminalColumns();
+setProgressSink((line) => log.write(line.passing ? line : { ...line, text: fitted(line.text) }));
 
 export const ensemble = toldWhole(ensembles.ensemble);
 export const migration = toldWhole(migrations.migration);
@@ -34,15 +37,37 @@ process.stderr.on("error", () => undefined);
 /** The engine ends after the last answer. So each method answers only when the engine has received all lines. */
 function toldWhole(lifecycle: Lifecycle): Lifecycle {
   const told = <Args extends unknown[], Answer>(method: (...args: Args) => Promise<Answer>) => {
-    return (...args: Args) => method(...args).finally(() => log.flushed());
+    return (...args: Args) =>
+      method(...args)
+        .catch(throwFitted)
+        .finally(() => log.flushed());
   };
   const { check, diff, create, update, read, delete: remove } = lifecycle;
   return {
-    check: told(check),
+    check: told(async (olds, news) => {
+      const { inputs, failures } = await check(olds, news);
+      return { inputs, failures: failures.map((one) => ({ ...one, reason: onOwnLines(one.reason) })) };
+    }),
     diff: told(diff),
     create: told(create),
     update: told(update),
     read: told(read),
     delete: told(remove),
   };
+}
+
+/** Pulumi indents its diagnostics by four columns. */
+function fitted(text: string): string {
+  return columns === undefined ? text : wrap(text, columns - 5);
+}
+
+/** Pulumi's own words stand before a problem or an error. */
+function onOwnLines(text: string): string {
+  return columns === undefined ? text : `\n${fitted(text)}`;
+}
+
+function throwFitted(error: unknown): never {
+  if (error instanceof MigrationError) error.stack = error.message = onOwnLines(error.message);
+  else if (error instanceof Error && "reasons" in error) error.reasons = [onOwnLines(error.message)];
+  throw error;
 }

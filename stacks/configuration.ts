@@ -143,7 +143,7 @@ function withSecrets(consumer: Plain, stack: Plain): Plain {
 }
 
 /** Adds the value at that path, unless there is one. Nothing is checked yet. */
-function withDefault(written: Plain, [key = "", ...rest]: readonly string[], value: unknown): Plain {
+export function withDefault(written: Plain, [key = "", ...rest]: readonly string[], value: unknown): Plain {
   if (rest.length === 0) return { [key]: value, ...written };
   return { ...written, [key]: withDefault({ ...(written[key] as Plain | undefined) }, rest, value) };
 }

@@ -43,14 +43,8 @@ async function ask(place: string, { names, connection }: Asked) {
         `${title} behind ${unknown}, whose key is not in known_hosts yet. Add its line above, then run this again.`,
       ],
     };
-  const context = {
-    name: place,
-    where: "connection",
-    deadAfterMs: 10_000,
-    signal: new AbortController().signal,
-  };
   try {
-    const key = await shownKey(connection, context);
+    const key = await askForKey(place, connection);
     const known = connection.hostKey;
     if (known !== undefined && printOf(known) !== printOf(key)) {
       const found = `shows ${printOf(key)}, but ${printOf(known)} is known`;
@@ -94,7 +88,17 @@ function unknownJump(proxy: Connection | undefined): string | undefined {
   return unknownJump(proxy.proxy) ?? (isKnown ? undefined : proxy.host);
 }
 
-function printOf(key: string): string {
+/** Nobody has vouched for it yet. @param name for errors */
+export function askForKey(name: string, connection: Connection): Promise<string> {
+  return shownKey(connection, {
+    name,
+    where: "connection",
+    deadAfterMs: 10_000,
+    signal: new AbortController().signal,
+  });
+}
+
+export function printOf(key: string): string {
   const parsed = parseHostKey(key);
   return parsed ? fingerprint(parsed.blob) : "no key";
 }

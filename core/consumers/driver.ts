@@ -17,6 +17,7 @@ import type { DefinedHandler, FromTo } from "../zookeeper/define-step";
 import type { Redirection } from "../zookeeper/live/redirect";
 import type { ConfigFile, FoundFile } from "./config-files";
 import type { Writers } from "./writers";
+import type { Program } from "../transports/programs";
 
 /** The arguments that every consumer has. */
 export interface ConsumerArgs {
@@ -33,6 +34,8 @@ export interface ConsumerDriver<Args extends ConsumerArgs, Facts extends object>
   readonly steps: readonly { readonly kind: string; readonly handler: DefinedHandler }[];
   /** The files on one host that name the ensemble. Steps ask again, so that no path comes from a journal. */
   configFiles(context: HostContext<Args, Facts>): Promise<readonly ConfigFile[]>;
+  /** Of the processes on one of its hosts that are connected to the ensemble: its own. The others are foreign clients. */
+  selectOwn(programs: readonly Program[], consumer: Args): readonly Program[];
   /** Changes nothing. What is wrong with a host is a fact, not an error. */
   observe(context: ConsumerContext<Args>): Promise<Facts & Recovering>;
   /** @param healthMatters true before a move of a consumer that works, false to rescue one */
@@ -47,6 +50,12 @@ export interface ConsumerDriver<Args extends ConsumerArgs, Facts extends object>
    */
   planRepoint(move: ConsumerMove<Args, Facts>): Stage[];
 
+  /**
+   * For `init`: the arguments of a consumer with that process. Changes nothing.
+   * @returns undefined if the process is not of this kind
+   * @default no process is recognised
+   */
+  recognize?(program: Program, host: Host): Promise<Recognized | undefined>;
   /** For the reviewer. @default nothing */
   describe?(move: ConsumerMove<Args, Facts>): ConsumerDescription;
   /** How it follows a live move without a restart. @default it cannot */
@@ -68,6 +77,15 @@ export interface ConsumerDriver<Args extends ConsumerArgs, Facts extends object>
 export type ConsumerSchema<Args> = z.ZodType<Args> & {
   readonly shape: { readonly kind: { readonly value: string } };
 };
+
+export interface Recognized {
+  /** The argument that has its hosts. */
+  readonly hostsKey: string;
+  /** Processes with the same belong to one consumer. */
+  readonly args: JsonObject;
+  /** Arguments that only its owners know, each with the question for it. */
+  readonly questions?: Readonly<Record<string, string>>;
+}
 
 interface Recovering {
   /** False if waiting cannot make it healthy, as after a refused password. @default true */

@@ -3,10 +3,12 @@ import { z } from "zod";
 import { handlersOf } from "../zookeeper/define-step";
 import { clickhouse } from "./clickhouse/driver";
 import { readDeclared, stackSecretsOf, type Declared } from "./declared";
-import type { ConsumerArgs, ConsumerDriver } from "./driver";
+import type { ConsumerArgs, ConsumerDriver, Recognized } from "./driver";
 import { generic } from "./generic/driver";
 import { pegasus } from "./pegasus/driver";
 import { userCommand } from "./steps/command";
+import type { Host } from "../transports/contract";
+import type { Program } from "../transports/programs";
 
 const DRIVERS = [clickhouse, pegasus, generic] as const;
 
@@ -32,6 +34,11 @@ export function driverOf({ kind }: ConsumerArgs): ConsumerDriver<ConsumerArgs, o
 
 export function declaredBy(consumer: ConsumerArgs): Declared {
   return readDeclared(driverOf(consumer).schema, consumer);
+}
+
+/** @returns undefined if no driver knows that process */
+export async function recognizeConsumer(program: Program, host: Host): Promise<Recognized | undefined> {
+  return (await Promise.all(ALL.map(async (driver) => driver.recognize?.(program, host)))).find(Boolean);
 }
 
 export const consumerSecrets = ALL.flatMap(({ schema }) =>

@@ -202,3 +202,13 @@ export async function ifDeclared<T>(ask: () => Promise<T>): Promise<T | undefine
 export function isTakenOut(failure: Error, host: string): boolean {
   return failure instanceof UnknownHost && failure.host === host;
 }
+
+/** Like {@link ifReachable}, and also undefined if the login is refused. For a look before the check that reports both. */
+export async function ifLoggedIn<T>(asked: Promise<T>): Promise<T | undefined> {
+  try {
+    return await ifReachable(asked);
+  } catch (error) {
+    if (error instanceof Refusal) return undefined;
+    throw error;
+  }
+}

@@ -8,12 +8,14 @@ import { isMap } from "../arguments/place";
 import type { Problem } from "../engine/errors";
 import { MigrationError } from "../engine/errors";
 import type { Hosts } from "../transports/contract";
-import type { EnsembleArgs, ExistingArgs } from "../zookeeper/args";
+import type { EnsembleArgs, ExistingArgs, WrittenEnsemble, WrittenExisting } from "../zookeeper/args";
 import { connectStringOf, ensembleSchema, existingEnsembleSchema } from "../zookeeper/args";
 import type { Arguments } from "../zookeeper/runtime";
 import { ensembleOf } from "../zookeeper/ensemble-of";
 import type { Consumer } from "../consumers/drivers";
 import { consumerSchema, declaredBy } from "../consumers/drivers";
+import type { FoundEnsemble, FoundExisting } from "../zookeeper/complete";
+import { completeEnsemble, completeExisting } from "../zookeeper/complete";
 
 /** Either kind of ensemble. One that is managed here has a `distribution`. */
 const eitherEnsemble = z
@@ -136,10 +138,31 @@ export const commonSchema = z.strictObject({
     .describe("the folder of plan pages and reports on the machine that runs Pulumi"),
 });
 
-export type MigrationArgs = z.output<typeof commonSchema> & {
+/** A migration as the user has written it, defaults filled in. */
+export type WrittenMigration = z.output<typeof commonSchema>;
+
+/** The same with what was found on the hosts: see `session/discover.ts`. */
+export interface MigrationArgs extends WrittenMigration {
+  readonly source: EitherEnsemble;
+  readonly target: EnsembleArgs;
   /** No argument: the name of the strategy that `auto` has chosen in the preview. It does not choose again. */
   readonly reviewed?: string;
-};
+}
+
+/** @throws Refusal for each argument that is neither written nor found */
+export function completeMigration(
+  written: WrittenMigration,
+  found: { readonly source?: FoundExisting & FoundEnsemble; readonly target?: FoundEnsemble } = {},
+): MigrationArgs {
+  const { source, target } = written;
+  return {
+    ...written,
+    source: isManaged(source)
+      ? completeEnsemble(source, found.source)
+      : completeExisting(source, found.source),
+    target: completeEnsemble(target, found.target),
+  };
+}
 
 /** The `user:password` of each digest login, one in each line. */
 export function digestsOf({ strategy }: MigrationArgs): string | undefined {
@@ -156,20 +179,27 @@ export interface RepointArgs {
   readonly verify?: MigrationArgs["verify"][string];
 }
 
-export function isManaged(ensemble: EitherEnsemble): ensemble is EnsembleArgs {
+export function isManaged<T extends WrittenEnsemble | WrittenExisting>(
+  ensemble: T,
+): ensemble is Extract<T, WrittenEnsemble> {
   return "distribution" in ensemble;
 }
 
 /**
  * The name of a migration on the hosts. It is made from the two ensembles alone. So another checkout, another backend,
- * or a stack whose state was lost finds the same journal and the same lock.
+ * or a stack whose state was lost finds the same journal and the same lock. A port that was discovered is no part
+ * of it, since the name is needed to find that port again.
  */
-export function migrationId(args: Pick<MigrationArgs, "source" | "target">): string {
-  const both = `${connectStringOf(args.source)} ${connectStringOf(args.target)}`;
+export function migrationId({
+  source,
+  target,
+}: Pick<WrittenMigration | MigrationArgs, "source" | "target">): string {
+  const isFound = "discovered" in source && source.discovered?.includes("clientPort");
+  const both = `${connectStringOf(isFound ? { hosts: source.hosts } : source)} ${connectStringOf(target)}`;
   return `migration-${createHash("sha256").update(both).digest("hex").slice(0, 12)}`;
 }
 
-export function ensembleId(args: EnsembleArgs): string {
+export function ensembleId(args: WrittenEnsemble): string {
   return `ensemble-${createHash("sha256").update(connectStringOf(args)).digest("hex").slice(0, 12)}`;
 }
 

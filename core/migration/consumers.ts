@@ -1,23 +1,20 @@
 /** The consumers of a migration, of any kind. */
 import { namesOf } from "../arguments/hosts";
 import { loadFiles } from "../consumers/config-files";
-import type { ConsumerArgs, ConsumerContext, ConsumerMove, ConsumerState, Past } from "../consumers/driver";
+import type { ConsumerContext, ConsumerMove, ConsumerState, Past } from "../consumers/driver";
 import type { Problem } from "../engine/errors";
 import { otherSide } from "../engine/advice";
-import { ifReachable, MigrationError } from "../engine/errors";
+import { MigrationError } from "../engine/errors";
 import type { ActiveSide, Move, Repointing } from "../engine/operation";
 import type { Route } from "../engine/route";
-import type { RuntimeContext } from "../zookeeper/runtime";
 import type { FromTo } from "../zookeeper/define-step";
 import { addressOf } from "../zookeeper/args";
-import { connectsFrom } from "../zookeeper/observe";
 import type { Context } from "./context";
 import type { MigrationArgs } from "./args";
 import { argumentsOf } from "./args";
 import type { History } from "./history";
 import type { Consumer } from "../consumers/drivers";
 import { declaredBy, driverOf } from "../consumers/drivers";
-import type { Ensemble } from "../zookeeper/ensemble";
 
 /** Looks at every consumer before it goes to that side, all at the same time. */
 export function observeConsumers(context: Context, to: ActiveSide): Promise<ConsumerState[]> {
@@ -118,26 +115,4 @@ function pastOf(history: History, { name }: Consumer): Past {
 export function clientsOf(consumer: Consumer): { name: string; address: string }[] {
   const { hosts } = declaredBy(consumer);
   return namesOf(hosts).map((name) => ({ name, address: addressOf(hosts, name) }));
-}
-
-/**
- * Every address from which consumers or their writers may be connected. The address of a consumer comes with the name
- * of its host.
- *
- * We also ask the hosts. If a host is declared by a name, or reaches the ensemble over another network, the ensemble
- * sees it at another address.
- */
-export async function observeClients(
-  runtime: RuntimeContext,
-  { consumers }: MigrationArgs,
-  { clientPort }: Ensemble,
-): Promise<ReadonlyMap<string, string | undefined>> {
-  const ofHosts = await Promise.all(
-    consumers.flatMap(clientsOf).map(async ({ name, address }) => {
-      const seen = await ifReachable(connectsFrom(runtime.host(name), clientPort));
-      return [address, ...(seen ?? [])].map((one) => [one, name] as const);
-    }),
-  );
-  const ofWriters = consumers.flatMap(({ writers }: ConsumerArgs) => writers?.addresses ?? []);
-  return new Map([...ofWriters.map((address) => [address, undefined] as const), ...ofHosts.flat()]);
 }

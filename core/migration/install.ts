@@ -13,7 +13,7 @@ import { timelineOf } from "../engine/timeline";
 import { FINALIZED_MARK } from "../journal/folder";
 import { secretsIn } from "../report/conceal";
 import type { RuntimeContext } from "../zookeeper/runtime";
-import type { EnsembleArgs } from "../zookeeper/args";
+import type { EnsembleArgs, WrittenEnsemble } from "../zookeeper/args";
 import { argumentsOfInstall } from "../zookeeper/arguments";
 import { findGone } from "../zookeeper/install/gone";
 import type { EnsembleObserved } from "../zookeeper/install/observe";
@@ -26,7 +26,8 @@ import { planRemoval } from "../zookeeper/install/plan-removal";
 import { enableByHand } from "../zookeeper/disable";
 import { observeEnsemble } from "../zookeeper/observe";
 import { namesIn, type Ensemble } from "../zookeeper/ensemble";
-import { foreignClients } from "../zookeeper/snapshot/observe";
+import { countByClient, observeClients } from "../zookeeper/clients";
+import { tryPorts } from "../zookeeper/install/try-ports";
 import { ensembleId } from "./args";
 import { checkRemovedData } from "./removed-data";
 import type { FoundMigration } from "./session/journals";
@@ -35,6 +36,7 @@ import { otherOwner, formatTakenOver } from "./session/owner";
 import type { Caller } from "./session/progress";
 import { readJournal, withSession } from "./session/session";
 import { withRuntime } from "./session/runtime";
+import { forgetEnsemble, keepEnsemble } from "./session/discover";
 
 /**
  * Installs what is missing, changes what differs, and starts servers that are down, except those that must stay
@@ -52,6 +54,7 @@ export async function ensureEnsemble(args: EnsembleArgs, caller: Caller): Promis
         const down = observed.servers.filter(({ mode }) => mode === "down").map(({ name }) => name);
         if (leftDown && down.length > 0) caller.say(`left stopped: ${down.join(", ")}; ${leftDown}`);
         if (plan.stages.length === 0 && !leftHalfWay(await session.runs())) return [];
+        await keepEnsemble(session.runtime, args);
         return timelineOf(await session.run(plan));
       },
     ),
@@ -62,7 +65,7 @@ export async function ensureEnsemble(args: EnsembleArgs, caller: Caller): Promis
  * Whether a change or a removal of the ensemble was begun and not finished, or another resource owns it now. Hosts that
  * do not answer quickly are left out, since a rollback must work without them.
  */
-export async function isUnsettled(args: EnsembleArgs, caller: Caller): Promise<boolean> {
+export async function isUnsettled(args: WrittenEnsemble, caller: Caller): Promise<boolean> {
   const hosts = Object.entries(args.hosts).map(([name, host]) => {
     const perDialTimeout = Math.min(host.connection.perDialTimeout ?? AT_ONCE_SECONDS, AT_ONCE_SECONDS);
     return [
@@ -70,7 +73,7 @@ export async function isUnsettled(args: EnsembleArgs, caller: Caller): Promise<b
       { ...host, connection: { ...host.connection, dialErrorLimit: 1, perDialTimeout } },
     ] as const;
   });
-  return withEnsembleRuntime({ ...args, hosts: Object.fromEntries(hosts) }, async (runtime) => {
+  return withRuntime({ migration: ensembleId(args), hosts: [Object.fromEntries(hosts)] }, async (runtime) => {
     const entries = await readJournal(runtime, namesOf(args.hosts)).catch((error: unknown) => {
       if (error instanceof MigrationError) return [];
       throw error;
@@ -100,6 +103,9 @@ export async function reviewEnsemble(args: EnsembleArgs): Promise<EnsembleReview
   return withEnsembleRuntime(args, async (runtime) => {
     const { observed, problems, leftDown } = await observe(runtime, args);
     if (!observed) return { problems, diffs: {} };
+    const isNew = observed.servers.some(({ unpacked }) => !unpacked);
+    const shut = isNew ? (await tryPorts(runtime.ensemble("target"), args)).problems : [];
+    if (shut.length > 0) return { problems: shut, diffs: {} };
     const plan = planEnsemble(args, observed, leftDown !== undefined);
     return { plan, problems, diffs: diffsOf(args, observed) };
   });
@@ -162,12 +168,13 @@ export async function removeEnsemble(args: EnsembleArgs, caller: Caller): Promis
           );
         const ensemble = whole.only(namesIn(whole).filter((name) => !gone.includes(name)));
         const facts = await observeEnsemble(ensemble);
-        const foreign = foreignClients(facts, new Set());
+        const foreign = countByClient((await observeClients(ensemble, facts)).named);
         if (foreign.size > 0) throw new Refusal([...foreign].map(([address, n]) => checkClient(address, n)));
         const histories = migrations.map(({ history }) => history);
         const lost = args.removeData ? await checkRemovedData(ensemble, histories) : [];
         if (lost.length > 0) throw new Refusal(lost);
         await session.run(planRemoval(args, ensemble, facts));
+        await forgetEnsemble(runtime, args, namesIn(ensemble));
         return true;
       },
     );

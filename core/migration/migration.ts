@@ -44,6 +44,7 @@ import { foundOf } from "./plan/review";
 import { planRollback, refuseNewClients } from "./plan/rollback";
 import { askedRoute, hasStoppedSource, mayFallBack } from "./route";
 import { onlyFollowingFailed } from "./fallback";
+import { forgetMigration, keepMigration } from "./session/discover";
 
 export interface Moved {
   readonly active: ActiveSide;
@@ -69,9 +70,13 @@ export async function moveData(args: MigrationArgs, to: ActiveSide, caller: Call
 export async function rollBack(args: MigrationArgs, caller: Caller): Promise<boolean> {
   return withMigrationSession({ ...args, active: "source" }, caller, async (session) => {
     const owner = await session.otherOwner("migration");
-    if (owner === undefined) await returnToSource(session, args);
-    else caller.say(formatTakenOver("migration", owner));
-    return owner === undefined;
+    if (owner !== undefined) {
+      caller.say(formatTakenOver("migration", owner));
+      return false;
+    }
+    await returnToSource(session, args);
+    await forgetMigration(session.runtime, args);
+    return true;
   });
 }
 
@@ -169,7 +174,11 @@ async function move(session: Session, args: MigrationArgs, to: ActiveSide): Prom
   const context = await finishLastMove(session, { runtime, args, history }, to);
   const begin = (planned: Plan) =>
     guard(session, guardedBy(args, to), () => session.run(withChoices(planned, args)));
-  if (to === "target") return begin(await planThere(context));
+  if (to === "target") {
+    const planned = await planThere(context);
+    await keepMigration(runtime, args);
+    return begin(planned);
+  }
   const { plan, route } = await planRollback(context);
   try {
     return await begin(plan);

@@ -8,7 +8,7 @@ import { formatRun, type Run } from "../engine/journal";
 import type { ActiveSide } from "../engine/operation";
 import { formatOperation } from "../engine/operation";
 import { describeSteps, describeUndo } from "../engine/plan-text";
-import type { Fact } from "../report/model";
+import type { Row } from "../report/model";
 import type { RuntimeContext } from "../zookeeper/runtime";
 import type { ShownPlan } from "./reports/plan-page";
 import { writePlanPage } from "./reports/plan-page";
@@ -31,13 +31,14 @@ import { checkForward, chooseForward, observeForward, planForward } from "./plan
 import { reviewForward } from "./plan/review";
 import { planRollback, refuseNewClients } from "./plan/rollback";
 import { isChosen } from "./route";
+import { observeServers, rowsOfStatus } from "./status";
 
 export type Preview =
   /** `chosen`: the name of the strategy that `auto` has chosen for a move forward. */
   | ({ readonly plan: object; readonly chosen?: string } & ShownPlan)
   | { readonly problems: readonly Problem[] }
   /** Everything is as wanted. If `takesOver` is set, only the resource that manages it changes. */
-  | { readonly isSettled: true; readonly takesOver?: string };
+  | { readonly isSettled: true; readonly found: readonly Row[]; readonly takesOver?: string };
 
 /** @throws Refusal if the migration is refused before anything is planned */
 export async function previewMigration(args: MigrationArgs, caller: Caller): Promise<Preview> {
@@ -53,8 +54,10 @@ export async function previewMigration(args: MigrationArgs, caller: Caller): Pro
     const [first, then] = acts.filter(({ kind }) => kind !== "tidy");
     switch (first?.kind) {
       case undefined:
-      case "tidy":
-        return { isSettled: true, takesOver: owner && formatTakesOver(owner) };
+      case "tidy": {
+        const found = history.runs.length > 0 ? rowsOfStatus(await observeServers(context)) : [];
+        return { isSettled: true, found, takesOver: owner && formatTakesOver(owner) };
+      }
       case "resume":
         checkResume(first.run, args);
         if (isStandby(first.run)) await refuseNewClients(context);
@@ -76,8 +79,8 @@ export async function previewMigration(args: MigrationArgs, caller: Caller): Pro
 
 async function previewForward(context: Context, progress: Progress): Promise<Preview> {
   const { runtime, args } = context;
-  await tryHosts(runtime, args);
-  const facts = await observeForward(context);
+  await tryHosts(runtime);
+  const facts = await observeForward(context, { isPreview: true });
   const { route, instead } = await chooseForward(context, facts);
   const { consumers } = facts;
   const problems = checkForward(args, facts, route);
@@ -111,7 +114,7 @@ function undoRun(read: Run, args: MigrationArgs, then: string): Preview {
 }
 
 /** Shows what needs no page of its own: a few steps that were reviewed before. */
-function shown(summary: readonly Fact[], steps: readonly string[]): Preview {
+function shown(summary: readonly Row[], steps: readonly string[]): Preview {
   return {
     plan: { ...Object.fromEntries(summary), steps },
     summary: [...summary, ["Steps", steps.join("\n")]],

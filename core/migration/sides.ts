@@ -1,4 +1,5 @@
 /** The two ensembles of a migration, for planning: from the arguments, and with what their servers show. */
+import { ifKnown } from "../engine/fact";
 import type { Run } from "../engine/journal";
 import type { ActiveSide } from "../engine/operation";
 import type { FromTo } from "../zookeeper/define-step";
@@ -6,6 +7,7 @@ import type { Ensemble } from "../zookeeper/ensemble";
 import { observersIn } from "../zookeeper/ensemble";
 import { ensembleOf } from "../zookeeper/ensemble-of";
 import type { EnsembleFacts } from "../zookeeper/observe";
+import { readJuteMaxBuffer } from "../zookeeper/settings";
 import { earlierMove } from "../zookeeper/snapshot/earlier-move";
 import type { MigrationArgs } from "./args";
 
@@ -24,13 +26,15 @@ export function silentIn(...ensembles: readonly EnsembleFacts[]): ReadonlySet<st
 
 /** An existing ensemble with the version, the limits and the observers that its running servers really have. */
 export function withFlags(ensemble: Ensemble, facts: EnsembleFacts): Ensemble {
-  const seen = facts.servers.flatMap((one) => (one.seen?.pid === undefined ? [] : [one.seen]));
-  if (ensemble.managed || seen.length === 0) return ensemble;
+  const configs = facts.servers.flatMap(({ seen }) => ifKnown(seen?.config) ?? []);
+  if (ensemble.managed || configs.length === 0) return ensemble;
   return ensemble.with({
     observers: observersIn({ servers: facts.servers.map(({ server }) => server) }),
     version: facts.version,
-    juteMaxBuffer: Math.min(...seen.map((one) => one.juteMaxBuffer)),
-    extendedTypes: seen.every((one) => one.extendedTypes),
+    juteMaxBuffer: Math.min(
+      ...configs.map(({ properties }) => readJuteMaxBuffer(properties.get("jute.maxbuffer"))),
+    ),
+    extendedTypes: configs.every(({ entries }) => entries.get("extendedTypesEnabled") === "true"),
   });
 }
 
@@ -39,7 +43,7 @@ export function withFlags(ensemble: Ensemble, facts: EnsembleFacts): Ensemble {
  * forward was planned.
  */
 export function withTraitsThen(source: Ensemble, facts: EnsembleFacts, forward: Run | undefined): Ensemble {
-  const runs = facts.servers.some(({ seen }) => seen?.pid !== undefined);
+  const runs = facts.servers.some(({ seen }) => seen?.config.state === "known");
   const { traits, observers } = earlierMove(forward) ?? {};
   // A server that runs without a quorum does not say its version.
   return source.with({ ...(runs ? {} : traits), version: source.version ?? traits?.version, observers });

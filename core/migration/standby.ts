@@ -92,7 +92,7 @@ async function followUntilTaken(session: Session): Promise<never> {
 /** A host that has rebooted lacks its server, and the rule that keeps clients out. */
 async function keepUp(server: Server, { say }: Progress): Promise<void> {
   try {
-    await closeAgain(server.endpoint);
+    await closeAgain(server);
     await markClosed(server.endpoint);
     await server.start({ follows: true });
   } catch (error) {

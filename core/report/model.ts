@@ -55,7 +55,7 @@ export interface ReportedRun {
 }
 
 /** A named value, for a list of facts. */
-export type Fact = readonly [name: string, value: string];
+export type Row = readonly [name: string, value: string];
 
 /** Name of the fact that says how long writes pause, and during which steps. */
 export const WRITES_PAUSE = "WRITES PAUSE";
@@ -70,10 +70,10 @@ export interface ReportContext {
   /** Name of the migration on the hosts: `migration-0123456789ab`. */
   readonly migration: string;
   /** From the arguments: source, target, versions, strategy. */
-  readonly facts: readonly Fact[];
+  readonly facts: readonly Row[];
   /** Risks that the user has accepted, as sentences. */
   readonly accepted: readonly string[];
-  readonly onCall: readonly Fact[];
+  readonly onCall: readonly Row[];
   /** The error that the operation ended with. */
   readonly error?: string;
   /** The steps of the rollback. */
@@ -90,7 +90,7 @@ export interface Report extends ReportContext {
   /** From the first fence until the last writer was resumed. Absent if no writer was fenced. */
   readonly writePause?: Interval;
   /** What was found on the hosts when the plans were made. */
-  readonly found: readonly Fact[];
+  readonly found: readonly Row[];
   readonly runs: readonly ReportedRun[];
   readonly verifications: readonly Verification[];
   readonly diffs: readonly Diff[];

@@ -1,7 +1,7 @@
 /** The plan as text for the terminal. It says the same as the HTML page. Pure. */
 import { formatProblem } from "../engine/errors";
 import type { PlanReview } from "./page/plan-page";
-import type { Fact } from "./model";
+import type { Row } from "./model";
 
 export function planText(review: PlanReview): string {
   let number = 0;
@@ -40,7 +40,7 @@ function section(title: string, lines: readonly string[]): string {
 }
 
 /** Names in one column, values in the next. */
-export function formatFacts(facts: readonly Fact[]): string {
+export function formatFacts(facts: readonly Row[]): string {
   const width = Math.max(0, ...facts.map(([name]) => name.length));
   const indent = `\n${" ".repeat(width + 2)}`;
   return facts.map(([name, value]) => `${name.padEnd(width)}  ${value.replaceAll("\n", indent)}`).join("\n");

@@ -15,8 +15,8 @@ import type { MetricsSource, MonitoredSide, MonitoringArgs, Role } from "../moni
 import { unwatched } from "../monitoring/args";
 import type { MonitoringFile } from "../monitoring/files";
 import { monitoringFiles } from "../monitoring/files";
-import { addressOf } from "../zookeeper/args";
-import type { EitherEnsemble } from "../migration/args";
+import { addressOf, DEFAULT_CLIENT_PORT } from "../zookeeper/args";
+import type { WrittenMigration } from "../migration/args";
 import { isManaged, migrationId } from "../migration/args";
 import type { MonitoringArguments } from "./monitoring-args";
 import { readEntries, withMigrationSession, withMigrationRuntime } from "../migration/session/open";
@@ -24,6 +24,7 @@ import { otherOwner, formatTakenOver } from "../migration/session/owner";
 import { askedRoute } from "../migration/route";
 import type { Caller } from "../migration/session/progress";
 import { withRuntime } from "../migration/session/runtime";
+import { discoverMigration } from "../migration/session/discover";
 
 export function monitoringId({ migration }: MonitoringArguments): string {
   return `${migrationId(migration)}-monitoring`;
@@ -43,13 +44,19 @@ export async function ensureMonitoring(
   args: MonitoringArguments,
   caller: Caller,
 ): Promise<{ readonly changed: readonly string[] }> {
-  const { migration } = args;
-  const delivery = await putMonitoring(args, migration.active, caller);
-  if (!migration.finalized) {
-    const noted = withMigrationSession(migration, caller, (session) => session.own("monitoring"));
-    // Monitoring must also work while the hosts of the migration cannot be reached.
-    await noted.catch(unlessUserError);
-  }
+  // Monitoring must also work while the hosts of the migration cannot be reached.
+  const migration = args.migration.finalized
+    ? undefined
+    : await discoverMigration(args.migration).catch(unlessUserError);
+  const delivery = await putMonitoring(
+    { ...args, ...(migration && { migration }) },
+    args.migration.active,
+    caller,
+  );
+  if (migration)
+    await withMigrationSession(migration, caller, (session) => session.own("monitoring")).catch(
+      unlessUserError,
+    );
   return delivery;
 }
 
@@ -58,11 +65,13 @@ export async function ensureMonitoring(
  * instead.
  */
 export async function removeMonitoring(args: MonitoringArguments, caller: Caller): Promise<void> {
-  const { migration } = args;
-  if (migration.finalized) return caller.say("the migration is finalized: its monitoring stays as it is");
-  const entries = withMigrationRuntime(migration, (runtime) => readEntries(runtime, migration));
-  const owner = otherOwner((await entries.catch(unlessUserError)) ?? [], "monitoring", caller);
-  if (owner === undefined) await putMonitoring(args, "source", caller);
+  if (args.migration.finalized)
+    return caller.say("the migration is finalized: its monitoring stays as it is");
+  const migration = await discoverMigration(args.migration).catch(unlessUserError);
+  const entries = migration && withMigrationRuntime(migration, (runtime) => readEntries(runtime, migration));
+  const owner = otherOwner((await entries?.catch(unlessUserError)) ?? [], "monitoring", caller);
+  if (owner === undefined)
+    await putMonitoring({ ...args, ...(migration && { migration }) }, "source", caller);
   else caller.say(formatTakenOver("monitoring", owner));
 }
 
@@ -134,11 +143,11 @@ function rolesOf({ migration }: MonitoringArguments, active: ActiveSide): Record
 }
 
 function monitoredSide(
-  ensemble: EitherEnsemble,
+  ensemble: WrittenMigration["source"],
   chosen: { ensemble: string; metrics?: MetricsSource; nodeExporter: number | false },
   role: Role,
 ): MonitoredSide {
-  const { hosts, clientPort } = ensemble;
+  const { hosts, clientPort = DEFAULT_CLIENT_PORT } = ensemble;
   const servers = Object.fromEntries(namesOf(hosts).map((name) => [name, addressOf(hosts, name)]));
   return {
     ensemble: chosen.ensemble,
@@ -150,7 +159,7 @@ function monitoredSide(
   };
 }
 
-function metricsOf(ensemble: EitherEnsemble): MetricsSource {
+function metricsOf(ensemble: WrittenMigration["source"]): MetricsSource {
   if (!isManaged(ensemble) || ensemble.metrics === false) return { kind: "none" };
   return { kind: "prometheus", ...ensemble.metrics };
 }

@@ -1,5 +1,4 @@
 /** Pulumi's calls for a `ZooKeeperEnsemble`. The work is done in `migration/install.ts`. */
-import { isDeepStrictEqual } from "node:util";
 import { namesOf } from "../arguments/hosts";
 import type { Problem } from "../engine/errors";
 import { Refusal } from "../engine/errors";
@@ -16,6 +15,7 @@ import { addressOf, connectStringOf, ensembleSchema, serverIds } from "../zookee
 import type { Lifecycle, Properties } from "./lifecycle";
 import {
   accepted,
+  areSame,
   argumentsOf,
   isReview,
   initError,
@@ -29,20 +29,21 @@ import {
   logDrift,
   urnOf,
 } from "./lifecycle";
+import { discoverEnsemble } from "../migration/session/discover";
 
 export const ensemble: Lifecycle = {
   async check(olds, news) {
     const read = readForCheck(ensembleSchema, news);
     if ("answer" in read) return read.answer;
-    const { args } = read;
     const before = Object.keys(olds).length > 0 ? readStored(ensembleSchema, argumentsOf(olds)) : undefined;
     const old = before && "args" in before ? before.args : undefined;
-    const same = old !== undefined && isDeepStrictEqual(old, args);
+    const same = old !== undefined && areSame(old, read.args);
     // After a removal that was killed, Pulumi's state is not up to date. The journal is.
-    if (same && !(await isUnsettled(args, callerOf(urnOf(news), urnOf(olds)))))
+    if (same && !(await isUnsettled(read.args, callerOf(urnOf(news), urnOf(olds)))))
       return accepted(news, { plan: olds["plan"] });
+    const args = await discoverEnsemble(read.args).catch(rethrowPlain);
     // If the first installation has failed, all arguments may still be corrected.
-    const fixed = old && olds["neverRan"] !== true ? checkFixed(old, args) : [];
+    const fixed = old && olds["neverRan"] !== true ? checkFixed(await discoverEnsemble(old), args) : [];
     if (fixed.length > 0) return refused(news, fixed);
     const review = await reviewEnsemble(args);
     if (review.problems.length > 0) {
@@ -57,14 +58,14 @@ export const ensemble: Lifecycle = {
   },
 
   async diff(_id, olds, news) {
-    const same = isDeepStrictEqual(argumentsOf(olds), argumentsOf(news));
+    const same = areSame(argumentsOf(olds), argumentsOf(news));
     const drift = olds["drift"];
     const drifted = Array.isArray(drift) && drift.length > 0;
     return { changes: !same || drifted || olds["incomplete"] === true || news["unsettled"] === true };
   },
 
   async create(inputs) {
-    const args = readArgs(ensembleSchema, inputs);
+    const args = await argsOf(inputs);
     const id = ensembleId(args);
     try {
       return { id, outs: await ensure(args, inputs, callerOf(urnOf(inputs))) };
@@ -77,18 +78,17 @@ export const ensemble: Lifecycle = {
   },
 
   async update(id, olds, news) {
-    const args = readArgs(ensembleSchema, news);
     const { neverRan } = olds;
     try {
-      if (neverRan === true) await removeFailed(olds, args);
-      return { outs: await ensure(args, news, callerOf(urnOf(news), urnOf(olds))) };
+      if (neverRan === true) await removeFailed(olds, await argsOf(news));
+      return { outs: await ensure(await argsOf(news), news, callerOf(urnOf(news), urnOf(olds))) };
     } catch (error) {
       throw error instanceof Refusal ? plainError(error) : initError(error, id, { ...news, neverRan });
     }
   },
 
   async read(id, props) {
-    const drift = await readDrift(readArgs(ensembleSchema, props));
+    const drift = await readDrift(await argsOf(props));
     logDrift(props, drift);
     return { id, props: { ...props, drift } };
   },
@@ -96,16 +96,24 @@ export const ensemble: Lifecycle = {
   async delete(_id, props) {
     try {
       refuseNewerState(props);
-      await removeEnsemble(readArgs(ensembleSchema, props), callerOf(urnOf(props)));
+      await removeEnsemble(await argsOf(props), callerOf(urnOf(props)));
     } catch (error) {
       throw plainError(error);
     }
   },
 };
 
+function argsOf(properties: Properties): Promise<EnsembleArgs> {
+  return discoverEnsemble(readArgs(ensembleSchema, properties)).catch(rethrowPlain);
+}
+
+function rethrowPlain(error: unknown): never {
+  throw plainError(error);
+}
+
 /** Removes a first installation that has failed, if the corrected arguments put the ensemble somewhere else. */
 async function removeFailed(olds: Properties, wanted: EnsembleArgs): Promise<void> {
-  const failed = readArgs(ensembleSchema, olds);
+  const failed = await argsOf(olds);
   if (checkFixed(failed, wanted).length > 0) await removeEnsemble(failed, callerOf(urnOf(olds)));
 }
 

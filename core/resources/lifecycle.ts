@@ -12,6 +12,7 @@ import { fingerprint } from "../engine/plan-text";
 import { readArguments, readStored } from "../arguments/read";
 import { callerOf } from "../migration/session/progress";
 import { formatStatus } from "../migration/session/status";
+import { isDeepStrictEqual } from "node:util";
 
 export type Properties = Readonly<Record<string, unknown>>;
 
@@ -62,6 +63,16 @@ const NOT_ARGUMENTS = new Set([
 /** The user's arguments among the properties. */
 export function argumentsOf(properties: Properties): Properties {
   return Object.fromEntries(Object.entries(properties).filter(([key]) => !NOT_ARGUMENTS.has(key)));
+}
+
+/**
+ * Whether nothing has changed for the hosts. The ensemble to inherit from counts only while one is installed, and stacks
+ * of earlier versions do not name it.
+ */
+export function areSame(old: object, wanted: object): boolean {
+  const counts = (key: string, value: unknown) => (key === "inheritFrom" && value ? undefined : value);
+  const [before, after] = [old, wanted].map((args): unknown => JSON.parse(JSON.stringify(args, counts)));
+  return isDeepStrictEqual(before, after);
 }
 
 export function urnOf(properties: Properties): string | undefined {

@@ -1,10 +1,9 @@
 /** Pulumi's calls for a `ZkDataMigration`. The work is done in `migration/migration.ts`. */
-import { isDeepStrictEqual } from "node:util";
 import { Refusal, MigrationError } from "../engine/errors";
 import { describeSteps } from "../engine/plan-text";
 import { checkNames } from "../migration/repoint/check-consumers";
 import { offlineConsumers } from "../migration/consumers";
-import type { MigrationArgs } from "../migration/args";
+import type { MigrationArgs, WrittenMigration } from "../migration/args";
 import { readArguments } from "../arguments/read";
 import { migrationId } from "../migration/args";
 import { migrationSchema } from "../migration/schema";
@@ -23,6 +22,7 @@ import { formatFacts } from "../report/plan-text";
 import type { Lifecycle, Properties } from "./lifecycle";
 import {
   accepted,
+  areSame,
   argumentsOf,
   isReview,
   outputs,
@@ -35,25 +35,26 @@ import {
   formatEnding,
   urnOf,
 } from "./lifecycle";
+import { discoverMigration } from "../migration/session/discover";
 
 export const migration: Lifecycle = {
   async check(olds, news) {
     const read = readForCheck(migrationSchema, news);
     if ("answer" in read) return read.answer;
-    const { args } = read;
-    const problems = checkNames(args);
+    const problems = checkNames(read.args);
     if (problems.length > 0) return refused(news, problems);
-    if (isClosed(olds, args)) {
+    if (isClosed(olds, read.args)) {
       return accepted(news, { plan: olds["plan"], planPage: olds["planPage"] });
     }
     try {
+      const args = await discoverMigration(read.args);
       const caller = callerOf(urnOf(news), urnOf(olds));
       const shown = await previewMigration(isReview(news) ? args : await asReviewed(args), caller);
       if ("plan" in shown && shown.chosen) await writeReviewed(args, shown.chosen);
       if ("isSettled" in shown) {
-        const { takesOver } = shown;
+        const { takesOver, found } = shown;
         const isAsBefore = takesOver === undefined && olds["plan"] !== undefined;
-        if (isReview(news)) caller.say(formatFacts(settledFacts(args, takesOver)));
+        if (isReview(news)) caller.say(formatFacts(settledFacts(args, found, takesOver)));
         const plan = isAsBefore ? olds["plan"] : partsOf({ takesOver });
         return accepted(news, { plan, planPage: olds["planPage"] });
       }
@@ -69,12 +70,14 @@ export const migration: Lifecycle = {
   },
 
   async diff(_id, olds, news) {
-    if (!isDeepStrictEqual(argumentsOf(olds), argumentsOf(news))) return { changes: true };
+    if (!areSame(argumentsOf(olds), argumentsOf(news))) return { changes: true };
     const args = readArgs(migrationSchema, news);
     if (args.finalized) return { changes: false };
     // After a rollback that was killed, Pulumi's state is not up to date. The journal is.
     try {
-      return { changes: !(await isAsWanted(args, callerOf(urnOf(news), urnOf(olds)))) };
+      return {
+        changes: !(await isAsWanted(await discoverMigration(args), callerOf(urnOf(news), urnOf(olds)))),
+      };
     } catch (error) {
       throw plainError(error);
     }
@@ -94,7 +97,10 @@ export const migration: Lifecycle = {
     const args = readArgs(migrationSchema, props);
     if (args.finalized) return { id, props };
     try {
-      return { id, props: outputs({ ...props, activeSide: await activeSideOf(args) }) };
+      return {
+        id,
+        props: outputs({ ...props, activeSide: await activeSideOf(await discoverMigration(args)) }),
+      };
     } catch (error) {
       throw plainError(error);
     }
@@ -103,15 +109,18 @@ export const migration: Lifecycle = {
   async delete(_id, props) {
     try {
       refuseNewerState(props);
-      const args = readArgs(migrationSchema, props);
+      const written = readArgs(migrationSchema, props);
       const by = callerOf(urnOf(props));
-      if (args.finalized) return by.say("the migration is finalized: no host is touched");
+      if (written.finalized) return by.say("the migration is finalized: no host is touched");
+      const args = await discoverMigration(written).catch(withStoredArguments);
       const caller = logged(by, args.reports);
       const isLeftAlone = (touched: boolean) => !touched;
       const back = { ...args, active: "source" as const };
-      await reported({ args: back, progress: caller }, () => rollBack(args, caller), isLeftAlone).catch(
-        withStoredArguments,
-      );
+      await reported(
+        { args: back, progress: caller, destroys: true },
+        () => rollBack(args, caller),
+        isLeftAlone,
+      ).catch(withStoredArguments);
     } catch (error) {
       throw plainError(formatEnding(error));
     }
@@ -128,9 +137,10 @@ function withStoredArguments(error: unknown): never {
   throw error;
 }
 
-async function move(args: MigrationArgs, inputs: Properties, by: Caller): Promise<Properties> {
-  const caller = logged(by, args.reports);
+async function move(written: WrittenMigration, inputs: Properties, by: Caller): Promise<Properties> {
+  const caller = logged(by, written.reports);
   try {
+    const args = await discoverMigration(written);
     const { value: moved, report } = await reported(
       { args, progress: caller },
       async () => moveData(await asReviewed(args), args.active, caller),
@@ -161,8 +171,8 @@ async function asReviewed(args: MigrationArgs): Promise<MigrationArgs> {
 }
 
 /** Whether it was already finalized with the same arguments. Nothing can change now, and the old hosts may be gone. */
-function isClosed(olds: Properties, args: MigrationArgs): boolean {
+function isClosed(olds: Properties, args: WrittenMigration): boolean {
   if (olds["plan"] === undefined || !args.finalized) return false;
   const before = readArguments(migrationSchema, argumentsOf(olds));
-  return "args" in before && isDeepStrictEqual(before.args, args);
+  return "args" in before && areSame(before.args, args);
 }

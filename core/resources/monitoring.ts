@@ -1,5 +1,4 @@
 /** Pulumi's calls for a `ZooKeeperMonitoring`. The work is done in `deliver-monitoring.ts`. */
-import { isDeepStrictEqual } from "node:util";
 import { Refusal } from "../engine/errors";
 import { monitoringSchema } from "./monitoring-args";
 import type { Caller } from "../migration/session/progress";
@@ -7,6 +6,7 @@ import { callerOf } from "../migration/session/progress";
 import type { Lifecycle, Properties } from "./lifecycle";
 import {
   accepted,
+  areSame,
   argumentsOf,
   outputs,
   plainError,
@@ -36,7 +36,7 @@ export const monitoring: Lifecycle = {
   },
 
   async diff(_id, olds, news) {
-    return { changes: !isDeepStrictEqual(argumentsOf(olds), argumentsOf(news)) };
+    return { changes: !areSame(argumentsOf(olds), argumentsOf(news)) };
   },
 
   async create(inputs) {

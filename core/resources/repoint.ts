@@ -1,5 +1,4 @@
 /** Pulumi's calls for a `ConsumerRepoint`. The work is done in `migration/repoint/repoint.ts`. */
-import { isDeepStrictEqual } from "node:util";
 import { Refusal, MigrationError } from "../engine/errors";
 import { readArguments } from "../arguments/read";
 import { checkNames, checkUnknown } from "../migration/repoint/check-consumers";
@@ -15,6 +14,7 @@ import { reviewRepoint, statusOf, wantedOf } from "../migration/repoint/repoint"
 import type { Lifecycle, Properties } from "./lifecycle";
 import {
   accepted,
+  areSame,
   argumentsOf,
   isReview,
   initError,
@@ -29,6 +29,8 @@ import {
   formatEnding,
   urnOf,
 } from "./lifecycle";
+import { discoverMigration } from "../migration/session/discover";
+import type { z } from "zod";
 
 export const repoint: Lifecycle = {
   async check(olds, news) {
@@ -37,11 +39,10 @@ export const repoint: Lifecycle = {
     const problems = [...checkNames(read.args.migration), ...checkUnknown(read.args)];
     if (problems.length > 0) return refused(news, problems);
     const before = readArguments(repointSchema, argumentsOf(olds));
-    const isSame =
-      olds["plan"] !== undefined && "args" in before && isDeepStrictEqual(before.args, read.args);
+    const isSame = olds["plan"] !== undefined && "args" in before && areSame(before.args, read.args);
     try {
       if (isSame && !(await isDrifted(read.args))) return accepted(news, { plan: olds["plan"] });
-      const { summary, steps, diffs } = await reviewRepoint(read.args);
+      const { summary, steps, diffs } = await reviewRepoint(await discover(read.args));
       if (isReview(news) && summary.length > 0) callerOf(urnOf(news)).say(formatFacts(summary));
       return accepted(news, { plan: partsOf({ steps, ...diffs }) });
     } catch (error) {
@@ -51,13 +52,13 @@ export const repoint: Lifecycle = {
   },
 
   async diff(_id, olds, news) {
-    const same = isDeepStrictEqual(argumentsOf(olds), argumentsOf(news));
+    const same = areSame(argumentsOf(olds), argumentsOf(news));
     if (!same || olds["incomplete"] === true) return { changes: true };
     const args = readArgs(repointSchema, news);
     if (args.migration.finalized) return { changes: false };
     // Pulumi's state may be out of date: after a repointing in the other direction that was killed, or an edit by hand.
     try {
-      const { awaits, drift } = await statusOf(args);
+      const { awaits, drift } = await statusOf(await discover(args));
       for (const line of drift.unseen) callerOf(urnOf(news)).say(line);
       return { changes: awaits };
     } catch (error) {
@@ -79,7 +80,7 @@ export const repoint: Lifecycle = {
     const args = readArgs(repointSchema, props);
     if (args.migration.finalized) return { id, props };
     try {
-      const { changed, unseen } = (await statusOf(args)).drift;
+      const { changed, unseen } = (await statusOf(await discover(args))).drift;
       const drift = [...changed, ...unseen];
       logDrift(props, drift);
       return { id, props: outputs({ ...props, drift }) };
@@ -107,15 +108,21 @@ export const repoint: Lifecycle = {
   },
 };
 
+type Written = z.output<typeof repointSchema>;
+
+async function discover(written: Written): Promise<RepointArgs> {
+  return { ...written, migration: await discoverMigration(written.migration) };
+}
+
 /** Whether the consumer's files have changed since the plan was made. */
-async function isDrifted(args: RepointArgs): Promise<boolean> {
+async function isDrifted(args: Written): Promise<boolean> {
   if (args.migration.finalized) return false;
-  return (await statusOf(args)).drift.changed.length > 0;
+  return (await statusOf(await discover(args))).drift.changed.length > 0;
 }
 
 async function carryOut(id: string, inputs: Properties): Promise<Properties> {
   try {
-    const args = readArgs(repointSchema, inputs);
+    const args = await discover(readArgs(repointSchema, inputs));
     const progress = logged(callerOf(urnOf(inputs)), args.migration.reports);
     const { value, report } = await reported({ args: wantedOf(args).migration, progress }, () =>
       repointOrRollBack(args, progress),

@@ -8,6 +8,7 @@ import { HostUnreachable } from "../engine/errors";
 import type { Endpoint, Host } from "./contract";
 import { Deadline } from "./deadline";
 import { dialWithin } from "./dial-within";
+import { firstAndRest, look, type Found } from "./look";
 
 /** A process that listens on a port. */
 export interface Listener {
@@ -66,31 +67,34 @@ export async function listenersOnPorts(
   host: Host,
   ports: readonly number[],
 ): Promise<(Listener & { readonly port: number })[]> {
-  const { stdout } = await host.script(LISTENERS, ports.map(String));
-  const listeners: { port: number; pid: number; args: string[] }[] = [];
-  for (const line of stdout.split("\n")) {
-    const [, port, pid] = /^port=(\d+) pid=(\d+)$/.exec(line) ?? [];
-    if (pid !== undefined) listeners.push({ port: Number(port), pid: Number(pid), args: [] });
-    if (line.startsWith("arg=")) listeners[listeners.length - 1]?.args.push(line.slice(4));
-  }
-  return listeners;
+  return readListeners(await look(host, LISTENERS, { args: ports.map(String) }));
 }
 
-/** The addresses that are connected to the port, one for each connection. */
-export async function clientsOf({ host, port }: Endpoint<Host>): Promise<string[]> {
-  const connections = await connectionsOf(host, { own: port });
-  return connections.map(({ peer }) => peer.address);
+/** The processes that a script finds. It leaves their ids in `$pids`. */
+export async function listenersBy(host: Host, script: string, args: readonly string[]): Promise<Listener[]> {
+  return readListeners(await look(host, `pids=\n${script}\nport=0\n${SAY_PROCESSES}`, { args }));
 }
 
-/** Established connections. Without a port: all of them. */
+function readListeners(found: Found): (Listener & { readonly port: number })[] {
+  const args = found("arg").map(firstAndRest);
+  return found("listener").map((line) => {
+    const [port, pid] = firstAndRest(line);
+    const own = args.filter(([of]) => of === `${port}/${pid}`).map(([, arg]) => arg);
+    return { port: Number(port), pid: Number(pid), args: own };
+  });
+}
+
+/**
+ * Established connections. Without a port: all of them.
+ * @param pid looks into the network of this process, which may be a container's. @default the host's
+ */
 export async function connectionsOf(
   host: Host,
   ports: { readonly own?: number; readonly peer?: number } = {},
+  pid?: number,
 ): Promise<TcpConnection[]> {
-  const { stdout } = await host.script(`${SOCKETS}\nsockets ${ESTABLISHED} "$1" "$2"`, [
-    String(ports.own ?? ""),
-    String(ports.peer ?? ""),
-  ]);
+  const args = [ports.own, ports.peer, pid].map((one) => String(one ?? ""));
+  const { stdout } = await host.script(`${SOCKETS}\nsockets ${ESTABLISHED} "$1" "$2" "$3"`, args);
   return readConnections(stdout);
 }
 
@@ -114,9 +118,9 @@ const ESTABLISHED = "01";
 const LISTENING = "0A";
 
 /**
- * For scripts. `sockets STATE OWN_PORT PEER_PORT` prints `OWN_END PEER_END INODE UID` of each socket, in the kernel's
- * format, and `listening PORT` those that listen. `listeners PORT` prints the ids of the processes that listen there.
- * They fail if they cannot tell.
+ * For scripts. `sockets STATE OWN_PORT PEER_PORT [PID]` prints `OWN_END PEER_END INODE UID` of each socket, in the
+ * kernel's format, and `listening PORT [PID]` those that listen. With a pid, they look into the network of that process.
+ * `listeners PORT` prints the ids of the processes that listen there. They fail if they cannot tell.
  *
  * `is_ending PID` tells whether a killed process can do nothing any more: each of its threads is exiting (PF_EXITING, the
  * flag 4 in /proc/PID/task/TID/stat). The kernel may need another second to free its memory. Its port is taken until
@@ -124,14 +128,14 @@ const LISTENING = "0A";
  */
 export const SOCKETS = `
 sockets() {
-  set -- "$1" "\${2:+$(printf :%04X "$2")}" "\${3:+$(printf :%04X "$3")}" /proc/net/tcp
-  [ ! -e /proc/net/tcp6 ] || set -- "$@" /proc/net/tcp6
+  set -- "$1" "\${2:+$(printf :%04X "$2")}" "\${3:+$(printf :%04X "$3")}" "/proc/\${4:+$4/}net/tcp"
+  [ ! -e /proc/net/tcp6 ] || set -- "$@" "\${4}6"
   state=$1 own=$2 peer=$3
   shift 3
   awk -v state="$state" -v own="$own" -v peer="$peer" \\
     '$4 == state && (own == "" || index($2, own)) && (peer == "" || index($3, peer)) { print $2, $3, $10, $8 }' "$@"
 }
-listening() { sockets ${LISTENING} "$1" ""; }
+listening() { sockets ${LISTENING} "$1" "" "\${2:-}"; }
 is_ending() {
   cat "/proc/$1/task"/*/stat 2>/dev/null |
     awk '{ sub(/.*\\) /, ""); if (int($7 / 4) % 2 == 0) runs = 1 } END { exit runs }'
@@ -155,15 +159,19 @@ listeners() {
   return 1
 }`;
 
-/** For ports. Prints `port=… pid=…` for each process, then each of its arguments on a line. */
+/** Prints each process of `$pids` with `$port`, and each of its arguments on a line. */
+const SAY_PROCESSES = `
+for pid in $pids; do
+  echo "listener=$port $pid"
+  tr '\\0' '\\n' 2>/dev/null < "/proc/$pid/cmdline" | awk -v of="$port/$pid" '{ print "arg=" of, $0 }'
+done`;
+
+/** For ports. */
 const LISTENERS = `
 ${SOCKETS}
 for port in "$@"; do
   pids=$(listeners "$port") || exit 1
-  for pid in $pids; do
-    echo "port=$port pid=$pid"
-    tr '\\0' '\\n' 2>/dev/null < "/proc/$pid/cmdline" | sed 's/^/arg=/'
-  done
+  ${SAY_PROCESSES}
 done`;
 
 /** For pids. Like `sockets`, for their established connections. */
@@ -176,7 +184,7 @@ all=$(sockets ${ESTABLISHED} "" "") || exit 1
 } | awk '/^socket:/ { gsub(/[^0-9]/, ""); own[$0] = 1; next } $3 in own'`;
 
 /** `0100007F:0885` → 127.0.0.1, 2181. The kernel prints every four bytes of an address as one number. */
-function readEnd(end: string): End {
+export function readEnd(end: string): End {
   const colon = end.indexOf(":");
   const words = end.slice(0, colon).match(/.{8}/g) ?? [];
   const bytes = words.flatMap((word) => [...Buffer.from(word, "hex")].reverse());

@@ -16,6 +16,7 @@ import type { Hosts } from "../transports/contract";
 import type { FolderArgument } from "./install/own-folders";
 import { FOLDER_ARGUMENTS, isIn, isSystemFolder } from "./install/own-folders";
 import { argumentOf } from "./zoo-cfg-keys";
+import type { Supervisor } from "./supervisor";
 
 /**
  * A path to install to. zkServer.sh, zoo.cfg (Latin-1, backslash escapes), log4j and systemd all parse it differently.
@@ -35,6 +36,12 @@ const zooCfgValue = z
     z.boolean(),
   ])
   .transform(String);
+
+export const DEFAULT_CLIENT_PORT = 2181;
+
+const foundPort = port
+  .optional()
+  .describe("the port that clients dial (that of the running servers if it is left out)");
 
 export const ensembleSchema = z
   .strictObject({
@@ -79,7 +86,7 @@ export const ensembleSchema = z
       })
       .describe("the release to install and its checksum")
       .meta({ examples: ["{ url: https://…-bin.tar.gz, sha512: … }"] }),
-    clientPort: port.default(2181).describe("the port that clients dial"),
+    clientPort: port.default(DEFAULT_CLIENT_PORT).describe("the port that clients dial"),
     peerPort: port.default(3181).describe("the port that followers dial at the leader"),
     electionPort: port.default(4181).describe("the port on which a leader is elected"),
     installDir: installedPath
@@ -88,9 +95,34 @@ export const ensembleSchema = z
     dataDir: installedPath.default("/opt/zookeeper/data").describe("the folder of the snapshots"),
     dataLogDir: installedPath.default("/opt/zookeeper/log").describe("the folder of the transaction logs"),
     logDir: installedPath.default("/alidata1/log/zookeeper").describe("the folder of the servers' own logs"),
-    tickTime: z.int().min(100).default(2000).describe("the length of a tick in milliseconds"),
-    initLimit: z.int().min(1).default(10).describe("the ticks that a follower may take to join"),
-    syncLimit: z.int().min(1).default(5).describe("the ticks that a follower may lag behind"),
+    inheritFrom: z
+      .union([z.literal(false), z.strictObject({ hosts: hostsSchema, clientPort: foundPort })])
+      .optional()
+      .describe(
+        "the running ensemble whose settings for clients are carried over when this one is installed, or false for none " +
+          "(the source of a ZooKeeperMigration if it is left out)",
+      )
+      .meta({ examples: ["false"] }),
+    notInherited: z
+      .array(z.string().regex(/^[\w.-]+$/, "a key of zoo.cfg, or a flag without its value"))
+      .default([])
+      .describe("the settings of the old ensemble that the new one shall go without")
+      .meta({ examples: ["[skipACL, -Djute.maxbuffer]"] }),
+    tickTime: z
+      .int()
+      .min(100)
+      .optional()
+      .describe("the length of a tick in milliseconds (inherited if it is left out, or else 2000)"),
+    initLimit: z
+      .int()
+      .min(1)
+      .optional()
+      .describe("the ticks that a follower may take to join (inherited if it is left out, or else 10)"),
+    syncLimit: z
+      .int()
+      .min(1)
+      .optional()
+      .describe("the ticks that a follower may lag behind (inherited if it is left out, or else 5)"),
     zooCfg: z
       .record(z.string().regex(/^[\w.-]+$/, "a key of zoo.cfg"), zooCfgValue)
       .default({})
@@ -139,8 +171,10 @@ export const ensembleSchema = z
       .describe("the user that runs the servers (made if it does not exist)"),
     service: z
       .enum(["zkServer", "systemd"])
-      .default("zkServer")
-      .describe("what starts and stops the servers"),
+      .optional()
+      .describe(
+        "what starts and stops the servers (if it is left out: as installed, or else systemd where all hosts run it)",
+      ),
     startsWithData: z
       .boolean()
       .default(false)
@@ -154,31 +188,64 @@ export const ensembleSchema = z
   })
   .describe("the ensemble to install");
 
-/** A `ZooKeeperEnsemble` as the user wants it, defaults filled in. */
-export type EnsembleArgs = z.output<typeof ensembleSchema>;
+/** A `ZooKeeperEnsemble` as the user has written it, defaults filled in. */
+export type WrittenEnsemble = z.output<typeof ensembleSchema>;
+
+type Discoverable = "tickTime" | "initLimit" | "syncLimit" | "service";
+
+/** The same with what was found on the hosts (`complete.ts`). `zooCfg` and `jvm` have the inherited settings, too. */
+export interface EnsembleArgs
+  extends Omit<WrittenEnsemble, Discoverable | "inheritFrom">, Required<Pick<WrittenEnsemble, Discoverable>> {
+  /** The old ensemble's settings, also those for which the user has others. */
+  readonly inherited: Readonly<Record<string, string>>;
+}
 
 export const existingEnsembleSchema = z
   .strictObject({
     hosts: hostsSchema,
-    clientPort: port.default(2181).describe("the port that clients dial"),
-    dataDir: absolutePath.describe("the folder that holds version-2 with the snapshots"),
+    clientPort: foundPort,
+    dataDir: absolutePath
+      .optional()
+      .describe(
+        "the folder that holds version-2 with the snapshots (that of the running servers if it is left out)",
+      ),
     dataLogDir: absolutePath
       .optional()
-      .describe("the folder that holds version-2 with the transaction logs (dataDir if it is left out)"),
+      .describe(
+        "the folder that holds version-2 with the transaction logs (that of the running servers if it is left out)",
+      ),
     start: command
-      .describe("the command that starts a server on its own host")
+      .optional()
+      .describe(
+        "the command that starts a server on its own host (that of its unit or container if it is left out)",
+      )
       .meta({ examples: ["/opt/zookeeper/bin/zkServer.sh start"] }),
     stop: command
-      .describe("the command that stops a server on its own host")
+      .optional()
+      .describe(
+        "the command that stops a server on its own host (that of its unit or container if it is left out)",
+      )
       .meta({ examples: ["/opt/zookeeper/bin/zkServer.sh stop"] }),
   })
   .describe("the ensemble that has the data");
 
 /** An ensemble that exists already. Its owners' own commands start and stop it. */
-export type ExistingArgs = z.output<typeof existingEnsembleSchema>;
+export type WrittenExisting = z.output<typeof existingEnsembleSchema>;
+
+/** The same with what was found on its hosts (`complete.ts`). Without `dataLogDir`, the logs are in `dataDir`. */
+export interface ExistingArgs extends WrittenExisting {
+  readonly clientPort: number;
+  readonly dataDir: string;
+  /** By the name of the host. Every host has one, unless `start` and `stop` are given. */
+  readonly supervisors?: Readonly<Record<string, Supervisor>>;
+  /** Whether servers run in containers that have a network of their own. */
+  readonly inContainers?: boolean;
+  /** The arguments that were found, and not written. */
+  readonly discovered?: readonly Exclude<keyof WrittenExisting, "hosts">[];
+}
 
 /** The id of every server: as given, or 1, 2, 3 … in the natural order of the host names. */
-export function serverIds(args: Pick<EnsembleArgs, "hosts" | "myIds">): Map<string, number> {
+export function serverIds(args: Pick<WrittenEnsemble, "hosts" | "myIds">): Map<string, number> {
   const names = namesOf(args.hosts);
   return new Map(names.map((name, index) => [name, args.myIds?.[name] ?? index + 1]));
 }
@@ -189,20 +256,22 @@ export function addressOf(hosts: Hosts, name: string): string {
   return host?.address ?? host?.connection.host ?? name;
 }
 
+type WrittenPorts = Pick<WrittenExisting, "hosts" | "clientPort">;
+
 /** `192.0.2.21:2181,192.0.2.22:2181,192.0.2.23:2181` */
-export function connectStringOf(args: { hosts: Hosts; clientPort: number }): string {
-  return namesOf(args.hosts)
-    .map((name) => `${addressOf(args.hosts, name)}:${args.clientPort}`)
+export function connectStringOf({ hosts, clientPort = DEFAULT_CLIENT_PORT }: WrittenPorts): string {
+  return namesOf(hosts)
+    .map((name) => `${addressOf(hosts, name)}:${clientPort}`)
     .join(",");
 }
 
 /** The unpacked release, inside installDir, as the procedure lays it out. */
-export function homeOf(args: Pick<EnsembleArgs, "installDir" | "version">): string {
+export function homeOf(args: Pick<WrittenEnsemble, "installDir" | "version">): string {
   return `${args.installDir}/apache-zookeeper-${args.version}-bin`;
 }
 
 /** Previews print the configuration files and journals keep them, so they must not contain secrets. */
-function secretsIn(args: Pick<EnsembleArgs, "zooCfg" | "jvm">): Mistake[] {
+function secretsIn(args: Pick<WrittenEnsemble, "zooCfg" | "jvm">): Mistake[] {
   const isSecret = (key: string) => /passw|secret|passphrase|superDigest/i.test(key);
   const words: Omit<OwnWords, "found"> = {
     code: "secret-in-configuration",
@@ -221,7 +290,7 @@ function secretsIn(args: Pick<EnsembleArgs, "zooCfg" | "jvm">): Mistake[] {
   ];
 }
 
-function systemFoldersIn(args: Pick<EnsembleArgs, FolderArgument>): Mistake[] {
+function systemFoldersIn(args: Pick<WrittenEnsemble, FolderArgument>): Mistake[] {
   // A path of the wrong form has its own problem.
   const isRefused = (path: string) => installedPath.safeParse(path).success && isSystemFolder(path);
   return FOLDER_ARGUMENTS.filter((argument) => isRefused(args[argument])).map((argument) => ({
@@ -319,7 +388,7 @@ function problemsOf(args: ComparedArgs): Mistake[] {
 }
 
 type ComparedArgs = Pick<
-  EnsembleArgs,
+  WrittenEnsemble,
   "hosts" | "myIds" | "clientPort" | "peerPort" | "electionPort" | "metrics" | "zooCfg"
 >;
 

@@ -7,12 +7,13 @@
  */
 import { readProperties } from "../editors/properties/parse-properties";
 import { defineProblem, ifReachable, type Problem } from "../engine/errors";
+import { ifKnown } from "../engine/fact";
 import { connectionsOf } from "../transports/sockets";
 import { parseMntr } from "./client/fourlw";
 import { observersIn, type Ensemble, type Server } from "./ensemble";
 import { membersIn, type Member } from "./members";
 import { isLoopback, readOwnAddresses, resolveNames } from "./named-servers";
-import type { EnsembleFacts, ServerFacts } from "./observe";
+import { entriesOf, type EnsembleFacts, type ServerFacts } from "./observe";
 
 type Declaration = Pick<Ensemble, "side">;
 
@@ -62,7 +63,7 @@ export async function checkMembers(
 /** A standalone server ignores a single `server.N` line. */
 function isMember({ seen }: ServerFacts): boolean {
   const isAlone = seen?.answer.kind === "serving" && seen.answer.mode === "standalone";
-  return seen !== undefined && seen.config.size > 0 && !isAlone;
+  return seen?.config.state === "known" && !isAlone;
 }
 
 async function observeDeclared(server: Server, facts: ServerFacts): Promise<Declared> {
@@ -81,7 +82,7 @@ async function readViews(owner: Declared): Promise<View[]> {
   const conf = answer?.kind === "answered" ? answer.text : undefined;
   const inMemory = membersIn(readProperties((conf?.match(/^server\.\d+=[^\\\n]*/gm) ?? []).join("\n")));
   const views = [
-    { where: `${server.name}:${seen?.configPath}`, members: membersIn(seen?.config ?? new Map()) },
+    { where: `${server.name}:${ifKnown(seen?.config)?.path}`, members: membersIn(entriesOf(seen)) },
     ...(inMemory.length > 0 ? [{ where: `${server.name}, in its answer to conf`, members: inMemory }] : []),
   ];
   const known = await resolveNames(
@@ -170,9 +171,9 @@ async function checkLeader(leader: Declared, hosts: readonly Declared[]): Promis
   const { server, seen, addresses } = leader;
   const { host } = server;
   const { side } = server.ensemble;
-  const own = membersIn(seen?.config ?? new Map()).find(({ id }) => id === seen?.myid);
+  const own = membersIn(entriesOf(seen)).find(({ id }) => id === seen?.myid);
   const [connections, answer] = await Promise.all([
-    own ? connectionsOf(host, { own: own.quorumPort }) : [],
+    own ? connectionsOf(host, { own: own.quorumPort }, ifKnown(seen?.process)?.pid) : [],
     server.ask("mntr"),
   ]);
   const mntr = answer.kind === "answered" ? parseMntr(answer.text) : undefined;

@@ -11,6 +11,8 @@ import { quote } from "../transports/quote";
 import type { EnsembleArgs } from "./args";
 import { homeOf, serverIds } from "./args";
 import { serverEntries } from "./membership";
+import { propertiesIn, settingsIn } from "./running-config";
+import type { Settings } from "./settings";
 
 export interface ConfigFile {
   readonly path: string;
@@ -41,27 +43,37 @@ export function configFiles(args: EnsembleArgs, name: string, javaMajor: number)
 
 export const UNIT_PATH = "/etc/systemd/system/zookeeper.service";
 
+/** The four-letter words that we ask. They only read. */
+export const OUR_WORDS = ["srvr", "mntr", "ruok", "isro", "conf", "hash", "cons"];
+
 /** The user may override these through `zooCfg`. The rest of zoo.cfg follows from the other arguments. */
 const HARDENING: Readonly<Record<string, string>> = {
   "admin.enableServer": "false",
-  "4lw.commands.whitelist": "srvr,mntr,ruok,isro,conf,hash,cons",
+  "4lw.commands.whitelist": OUR_WORDS.join(","),
   maxClientCnxns: "300",
   "autopurge.snapRetainCount": "5",
   "autopurge.purgeInterval": "24",
 };
 
-/** How many connections a server accepts from one address. Infinity if zoo.cfg has 0. */
-export function clientLimitOf({ zooCfg }: Pick<EnsembleArgs, "zooCfg">): number {
-  return readClientLimit({ ...HARDENING, ...zooCfg }["maxClientCnxns"]);
+/** The settings of every server. Entries of zoo.cfg become properties of the JVM, and override its flags. */
+export function settingsOf(args: EnsembleArgs): Settings {
+  return new Map([...settingsIn(propertiesIn(args.jvm.flags)), ...Object.entries(entriesOf(args))]);
 }
 
-/** @param value `maxClientCnxns` in a zoo.cfg; the default is 60 (ZooKeeper's administrator's guide) */
-export function readClientLimit(value: string | undefined): number {
-  return Number(value ?? 60) || Infinity;
+/** The same for one setting that has no argument of its own. */
+export function settingOf(
+  { zooCfg, jvm }: Pick<EnsembleArgs, "zooCfg" | "jvm">,
+  key: string,
+): string | undefined {
+  return zooCfg[key] ?? settingsIn(propertiesIn(jvm.flags)).get(key);
 }
 
 function zooCfg(args: EnsembleArgs): string {
-  const entries: Record<string, string> = {
+  return lines(Object.entries(entriesOf(args)).map(([key, value]) => `${key}=${value}`));
+}
+
+function entriesOf(args: EnsembleArgs): Record<string, string> {
+  return {
     tickTime: String(args.tickTime),
     initLimit: String(args.initLimit),
     syncLimit: String(args.syncLimit),
@@ -73,7 +85,6 @@ function zooCfg(args: EnsembleArgs): string {
     ...args.zooCfg,
     ...serverEntries(args),
   };
-  return lines(Object.entries(entries).map(([key, value]) => `${key}=${value}`));
 }
 
 function metricsEntries(args: EnsembleArgs): Record<string, string> {

@@ -5,12 +5,12 @@ import type { ActiveSide } from "../engine/operation";
 import type { EnsembleArgs, ExistingArgs } from "./args";
 import { addressOf, homeOf } from "./args";
 import { remoteServer } from "./client/remote-server";
-import type { MakeServer, Settings } from "./ensemble";
+import { settingOf } from "./config-files";
+import type { Commands, MakeServer, Settings } from "./ensemble";
 import { Ensemble } from "./ensemble";
 import { membershipOf } from "./membership";
-
-/** `jute.maxbuffer`'s default, org.apache.jute.BinaryInputArchive. */
-export const DEFAULT_JUTE_MAX_BUFFER = 0xfffff;
+import { DEFAULT_JUTE_MAX_BUFFER, readJuteMaxBuffer } from "./settings";
+import { commandsOf } from "./supervisor";
 
 /** It has no hosts yet, which is enough for planning. A context has those that can be asked. */
 export function ensembleOf(
@@ -28,7 +28,7 @@ type Own = Omit<Settings, "side" | "servers" | "clientPort" | "dataDir" | "dataL
 
 function ofManaged(args: EnsembleArgs): Own {
   return {
-    commands: { start: serviceCommand(args, "start"), stop: serviceCommand(args, "stop") },
+    commandsOn: () => ({ start: serviceCommand(args, "start"), stop: serviceCommand(args, "stop") }),
     version: args.version,
     membership: membershipOf(args),
     managed: {
@@ -37,31 +37,26 @@ function ofManaged(args: EnsembleArgs): Own {
       maxHeap: args.jvm.maxHeap,
       digestLog: digests(args) ? `${args.logDir}/zookeeper.log` : undefined,
     },
-    juteMaxBuffer: juteMaxBufferOf(args.jvm.flags),
-    extendedTypes: (args.zooCfg["extendedTypesEnabled"] ?? "false") === "true",
+    juteMaxBuffer: readJuteMaxBuffer(settingOf(args, "-Djute.maxbuffer")),
+    extendedTypes: settingOf(args, "extendedTypesEnabled") === "true",
   };
 }
 
 /** With ZooKeeper's defaults, until its running servers have shown otherwise. */
-function ofExisting({ start, stop }: ExistingArgs): Own {
-  return { commands: { start, stop }, juteMaxBuffer: DEFAULT_JUTE_MAX_BUFFER, extendedTypes: false };
+function ofExisting({ start, stop, supervisors, inContainers }: ExistingArgs): Own {
+  const commandsOn = (name: string): Commands => {
+    if (start !== undefined && stop !== undefined) return { start, stop };
+    const supervisor = supervisors?.[name];
+    if (!supervisor) throw new Error(`${name} has no commands, and should have been refused`);
+    const own = commandsOf(supervisor);
+    return { start: start ?? own.start, stop: stop ?? own.stop };
+  };
+  return { commandsOn, inContainers, juteMaxBuffer: DEFAULT_JUTE_MAX_BUFFER, extendedTypes: false };
 }
 
-/** Whether the servers compute digests. Entries of zoo.cfg become JVM properties and override the JVM's flags. */
-function digests({ version, zooCfg, jvm }: EnsembleArgs): boolean {
-  const flags = jvm.flags.flatMap((flag) => flag.split(/\s+/));
-  const flag = flags.findLast((one) => one.startsWith("-Dzookeeper.digest.enabled="))?.split("=")[1];
-  return gte(version, "3.6.0") && (zooCfg["digest.enabled"] ?? flag ?? "true").toLowerCase() === "true";
-}
-
-/** Finds the bytes in `-Djute.maxbuffer=…`; decimal or 0x, as Integer.getInteger reads it. The last one wins. */
-export function juteMaxBufferOf(flags: readonly string[]): number {
-  const values = flags
-    .flatMap((flag) => flag.split(/\s+/))
-    .map((flag) => /^-Djute\.maxbuffer=(0x[0-9a-fA-F]+|\d+)$/.exec(flag)?.[1])
-    .filter((value): value is string => value !== undefined);
-  const last = values[values.length - 1];
-  return last === undefined ? DEFAULT_JUTE_MAX_BUFFER : Number(last);
+/** Whether the servers compute digests. */
+function digests(args: EnsembleArgs): boolean {
+  return gte(args.version, "3.6.0") && (settingOf(args, "digest.enabled") ?? "true").toLowerCase() === "true";
 }
 
 export function serviceCommand(args: EnsembleArgs, verb: "start" | "stop"): string {

@@ -7,10 +7,11 @@ import { gte } from "semver";
 import { ifReachable, UnknownHost } from "../engine/errors";
 import type { ActiveSide } from "../engine/operation";
 import type { Observation } from "../engine/step";
-import type { Endpoint, Host, Connections } from "../transports/contract";
+import type { Host, Connections } from "../transports/contract";
 import type { Late, SrvrAnswer } from "./status";
 import type { Answer, Word } from "./client/fourlw";
 import type { ConnectOptions, ZooKeeperClient } from "./client/zkwire";
+import type { ServerPort } from "./process";
 
 export interface Server {
   /** Short name of its host. */
@@ -23,7 +24,7 @@ export interface Server {
   readonly ensemble: Ensemble;
   readonly host: Host;
   /** Its client port on its host, for the firewall and the kernel's list of sockets. */
-  readonly endpoint: Endpoint<Host>;
+  readonly endpoint: ServerPort;
   readonly folders: { readonly data: string; readonly log: string };
 
   /** What ZooKeeper says of itself. @throws HostUnreachable */
@@ -44,6 +45,12 @@ export interface Server {
   ask(word: Word): Promise<Answer | Late>;
   /** Connects as a follower would. @param at as the configuration of the running server has it */
   joinQuorum(at: QuorumAddress): Promise<Duplex>;
+}
+
+/** Shell commands as the ensemble's owners run them, on a server's own host. */
+export interface Commands {
+  readonly start: string;
+  readonly stop: string;
 }
 
 export interface StatusOptions {
@@ -118,8 +125,10 @@ export class Ensemble implements EnsembleTraits {
   declare readonly clientPort: number;
   declare readonly dataDir: string;
   declare readonly dataLogDir: string;
-  /** Shell commands as the ensemble's owners run them, on the host itself. */
-  declare readonly commands: { readonly start: string; readonly stop: string };
+  /** For the server of that name. */
+  declare readonly commandsOn: (server: string) => Commands;
+  /** Whether servers run in containers that have a network of their own. */
+  declare readonly inContainers?: boolean;
   declare readonly version?: string;
   declare readonly juteMaxBuffer: number;
   declare readonly extendedTypes: boolean;

@@ -55,9 +55,11 @@ export async function resolveNames(
 /**
  * The host's own IPv4 addresses, from the kernel's routing table. It has an address on one line, and its kind on the
  * next.
+ * @param pid for those of a container, a process in it
  */
-export async function readOwnAddresses(host: Host): Promise<ReadonlySet<string>> {
-  const routes = (await host.readFile("/proc/net/fib_trie"))?.toString() ?? "";
+export async function readOwnAddresses(host: Host, pid?: number): Promise<ReadonlySet<string>> {
+  const routes =
+    (await host.readFile(`/proc/${pid === undefined ? "" : `${pid}/`}net/fib_trie`))?.toString() ?? "";
   return new Set(
     [...routes.matchAll(/-- (\S+)\n\s+\/32 host LOCAL/g)].flatMap(([, address]) => address ?? []),
   );

@@ -1,20 +1,20 @@
 /**
- * Reads every fact about an ensemble that a plan uses.
- *
- * We first look at the server's own process (its configuration file and its flags), because it may not run on the file
- * in conf/. Then we ask its client port with a four-letter word. We count clients from the host's sockets before we
- * connect there ourselves, because `cons` is not allowed everywhere.
+ * The description of a running ensemble, on which all checks and plans build. It is read from the servers themselves:
+ * from each one's process, which may not run on the file in conf/, and from its answer to `srvr`. `clients.ts` adds who
+ * is connected.
  */
 import { CommandFailed, HostUnreachable, Refusal } from "../engine/errors";
+import { ABSENT, ifKnown, known, unknown, type Fact } from "../engine/fact";
 import type { Host } from "../transports/contract";
-import { clientsOf, connectionsOf, listenersOn } from "../transports/sockets";
+import { firstAndRest, look } from "../transports/look";
+import { connectionsOf, type Listener } from "../transports/sockets";
 import type { SrvrAnswer } from "./status";
 import { isLead } from "./status";
 import { readMyid } from "./disable";
 import { membersIn, normalId } from "./members";
-import { compareFiles, mayBeZooKeeper, readRunningConfig } from "./running-config";
+import { mayBeZooKeeper, processesOf } from "./process";
+import { readRunningConfig, type RunningConfig } from "./running-config";
 import type { Server, Ensemble, Member } from "./ensemble";
-import { juteMaxBufferOf } from "./ensemble-of";
 import { supervisorOf, type Supervisor } from "./supervisor";
 
 /** A file in a `version-2` folder. */
@@ -26,31 +26,21 @@ export interface StoredFile {
 
 export interface ServerFacts {
   readonly server: Member;
-  /** Absent when the host cannot be reached. */
+  /** Absent when the host cannot be reached, or cannot list its processes and files. */
   readonly seen?: SeenServer;
-  /** Why the host cannot be reached. */
+  /** Why not. */
   readonly unreachable?: string;
 }
 
+/** `check-visible.ts` refuses a server with an unknown fact, and one that answers although it has no process. */
 export interface SeenServer {
-  /** The process that listens on the client port. */
-  readonly pid?: number;
-  /** What would start it again. */
-  readonly supervisor?: Supervisor;
-  /** The configuration file that the process was started with, and its entries. */
-  readonly configPath?: string;
-  readonly config: ReadonlyMap<string, string>;
-  /** Why `config` is not what the process runs on. See `check-visible.ts`, also for `hidden`. */
-  readonly unknownConfig?: string;
-  /** Why the process that listens does not show us the server's clients or files. */
-  readonly hidden?: string;
+  /** What listens on the client port. Unknown if that is a proxy. Absent, like the next two, while it is stopped. */
+  readonly process: Fact<Listener>;
+  readonly config: Fact<RunningConfig>;
+  readonly supervisor: Fact<Supervisor>;
   /** Its id in the ensemble, also while it is stopped. */
   readonly myid?: string;
-  readonly juteMaxBuffer: number;
-  readonly extendedTypes: boolean;
   readonly answer: SrvrAnswer;
-  /** Addresses with an established connection to the client port, one entry per connection. */
-  readonly clients: readonly string[];
   readonly snapshots: readonly StoredFile[];
   readonly logs: readonly StoredFile[];
 }
@@ -81,9 +71,19 @@ export async function observeEnsemble(ensemble: Ensemble): Promise<EnsembleFacts
 /** A server that does not serve is an observer if every configuration that names it says so. */
 function isObserver({ seen }: ServerFacts, all: readonly ServerFacts[]): boolean {
   if (seen?.answer.kind === "serving") return seen.answer.mode === "observer";
-  const members = all.flatMap((one) => membersIn(one.seen?.config ?? new Map()));
+  const members = all.flatMap((one) => membersIn(entriesOf(one.seen)));
   const lines = members.filter(({ id }) => id === seen?.myid);
   return lines.length > 0 && lines.every((line) => line.isObserver);
+}
+
+/** The settings of a server. Empty unless its configuration is known. */
+export function entriesOf(seen: SeenServer | undefined): ReadonlyMap<string, string> {
+  return ifKnown(seen?.config)?.entries ?? new Map();
+}
+
+/** Whether a process holds the server's port. */
+export function hasProcess({ seen }: ServerFacts): boolean {
+  return seen !== undefined && seen.process.state !== "absent";
 }
 
 /** The number of znodes that the leader reports. 0 if there is no leader. */
@@ -105,68 +105,56 @@ async function observeServer(server: Server): Promise<ServerFacts> {
   }
 }
 
-/** Prints `key=value` lines. $1 dataDir $2 dataLogDir. */
+/** $1 dataDir $2 dataLogDir. A file may be purged while it is listed. */
 const LIST_FILES = `
-list() { find "$2/version-2" -maxdepth 1 -type f -printf "$1=%s %f\\n" 2>/dev/null; }
-list data "$1"
-list logs "$2"
-true`;
+list() { [ ! -d "$2/version-2" ] || find "$2/version-2/" -ignore_readdir_race -maxdepth 1 -type f -printf "$1=%s %f\\n"; }
+list data "$1" && list logs "$2"`;
 
 async function inspect(server: Server): Promise<SeenServer> {
   const { host, endpoint, folders } = server;
-  const [listeners, clients] = await Promise.all([listenersOn(endpoint), clientsOf(endpoint)]);
-  const listener = listeners.find(mayBeZooKeeper) ?? listeners[0];
-  // A process that has ended since has no arguments.
-  const proxy = listeners.find((one) => one.args.length > 0 && !mayBeZooKeeper(one));
-  const args = listener?.args ?? [];
-  const [{ stdout }, config, supervisor] = await Promise.all([
-    host.script(LIST_FILES, [folders.data, folders.log]),
-    readRunningConfig(host, listener === proxy ? undefined : listener),
-    listener && supervisorOf(host, listener.pid),
+  const process = processIn(await processesOf(endpoint), endpoint.port);
+  const running = ifKnown(process);
+  const [files, config, supervisor] = await Promise.all([
+    look(host, LIST_FILES, { args: [folders.data, folders.log] }),
+    process.state === "unknown" ? process : readRunningConfig(host, running),
+    running ? supervisorOf(host, running.pid) : ABSENT,
   ]);
-  const [myid, files, answer] = await Promise.all([
-    readMyid(host, config.entries.get("dataDir") ?? folders.data),
-    listener && compareFiles(host, listener, config),
+  const [myid, answer] = await Promise.all([
+    readMyid(host, ifKnown(config)?.folders.dataDir ?? folders.data),
     server.status(),
   ]);
-  const values = (key: string) =>
-    stdout
-      .split("\n")
-      .filter((line) => line.startsWith(`${key}=`))
-      .map((line) => line.slice(key.length + 1));
-  const stored = (key: string, prefix: string) => values(key).map(readStored).filter(startsWith(prefix));
+  const stored = (key: string, prefix: string) =>
+    files(key)
+      .map(firstAndRest)
+      .flatMap(([bytes, name]) => (name.startsWith(prefix) ? [{ bytes: Number(bytes), name }] : []));
   return {
-    pid: listener?.pid,
+    process,
+    config,
     supervisor,
-    configPath: config.path,
-    config: config.entries,
-    unknownConfig: config.unreadable ?? files?.unknownConfig,
-    hidden: proxy
-      ? `port ${endpoint.port} held by pid ${proxy.pid} (${proxy.args[0]}), which is not ZooKeeper`
-      : files?.hidden,
     myid: myid && normalId(myid),
-    juteMaxBuffer: juteMaxBufferOf(args),
-    extendedTypes:
-      config.entries.get("extendedTypesEnabled") === "true" ||
-      args.includes("-Dzookeeper.extendedTypesEnabled=true"),
     answer,
-    clients,
     snapshots: stored("data", "snapshot."),
     logs: stored("logs", "log."),
   };
+}
+
+/** A proxy beside the server's own process is that of its container's engine. */
+function processIn(listeners: readonly Listener[], port: number): Fact<Listener> {
+  // A process that has ended since has no arguments.
+  const [first, ...others] = listeners.filter(({ args }) => args.length > 0);
+  if (!first) return ABSENT;
+  const [server, second] = [first, ...others].filter(mayBeZooKeeper);
+  if (!server)
+    return unknown(`port ${port} held by pid ${first.pid} (${first.args[0]}), which is not ZooKeeper`);
+  // A child that the JVM has just forked has its arguments and its sockets.
+  const isAnother = second !== undefined && second.args.join() !== server.args.join();
+  return isAnother
+    ? unknown(`two servers on port ${port}, pid ${server.pid} and ${second.pid}`)
+    : known(server);
 }
 
 /** The host's own addresses in its connections to that port of other hosts, as its kernel reports them. */
 export async function connectsFrom(host: Host, peerPort: number): Promise<string[]> {
   const connections = await connectionsOf(host, { peer: peerPort });
   return connections.map(({ own }) => own.address);
-}
-
-function readStored(line: string): StoredFile {
-  const blank = line.indexOf(" ");
-  return { bytes: Number(line.slice(0, blank)), name: line.slice(blank + 1) };
-}
-
-function startsWith(prefix: string) {
-  return (file: StoredFile) => file.name.startsWith(prefix);
 }

@@ -15,6 +15,8 @@ export type SrvrAnswer =
       readonly version: string;
       readonly zxid: bigint;
       readonly nodeCount: number;
+      /** On all its client ports, with the one that asks. */
+      readonly connections?: number;
     }
   | { readonly kind: Exclude<Answer["kind"], "answered"> | "unreadable" | "late" };
 

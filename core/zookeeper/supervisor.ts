@@ -1,85 +1,96 @@
 /**
- * Finds what starts a server again when it ends: systemd, runit or supervisord, if the server is its own child. A
- * command that bypasses the supervisor, such as `zkServer.sh stop`, does not stop the server for good.
+ * Finds what runs a process: systemd, runit or supervisord, if the process is its own child, or the engine of its
+ * container. A command that bypasses the supervisor, such as `zkServer.sh stop`, may not stop a server for good.
  */
-import { ifReachable, type Problem } from "../engine/errors";
+import { z } from "zod";
+import { ifReachable } from "../engine/errors";
+import { ABSENT, attempt, ifKnown, known, unknown, type Fact } from "../engine/fact";
 import type { Host } from "../transports/contract";
-import { listenersOn } from "../transports/sockets";
-import type { Ensemble, Server } from "./ensemble";
+import { look } from "../transports/look";
+import { formatCommand } from "../transports/quote";
+import type { Commands, Ensemble } from "./ensemble";
+import { mayBeZooKeeper, processesOf } from "./process";
 
-export interface Supervisor {
-  /** `systemd (zookeeper.service, Restart=always)` */
-  readonly name: string;
-  /** The supervisor's own commands for this server. */
-  readonly stop: string;
-  readonly start: string;
+/** The program that takes `start` and `stop`, by the kind of supervisor. */
+const PROGRAMS = {
+  systemd: "systemctl",
+  runit: "sv",
+  supervisord: "supervisorctl",
+  docker: "docker",
+  podman: "podman",
+} as const;
+
+/** It is read from a host, and its unit becomes a word of a command. So that is only a name, and never an option. */
+export const supervisorSchema = z.object({
+  kind: z.enum(["systemd", "runit", "supervisord", "docker", "podman"]),
+  /** What the supervisor calls the process: `zookeeper.service`. */
+  unit: z.string().regex(/^[\w/][\w/@:.+-]{0,119}$/),
+  /** Whether it starts the process again when that ends. */
+  restarts: z.boolean(),
+});
+
+export type Supervisor = z.output<typeof supervisorSchema>;
+
+/** The supervisor's own commands for that process. */
+export function commandsOf({ kind, unit }: Supervisor): Commands & { readonly restart: string } {
+  const command = (verb: string) => formatCommand([PROGRAMS[kind], verb, unit]);
+  return { start: command("start"), stop: command("stop"), restart: command("restart") };
 }
 
-interface Supervised {
-  readonly server: Pick<Server, "name">;
-  readonly seen?: { readonly supervisor?: Supervisor };
+/** `systemd (zookeeper.service)` */
+export function formatSupervisor({ kind, unit }: Supervisor): string {
+  return `${kind} (${unit})`;
 }
 
-/** @returns undefined if no known supervisor would start the process again */
-export async function supervisorOf(host: Host, pid: number): Promise<Supervisor | undefined> {
-  const { stdout } = await host.script(SUPERVISOR, [String(pid)]);
-  const [name, stop, start] = stdout.trim().split("\n");
-  return name && stop && start ? { name, stop, start } : undefined;
+/** @returns absent if none that we know runs it, as after `zkServer.sh start` */
+export function supervisorOf(host: Host, pid: number): Promise<Fact<Supervisor>> {
+  const observe = async () => {
+    const found = await look(host, SUPERVISOR, { args: [String(pid)] });
+    const [[kind], [unit], [restarts]] = [found("kind"), found("unit"), found("restarts")];
+    if (kind === undefined) return ABSENT;
+    const { data } = supervisorSchema.safeParse({ kind, unit, restarts: restarts !== "no" });
+    return data ? known(data) : unknown(`that ${kind} runs pid ${pid} under a name that we cannot use`);
+  };
+  return attempt(`the supervisor of pid ${pid}`, observe());
 }
 
-/** $1 pid. Prints the three fields of {@link Supervisor}, one per line, or nothing. */
+/** $1 pid. A container that is removed when it ends (`--rm`) cannot be started again, so its engine does not count. */
 const SUPERVISOR = `
-parent=$(sed -n 's/^PPid:[[:space:]]*//p' "/proc/$1/status" 2>/dev/null)
-unit=$(sed -n 's|.*/\\([^/]*\\.service\\)$|\\1|p' "/proc/$1/cgroup" 2>/dev/null | head -n 1)
-if [ -n "$unit" ] && command -v systemctl >/dev/null; then
-  shown=$(systemctl show -p MainPID -p Restart "$unit" 2>/dev/null)
-  main=$(echo "$shown" | sed -n 's/^MainPID=//p') restart=$(echo "$shown" | sed -n 's/^Restart=//p')
+say() { printf 'kind=%s\\nunit=%s\\nrestarts=%s\\n' "$@"; exit 0; }
+parent=$(sed -n 's/^PPid:[[:space:]]*//p' "/proc/$1/status") || exit 1
+container=$(sed -nE 's,.*[/:](docker|libpod)[-/]([0-9a-f]{64}).*,\\1 \\2,p' "/proc/$1/cgroup" | head -n 1)
+if [ -n "$container" ] && [ "$(readlink "/proc/$1/ns/pid")" != "$(readlink /proc/self/ns/pid)" ]; then
+  engine=docker
+  [ "\${container% *}" = docker ] || engine=podman
+  shown=$("$engine" inspect -f '{{.HostConfig.AutoRemove}} {{.Name}} {{.HostConfig.RestartPolicy.Name}}' "\${container#* }") || exit 1
+  # shellcheck disable=SC2086 # three words
+  set -- $shown
+  [ "$1" = true ] || say "$engine" "\${2#/}" "\${3:-no}"
+  exit 0
+fi
+unit=$(sed -n 's|.*/\\([^/]*\\.service\\)$|\\1|p' "/proc/$1/cgroup" | head -n 1)
+if [ -n "$unit" ] && [ -d /run/systemd/system ]; then
+  shown=$(systemctl show -p MainPID -p Restart "$unit") || exit 1
+  main=$(echo "$shown" | sed -n 's/^MainPID=//p')
   # Of whatever a login or cron has started, their own daemon is the main process.
-  if [ "$main" = "$1" ] || { [ "$main" = "$parent" ] && [ "$main" != 1 ]; }; then
-    [ "$restart" = no ] || printf '%s\\n' "systemd ($unit, Restart=$restart)" "systemctl stop $unit" "systemctl start $unit"
-    exit 0
+  if [ "$main" = "$1" ] || { [ "$main" = "$parent" ] && [ "$main" != 1 ] && ! grep -qxE 'runsv|supervisord' "/proc/$main/comm"; }; then
+    say systemd "$unit" "$(echo "$shown" | sed -n 's/^Restart=//p')"
   fi
 fi
 case $(cat "/proc/$parent/comm" 2>/dev/null) in
-  runsv)
-    service=$(readlink "/proc/$parent/cwd")
-    printf '%s\\n' "runit ($service)" "sv stop $service" "sv start $service" ;;
+  runsv) say runit "$(readlink "/proc/$parent/cwd")" always ;;
   supervisord)
     named() { tr '\\0' '\\n' < "/proc/$2/environ" | sed -n "s/^SUPERVISOR_$1_NAME=//p"; }
-    program="$(named GROUP "$1"):$(named PROCESS "$1")"
-    printf '%s\\n' "supervisord ($program)" "supervisorctl stop $program" "supervisorctl start $program" ;;
+    say supervisord "$(named GROUP "$1"):$(named PROCESS "$1")" always ;;
 esac`;
 
 /** For each running server with a supervisor: a sentence that names it and says how to stop the server for good. */
 export async function formatSupervisors(ensemble: Ensemble): Promise<string> {
   const told = ensemble.servers.map(async ({ host, endpoint }) => {
-    const [listener] = (await ifReachable(listenersOn(endpoint))) ?? [];
-    const supervisor = listener && (await ifReachable(supervisorOf(host, listener.pid)));
-    return supervisor ? `${host.name} is run by ${supervisor.name}: stop it by ${supervisor.stop}. ` : "";
+    const process = (await ifReachable(processesOf(endpoint)))?.find(mayBeZooKeeper);
+    const supervisor = ifKnown(process && (await ifReachable(supervisorOf(host, process.pid))));
+    if (!supervisor) return "";
+    return `${host.name} is run by ${formatSupervisor(supervisor)}: stop it by ${commandsOf(supervisor).stop}. `;
   });
   return (await Promise.all(told)).join("");
-}
-
-/**
- * Checks if the stop command bypasses a supervisor. The supervisor would start the server again during the move, and
- * in a rollback it would do so in parallel with our own start command.
- */
-export function checkSupervisors(
-  { servers }: { readonly servers: readonly Supervised[] },
-  { commands: { stop } }: Pick<Ensemble, "commands">,
-): Problem[] {
-  if (!/\b(zkServer(\.sh)?|p?kill|killall)\b/.test(stop)) return [];
-  return servers.flatMap(({ server, seen }) =>
-    seen?.supervisor
-      ? [
-          {
-            code: "supervisor-restarts-server",
-            where: server.name,
-            found: `a server that ${seen.supervisor.name} starts again after "${stop}"`,
-            expected: "the supervisor's own commands",
-            fix: `Set source.stop: ${seen.supervisor.stop}; and source.start: ${seen.supervisor.start}.`,
-          },
-        ]
-      : [],
-  );
 }

@@ -1,7 +1,7 @@
 /**
  * Finds the shell text in TypeScript files, with the constants that it is made of filled in. It is:
  *
- * - the first argument of a host's `script` or `command`,
+ * - the first argument of a host's `script` or `command`, and the second of `look` or `listenersBy`,
  * - what follows `"sh", "-c"` in a list,
  * - a text that begins with `#!`,
  * - any other expression after a comment that says only `sh`.
@@ -41,6 +41,8 @@ function isShell(node) {
   if ((ts.isTemplateExpression(node) ? node.head : node).text?.startsWith("#!")) return true;
   if (ts.isCallExpression(parent) && parent.arguments[0] === node)
     return ["script", "command"].includes(parent.expression.name?.text);
+  if (ts.isCallExpression(parent) && parent.arguments[1] === node)
+    return ["look", "listenersBy"].includes(parent.expression.text);
   if (!ts.isArrayLiteralExpression(parent)) return false;
   const at = parent.elements.indexOf(node);
   return parent.elements[at - 2]?.text === "sh" && parent.elements[at - 1]?.text === "-c";

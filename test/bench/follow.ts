@@ -19,13 +19,13 @@ import type { Phase } from "../../core/engine/step";
 import { ensureEnsemble } from "../../core/migration/install";
 import { moveData } from "../../core/migration/migration";
 import type { MigrationArgs } from "../../core/migration/args";
-import { migrationSchema } from "../../core/migration/schema";
 import { RESERVED_ADDRESS } from "../../core/zookeeper/status";
 import { labArguments } from "../lab/arguments";
 import { bootLab, type Lab } from "../lab/lab";
 import { SessionWriter, type Written } from "../lab/load/session-writer";
 import { BRIDGE_ADDRESS, withRole, ZK_CLIENT_PORT, type HostSpec } from "../lab/layout";
 import { must } from "../lab/shell";
+import { parseMigration } from "../unit/inputs";
 
 const WRITERS = 4;
 /** How many znodes each writer keeps. A growing tree would need more memory. */
@@ -91,7 +91,7 @@ function argsOf(
 ): MigrationArgs {
   const { target, consumers, ...args } = labArguments(inventory);
   const pause = [{ run, timeoutSeconds: minutes * 60 * 2 }];
-  return migrationSchema.parse({
+  return parseMigration({
     ...args,
     target: { ...target, startsWithData: true },
     consumers: { clickhouse: { ...consumers["clickhouse"], writers: { pause } } },

@@ -10,12 +10,12 @@ import { Command, InvalidArgumentError } from "commander";
 import { MigrationError } from "../../core/engine/errors";
 import { ensureEnsemble } from "../../core/migration/install";
 import type { MigrationArgs } from "../../core/migration/args";
-import { migrationSchema } from "../../core/migration/schema";
 import { moveData } from "../../core/migration/migration";
 import { labArguments } from "../lab/arguments";
 import { bootLab, type Lab } from "../lab/lab";
 import type { Role } from "../lab/layout";
 import { SessionWriter } from "../lab/load/session-writer";
+import { parseMigration } from "../unit/inputs";
 
 interface Pauses {
   readonly znodes: number;
@@ -104,7 +104,7 @@ async function letServe(lab: Lab, role: Role): Promise<void> {
 function argsOf({ inventory }: Lab): MigrationArgs {
   const args = labArguments(inventory);
   const target = { ...args.target, startsWithData: true };
-  return migrationSchema.parse({
+  return parseMigration({
     ...args,
     target,
     consumers: {},

@@ -7,7 +7,6 @@ import { unread, walkLog } from "../../core/zookeeper/files/log";
 import { FRAME_BYTES } from "../../core/zookeeper/files/log-end";
 import { describeSnapshot } from "../../core/zookeeper/files/refit-snapshot";
 import { compactedPath, compactOffline } from "../../core/zookeeper/snapshot/offline-start";
-import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/ensemble-of";
 import { inChunks, logOf, recorded } from "../unit/zookeeper/files/recorded";
 import { sshScene } from "./ssh-scene";
 import { releaseOf } from "./zookeeper";
@@ -27,6 +26,7 @@ held = socket.socket()
 held.bind(("127.0.0.1", int(sys.argv[1])))
 print("held", flush=True)
 sys.stdin.read()`;
+import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/settings";
 
 test("a connection of somebody else has the port that the server would take", async () => {
   const folder = scene.path("staging");

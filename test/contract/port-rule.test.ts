@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { RESERVED_ADDRESS } from "../../core/zookeeper/status";
 import { close, checkFirewalls, isPortClosed, letIn } from "../../core/zookeeper/live/port-rule";
 import { findAssets } from "../lab/assets";
-import { FakeHost } from "../unit/runtime";
+import { fakeEnsemble, FakeHost } from "../unit/runtime";
 
 const FIREWALL = join(findAssets().labPackages, "firewall/usr");
 const LIBRARIES = join(FIREWALL, "lib/x86_64-linux-gnu");
@@ -58,7 +58,8 @@ describe.each<[string, Record<string, string>]>([
   });
 
   test("the preview tries it, and closes nothing", async () => {
-    expect(await checkFirewalls([host])).toEqual([]);
+    const { servers } = fakeEnsemble("target", [host.name]).on({ host: () => host, hostNames: [host.name] });
+    expect(await checkFirewalls(servers)).toEqual([]);
     expect(await isPortClosed({ host, port: 0 })).toBe(false);
   });
 

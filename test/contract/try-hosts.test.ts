@@ -1,10 +1,7 @@
 /** The problems that a preview finds by trying things out on a host, with a real sshd. */
 import { chmodSync, mkdirSync, writeFileSync } from "node:fs";
-import { migrationSchema } from "../../core/migration/schema";
 import { tryHosts } from "../../core/migration/preflight/try-hosts";
 import type { Host } from "../../core/transports/contract";
-import { ensembleInput, existing } from "../unit/zookeeper/samples";
-import { FakeRuntime } from "../unit/runtime";
 import { rejection } from "./rejection";
 import { sshScene } from "./ssh-scene";
 import { PLAIN_USER } from "./sshd";
@@ -12,9 +9,7 @@ import { PLAIN_USER } from "./sshd";
 const scene = sshScene();
 
 function rehearseOn(host: Host): Promise<void> {
-  const runtime = new FakeRuntime([]);
-  runtime.host = () => host as ReturnType<FakeRuntime["host"]>;
-  return tryHosts(runtime, migrationSchema.parse({ source: existing, target: ensembleInput() }));
+  return tryHosts({ host: () => host, hostNames: [host.name] });
 }
 
 test("a host that has all that is needed", async () => {
@@ -43,6 +38,6 @@ test("a tool that does not know an option", async () => {
   writeFileSync(scene.path("home/.bashrc"), `PATH=${scene.path("bin")}:$PATH\n`);
   const { message } = await rejection(rehearseOn(await scene.open()));
   expect(message).toContain(
-    "zk1: found writing and reading a small file failed: dd: invalid status flag: 'none'; expected GNU coreutils 8.20",
+    "zk1: found that its tools fail: dd: invalid status flag: 'none'; expected GNU coreutils 8.20",
   );
 });

@@ -13,13 +13,13 @@ import type { RuntimeContext } from "../../core/zookeeper/runtime";
 import { copySet } from "../../core/zookeeper/snapshot/copy-set";
 import { distribute } from "../../core/zookeeper/snapshot/distribute";
 import { compactOffline } from "../../core/zookeeper/snapshot/offline-start";
-import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/ensemble-of";
 import { until } from "../lab/wait";
 import { freePort } from "./free-port";
 import { releaseOf } from "./zookeeper";
 import { leaderOf, type Peer } from "../../core/zookeeper/live/peers";
 import { peerAt, type Place } from "./peers";
 import { fakeEnsemble } from "../unit/runtime";
+import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/settings";
 
 export interface EnsembleOptions {
   readonly version: string;

@@ -9,12 +9,12 @@ import { gapsOf } from "../chaos/choose";
 import { DIRECTIONS, Explorer } from "../chaos/explore";
 import { subjectOf } from "../chaos/subjects";
 import { Watch } from "../chaos/watch";
-import { migrationSchema } from "../../core/migration/schema";
 import { withMigrationRuntime } from "../../core/migration/session/open";
 import { labArguments } from "../lab/arguments";
 import { bootLab, type Lab } from "../lab/lab";
 import { ZK_CLIENT_PORT } from "../lab/layout";
 import { must } from "../lab/shell";
+import { parseMigration } from "../unit/inputs";
 
 const SEED = 371;
 
@@ -54,7 +54,7 @@ test("a consumer's host on both ensembles is a split brain, unless sshd only for
   // A stand-in for a server of the target: it only listens.
   await hold("zk-new1", `Listen => 5, ReuseAddr => 1, LocalPort => ${ZK_CLIENT_PORT}`);
 
-  await withMigrationRuntime(migrationSchema.parse(labArguments(lab.inventory)), async (runtime) => {
+  await withMigrationRuntime(parseMigration(labArguments(lab.inventory)), async (runtime) => {
     const forwarded = await runtime.host("ck1").dial(ZK_CLIENT_PORT, address);
     expect(lab.host("zk-new1").connectedTo(ZK_CLIENT_PORT)).toHaveLength(1);
     expect(findings()).toEqual([]);

@@ -64,7 +64,7 @@ test("members that are not declared are named, also when the files no longer hav
   expect(await preview(only(leader, follower!.name))).toContain(`followed from ${missing!.address},`);
 });
 
-test("a server in a container is refused, whether NAT publishes its port or it has only mounts of its own", async () => {
+test("a server in a container whose data is not in the declared folder is refused", async () => {
   const leader = await scene.oldLeader();
   const follower = scene.lab.oldEnsemble.find(({ name }) => name !== leader)!;
   const { name, address } = follower;
@@ -74,13 +74,6 @@ test("a server in a container is refused, whether NAT publishes its port or it h
       `printf '${config}' > /srv/zoo.cfg; mkdir -p /conf /srv/data; rm -f ${ZK_DATA_DIR}/zookeeper_server.pid
       ${enter} unshare -m sh -c 'mount --bind /srv /conf; ${OLD_SERVER} start /conf/zoo.cfg' >/dev/null 2>&1`,
     );
-
-  await scene.on(name, `${OLD_SERVER} stop`);
-  await inContainer("", await scene.on(name, `cat ${ZOO_CFG}`));
-  await untilQuorum(scene.lab.oldEnsemble);
-  expect(await preview(moving("snapshot"))).toMatch(
-    new RegExp(`${name}: found a server with mounts of its own`),
-  );
 
   // Only other hosts reach this one. To its own host, it looks like a member that is down.
   await scene.on(name, `${OLD_SERVER} stop`);
@@ -93,7 +86,7 @@ test("a server in a container is refused, whether NAT publishes its port or it h
     await untilQuorum([follower]);
     const { failed } = await scene.forward(moving("snapshot"));
     expect(failed).toContain(`${name}: found an answer at ${address}:${ZK_CLIENT_PORT}, asked from zk-`);
-    expect(failed).toContain("cannot be moved yet");
+    expect(failed).toContain("[server-not-visible]");
     expect(await modeOf(scene.lab.host(leader).spec)).toBe("leader");
   } finally {
     // The host's network outlives a reset.
@@ -178,7 +171,7 @@ test("a target that others use is not overwritten, whether it runs or not, until
   expect(await preview(args)).toBe("accepted");
 
   await withZooKeeper(newServers(), async () => {
-    expect(await preview(args)).toContain(`found clients of the target at ${BRIDGE_ADDRESS};`);
+    expect(await preview(args)).toContain(`found clients of the target: ${BRIDGE_ADDRESS};`);
   });
   await write(newServers(), "/theirs", 1);
   const refusal = /znodes that this migration did not put there: \/theirs;.*kind: tree/;

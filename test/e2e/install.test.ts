@@ -1,6 +1,4 @@
-/** The other way to install an ensemble: the hosts download the release, and systemd (here a stand-in) runs it. */
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
+/** The other way to install an ensemble: the hosts download the release, and systemd runs it. */
 import { ensureEnsemble, removeEnsemble } from "../../core/migration/install";
 import type { EnsembleArgs } from "../../core/zookeeper/args";
 import { modeOf } from "../lab/old-zookeeper";
@@ -8,14 +6,11 @@ import { cutOffFromOperator, reconnectToOperator } from "./direct/faults";
 import { withDownload } from "./direct/download";
 import { Scene, tell } from "./direct/scene";
 
-const STAND_IN = readFileSync(join(__dirname, "../lab/boot/systemctl-stand-in.sh"), "utf8");
 const UNIT = "/etc/systemd/system/zookeeper.service";
 
 let scene: Scene;
 beforeAll(async () => {
-  scene = await Scene.bare({ scenario: "zookeeper" });
-  const put = 'printf "%s" "$1" > /usr/local/bin/systemctl; chmod 755 /usr/local/bin/systemctl';
-  await Promise.all(scene.newEnsemble.map(({ name }) => scene.on(name, put, STAND_IN)));
+  scene = await Scene.bare({ scenario: "zookeeper", systemd: true });
 });
 afterAll(() => scene.close());
 
@@ -31,14 +26,14 @@ test("downloaded, checked, run by systemd, changed server by server, and removed
     expect(installed.failed).toBe("");
     expect(installed.said).toContain(`fetch ${url}, check its SHA-512`);
     await expectServing("-Xmx512m");
-    expect(await asked()).toEqual(["daemon-reload", "enable zookeeper", "start zookeeper"]);
+    expect(await unit()).toMatchObject({ ActiveState: "active", UnitFileState: "enabled" });
 
     expect((await tell((say) => ensureEnsemble(args("448m"), { say }))).failed).toBe("");
     await expectServing("-Xmx448m");
-    expect((await asked()).slice(3)).toEqual(["stop zookeeper", "start zookeeper"]);
+    expect((await unit())["MainPID"]).toBe(await scene.on("zk-new1", "pgrep -x java"));
 
     expect((await tell((say) => removeEnsemble(args("448m"), { say }))).failed).toBe("");
-    expect((await asked()).slice(5)).toEqual(["stop zookeeper", "disable zookeeper", "daemon-reload"]);
+    expect(await unit()).toMatchObject({ LoadState: "not-found", ActiveState: "inactive" });
     for (const { name } of scene.newEnsemble) {
       expect(await scene.on(name, `ls -d ${UNIT} /opt/zookeeper/apache-* 2>/dev/null || true`)).toBe("");
     }
@@ -79,7 +74,8 @@ async function expectServing(heap: string): Promise<void> {
   }
 }
 
-/** The commands that the stand-in on the first host has received so far. */
-async function asked(): Promise<string[]> {
-  return (await scene.on("zk-new1", "cat /var/log/systemctl-stand-in.log")).split("\n");
+/** What systemd on the first host says of the unit. */
+async function unit(): Promise<Record<string, string>> {
+  const lines = (await scene.on("zk-new1", "systemctl show zookeeper")).split("\n");
+  return Object.fromEntries(lines.map((line) => line.split("=", 2) as [string, string]));
 }

@@ -71,7 +71,7 @@ test("a client that nobody knows is named, and refused, before anything changes"
   const preview = await stage.pulumi.preview();
   await stranger.close();
   const text = refused(preview);
-  const refusal = `${BRIDGE_ADDRESS}: found 1 connection to the source, and no consumer at that address`;
+  const refusal = `${BRIDGE_ADDRESS}: found 1 connection to the source, and no consumer that it belongs to`;
   // Only one resource says it. The CLI prints it at once, and again at the end.
   expect(text.split(refusal)).toHaveLength(1 + 2);
 });

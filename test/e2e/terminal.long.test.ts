@@ -10,7 +10,6 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { moveData } from "../../core/migration/migration";
-import { migrationSchema } from "../../core/migration/schema";
 import { labArguments } from "../lab/arguments";
 import { commandLineOf, sessionMembers, startTime } from "../lab/processes";
 import { TerminalRun } from "../lab/terminal";
@@ -20,6 +19,7 @@ import { holdOn, WAIT_WHILE_HELD } from "./harness/hold";
 import { untilAt } from "./harness/journal";
 import { after } from "./direct/places";
 import { useStage } from "./harness/stage";
+import { parseMigration } from "../unit/inputs";
 
 const WIDTHS = [80, 100, 160];
 const ROWS = 50;
@@ -134,7 +134,7 @@ test("^C in the pause says that writes are paused; up goes on, and each way ends
   await shows(
     ["up", "--yes", "--skip-preview"],
     /DONE +the source is active; writes were paused for [\d.]+ s/,
-    /Rollback +pulumi config set active target && pulumi up/,
+    /Move again +pulumi config set active target && pulumi up/,
   );
 });
 
@@ -144,7 +144,7 @@ test("a second operator is refused while a run goes on; its CLI is killed alone,
   const since = new Date();
   const up = stage.pulumi.start(["up", "--yes", "--skip-preview"]);
   await untilAt(stage.lab, after("zk.leads"), since);
-  const held = moveData(migrationSchema.parse(labArguments(stage.lab.inventory)), "source", {
+  const held = moveData(parseMigration(labArguments(stage.lab.inventory)), "source", {
     say: () => undefined,
   });
   await expect(held).rejects.toThrow(

@@ -225,7 +225,7 @@ test("TTL and container znodes, which 3.4 does not know: the rollback asks befor
   await client.create("/box/child", null);
   await client.create("/kept", Buffer.from("written on the new side"));
   expect((await scene.back(args)).failed).toContain(
-    "1 connection to the target, and no consumer at that address",
+    "1 connection to the target, and no consumer that it belongs to",
   );
   await client.close();
 

@@ -12,6 +12,7 @@ import { attachLab, bootLab, type LabOptions } from "./lab";
 import { inventoryFile, SCENARIOS, type HostSpec } from "./layout";
 import { modeOf } from "./old-zookeeper";
 import { view } from "./pegasus-hosts";
+import { initOptionsOf } from "./stack-config";
 
 const program = new Command("lab")
   .description("Real servers on hosts of their own, on this machine: see CONTRIBUTING.md, Labs.")
@@ -38,12 +39,14 @@ program
       .choices(Object.keys(ENSEMBLE_FILES))
       .default("metrika"),
   )
+  .option("--no-systemd", "boot the hosts with a script, as most tests do")
   .option("--replace", "take down a lab that runs already")
   .action(async (options: LabOptions) => {
     const begun = Date.now();
     const say = (line: string) =>
       console.log(`  ${((Date.now() - begun) / 1000).toFixed(1).padStart(6)} s  ${line}`);
-    await bootLab({ ...options, say });
+    const { inventory } = await bootLab({ ...options, say });
+    say(`for init: ${initOptionsOf(inventory).join(" ")}`);
     say(`ready; ${inventoryFile()}`);
   });
 

@@ -1,7 +1,7 @@
 /**
  * ClickHouse: two replicas of one shard. Their configuration is in clickhouse-config.ts.
  *
- * Lab hosts have no systemd, so a script at a fixed path starts and stops the server.
+ * A script at a fixed path starts and stops the server. On hosts with systemd, the unit clickhouse-server calls it.
  */
 import { MigrationError } from "../../core/engine/errors";
 import { directlyTo } from "../../core/transports/direct";
@@ -93,6 +93,7 @@ export function putClickHouse(disk: Disk, old: readonly layout.HostSpec[], serve
     disk.folder(folder, 0o750, CLICKHOUSE_UID);
   }
   disk.write(CLICKHOUSE_SERVICE, SERVICE, 0o755);
+  disk.write("/etc/lab/clickhouse-server.service", UNIT);
   disk.atBoot("clickhouse", atBoot(ensembleFile));
 }
 
@@ -194,7 +195,15 @@ const atBoot = (ensembleFile: string) => `#!/bin/bash
 [ ! -e ${MOUNTED_METRIKA} ] || mount --bind ${MOUNTED_METRIKA} ${METRIKA_XML}
 servers() { sed -En '/<zookeeper(-servers)?>/,/<.zookeeper(-servers)?>/p' ${ensembleFile} | sed -n "s/.*<$1>\\(.*\\)<.$1>.*/\\1/p"; }
 until zookeeper-serves $(paste -d : <(servers host) <(servers port)); do sleep 0.1; done
+[ ! -d /run/systemd/system ] || exec systemctl start clickhouse-server
 exec ${CLICKHOUSE_SERVICE} start
+`;
+
+const UNIT = `[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=${CLICKHOUSE_SERVICE} start
+ExecStop=${CLICKHOUSE_SERVICE} stop
 `;
 
 const SERVICE = `#!/bin/sh

@@ -116,6 +116,7 @@ export class Disk {
     this.authorize(`/home/${PLAIN_USER}`, PLAIN_USER, 1900);
     this.write(`/etc/sudoers.d/${PLAIN_USER}`, `${PLAIN_USER} ALL=(ALL) NOPASSWD: ALL\n`, 0o440);
     this.copy("/etc/lab/init.sh", join(__dirname, "boot/init.sh"), 0o755);
+    this.copy("/etc/lab/systemd.sh", join(__dirname, "boot/systemd.sh"), 0o755);
     this.folder("/etc/lab/boot.d");
     this.copy("/usr/local/bin/ss", join(__dirname, "boot/ss-without-H.sh"), 0o755);
     this.copy("/usr/local/bin/zookeeper-serves", join(__dirname, "boot/zookeeper-serves.sh"), 0o755);

@@ -15,6 +15,7 @@ import { namespaces, processesIn, removeNetwork } from "./network";
 import { startTime } from "./processes";
 import { must } from "./shell";
 import { until } from "./wait";
+import { removeCgroups } from "./cgroup";
 
 /** What we know about the lab on this machine. `ready` is false while it boots, and after a crash during the boot. */
 export interface LabRecord {
@@ -99,6 +100,7 @@ export async function clearGround(): Promise<void> {
     return left.length === 0 ? undefined : `processes ${left.join(", ")} are still there`;
   });
   await removeNetwork();
+  await removeCgroups();
   await unmount(LAYERS, layersDir());
   await unmount(DISKS, stateDir());
   for (const part of ["hosts", "saved", "keys", "layers", "lab.json"]) {

@@ -15,9 +15,14 @@ import { PARTS } from "./parts";
 import { pidNamespaceOf, readText, runningIn, startTime, unlessGone } from "./processes";
 import { capture, type Output } from "./shell";
 import { until } from "./wait";
+import { inCgroup } from "./cgroup";
 
 export class LabHost {
-  constructor(readonly spec: HostSpec) {}
+  /** @param systemd whether its first process is the real systemd, or a script */
+  constructor(
+    readonly spec: HostSpec,
+    private readonly systemd = false,
+  ) {}
 
   get name(): string {
     return this.spec.name;
@@ -39,8 +44,9 @@ export class LabHost {
       "nsenter",
       [
         `--net=/run/netns/${namespaceOf(this.name)}`,
-        ..."unshare --mount --uts --ipc --pid --fork --kill-child".split(" "),
-        ...["sh", boot, this.name, folder, layers, stateDir()],
+        ...(this.systemd ? [...(await inCgroup(this.name)), "unshare", "--cgroup"] : ["unshare"]),
+        ..."--mount --uts --ipc --pid --fork --kill-child".split(" "),
+        ...["sh", boot, this.name, folder, layers, stateDir(), this.systemd ? "systemd" : "sh"],
       ],
       { detached: true, stdio: ["ignore", console, console] },
     );
@@ -70,7 +76,7 @@ export class LabHost {
   /** Asks every process of the host to end, then cuts the power. So the disk is in a clean state and can be saved. */
   async shutDown(): Promise<void> {
     if (this.isOn()) {
-      const idle = "^(sh|sleep|ps|grep|seq)$";
+      const idle = "^(sh|systemd|sleep|ps|grep|seq)$";
       const quiet = `kill -TERM -1; for i in $(seq 200); do ps -e -o comm= | grep -qvE '${idle}' || exit 0; sleep 0.05; done`;
       await this.exec(["sh", "-c", quiet]);
     }

@@ -26,6 +26,8 @@ export interface InventoryHost extends layout.HostSpec {
 export interface Inventory {
   readonly createdAt: string;
   readonly scenario: layout.Scenario;
+  /** Whether the hosts run systemd. */
+  readonly systemd?: boolean;
   /** By name, the old ensemble first. */
   readonly hosts: Readonly<Record<string, InventoryHost>>;
   /** Connect string of the old ensemble. */
@@ -43,13 +45,19 @@ export function takeInventory(
   assets: Assets,
   {
     sourceSettings,
+    systemd,
     clickhouse,
-  }: { readonly sourceSettings: readonly string[]; readonly clickhouse: ClickHouseServers },
+  }: {
+    readonly sourceSettings: readonly string[];
+    readonly systemd: boolean;
+    readonly clickhouse: ClickHouseServers;
+  },
 ): Inventory {
   const hosts = layout.hostsOf(scenario);
   return {
     createdAt: new Date().toISOString(),
     scenario,
+    systemd,
     hosts: Object.fromEntries(
       hosts.map((host) => [
         host.name,

@@ -25,6 +25,7 @@ import { SHELL_SEED } from "./pegasus-hosts";
 import { PARTS } from "./parts";
 import { seedZnodes } from "./seed";
 import { must } from "./shell";
+import { refuseWithoutSystemd } from "./cgroup";
 
 export interface LabOptions extends Versions, ClickHouseOptions {
   /** More lines of the old servers' zoo.cfg. @default none */
@@ -33,6 +34,8 @@ export interface LabOptions extends Versions, ClickHouseOptions {
   readonly scenario?: Scenario;
   /** Znodes to load into the old ensemble. @default 0 */
   readonly znodes?: number;
+  /** Whether the hosts run the real systemd. Without it, the new servers are run by zkServer.sh. @default false */
+  readonly systemd?: boolean;
   /** Take down a lab that runs, instead of refusing. @default false */
   readonly replace?: boolean;
   /** Gets a line for each finished step. @default silent */
@@ -50,8 +53,10 @@ export async function bootLab(options: LabOptions = {}): Promise<Lab> {
     replace = false,
     say = () => undefined,
     sourceSettings = [],
+    systemd = false,
   } = options;
   refuseWithoutRoot();
+  if (systemd) refuseWithoutSystemd();
   const assets = await makeAssets(options, say);
   const specs = hostsOf(scenario);
   const clickhouse = withRole(specs, "clickhouse");
@@ -67,7 +72,7 @@ export async function bootLab(options: LabOptions = {}): Promise<Lab> {
 
   const lab = new Lab(
     specs,
-    takeInventory(scenario, assets, { sourceSettings, clickhouse: servers }),
+    takeInventory(scenario, assets, { sourceSettings, systemd, clickhouse: servers }),
     znodes,
   );
   await lab.bootAll((host) => lab.resetHost(host.name));
@@ -108,7 +113,7 @@ export class Lab {
     readonly inventory: Inventory,
     private readonly znodes: number,
   ) {
-    this.hosts = new Map(specs.map((spec) => [spec.name, new LabHost(spec)]));
+    this.hosts = new Map(specs.map((spec) => [spec.name, new LabHost(spec, inventory.systemd)]));
   }
 
   get oldEnsemble(): HostSpec[] {

@@ -25,6 +25,20 @@ export function removeStackConfig(): void {
   rmSync(STACK_CONFIG, { force: true });
 }
 
+/** What `npx pulumi-zookeeper init` needs to know of the lab. */
+export function initOptionsOf({ hosts, distribution }: Inventory): string[] {
+  const all = Object.values(hosts);
+  const [first] = all as [InventoryHost];
+  const target = layout.withRole(all, "new-zookeeper").map(({ address }) => address);
+  const options = {
+    source: first.address,
+    target: target.join(","),
+    "ssh-key": first.keyPath,
+    distribution: distribution.path,
+  };
+  return Object.entries(options).flatMap(([name, value]) => [`--${name}`, value]);
+}
+
 export interface StackOptions {
   /**
    * Configures the load in test/lab/load as the consumer's writers, with its commands to pause and resume, and its address.

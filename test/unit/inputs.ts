@@ -1,9 +1,11 @@
 /** The types of the arguments as the user writes them, before the schemas convert them. */
 import type { z } from "zod";
 import type { consumerSchema } from "../../core/consumers/drivers";
-import type { migrationSchema, repointSchema } from "../../core/migration/schema";
+import { migrationSchema, type repointSchema } from "../../core/migration/schema";
 import type { monitoringSchema } from "../../core/resources/monitoring-args";
-import type { ensembleSchema, existingEnsembleSchema } from "../../core/zookeeper/args";
+import { type ensembleSchema, existingEnsembleSchema } from "../../core/zookeeper/args";
+import { completeMigration } from "../../core/migration/args";
+import { completeExisting } from "../../core/zookeeper/complete";
 
 export type EnsembleInput = z.input<typeof ensembleSchema>;
 export type ConsumerInput = z.input<typeof consumerSchema>;
@@ -18,3 +20,7 @@ export type MonitoringInput = Omit<z.input<typeof monitoringSchema>, "migration"
 interface OfMigration {
   readonly migration: MigrationInput;
 }
+
+/** The arguments as they are complete without a host: nothing is discovered. @throws ZodError, Refusal */
+export const parseMigration = (written: unknown) => completeMigration(migrationSchema.parse(written));
+export const parseExisting = (written: unknown) => completeExisting(existingEnsembleSchema.parse(written));

@@ -10,6 +10,7 @@ import type { Arguments, RuntimeContext } from "../../core/zookeeper/runtime";
 import { NO_ARGUMENTS } from "../../core/zookeeper/arguments";
 import type { Ensemble } from "../../core/zookeeper/ensemble";
 import { ensembleOf } from "../../core/zookeeper/ensemble-of";
+import { LAST_LINE } from "../../core/transports/look";
 
 export class FakeHost implements Host {
   readonly files = new Map<string, Buffer>();
@@ -42,14 +43,16 @@ export class FakeHost implements Host {
     this.reach();
     const stdin = String(options.stdin ?? "");
     this.scripts.push({ text, args, stdin });
-    return { code: 0, stdout: this.answer?.(text, args, stdin) ?? "", stderr: "" };
+    const stdout = this.answer?.(text, args, stdin) ?? "";
+    const lacksEnd = text.endsWith(LAST_LINE) && !stdout.includes(LAST_LINE);
+    return { code: 0, stdout: lacksEnd ? `${stdout}\n${LAST_LINE}\n` : stdout, stderr: "" };
   }
 
   command: Host["command"] = (text, args) => this.script(text, args);
 
   async readFile(path: string): Promise<Buffer | undefined> {
     this.reach();
-    return this.files.get(path);
+    return this.files.get(onHost(path));
   }
 
   async writeFile(path: string, content: Buffer | string): Promise<Written> {
@@ -102,6 +105,9 @@ export class FakeHost implements Host {
       throw new HostUnreachable(this.name, { code: "ssh-unreachable", reason: this.down, fix: "Start it." });
   }
 }
+
+/** No fake process runs in a container. */
+export const onHost = (path: string) => path.replace(/^\/proc\/\d+\/root/, "");
 
 export class FakeRuntime implements RuntimeContext {
   readonly migration = "migration-1";

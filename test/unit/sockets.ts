@@ -11,8 +11,23 @@ export interface Sockets {
 export function formatSockets(script: string, { listener, peers = [] }: Sockets): string | undefined {
   if (!script.includes("/proc/net/tcp")) return undefined;
   if (/[\n(]sockets 01 /.test(script)) return peers.map((peer) => `${OWN} ${endOf(peer)} 1\n`).join("");
-  return listener === undefined ? "" : `port=0 pid=${listener}\n`;
+  return listener === undefined ? "" : `listener=0 ${listener}\n`;
 }
+
+/**
+ * What a host says of its ZooKeeper, which runs as pid 7 on that file.
+ * @returns undefined if the script asks for something else
+ */
+export function formatServer(script: string, args: readonly string[], file: string): string | undefined {
+  if (script.includes("on_host()")) return `folder=data ${args[1]}\nfolder=logs ${args[2]}\n`;
+  if (!script.includes('echo "listener=$port $pid"')) return undefined;
+  return ["listener=2181 7", ...["java", "QuorumPeerMain", file].map((arg) => `arg=2181/7 ${arg}`)].join(
+    "\n",
+  );
+}
+
+/** /proc/net/fib_trie of a host with that address. */
+export const formatOwnAddress = (address: string) => Buffer.from(`  |-- ${address}\n     /32 host LOCAL\n`);
 
 const OWN = endOf("10.0.0.9:40000");
 

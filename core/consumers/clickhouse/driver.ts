@@ -20,6 +20,7 @@ import { tryEdit } from "./steps/try-edit";
 import { tryReload } from "./steps/try-reload";
 import { verifyHealthy } from "./steps/verify-healthy";
 import { reloadsZooKeeper, retriesInserts } from "./version";
+import { isClickHouse, recognize } from "./recognize";
 
 export const clickhouse = {
   schema: clickhouseSchema,
@@ -37,6 +38,8 @@ export const clickhouse = {
     tryCanary,
   ],
   configFiles,
+  selectOwn: (programs) => programs.filter(isClickHouse),
+  recognize,
   observe: observeClickHouse,
   check: (move, healthMatters) => [
     ...checkClickHouse(move, healthMatters),

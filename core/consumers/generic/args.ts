@@ -55,7 +55,7 @@ export const genericSchema = z
       .string()
       .min(1)
       .optional()
-      .describe("the user that it runs as (all connections of its host count as its own if it is left out)")
+      .describe("the user that it runs as (needed if another program of its host uses ZooKeeper, too)")
       .meta({ mark: "correctable" }),
     rollout: z
       .enum(["oneByOne", "allAtOnce"])

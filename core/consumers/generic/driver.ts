@@ -52,6 +52,11 @@ export function defineGenericDriver<Args extends ProgramArgs, Schema>(
     schema,
     steps: [trialWrite, edit, ...service.kinds],
     configFiles: files.configFiles,
+    selectOwn(programs, { runAs }) {
+      if (runAs !== undefined) return programs.filter(({ user }) => user === runAs);
+      // Of two programs, we cannot tell which is meant.
+      return new Set(programs.map(({ name, user }) => `${name} ${user}`)).size === 1 ? programs : [];
+    },
     async observe(context) {
       const { consumer } = context;
       const all = await Promise.all(

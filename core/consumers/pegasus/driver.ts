@@ -32,6 +32,7 @@ import { tryCanary } from "./steps/try-canary";
 import { unlockBackups } from "./steps/unlock-backups";
 import { verifyHealthy } from "./steps/verify-healthy";
 import { waitForLeases } from "./steps/wait-for-leases";
+import { isMeta, recognize } from "./recognize";
 
 export const pegasus = {
   schema: pegasusSchema,
@@ -57,6 +58,8 @@ export const pegasus = {
     tryCanary,
   ],
   configFiles,
+  selectOwn: (programs) => programs.filter(isMeta),
+  recognize,
   observe({ runtime, consumer, from, to: { side }, past }) {
     const { on, perhapsOn } = past.worked;
     const newest =

@@ -2,18 +2,20 @@
 import type { ConsumerState } from "../../consumers/driver";
 import type { Problem } from "../../engine/errors";
 import { Refusal } from "../../engine/errors";
-import type { Route } from "../../engine/route";
+import { movesAll, type Route } from "../../engine/route";
 import type { Plan } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import { observeEnsemble } from "../../zookeeper/observe";
 import { findCrossReferences } from "../../zookeeper/snapshot/cross-references";
-import { foreignClients } from "../../zookeeper/snapshot/observe";
-import { checkSupervisors } from "../../zookeeper/supervisor";
-import { checkConsumer, moveOf, observeClients, observeConsumers } from "../consumers";
+import { checkServiceCommands } from "../preflight/check-service";
+import { compareSettings } from "../../zookeeper/compare-settings";
+import { observeSettings } from "../../zookeeper/observe-settings";
+import { checkForeign, sortClients } from "../preflight/clients";
+import { checkConsumer, clientsOf, moveOf, observeConsumers } from "../consumers";
 import { checkBeforeMove } from "../preflight/check-ensembles";
 import { checkCommands } from "../preflight/check-commands";
-import { checkForeign, checkNewer } from "../preflight/check-move";
-import { observeReachability } from "../preflight/reachability";
+import { checkNewer } from "../preflight/check-move";
+import { tryPorts } from "../../zookeeper/install/try-ports";
 import type { Context } from "../context";
 import { stillFenced } from "../context";
 import type { MigrationArgs } from "../args";
@@ -30,7 +32,7 @@ import { askedRoute, chooseRoute } from "../route";
 const WELL_AGAIN_MS = 60_000;
 
 /** Observes the hosts before a move forward. The target need not exist yet. */
-export async function observeForward(context: Context): Promise<ForwardFacts> {
+export async function observeForward(context: Context, { isPreview = false } = {}): Promise<ForwardFacts> {
   const { runtime, args } = context;
   const fenced = stillFenced(context);
   const consumers = await observeWorking(context, fenced);
@@ -38,14 +40,19 @@ export async function observeForward(context: Context): Promise<ForwardFacts> {
   const source = runtime.ensemble("source");
   const target = runtime.ensemble("target");
   const [ensemble, onTarget] = await Promise.all([observeEnsemble(source), observeEnsemble(target)]);
-  const [clients, reachability, crossReferences] = await Promise.all([
-    observeClients(runtime, args, source),
-    observeReachability(runtime, args),
+  const [clients, settings, crossReferences, commands, ofService] = await Promise.all([
+    sortClients(context, source, ensemble),
+    observeSettings(source, ensemble),
     findCrossReferences(runtime, ensemble, target),
+    checkCommands(runtime, args),
+    askedRoute(args, "target").fromKeepsServing ? [] : checkServiceCommands(source, ensemble),
   ]);
-  const claims = await checkBeforeMove(context, { source: ensemble, target: onTarget }, clients);
+  const claims = await checkBeforeMove(context, { source: ensemble, target: onTarget });
+  // This comes last, so that no check takes its listeners for servers.
+  const hosts = [...new Set(args.consumers.flatMap(clientsOf).map(({ name }) => runtime.host(name)))];
+  const ports = await tryPorts(target, args.target, { clients: hosts, listens: isPreview });
   return {
-    reachability,
+    ports,
     source: withFlags(source, ensemble),
     target,
     ensemble,
@@ -53,8 +60,8 @@ export async function observeForward(context: Context): Promise<ForwardFacts> {
     consumers,
     fenced,
     clients,
-    foreign: foreignClients(ensemble, clients),
-    commands: await checkCommands(runtime, args),
+    settings: compareSettings(settings, args.target),
+    commands: [...ofService, ...commands],
   };
 }
 
@@ -90,14 +97,14 @@ export function chooseForward(context: Context, facts: ForwardFacts): Promise<Ch
 
 /** All reasons against moving forward. */
 export function checkForward(args: MigrationArgs, facts: ForwardFacts, route: Route): Problem[] {
-  const { ensemble, source, foreign, consumers } = facts;
+  const { ensemble, clients, consumers } = facts;
   return [
     ...STRATEGIES[route.strategy].check(args, facts),
     ...facts.ensembleProblems,
     ...checkNewer(args, ensemble),
-    ...facts.reachability.problems,
-    ...(route.fromKeepsServing ? [] : checkSupervisors(ensemble, source)),
-    ...(route.fromKeepsServing ? [] : checkForeign(args, foreign)),
+    ...facts.ports.problems,
+    ...(movesAll(route) ? facts.settings.problems : []),
+    ...(route.fromKeepsServing ? [] : checkForeign(args, clients)),
     ...consumers.flatMap((one) =>
       checkConsumer(moveOf(args, one, route), !facts.fenced.has(one.consumer.name)),
     ),

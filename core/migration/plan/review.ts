@@ -7,12 +7,12 @@
 import { checksumsOf } from "../../consumers/config-files";
 import { describeSteps } from "../../engine/plan-text";
 import type { Plan } from "../../engine/step";
-import { clientLimitOf, readClientLimit } from "../../zookeeper/config-files";
+import { countByClient } from "../../zookeeper/clients";
 import { countZnodes } from "../../zookeeper/observe";
 import { warnOfManaged } from "../preflight/managed";
 import { describeConsumer, moveOf } from "../consumers";
 import type { Context } from "../context";
-import type { MigrationArgs } from "../args";
+import { isManaged, type MigrationArgs } from "../args";
 import type { Chosen } from "../route";
 import { STRATEGIES } from "../strategies/kinds";
 import type { ForwardFacts } from "../preflight/facts";
@@ -27,6 +27,10 @@ export interface Review extends Omit<DataReview, "pauseParts"> {
   readonly from: string;
   readonly to: string;
   readonly clients: readonly string[];
+  /** Arguments of the source that were not written: `dataDir /var/lib/zookeeper`. */
+  readonly discovered: readonly string[];
+  /** `tickTime=3000`: what the target has from the source. */
+  readonly inherited: readonly string[];
   /** Settings that may be intended, but may cause problems. */
   readonly warnings: readonly string[];
   /** Checksums of the consumers' files when this was written. The diffs are in the repointing's own plan. */
@@ -51,7 +55,7 @@ export async function reviewForward(
 ): Promise<{ readonly review: Review; readonly brief: Brief }> {
   const { args, route, instead } = context;
   const { pause, pauseParts, ...data } = await STRATEGIES[route.strategy].review(context, facts, route);
-  const { source, target, ensemble, consumers } = facts;
+  const { source, target, ensemble, consumers, settings } = facts;
   const goesOn = movesAll(route) ? "" : "; the source goes on";
   const review = {
     moves:
@@ -62,9 +66,16 @@ export async function reviewForward(
     ...data,
     pause: pauseParts === undefined ? pause : `${pause}: ${pauseParts}`,
     clients: formatClients(facts, args, route),
+    discovered: formatDiscovered(args, source),
+    inherited: settings.inherited,
     warnings: [
       ...(instead === undefined ? [] : [`by snapshot, with a longer pause than live, because of ${instead}`]),
-      ...warnOfClientLimit(facts, args),
+      ...settings.warnings,
+      ...settings.problems.map(({ found }) => `the old servers have ${found}`),
+      ...(settings.unknown.length > 0
+        ? [`not carried over, since we do not know them: ${settings.unknown.join(", ")}`]
+        : []),
+      ...facts.ports.untried,
       ...(source.servers.length === 1 && target.servers.length > 1 ? [NEEDS_TARGET] : []),
       ...warnOfSharedSource(args, route),
       ...(await warnOfManaged(context.runtime, facts, !route.fromKeepsServing)),
@@ -72,7 +83,7 @@ export async function reviewForward(
     files: checksumsOf(consumers.flatMap(({ files = [] }) => files)),
     steps: describeSteps(plan),
   };
-  const consumerHosts = connectedConsumers(facts).map(({ host }) => host);
+  const { consumerHosts } = facts.clients;
   return { review, brief: { pause, consumerHosts, otherClients: formatOtherClients(facts, args, route) } };
 }
 
@@ -94,19 +105,11 @@ function warnOfSharedSource(args: MigrationArgs, route: Route): string[] {
   ];
 }
 
-/** If the new limit is lower, clients that share an address and had enough connections before would be refused. */
-function warnOfClientLimit({ ensemble }: ForwardFacts, { target }: MigrationArgs): string[] {
-  const before = Math.max(
-    ...ensemble.servers.flatMap(({ seen }) =>
-      seen?.configPath === undefined ? [] : [readClientLimit(seen.config.get("maxClientCnxns"))],
-    ),
-  );
-  const after = clientLimitOf(target);
-  if (before <= after) return [];
-  const had = before === Infinity ? "0" : String(before);
-  return [
-    `maxClientCnxns is ${had} on the old servers, and ${after} on the new ones. To keep it, add to target: zooCfg: { maxClientCnxns: "${had}" }`,
-  ];
+function formatDiscovered({ source: args }: MigrationArgs, source: Ensemble): string[] {
+  return (isManaged(args) ? [] : (args.discovered ?? [])).map((key) => {
+    if (key !== "start" && key !== "stop") return `${key} ${source[key]}`;
+    return `${key} ${[...new Set(source.servers.map(({ name }) => source.commandsOn(name)[key]))].join(" or ")}`;
+  });
 }
 
 /** What a move forward was planned from, for its report. */
@@ -132,16 +135,9 @@ function formatWithLeader({ servers }: Ensemble, leader?: string): string {
 }
 
 function formatClients(facts: ForwardFacts, args: MigrationArgs, route: Route): string[] {
-  const known = connectedConsumers(facts).map(({ host, address }) => `${host} (${address}): consumer`);
+  // Writers come and go between the review and the run, so they are left out.
+  const known = facts.clients.consumerHosts.map((host) => `${host}: consumer`);
   return [...known, ...formatOtherClients(facts, args, route)];
-}
-
-/** Writers come and go between the review and the run, so they are left out. */
-function connectedConsumers(facts: ForwardFacts): { host: string; address: string }[] {
-  const connected = new Set(facts.ensemble.servers.flatMap(({ seen }) => seen?.clients ?? []));
-  return [...facts.clients].flatMap(([address, host]) =>
-    host !== undefined && connected.has(address) ? [{ host, address }] : [],
-  );
 }
 
 function formatOtherClients(facts: ForwardFacts, args: MigrationArgs, route: Route): string[] {
@@ -151,6 +147,9 @@ function formatOtherClients(facts: ForwardFacts, args: MigrationArgs, route: Rou
     : args.acceptForeignClients
       ? `NOT a consumer: will be cut off, as accepted${keepsSessions ? ", unless it knows both ensembles" : ""}`
       : "NOT a consumer: refused with fence stopSource";
-  const foreign = [...facts.foreign.keys()].sort().map((address) => `${address}: ${fate}`);
-  return [...foreign, ...facts.reachability.untried];
+  const { foreign, unnamed } = facts.clients;
+  const uncounted = [...unnamed].flatMap(([name, more]) =>
+    more.state === "absent" ? [] : `whoever else uses ${name}`,
+  );
+  return [...[...countByClient(foreign).keys()].sort(), ...uncounted].map((client) => `${client}: ${fate}`);
 }

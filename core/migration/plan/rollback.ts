@@ -4,11 +4,10 @@ import { Refusal } from "../../engine/errors";
 import type { Route } from "../../engine/route";
 import type { Plan } from "../../engine/step";
 import { observeEnsemble } from "../../zookeeper/observe";
-import { foreignClients } from "../../zookeeper/snapshot/observe";
-import { checkConsumer, moveOf, observeClients, observeConsumers } from "../consumers";
+import { checkConsumer, moveOf, observeConsumers } from "../consumers";
 import { checkBeforeRollback } from "../preflight/check-ensembles";
 import { checkCommands } from "../preflight/check-commands";
-import { checkForeign } from "../preflight/check-move";
+import { checkForeign, sortClients } from "../preflight/clients";
 import type { Context } from "../context";
 import { stillFenced } from "../context";
 import { bySnapshot, checkRollbackRoute, forwardRoute, rollbackRoute } from "../route";
@@ -52,12 +51,9 @@ export async function planRollback(
  * A rollback that waits was planned days ago. It would cut off clients that came since.
  * @throws Refusal for each of them, unless the user accepts it
  */
-export async function refuseNewClients({ runtime, args }: Pick<Context, "runtime" | "args">): Promise<void> {
-  const target = runtime.ensemble("target");
-  const [facts, clients] = await Promise.all([
-    observeEnsemble(target),
-    observeClients(runtime, args, target),
-  ]);
-  const problems = checkForeign(args, foreignClients(facts, clients), "target");
+export async function refuseNewClients(context: Pick<Context, "runtime" | "args">): Promise<void> {
+  const target = context.runtime.ensemble("target");
+  const clients = await sortClients(context, target, await observeEnsemble(target));
+  const problems = checkForeign(context.args, clients, "target");
   if (problems.length > 0) throw new Refusal(problems);
 }

@@ -2,8 +2,8 @@
  * Finds commands of the user that cannot run on their hosts. They are checked before anything is changed, with the
  * login that will run them, since most of them run while writes are paused.
  */
-import { onEach } from "../../arguments/hosts";
-import { MigrationError, type Problem } from "../../engine/errors";
+import { ensembleOf } from "../../zookeeper/ensemble-of";
+import { CommandFailed, MigrationError, type Problem } from "../../engine/errors";
 import type { UserCommand } from "../../transports/contract";
 import type { RuntimeContext } from "../../zookeeper/runtime";
 import { quote } from "../../transports/quote";
@@ -12,6 +12,7 @@ import { declaredBy } from "../../consumers/drivers";
 import type { MigrationArgs } from "../args";
 import { isManaged } from "../args";
 import { areKnown, programsIn, type Words } from "./programs-in";
+import { LAST_LINE } from "../../transports/look";
 
 interface Planned extends Pick<UserCommand, "run" | "on"> {
   /** The argument that contains the command: `consumers.clickhouse.restart`. */
@@ -30,7 +31,25 @@ export async function checkCommands(runtime: RuntimeContext, args: MigrationArgs
       ),
     ),
   );
-  return formatMissing(missing.flat());
+  return formatMissing([...commands.flatMap(checkVerb), ...missing.flat()]);
+}
+
+/** By the name of an argument: the words with which a command does that. */
+const VERBS: Readonly<Record<string, readonly string[]>> = {
+  start: ["start", "restart"],
+  stop: ["stop"],
+  restart: ["restart"],
+  reload: ["reload", "restart"],
+};
+
+/** Finds `stop: service zookeeper start`. Only a single command is judged. */
+function checkVerb(command: Planned): Missing[] {
+  const { where, run } = command;
+  const [, name = ""] = /^(?:source|consumers\..*)\.(\w+)$/.exec(where) ?? [];
+  const words = /[;&|\n]/.test(run) ? [] : (programsIn(run)[0] ?? []);
+  const said = words.filter((word) => word === "status" || Object.hasOwn(VERBS, word));
+  const isOther = said.length > 0 && VERBS[name]?.every((verb) => !said.includes(verb));
+  return isOther ? [{ ...command, why: `${said.join(" ")} instead of ${name}` }] : [];
 }
 
 /** One problem for each command, even if several hosts run it. */
@@ -60,8 +79,11 @@ function commandsOf({ source, consumers, verify }: MigrationArgs): Planned[] {
   ];
 }
 
-function commandsOfSource({ hosts, start, stop }: ExistingArgs) {
-  return { start: onEach(hosts, start), stop: onEach(hosts, stop) };
+function commandsOfSource(source: ExistingArgs) {
+  const { servers, commandsOn } = ensembleOf("source", source);
+  const onEach = (verb: "start" | "stop") =>
+    servers.map(({ name }) => ({ run: commandsOn(name)[verb], on: name }));
+  return { start: onEach("start"), stop: onEach("stop") };
 }
 
 function withPlace(place: string, commands: Readonly<Record<string, readonly UserCommand[]>>): Planned[] {
@@ -84,13 +106,16 @@ async function lookOn(
     return [`number=${index}`, ...tries].join(" && ");
   });
   try {
-    const { stdout } = await runtime.command({ run: `${LOOK}\n${looks.join("\n")}\ntrue`, on });
+    const run = `${LOOK}\n${looks.join("\n")}\necho ${LAST_LINE}`;
+    const { stdout } = await runtime.command({ run, on, expect: LAST_LINE });
     return stdout.split("\n").flatMap((line) => {
       const [, index, why = ""] = /^(\d+) (.*)$/.exec(line) ?? [];
       const command = commands[Number(index)];
       return command ? [{ ...command, why }] : [];
     });
   } catch (error) {
+    if (error instanceof CommandFailed)
+      return commands.map((one) => ({ ...one, why: "that it cannot be checked" }));
     // Problems of the host itself are reported where the host is checked.
     if (error instanceof MigrationError) return [];
     throw error;

@@ -9,16 +9,13 @@ import { distribute } from "../../zookeeper/snapshot/distribute";
 import type { Context } from "../context";
 import type { History } from "../history";
 import { askedRoute } from "../route";
-import type { Ensembles, ForwardFacts } from "./facts";
+import type { Ensembles } from "./facts";
 import { checkReplaced } from "./left-behind";
 import { movesAll } from "../../engine/route";
+import { checkAddresses } from "../../zookeeper/check-addresses";
+import { sortClients } from "./clients";
 
-/** @param clients the addresses of the consumers and their writers */
-export async function checkBeforeMove(
-  context: Context,
-  ensembles: Ensembles,
-  clients: ForwardFacts["clients"],
-): Promise<Problem[]> {
+export async function checkBeforeMove(context: Context, ensembles: Ensembles): Promise<Problem[]> {
   const { runtime, args, history } = context;
   const source = runtime.ensemble("source");
   const target = runtime.ensemble("target");
@@ -28,7 +25,13 @@ export async function checkBeforeMove(
     checkVisible(source, ensembles.source),
     checkMembers(source, ensembles.source),
     checkStoppable(context, ensembles, "target"),
-    replaces ? checkNoClients(target, ensembles.target, isOurs ? clients : new Set()) : [],
+    checkAddresses(source, ensembles.source),
+    checkAddresses(target, ensembles.target),
+    replaces
+      ? sortClients(context, target, ensembles.target).then(({ named, foreign }) =>
+          checkNoClients(isOurs ? foreign : named),
+        )
+      : [],
     replaces && !isOurs ? checkNoZnodes(target, ensembles.target) : [],
     replaces && isOurs ? checkReplaced(context, "target") : [],
   ]);

@@ -1,28 +1,10 @@
 /** The reasons against a move as a whole. Ensembles and consumers have their own. Pure. */
 import { gt, lt } from "semver";
 import type { Problem } from "../../engine/errors";
-import type { EnsembleFacts } from "../../zookeeper/observe";
+import { entriesOf, type EnsembleFacts } from "../../zookeeper/observe";
 import type { MigrationArgs } from "../args";
 import type { Ensemble } from "../../zookeeper/ensemble";
-
-/** @param left the side that is about to be stopped */
-export function checkForeign(
-  { acceptForeignClients, fence }: Pick<MigrationArgs, "acceptForeignClients" | "fence">,
-  foreign: ReadonlyMap<string, number>,
-  left: "source" | "target" = "source",
-): Problem[] {
-  const mayServeOn = left === "source";
-  if (acceptForeignClients || (mayServeOn && fence === "consumersOnly")) return [];
-  return [...foreign].map(([address, connections]) => ({
-    code: "foreign-clients",
-    where: address,
-    found: `${connections} connection${connections === 1 ? "" : "s"} to the ${left}, and no consumer at that address`,
-    expected: `only the consumers' clients, since the ${left} will be stopped`,
-    fix:
-      "Find out whose it is. Then add it to the consumers (or to their writers.addresses), end it, " +
-      `${mayServeOn ? "choose fence consumersOnly, " : ""}or set acceptForeignClients: true and run pulumi up, to cut it off.`,
-  }));
-}
+import { kibibytesOf } from "../../zookeeper/install/check-preflight";
 
 export function checkNewer(
   args: Pick<MigrationArgs, "target">,
@@ -49,7 +31,7 @@ export function checkNewer(
 export function checkSessions({ target }: Pick<MigrationArgs, "target">, ensemble: EnsembleFacts): Problem[] {
   const { version } = ensemble;
   const isOld = version !== undefined && lt(version, "3.4.6");
-  const is255 = ensemble.servers.some(({ seen }) => seen?.config.has("server.255"));
+  const is255 = ensemble.servers.some(({ seen }) => entriesOf(seen).has("server.255"));
   if (target.zooCfg["extendedTypesEnabled"] !== "true" || !(isOld || is255)) return [];
   return [
     {
@@ -59,6 +41,27 @@ export function checkSessions({ target }: Pick<MigrationArgs, "target">, ensembl
       expected:
         "false: a server takes the ephemerals of such sessions for broken TTL znodes, and does not start",
       fix: "Take extendedTypesEnabled out of zooCfg. It can be set after the move, once finalized.",
+    },
+  ];
+}
+
+/** What a znode takes in the heap beside its data: its node, its Stat, its path twice, and its entries in two maps. */
+const BYTES_PER_ZNODE = 300;
+
+/** A server keeps the whole tree in its heap. */
+export function checkHeap(
+  { jvm: { maxHeap } }: MigrationArgs["target"],
+  { znodes, bytes }: { readonly znodes: number; readonly bytes: number },
+): Problem[] {
+  const mebibytes = Math.ceil((znodes * BYTES_PER_ZNODE + bytes) / 2 ** 20);
+  if (mebibytes * 1024 <= kibibytesOf(maxHeap)) return [];
+  return [
+    {
+      code: "heap-too-small",
+      where: "target.jvm.maxHeap",
+      found: `${maxHeap}, for ${znodes} znodes that take about ${mebibytes} MiB`,
+      expected: "a heap that holds the whole tree, with room to spare",
+      fix: `Set it to ${mebibytes * 2}m or more.`,
     },
   ];
 }

@@ -3,7 +3,9 @@ import type { ConsumerState } from "../../consumers/driver";
 import type { Problem } from "../../engine/errors";
 import type { Ensemble } from "../../zookeeper/ensemble";
 import type { EnsembleFacts } from "../../zookeeper/observe";
-import type { Reachability } from "./reachability";
+import type { TriedPorts } from "../../zookeeper/install/try-ports";
+import type { Comparison } from "../../zookeeper/compare-settings";
+import type { SortedClients } from "./clients";
 
 /** Everything that a move forward is planned from. The review prints it. */
 export interface ForwardFacts {
@@ -13,11 +15,10 @@ export interface ForwardFacts {
   /** Where the two ensembles are not what the arguments claim: their members, their processes, an unused target. */
   readonly ensembleProblems: readonly Problem[];
   readonly consumers: readonly ConsumerState[];
-  /** Addresses of the consumers, with the names of their hosts, and addresses of their writers. */
-  readonly clients: ReadonlyMap<string, string | undefined>;
-  /** All other clients that are connected, with their number of connections. */
-  readonly foreign: ReadonlyMap<string, number>;
-  readonly reachability: Reachability;
+  readonly clients: SortedClients;
+  /** Those of the source, compared with those that the target gets. */
+  readonly settings: Comparison;
+  readonly ports: TriedPorts;
   /** Consumers that a rollback left fenced. They cannot be healthy, and need not be. */
   readonly fenced: ReadonlySet<string>;
   /** Problems about the user's own commands. */

@@ -3,6 +3,8 @@
  * addresses back into a consumer's file, and try to start the old servers.
  */
 import { ifReachable } from "../../engine/errors";
+import { attempt, ifKnown, known } from "../../engine/fact";
+import { look, type Found } from "../../transports/look";
 import type { RuntimeContext } from "../../zookeeper/runtime";
 import type { ForwardFacts } from "./facts";
 
@@ -15,7 +17,7 @@ export async function warnOfManaged(
   const edited = consumers.flatMap(({ files = [] }) => files.filter(({ content }) => content));
   const stopped = ensemble.servers.map(({ server, seen }) => ({
     host: server.name,
-    path: seen?.configPath ?? "",
+    path: ifKnown(seen?.config)?.path ?? "",
   }));
   const [files, servers] = await Promise.all([
     managed(runtime, edited),
@@ -42,7 +44,11 @@ async function managed(
 ): Promise<string[]> {
   const found = await Promise.all(
     files.map(async ({ host, path }) => {
-      const signs = signsIn((await ifReachable(runtime.host(host).script(SIGNS, [path])))?.stdout ?? "");
+      const asked = look(runtime.host(host), SIGNS, { args: [path] });
+      const seen = await ifReachable(attempt("its signs", asked.then(known)));
+      if (seen?.state !== "known")
+        return { host, what: `${path || "ZooKeeper"} may be managed (we could not look)` };
+      const signs = signsIn(seen.value);
       return {
         host,
         what: signs.length > 0 ? `${path || "ZooKeeper"} looks managed (${signs.join(", ")})` : "",
@@ -69,8 +75,7 @@ const HEADER =
   /managed|generated|maintained|controlled|do not (edit|modify|change)|will be (lost|overwritten|reverted)/i;
 
 /** Only our own words are returned, since a file or a command line may hold secrets. */
-function signsIn(output: string): string[] {
-  const linesOf = (key: string) => output.split("\n").filter((line) => line.startsWith(`${key}=`));
+function signsIn(linesOf: Found): string[] {
   const toolsIn = (lines: readonly string[]) =>
     Object.keys(TOOLS).filter((tool) => lines.some((line) => TOOLS[tool]?.test(line)));
   const comments = linesOf("comment").filter((line) => HEADER.test(line));

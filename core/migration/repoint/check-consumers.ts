@@ -17,7 +17,10 @@ export function checkNames({ consumers }: Pick<MigrationArgs, "consumers">): Pro
 }
 
 /** Only a consumer of the migration can be repointed. Any other was not fenced when the data moved. */
-export function checkUnknown({ consumer, migration }: RepointArgs): Problem[] {
+export function checkUnknown({
+  consumer,
+  migration,
+}: Pick<RepointArgs, "consumer"> & { readonly migration: Pick<MigrationArgs, "consumers"> }): Problem[] {
   const known = migration.consumers.find(({ name }) => name === consumer.name);
   if (!known) {
     const names = migration.consumers.map(({ name }) => name).join(", ");

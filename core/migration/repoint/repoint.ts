@@ -13,7 +13,7 @@ import { describeSteps } from "../../engine/plan-text";
 import { isClosing, type Plan } from "../../engine/step";
 import type { Span } from "../../engine/timeline";
 import { formatTimeline, timelineOf, writesResumedAt } from "../../engine/timeline";
-import type { Fact } from "../../report/model";
+import type { Row } from "../../report/model";
 import type { RuntimeContext } from "../../zookeeper/runtime";
 import { hasSameChoices } from "../decide/choices";
 import type { MigrationArgs, RepointArgs } from "../args";
@@ -41,7 +41,7 @@ export interface RepointReview {
   /** By host and path. */
   readonly diffs: Readonly<Record<string, readonly string[]>>;
   /** For the terminal. If the move comes first, this is empty, because the review of the move shows it too. */
-  readonly summary: readonly Fact[];
+  readonly summary: readonly Row[];
 }
 
 /** What a preview shows. */

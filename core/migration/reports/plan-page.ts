@@ -9,7 +9,7 @@ import type { Progress } from "../../engine/progress";
 import { rowsOfPlan } from "../../engine/plan-text";
 import type { Plan } from "../../engine/step";
 import { conceal, secretsIn } from "../../report/conceal";
-import type { Diff, Fact } from "../../report/model";
+import type { Diff, Row } from "../../report/model";
 import type { PlanReview } from "../../report/page/plan-page";
 import { planPage } from "../../report/page/plan-page";
 import { afterMove, describeConsumer, moveOf, offlineConsumers } from "../consumers";
@@ -36,7 +36,7 @@ export interface PlanToShow {
 }
 
 export interface ShownPlan {
-  readonly summary: readonly Fact[];
+  readonly summary: readonly Row[];
   /**
    * Absolute path of the page. Undefined if it could not be written. Then the user is told, and the preview continues.
    */
@@ -102,9 +102,9 @@ async function reviewOf({
 }
 
 /** What the summary has no room for. */
-function foundIn(review: Review | undefined): Fact[] {
+function foundIn(review: Review | undefined): Row[] {
   if (!review) return [];
-  const facts: Fact[] = [
+  const facts: Row[] = [
     ["data", review.data],
     ["clients", review.clients.join("\n")],
     ["write pause", review.pause],
@@ -113,7 +113,7 @@ function foundIn(review: Review | undefined): Fact[] {
   return facts.filter(([, value]) => value !== "");
 }
 
-function foundAt(move: ConsumerMove): Fact[] {
+function foundAt(move: ConsumerMove): Row[] {
   const { found } = describeConsumer(move);
   return found.length > 0 ? [[`${move.consumer.name}, as found`, found.join("\n")]] : [];
 }

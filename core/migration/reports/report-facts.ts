@@ -3,7 +3,7 @@ import { namesOf } from "../../arguments/hosts";
 import type { ConsumerState } from "../../consumers/driver";
 import type { ActiveSide } from "../../engine/operation";
 import { describeSteps } from "../../engine/plan-text";
-import type { Fact } from "../../report/model";
+import type { Row } from "../../report/model";
 import type { Hosts } from "../../transports/contract";
 import { addressOf } from "../../zookeeper/args";
 import { declaredBy } from "../../consumers/drivers";
@@ -15,7 +15,7 @@ import { hostMapsOf } from "../args";
 import type { Route } from "../../engine/route";
 import { formatStrategy } from "../../engine/route";
 
-export function factsOf(args: MigrationArgs, route: Route): Fact[] {
+export function factsOf(args: MigrationArgs, route: Route): Row[] {
   const { to } = route;
   const source = formatEnsemble(args.source);
   const target = formatEnsemble(args.target);
@@ -24,7 +24,7 @@ export function factsOf(args: MigrationArgs, route: Route): Fact[] {
     ["to", to === "target" ? target : source],
     ["strategy", formatStrategy(route)],
     ["old ensemble", args.fence === "stopSource" ? "stopped by the move" : "goes on serving other clients"],
-    ...args.consumers.map((consumer): Fact => [
+    ...args.consumers.map((consumer): Row => [
       `consumer ${consumer.name}`,
       `${consumer.kind}: ${clientsOf(consumer)
         .map(({ name, address }) => `${name} (${address})`)
@@ -81,7 +81,7 @@ export function rollbackOf(
   };
 }
 
-export function onCallOf({ onCall }: MigrationArgs): Fact[] {
+export function onCallOf({ onCall }: MigrationArgs): Row[] {
   return onCall.map(({ name, contact }) => [name, contact ?? ""]);
 }
 

@@ -29,6 +29,8 @@ import { formatFacts } from "../../report/plan-text";
 export interface Reporting {
   readonly args: MigrationArgs;
   readonly progress: Progress;
+  /** Whether the stack is gone afterwards. @default false */
+  readonly destroys?: boolean;
 }
 
 /**
@@ -53,7 +55,7 @@ export async function reported<T>(
 
 /** @returns the path of the page; undefined when nothing was done, or the page could not be written */
 async function fileReport(
-  { args, progress }: Reporting,
+  { args, progress, destroys }: Reporting,
   failure?: { readonly error: string; readonly since: string },
 ): Promise<string | undefined> {
   try {
@@ -66,7 +68,7 @@ async function fileReport(
     const name = `${stampOf(report)}-${nameOf(switchover[0])}`;
     const page = await writePage(args, name, { html: reportPage(report), data: report });
     progress.say(
-      formatFacts(failure ? [["Report", page]] : outcomeFacts(args, switchover, { report, page })),
+      formatFacts(failure ? [["Report", page]] : outcomeFacts(args, switchover, { report, page, destroys })),
     );
     await markCharts(args, switchover, progress);
     return page;

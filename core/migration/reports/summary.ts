@@ -11,7 +11,7 @@ import { rowsOfPlan } from "../../engine/plan-text";
 import type { ActiveSide } from "../../engine/operation";
 import type { Plan, Stage, Step } from "../../engine/step";
 import { stepsOf } from "../../engine/step";
-import { WRITES_PAUSE, type Fact, type Report } from "../../report/model";
+import { WRITES_PAUSE, type Row, type Report } from "../../report/model";
 import type { PlanReview } from "../../report/page/plan-page";
 import type { EnsembleArgs } from "../../zookeeper/args";
 import { warnOfVersion } from "../../zookeeper/vulnerabilities";
@@ -44,17 +44,19 @@ export interface Chapter {
 const MAY_FALL_BACK =
   "if the source cannot follow live, the rollback goes on by snapshot: a longer pause, and all sessions end";
 
-export function summaryOf(reviewed: Reviewed, chapters: readonly Chapter[]): Fact[] {
+export function summaryOf(reviewed: Reviewed, chapters: readonly Chapter[]): Row[] {
   const { args, route, plan, consumers, review, brief } = reviewed;
   const { active } = args;
   const repointings = consumers.map((one) => ({ one, stages: repointStages(args, one, route) }));
   const warnings = [...(review?.warnings ?? []), ...(mayFallBack(args, route) ? [MAY_FALL_BACK] : [])];
-  const facts: Fact[] = [
+  const facts: Row[] = [
     review ? ["Move", review.moves] : ["Plan", plan.title],
     ["Data", review?.size ?? ""],
+    ["Discovered", review?.discovered.join("; ") ?? ""],
+    ["Inherited", review?.inherited.join(" ") ?? ""],
     ["Clients", brief ? clientsOf(brief) : ""],
     [WRITES_PAUSE, formatPause(chapters, brief)],
-    ...consumers.flatMap((one): Fact[] =>
+    ...consumers.flatMap((one): Row[] =>
       describeConsumer(moveOf(args, one, route)).impact.map((line) => [one.consumer.name, line]),
     ),
     [
@@ -63,8 +65,8 @@ export function summaryOf(reviewed: Reviewed, chapters: readonly Chapter[]): Fac
     ],
     ["Restarts", join(repointings.map(({ stages }) => restartsIn(stages)))],
     ["Checks", join([...new Set(repointings.flatMap(({ one, stages }) => checksOf(args, one, stages)))])],
-    ...warnings.map((warning): Fact => ["Warning", warning]),
-    ["Rollback", rollbackFrom(active)],
+    ...warnings.map((warning): Row => ["Warning", warning]),
+    rollbackRow(active),
   ];
   return facts.filter(([, value]) => value !== "");
 }
@@ -129,7 +131,7 @@ function join(parts: readonly string[]): string {
 }
 
 /** The review as the terminal shows it. @param page absolute path */
-export function previewFacts(summary: readonly Fact[], page: string | undefined): Fact[] {
+export function previewFacts(summary: readonly Row[], page: string | undefined): Row[] {
   return [
     ["PREVIEW", "can be carried out; nothing was changed"],
     ...summary,
@@ -139,11 +141,16 @@ export function previewFacts(summary: readonly Fact[], page: string | undefined)
 }
 
 /** The same if there is nothing to do. @param takesOver from which resource the migration is taken over */
-export function settledFacts({ active, finalized }: MigrationArgs, takesOver?: string): Fact[] {
+export function settledFacts(
+  { active, finalized }: MigrationArgs,
+  found: readonly Row[],
+  takesOver?: string,
+): Row[] {
   return [
     ["PREVIEW", `nothing to do: the ${active} is active`],
+    ...found,
     ...(takesOver === undefined ? [] : [["Takes over", takesOver] as const]),
-    ...(finalized ? [] : [["Rollback", rollbackFrom(active)] as const]),
+    ...(finalized ? [] : [rollbackRow(active)]),
   ];
 }
 
@@ -154,21 +161,26 @@ export function settledFacts({ active, finalized }: MigrationArgs, takesOver?: s
 export function outcomeFacts(
   args: MigrationArgs,
   switchover: readonly Run[],
-  { report, page }: { readonly report: Report; readonly page: string },
-): Fact[] {
+  { report, page, destroys }: { readonly report: Report; readonly page: string; readonly destroys?: boolean },
+): Row[] {
   const { active, finalized, consumers } = args;
   const repointed = switchover.filter(({ plan }) => plan.operation.kind === "repoint").length;
   if (repointed < consumers.length) return [["Report", page]];
   const pause = report.writePause ? `; writes were paused for ${report.writePause.seconds.toFixed(1)} s` : "";
   return [
     ["DONE", `the ${active} is active${pause}`],
-    ...(finalized ? [] : [["Rollback", rollbackFrom(active)] as const]),
+    ...(finalized || destroys ? [] : [rollbackRow(active)]),
     ["Report", page],
     ...(active === "target" && !finalized ? [["Next", NEXT] as const] : []),
   ];
 }
 
 const NEXT = "once you need no rollback: pulumi config set finalized true && pulumi up";
+
+/** Once the source is active, there is nothing to roll back. */
+function rollbackRow(active: ActiveSide): Row {
+  return [active === "target" ? "Rollback" : "Move again", rollbackFrom(active)];
+}
 
 function rollbackFrom(active: ActiveSide): string {
   const other = active === "target" ? "source" : "target";
@@ -180,7 +192,7 @@ export function installFacts(
   args: EnsembleArgs,
   { stages }: Pick<Plan, "stages">,
   diffs: Readonly<Record<string, readonly string[]>>,
-): Fact[] {
+): Row[] {
   return [
     [
       stages.length === 0 ? "Keep" : "Install",
@@ -205,7 +217,9 @@ function changesIn(diffs: Readonly<Record<string, readonly string[]>>): [string,
   return [...changes.values()].map(({ hosts, path, lines }) => [`${hosts.join(", ")} ${path}`, lines]);
 }
 
-export function warningsOf({ version }: EnsembleArgs): string[] {
-  const warning = warnOfVersion(version);
-  return warning === undefined ? [] : [warning];
+export function warningsOf({ version, service }: EnsembleArgs): string[] {
+  return [warnOfVersion(version) ?? [], service === "systemd" ? [] : NO_REBOOT].flat();
 }
+
+const NO_REBOOT =
+  "nothing starts the new servers after a reboot: that takes systemd on all hosts, and service: systemd";

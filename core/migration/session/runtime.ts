@@ -12,6 +12,8 @@ import { argumentsOn, NO_ARGUMENTS } from "../../zookeeper/arguments";
 import { gatherHosts } from "../args";
 import { concealError } from "./concealed";
 
+export { closeSpares } from "../../transports/ssh/spare";
+
 export interface RuntimeOptions {
   /** Name of the migration or ensemble, and of its folder on every host. */
   readonly migration: string;

@@ -7,7 +7,13 @@
  */
 import { type Problem, Refusal } from "../../engine/errors";
 import { formatServers } from "../../zookeeper/ensemble";
-import { checkSecurePorts, checkQuorumPorts, checkQuotas, checkTree } from "../../zookeeper/live/check-live";
+import {
+  checkContainers,
+  checkSecurePorts,
+  checkQuorumPorts,
+  checkQuotas,
+  checkTree,
+} from "../../zookeeper/live/check-live";
 import { checkReservedAddress } from "../../zookeeper/live/check-reserved-address";
 import { formatEndingSessions } from "../../zookeeper/live/kept-sessions";
 import { checkFirewalls } from "../../zookeeper/live/port-rule";
@@ -16,21 +22,28 @@ import type { Context } from "../context";
 import { describeNewest, checkSource, oncePerObservation, reviewTree, snapshot } from "./snapshot";
 import type { ForwardFacts } from "../preflight/facts";
 import type { Strategy } from "./strategy";
+import { tryQuorumPort } from "../../zookeeper/live/try-quorum-port";
+import { driverOf } from "../../consumers/drivers";
+import { moveOf } from "../consumers";
 
 export const live: Strategy = {
   ...snapshot,
   check: (args, facts) => [...checkSource(args, facts), ...checkSettings(args, facts)],
-  async review(context, facts) {
-    const { runtime, args } = context;
+  async review(context, facts, route) {
+    const { args } = context;
     const problems = await checkHosts(context, facts);
     if (problems.length > 0) throw new Refusal(problems);
-    const review = reviewTree(context, facts, await describeNewest(runtime, facts));
+    const review = await reviewTree(context, facts);
     const ending = args.acceptForeignClients ? await formatEndingSessions(facts.source) : [];
+    const restarted = facts.consumers
+      .filter((one) => !driverOf(one.consumer).redirect?.(moveOf(args, one, route)))
+      .map(({ consumer }) => consumer.name);
+    const ofConsumers = facts.consumers.length > 0 ? ["sessions and ephemerals of the consumers"] : [];
     return {
       ...review,
-      cannotMove: ["sessions and ephemerals of the consumers", ...review.cannotMove, ...ending],
+      cannotMove: [...ofConsumers, ...review.cannotMove, ...ending],
       size: `${review.size}; the target follows live, before writes pause`,
-      pause: "about 4 s, whatever the data; about 10 s for consumers that have to be restarted",
+      pause: `about 4 s, whatever the data${restarted.length > 0 ? `; about 10 s for ${restarted.join(", ")}` : ""}`,
       pauseParts: undefined,
     };
   },
@@ -45,8 +58,9 @@ export async function checkFollowing(
   return problems.length > 0 ? problems : checkHosts(context, facts);
 }
 
-function checkSettings({ target }: MigrationArgs, { ensemble }: ForwardFacts): Problem[] {
+function checkSettings({ target }: MigrationArgs, { ensemble, clients }: ForwardFacts): Problem[] {
   return [
+    ...checkContainers(ensemble, clients.named),
     ...checkQuorumPorts(ensemble, target),
     ...checkSecurePorts(ensemble, target),
     ...checkQuotas(ensemble, target),
@@ -61,11 +75,11 @@ async function lookAtHosts(
 ): Promise<Problem[]> {
   const { source, target } = facts;
   const tree = await describeNewest(runtime, facts);
-  // We check both sides, because the rollback needs the same.
-  const hosts = [...source.servers, ...target.servers].map(({ host }) => host);
   return [
     ...(tree ? checkTree(formatServers(source), tree, args.target) : []),
-    ...(await checkFirewalls(hosts)),
+    // We check both sides, because the rollback needs the same.
+    ...(await checkFirewalls([...source.servers, ...target.servers])),
+    ...(await tryQuorumPort(source, facts.ensemble)),
     ...(await checkReservedAddress(facts.source, args.target)),
   ];
 }

@@ -7,18 +7,18 @@
 import type { Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import type { Ensemble } from "../../zookeeper/ensemble";
-import type { EnsembleFacts } from "../../zookeeper/observe";
+import { hasProcess, type EnsembleFacts } from "../../zookeeper/observe";
 import { distribute } from "../../zookeeper/snapshot/distribute";
 import type { MoveArgs } from "../../zookeeper/snapshot/move";
 import type { DonorChoice } from "../../zookeeper/snapshot/observe";
-import { chooseAnyhow, foreignClients } from "../../zookeeper/snapshot/observe";
+import { chooseAnyhow } from "../../zookeeper/snapshot/observe";
 import { planMove, planOwnFiles } from "../../zookeeper/snapshot/plan";
 import { tail } from "../../zookeeper/snapshot/tail";
 import type { MigrationArgs } from "../args";
 import type { Context } from "../context";
-import { checkForeign, checkQuorum } from "../preflight/check-move";
+import { checkQuorum } from "../preflight/check-move";
 import { checkReplaced, lastCopied } from "../preflight/left-behind";
-import { observeClients } from "../consumers";
+import { checkForeign, sortClients } from "../preflight/clients";
 import { withFlags, withTraitsThen } from "../sides";
 import type { Ensembles } from "../preflight/facts";
 import type { DataMove, Rollback } from "./strategy";
@@ -37,19 +37,16 @@ export async function observeSnapshotRollback(context: Context, ensembles: Ensem
   const hosts = {
     reachableFrom: reachable(ensembles.target),
     reachableTo: reachable(ensembles.source),
-    runningTo: ensembles.source.servers.flatMap(({ server, seen }) =>
-      seen?.pid === undefined ? [] : [server.name],
-    ),
+    runningTo: ensembles.source.servers.filter(hasProcess).map(({ server }) => server.name),
   };
-  const clients = await observeClients(runtime, args, target);
-  const foreign = foreignClients(ensembles.target, clients);
+  const clients = await sortClients(context, target, ensembles.target);
   return {
     problems: [
       ...formatWhatIsLost(choice, args, forward),
       ...checkQuorum(source, hosts.reachableTo),
       ...(await checkSourceClients(context, source, ensembles.source)),
       ...(await checkReplaced(context, "source")),
-      ...checkForeign(args, foreign, "target"),
+      ...checkForeign(args, clients, "target"),
     ],
     source,
     // Nobody can follow an ensemble that has no leader. And the relay needs every host, since any of them may come to lead.
@@ -81,7 +78,7 @@ export function moveArgsOf(move: DataMove): MoveArgs {
     consumerFence: [...consumerFence.check, ...consumerFence.stop],
     redirections,
     acceptDataLoss: args.acceptDataLoss,
-    consumersAt: args.acceptForeignClients ? [...(clients?.keys() ?? [])] : undefined,
+    consumersAt: args.acceptForeignClients ? [...(clients?.addresses ?? [])] : undefined,
   };
 }
 
@@ -114,14 +111,16 @@ function formatWhatIsLost(
  * is needed for the clients of the target.
  */
 async function checkSourceClients(
-  { runtime, args }: Context,
+  context: Context,
   source: Ensemble,
   facts: EnsembleFacts,
 ): Promise<Problem[]> {
+  const { args } = context;
   if (args.acceptForeignClients && args.acceptDataLoss) return [];
   if (!facts.servers.some(({ seen }) => seen?.answer.kind === "serving")) return [];
-  const foreign = foreignClients(facts, await observeClients(runtime, args, source));
-  return checkForeign({ acceptForeignClients: false, fence: "stopSource" }, foreign).map((problem) => ({
+  const { foreign, unnamed } = await sortClients(context, source.on(context.runtime), facts);
+  const seen = { foreign, unnamed: new Map([...unnamed].filter(([, more]) => more.state === "known")) };
+  return checkForeign({ acceptForeignClients: false, fence: "stopSource" }, seen).map((problem) => ({
     ...problem,
     fix:
       "Find out whose it is, and end it for the time of the rollback. To cut it off, and to give up whatever it has " +

@@ -19,7 +19,7 @@ import { checkUnfit, kindsDeletedBy, limitsOf } from "../../zookeeper/snapshot/u
 import type { MigrationArgs } from "../args";
 import type { Context } from "../context";
 import { formatBytes, formatCount, upperBound } from "./bounds";
-import { checkSessions } from "../preflight/check-move";
+import { checkHeap, checkSessions } from "../preflight/check-move";
 import { moveArgsOf, observeSnapshotRollback } from "./snapshot-rollback";
 import type { ForwardFacts } from "../preflight/facts";
 import type { DataMove, DataReview, Strategy } from "./strategy";
@@ -40,7 +40,7 @@ export const snapshot: Strategy = {
   },
   observeRollback: observeSnapshotRollback,
   async review(context, facts) {
-    const review = reviewTree(context, facts, await describeNewest(context.runtime, facts));
+    const review = await reviewTree(context, facts);
     return { ...review, cannotMove: ["sessions and ephemerals", ...review.cannotMove] };
   },
 };
@@ -69,20 +69,20 @@ function firstOf({ servers: [first] }: Ensemble): string {
   return first.name;
 }
 
-/**
- * @param tree undefined if there is no whole snapshot yet
- * @throws Refusal if the target could not load it
- */
-export function reviewTree(
-  { args }: Pick<Context, "args">,
+/** @throws Refusal if the target could not load the tree */
+export async function reviewTree(
+  { runtime, args }: Pick<Context, "runtime" | "args">,
   facts: ForwardFacts,
-  tree: TreeSummary | undefined,
-): DataReview {
+): Promise<DataReview> {
+  const tree = await describeNewest(runtime, facts);
   const limits = limitsOf(facts.target, args.acceptDataLoss);
-  const unfit = tree ? checkUnfit(formatServers(facts.target), limits, tree) : [];
-  if (unfit.length > 0) throw new Refusal(unfit);
   // The leader's current count. Its newest snapshot may be days old.
   const znodes = Math.max(countZnodes(facts.ensemble), tree?.znodes ?? 0);
+  const unfit = [
+    ...(tree ? checkUnfit(formatServers(facts.target), limits, tree) : []),
+    ...checkHeap(args.target, { znodes, bytes: Math.max(tree?.dataBytes ?? 0, await countBytes(facts)) }),
+  ];
+  if (unfit.length > 0) throw new Refusal(unfit);
   const bytes = tree ? `, under ${formatBytes(tree.dataBytes)} in the newest snapshot` : "";
   return {
     size: `under ${formatCount(znodes)} znodes${bytes}`,
@@ -90,6 +90,14 @@ export function reviewTree(
     cannotMove: tree && kindsDeletedBy(limits).has("ttl") ? formatTtls(tree) : [],
     ...formatPause(znodes),
   };
+}
+
+/** As the leader counts them now. 0 if it does not answer `mntr`: then the newest snapshot has to do. */
+async function countBytes({ source, ensemble: { leader } }: ForwardFacts): Promise<number> {
+  const answer = leader && (await source.server(leader.name).ask("mntr"));
+  return Number(
+    /^zk_approximate_data_size\s+(\d+)/m.exec(answer?.kind === "answered" ? answer.text : "")?.[1] ?? 0,
+  );
 }
 
 function formatData(znodes: number, tree: TreeSummary | undefined): string {

@@ -1,6 +1,6 @@
 /** Components for the report and the plan page. */
 import type { ComponentChildren } from "preact";
-import type { Diff, Fact } from "../model";
+import type { Diff, Row } from "../model";
 
 export function Section({ title, children }: { title: string; children: ComponentChildren }) {
   return (
@@ -11,7 +11,7 @@ export function Section({ title, children }: { title: string; children: Componen
   );
 }
 
-export function Facts({ facts }: { facts: readonly Fact[] }) {
+export function Facts({ facts }: { facts: readonly Row[] }) {
   return (
     <dl class="card">
       {facts.map(([name, value]) => (
@@ -24,7 +24,7 @@ export function Facts({ facts }: { facts: readonly Fact[] }) {
   );
 }
 
-export function Figures({ figures }: { figures: readonly Fact[] }) {
+export function Figures({ figures }: { figures: readonly Row[] }) {
   return (
     <ul class="figures">
       {figures.map(([name, value]) => (
@@ -61,7 +61,7 @@ export function Rollback({ until, steps }: { until: string; steps: readonly stri
 }
 
 /** Empty when nobody is named. */
-export function OnCall({ people }: { people: readonly Fact[] }) {
+export function OnCall({ people }: { people: readonly Row[] }) {
   return people.length > 0 ? (
     <Section title="On call">
       <Facts facts={people} />

@@ -1,7 +1,7 @@
 /** A plan as an HTML page for reviewers: first the reasons why it cannot be carried out, then its steps. */
 import type { Problem } from "../../engine/errors";
 import type { PlanRow } from "../../engine/plan-text";
-import { WRITES_PAUSE, type Diff, type Fact } from "../model";
+import { WRITES_PAUSE, type Diff, type Row } from "../model";
 import { documentOf } from "./document";
 import { Diffs, Facts, Lines, OnCall, formatTime, Section, Rollback } from "./parts";
 
@@ -11,9 +11,9 @@ export interface PlanReview {
   readonly migration: string;
   readonly title: string;
   /** What a reviewer reads first, the same as in the terminal. Empty if the plan is refused. */
-  readonly summary: readonly Fact[];
+  readonly summary: readonly Row[];
   /** The source, the target, the strategy, and what was found on the hosts. */
-  readonly facts: readonly Fact[];
+  readonly facts: readonly Row[];
   /** Reasons against the plan. While there is one, nothing is carried out. */
   readonly refused: readonly Problem[];
   readonly accepted: readonly string[];
@@ -25,7 +25,7 @@ export interface PlanReview {
   readonly diffs: readonly Diff[];
   readonly rollback: readonly string[];
   readonly rollbackUntil: string;
-  readonly onCall: readonly Fact[];
+  readonly onCall: readonly Row[];
   /** ISO 8601. */
   readonly written: string;
 }
@@ -107,8 +107,8 @@ export function planPage(review: PlanReview): string {
   );
 }
 
-function pauseFirst(summary: readonly Fact[]): Fact[] {
-  const isPause = ([name]: Fact) => name === WRITES_PAUSE;
+function pauseFirst(summary: readonly Row[]): Row[] {
+  const isPause = ([name]: Row) => name === WRITES_PAUSE;
   return [...summary.filter(isPause), ...summary.filter((fact) => !isPause(fact))];
 }
 

@@ -85,7 +85,7 @@ export class HostConnection {
       unreachable.delete(place);
       return new Link(dialled, name);
     } catch (error) {
-      if (error instanceof HostUnreachable) {
+      if (error instanceof HostUnreachable && !this.closing.signal.aborted) {
         this.givenUp = { error, at: performance.now() };
         unreachable.add(place);
       }

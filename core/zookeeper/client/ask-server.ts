@@ -29,9 +29,9 @@ export async function askPatiently(server: Endpoint): Promise<SrvrAnswer> {
 
 function readSrvr(answer: Answer | Late): SrvrAnswer {
   if (answer.kind !== "answered") return { kind: answer.kind };
-  const { mode, version, zxid, nodeCount } = parseSrvr(answer.text);
+  const { mode, version, zxid, nodeCount, connections } = parseSrvr(answer.text);
   if (mode === undefined || version === undefined || zxid === undefined) return { kind: "unreadable" };
-  return { kind: "serving", mode, version, zxid, nodeCount: nodeCount ?? 0 };
+  return { kind: "serving", mode, version, zxid, nodeCount: nodeCount ?? 0, connections };
 }
 
 /** Waits as long as a busy server may need. */

@@ -20,6 +20,7 @@ import type {
   StatusOptions,
   StopOptions,
 } from "../ensemble";
+import { containerAddressOf, type ServerPort } from "../process";
 import { startServer } from "../service/start-server";
 import { stopServer } from "../service/stop-server";
 import { observeStopped } from "../service/stopped";
@@ -50,8 +51,9 @@ class RemoteServer implements Server {
     return this.#hosts.host(this.name);
   }
 
-  get endpoint(): Endpoint<Host> {
-    return { host: this.host, port: this.ensemble.clientPort };
+  get endpoint(): ServerPort {
+    const { clientPort: port, inContainers, dataDir } = this.ensemble;
+    return { host: this.host, port, ...(inContainers && { containedWith: dataDir }) };
   }
 
   get folders(): Server["folders"] {
@@ -64,7 +66,7 @@ class RemoteServer implements Server {
       port: this.ensemble.clientPort,
       address: address ?? (from && this.address),
     };
-    return (quick ? askSrvr : askPatiently)(endpoint);
+    return this.#pastFirewall(endpoint, quick ? askSrvr : askPatiently);
   }
 
   observeStopped(patienceMs?: number): Promise<Observation<never>> {
@@ -77,7 +79,7 @@ class RemoteServer implements Server {
 
   async stop({ disable, kill }: StopOptions = {}): Promise<void> {
     if (disable) await this.disable();
-    await stopServer(this.endpoint, this.ensemble.commands.stop, { kill });
+    await stopServer(this.endpoint, this.ensemble.commandsOn(this.name).stop, { kill });
   }
 
   disable(): Promise<void> {
@@ -93,11 +95,23 @@ class RemoteServer implements Server {
   }
 
   ask(word: Word): Promise<Answer | Late> {
-    return askWord(this.endpoint, word);
+    return this.#pastFirewall(this.endpoint, (endpoint) => askWord(endpoint, word));
   }
 
-  joinQuorum({ address, port }: QuorumAddress): Promise<Duplex> {
-    return this.host.dial(port, address);
+  async joinQuorum({ address, port }: QuorumAddress): Promise<Duplex> {
+    // In a container, the configuration has a name or a wildcard that means nothing on the host.
+    return this.host.dial(port, (await containerAddressOf(this.endpoint)) ?? address);
+  }
+
+  /** While a server in a container follows, its published port is closed. Its host still reaches the container. */
+  async #pastFirewall<Said extends { readonly kind: string }>(
+    endpoint: Endpoint,
+    ask: (endpoint: Endpoint) => Promise<Said>,
+  ): Promise<Said> {
+    const answer = await ask(endpoint);
+    const isClosed = answer.kind === "refused" && endpoint.address === undefined;
+    const address = isClosed ? await containerAddressOf(this.endpoint) : undefined;
+    return address === undefined ? answer : ask({ ...endpoint, address });
   }
 
   #stopped(): StoppedServer {

@@ -57,10 +57,33 @@ function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] 
       fix: "Install them.",
     });
   }
-  if (!seen.java) {
+  if (args.service === "systemd" && seen.runsSystemd === false) {
+    check({
+      code: "systemd-missing",
+      found: "a host that does not run systemd",
+      expected: "systemd, since service is systemd",
+      fix: "Set service: zkServer, and see to it yourself that the servers start after a reboot.",
+    });
+  }
+  if (args.service === "systemd" && seen.otherUnit !== undefined) {
+    check({
+      code: "unit-name-taken",
+      found: `another zookeeper.service, ${seen.otherUnit}`,
+      expected: "no unit of that name, since ours would replace it",
+      fix: "Remove that unit or its package, or set service: zkServer.",
+    });
+  }
+  if (seen.javaError !== undefined) {
+    check({
+      code: "java-broken",
+      found: `a Java that does not start: ${seen.javaError}`,
+      expected: "that java -version works",
+      fix: "Repair it. Look at JAVA_HOME and JAVA_TOOL_OPTIONS of the login, too.",
+    });
+  } else if (!seen.java) {
     check({
       code: "java-missing",
-      found: "no java on the PATH",
+      found: `no java on the PATH${args.service === "systemd" ? " of systemd's units" : ""}`,
       expected: "a Java 8, 11 or 17 runtime",
       fix: "Install one, for example openjdk-17-jre-headless. The stack in stacks/prepare-hosts does that: see docs/getting-started.md.",
     });
@@ -157,7 +180,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] 
 }
 
 /** `5120m` → 5242880 */
-function kibibytesOf(heap: string): number {
+export function kibibytesOf(heap: string): number {
   const unit = { k: 1, m: 2 ** 10, g: 2 ** 20 }[heap.slice(-1).toLowerCase()] ?? NaN;
   return parseInt(heap) * unit;
 }

@@ -11,6 +11,7 @@ import { homeOf } from "../args";
 import { NO_LOG } from "../files/file-name";
 import { checkFolders } from "./check-folders";
 import { lookAtJava, type JavaFacts } from "./java";
+import { firstAndRest, look, type Found } from "../../transports/look";
 
 export interface HostFacts {
   readonly name: string;
@@ -34,6 +35,9 @@ export interface SeenHost extends JavaFacts {
   readonly otherVersion?: string;
   /** Whether the release is unpacked. */
   readonly unpacked: boolean;
+  readonly runsSystemd?: boolean;
+  /** The file of a unit that has the name of ours, and is another one. */
+  readonly otherUnit?: string;
   /** Older data that does not belong to the user that the servers run as, each with its owner. */
   readonly foreignFiles: ReadonlyMap<string, string>;
   /** Reasons not to give the folders to the servers' user. */
@@ -54,6 +58,12 @@ sed -n 's/^MemTotal: *\\([0-9]*\\).*/memory=\\1/p' /proc/meminfo
 for tool in sha512sum tar runuser flock sync; do command -v $tool >/dev/null || echo "missing=$tool"; done
 [ -r "$data/myid" ] && sed -n '1s/^/myid=/p' "$data/myid"
 [ -x "$home/bin/zkServer.sh" ] && echo unpacked=yes
+[ -d /run/systemd/system ] && echo systemd=yes
+for unit in /etc/systemd/system/zookeeper.service /run/systemd/system/zookeeper.service /usr/lib/systemd/system/zookeeper.service /lib/systemd/system/zookeeper.service /etc/init.d/zookeeper; do
+  [ -e "$unit" ] || continue
+  grep -qF "$1/apache-zookeeper-" "$unit" || echo "unit=$unit"
+  break
+done
 [ -e "$home/conf/zoo.cfg" ] || grep -lxF "dataDir=$data" "$1"/apache-zookeeper-*-bin/conf/zoo.cfg 2>/dev/null |
   sed -n 's|.*/apache-zookeeper-\\(.*\\)-bin/conf/zoo.cfg$|other=\\1|p'
 for dir in "$2" "$3"; do
@@ -80,12 +90,12 @@ async function observeHost(runtime: RuntimeContext, args: EnsembleArgs, name: st
     const { host } = server;
     const asked = new Date();
     const given = [homeOf(args), args.dataDir, args.runAs, ...folders];
-    const { stdout } = await host.script(LOOK, given, { timeoutMs: 20_000 });
-    const seen = readLook(stdout, asked.getTime(), new Date().getTime());
+    const found = await look(host, LOOK, { args: given, timeoutMs: 20_000 });
+    const seen = readLook(found, asked.getTime(), new Date().getTime());
     const [listeners, java, unfit] = await Promise.all([
       // Without root, we may not see which process uses a port. That problem comes first.
       seen.isRoot ? portsTaken(host, args) : new Map<number, Listener>(),
-      lookAtJava(host, args.jvm.flags),
+      lookAtJava(host, args),
       seen.isRoot ? checkFolders(host, args) : [],
     ]);
     const otherServer = await observeOther(server, args, listeners.get(server.endpoint.port));
@@ -119,13 +129,8 @@ async function observeOther(
   return { pid: listener.pid, znodes: answer.kind === "serving" ? answer.nodeCount : undefined };
 }
 
-function readLook(text: string, asked: number, answered: number): Omit<SeenHost, SeenLater> {
-  const values = (key: string) =>
-    text
-      .split("\n")
-      .filter((line) => line.startsWith(`${key}=`))
-      .map((line) => line.slice(key.length + 1));
-  const pairs = (key: string) => values(key).map((line) => splitAt(line, line.indexOf(" ")));
+function readLook(values: Found, asked: number, answered: number): Omit<SeenHost, SeenLater> {
+  const pairs = (key: string) => values(key).map(firstAndRest);
   const clock = Number(values("clock")[0]);
   return {
     freeKiB: new Map(pairs("free").map(([free, dir]) => [dir, Number(free)])),
@@ -137,6 +142,8 @@ function readLook(text: string, asked: number, answered: number): Omit<SeenHost,
     myid: values("myid")[0],
     otherVersion: values("other")[0],
     unpacked: values("unpacked")[0] === "yes",
+    runsSystemd: values("systemd")[0] === "yes",
+    otherUnit: values("unit")[0],
     foreignFiles: new Map(pairs("foreign").map(([owner, path]) => [path, owner])),
   };
 }
@@ -156,8 +163,4 @@ export function portsOf(args: EnsembleArgs): [string, number][] {
   ];
   if (args.metrics !== false) ports.push(["metrics.port", args.metrics.port]);
   return ports;
-}
-
-function splitAt(text: string, index: number): [string, string] {
-  return index === -1 ? [text, ""] : [text.slice(0, index), text.slice(index + 1)];
 }

@@ -3,10 +3,14 @@
  *
  * A snapshot can move all of these, so every refusal says that first.
  */
+import { BlockList, isIPv4 } from "node:net";
 import type { Problem } from "../../engine/errors";
+import { ifKnown } from "../../engine/fact";
 import type { EnsembleArgs } from "../args";
+import { formatClient, type Client } from "../clients";
+import { settingOf } from "../config-files";
 import type { TreeSummary } from "../files/tree-summary";
-import type { EnsembleFacts, SeenServer } from "../observe";
+import { entriesOf, type EnsembleFacts, type SeenServer } from "../observe";
 
 type Target = Pick<EnsembleArgs, "hosts" | "zooCfg" | "jvm">;
 
@@ -15,7 +19,7 @@ const FIX = "Use strategy snapshot.";
 /** The relay joins both leaders as their followers do, but has no login. */
 export function checkQuorumPorts(source: EnsembleFacts, target: Target): Problem[] {
   const closed = source.servers.flatMap(({ server, seen }) => {
-    const why = seen && (standsAlone(seen) ?? asksForLogin((key) => seen.config.get(key)));
+    const why = seen && (standsAlone(seen) ?? asksForLogin((key) => entriesOf(seen).get(key)));
     return why === undefined ? [] : [{ where: server.name, found: why }];
   });
   const why =
@@ -41,7 +45,9 @@ function asksForLogin(setting: (key: string) => string | undefined): string | un
 /** The firewall closes only the plain client port while a server follows. The source follows in a rollback. */
 export function checkSecurePorts(source: EnsembleFacts, { zooCfg }: Target): Problem[] {
   const ports = [
-    ...source.servers.map(({ server, seen }) => [server.name, seen?.config.get("secureClientPort")] as const),
+    ...source.servers.map(
+      ({ server, seen }) => [server.name, entriesOf(seen).get("secureClientPort")] as const,
+    ),
     ["target", zooCfg["secureClientPort"]] as const,
   ];
   return ports
@@ -56,9 +62,37 @@ export function checkSecurePorts(source: EnsembleFacts, { zooCfg }: Target): Pro
     }));
 }
 
+/**
+ * A container follows in a rollback. The host's firewall then closes its published port, which does not keep out the
+ * clients in the container's own network. And the server must see the mark that the port is closed (`disable.ts`).
+ */
+export function checkContainers(source: EnsembleFacts, clients: readonly Client[]): Problem[] {
+  return source.servers.flatMap(({ server, seen }): Problem[] => {
+    const container = ifKnown(seen?.config)?.container;
+    if (!container) return [];
+    const near = new BlockList();
+    for (const [network = "", bits] of container.subnets.map((one) => one.split("/")))
+      near.addSubnet(network, Number(bits));
+    const isNear = ({ peer: { address } }: Client) => !isIPv4(address) || near.check(address);
+    const direct = clients.find((client) => client.server === server.name && isNear(client));
+    if (!direct && container.sharesRun) return [];
+    return [
+      {
+        code: "live-container-open",
+        where: server.name,
+        found: direct
+          ? `a client in the network of the server's container: ${formatClient(direct)}`
+          : "a container without the host's /run/pulumi-zookeeper",
+        expected: "for strategy live, a container that can be kept closed to clients while it follows",
+        fix: direct ? FIX : `${FIX} Or mount that folder into it, at the same path.`,
+      },
+    ];
+  });
+}
+
 /** The target would refuse writes that the source has accepted. */
 export function checkQuotas(source: EnsembleFacts, target: Target): Problem[] {
-  const enforces = source.servers.every(({ seen }) => seen?.config.get("enforceQuota") === "true");
+  const enforces = source.servers.every(({ seen }) => entriesOf(seen).get("enforceQuota") === "true");
   if (enforces || settingOf(target, "enforceQuota") !== "true") return [];
   return [
     {
@@ -118,12 +152,6 @@ function providersOf({ zooCfg, jvm }: Target): string[] {
   const flags = flagsOf(jvm).filter((flag) => flag.startsWith(`-Dzookeeper.${PROVIDER}`));
   // A server with a TLS port adds this provider by itself (`QuorumPeerConfig.configureSSLAuth`).
   return [...named, ...flags, ...("secureClientPort" in zooCfg ? ["x509"] : [])];
-}
-
-/** Entries of zoo.cfg become properties of the JVM. They override those that it was started with. */
-export function settingOf({ zooCfg, jvm }: Pick<Target, "zooCfg" | "jvm">, key: string): string | undefined {
-  const flag = flagsOf(jvm).findLast((one) => one.startsWith(`-Dzookeeper.${key}=`));
-  return zooCfg[key] ?? flag?.split("=")[1];
 }
 
 function flagsOf({ flags }: Target["jvm"]): string[] {

@@ -6,6 +6,7 @@ import { ifReachable, type Problem } from "../../engine/errors";
 import type { EnsembleArgs } from "../args";
 import { RESERVED_ADDRESS } from "../status";
 import type { Ensemble } from "../ensemble";
+import { containerAddressOf } from "../process";
 
 export async function checkReservedAddress(
   source: Ensemble,
@@ -13,6 +14,8 @@ export async function checkReservedAddress(
 ): Promise<Problem[]> {
   const unreached = await Promise.all(
     source.servers.map(async (server) => {
+      // A server in a container is reached at the container's own address instead.
+      if ((await ifReachable(containerAddressOf(server.endpoint))) !== undefined) return [];
       const [usual, reserved] = await Promise.all([
         ifReachable(server.status()),
         ifReachable(server.status({ address: RESERVED_ADDRESS })),

@@ -16,6 +16,7 @@
 import { defineProblem, ifReachable, Refusal, type Problem } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import type { Endpoint, Host } from "../../transports/contract";
+import { look } from "../../transports/look";
 import { RESERVED_ADDRESS } from "../status";
 import type { Server } from "../ensemble";
 import { FIREWALL } from "./firewall";
@@ -26,16 +27,18 @@ export interface PortRule {
    * Whether clients get no answer at all, not even that their connection has ended. @default false: they are refused
    */
   readonly silent?: boolean;
+  /** Whether a NAT rule may send the port on to a container. Those clients are refused, too. @default false */
+  readonly published?: boolean;
 }
 
 /** The rule for that server's client port. Asks no host. */
 export function ruleOf({ ensemble }: Server, silent?: boolean): PortRule {
-  return { port: ensemble.clientPort, silent };
+  return { port: ensemble.clientPort, silent, published: ensemble.inContainers };
 }
 
 /** Following may last for weeks. A host that has rebooted since has lost its rule. */
-export async function closeAgain({ host, port }: Endpoint<Host>): Promise<void> {
-  if (!(await isPortClosed({ host, port }))) await close(host, { port });
+export async function closeAgain(server: Server): Promise<void> {
+  if (!(await isPortClosed(server.endpoint))) await close(server.host, ruleOf(server));
 }
 
 /** @throws Refusal if the host has no firewall that works */
@@ -49,11 +52,12 @@ export function observationOf(isClosed: boolean, wanted: boolean): Observation<n
 }
 
 /** For a preview: refuses hosts that have no firewall tool, or whose firewall does not work. */
-export async function checkFirewalls(hosts: readonly Host[]): Promise<Problem[]> {
+export async function checkFirewalls(servers: readonly Server[]): Promise<Problem[]> {
   const looked = await Promise.all(
-    hosts.map(async (host) => {
-      const why = (await ifReachable(host.script(TRY, argsOf({ port: 0 }))))?.stdout.trim() ?? "";
-      return why === "" ? [] : [withoutFirewall(host.name, why)];
+    servers.map(async (server) => {
+      const args = argsOf({ ...ruleOf(server), port: 0 });
+      const [why] = (await ifReachable(look(server.host, TRY, { args })))?.("failed") ?? [];
+      return why === undefined ? [] : [withoutFirewall(server.name, why)];
     }),
   );
   return looked.flat();
@@ -85,8 +89,8 @@ export async function endConnections(
   ]);
 }
 
-function argsOf({ port, silent }: PortRule): string[] {
-  return [String(port), silent ? "silent" : ""];
+function argsOf({ port, silent, published }: PortRule): string[] {
+  return [String(port), silent ? "silent" : "", published ? "published" : ""];
 }
 
 export async function isPortClosed({ host, port }: Endpoint<Host>): Promise<boolean> {
@@ -98,14 +102,14 @@ export async function isPortClosed({ host, port }: Endpoint<Host>): Promise<bool
 }
 
 /**
- * $1 port $2 `silent`, or nothing. With nftables, we use a table of our own, which no other tool touches. Older systems
- * only have iptables.
+ * $1 port $2 `silent` $3 `published`, or nothing. With nftables, we use a table of our own, which no other tool touches.
+ * Older systems only have iptables. That will not do for a container, whose engine puts its own rules before ours.
  *
  * -w waits while others change rules.
  */
 const TOOLS = `
 ${FIREWALL}
-port=$1 silent=$2 table=pulumi_zookeeper_$1
+port=$1 silent=$2 published=\${3:-} table=pulumi_zookeeper_$1
 rule() {
   tool=$1 do=$2 chain=$3; shift 3
   "$tool" -w "$do" "$chain" -p tcp "$@" -m comment --comment pulumi-zookeeper
@@ -124,7 +128,11 @@ closed_by_iptables() { has iptables && { refuse iptables -C || refuse_remote ipt
 has_ipv6() { grep -qs . /proc/net/if_inet6; }
 # If our table already exists, it is replaced in one transaction. The arguments are options of nft.
 close_by_nft() {
-  input="ip daddr ${RESERVED_ADDRESS} accept; tcp dport $port reject with tcp reset" output=
+  input="ip daddr ${RESERVED_ADDRESS} accept; tcp dport $port reject with tcp reset" output='' forward=''
+  if [ -n "$published" ] && [ -z "$silent" ]; then
+    output="ct status dnat tcp dport $port reject with tcp reset"
+    forward="chain forward { type filter hook forward priority -10; $output; }"
+  fi
   [ -z "$silent" ] || input="iifname != lo tcp dport $port drop" output="oifname != lo tcp sport $port drop"
   nft "$@" "
     table inet $table
@@ -138,8 +146,10 @@ close_by_nft() {
         type filter hook output priority -10;
         $output
       }
+      $forward
     }"
-}`;
+}
+iptables_will_do() { [ -z "$published" ] || { echo "no nft, which a server in a container needs"; return 1; }; }`;
 
 /**
  * Prints why no rule could be made: the kernel may not support it, or a container may lack the permission. nftables
@@ -152,13 +162,13 @@ try_by_nft() {
   nft --help | grep -q -e --check || return 0
   for silent in "" silent; do close_by_nft --check || return 1; done
 }
-try_by_iptables() { iptables -w -S INPUT >/dev/null && { ! has_ipv6 || ip6tables -w -S INPUT; }; }
-say_failure try`;
+try_by_iptables() { iptables_will_do && iptables -w -S INPUT >/dev/null && { ! has_ipv6 || ip6tables -w -S INPUT; }; }
+say_failure try | tr '\\n' ' ' | awk '{ print "failed=" $0 }'`;
 
 /** Prints why the port could not be closed. */
 const CLOSE = `
 ${TOOLS}
-close_by_iptables() { add_rules iptables && { ! has_ipv6 || add_rules ip6tables; }; }
+close_by_iptables() { iptables_will_do && add_rules iptables && { ! has_ipv6 || add_rules ip6tables; }; }
 add_rules() {
   for one in $([ -z "$silent" ] && echo refuse || echo ignore mute); do
     "$one" "$1" -C 2>/dev/null || "$one" "$1" -I || return 1

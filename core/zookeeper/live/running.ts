@@ -58,15 +58,15 @@ export async function endRelay(runtime: RuntimeContext): Promise<void> {
  */
 async function peersOf(ensemble: Ensemble): Promise<Peer[]> {
   const { servers } = await observeEnsemble(ensemble);
-  const config = servers.find(({ seen }) => (seen?.config.size ?? 0) > 0)?.seen?.config;
+  const config = servers.find(({ seen }) => seen?.config.state === "known")?.seen?.config;
   return Promise.all(
     servers.map(async ({ server: { name }, seen }) => {
       const server = ensemble.server(name);
       // If the ensemble is down, only its log is read.
-      if (!config && seen?.unknownConfig === undefined)
+      if (!config && seen?.config.state !== "unknown")
         return { server, quorum: { address: server.address, port: 0 } };
       const id = await readMyid(server.host, server.folders.data);
-      const own = config && seen?.config.size === 0 ? { ...seen, config } : seen;
+      const own = config && seen && seen.config.state !== "known" ? { ...seen, config } : seen;
       const quorum = quorumAddressOf({ server, seen: own }, id);
       if (!quorum) throw closed(server.name);
       return { server, quorum };

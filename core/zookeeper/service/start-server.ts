@@ -15,10 +15,11 @@ const START_TIMEOUT_MS = 60_000;
 
 export async function startServer(server: Server, { follows }: StartOptions = {}): Promise<void> {
   const { host, endpoint, ensemble } = server;
+  const commands = ensemble.commandsOn(server.name);
   await (follows ? enableWhileClosed(endpoint, ensemble) : enableServer(host, ensemble));
   if ((await observeStarted(server)).done) return;
   // A daemon must not keep our channel open. Its output goes to its own logs.
-  const start = `${FORGET_DEAD}\n${AWAIT_PORT}\nawait_port "$2"\n{\n${ensemble.commands.start}\n} >/dev/null 2>&1 </dev/null`;
+  const start = `${FORGET_DEAD}\n${AWAIT_PORT}\nawait_port "$2"\n{\n${commands.start}\n} >/dev/null 2>&1 </dev/null`;
   let failed: Error | undefined;
   const command = host
     .command(start, [ensemble.dataDir, String(endpoint.port)], { timeoutMs: START_TIMEOUT_MS })
@@ -36,17 +37,15 @@ export async function startServer(server: Server, { follows }: StartOptions = {}
   if (!observation.done) {
     throw new MigrationError(
       "server-start-timeout",
-      `${host.name}: ${observation.found} ${START_TIMEOUT_MS / 1000} s after "${ensemble.commands.start}". Check the server's log.`,
+      `${host.name}: ${observation.found} ${START_TIMEOUT_MS / 1000} s after "${commands.start}". Check the server's log.`,
     );
   }
 }
 
 /** If a supervisor was faster, the start command fails although the server runs. */
-async function unlessStarted({ host, endpoint, ensemble }: Server, failure: Error): Promise<void> {
-  const {
-    dataDir,
-    commands: { start },
-  } = ensemble;
+async function unlessStarted({ name, host, endpoint, ensemble }: Server, failure: Error): Promise<void> {
+  const { dataDir } = ensemble;
+  const { start } = ensemble.commandsOn(name);
   const hasStarted = async () => {
     const { stdout } = await host.script(`${RUNS}\n! runs "$1" || echo yes`, [dataDir]);
     return stdout.trim() === "yes" || (await isListening(endpoint));

@@ -6,6 +6,7 @@ import { MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import type { Endpoint, Host } from "../../transports/contract";
 import { listenersOn, SOCKETS } from "../../transports/sockets";
+import { SERVERS, type ServerPort } from "../process";
 
 const STOP_SECONDS = 60;
 
@@ -23,11 +24,11 @@ interface How {
 
 /** Stops the server and waits until every process that listened is gone. */
 export async function stopServer(
-  { host, port }: Endpoint<Host>,
+  { host, port, containedWith = "" }: ServerPort,
   command: string,
   { seconds = STOP_SECONDS, kill = false }: How = {},
 ): Promise<void> {
-  const args = [String(port), command, String(seconds), kill ? "kill" : ""];
+  const args = [String(port), command, String(seconds), kill ? "kill" : "", containedWith];
   const { stdout } = await host.command(STOP_SERVER, args, { timeoutMs: (seconds + 30) * 1000 });
   if (stdout.trim() === "") return;
   throw new MigrationError(
@@ -37,15 +38,15 @@ export async function stopServer(
 }
 
 /**
- * $1 port $2 the stop command $3 seconds $4 whether to kill it first. Prints nothing if every process that listened is
- * gone. Otherwise it prints which are left, and the output of the command.
+ * $1 port $2 the stop command $3 seconds $4 whether to kill it first $5 the folder of a server in a container. Prints
+ * nothing if every process that listened is gone. Otherwise it prints which are left, and the output of the command.
  *
  * We watch the processes and not the command. zkServer.sh sleeps for a second and ends with 0 whatever happened, and
  * nobody can write during that second.
  */
 export const STOP_SERVER = `
-${SOCKETS}
-pids=$(listeners "$1") || exit 1
+${SERVERS}
+pids=$(servers "$1" "$5") || exit 1
 [ -n "$pids" ] || exit 0
 # shellcheck disable=SC2086 # one word for each process
 [ -z "$4" ] || kill -KILL $pids

@@ -79,7 +79,7 @@ export const stop = defineServerStep({
   async undo(context) {
     const { server, run } = context;
     const { disable } = context.params;
-    const { dataDir, dataLogDir, servers, commands } = server.ensemble;
+    const { dataDir, dataLogDir, servers, commandsOn } = server.ensemble;
     try {
       if (!disable && (await hasBackup(server.host, { dataDir, dataLogDir, run })))
         throw new MigrationError(
@@ -89,7 +89,7 @@ export const stop = defineServerStep({
       await server.start();
     } catch (error) {
       if (!disable || !(error instanceof HostUnreachable)) throw error;
-      const byHand = `${enableByHand({ dataDir, dataLogDir, alone: servers.length === 1 })} && ${commands.start}`;
+      const byHand = `${enableByHand({ dataDir, dataLogDir, alone: servers.length === 1 })} && ${commandsOn(server.name).start}`;
       throw new HostUnreachable(error.host, {
         code: "undo-start-host-unreachable",
         reason: error.reason,

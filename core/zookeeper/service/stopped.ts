@@ -11,10 +11,10 @@ import { waitFor } from "../../engine/wait";
 import type { Endpoint, Host } from "../../transports/contract";
 import { formatEndpoint } from "../../transports/contract";
 import { askOnce, type Reply } from "../client/ask-server";
-import { listenersOn } from "../../transports/sockets";
 import type { HostsByName } from "../ensemble";
 import { redirectedAway } from "../live/redirect-rules";
 import { isLoopback } from "../named-servers";
+import { processesOf, type ServerPort } from "../process";
 
 /**
  * Milliseconds to wait for hosts that are neither answered nor refused, as behind a firewall that drops packets.
@@ -38,11 +38,11 @@ const PORT_FREED_WITHIN_MS = 3000;
  */
 export async function observeStopped(
   runtime: HostsByName,
-  server: Endpoint<Host>,
+  server: ServerPort,
   patienceMs: number = PATIENCE_MS.step,
 ): Promise<Observation<never>> {
   const observe = async () => {
-    const listeners = listenersOn(server);
+    const listeners = processesOf(server);
     const asked = askEverywhere(runtime, server, Promise.allSettled([listeners, after(patienceMs)]));
     asked.catch(() => undefined);
     const pids = (await listeners).map(({ pid }) => pid).join(", ");

@@ -1,8 +1,8 @@
 /** A move by snapshot ends with a test write, which has no login. A server that requires one would refuse it in the pause. */
 import type { Problem } from "../../engine/errors";
 import type { EnsembleArgs } from "../args";
-import { settingOf } from "../live/check-live";
-import type { EnsembleFacts } from "../observe";
+import { settingOf } from "../config-files";
+import { entriesOf, type EnsembleFacts } from "../observe";
 
 /** `AuthenticationHelper` reads both. The second came with 3.7. */
 const KEYS = ["sessionRequireClientSASLAuth", "enforce.auth.enabled"];
@@ -18,7 +18,7 @@ export function checkLogins(source: EnsembleFacts, target: Pick<EnsembleArgs, "z
       fix: "Use strategy live. Or take that setting out until the migration is finalized.",
     }));
   return [
-    ...source.servers.flatMap(({ server, seen }) => check(server.name, (key) => seen?.config.get(key))),
+    ...source.servers.flatMap(({ server, seen }) => check(server.name, (key) => entriesOf(seen).get(key))),
     ...check("target", (key) => settingOf(target, key)),
   ];
 }

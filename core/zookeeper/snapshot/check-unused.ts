@@ -2,10 +2,9 @@
  * Refuses to replace the data of a target that somebody uses. Its znodes are read from its files: that needs no right
  * on them, and works whether the servers run or not.
  */
-import { setTimeout as pause } from "node:timers/promises";
 import { defineProblem, formatSome, ifReachable, type Problem } from "../../engine/errors";
-import type { Endpoint, Host } from "../../transports/contract";
-import { connectionsOf } from "../../transports/sockets";
+import type { Host } from "../../transports/contract";
+import { countByClient, type Client } from "../clients";
 import { type Ensemble, formatServers } from "../ensemble";
 import { parseFileName } from "../files/file-name";
 import { judgeSnapshot, type SnapshotVisitor } from "../files/snapshot";
@@ -19,42 +18,18 @@ import { walkLogs } from "./walk-logs";
 const EXPECTED = "a target that nobody uses: this strategy replaces all its data";
 const USE_TREE = "To add to what is there, use strategy { kind: tree, roots: [/path] }.";
 
-/** @param mayConnect addresses that this migration itself has sent there */
-export async function checkNoClients(
-  target: Ensemble,
-  { servers }: EnsembleFacts,
-  mayConnect: Pick<ReadonlySet<string>, "has">,
-): Promise<Problem[]> {
-  const used = servers.filter(({ seen }) => (seen?.clients.length ?? 0) > 0);
-  const lists = await Promise.all(
-    used.map(({ server }) => ifReachable(lastingClients(target.server(server.name).endpoint))),
-  );
-  return used.flatMap(({ server }, at) => {
-    const clients = [...new Set(lists[at])].filter((address) => !mayConnect.has(address));
-    if (clients.length === 0) return [];
+/** @param clients of the target, without those that this migration itself has sent there */
+export function checkNoClients(clients: readonly Client[]): Problem[] {
+  return [...new Set(clients.map(({ server }) => server))].map((where) => {
+    const named = [...countByClient(clients.filter(({ server }) => server === where)).keys()];
     return {
       code: "target-has-clients",
-      where: server.name,
-      found: `clients of the target at ${formatSome(clients, LISTED)}`,
+      where,
+      found: `clients of the target: ${formatSome(named, LISTED)}`,
       expected: EXPECTED,
       fix: `${USE_TREE} Or stop these clients. If they only wait for the move, stop the target's servers and set strategy: live.`,
     };
   });
-}
-
-/** A four-letter word, of ours or of a monitor, is answered long before. */
-const LASTS_MS = 500;
-
-/** The addresses of the connections that stay. Clients on the server's own host count, too. */
-async function lastingClients({ host, port }: Endpoint<Host>): Promise<string[]> {
-  const before = await connectionsOf(host, { own: port });
-  await pause(LASTS_MS);
-  const after = await connectionsOf(host, { own: port });
-  return after
-    .filter(({ peer }) =>
-      before.some((one) => one.peer.address === peer.address && one.peer.port === peer.port),
-    )
-    .map(({ peer }) => peer.address);
 }
 
 /** An empty server counts the root twice, /zookeeper, and its children quota and config. */

@@ -3,11 +3,12 @@
  * The protocol does not tell ensembles apart: servers that can elect each other become one ensemble.
  */
 import type { Problem } from "../../engine/errors";
+import { ifKnown } from "../../engine/fact";
 import type { RuntimeContext } from "../runtime";
 import type { Ensemble } from "../ensemble";
 import { membersIn } from "../members";
 import { resolveNames } from "../named-servers";
-import type { EnsembleFacts, ServerFacts } from "../observe";
+import { entriesOf, type EnsembleFacts, type ServerFacts } from "../observe";
 
 /** Resolves each name on the host whose configuration has it. */
 export async function findCrossReferences(
@@ -23,7 +24,7 @@ async function referencesOf(
   { server, seen }: ServerFacts,
   other: Ensemble,
 ): Promise<Problem[]> {
-  const members = membersIn(seen?.config ?? new Map());
+  const members = membersIn(entriesOf(seen));
   if (members.length === 0) return [];
   const named = members.flatMap(({ hosts }) => hosts);
   const known = await resolveNames(runtime.host(server.name), [
@@ -36,7 +37,7 @@ async function referencesOf(
     .filter(({ hosts }) => hosts.some(isOther))
     .map(({ line }) => ({
       code: "ensembles-know-each-other",
-      where: `${server.name}:${seen?.configPath ?? "zoo.cfg"}`,
+      where: `${server.name}:${ifKnown(seen?.config)?.path ?? "zoo.cfg"}`,
       found: `${line}, a server of the other ensemble`,
       expected: "two ensembles that do not know each other",
       fix: "Take the line out and restart that server: servers that can elect each other become one ensemble.",

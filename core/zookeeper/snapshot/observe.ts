@@ -5,11 +5,12 @@
  * broken ensemble), we take the most advanced usable set of files. Every acknowledged write was synced by a quorum. So
  * if the disks of a quorum can be read, this set has all of them.
  */
-import { posix } from "node:path";
 import { defineProblem, type Problem } from "../../engine/errors";
+import { ifKnown } from "../../engine/fact";
 import { type Ensemble, type Member, quorumOf } from "../ensemble";
 import { showZxid } from "../files/file-name";
 import type { EnsembleFacts, ServerFacts } from "../observe";
+import { trimSlash } from "../running-config";
 import { judgeFiles, type Folders } from "./judge-files";
 import type { Donor } from "./move";
 
@@ -130,40 +131,21 @@ const checkUnusable = defineProblem(
   }),
 );
 
-/** Counts the connections to the source from addresses that we do not know. */
-export function foreignClients(
-  facts: EnsembleFacts,
-  known: Pick<ReadonlySet<string>, "has">,
-): Map<string, number> {
-  const own = new Set(facts.servers.map(({ server }) => server.address));
-  const foreign = new Map<string, number>();
-  for (const address of facts.servers.flatMap(({ seen }) => seen?.clients ?? [])) {
-    if (known.has(address) || own.has(address)) continue;
-    foreign.set(address, (foreign.get(address) ?? 0) + 1);
-  }
-  return foreign;
-}
-
 /** Checks if the dataDir or dataLogDir argument is not where the running server keeps its data. */
 export function checkFolders(facts: EnsembleFacts, side: Folders): Problem[] {
   return facts.servers.flatMap(({ server, seen }) => {
-    if (!seen || seen.config.size === 0) return [];
-    const dataDir = seen.config.get("dataDir") ?? side.dataDir;
-    const dataLogDir = seen.config.get("dataLogDir") ?? dataDir;
-    return [["dataDir", dataDir, side.dataDir] as const, ["dataLogDir", dataLogDir, side.dataLogDir] as const]
-      .filter(([, found, expected]) => trimSlash(found) !== trimSlash(expected))
-      .map(([key, found, expected]) => ({
+    const config = ifKnown(seen?.config);
+    if (!config) return [];
+    return (["dataDir", "dataLogDir"] as const)
+      .filter((key) => config.folders[key] !== trimSlash(side[key]))
+      .map((key) => ({
         code: "data-folder-differs",
-        where: `${server.name}:${seen.configPath ?? "zoo.cfg"}`,
-        found: `${key}=${found}`,
-        expected: `${key}=${expected}, as the arguments say`,
-        fix: `Correct the argument ${key}: the data would be taken from the wrong folder.`,
+        where: `${server.name}:${config.path ?? "zoo.cfg"}`,
+        found: `${key}=${config.folders[key]}`,
+        expected: `${key}=${side[key]}, as the arguments say`,
+        fix: `Correct the argument source.${key}: the data would be taken from the wrong folder. All servers need the same.`,
       }));
   });
-}
-
-function trimSlash(path: string): string {
-  return posix.normalize(path).replace(/(?<=.)\/+$/, "");
 }
 
 function checkUnreachable({ servers }: EnsembleFacts): Problem[] {
@@ -172,7 +154,7 @@ function checkUnreachable({ servers }: EnsembleFacts): Problem[] {
     .map(({ server, unreachable }) => ({
       code: "server-host-unreachable",
       where: server.name,
-      found: `no SSH connection: ${unreachable ?? "no answer"}`,
+      found: `that it cannot be asked over SSH: ${unreachable ?? "no answer"}`,
       expected: "every server of the ensemble reachable",
       fix: "Check its connection and the host itself.",
     }));

@@ -9,6 +9,7 @@
  * client would need two requests for each znode, and the right to read it.
  */
 import { MigrationError } from "../../engine/errors";
+import { ifKnown, whyUnknown } from "../../engine/fact";
 import { DialFailed } from "../../transports/contract";
 import { readMyid } from "../disable";
 import type { Ensemble, QuorumAddress, Server } from "../ensemble";
@@ -19,7 +20,7 @@ import { enter } from "../live/observer";
 import type { Peer } from "../live/peers";
 import { PacketType } from "../live/quorum-packet";
 import { membersIn, normalId } from "../members";
-import { observeEnsemble, type ServerFacts } from "../observe";
+import { entriesOf, observeEnsemble, type ServerFacts } from "../observe";
 
 const SIGNATURE = "BenWasHere";
 
@@ -61,17 +62,15 @@ export function quorumAddressOf(
 ): QuorumAddress | undefined {
   const isAlone = seen?.answer.kind === "serving" && seen.answer.mode === "standalone";
   const needsLogin = ["quorum.auth.serverRequireSasl", "sslQuorum"].some(
-    (key) => seen?.config.get(key) === "true",
+    (key) => entriesOf(seen).get(key) === "true",
   );
   if (isAlone || needsLogin) return undefined;
-  const own = membersIn(seen?.config ?? new Map()).find(
-    (member) => id !== undefined && member.id === normalId(id),
-  );
+  const own = membersIn(entriesOf(seen)).find((member) => id !== undefined && member.id === normalId(id));
   if (!own?.hosts[0] || !own.quorumPort) {
-    const found = seen?.unknownConfig ?? own?.line ?? `no line server.${id}`;
+    const found = whyUnknown(seen?.config) ?? own?.line ?? `no line server.${id}`;
     throw new MigrationError(
       "quorum-address-invalid",
-      `${server.name}:${seen?.configPath}: found ${found}, expected address:port:port`,
+      `${server.name}:${ifKnown(seen?.config)?.path}: found ${found}, expected address:port:port`,
     );
   }
   return { address: own.hosts[0], port: own.quorumPort };

@@ -52,6 +52,7 @@ export const stayedFenced = defineEnsembleStep({
 });
 
 /** What to do about an ensemble that was left, and serves again. */
-export function stopAgainByHand({ commands: { stop }, dataLogDir }: Ensemble): string {
+export function stopAgainByHand({ servers, commandsOn, dataLogDir }: Ensemble): string {
+  const stop = [...new Set(servers.map(({ name }) => commandsOn(name).stop))].join(" or ");
   return `Stop it again, on each of its hosts: ${disableByHand(dataLogDir)}; ${stop}; then run the same command again.`;
 }

@@ -6,9 +6,10 @@ import { z } from "zod";
 import { ifReachable } from "../../engine/errors";
 import type { Observation, Step } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
-import { clientsOf } from "../../transports/sockets";
+import { connectionsOf } from "../../transports/sockets";
 import { nameParam, sideParam, stepDefiner } from "../define-step";
-import type { Ensemble } from "../ensemble";
+import type { Ensemble, Server } from "../ensemble";
+import { mayBeZooKeeper, processesOf } from "../process";
 
 interface Writers {
   /** The one that they leave. */
@@ -54,10 +55,16 @@ export const writersGone = defineWritersStep({
 async function areGone({ ensemble, consumer }: Writers): Promise<Observation<never>> {
   const { addresses } = consumer.writers;
   // A host that is gone serves nobody. If it must not be gone, other steps find out.
-  const lists = await Promise.all(ensemble.servers.map(({ endpoint }) => ifReachable(clientsOf(endpoint))));
+  const lists = await Promise.all(ensemble.servers.map((server) => ifReachable(peersOf(server))));
   const left = addresses.filter((address) => lists.some((clients) => clients?.includes(address)));
   return {
     done: left.length === 0,
     found: left.length === 0 ? "none is connected" : `still connected after the pause: ${left.join(", ")}`,
   };
+}
+
+async function peersOf({ host, endpoint }: Server): Promise<string[]> {
+  const inContainer = endpoint.containedWith && (await processesOf(endpoint)).find(mayBeZooKeeper)?.pid;
+  const connections = await connectionsOf(host, { own: endpoint.port }, inContainer || undefined);
+  return connections.map(({ peer }) => peer.address);
 }

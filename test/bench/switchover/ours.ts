@@ -1,12 +1,12 @@
 /** Runs this package's own switchover on the lab, with the functions that its Pulumi resources call. */
 import { readFileSync } from "node:fs";
 import type { MigrationArgs } from "../../../core/migration/args";
-import { migrationSchema } from "../../../core/migration/schema";
 import { moveData, repointOrRollBack } from "../../../core/migration/migration";
 import type { ClickHouseVersion } from "../../lab/clickhouse-config";
 import type { Inventory } from "../../lab/inventory";
 import { stackConfig } from "../../lab/stack-config";
 import type { Phases } from "./table";
+import { parseMigration } from "../../unit/inputs";
 
 type Plain = Record<string, unknown>;
 
@@ -29,7 +29,7 @@ export function argsOf(inventory: Inventory, active: "target" | "source", choice
   const { ssh = {}, source = {}, target = {}, consumers = {} } = config;
   const login = { user: ssh["user"], privateKey: readFileSync(String(ssh["privateKeyFile"]), "utf8") };
   const clickhouse = consumers["clickhouse"] as Plain;
-  return migrationSchema.parse({
+  return parseMigration({
     source: withLogin(source, login),
     target: withLogin(target, login),
     consumers: [{ ...withLogin(clickhouse, login), name: "clickhouse", fence }],

@@ -7,7 +7,7 @@ import { ensembleSchema } from "../../../core/zookeeper/args";
 import { enableByHand } from "../../../core/zookeeper/disable";
 import { serviceCommand } from "../../../core/zookeeper/ensemble-of";
 import { formatProblem } from "../../../core/engine/errors";
-import type { MigrationArgs } from "../../../core/migration/args";
+import { completeMigration, type MigrationArgs } from "../../../core/migration/args";
 import { readArguments } from "../../../core/arguments/read";
 import { migrationSchema } from "../../../core/migration/schema";
 import { ensureEnsemble } from "../../../core/migration/install";
@@ -19,6 +19,7 @@ import { bootLab } from "../../lab/lab";
 import { withRole, ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec, type Scenario } from "../../lab/layout";
 import { modeOf } from "../../lab/old-zookeeper";
 import { labArguments, type Arguments, type Ensemble } from "../../lab/arguments";
+import { completeEnsemble } from "../../../core/zookeeper/complete";
 
 /** How a run ended, and every line that it said. */
 export interface Told {
@@ -94,13 +95,13 @@ export class Scene {
   /** @throws Error with the problems, if the arguments are refused */
   args(change?: (args: Arguments) => void): MigrationArgs {
     const read = readArguments(migrationSchema, this.arguments(change));
-    if ("args" in read) return read.args;
+    if ("args" in read) return completeMigration(read.args);
     throw new Error(read.problems.map(formatProblem).join("\n"));
   }
 
   target(change?: (args: Ensemble) => void): EnsembleArgs {
     const read = readArguments(ensembleSchema, this.arguments((args) => change?.(args.target)).target);
-    if ("args" in read) return read.args;
+    if ("args" in read) return completeEnsemble(read.args);
     throw new Error(read.problems.map(formatProblem).join("\n"));
   }
 

@@ -4,21 +4,34 @@
 # It runs in its own mount, PID and UTS namespaces. The host's disk is an overlay over this machine's root. Other mounts
 # hide what the host must not share with the machine: processes, run-time files and other hosts' disks.
 #
-# usage: first-process.sh NAME DISK LAYERS STATE
+# usage: first-process.sh NAME DISK LAYERS STATE INIT
 #   NAME    host name          DISK   folder with upper/, work/, root/ and the list `shared`
 #   LAYERS  lower layers above the machine's root, colon-terminated, or empty
 #   STATE   the lab's own folder, hidden from the hosts
+#   INIT    systemd, or sh for a host without it
 set -eu
-name=$1 disk=$2 layers=$3 state=$4
+name=$1 disk=$2 layers=$3 state=$4 init=$5
 
 echo "$name" >/proc/sys/kernel/hostname
 checkout=$(cd "$(dirname "$0")/../../.." && pwd)
 mount -t overlay "lab-$name" -o "lowerdir=${layers}/,upperdir=$disk/upper,workdir=$disk/work" "$disk/root"
 cd "$disk/root"
 mount -t proc proc proc
-mount --rbind /dev dev
+if [ "$init" = systemd ]; then
+  # It must not change the machine: it gets devices of its own, sees only its own cgroup, and cannot write to /sys.
+  mount -t tmpfs -o mode=755 tmpfs dev
+  for device in null zero full random urandom tty; do cp -a "/dev/$device" dev; done
+  mkdir dev/shm dev/pts
+  mount -t devpts -o newinstance,ptmxmode=666 devpts dev/pts
+  ln -s pts/ptmx dev/ptmx
+  mount -t sysfs -o ro sysfs sys
+  mount -t cgroup2 cgroup2 sys/fs/cgroup
+  for settings in fs kernel vm; do mount --bind -o ro "proc/sys/$settings" "proc/sys/$settings"; done
+else
+  mount --rbind /dev dev
+  mount --rbind /sys sys
+fi
 mount -t tmpfs -o mode=1777 tmpfs dev/shm
-mount --rbind /sys sys
 mount -t tmpfs -o mode=755 tmpfs run
 mount -t tmpfs -o mode=1777 tmpfs tmp
 mount -t tmpfs -o mode=700 tmpfs ".$state"
@@ -37,5 +50,6 @@ umount -l .
 cd /
 # The network namespace outlives the host. A power cut would clear the firewall's rules, so we clear them here.
 ! [ -x /usr/sbin/nft ] || /usr/sbin/nft flush ruleset
+[ "$init" != systemd ] || exec sh /etc/lab/systemd.sh </dev/null
 exec env -i PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root USER=root LANG=C.UTF-8 \
   sh /etc/lab/init.sh </dev/null

@@ -81,11 +81,6 @@ const MISTAKES: readonly [string, unknown, string][] = [
     "source.hosts.zk 1: found a name that cannot be used; expected a short name of letters, digits and . _ -. Choose another name. [argument-name-invalid]",
   ],
   [
-    "no command to start",
-    source({ start: undefined }),
-    "source.start: found nothing; expected the command that starts a server on its own host, for example /opt/zookeeper/bin/zkServer.sh start. Add source.start. [argument-missing]",
-  ],
-  [
     "a path from home",
     source({ dataDir: "~/zookeeper" }),
     'source.dataDir: found "~/zookeeper"; expected an absolute path, for example /opt/zookeeper/data. Write the whole path: ~ is not expanded on the hosts. [argument-invalid]',

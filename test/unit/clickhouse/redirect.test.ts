@@ -2,12 +2,12 @@
 import type { ReplicaFacts } from "../../../core/consumers/clickhouse/health";
 import type { ReplicaServerFacts } from "../../../core/consumers/clickhouse/observe";
 import { repointStages } from "../../../core/migration/plan/consumer-stages";
-import { migrationSchema } from "../../../core/migration/schema";
 import { moving } from "../consumer-scene";
 import { ensembleInput, existing } from "../zookeeper/samples";
 import { args } from "./scene";
+import { parseMigration } from "../inputs";
 
-const MIGRATION = migrationSchema.parse({ source: existing, target: ensembleInput() });
+const MIGRATION = parseMigration({ source: existing, target: ensembleInput() });
 const WRITERS = { writers: { pause: ["pause"], resume: ["resume"] } };
 
 interface Case {

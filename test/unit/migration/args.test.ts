@@ -6,6 +6,7 @@ import { gatherHosts, migrationId } from "../../../core/migration/args";
 import { migrationSchema } from "../../../core/migration/schema";
 import { ensembleSchema, serverIds } from "../../../core/zookeeper/args";
 import { ensemble, ensembleInput, existing, hosts, NEW_HOSTS } from "../zookeeper/samples";
+import { parseMigration } from "../inputs";
 
 const migration = { source: existing, target: ensembleInput() };
 
@@ -91,9 +92,7 @@ test("every mistake is told at once, also inside a migration", () => {
 
 test("an existing source names what it lacks, a managed one is told by its distribution", () => {
   const { start: _start, ...without } = existing;
-  expect(problems({ ...migration, source: without }, migrationSchema)).toEqual([
-    expect.stringMatching(/^source\.start: /),
-  ]);
+  expect(() => parseMigration({ ...migration, source: without })).toThrow(/^source\.start: /);
   const managed = { ...migration, source: ensembleInput({ hosts: hosts(["a"], "10.0.0.1"), clientPort: 0 }) };
   expect(problems(managed, migrationSchema)).toEqual([expect.stringMatching(/^source\.clientPort: /)]);
 });

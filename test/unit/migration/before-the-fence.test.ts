@@ -5,10 +5,10 @@ import { consumerSchema } from "../../../core/consumers/drivers";
 import type { Operation } from "../../../core/engine/operation";
 import { stepsOf, type Phase } from "../../../core/engine/step";
 import { isAllowed } from "../../../core/migration/handlers";
-import { migrationSchema } from "../../../core/migration/schema";
 import { planOperationOffline } from "../../../core/migration/plan/offline";
 import { sessionIds, sessionIdsOnUndo } from "../../../core/zookeeper/service/session-ids";
 import { ensembleInput, existing } from "../zookeeper/samples";
+import { parseMigration } from "../inputs";
 
 const ROWS = readFileSync("docs/cutover.md", "utf8")
   .split("\n")
@@ -52,7 +52,7 @@ const CASES = [
 ];
 
 const PLANS = CASES.flatMap((one) => {
-  const args = migrationSchema.parse({ source: existing, target: ensembleInput(), ...one });
+  const args = parseMigration({ source: existing, target: ensembleInput(), ...one });
   const operations = (["target", "source"] as const).flatMap((to): Operation[] => [
     { kind: "move", to },
     ...args.consumers.map(({ name }) => ({ kind: "repoint" as const, consumer: name, to })),

@@ -4,11 +4,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { formatProblem } from "../../../core/engine/errors";
 import { checkCommands } from "../../../core/migration/preflight/check-commands";
-import { migrationSchema } from "../../../core/migration/schema";
 import type { UserCommand } from "../../../core/transports/contract";
 import { runLocally } from "../../../core/transports/local";
 import { FakeRuntime } from "../runtime";
 import { ensembleInput, existing } from "../zookeeper/samples";
+import { parseMigration } from "../inputs";
 
 let bin: string;
 beforeAll(() => {
@@ -31,7 +31,7 @@ function program(name: string, text: string): void {
 async function problems(commands: { start?: string; stop?: string; verify?: UserCommand }) {
   const { verify, ...source } = commands;
   const consumer = { kind: "clickhouse", hosts: { ck1: { connection: { host: "10.0.0.31" } } } };
-  const args = migrationSchema.parse({
+  const args = parseMigration({
     source: { ...existing, ...source },
     target: ensembleInput(),
     consumers: verify ? [{ ...consumer, stop: "true", restart: "true" }] : [],

@@ -135,14 +135,14 @@ describe("the configuration", () => {
 });
 
 test.each([
-  ["no process listens", "pid=$pid", "", "no process of zk-old2 listens"],
+  ["no process listens", "listener=$port", "", "no process of zk-old2 listens"],
   [
     "a proxy holds its port",
-    "pid=$pid",
-    "port=2181 pid=9\narg=docker-proxy\n",
+    "listener=$port",
+    "listener=2181 9\narg=2181/9 docker-proxy\n",
     "(docker-proxy), which is not",
   ],
-  ["it has mounts of its own", "mounted=", "mounted=/etc/zoo.cfg\n", "mounts of its own"],
+  ["its data is only in its container", "on_host()", "", "is no folder of the host, nor a volume"],
 ])("a server that answers is refused if %s", async (_, script, output, found) => {
   prints("zk-old2", (text) => (text.includes(script) ? output : undefined));
   expect(await preview(migration())).toContain(found);

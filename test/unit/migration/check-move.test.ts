@@ -1,15 +1,18 @@
 /** Reasons against a whole move that follow from versions and settings alone. */
-import { checkForeign, checkNewer, checkSessions } from "../../../core/migration/preflight/check-move";
+import { checkHeap, checkNewer, checkSessions } from "../../../core/migration/preflight/check-move";
 import { formatProblem } from "../../../core/engine/errors";
 import { ensembleOf } from "../../../core/zookeeper/ensemble-of";
-import { ensemble, existing, serving } from "../zookeeper/samples";
-import { existingEnsembleSchema } from "../../../core/zookeeper/args";
+import { configOf, ensemble, existing, serving } from "../zookeeper/samples";
+import { parseExisting } from "../inputs";
+import { checkForeign } from "../../../core/migration/preflight/clients";
 
-const source = ensembleOf("source", existingEnsembleSchema.parse(existing));
+const source = ensembleOf("source", parseExisting(existing));
 const extended = { target: ensemble({ zooCfg: { extendedTypesEnabled: "true" } }) };
 
+const end = (address: string) => ({ address, port: 2181 });
+
 function facts(version: string, config: Record<string, string> = {}) {
-  const leader = serving(source, "zk-old1", "leader", { config: new Map(Object.entries(config)) });
+  const leader = serving(source, "zk-old1", "leader", { config: configOf(config) });
   return { servers: [leader], leader: leader.server, version };
 }
 
@@ -38,10 +41,17 @@ test.each([
 test.each([
   ["source", "stopSource", /to the source, .* choose fence consumersOnly/],
   ["source", "consumersOnly", undefined],
-  ["target", "stopSource", /to the target, and no consumer at that address; .* the target will be stopped/],
+  [
+    "target",
+    "stopSource",
+    /to the target, and no consumer that it belongs to; .* the target will be stopped/,
+  ],
   ["target", "consumersOnly", /to the target, .* end it, or set acceptForeignClients: true/],
 ] as const)("a client of the %s that is no consumer, with the fence %s", (left, fence, said) => {
-  const foreign = new Map([["10.0.0.60", 2]]);
+  const foreign = {
+    foreign: [{ server: "zk-old1", own: end("10.0.0.11"), peer: end("10.0.0.60") }],
+    unnamed: new Map(),
+  };
   const problems = checkForeign({ acceptForeignClients: false, fence }, foreign, left).map(formatProblem);
   expect(problems).toEqual(said ? [expect.stringMatching(said)] : []);
   expect(checkForeign({ acceptForeignClients: true, fence }, foreign, left)).toEqual([]);
@@ -49,4 +59,11 @@ test.each([
 
 test("it is fine with any other source", () => {
   expect(checkSessions(extended, facts("3.4.6", { "server.1": "zk-old1:2888:3888" }))).toEqual([]);
+});
+
+test("the heap must hold the znodes and their data", () => {
+  const target = ensemble({ jvm: { initialHeap: "1g", maxHeap: "1g" } });
+  expect(checkHeap(target, { znodes: 1_000_000, bytes: 100e6 })).toEqual([]);
+  expect(checkHeap(target, { znodes: 5_000_000, bytes: 0 })).toMatchObject([{ where: "target.jvm.maxHeap" }]);
+  expect(checkHeap(target, { znodes: 2_000, bytes: 2e9 })).toHaveLength(1);
 });

@@ -10,12 +10,12 @@ import { checkResume, checkUndo, describeWith, isTrusted } from "../../../core/m
 import type { MigrationArgs } from "../../../core/migration/args";
 import { withConsumers } from "../../../core/migration/plan/consumer-stages";
 import { planOperationOffline } from "../../../core/migration/plan/offline";
-import { migrationSchema } from "../../../core/migration/schema";
 import { sidesOf } from "../../../core/migration/sides";
 import { STRATEGIES } from "../../../core/migration/strategies/kinds";
 import { reread, runWith } from "../engine/scene";
 import { ensembleInput, existing, hosts } from "../zookeeper/samples";
 import { askedRoute } from "../../../core/migration/route";
+import { parseMigration } from "../inputs";
 
 const writers = { pause: ["stop-jobs"], resume: ["start-jobs"] };
 const ck = {
@@ -30,7 +30,7 @@ const pg = {
   ...{ method: "recover", start: "start-meta", stop: "stop-meta", shell: "run.sh shell" },
 };
 const asked = (change: object = {}): MigrationArgs =>
-  migrationSchema.parse({ source: existing, target: ensembleInput(), consumers: [ck, pg], ...change });
+  parseMigration({ source: existing, target: ensembleInput(), consumers: [ck, pg], ...change });
 
 const FORWARD = moveTo("target");
 const OPERATIONS = (["target", "source"] as const).flatMap((to): Operation[] => [
@@ -79,7 +79,7 @@ test.each([
 test("so is a run with steps and values that only the hosts could tell", () => {
   const args = asked();
   const { from, to } = sidesOf(args, "source");
-  const clients = new Map([["fe80::1", undefined]]);
+  const clients = { addresses: ["fe80::1"], consumerHosts: [], foreign: [], named: [], unnamed: new Map() };
   const move = {
     args: { ...args, acceptForeignClients: true },
     route: askedRoute(args, "source"),

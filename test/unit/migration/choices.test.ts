@@ -6,10 +6,10 @@ import { stepsOf } from "../../../core/engine/step";
 import { describeWith } from "../../../core/migration/decide/check-run";
 import { withChoices } from "../../../core/migration/decide/choices";
 import type { MigrationArgs } from "../../../core/migration/args";
-import { migrationSchema } from "../../../core/migration/schema";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { planOf, reread, runWith } from "../engine/scene";
 import { ensembleInput, existing } from "../zookeeper/samples";
+import { parseMigration } from "../inputs";
 
 const connection = { host: "10.0.0.30" };
 const clickhouse = {
@@ -21,7 +21,7 @@ const clickhouse = {
 };
 type Change = { readonly source?: object; readonly consumer?: object; readonly migration?: object };
 const args = ({ source, consumer, migration }: Change = {}): MigrationArgs =>
-  migrationSchema.parse({
+  parseMigration({
     source: { ...existing, ...source },
     target: ensembleInput(),
     consumers: [{ ...clickhouse, ...consumer }],

@@ -3,14 +3,14 @@ import { argumentsOf } from "../../../core/migration/args";
 import type { Operation } from "../../../core/engine/operation";
 import { folderOf } from "../../../core/journal/folder";
 import { readDrift } from "../../../core/migration/repoint/consumer-drift";
-import { migrationSchema } from "../../../core/migration/schema";
 import { readHistory } from "../../../core/migration/history";
 import { planOf, runWith } from "../engine/scene";
 import { FakeRuntime } from "../runtime";
 import { ensembleInput, existing, hosts } from "../zookeeper/samples";
+import { parseMigration } from "../inputs";
 
 const PATH = "/etc/clickhouse-server/metrika.xml";
-const migration = migrationSchema.parse({
+const migration = parseMigration({
   source: existing,
   target: ensembleInput(),
   consumers: { ck: { kind: "clickhouse", hosts: hosts(["ck1", "ck2"], "10.0.0.31"), configPath: PATH } },

@@ -10,7 +10,6 @@ import { readHistory } from "../../../core/migration/history";
 import type { MigrationArgs } from "../../../core/migration/args";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { previewMigration } from "../../../core/migration/preview";
-import { migrationSchema } from "../../../core/migration/schema";
 import { handlers } from "../../../core/migration/handlers";
 import { argumentsOf } from "../../../core/migration/args";
 import { runWith } from "../engine/scene";
@@ -18,6 +17,8 @@ import { shellHost } from "../shell";
 import { contextOf, FakeRuntime } from "../runtime";
 import { answering, type State } from "../zookeeper/answering";
 import { ensemble, ensembleInput, existing, hosts } from "../zookeeper/samples";
+import { parseMigration } from "../inputs";
+import { formatOwnAddress, formatServer } from "../sockets";
 
 export const OLD = ["zk-old1", "zk-old2", "zk-old3"];
 export const NEW = ["zk-new1", "zk-new2", "zk-new3"];
@@ -58,7 +59,7 @@ beforeEach(() => {
 afterEach(() => rmSync(fake.folder, { recursive: true }));
 
 export function migration(change: object = {}): MigrationArgs {
-  return migrationSchema.parse({
+  return parseMigration({
     source: existing,
     target: ensembleInput(),
     reports: fake.folder,
@@ -83,13 +84,11 @@ export function runs(
     host.dial = async () => answering(state);
     host.files.set(file, Buffer.from([`dataDir=${dataDir}`, ...members, cfg].join("\n")));
     host.files.set(`${dataDir}/myid`, Buffer.from(name.slice(-1)));
-    host.answer = (text, [port]) => {
+    host.files.set("/proc/net/fib_trie", formatOwnAddress(`10.0.0.${tens}${name.slice(-1)}`));
+    host.answer = (text, args) => {
       if (how === "stopped") return "";
-      if (text.includes('echo "port=$port pid=$pid"'))
-        return `port=2181 pid=7\narg=java\narg=QuorumPeerMain\narg=${file}\n`;
-      return client && port === "2181" && text.includes('sockets 01 "$1"')
-        ? "0B00000A:0885 6300000A:C000 1\n"
-        : "";
+      const isAsked = client && args[0] === "2181" && text.includes('sockets 01 "$1"');
+      return formatServer(text, args, file) ?? (isAsked ? "0B00000A:0885 6300000A:C000 1\n" : "");
     };
   });
 }

@@ -15,6 +15,7 @@ import { sidesOf, withTraitsThen } from "../../../core/migration/sides";
 import { withMigrationSession } from "../../../core/migration/session/open";
 import { runWith } from "../engine/scene";
 import { FakeHost } from "../runtime";
+import { ensembleInput } from "../zookeeper/samples";
 
 const journalOf = (args: MigrationArgs) => `${folderOf(migrationId(args))}/journal.jsonl`;
 const holders = (args: MigrationArgs, text: string) =>
@@ -167,7 +168,7 @@ test("the limits of a stopped source bring no command and no folder into the pla
 });
 
 test("the three old hosts are enough for the lock and the journal if five new ones are gone", async () => {
-  const { target } = migration();
+  const target = ensembleInput();
   const more = ["zk-new4", "zk-new5"].map(
     (name, at) => [name, { connection: { host: `10.0.0.2${at + 4}` } }] as const,
   );

@@ -4,19 +4,19 @@ import type { ActiveSide, Operation } from "../../../core/engine/operation";
 import { moveTo, formatOperation } from "../../../core/engine/operation";
 import type { Plan, Step } from "../../../core/engine/step";
 import { toStored } from "../../../core/engine/stored-plan";
-import { migrationSchema } from "../../../core/migration/schema";
 import { readHistory } from "../../../core/migration/history";
 import { migrationsOn, namedStill, refuseAnother } from "../../../core/migration/session/journals";
 import { runsOf } from "../../../core/engine/journal";
 import { planOf, step } from "../engine/scene";
 import { ensemble, ensembleInput, existing, OLD_HOSTS } from "../zookeeper/samples";
 import { FakeRuntime } from "../runtime";
+import { parseMigration } from "../inputs";
 
 const OLD = ["zk-old1", "zk-old2", "zk-old3"];
 const NEW = ["zk-new1", "zk-new2", "zk-new3"];
 const EVERYWHERE = [...OLD, ...NEW];
 const FOLDER = "/var/lib/pulumi-zookeeper";
-const args = migrationSchema.parse({ source: existing, target: ensembleInput() });
+const args = parseMigration({ source: existing, target: ensembleInput() });
 
 const FORWARD = moveTo("target");
 const BACK = moveTo("source");

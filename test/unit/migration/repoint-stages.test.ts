@@ -1,16 +1,16 @@
 /** Steps around a repointing: the check that the ensemble it leaves stays stopped, on both ways, and the canary. */
-import { migrationSchema } from "../../../core/migration/schema";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { offlineConsumers } from "../../../core/migration/consumers";
 import { repointStages } from "../../../core/migration/plan/consumer-stages";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { ensembleInput, existing, hosts } from "../zookeeper/samples";
 import { askedRoute } from "../../../core/migration/route";
+import { parseMigration } from "../inputs";
 
 const CLICKHOUSE = { kind: "clickhouse", hosts: hosts(["ck1"], "10.0.0.31") };
 
 function guardOf(to: ActiveSide, options: object = {}) {
-  const args = migrationSchema.parse({
+  const args = parseMigration({
     source: existing,
     target: ensembleInput(),
     consumers: [CLICKHOUSE],
@@ -62,7 +62,7 @@ test.each([
   "%s: the canary lives before the fence and after the repointing, and nowhere with canary: false",
   (kind, input) => {
     const canariesWith = (canary: boolean) => {
-      const args = migrationSchema.parse({
+      const args = parseMigration({
         source: existing,
         target: ensembleInput(),
         consumers: { [kind]: { ...input, canary } },

@@ -2,7 +2,6 @@
 import { HostUnreachable, Refusal } from "../../../core/engine/errors";
 import { StepFailed } from "../../../core/engine/execute";
 import { moveUndone, RollbackRefused } from "../../../core/migration/guard";
-import { migrationSchema } from "../../../core/migration/schema";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { followOrigin } from "../../../core/zookeeper/live/follow-step";
 import { runWith, step } from "../engine/scene";
@@ -20,9 +19,10 @@ import {
   routeAfterMove,
   routeOfRun,
 } from "../../../core/migration/route";
+import { parseMigration } from "../inputs";
 
 const asking = (strategy: unknown, more = {}) =>
-  migrationSchema.parse({ source: existing, target: ensembleInput(), strategy, ...more });
+  parseMigration({ source: existing, target: ensembleInput(), strategy, ...more });
 const forward = (strategy: unknown, more = {}) => askedRoute(asking(strategy, more), "target");
 const after = (strategy: unknown, more = {}) =>
   readHistory([runWith({ plan: planMoveOffline(asking(strategy, more), "target"), outcome: "done" })]);

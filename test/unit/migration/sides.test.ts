@@ -1,20 +1,23 @@
 /** Version and flags of a source that somebody else installed: as its servers show them, or did before they stopped. */
 import type { Run } from "../../../core/engine/journal";
 import { withFlags, withTraitsThen } from "../../../core/migration/sides";
-import { existingEnsembleSchema } from "../../../core/zookeeper/args";
 import type { ServerFacts } from "../../../core/zookeeper/observe";
 import { planMove } from "../../../core/zookeeper/snapshot/plan";
-import { ensemble, existing, serving } from "../zookeeper/samples";
+import { configOf, ensemble, existing, serving } from "../zookeeper/samples";
 import { askedRoute } from "../../../core/migration/route";
 import { ensembleOf } from "../../../core/zookeeper/ensemble-of";
 import { namesIn, observersIn } from "../../../core/zookeeper/ensemble";
+import { parseExisting } from "../inputs";
+import { ABSENT } from "../../../core/engine/fact";
 
-const args = existingEnsembleSchema.parse(existing);
+const args = parseExisting(existing);
 const plain = ensembleOf("source", args);
-const running = plain.servers.map(({ name }) => serving(plain, name, "follower", { extendedTypes: true }));
+const running = plain.servers.map(({ name }) =>
+  serving(plain, name, "follower", { config: configOf({ extendedTypesEnabled: "true" }) }),
+);
 const stopped: ServerFacts[] = running.map(({ server, seen }) => ({
   server,
-  seen: { ...seen!, pid: undefined, extendedTypes: false },
+  seen: { ...seen!, process: ABSENT, config: ABSENT },
 }));
 
 /** The source when the move left it. */
@@ -55,7 +58,7 @@ test("once it is stopped, they are those of when it was left, as the journal has
 });
 
 test("servers without a quorum do not say their version, but show their flags", () => {
-  const facts = { servers: running.map((one) => ({ ...one, seen: { ...one.seen!, extendedTypes: false } })) };
+  const facts = { servers: running.map((one) => ({ ...one, seen: { ...one.seen!, config: configOf({}) } })) };
   const now = withTraitsThen(withFlags(plain, facts), facts, forwardFrom(source));
   expect(now).toMatchObject({ version: "3.5.9", extendedTypes: false });
 });

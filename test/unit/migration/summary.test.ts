@@ -1,5 +1,4 @@
 /** What a reviewer reads in the terminal: short, in one order, and the same as on the page. */
-import { migrationSchema } from "../../../core/migration/schema";
 import { rowsOfPlan } from "../../../core/engine/plan-text";
 import { formatFacts } from "../../../core/report/plan-text";
 import { offlineConsumers } from "../../../core/migration/consumers";
@@ -8,6 +7,7 @@ import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { installFacts, previewFacts, summaryOf, warningsOf } from "../../../core/migration/reports/summary";
 import { ensemble, ensembleInput, existing, hosts } from "../zookeeper/samples";
 import { askedRoute } from "../../../core/migration/route";
+import { parseMigration } from "../inputs";
 
 const consumers = {
   clickhouse: { kind: "clickhouse", hosts: hosts(["ck1", "ck2"], "10.0.0.31"), restart: "ck restart" },
@@ -15,7 +15,7 @@ const consumers = {
 };
 
 test("a preview of two consumers fits on a screen, and tells who waits from which step to which", () => {
-  const args = migrationSchema.parse({
+  const args = parseMigration({
     source: existing,
     target: ensembleInput(),
     consumers,
@@ -52,7 +52,7 @@ test("a preview of two consumers fits on a screen, and tells who waits from whic
 test("a change to running servers is shown once for all hosts that it is the same on", () => {
   const change = ["--- a", "+++ b", "@@ -1,2 +1,2 @@", " tickTime=2000", "-syncLimit=5", "+syncLimit=8"];
   const facts = installFacts(
-    ensemble({ version: "3.8.6" }),
+    ensemble({ version: "3.8.6", service: "systemd" }),
     {
       stages: [{ phase: "install", steps: [] }],
     },
@@ -65,7 +65,7 @@ test("a change to running servers is shown once for all hosts that it is the sam
 });
 
 function summaryWith(consumer: object) {
-  const args = migrationSchema.parse({ source: existing, target: ensembleInput(), consumers: [consumer] });
+  const args = parseMigration({ source: existing, target: ensembleInput(), consumers: [consumer] });
   return new Map(
     summaryOf(
       {
@@ -100,7 +100,9 @@ test("it shows the start of Pegasus's meta servers, whatever the command begins 
 });
 
 test.each(["3.8.3", "3.9.1"])("the preview warns of CVE-2024-23944 in %s", (version) => {
-  expect(warningsOf(ensemble({ version }))).toEqual([expect.stringContaining("CVE-2024-23944")]);
+  expect(warningsOf(ensemble({ version, service: "systemd" }))).toEqual([
+    expect.stringContaining("CVE-2024-23944"),
+  ]);
 });
 
 test.each([
@@ -113,5 +115,9 @@ test.each([
   ["3.8.6", []],
   ["3.9.5", []],
 ])("what it says of %s", (version, warnings) => {
-  expect(warningsOf(ensemble({ version }))).toEqual(warnings);
+  expect(warningsOf(ensemble({ version, service: "systemd" }))).toEqual(warnings);
+});
+
+test("servers that nothing starts after a reboot are a warning", () => {
+  expect(warningsOf(ensemble({ version: "3.8.6" }))).toEqual([expect.stringContaining("after a reboot")]);
 });

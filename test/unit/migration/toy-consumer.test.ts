@@ -3,13 +3,13 @@ import type { Stage } from "../../../core/engine/step";
 import { stepsOf } from "../../../core/engine/step";
 import { offlineConsumers } from "../../../core/migration/consumers";
 import { repointStages } from "../../../core/migration/plan/consumer-stages";
-import { migrationSchema } from "../../../core/migration/schema";
 import { planRollbackOffline, planMoveOffline } from "../../../core/migration/plan/offline";
 import { handlers } from "../../../core/migration/handlers";
 import { readConfiguration } from "../../../stacks/configuration";
 import { ensembleInput, existing } from "../zookeeper/samples";
 import { play } from "./toy-consumer";
 import { askedRoute } from "../../../core/migration/route";
+import { parseMigration } from "../inputs";
 
 // The toy takes the place of Pegasus in that list.
 jest.mock("../../../core/consumers/pegasus/driver", () => ({
@@ -18,7 +18,7 @@ jest.mock("../../../core/consumers/pegasus/driver", () => ({
 
 const players = { toy1: { connection: { host: "10.0.0.61" } } };
 const consumers = [{ kind: "toy", name: "toy", players }];
-const args = migrationSchema.parse({ source: existing, target: ensembleInput(), consumers });
+const args = parseMigration({ source: existing, target: ensembleInput(), consumers });
 const consumer = offlineConsumers(args)[0]!;
 const toyStepsOf = (stages: readonly Stage[]) =>
   stepsOf({ stages })

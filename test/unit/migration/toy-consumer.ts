@@ -33,6 +33,7 @@ export const toy = {
   configFiles: async () => [],
   observe: async () => ({}),
   check: () => [],
+  selectOwn: (programs) => programs,
   planPreflight: (move) => [playing(move, "prepare", ["try toy"])],
   planFence: (move) => [playing(move, "fence", ["stop toy"])],
   planRepoint: (move) => [playing(move, "repoint", ["edit toy"]), playing(move, "release", ["resume toy"])],

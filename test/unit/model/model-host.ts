@@ -7,10 +7,11 @@ import type { RunResult } from "../../../core/transports/contract";
 import { RENAMED_MYID } from "../../../core/zookeeper/disable";
 import { NO_LOG } from "../../../core/zookeeper/files/file-name";
 import { SRVR_3_4_14 } from "../transports/fourlw-recorded";
-import { FakeHost } from "../runtime";
+import { FakeHost, onHost } from "../runtime";
 import { answering } from "../zookeeper/answering";
 import { ensemble, existing } from "../zookeeper/samples";
 import { hasData, hasLog, isDisabled, settle, zxidOf, type Cluster, type Machine } from "./cluster";
+import { formatOwnAddress, formatServer } from "../sockets";
 
 const DATA_DIRS = { source: existing.dataDir, target: ensemble().dataDir };
 const CONFIG = "/etc/zoo.cfg";
@@ -56,8 +57,6 @@ const CHANGES: Readonly<Record<string, Change>> = {
 
 /** Scripts that only look. All others print nothing: there are no sockets of clients, and no supervisors to be seen. */
 const LOOKS: Readonly<Record<string, Script>> = {
-  'echo "port=$port pid=$pid"': ({ runs }) =>
-    runs && `port=2181 pid=7\narg=java\narg=QuorumPeerMain\narg=${CONFIG}\n`,
   "! is_disabled ||": ({ hasMyid, data }) => (!hasMyid || data.noLog === "file") && "yes",
   '[ ! -L "$1" ] || echo yes': ({ data }) => data.noLog === "link" && "yes",
   "then echo closed": ({ portClosed }) => portClosed && "closed",
@@ -87,7 +86,8 @@ export class ModelHost extends FakeHost {
       const find = <One>(scripts: Record<string, One>) =>
         Object.entries(scripts).find(([piece]) => text.includes(piece))?.[1];
       const change = find(CHANGES);
-      if (!change) return find(LOOKS)?.(machine, args) || "";
+      if (!change)
+        return (machine.runs && formatServer(text, args, CONFIG)) || find(LOOKS)?.(machine, args) || "";
       change(machine, args);
       settle(cluster);
       return "";
@@ -107,7 +107,8 @@ export class ModelHost extends FakeHost {
     const { name, side, hasMyid, markedClosed, journal } = this.machine;
     const members = [1, 2, 3].map((id) => `server.${id}=${addressOf(side, id)}:2888:3888`);
     if (path.endsWith("/journal.jsonl")) return Buffer.from(journal);
-    if (path === CONFIG) return Buffer.from([`dataDir=${DATA_DIRS[side]}`, ...members].join("\n"));
+    if (path.endsWith("/fib_trie")) return formatOwnAddress(this.address);
+    if (onHost(path) === CONFIG) return Buffer.from([`dataDir=${DATA_DIRS[side]}`, ...members].join("\n"));
     if (path.endsWith(`/${hasMyid ? "myid" : RENAMED_MYID}`)) return Buffer.from(name.slice(-1));
     return markedClosed && path.endsWith("-is-closed") ? Buffer.from("ZKLG") : undefined;
   }

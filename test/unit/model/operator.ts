@@ -1,13 +1,13 @@
 /** Runs the real `moveData` on a {@link Cluster}. Import it before anything of core, since it replaces SSH. */
 import type { ActiveSide } from "../../../core/engine/operation";
 import { moveData } from "../../../core/migration/migration";
-import { migrationSchema } from "../../../core/migration/schema";
 import { handlers } from "../../../core/migration/handlers";
 import type { Since } from "../../../core/zookeeper/snapshot/changes-after";
 import { ensembleInput, existing } from "../zookeeper/samples";
 import { zxidOf, type Cluster, type Folder } from "./cluster";
 import { ModelHost } from "./model-host";
 import { fakeSteps, type Process } from "./model-steps";
+import { parseMigration } from "../inputs";
 
 export type Strategy = "live" | "snapshot";
 
@@ -43,7 +43,7 @@ jest.mock("../../../core/zookeeper/snapshot/changes-after", () => ({
 for (const [kind, fake] of Object.entries(fakeSteps(() => operator))) Object.assign(handlers[kind]!, fake);
 
 const argsWith = (strategy: Strategy) =>
-  migrationSchema.parse({ source: existing, target: ensembleInput(), strategy });
+  parseMigration({ source: existing, target: ensembleInput(), strategy });
 const ARGS = { live: argsWith("live"), snapshot: argsWith("snapshot") };
 
 export interface Command {

@@ -8,8 +8,8 @@
 import type { Plan } from "../../../core/engine/step";
 import { planFinalize } from "../../../core/migration/finalize/finalize";
 import { planMoveOffline, planOperationOffline } from "../../../core/migration/plan/offline";
-import { migrationSchema } from "../../../core/migration/schema";
 import { ensembleInput, existing, hosts } from "../zookeeper/samples";
+import { parseMigration } from "../inputs";
 
 const writers = { pause: ["pause-writers"], resume: ["resume-writers"] };
 const clickhouse = { kind: "clickhouse", name: "ck", hosts: hosts(["ck1", "ck2"], "10.0.0.31"), writers };
@@ -41,8 +41,7 @@ const STRATEGIES = {
   none: { strategy: { kind: "none" } },
 };
 
-const argsWith = (change: object) =>
-  migrationSchema.parse({ source: existing, target: ensembleInput(), ...change });
+const argsWith = (change: object) => parseMigration({ source: existing, target: ensembleInput(), ...change });
 
 describe.each(Object.entries(STRATEGIES))("%s", (strategy, options) => {
   // Only a recovery rebuilds what was not copied.

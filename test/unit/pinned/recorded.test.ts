@@ -17,6 +17,7 @@ import { previewMigration } from "../../../core/migration/preview";
 import { migrationSchema } from "../../../core/migration/schema";
 import { historyOf } from "../../../core/migration/session/open";
 import { FakeHost } from "../runtime";
+import { completeMigration } from "../../../core/migration/args";
 
 interface Stored {
   readonly type: string;
@@ -36,7 +37,7 @@ type Moment = keyof typeof LINES;
 const journalAt = (moment: Moment) =>
   `${read("journal-format-1.jsonl").split("\n").slice(0, LINES[moment]).join("\n")}\n`;
 const argsWith = (active: string) =>
-  readArgs(migrationSchema, { ...stored.inputs, active, reports: fake.folder });
+  completeMigration(readArgs(migrationSchema, { ...stored.inputs, active, reports: fake.folder }));
 const historyAt = (moment: Moment) => historyOf(parseJournals([journalAt(moment)]), argsWith("target"));
 
 function putOnHosts(moment: Moment): void {

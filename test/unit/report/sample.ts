@@ -262,7 +262,7 @@ export const review: PlanReview = {
 export const refusal: Problem = {
   code: "foreign-clients",
   where: "10.77.0.60",
-  found: "2 connections to the source, and no consumer at that address",
+  found: "2 connections to the source, and no consumer that they belong to",
   expected: "only the consumers' clients, since the source will be stopped",
   fix: "Find out whose it is. Then add it to the consumers, or end it.",
 };

@@ -1,5 +1,5 @@
 /** What the plans of a move know about both kinds of ensembles. */
-import { juteMaxBufferOf, ensembleOf } from "../../../core/zookeeper/ensemble-of";
+import { ensembleOf } from "../../../core/zookeeper/ensemble-of";
 import type { EnsembleInput } from "../inputs";
 import { ensemble, existing, hosts } from "./samples";
 
@@ -11,17 +11,17 @@ test.each([
   [["-Djute.maxbuffer=4m"], 0xfffff],
   [["-Djute.maxbuffersize=5"], 0xfffff],
 ])("jute.maxbuffer of %j is %i", (flags, bytes) => {
-  expect(juteMaxBufferOf(flags)).toBe(bytes);
+  expect(ensembleOf("target", ensemble({ jvm: { flags } })).juteMaxBuffer).toBe(bytes);
 });
 
 test("a managed side runs its own scripts as its user, or by systemd", () => {
   const side = ensembleOf("target", ensemble({ jvm: { flags: ["-Djute.maxbuffer=4194304"] } }));
-  expect(side.commands.stop).toBe(
+  expect(side.commandsOn("zk-new1").stop).toBe(
     "runuser -u zookeeper -- /opt/zookeeper/apache-zookeeper-3.7.1-bin/bin/zkServer.sh stop",
   );
   expect(side).toMatchObject({ juteMaxBuffer: 4194304, extendedTypes: false });
   expect(side.servers[0]).toEqual({ name: "zk-new1", address: "10.0.0.21" });
-  expect(ensembleOf("target", ensemble({ service: "systemd" })).commands.start).toBe(
+  expect(ensembleOf("target", ensemble({ service: "systemd" })).commandsOn("zk-new1").start).toBe(
     "systemctl start zookeeper",
   );
   expect(ensembleOf("target", ensemble({ zooCfg: { extendedTypesEnabled: "true" } })).extendedTypes).toBe(
@@ -50,9 +50,9 @@ test("its servers' own /zookeeper/config", () => {
 
 test("an existing side runs its owners' commands, with the limits that were found or ZooKeeper's own", () => {
   const parsed = { ...existing, clientPort: 2181 };
+  expect(ensembleOf("source", parsed).commandsOn("zk-old1").start).toBe("zkServer.sh start");
   expect(ensembleOf("source", parsed)).toMatchObject({
     dataLogDir: "/var/lib/zookeeper",
-    commands: { start: "zkServer.sh start" },
     juteMaxBuffer: 0xfffff,
     extendedTypes: false,
   });

@@ -1,11 +1,18 @@
 /** A server runs with what ZooKeeper reads from its files, not with their text. */
 import { readRunningConfig } from "../../../core/zookeeper/running-config";
 import { FakeHost } from "../runtime";
+import { ifKnown, whyUnknown } from "../../../core/engine/fact";
+import { formatServer } from "../sockets";
 
-function started(config: string, files: Readonly<Record<string, string>>) {
+function read(args: readonly string[], files: Readonly<Record<string, string>> = {}, said = "") {
   const host = new FakeHost("zk1");
+  host.answer = (text, given) => `${formatServer(text, given, "")}${said}`;
   for (const [path, text] of Object.entries(files)) host.files.set(path, Buffer.from(text));
-  return readRunningConfig(host, { pid: 7, args: ["java", "QuorumPeerMain", config] });
+  return readRunningConfig(host, { pid: 7, args: ["java", ...args] });
+}
+
+async function started(config: string, files: Readonly<Record<string, string>>) {
+  return ifKnown(await read(["QuorumPeerMain", config], files))!;
 }
 
 test("blanks behind a value are none of it", async () => {
@@ -26,7 +33,7 @@ test("members that stand in a file of their own, at a path that begins where the
 });
 
 test("no server, no configuration", async () => {
-  expect((await readRunningConfig(new FakeHost("zk1"), undefined)).entries.size).toBe(0);
+  expect(await readRunningConfig(new FakeHost("zk1"), undefined)).toEqual({ state: "absent" });
 });
 
 test("the file may have any name, and a path that leaves the folder in which the server was started", async () => {
@@ -37,11 +44,32 @@ test("the file may have any name, and a path that leaves the folder in which the
 });
 
 test("a server that was started with a port and a folder instead of a file", async () => {
-  const host = new FakeHost("zk1");
-  host.answer = () => "/srv/zk\n";
-  const args = ["java", "org.apache.zookeeper.server.ZooKeeperServerMain", "2181", "./data", "2000"];
-  const { entries } = await readRunningConfig(host, { pid: 7, args });
-  expect(Object.fromEntries(entries)).toEqual({ clientPort: "2181", dataDir: "/srv/zk/data" });
+  const config = ifKnown(
+    await read(["org.apache.zookeeper.server.ZooKeeperServerMain", "2181", "/data", "2000"]),
+  );
+  expect(Object.fromEntries(config!.entries)).toEqual({
+    clientPort: "2181",
+    dataDir: "/data",
+    tickTime: "2000",
+  });
+});
+
+test("flags count as settings, also those from the environment, and the file wins", async () => {
+  const flags = ["-Dzookeeper.skipACL=yes", "-Dzookeeper.snapCount=1", "QuorumPeerMain", "/zoo.cfg"];
+  const config = ifKnown(
+    await read(flags, { "/zoo.cfg": "dataDir=/d\nsnapCount=2" }, "before=-Djute.maxbuffer=9\n"),
+  )!;
+  expect(Object.fromEntries(config.entries)).toEqual({ skipACL: "yes", snapCount: "2", dataDir: "/d" });
+  expect(config.properties.get("jute.maxbuffer")).toBe("9");
+});
+
+test("a server that writes its log somewhere else does not run on its file", async () => {
+  const config = await read(
+    ["QuorumPeerMain", "/zoo.cfg"],
+    { "/zoo.cfg": "dataDir=/d" },
+    "stray=/e/version-2/log.1\n",
+  );
+  expect(whyUnknown(config)).toContain("writes /e/version-2/log.1");
 });
 
 test.each<[string, Record<string, string>]>([
@@ -50,5 +78,5 @@ test.each<[string, Record<string, string>]>([
   ["cannot be parsed", { "/zoo.cfg": "dataDir=/data\\uXY" }],
   ["names a dynamic file that is gone", { "/zoo.cfg": "dataDir=/data\ndynamicConfigFile=/zoo.cfg.dynamic" }],
 ])("a file that %s is unreadable, not empty", async (_, files) => {
-  expect((await started("/zoo.cfg", files)).unreadable).toContain("/zoo.cfg");
+  expect(whyUnknown(await read(["QuorumPeerMain", "/zoo.cfg"], files))).toContain("/zoo.cfg");
 });

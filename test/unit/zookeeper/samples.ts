@@ -5,6 +5,8 @@ import type { Mode } from "../../../core/zookeeper/client/fourlw";
 import { ensembleSchema } from "../../../core/zookeeper/args";
 import type { SeenServer, ServerFacts } from "../../../core/zookeeper/observe";
 import type { Ensemble } from "../../../core/zookeeper/ensemble";
+import { completeEnsemble } from "../../../core/zookeeper/complete";
+import { ABSENT, known } from "../../../core/engine/fact";
 
 export const SHA512 = "ab".repeat(64);
 
@@ -28,7 +30,7 @@ export function ensembleInput(change: Partial<EnsembleInput> = {}): EnsembleInpu
 }
 
 export function ensemble(change: Partial<EnsembleInput> = {}): EnsembleArgs {
-  return ensembleSchema.parse(ensembleInput(change));
+  return completeEnsemble(ensembleSchema.parse(ensembleInput(change)));
 }
 
 export const existing = {
@@ -47,15 +49,24 @@ export function serving(
 ): ServerFacts {
   const server = side.servers.find((one) => one.name === name)!;
   const seen: SeenServer = {
-    pid: 4711,
-    config: new Map(),
-    juteMaxBuffer: 0xfffff,
-    extendedTypes: false,
+    process: known({ pid: 4711, args: ["java"] }),
+    config: configOf({}),
+    supervisor: ABSENT,
     answer: { kind: "serving", mode, version: "3.4.14", zxid: 0x100000005n, nodeCount: 4 },
-    clients: [],
     snapshots: [],
     logs: [],
     ...change,
   };
   return { server, seen };
+}
+
+/** The configuration of a server that runs with these lines of zoo.cfg. */
+export function configOf(entries: Readonly<Record<string, string>>, path?: string): SeenServer["config"] {
+  const { dataDir = existing.dataDir, dataLogDir = dataDir } = entries;
+  return known({
+    path,
+    entries: new Map(Object.entries(entries)),
+    properties: new Map(),
+    folders: { dataDir, dataLogDir },
+  });
 }

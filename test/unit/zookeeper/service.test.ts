@@ -93,7 +93,7 @@ test.each<[readonly State[], readonly string[], RegExp]>([
   const said: string[] = [];
   await sessionIds.handler.apply({ ...contextOf(step, runtime), say: (line) => said.push(line) });
   const stopped = [...runtime.hosts.values()].filter(({ scripts }) =>
-    scripts.some((one) => one.args.includes(ensemble.commands.stop)),
+    scripts.some((one) => one.args.includes(ensemble.commandsOn("").stop)),
   );
   expect(stopped.map(({ name }) => name)).toEqual(restarted);
   expect(said.join("\n")).toMatch(warning);

@@ -1,15 +1,15 @@
 /** If an ensemble cannot be followed live, we say so before anything is changed. */
 import type { Sample, TreeSummary } from "../../../../core/zookeeper/files/tree-summary";
 import { checkQuorumPorts, checkQuotas, checkTree } from "../../../../core/zookeeper/live/check-live";
-import { existingEnsembleSchema } from "../../../../core/zookeeper/args";
 import type { EnsembleInput } from "../../inputs";
 import { ensembleOf } from "../../../../core/zookeeper/ensemble-of";
-import { ensemble, existing, hosts, serving } from "../samples";
+import { configOf, ensemble, existing, hosts, serving } from "../samples";
+import { parseExisting } from "../../inputs";
 
-const source = ensembleOf("source", existingEnsembleSchema.parse(existing));
+const source = ensembleOf("source", parseExisting(existing));
 
 function found(config: Record<string, string> = {}, mode: "leader" | "standalone" = "leader") {
-  const leader = serving(source, "zk-old1", mode, { config: new Map(Object.entries(config)) });
+  const leader = serving(source, "zk-old1", mode, { config: configOf(config) });
   return { servers: [leader], leader: leader.server };
 }
 

@@ -2,7 +2,7 @@
 import { formatProblem } from "../../../../core/engine/errors";
 import { findCrossReferences } from "../../../../core/zookeeper/snapshot/cross-references";
 import { fakeEnsemble, FakeRuntime } from "../../runtime";
-import { ensemble, existing, serving } from "../samples";
+import { configOf, ensemble, existing, serving } from "../samples";
 import { ensembleOf } from "../../../../core/zookeeper/ensemble-of";
 
 const source = ensembleOf("source", { ...existing, clientPort: 2181 });
@@ -15,10 +15,11 @@ async function find(members: Readonly<Record<string, string>>, other = target) {
   const runtime = new FakeRuntime(["zk-old1"]);
   runtime.host("zk-old1").answer = (_, names) =>
     names.map((name) => (KNOWN[name] === undefined ? "" : `${KNOWN[name]} ${name}\n`)).join("");
-  const config = new Map(
-    Object.entries({ "server.1": "zk-old1:2888:3888", "other.1": "10.0.0.21", ...members }),
+  const config = configOf(
+    { "server.1": "zk-old1:2888:3888", "other.1": "10.0.0.21", ...members },
+    "/etc/zookeeper/zoo.cfg",
   );
-  const one = serving(source, "zk-old1", "leader", { config, configPath: "/etc/zookeeper/zoo.cfg" });
+  const one = serving(source, "zk-old1", "leader", { config });
   return (await findCrossReferences(runtime, { servers: [one] }, other)).map(formatProblem);
 }
 

@@ -7,11 +7,10 @@ import {
   chooseServing,
   checkFolders,
   checkQuorumServes,
-  foreignClients,
 } from "../../../../core/zookeeper/snapshot/observe";
 import { FakeRuntime } from "../../runtime";
 import { logOf } from "../files/recorded";
-import { existing, serving } from "../samples";
+import { configOf, existing, serving } from "../samples";
 import { ensembleOf } from "../../../../core/zookeeper/ensemble-of";
 
 const source = ensembleOf("source", { ...existing, clientPort: 2181 });
@@ -58,7 +57,7 @@ test("no single leader, or a host that cannot be reached, is refused with what e
   const choice = chooseServing(facts({ servers: [unreachable, ...facts().servers.slice(1)] }));
   expect(choice.chosen).toBeUndefined();
   expect(said(choice.problems)).toEqual([
-    expect.stringMatching(/^zk-old1: found no SSH connection: connection refused/),
+    expect.stringMatching(/^zk-old1: found that it cannot be asked over SSH: connection refused/),
   ]);
 });
 
@@ -68,8 +67,8 @@ test("where an ensemble serves on, one host out of reach does not matter, and a 
   const another = { server: source.servers[2]!, unreachable: "no route" };
   const minority = facts({ servers: [unreachable, ...facts().servers.slice(1, 2), another] });
   expect(said(checkQuorumServes(minority))).toEqual([
-    expect.stringMatching(/^zk-old1: found no SSH connection: connection refused/),
-    expect.stringMatching(/^zk-old3: found no SSH connection: no route/),
+    expect.stringMatching(/^zk-old1: found that it cannot be asked over SSH: connection refused/),
+    expect.stringMatching(/^zk-old3: found that it cannot be asked over SSH: no route/),
     expect.stringMatching(/found no quorum: zk-old1 unreachable, zk-old2 leader, zk-old3 unreachable; /),
   ]);
 });
@@ -112,23 +111,17 @@ describe("the rollback", () => {
     expect(choice.chosen).toBeUndefined();
     expect(said(choice.problems)).toEqual([
       expect.stringMatching(/^zk-old1: found no snapshot and no log; /),
-      expect.stringMatching(/^zk-old2: found no SSH connection: no route/),
-      expect.stringMatching(/^zk-old3: found no SSH connection: no route/),
+      expect.stringMatching(/^zk-old2: found that it cannot be asked over SSH: no route/),
+      expect.stringMatching(/^zk-old3: found that it cannot be asked over SSH: no route/),
     ]);
   });
 });
 
-test("foreign clients are counted by address; the ensemble's own and the known ones are not", () => {
-  const clients = ["10.0.0.31", "10.0.0.60", "10.0.0.12", "10.0.0.60"];
-  const servers = [serving(source, "zk-old1", "leader", { clients }), ...facts().servers.slice(1)];
-  expect(foreignClients(facts({ servers }), new Set(["10.0.0.31"]))).toEqual(new Map([["10.0.0.60", 2]]));
-});
-
 test("folders that are not the running server's; a slash at the end is no difference", () => {
   const at = (config: Record<string, string>) => ({
-    servers: [serving(source, "zk-old1", "leader", { config: new Map(Object.entries(config)) })],
+    servers: [serving(source, "zk-old1", "leader", { config: configOf(config) })],
   });
-  expect(checkFolders(at({ dataDir: "/var/lib/zookeeper/" }), source)).toEqual([]);
+  expect(checkFolders(at({ dataDir: "/data" }), { dataDir: "/data/", dataLogDir: "/data" })).toEqual([]);
   expect(said(checkFolders(at({ dataDir: "/data", dataLogDir: "/var/lib/zookeeper" }), source))).toEqual([
     expect.stringMatching(/^zk-old1:zoo\.cfg: found dataDir=\/data; expected dataDir=\/var\/lib\/zookeeper/),
   ]);

@@ -1,15 +1,15 @@
 /** Reads the tree that a leader serves, as its observers get it. The leader is fake: a recorded tree over a socket. */
 import { connect, createServer, type AddressInfo } from "node:net";
 import { JuteWriter } from "../../../../core/zookeeper/client/zkwire/jute";
-import { existingEnsembleSchema } from "../../../../core/zookeeper/args";
 import { BrokenFile } from "../../../../core/zookeeper/files/broken-file";
 import { describeSnapshot } from "../../../../core/zookeeper/files/refit-snapshot";
 import { Summariser } from "../../../../core/zookeeper/files/tree-summary";
 import { ensembleOf } from "../../../../core/zookeeper/ensemble-of";
 import { quorumAddressOf, readServedTree } from "../../../../core/zookeeper/snapshot/served-tree";
 import { inChunks, recorded } from "../files/recorded";
-import { existing, serving } from "../samples";
+import { configOf, existing, serving } from "../samples";
 import type { Server } from "../../../../core/zookeeper/ensemble";
+import { parseExisting } from "../../inputs";
 
 const HEADER_BYTES = 16;
 const SEAL_BYTES = 13;
@@ -60,9 +60,9 @@ describe("a tree from a leader", () => {
   });
 });
 
-const side = ensembleOf("source", existingEnsembleSchema.parse(existing));
+const side = ensembleOf("source", parseExisting(existing));
 const leading = (config: Record<string, string>, mode: "leader" | "standalone" = "leader") =>
-  serving(side, "zk-old1", mode, { configPath: "/etc/zoo.cfg", config: new Map(Object.entries(config)) });
+  serving(side, "zk-old1", mode, { config: configOf(config, "/etc/zoo.cfg") });
 
 test.each([
   ["zk-old1:2888:3888", { address: "zk-old1", port: 2888 }],

@@ -2,7 +2,7 @@
 import type { Step } from "../../../../core/engine/step";
 import { DialFailed } from "../../../../core/transports/contract";
 import { stayedFenced, stayedFencedStep } from "../../../../core/zookeeper/snapshot/stayed-fenced";
-import { formatSockets } from "../../sockets";
+import { formatServer, formatSockets } from "../../sockets";
 import { contextOf, FakeRuntime } from "../../runtime";
 import { ensemble } from "../samples";
 import { ensembleOf } from "../../../../core/zookeeper/ensemble-of";
@@ -45,12 +45,13 @@ test("on the way to the target, it is stopped again; rolling back keeps all only
 
 test("a server that a supervisor runs is told with the command that stops it for good", async () => {
   const hosts = runtime();
-  hosts.host("zk-new2").answer = (text) =>
+  hosts.host("zk-new2").answer = (text, args) =>
+    formatServer(text, args, "/zoo.cfg") ??
     formatSockets(text, { listener: 7 }) ??
-    "systemd (zk.service, Restart=always)\nsystemctl stop zk\nsystemctl start zk\n";
+    "kind=systemd\nunit=zk.service\n";
   const applied = handler.apply(contextOf(stayedFencedStep(sideOf("source"), undefined), hosts));
   await expect(applied).rejects.toThrow(
-    "zk-new2 is run by systemd (zk.service, Restart=always): stop it by systemctl stop zk. Stop it again",
+    "zk-new2 is run by systemd (zk.service): stop it by systemctl stop zk.service. Stop it again",
   );
 });
 

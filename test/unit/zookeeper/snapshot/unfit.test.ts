@@ -1,16 +1,13 @@
 /** What a destination of some version could not load, or would delete as it starts. */
 import { describeSnapshot } from "../../../../core/zookeeper/files/refit-snapshot";
-import { existingEnsembleSchema } from "../../../../core/zookeeper/args";
 import { ensembleOf } from "../../../../core/zookeeper/ensemble-of";
 import { checkUnfit, limitsOf } from "../../../../core/zookeeper/snapshot/unfit";
 import { plain } from "../files/recorded";
 import { existing } from "../samples";
+import { parseExisting } from "../../inputs";
 
 const limitsIn = (version: string | undefined) =>
-  limitsOf(
-    ensembleOf("source", existingEnsembleSchema.parse(existing)).with({ version, extendedTypes: true }),
-    false,
-  );
+  limitsOf(ensembleOf("source", parseExisting(existing)).with({ version, extendedTypes: true }), false);
 
 test.each([
   ["3.4.14", ["2 container znodes to load, for example /app/container, /app/container2"]],

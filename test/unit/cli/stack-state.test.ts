@@ -1,5 +1,5 @@
 /** Where `standby` gets its arguments from: the stack's state. */
-import { migrationIn } from "../../../cli/standby";
+import { migrationIn } from "../../../cli/stack-state";
 
 const URN = "urn:pulumi:prod::zookeeper::pulumi-nodejs:dynamic/zkDataMigration:ZkDataMigration";
 

@@ -1,0 +1,136 @@
+/** `npx pulumi-zookeeper init`: writes a stack's file from what runs on the hosts. It changes nothing on any of them. */
+import { spawnSync } from "node:child_process";
+import { resolve } from "node:path";
+import type { Recognized } from "../../core/consumers/driver";
+import { Refusal } from "../../core/engine/errors";
+import { closeSpares } from "../../core/migration/session/runtime";
+import { look } from "../../core/transports/look";
+import { ensembleSchema } from "../../core/zookeeper/args";
+import { kibibytesOf } from "../../core/zookeeper/install/check-preflight";
+import { formatSupervisor } from "../../core/zookeeper/supervisor";
+import { withDefault } from "../../stacks/configuration";
+import type { Plain } from "../../stacks/connections";
+import { Machines, withHosts, type Machine } from "./machines";
+import { Operator } from "./operator";
+import { findRelease } from "./release";
+import { findSource, type Source } from "./source";
+import { openStackFile, writeStackFile } from "./stack-file";
+
+/** As `cli/pulumi-zookeeper.ts` describes them. */
+export interface InitOptions {
+  readonly source: string;
+  readonly target: string;
+  readonly stack: string;
+  readonly release?: string;
+  readonly distribution?: string;
+  readonly sshUser?: string;
+  readonly sshKey?: string;
+  readonly acceptHostKeys?: boolean;
+  readonly set?: readonly string[];
+}
+
+/** @throws MigrationError, and then has written nothing */
+export async function init(options: InitOptions): Promise<void> {
+  const operator = new Operator(options.set ?? [], options.acceptHostKeys === true);
+  await writeStack(options, operator).finally(closeSpares);
+  const select = ["stack", "select", "--create", options.stack];
+  const isSelected = spawnSync("pulumi", select, { stdio: "inherit" }).status === 0;
+  operator.say(`Next: ${isSelected ? "" : `pulumi ${select.join(" ")} && `}pulumi preview`);
+}
+
+async function writeStack(options: InitOptions, operator: Operator): Promise<void> {
+  const { sshUser: user, sshKey } = options;
+  const file = openStackFile(options.stack);
+  const ssh = {
+    ...(user && { user }),
+    ...(user && user !== "root" && { sudo: true }),
+    ...(sshKey && { privateKeyFile: resolve(sshKey) }),
+  };
+  const machines = new Machines(ssh, operator);
+  const source = await findSource(options.source, machines);
+  const fresh: Machine[] = [];
+  for (const address of options.target.split(",")) fresh.push(await machines.add(address.trim()));
+  const values = {
+    ...(Object.keys(ssh).length > 0 && { ssh }),
+    source: {
+      hosts: written(source.machines),
+      clientPort: source.found.clientPort,
+      ...(await commandsOf(source, operator)),
+    },
+    target: {
+      hosts: written(fresh),
+      ...(await findRelease(options, source.version)),
+      ...(await heapFor(fresh)),
+    },
+    consumers: await consumersOf(source, operator),
+  };
+  if (operator.problems.length > 0) throw new Refusal(operator.problems);
+  const others = source.others.length === 0 ? [] : [OTHERS, ...source.others.map((client) => `- ${client}`)];
+  writeStackFile(file, values, { source: describe(source), consumers: others });
+  const names = (some: readonly Machine[]) => some.map(({ name }) => name).join(", ");
+  for (const line of [
+    `Source: ZooKeeper ${source.version ?? "without a leader"} on ${names(source.machines)}`,
+    `Target: ZooKeeper ${values.target.version} on ${names(fresh)}`,
+    `Consumers: ${Object.keys(values.consumers).join(", ") || "none"}`,
+    ...others,
+    `Wrote ${file.path}. Read it: the commands in it will run as root.`,
+  ])
+    operator.say(line);
+}
+
+const OTHERS =
+  "Other clients. Add each as a consumer of kind: generic, end it, or set options.acceptForeignClients:";
+
+function written(machines: readonly Machine[]): Plain {
+  return Object.fromEntries(machines.map(({ name, written }) => [name, written]));
+}
+
+function describe({ version, found: { dataDir, dataLogDir, supervisors = {} } }: Source): string[] {
+  const by = [...new Set(Object.values(supervisors).map(formatSupervisor))];
+  return [
+    `ZooKeeper ${version ?? "without a leader"}. Every preview finds these again, so they need not be written:`,
+    `dataDir ${dataDir}${dataLogDir ? `, dataLogDir ${dataLogDir}` : ""}${by.length > 0 ? `, run by ${by.join(", ")}` : ""}`,
+  ];
+}
+
+async function commandsOf({ machines, found, commands }: Source, operator: Operator): Promise<Plain> {
+  if (machines.every(({ name }) => found.supervisors?.[name])) return {};
+  const ask = (verb: string) =>
+    operator.ask(`source.${verb}`, `the command that ${verb}s an old server on its own host`);
+  return { ...(commands ?? { start: await ask("start"), stop: await ask("stop") }) };
+}
+
+/** Hosts with less memory than the default heap needs get half of theirs. */
+async function heapFor(machines: readonly Machine[]): Promise<Plain> {
+  const each = await withHosts(machines, (host) =>
+    Promise.all(machines.map(({ name }) => look(host(name), MEMORY))),
+  );
+  const kibibytes = Math.min(...each.map((found) => Number(found("memory")[0])));
+  if (!(kibibytes < 1.2 * kibibytesOf(ensembleSchema.shape.jvm.parse(undefined).maxHeap))) return {};
+  const heap = `${Math.floor(kibibytes / 2048)}m`;
+  return { jvm: { initialHeap: heap, maxHeap: heap } };
+}
+
+const MEMORY = `sed -n 's/^MemTotal: *\\([0-9]*\\).*/memory=\\1/p' /proc/meminfo`;
+
+/** Processes with the same arguments are one consumer. */
+async function consumersOf({ consumers }: Source, operator: Operator): Promise<Plain> {
+  const groups = new Map<string, { recognized: Recognized; machines: Machine[] }>();
+  for (const { machine, recognized } of consumers) {
+    const { machines = [] } = groups.get(JSON.stringify(recognized)) ?? {};
+    groups.set(JSON.stringify(recognized), { recognized, machines: [...machines, machine] });
+  }
+  const named: Record<string, Plain> = {};
+  for (const { recognized, machines } of groups.values()) {
+    const { hostsKey, args, questions = {} } = recognized;
+    const kind = args["kind"] as string;
+    const name = kind in named ? `${kind}-${Object.keys(named).length + 1}` : kind;
+    let consumer: Plain = { ...args, [hostsKey]: written(machines) };
+    for (const [key, question] of Object.entries(questions)) {
+      const answer = await operator.ask(`consumers.${name}.${key}`, question);
+      consumer = withDefault(consumer, key.split("."), /^\d+$/.test(answer) ? Number(answer) : answer);
+    }
+    named[name] = { kind, ...consumer };
+  }
+  return named;
+}

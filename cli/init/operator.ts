@@ -1,0 +1,68 @@
+/** What `init` asks the user. Without a terminal, the answers come from the command line. */
+import { createInterface } from "node:readline/promises";
+import { defineProblem, type Problem } from "../../core/engine/errors";
+
+export class Operator {
+  /** About questions without an answer, and answers without a question. */
+  private readonly unanswered: Problem[] = [];
+  private readonly answers: Map<string, string>;
+  private readonly asked = new Set<string>();
+
+  /** @param answers `key=value` */
+  constructor(
+    answers: readonly string[],
+    private readonly acceptsKeys: boolean,
+  ) {
+    this.answers = new Map(answers.map((one) => [one.split("=", 1).join(), one.slice(one.indexOf("=") + 1)]));
+  }
+
+  say(line: string): void {
+    console.log(line);
+  }
+
+  /** @param what `192.0.2.11 shows the host key SHA256:…` */
+  async acceptsKey(what: string): Promise<boolean> {
+    if (!this.acceptsKeys) return /^y(es)?$/i.test(await prompt(`${what}. Accept it? [y/N] `));
+    this.say(`${what}: accepted`);
+    return true;
+  }
+
+  /** @param key the argument, such as `source.stop` */
+  async ask(key: string, question: string): Promise<string> {
+    this.asked.add(key);
+    const answer = this.answers.get(key) ?? (await prompt(`${key}, ${question}: `));
+    if (answer === "") this.unanswered.push(unanswered(key, question));
+    return answer;
+  }
+
+  get problems(): Problem[] {
+    const unasked = [...this.answers.keys()].filter((key) => !this.asked.has(key));
+    return [...this.unanswered, ...unasked.map((key) => notAsked(key, [...this.asked]))];
+  }
+}
+
+/** Empty if nobody can answer. */
+async function prompt(question: string): Promise<string> {
+  if (!process.stdin.isTTY) return "";
+  const lines = createInterface({ input: process.stdin, output: process.stdout });
+  try {
+    const closed = new Promise<string>((resolve) => lines.once("close", () => resolve("")));
+    return (await Promise.race([lines.question(question), closed])).trim();
+  } finally {
+    lines.close();
+  }
+}
+
+const unanswered = defineProblem("init-answer-missing", (where: string, question: string) => ({
+  where,
+  found: "nothing on the hosts that shows it",
+  expected: question,
+  fix: `Run init again in a terminal, or with --set '${where}=…'.`,
+}));
+
+const notAsked = defineProblem("init-answer-unused", (key: string, asked: readonly string[]) => ({
+  where: `--set ${key}`,
+  found: "an answer to nothing that init asks",
+  expected: asked.length > 0 ? `one of ${asked.join(", ")}` : "none: it has found everything",
+  fix: "Leave it out. You can add any setting to the file afterwards.",
+}));

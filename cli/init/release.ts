@@ -1,0 +1,58 @@
+/** The release for the new hosts, and its checksum. */
+import { createHash } from "node:crypto";
+import { createReadStream } from "node:fs";
+import { basename, resolve } from "node:path";
+import { pipeline } from "node:stream/promises";
+import { gt, valid } from "semver";
+import { defineProblem, Refusal, textOf } from "../../core/engine/errors";
+import { ensembleSchema } from "../../core/zookeeper/args";
+
+interface Asked {
+  readonly release?: string;
+  /** A file on this machine. */
+  readonly distribution?: string;
+}
+
+/**
+ * @param running the source's version
+ * @returns the arguments `version` and `distribution`
+ */
+export async function findRelease(
+  { release, distribution }: Asked,
+  running: string | undefined,
+  get = fetch,
+) {
+  const usual = ensembleSchema.shape.version.parse(undefined);
+  const named = /\d+\.\d+\.\d+/.exec(basename(distribution ?? ""))?.[0];
+  const version = release ?? named ?? (valid(running) && running && gt(running, usual) ? running : usual);
+  if (distribution !== undefined) {
+    const path = resolve(distribution);
+    const hash = createHash("sha512");
+    await pipeline(createReadStream(path), hash).catch((error: unknown) => {
+      throw new Refusal([withoutChecksum(path, textOf(error))]);
+    });
+    return { version, distribution: { path, sha512: hash.digest("hex") } };
+  }
+  const url = `https://archive.apache.org/dist/zookeeper/zookeeper-${version}/apache-zookeeper-${version}-bin.tar.gz`;
+  return { version, distribution: { url, sha512: await fetchChecksum(`${url}.sha512`, get) } };
+}
+
+async function fetchChecksum(url: string, get: typeof fetch): Promise<string> {
+  const fail = (found: string) => new Refusal([withoutChecksum(url, found)]);
+  try {
+    const answer = await get(url, { redirect: "error", signal: AbortSignal.timeout(30_000) });
+    const sha512 = /\b[0-9a-f]{128}\b/i.exec(await answer.text())?.[0];
+    if (answer.ok && sha512) return sha512;
+    throw fail(answer.ok ? "no checksum in the answer" : `the status ${answer.status}`);
+  } catch (error) {
+    if (error instanceof Refusal) throw error;
+    throw fail(`no answer: ${textOf((error as Error).cause ?? error)}`);
+  }
+}
+
+const withoutChecksum = defineProblem("init-release-unknown", (where: string, found: string) => ({
+  where,
+  found,
+  expected: "the SHA-512 of a release",
+  fix: "Check --release. Without internet, fetch apache-zookeeper-VERSION-bin.tar.gz yourself, check it, and name it by --distribution.",
+}));

@@ -1,0 +1,155 @@
+/** Finds the old ensemble and its clients, beginning at one of its servers. */
+import { lookup } from "node:dns/promises";
+import { isIP } from "node:net";
+import { posix } from "node:path";
+import type { Recognized } from "../../core/consumers/driver";
+import { recognizeConsumer } from "../../core/consumers/drivers";
+import { defineProblem, MigrationError, Refusal } from "../../core/engine/errors";
+import { ifKnown } from "../../core/engine/fact";
+import type { Host } from "../../core/transports/contract";
+import { look } from "../../core/transports/look";
+import { formatCommand } from "../../core/transports/quote";
+import { formatClient, observeClients, type Client } from "../../core/zookeeper/clients";
+import type { FoundExisting } from "../../core/zookeeper/complete";
+import { discoverExisting, findServer, lookedAt, type RunningServer } from "../../core/zookeeper/discover";
+import type { Commands } from "../../core/zookeeper/ensemble";
+import { membersIn, normalId } from "../../core/zookeeper/members";
+import { isLoopback, resolveNames } from "../../core/zookeeper/named-servers";
+import { observeEnsemble } from "../../core/zookeeper/observe";
+import { hostsOf, withHosts, type Machine, type Machines } from "./machines";
+
+export interface Source {
+  readonly machines: readonly Machine[];
+  readonly found: FoundExisting;
+  readonly version?: string;
+  /** Those of zkServer.sh, if that has started the first server. */
+  readonly commands?: Commands;
+  readonly consumers: readonly { readonly machine: Machine; readonly recognized: Recognized }[];
+  /** A line for each client that no driver knows. */
+  readonly others: readonly string[];
+}
+
+/** Beyond these, clients are only listed. Nobody wants to be asked for a thousand host keys. */
+const MOST_CLIENTS = 50;
+
+/** @param where `HOST` or `HOST:CLIENT_PORT` */
+export async function findSource(where: string, all: Machines): Promise<Source> {
+  const [, address = where, port] = /^([^:]+):(\d+)$/.exec(where) ?? [];
+  const first = await all.add(address);
+  const { server, peers, commands } = await withHosts([first], async (hostOf) => {
+    const host = hostOf(first.name);
+    const server = await findServer(host, { clientPort: port === undefined ? undefined : Number(port) });
+    if (!server) throw new Refusal([noServer(where)]);
+    return { server, peers: await peersOf(host, server), commands: await scriptOf(host, server) };
+  });
+  const machines: Machine[] = [];
+  for (const { isOwn, dialled } of peers) {
+    const machine = isOwn ? first : await all.add(dialled);
+    machines.push(isLoopback(dialled) ? machine : all.dialledAt(machine, dialled));
+  }
+  if (!peers.some(({ isOwn }) => isOwn)) machines.unshift(first);
+  const seen = await observe(machines, server.clientPort, []);
+  const logins = await logInTo(seen.named, all);
+  const reached = [...logins.values()].filter((one) => typeof one !== "string");
+  const { found, version, named, recognized, uncounted } = await observe(
+    machines,
+    server.clientPort,
+    reached,
+  );
+  const consumers = [...machines, ...reached].flatMap((machine) => {
+    const own = named.flatMap((one, at) => (one.program?.host === machine.name && recognized[at]) || []);
+    return own.map((one) => ({ machine, recognized: one }));
+  });
+  const others = named.flatMap((client, at) => {
+    const login = logins.get(client.peer.address);
+    return recognized[at] ? [] : `${formatClient(client)}${typeof login === "string" ? ` (${login})` : ""}`;
+  });
+  return { machines, found, version, commands, consumers, others: [...new Set(others), ...uncounted].sort() };
+}
+
+/** The members, each by its name if that resolves here too, or else by its address. None for a standalone server. */
+async function peersOf(host: Host, { config, myid }: RunningServer) {
+  const members = membersIn(config.entries).sort((a, b) => Number(a.id) - Number(b.id));
+  const names = members.map(({ hosts: [name = ""] }) => name);
+  const resolved = await resolveNames(host, names);
+  return Promise.all(
+    names.map(async (name, at) => {
+      const isKnownHere = isIP(name) !== 0 || (await lookup(name).then(Boolean, () => false));
+      const dialled = isKnownHere ? name : (resolved.get(name)?.at(-1) ?? name);
+      return { isOwn: members[at]?.id === normalId(myid ?? ""), dialled };
+    }),
+  );
+}
+
+/** zkServer.sh leaves its own folder in the class path, and the pid in `dataDir`. */
+async function scriptOf(host: Host, { process, config }: RunningServer): Promise<Commands | undefined> {
+  const bin = /(?:^|:)(\/[^:]+\/bin)\/\.\.\//m.exec(process.args.join("\n"))?.[1];
+  if (bin === undefined || !config.path?.startsWith("/") || config.container) return undefined;
+  const script = `${bin}/zkServer.sh`;
+  const [user] = (
+    await look(host, STARTED_BY, { args: [String(process.pid), script, config.folders.dataDir] })
+  )("user");
+  if (user === undefined) return undefined;
+  const file = posix.normalize(config.path);
+  const command = (verb: string) =>
+    formatCommand([
+      ...(user === "root" ? [] : ["runuser", "-u", user, "--"]),
+      script,
+      verb,
+      ...(file === posix.join(bin, "../conf/zoo.cfg") ? [] : [file]),
+    ]);
+  return { start: command("start"), stop: command("stop") };
+}
+
+/** $1 pid $2 zkServer.sh $3 dataDir */
+const STARTED_BY = `
+[ -x "$2" ] && [ "$(cat "$3/zookeeper_server.pid" 2>/dev/null)" = "$1" ] || exit 0
+stat -c user=%U "/proc/$1"`;
+
+function observe(servers: readonly Machine[], clientPort: number, clients: readonly Machine[]) {
+  const all = [...clients, ...servers];
+  return withHosts(all, async (host) => {
+    const hosts = hostsOf(servers);
+    const found = await discoverExisting(Object.keys(hosts).map(host), { clientPort });
+    const ensemble = lookedAt({ hosts, clientPort }, found).on({
+      host,
+      hostNames: Object.keys(hostsOf(all)),
+    });
+    const facts = await observeEnsemble(ensemble);
+    const { named, unnamed } = await observeClients(
+      ensemble,
+      facts,
+      clients.map(({ name }) => host(name)),
+    );
+    const recognized = await Promise.all(
+      named.map(async ({ program }) => program && recognizeConsumer(program, host(program.host))),
+    );
+    const uncounted = [...unnamed].flatMap(([name, more]) =>
+      more.state === "absent" ? [] : `${ifKnown(more) ?? "perhaps"} more on ${name}, which cannot be seen`,
+    );
+    return { found, version: facts.version, named, recognized, uncounted };
+  });
+}
+
+/** @returns by address: the client's machine, or why we are not on it */
+async function logInTo(clients: readonly Client[], all: Machines): Promise<Map<string, Machine | string>> {
+  const addresses = clients.flatMap(({ program, peer: { address } }) =>
+    program || isLoopback(address) ? [] : address,
+  );
+  const logins = new Map<string, Machine | string>();
+  for (const address of [...new Set(addresses)].sort().slice(0, MOST_CLIENTS)) {
+    const login = await all.add(address).catch((error: unknown) => {
+      if (error instanceof MigrationError) return `not looked at: ${error.code}`;
+      throw error;
+    });
+    logins.set(address, login);
+  }
+  return logins;
+}
+
+const noServer = defineProblem("init-server-not-found", (where: string) => ({
+  where: `--source ${where}`,
+  found: "no ZooKeeper server that can be seen, or several",
+  expected: "a host on which a server of the old ensemble runs, and a login as root or with sudo",
+  fix: "Name another host of it. If the host runs several, add the client port: --source HOST:2181.",
+}));

@@ -1,0 +1,64 @@
+/** Reads and writes `Pulumi.NAME.yaml`. */
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { Document, isMap, isScalar, parse, visit } from "yaml";
+import { defineProblem, Refusal } from "../../core/engine/errors";
+import type { Plain } from "../../stacks/connections";
+
+export interface StackFile {
+  readonly path: string;
+  /** The name of the Pulumi project. */
+  readonly project: string;
+  /** What `pulumi stack init` has written: the salt, or the provider of secrets. */
+  readonly kept: Plain;
+}
+
+/** @throws Refusal outside a project, and for a stack that is configured already */
+export function openStackFile(stack: string): StackFile {
+  const read = (file: string) =>
+    existsSync(file) ? (parse(readFileSync(file, "utf8")) as Plain | null) : null;
+  const project = read("Pulumi.yaml")?.["name"];
+  if (typeof project !== "string") throw new Refusal([noProject(process.cwd())]);
+  const path = `Pulumi.${stack.split("/").at(-1)}.yaml`;
+  const { config, ...kept } = read(path) ?? {};
+  if (Object.keys(config ?? {}).length > 0) throw new Refusal([configured(path)]);
+  return { path, project, kept };
+}
+
+/** @param comments the lines above each key */
+export function writeStackFile(
+  { path, project, kept }: StackFile,
+  values: Plain,
+  comments: Readonly<Record<string, readonly string[]>>,
+): void {
+  const config = Object.fromEntries(
+    Object.entries(values).map(([key, value]) => [`${project}:${key}`, value]),
+  );
+  const document = new Document({ ...kept, config }, { aliasDuplicateObjects: false });
+  document.commentBefore =
+    " yaml-language-server: $schema=docs/stack.schema.json\n docs/configuration.yaml has all other settings.";
+  visit(document, {
+    Pair(_, { key, value }) {
+      if (!isScalar(key)) return;
+      if (key.value === "connection" && isMap(value)) value.flow = true;
+      const lines = Object.entries(comments).find(([name]) => key.value === `${project}:${name}`)?.[1] ?? [];
+      // Parts of them were read from hosts.
+      if (lines.length > 0)
+        key.commentBefore = lines.map((line) => ` ${line.replace(/\p{C}/gu, "?")}`).join("\n");
+    },
+  });
+  writeFileSync(path, document.toString({ lineWidth: 0 }));
+}
+
+const noProject = defineProblem("init-outside-project", (where: string) => ({
+  where,
+  found: "no Pulumi.yaml",
+  expected: "the folder of the Pulumi project",
+  fix: "Run init in your clone of pulumi-zookeeper.",
+}));
+
+const configured = defineProblem("init-stack-configured", (where: string) => ({
+  where,
+  found: "a stack that has settings already",
+  expected: "a new stack: init overwrites nothing",
+  fix: "Choose another name with --stack, or remove that file if no stack uses it.",
+}));

@@ -1,0 +1,43 @@
+/** `npx pulumi-zookeeper status` */
+import { MigrationError } from "../core/engine/errors";
+import { closeSpares } from "../core/migration/session/runtime";
+import { observeStatus, rowsOfStatus, type Level, type MigrationStatus } from "../core/migration/status";
+import { formatFacts } from "../core/report/plan-text";
+import { migrationOfStack } from "./stack-state";
+
+/** As Nagios and Icinga read them. */
+const EXIT_CODES: Readonly<Record<Level, number>> = { ok: 0, warning: 1, critical: 2, unknown: 3 };
+
+/** @returns the exit code */
+export async function printStatus({
+  stack,
+  json,
+}: {
+  readonly stack?: string;
+  readonly json?: boolean;
+}): Promise<number> {
+  const status = await look(stack);
+  const { level, active, finalized } = status;
+  const head = active
+    ? `the ${active} is active${finalized ? ", finalized" : ""}`
+    : "nothing could be checked";
+  console.log(
+    json
+      ? JSON.stringify(status, undefined, 2)
+      : formatFacts([[level.toUpperCase(), head], ...rowsOfStatus(status)]),
+  );
+  return EXIT_CODES[level];
+}
+
+type Looked = Omit<MigrationStatus, "active" | "finalized"> & Partial<MigrationStatus>;
+
+async function look(stack: string | undefined): Promise<Looked> {
+  try {
+    return await observeStatus(await migrationOfStack(stack));
+  } catch (error) {
+    if (!(error instanceof MigrationError)) throw error;
+    return { level: "unknown", servers: {}, findings: [{ level: "unknown", text: error.message }] };
+  } finally {
+    await closeSpares();
+  }
+}

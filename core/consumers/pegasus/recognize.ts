@@ -1,0 +1,54 @@
+/** Tells a meta server among the clients of an ensemble. */
+import { posix } from "node:path";
+import { getIniValue } from "../../editors/ini/parse-ini";
+import { decodeText } from "../../editors/text";
+import { ifKnown } from "../../engine/fact";
+import type { Host } from "../../transports/contract";
+import { look } from "../../transports/look";
+import type { Program } from "../../transports/programs";
+import { formatCommand } from "../../transports/quote";
+import { commandsOf, supervisorOf } from "../../zookeeper/supervisor";
+import type { Recognized } from "../driver";
+
+/** `pegasus_server config.ini -app_list meta`. No other role connects to ZooKeeper. */
+export function isMeta({ name, args }: Program): boolean {
+  return name === "pegasus_server" || args.includes("-app_list");
+}
+
+export async function recognize(program: Program, host: Host): Promise<Recognized | undefined> {
+  const file = program.args.find((arg) => arg.endsWith(".ini"));
+  if (!isMeta(program) || file === undefined) return undefined;
+  const found = await look(host, FILES, { args: [String(program.pid), file] });
+  const [[path], [script]] = [found("config"), found("script")];
+  const config = path === undefined ? undefined : await host.readFile(path);
+  if (path === undefined || !config) return undefined;
+  const metas = getIniValue(decodeText(config).text, "meta_server", "server_list")?.replaceAll(" ", "");
+  const supervisor = ifKnown(await supervisorOf(host, program.pid));
+  const { start, stop } = supervisor ? commandsOf(supervisor) : {};
+  const shell = script && metas && formatCommand([posix.normalize(script), "shell", "--cluster", metas]);
+  return {
+    hostsKey: "metas",
+    args: {
+      kind: "pegasus",
+      configPath: posix.normalize(path),
+      ...(start && stop && { start, stop }),
+      ...(shell && { shell }),
+      method: "copy",
+    },
+    questions: {
+      ...(!supervisor && {
+        start: "the command that starts a meta server on its own host",
+        stop: "the command that stops a meta server on its own host",
+      }),
+      ...(!shell && { shell: "the command that runs Pegasus's shell on a meta's host, with --cluster" }),
+    },
+  };
+}
+
+/** $1 pid $2 its configuration. A release has run.sh one or two folders above the server's own. */
+const FILES = `
+folder=$(readlink "/proc/$1/cwd") || exit 1
+case $2 in /*) echo "config=$2" ;; *) echo "config=$folder/$2" ;; esac
+for script in "$folder/run.sh" "$folder/../run.sh" "$folder/../../run.sh"; do
+  [ ! -x "$script" ] || echo "script=$script"
+done`;

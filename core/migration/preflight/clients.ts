@@ -1,0 +1,101 @@
+/** Tells the consumers' connections from those of other clients, and refuses to cut those off. */
+import { namesOf } from "../../arguments/hosts";
+import type { ConsumerArgs } from "../../consumers/driver";
+import { declaredBy, driverOf, type Consumer } from "../../consumers/drivers";
+import { ifReachable, type Problem } from "../../engine/errors";
+import type { ActiveSide } from "../../engine/operation";
+import { countByClient, observeClients, type Client, type Clients } from "../../zookeeper/clients";
+import type { Ensemble } from "../../zookeeper/ensemble";
+import { isLoopback } from "../../zookeeper/named-servers";
+import { connectsFrom, type EnsembleFacts } from "../../zookeeper/observe";
+import type { MigrationArgs } from "../args";
+import { clientsOf } from "../consumers";
+import type { Context } from "../context";
+
+export interface SortedClients extends Clients {
+  /** Every address from which consumers or their writers may be connected. */
+  readonly addresses: readonly string[];
+  /** Names of the consumers' hosts that are connected. */
+  readonly consumerHosts: readonly string[];
+  /** Neither a consumer's nor a writer's. */
+  readonly foreign: readonly Client[];
+}
+
+export async function sortClients(
+  { runtime, args: { consumers } }: Pick<Context, "runtime" | "args">,
+  ensemble: Ensemble,
+  facts: EnsembleFacts,
+): Promise<SortedClients> {
+  const hosts = [...new Set(consumers.flatMap((one) => namesOf(declaredBy(one).hosts)))];
+  // If a host is declared by a name, or reaches the ensemble over another network, it is seen at another address.
+  const observePlace = async (consumer: Consumer, { name, address }: { name: string; address: string }) => {
+    const seen = await ifReachable(connectsFrom(runtime.host(name), ensemble.clientPort));
+    return { consumer, name, addresses: [address, ...(seen ?? [])] };
+  };
+  const [clients, places] = await Promise.all([
+    observeClients(
+      ensemble,
+      facts,
+      hosts.map((name) => runtime.host(name)),
+    ),
+    Promise.all(consumers.flatMap((one) => clientsOf(one).map((host) => observePlace(one, host)))),
+  ]);
+  const isSame = (a: string, b: string) => runtime.host(a).address === runtime.host(b).address;
+  const owned = places.map(({ consumer, name, addresses }) => {
+    const there = clients.named.filter(({ program, peer: { address }, server }) => {
+      if (program) return isSame(program.host, name);
+      return isLoopback(address) ? isSame(server, name) : addresses.includes(address);
+    });
+    return { name, own: ownAmong(there, consumer) };
+  });
+  const writers = consumers.flatMap((one: ConsumerArgs) => one.writers?.addresses ?? []);
+  const known = new Set(owned.flatMap(({ own }) => own));
+  return {
+    ...clients,
+    addresses: [...new Set([...writers, ...places.flatMap(({ addresses }) => addresses)])],
+    consumerHosts: [...new Set(owned.flatMap(({ name, own }) => (own.length > 0 ? name : [])))],
+    foreign: clients.named.filter((one) => !known.has(one) && !writers.includes(one.peer.address)),
+  };
+}
+
+/** A connection without a process has ended since, or comes through NAT from a container of that host. */
+function ownAmong(clients: readonly Client[], consumer: Consumer): Client[] {
+  const programs = clients.flatMap(({ program }) => program ?? []);
+  const own = driverOf(consumer).selectOwn(programs, consumer);
+  return clients.filter(({ program }) => !program || own.includes(program));
+}
+
+/** @param left the side that is about to be stopped. Only a move forward is refused for a count that cannot be made. */
+export function checkForeign(
+  { acceptForeignClients, fence }: Pick<MigrationArgs, "acceptForeignClients" | "fence">,
+  { foreign, unnamed }: Pick<SortedClients, "foreign" | "unnamed">,
+  left: ActiveSide = "source",
+): Problem[] {
+  const mayServeOn = left === "source";
+  if (acceptForeignClients || (mayServeOn && fence === "consumersOnly")) return [];
+  const expected = `only the consumers' clients, since the ${left} will be stopped`;
+  const accept = "set acceptForeignClients: true and run pulumi up, to cut";
+  const ofNamed = [...countByClient(foreign)].map(([where, count]): Problem => ({
+    code: "foreign-clients",
+    where,
+    found: `${formatConnections(count)} to the ${left}, and no consumer that ${count === 1 ? "it belongs" : "they belong"} to`,
+    expected,
+    fix:
+      "Find out whose it is. Then add it to the consumers (or to their writers.addresses, or set runAs of a generic one), end it, " +
+      `${mayServeOn ? "choose fence consumersOnly, " : ""}or ${accept} it off.`,
+  }));
+  const ofUnnamed = [...unnamed].flatMap(([where, more]): Problem[] => {
+    if (more.state === "absent" || (more.state === "unknown" && !mayServeOn)) return [];
+    const found =
+      more.state === "known"
+        ? `that it counts ${formatConnections(more.value)} more than its host shows`
+        : more.reason;
+    const fix = `Compare its answer to srvr with ss -tnp on that host, and try again. Or ${accept} off whoever is there.`;
+    return [{ code: "clients-unknown", where, found, expected, fix }];
+  });
+  return [...ofNamed, ...ofUnnamed];
+}
+
+function formatConnections(count: number): string {
+  return `${count} connection${count === 1 ? "" : "s"}`;
+}

@@ -1,0 +1,133 @@
+/**
+ * Completes the written arguments with what the hosts show. Every operation begins here.
+ *
+ * It is discovered once: for an ensemble when it is installed, for a migration before its move forward. From then on
+ * it is read from the hosts (`journal/discovered.ts`), so it stays the same while servers are stopped.
+ */
+import { z } from "zod";
+import { namesOf } from "../../arguments/hosts";
+import { gather, ifLoggedIn, Refusal } from "../../engine/errors";
+import { readDiscovered, removeDiscovered, writeDiscovered } from "../../journal/discovered";
+import type { Connections, Host, Hosts } from "../../transports/contract";
+import { look } from "../../transports/look";
+import { homeOf, type EnsembleArgs, type WrittenEnsemble } from "../../zookeeper/args";
+import type { FoundEnsemble } from "../../zookeeper/complete";
+import { completeEnsemble, foundEnsembleSchema, foundExistingSchema } from "../../zookeeper/complete";
+import { UNIT_PATH } from "../../zookeeper/config-files";
+import { discoverExisting, lookedAt } from "../../zookeeper/discover";
+import { observeEnsemble } from "../../zookeeper/observe";
+import { observeSettings } from "../../zookeeper/observe-settings";
+import { inheritedOf } from "../../zookeeper/settings";
+import type { EitherEnsemble, MigrationArgs, WrittenMigration } from "../args";
+import { completeMigration, ensembleId, isManaged, migrationId } from "../args";
+import { withRuntime } from "./runtime";
+import { tryHosts } from "../preflight/try-hosts";
+
+const foundSchema = z.object({
+  source: foundExistingSchema.extend(foundEnsembleSchema.shape),
+  target: foundEnsembleSchema,
+});
+
+/** What the hosts keep, by migration. Consumers are repointed while writes are paused, and need not ask again. */
+const kept = new Map<string, z.output<typeof foundSchema>>();
+
+/** @throws Refusal for each argument that is neither written nor found */
+export async function discoverMigration(written: WrittenMigration): Promise<MigrationArgs> {
+  const { source, target } = written;
+  const migration = migrationId(written);
+  const found =
+    kept.get(migration) ??
+    (await withRuntime({ migration, hosts: [source.hosts, target.hosts] }, async (runtime) => {
+      const [old, fresh] = [hostsOf(runtime, source), hostsOf(runtime, target)];
+      const earlier = await readDiscovered([old, fresh], migration, foundSchema);
+      if (earlier) return earlier;
+      const [ofSource, ofTarget] = await Promise.all([
+        isManaged(source) ? findEnsemble(runtime, source) : discoverExisting(old, source),
+        findEnsemble(runtime, target),
+      ]);
+      return { source: ofSource, target: ofTarget };
+    }));
+  try {
+    return completeMigration(written, found);
+  } catch (error) {
+    // A host on which we cannot look is the better explanation.
+    if (error instanceof Refusal)
+      await withRuntime({ migration, hosts: [source.hosts] }, async (runtime) => {
+        await gather(hostsOf(runtime, source).map((host) => host.run(["true"])));
+        await tryHosts(runtime);
+      });
+    throw error;
+  }
+}
+
+/** Before a move forward, whose preflight checks have compared all of this with the servers. */
+export async function keepMigration(runtime: Connections, { source, target }: MigrationArgs): Promise<void> {
+  const found = foundSchema.parse({ source, target });
+  await writeDiscovered(hostsOf(runtime, source, target), runtime.migration, found);
+  kept.set(runtime.migration, found);
+}
+
+/** After `pulumi destroy`. The next migration between these hosts looks for itself. */
+export async function forgetMigration(
+  runtime: Connections,
+  { source, target }: MigrationArgs,
+): Promise<void> {
+  kept.delete(runtime.migration);
+  await removeDiscovered(hostsOf(runtime, source, target), runtime.migration);
+}
+
+export async function discoverEnsemble(written: WrittenEnsemble): Promise<EnsembleArgs> {
+  const options = { migration: ensembleId(written), hosts: [written.hosts] };
+  return completeEnsemble(written, await withRuntime(options, (runtime) => findEnsemble(runtime, written)));
+}
+
+/** Before anything is installed. */
+export function keepEnsemble(runtime: Connections, args: EnsembleArgs): Promise<void> {
+  return writeDiscovered(hostsOf(runtime, args), ensembleId(args), foundEnsembleSchema.parse(args));
+}
+
+export function forgetEnsemble(
+  runtime: Connections,
+  args: EnsembleArgs,
+  names: readonly string[],
+): Promise<void> {
+  return removeDiscovered(
+    names.map((name) => runtime.host(name)),
+    ensembleId(args),
+  );
+}
+
+/** One that an earlier version has installed keeps what it has. */
+async function findEnsemble(runtime: Connections, written: WrittenEnsemble): Promise<FoundEnsemble> {
+  const hosts = hostsOf(runtime, written);
+  const earlier = await readDiscovered([hosts], ensembleId(written), foundEnsembleSchema);
+  if (earlier) return earlier;
+  const ask = (host: Host) => look(host, INSTALLED, { args: [homeOf(written), UNIT_PATH] });
+  const answers = await Promise.all(hosts.map((host) => ifLoggedIn(ask(host))));
+  const has = (what: string) => answers.map((answer) => answer?.("has").includes(what));
+  if (has("configuration").includes(true))
+    return { service: has("unit").includes(true) ? "systemd" : "zkServer" };
+  const service = has("systemd").includes(false) ? "zkServer" : "systemd";
+  return { service, inherited: written.inheritFrom ? await findInherited(written.inheritFrom) : {} };
+}
+
+/** $1 the release's folder $2 the unit's file */
+const INSTALLED = `
+[ ! -e "$1/conf/zoo.cfg" ] || echo has=configuration
+! grep -qsF "$1/" "$2" || echo has=unit
+[ ! -d /run/systemd/system ] || echo has=systemd`;
+
+/** Of servers that do not run, nothing is inherited. The migration compares both sides, and refuses what is missing. */
+function findInherited(from: { hosts: Hosts; clientPort?: number }): Promise<Record<string, string>> {
+  return withRuntime({ migration: "", hosts: [from.hosts] }, async (runtime) => {
+    const hosts = hostsOf(runtime, from);
+    const found = await discoverExisting(hosts, from);
+    if (found.dataDir === undefined) return {};
+    const ensemble = lookedAt(from, found).on(runtime);
+    return inheritedOf(await observeSettings(ensemble, await observeEnsemble(ensemble))).inherited;
+  });
+}
+
+function hostsOf(runtime: Connections, ...ensembles: readonly Pick<EitherEnsemble, "hosts">[]): Host[] {
+  return [...new Set(ensembles.flatMap(({ hosts }) => namesOf(hosts)))].map((name) => runtime.host(name));
+}

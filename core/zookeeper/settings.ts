@@ -1,0 +1,136 @@
+/**
+ * Which settings of an ensemble its clients depend on, and so what a new ensemble inherits from the old one. Names and
+ * defaults are those of ZooKeeper's administrator's guide. A property of the JVM that is no key of zoo.cfg is written
+ * as its flag: `-Djute.maxbuffer`. Pure.
+ */
+import { lt } from "semver";
+
+/** The settings of one server. Values may be secrets: print only those of keys that are inherited. */
+export type Settings = ReadonlyMap<string, string>;
+
+/**
+ * - `behaviour`: inherited. Clients may notice if it differs.
+ * - `access`: inherited. If it differs, clients lose rights, or get more.
+ * - `site`: only the site can give it to the new hosts: a secret, a login, a certificate or a class of its own.
+ * - `own`: belongs to the old hosts and their installation.
+ * - `unknown`: not inherited, and listed in the preview.
+ */
+export type Kind = "behaviour" | "access" | "site" | "own" | "unknown";
+
+export const WORDS = "4lw.commands.whitelist";
+export const JAAS = "-Djava.security.auth.login.config";
+
+/** The first that matches counts. `since`: older servers ignore the setting. */
+const KINDS: readonly { readonly kind: Kind; readonly keys: RegExp; readonly since?: string }[] = [
+  { kind: "behaviour", keys: /^(tickTime|(init|sync)Limit|m(in|ax)SessionTimeout|maxClientCnxns)$/ },
+  { kind: "behaviour", keys: /^(globalOutstandingLimit|4lw\.commands\.whitelist)$/ },
+  { kind: "behaviour", keys: /^-D(jute\.maxbuffer|readonlymode\.enabled)$/ },
+  { kind: "behaviour", keys: /^(extendedTypesEnabled|emulate353TTLNodes)$/, since: "3.5.0" },
+  { kind: "behaviour", keys: /^(maxCnxns|-Dznode\.container\.\w+)$/, since: "3.5.0" },
+  { kind: "behaviour", keys: /^enforceQuota$/, since: "3.7.0" },
+  { kind: "access", keys: /^(skipACL|superUser|allowSaslFailedClients|requireClientAuthScheme)$/ },
+  {
+    kind: "access",
+    keys: /^(authProvider\..+|kerberos\.remove(Host|Realm)FromPrincipal|security\.auth_to_local)$/,
+  },
+  {
+    kind: "access",
+    keys: /^(X509AuthenticationProvider\.superUser|DigestAuthenticationProvider\.(enabled|digestAlg))$/,
+  },
+  {
+    kind: "access",
+    keys: /^(sessionRequireClientSASLAuth|enforce\.auth\.(enabled|schemes))$/,
+    since: "3.6.0",
+  },
+  {
+    kind: "site",
+    keys: /^(DigestAuthenticationProvider\.superDigest|-Djava\.security\.auth\.login\.config)$/,
+  },
+  { kind: "site", keys: /^quorum\.auth\.(enableSasl|(learner|server)RequireSasl)$/ },
+  { kind: "site", keys: /^(secureClientPort|client\.portUnification|sslQuorum)$/, since: "3.5.0" },
+  {
+    kind: "own",
+    keys: /^(data(Log)?Dir|clientPort(Address)?|server\.\d+|peerType|dynamicConfigFile|version)$/,
+  },
+  { kind: "own", keys: /^(autopurge|admin|metricsProvider|log|root|jmx)\./ },
+  { kind: "own", keys: /^(snapCount|standaloneEnabled|leader\.maxTimeToWaitForEpoch)$/ },
+  {
+    kind: "own",
+    keys: /^-D(log4j|logback\.|kafka\.logs\.dir|file\.encoding|com\.sun\.management\.|java\.awt\.)/,
+  },
+];
+
+/** What can be written into zoo.cfg, or among the JVM's flags, as it is. */
+const PLAIN = { entry: /^[\x20-\x5b\x5d-\x7e]{1,2000}$/, flag: /^[\w.]{1,100}$/ };
+
+/** @param version of the server that has it, if that is known */
+export function kindOf(key: string, value: string, version?: string): Kind {
+  const { kind, since } = KINDS.find(({ keys }) => keys.test(key)) ?? { kind: "unknown" };
+  if (since !== undefined && version !== undefined && lt(version, `${since}-0`)) return "unknown";
+  if (kind === "site") return value === "false" ? "own" : kind;
+  if (!isInherited(kind)) return kind;
+  const isForeignClass = isProvider(key) && !value.startsWith("org.apache.zookeeper.");
+  const isPlain = /^[\w.-]+$/.test(key) && (isFlag(key) ? PLAIN.flag : PLAIN.entry).test(value);
+  return isPlain && !isForeignClass && (!TICKS.includes(key) || /^[1-9]\d{0,8}$/.test(value)) ? kind : "site";
+}
+
+/** Those that have an argument of their own. */
+export const TICKS: readonly string[] = ["tickTime", "initLimit", "syncLimit"];
+
+export function isInherited(kind: Kind): boolean {
+  return kind === "behaviour" || kind === "access";
+}
+
+export function isFlag(key: string): boolean {
+  return key.startsWith("-D");
+}
+
+export function isProvider(key: string): boolean {
+  return key.startsWith("authProvider.");
+}
+
+/** The settings of servers that run. */
+export interface EnsembleSettings {
+  readonly version?: string;
+  /** By the name of the server. */
+  readonly servers: ReadonlyMap<string, Settings>;
+}
+
+/** @returns the settings to inherit on which all servers agree, and the keys of the others */
+export function inheritedOf({ version, servers }: EnsembleSettings) {
+  const all = [...servers.values()];
+  const candidates = new Map(all.flatMap((one) => [...one]).sort(([a], [b]) => a.localeCompare(b, "en")));
+  const wanted = [...candidates].filter(([key, value]) => isInherited(kindOf(key, value, version)));
+  const isAgreed = ([key, value]: [string, string]) => all.every((one) => one.get(key) === value);
+  return {
+    inherited: Object.fromEntries(wanted.filter(isAgreed)),
+    differing: wanted.filter((one) => !isAgreed(one)).map(([key]) => key),
+  };
+}
+
+/** The four-letter words of a list, `*` for all. */
+export function wordsIn(list: string | undefined): string[] {
+  return (list ?? "").split(/[\s,]+/).filter(Boolean);
+}
+
+/** For the limits: what a server goes by, with ZooKeeper's defaults. A greater number is always better for clients. */
+export const LIMITS: Readonly<Record<string, (settings: Settings) => number>> = {
+  maxClientCnxns: (settings) => Number(settings.get("maxClientCnxns") ?? 60) || Infinity,
+  maxCnxns: (settings) => Number(settings.get("maxCnxns") ?? 0) || Infinity,
+  maxSessionTimeout: (settings) => timeoutIn(settings, "maxSessionTimeout", 20),
+  minSessionTimeout: (settings) => -timeoutIn(settings, "minSessionTimeout", 2),
+  "-Djute.maxbuffer": (settings) => readJuteMaxBuffer(settings.get("-Djute.maxbuffer")),
+};
+
+function timeoutIn(settings: Settings, key: string, ticks: number): number {
+  const given = Number(settings.get(key) ?? -1);
+  return given === -1 ? ticks * Number(settings.get("tickTime") ?? 3000) : given;
+}
+
+/** `jute.maxbuffer`'s default, org.apache.jute.BinaryInputArchive. */
+export const DEFAULT_JUTE_MAX_BUFFER = 0xfffff;
+
+/** Bytes. Decimal or 0x, as `Integer.getInteger` reads it; that takes anything else for the default. */
+export function readJuteMaxBuffer(value: string | undefined): number {
+  return /^(0x[0-9a-fA-F]+|\d+)$/.test(value ?? "") ? Number(value) : DEFAULT_JUTE_MAX_BUFFER;
+}

@@ -1,0 +1,34 @@
+/** Breaks lines between words. Pulumi leaves long lines to the terminal, which breaks them anywhere. */
+import { closeSync, constants, existsSync, openSync } from "node:fs";
+import { isatty, WriteStream } from "node:tty";
+
+/** The width of the terminal on which the engine prints. Undefined if it prints into a file or a pipe. */
+export function terminalColumns(): number | undefined {
+  try {
+    const output = openSync(existsSync("/proc/self") ? `/proc/${process.ppid}/fd/1` : "/dev/tty", NO_WAIT);
+    if (!isatty(output)) return void closeSync(output);
+    const terminal = new WriteStream(output);
+    terminal.destroy();
+    return terminal.columns || undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+const NO_WAIT = constants.O_WRONLY | constants.O_NOCTTY | constants.O_NONBLOCK;
+
+/** In a row of two columns, such as `Warning  …`, further lines begin below the second. A long word stays whole. */
+export function wrap(text: string, width: number): string {
+  return text.replace(/^.+$/gm, (line) => {
+    const head = /^(?: +|\S+(?: \S+)? {2,})?/.exec(line)?.[0] ?? "";
+    const indent = " ".repeat(head.length < width / 2 ? head.length : 0);
+    const lines: string[] = [];
+    for (const word of line.slice(head.length).split(" ")) {
+      const last = lines.pop();
+      if (last === undefined) lines.push(`${head}${word}`);
+      else if (last.length + 1 + word.length <= width) lines.push(`${last} ${word}`);
+      else lines.push(last, `${indent}${word}`);
+    }
+    return lines.join("\n");
+  });
+}

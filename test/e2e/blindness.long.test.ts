@@ -1,0 +1,132 @@
+/**
+ * Makes every observation of a preview fail, and answer nothing. No preview may stay green and say less.
+ *
+ * The observations are not listed here. They are recorded from a preview that has something to say of each kind.
+ */
+import { Duplex } from "node:stream";
+import { CommandFailed } from "../../core/engine/errors";
+import { DialFailed, type Host } from "../../core/transports/contract";
+import type { Arguments } from "../lab/arguments";
+import { openZooKeeper, type ZooKeeperSession } from "../lab/zookeeper-session";
+import { preview } from "./direct/discovered";
+import { Scene } from "./direct/scene";
+import type * as ssh from "../../core/transports/ssh";
+
+type Blindness = "fails" | "answers nothing";
+
+const observations = new Set<string>();
+let blind: { readonly to: string; readonly how: Blindness } | undefined;
+
+jest.mock("../../core/transports/ssh", () => {
+  const real = jest.requireActual<typeof ssh>("../../core/transports/ssh");
+  return {
+    ...real,
+    openHost: async (...args: Parameters<typeof real.openHost>) => watched(await real.openHost(...args)),
+  };
+});
+
+const silence = () =>
+  new Duplex({
+    read() {
+      this.push(null);
+    },
+    write: (_chunk, _encoding, done) => done(),
+  });
+const NO_OUTPUT = { code: 0, stdout: "", stderr: "" };
+
+/** What each way to look at a host gives if it answers nothing. */
+const NOTHING: Readonly<Record<string, () => unknown>> = {
+  run: () => NO_OUTPUT,
+  script: () => NO_OUTPUT,
+  command: () => NO_OUTPUT,
+  readFile: () => undefined,
+  readStream: silence,
+  dial: silence,
+  hold: () => ({ firstLine: "", release: async () => undefined }),
+};
+
+/** The same script, file or port counts once for all hosts of a kind. */
+function nameOf(host: Host, method: string, what: unknown): string {
+  const text = typeof what === "number" ? `${what}` : String(what).replace(/tmp\.\w+|\d\w*/g, "N");
+  return `${host.name.replace(/\d+$/, "")} ${method} ${text}`;
+}
+
+function watched(host: Host): Host {
+  return new Proxy(host, {
+    get(_, method: string) {
+      const own: unknown = Reflect.get(host, method);
+      if (typeof own !== "function") return own;
+      const nothing = NOTHING[method];
+      if (!nothing) return own.bind(host) as unknown;
+      return async (...args: unknown[]) => {
+        const name = nameOf(host, method, args[0]);
+        if (!blind) observations.add(name);
+        if (blind?.to !== name) return own.apply(host, args) as unknown;
+        if (blind.how === "answers nothing") return nothing();
+        if (method === "dial") throw new DialFailed(host.name, "failed", { reason: "made to fail", fix: "" });
+        throw new CommandFailed(host.name, method, { code: 1, output: "made to fail" });
+      };
+    },
+  });
+}
+
+let scene: Scene;
+let client: ZooKeeperSession;
+beforeAll(async () => {
+  const sourceSettings = ["maxSessionTimeout=90000", "skipACL=yes", "fancy=1"];
+  scene = await Scene.bare({ scenario: "clickhouse", znodes: 50, metrics: false, sourceSettings });
+  client = await openZooKeeper(scene.lab.inventory.old);
+  await scene.on("zk-old1", "sed -i '1i # Managed by Puppet' /opt/zookeeper-3.4.14/conf/zoo.cfg");
+});
+afterAll(async () => {
+  await client?.close();
+  await scene?.close();
+});
+
+function written(): Arguments {
+  return scene.arguments((args) => {
+    for (const key of ["clientPort", "dataDir", "dataLogDir"]) delete args.source[key];
+    Object.assign(args, { consumers: args["lab consumers"], acceptForeignClients: true });
+  });
+}
+
+/** Lines that say that something could not be seen. They may stand for what they would have shown. */
+const ADMITS = /could not|cannot|not tested|not ruled out|whoever else|by snapshot, with a longer pause/;
+
+test("no preview stays green and says less", async () => {
+  const seeing = await preview(written());
+  expect(seeing.refused).toBe("");
+  for (const said of ["NOT a consumer", "skipACL=yes", "fancy", "Puppet"])
+    expect(seeing.summary).toContain(said);
+  expect(observations.size).toBeGreaterThan(30);
+  const linesOf = (summary: string) => summary.split("\n").map((line) => line.replace(/ +/g, " "));
+
+  const outcomes: Record<string, string[]> = {
+    refused: [],
+    "says the same": [],
+    "admits it": [],
+    "says less": [],
+  };
+  for (const to of observations)
+    for (const how of ["fails", "answers nothing"] as const) {
+      blind = { to, how };
+      const { refused, summary } = await preview(written());
+      const lost = linesOf(seeing.summary).filter((line) => !linesOf(summary).includes(line));
+      const added = linesOf(summary).filter((line) => !linesOf(seeing.summary).includes(line));
+      const admits = added.some((line) => ADMITS.test(line));
+      const outcome = refused
+        ? "refused"
+        : admits
+          ? "admits it"
+          : lost.length === 0
+            ? "says the same"
+            : "says less";
+      const short = to.replace(/\s+/g, " ").replace(/^(.{25}).{10,}(.{70})$/, "$1…$2");
+      outcomes[outcome]?.push(`${short} ${how}${outcome === "says less" ? `: ${lost.join(" | ")}` : ""}`);
+    }
+  const counts = Object.entries(outcomes).map(([outcome, all]) => `${all.length} ${outcome}`);
+  console.log(
+    `${observations.size} observations: ${counts.join(", ")}\n${outcomes["says the same"]?.join("\n")}`,
+  );
+  expect(outcomes["says less"]).toEqual([]);
+}, 2_000_000);

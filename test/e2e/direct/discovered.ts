@@ -1,0 +1,38 @@
+/** A migration as the resources run it: from the written arguments, with what is discovered on the hosts. */
+import { readArguments } from "../../../core/arguments/read";
+import { formatProblem, MigrationError, Refusal } from "../../../core/engine/errors";
+import type { MigrationArgs } from "../../../core/migration/args";
+import { reviewEnsemble } from "../../../core/migration/install";
+import { previewMigration } from "../../../core/migration/preview";
+import { migrationSchema } from "../../../core/migration/schema";
+import { discoverMigration } from "../../../core/migration/session/discover";
+import { formatFacts } from "../../../core/report/plan-text";
+import type { Arguments } from "../../lab/arguments";
+
+/** The target inherits from the source, as in the component. @throws Refusal */
+export async function discover({ source, target, ...rest }: Arguments): Promise<MigrationArgs> {
+  const inheritFrom = { hosts: source.hosts, clientPort: source["clientPort"] };
+  const read = readArguments(migrationSchema, { ...rest, source, target: { inheritFrom, ...target } });
+  if ("problems" in read) throw new Refusal(read.problems);
+  return discoverMigration(read.args);
+}
+
+export interface Previewed {
+  /** Empty if the preview is green. */
+  readonly refused: string;
+  readonly summary: string;
+}
+
+/** The checks of both resources, in Pulumi's order. */
+export async function preview(written: Arguments): Promise<Previewed> {
+  try {
+    const args = await discover(written);
+    const { problems } = await reviewEnsemble(args.target);
+    const shown = problems.length > 0 ? { problems } : await previewMigration(args, { say: () => undefined });
+    if ("problems" in shown) return { refused: shown.problems.map(formatProblem).join("\n"), summary: "" };
+    return { refused: "", summary: formatFacts("summary" in shown ? shown.summary : shown.found) };
+  } catch (error) {
+    if (error instanceof MigrationError) return { refused: error.message, summary: "" };
+    throw error;
+  }
+}

@@ -1,0 +1,197 @@
+/** Ensembles that are described by their hosts alone, on hosts with the real systemd. */
+import { observeStatus } from "../../core/migration/status";
+import type { Arguments } from "../lab/arguments";
+import { BRIDGE_ADDRESS, ZK_CLIENT_PORT, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../lab/layout";
+import { fourLetterWord, modeOf, untilQuorum } from "../lab/old-zookeeper";
+import { until } from "../lab/wait";
+import { discover, preview } from "./direct/discovered";
+import { OLD_SERVER, Scene } from "./direct/scene";
+import { readTree, withZooKeeper, write } from "./direct/tree";
+import { closeSpares } from "../../core/transports/ssh/spare";
+
+const CONF = "/opt/zookeeper-3.4.14/conf";
+
+let scene: Scene;
+beforeAll(async () => {
+  scene = await Scene.bare({ scenario: "zookeeper", znodes: 50, systemd: true, metrics: false });
+});
+afterAll(() => scene?.close());
+beforeEach(() => scene.reset());
+
+const onOld = (script: string, ...args: string[]) =>
+  Promise.all(scene.lab.oldEnsemble.map(({ name }) => scene.on(name, script, ...args)));
+
+/** Of the source, only the hosts and these are written. */
+function written(source: object = {}, more: object = {}): Arguments {
+  const args = scene.arguments();
+  return { ...args, ...more, source: { hosts: args.source.hosts, ...source } };
+}
+
+const BY_SCRIPT = { start: `${OLD_SERVER} start`, stop: `${OLD_SERVER} stop` };
+
+async function restartOld(change: string): Promise<void> {
+  await onOld(`${OLD_SERVER} stop; ${change}`);
+  await untilQuorum(scene.lab.oldEnsemble);
+}
+
+const UNIT = `printf '[Service]\\nExecStart=${OLD_SERVER} start-foreground\\nRestart=always\\n' >/etc/systemd/system/zk.service
+  printf '[Service]\\nExecStart=/bin/sleep 1000\\n' >/etc/systemd/system/other.service
+  systemctl daemon-reload; systemctl start zk other`;
+
+test("servers in units move with their settings, survive a power cut on all new hosts, and roll back from stopped ones", async () => {
+  await restartOld(`printf 'tickTime=3000\\nmaxSessionTimeout=120000\\nfancy=1\\n' >>${CONF}/zoo.cfg
+    echo 'JVMFLAGS="$JVMFLAGS -Djute.maxbuffer=4194304 -Dzookeeper.skipACL=yes"' >>${CONF}/java.env; ${UNIT}`);
+  expect((await preview(written(BY_SCRIPT))).refused).toContain("[supervisor-restarts-server]");
+  expect((await preview(written({ stop: "systemctl stop other" }))).refused).toMatch(
+    /^source\.stop on zk-old1: .* does not run in other/,
+  );
+
+  const { refused, summary } = await preview(written());
+  expect(refused).toBe("");
+  for (const found of [
+    `dataLogDir ${ZK_DATA_LOG_DIR}`,
+    "stop systemctl stop zk.service",
+    "skipACL=yes",
+    "do not know them: fancy",
+  ])
+    expect(summary).toContain(found);
+  await scene.install((await discover(written({}, { strategy: "live" }))).target);
+  expect((await scene.forward(await discover(written({}, { strategy: "live" })))).failed).toBe("");
+  await write(scene.lab.inventory.new, "/after", 3);
+  const tree = await readTree(scene.lab.inventory.new);
+  expect(await observeStatus(await discover(written()))).toMatchObject({ level: "ok", active: "target" });
+
+  const fresh = scene.newEnsemble.map(({ name }) => scene.lab.host(name));
+  await Promise.all(fresh.map((host) => host.kill()));
+  await Promise.all(fresh.map((host) => host.start()));
+  await untilQuorum(scene.newEnsemble);
+  expect(await readTree(scene.lab.inventory.new)).toEqual(tree);
+  expect(await fourLetterWord(scene.newEnsemble[0]!, "conf")).toMatch(
+    /tickTime=3000.*maxSessionTimeout=120000/s,
+  );
+  expect(await scene.on("zk-new1", "ps -ww -o args= -C java")).toContain("-Djute.maxbuffer=4194304");
+
+  await scene.on("zk-new2", "systemctl stop zookeeper");
+  const { level, findings } = await observeStatus(await discover(written()));
+  expect([level, findings]).toMatchObject(["warning", [{ text: "zk-new2: stopped; it should serve" }]]);
+  await scene.on("zk-new2", "systemctl start zookeeper");
+  await untilQuorum(scene.newEnsemble);
+
+  // As another process, which knows only what the hosts have kept.
+  let args = await discover(written());
+  await jest.isolateModulesAsync(async () => {
+    args = await (await import("./direct/discovered")).discover(written());
+    await (await import("../../core/transports/ssh/spare")).closeSpares();
+  });
+  expect((await scene.destroy(args)).failed).toBe("");
+  expect(await readTree(scene.lab.inventory.old)).toEqual(tree);
+  expect(await onOld("systemctl is-active zk")).toEqual(["active", "active", "active"]);
+});
+
+/** Like Docker's bridge without its proxy: only NAT rules publish the ports. $1 the host's address. */
+const NETWORK = `set -e
+ip netns add c
+ip link add docker0 type veth peer name eth9 netns c
+ip address add 172.31.0.1/24 dev docker0; ip link set docker0 up
+ip -n c address add 172.31.0.2/24 dev eth9
+ip -n c link set eth9 up; ip -n c link set lo up; ip -n c route add default via 172.31.0.1
+echo 1 >/proc/sys/net/ipv4/ip_forward
+publish="ip daddr $1 tcp dport { ${ZK_CLIENT_PORT}, 2888, 3888 } dnat to 172.31.0.2"
+nft "table ip docker {
+  chain pre { type nat hook prerouting priority -100; $publish; }
+  chain out { type nat hook output priority -100; $publish; }
+  chain post { type nat hook postrouting priority 100; ip saddr 172.31.0.2 masquerade; }
+}"`;
+
+/** No engine: a script gives the server a network and mounts of its own. */
+const CONTAINER = `#!/bin/sh
+case $1 in
+  start) setsid nsenter --net=/run/netns/c unshare -m sh -c '
+      mount --bind ${ZK_DATA_DIR} /data; mount --bind ${ZK_DATA_LOG_DIR} /datalog; mount --bind /srv/conf /conf
+      echo $$ >/run/container.pid; ZOOCFGDIR=/conf exec ${OLD_SERVER} start-foreground' >/dev/null 2>&1 </dev/null & ;;
+  stop) pid=$(cat /run/container.pid); kill "$pid" 2>/dev/null; while kill -0 "$pid" 2>/dev/null; do sleep 0.05; done ;;
+esac`;
+
+test("servers in containers move live, there and back", async () => {
+  const { oldEnsemble, inventory } = scene.lab;
+  try {
+    await Promise.all(oldEnsemble.map(({ name, address }) => scene.on(name, NETWORK, address)));
+    await onOld(
+      'printf "%s\\n" "$1" >/usr/local/bin/container; chmod +x /usr/local/bin/container',
+      CONTAINER,
+    );
+    await restartOld(`mkdir /data /datalog /conf; cp -r ${CONF} /srv/conf
+      sed -i 's|^dataDir=.*|dataDir=/data|; s|^dataLogDir=.*|dataLogDir=/datalog|; $a quorumListenOnAllIPs=true' /srv/conf/zoo.cfg
+      container start`);
+    const wanted = written({ start: "container start", stop: "container stop" }, { strategy: "live" });
+    expect(await preview(wanted)).toEqual({
+      refused: "",
+      summary: expect.stringContaining(`dataDir ${ZK_DATA_DIR}`),
+    });
+    await withZooKeeper(inventory.old, async () => {
+      expect((await preview(wanted)).refused).toContain(
+        `${BRIDGE_ADDRESS}: found 1 connection to the source`,
+      );
+    });
+
+    const args = await discover(wanted);
+    await scene.install(args.target);
+    expect(await scene.forward(args)).toMatchObject({ failed: "", said: expect.stringContaining("follow") });
+    expect(await Promise.all(oldEnsemble.map(modeOf))).toEqual(
+      Array(3).fill(expect.stringContaining("ECONNREFUSED")),
+    );
+    await write(inventory.new, "/after", 3);
+    const tree = await readTree(inventory.new);
+    expect(await scene.destroy(args)).toMatchObject({ failed: "", said: expect.stringContaining("follow") });
+    expect(await readTree(inventory.old)).toEqual(tree);
+  } finally {
+    // A host's network outlives a reset.
+    await onOld("ip link del docker0");
+  }
+});
+
+test("a client on an old host is named, whichever address it dials", async () => {
+  for (const address of ["127.0.0.1", scene.lab.oldEnsemble[1]!.address]) {
+    const connect = `exec 3<>/dev/tcp/${address}/${ZK_CLIENT_PORT}; exec -a billing sleep 600`;
+    await scene.on("zk-old1", 'setsid bash --norc -c "$1" >/dev/null 2>&1 &', connect);
+  }
+  await until("both are connected", async () => {
+    const { refused } = await preview(written(BY_SCRIPT));
+    return refused.includes("billing of the user root on zk-old1: found 2 connections") ? undefined : refused;
+  });
+});
+
+test("logins by SASL are refused until the target has them", async () => {
+  await restartOld(`echo 'Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_app="hunter2"; };' >/etc/jaas.conf
+    echo authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider >>${CONF}/zoo.cfg
+    echo 'JVMFLAGS="$JVMFLAGS -Djava.security.auth.login.config=/etc/jaas.conf"' >>${CONF}/java.env; ${OLD_SERVER} start`);
+  const { refused } = await preview(written(BY_SCRIPT));
+  expect(refused).toMatch(/logins by SASL.*\[setting-not-on-target\]$/);
+  expect(refused).not.toContain("hunter2");
+});
+
+test.each(["drop", "reject with tcp reset"])(
+  "ports between the new hosts that a firewall closes (%s) are found before anything is installed",
+  async (verdict) => {
+    await scene.on(
+      "zk-new2",
+      `nft "table inet own { chain in { type filter hook input priority 0; iifname != lo tcp dport 4181 ${verdict}; }; }"`,
+    );
+    const { refused } = await preview(written(BY_SCRIPT));
+    expect(refused).toContain(`zk-new1: found no connection to ${scene.newEnsemble[1]!.address}:4181`);
+  },
+);
+
+test("a Java that does not start says why, and too few SSH sessions are found", async () => {
+  await scene.on("zk-new1", "echo export JAVA_TOOL_OPTIONS=-XX:+Nonsense >>/root/.bashrc");
+  expect((await preview(written(BY_SCRIPT))).refused).toContain(
+    "zk-new1: found a Java that does not start: Unrecognized VM option",
+  );
+  await scene.on("zk-new1", "sed -i '$d' /root/.bashrc");
+  await scene.on("zk-old3", "sed -i 's/^MaxSessions.*/MaxSessions 2/' /etc/ssh/sshd_config");
+  await scene.lab.host("zk-old3").kill();
+  await scene.lab.host("zk-old3").start();
+  await untilQuorum(scene.lab.oldEnsemble);
+  await closeSpares();
+  expect((await preview(written(BY_SCRIPT))).refused).toContain("[ssh-sessions-too-few]");
+});

@@ -1,0 +1,72 @@
+/** Each claim of `direct/claims.ts` is made wrong in each of its ways. The preview must refuse, and name it. */
+import type { Arguments } from "../lab/arguments";
+import { CLAIMS } from "./direct/claims";
+import { preview } from "./direct/discovered";
+import { Scene } from "./direct/scene";
+
+const MEMBERS = ["pg-rep1", "pg-rep2"];
+
+/** A stand-in for a program: it holds a connection to the first server of its file, and makes a new one if that ends. */
+const MEMBER = `#!/bin/bash
+case $1 in
+  hold) server=$(sed -n 's/^connect=\\([^:]*\\).*/\\1/p' /etc/member.properties)
+    while :; do exec 3<>"/dev/tcp/$server/2181" && read -r -u 3; done ;;
+  restart) setsid "$0" hold >/dev/null 2>&1 </dev/null & ;;
+esac`;
+
+let scene: Scene;
+beforeAll(async () => {
+  scene = await Scene.bare({ scenario: "full", znodes: 50, metrics: false, sourceSettings: ["skipACL=yes"] });
+  const put = `printf '%s\\n' "$1" >/usr/local/bin/member; chmod +x /usr/local/bin/member
+    printf 'connect=%s\\nretries=3\\n' "$2" >/etc/member.properties; member restart`;
+  await Promise.all(MEMBERS.map((name) => scene.on(name, put, MEMBER, scene.lab.inventory.old)));
+  await Promise.all(
+    scene.lab.oldEnsemble.map(({ name }) => scene.on(name, "echo dataDir=/srv >/etc/other-zoo.cfg")),
+  );
+});
+afterAll(() => scene?.close());
+
+function right(): Arguments {
+  return scene.arguments((args) => {
+    const { connection } = args.source.hosts["zk-old1"]!;
+    const hostOf = (name: string) => {
+      const { address: host, hostKey } = scene.lab.inventory.hosts[name]!;
+      return [name, { connection: { ...connection, host, hostKey } }] as const;
+    };
+    const generic = {
+      kind: "generic",
+      hosts: Object.fromEntries(MEMBERS.map(hostOf)),
+      files: [{ path: "/etc/member.properties", key: "connect" }],
+      ...Object.fromEntries(["restart", "stop", "health"].map((verb) => [verb, `member ${verb}`])),
+    };
+    args.consumers = { ...(args["lab consumers"] as object), generic };
+  });
+}
+
+type Plain = Record<string, unknown>;
+
+/** Of a list, the first item is meant. */
+function placeOf(args: Arguments, path: string): [Plain, string] {
+  const keys = path.replace("strategy.tree", "strategy").split(".");
+  const last = keys.pop() ?? "";
+  return [keys.reduce<Plain>((parent, key) => [(parent[key] ??= {})].flat()[0] as Plain, args), last];
+}
+
+test("the right arguments are accepted", async () => {
+  expect((await preview(right())).refused).toBe("");
+});
+
+const ALL = Object.entries(CLAIMS).flatMap(([path, claim]) =>
+  Object.entries(claim.mistakes).map(([name, mistake]) => ({ path, name, claim, mistake })),
+);
+
+test.each(ALL)("$path: $name", async ({ path, claim, mistake }) => {
+  const args = right();
+  claim.given?.(args);
+  const [parent, key] = placeOf(args, path);
+  parent[key] = mistake(parent[key], args);
+  const { refused } = await preview(args);
+  expect(refused).toMatch(
+    new RegExp([`\\b${key}\\b`, ...(claim.alias ? [claim.alias.source] : [])].join("|")),
+  );
+});

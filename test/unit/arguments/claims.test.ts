@@ -1,0 +1,31 @@
+/** No argument without a test of what happens if it is wrong: see `e2e/wrong-arguments.long.test.ts`. */
+import { z } from "zod";
+import { migrationSchema } from "../../../core/migration/schema";
+import { existingEnsembleSchema } from "../../../core/zookeeper/args";
+import { CHOICES, CLAIMS } from "../../e2e/direct/claims";
+
+interface Node {
+  readonly anyOf?: Node[];
+  readonly oneOf?: Node[];
+  readonly properties?: Record<string, Node>;
+  readonly items?: Node;
+  readonly const?: string;
+  readonly mark?: string;
+}
+
+/** Alternatives are told apart by their `kind`. Hosts and lists of commands count as one argument each. */
+function pathsIn(node: Node, path: readonly string[]): string[] {
+  const { anyOf, oneOf = anyOf, properties, items, mark } = node;
+  if (mark === "hosts" || mark === "command") return [path.join(".")];
+  if (oneOf)
+    return oneOf.flatMap((one) => pathsIn(one, [...path, ...[one.properties?.["kind"]?.const ?? []].flat()]));
+  if (properties) return Object.entries(properties).flatMap(([key, one]) => pathsIn(one, [...path, key]));
+  return items ? pathsIn(items, path) : [path.join(".")];
+}
+
+test("every argument is a claim with its mistakes, or a choice", () => {
+  // A source that we have installed has the arguments of a target.
+  const schema = z.object({ ...migrationSchema.shape, source: existingEnsembleSchema });
+  const paths = new Set(pathsIn(z.toJSONSchema(schema, { io: "input", unrepresentable: "any" }) as Node, []));
+  expect([...Object.keys(CLAIMS), ...CHOICES].sort()).toEqual([...paths].sort());
+});

@@ -1,0 +1,27 @@
+/** The release that `init` writes. Apache's answers are fake. */
+import { findRelease } from "../../../cli/init/release";
+
+const SHA512 = "ab".repeat(64);
+const answers = (text: string, status = 200) =>
+  jest.fn<Promise<Response>, [unknown]>(async () => new Response(text, { status }));
+
+test("the published checksum is fetched over HTTPS, for a release that is not older than the source", async () => {
+  const get = answers(`${SHA512}  apache-zookeeper-3.8.4-bin.tar.gz\n`);
+  const { version, distribution } = await findRelease({}, "3.8.4", get);
+  expect([version, distribution]).toEqual([
+    "3.8.4",
+    { url: expect.stringMatching(/^https:.*-3\.8\.4-bin\.tar\.gz$/), sha512: SHA512 },
+  ]);
+  expect(get.mock.calls[0]?.[0]).toBe(`${distribution.url}.sha512`);
+  expect((await findRelease({}, "3.4.14", get)).version).toBe("3.7.1");
+});
+
+test("a release that is not published, a page without a checksum, and a file that is missing", async () => {
+  await expect(findRelease({ release: "9.9.9" }, undefined, answers(SHA512, 404))).rejects.toThrow(
+    "the status 404",
+  );
+  await expect(findRelease({}, undefined, answers("Please log in"))).rejects.toThrow("no checksum");
+  await expect(findRelease({ distribution: "/nowhere.tar.gz" }, undefined)).rejects.toThrow(
+    "[init-release-unknown]",
+  );
+});

@@ -1,0 +1,18 @@
+import { wrap } from "../../../providers/wrap";
+
+test("lines break between words, and stay in their column", () => {
+  expect(
+    wrap("WRITES PAUSE  about 4 s, whatever the data\nnothing was changed by this preview", 32).split("\n"),
+  ).toEqual([
+    "WRITES PAUSE  about 4 s,",
+    "              whatever the data",
+    "nothing was changed by this",
+    "preview",
+  ]);
+});
+
+test("a path stays whole", () => {
+  expect(wrap("Page  /a/very/long/path/to/the/plan.html", 20)).toBe(
+    "Page  /a/very/long/path/to/the/plan.html",
+  );
+});

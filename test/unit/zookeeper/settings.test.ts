@@ -1,0 +1,85 @@
+/** What a new ensemble inherits, and what is said about the rest. */
+import { ensembleSchema } from "../../../core/zookeeper/args";
+import { compareSettings } from "../../../core/zookeeper/compare-settings";
+import { completeEnsemble } from "../../../core/zookeeper/complete";
+import { inheritedOf } from "../../../core/zookeeper/settings";
+import type { EnsembleInput } from "../inputs";
+import { ensembleInput } from "./samples";
+
+type Settings = Record<string, string>;
+
+/** @param servers the settings of each old server */
+function inherit(servers: Settings[], written: Partial<EnsembleInput> = {}, version = "3.7.1") {
+  const source = {
+    version,
+    servers: new Map(servers.map((one, at) => [`zk${at}`, new Map(Object.entries(one))])),
+  };
+  const target = completeEnsemble(ensembleSchema.parse(ensembleInput(written)), inheritedOf(source));
+  return { target, ...compareSettings(source, target) };
+}
+
+test("what clients depend on is carried over, and what belongs to the old hosts is not", () => {
+  const old = {
+    tickTime: "3000",
+    skipACL: "yes",
+    "-Djute.maxbuffer": "4194304",
+    dataDir: "/old",
+    snapCount: "5",
+  };
+  expect(inherit([old, old])).toMatchObject({
+    target: { tickTime: 3000, zooCfg: { skipACL: "yes" }, jvm: { flags: ["-Djute.maxbuffer=4194304"] } },
+    inherited: ["-Djute.maxbuffer=4194304", "skipACL=yes", "tickTime=3000"],
+    problems: [],
+    warnings: [],
+    unknown: [],
+  });
+});
+
+test("the user's own value wins, with a warning if clients lose by it", () => {
+  const old = [{ tickTime: "2000", maxClientCnxns: "0" }];
+  const { target, warnings } = inherit(old, { zooCfg: { maxClientCnxns: 100 } });
+  expect([target.zooCfg, warnings]).toEqual([
+    { maxClientCnxns: "100" },
+    [expect.stringContaining("is 0 on the old servers, and 100")],
+  ]);
+  expect(inherit(old, { tickTime: 1000 }).warnings).toEqual([
+    expect.stringContaining("maxSessionTimeout is 40000"),
+  ]);
+  expect(
+    inherit([{ tickTime: "2000", maxClientCnxns: "10" }], { zooCfg: { maxClientCnxns: 100 } }).warnings,
+  ).toEqual([]);
+});
+
+test("our own four-letter words are added to the old ones", () => {
+  const { zooCfg } = inherit([{ "4lw.commands.whitelist": "stat, wchs" }]).target;
+  expect(zooCfg["4lw.commands.whitelist"]?.split(",")).toEqual(
+    expect.arrayContaining(["srvr", "stat", "wchs"]),
+  );
+});
+
+test("a key that we do not know is listed without its value, and so is one that the old version has ignored", () => {
+  const compared = inherit([{ "my.token": "hunter2", enforceQuota: "true" }], {}, "3.4.14");
+  expect(compared.unknown).toEqual(["enforceQuota", "my.token"]);
+  expect(JSON.stringify(compared)).not.toContain("hunter2");
+});
+
+test.each<Settings>([
+  { "DigestAuthenticationProvider.superDigest": "super:hunter2" },
+  { "-Djava.security.auth.login.config": "/etc/hunter2.conf" },
+  { secureClientPort: "2281" },
+  { "authProvider.1": "com.example.Own" },
+])("%j is refused, unless the user does without it", (old) => {
+  const { problems, target } = inherit([old]);
+  expect(problems).toMatchObject([{ code: "setting-not-on-target" }]);
+  expect(JSON.stringify([problems, target])).not.toContain("hunter2");
+  expect(inherit([old], { notInherited: Object.keys(old) }).problems).toEqual([]);
+});
+
+test("a right that only one server gives is neither inherited nor dropped in silence", () => {
+  const { target, problems } = inherit([{ skipACL: "yes" }, {}]);
+  expect([target.zooCfg, problems.length]).toEqual([{}, 1]);
+});
+
+test("a value that a shell would read is never written", () => {
+  expect(inherit([{ "-Djute.maxbuffer": "1 -javaagent:/tmp/x.jar" }]).target.jvm.flags).toEqual([]);
+});
