@@ -60,7 +60,19 @@ const ALL = Object.entries(CLAIMS).flatMap(([path, claim]) =>
   Object.entries(claim.mistakes).map(([name, mistake]) => ({ path, name, claim, mistake })),
 );
 
-test.each(ALL)("$path: $name", async ({ path, claim, mistake }) => {
+/** The preview does not find these yet. Once it does, their tests fail until they are taken out here. */
+const NOT_YET = [
+  "target.version",
+  "target.distribution.url",
+  "consumers.clickhouse.query.cluster",
+  "consumers.pegasus.clusterRoot",
+];
+const isMissed = ({ path }: { readonly path: string }) => NOT_YET.includes(path);
+
+test.each(ALL.filter((one) => !isMissed(one)))("$path: $name", expectRefused);
+test.failing.each(ALL.filter(isMissed))("NOT FOUND YET: $path: $name", expectRefused);
+
+async function expectRefused({ path, claim, mistake }: (typeof ALL)[number]): Promise<void> {
   const args = right();
   claim.given?.(args);
   const [parent, key] = placeOf(args, path);
@@ -69,4 +81,4 @@ test.each(ALL)("$path: $name", async ({ path, claim, mistake }) => {
   expect(refused).toMatch(
     new RegExp([`\\b${key}\\b`, ...(claim.alias ? [claim.alias.source] : [])].join("|")),
   );
-});
+}

@@ -138,7 +138,8 @@ export function findChangedSettings(
     const changes = keys
       .filter((key) => was.envs[key] !== now.envs[key])
       .map((key) => `the env ${key} ${formatChange(was.envs[key], now.envs[key])}`);
-    if (was.atomicIdempotent !== undefined && was.atomicIdempotent !== now.atomicIdempotent)
+    // A server that does not know the setting does not show it, and behaves as if it were off.
+    if (was.atomicIdempotent !== undefined && was.atomicIdempotent !== (now.atomicIdempotent ?? false))
       changes.push(`atomic_idempotent was ${was.atomicIdempotent}, is ${now.atomicIdempotent}`);
     return changes.map((change) => `table ${now.name} (${now.id}): ${change}`);
   });

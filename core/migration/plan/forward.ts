@@ -10,7 +10,7 @@ import { findCrossReferences } from "../../zookeeper/snapshot/cross-references";
 import { checkServiceCommands } from "../preflight/check-service";
 import { compareSettings } from "../../zookeeper/compare-settings";
 import { observeSettings } from "../../zookeeper/observe-settings";
-import { checkForeign, sortClients } from "../preflight/clients";
+import { checkForeign, checkWriters, sortClients } from "../preflight/clients";
 import { checkConsumer, clientsOf, moveOf, observeConsumers } from "../consumers";
 import { checkBeforeMove } from "../preflight/check-ensembles";
 import { checkCommands } from "../preflight/check-commands";
@@ -108,6 +108,7 @@ export function checkForward(args: MigrationArgs, facts: ForwardFacts, route: Ro
     ...consumers.flatMap((one) =>
       checkConsumer(moveOf(args, one, route), !facts.fenced.has(one.consumer.name)),
     ),
+    ...checkWriters(args, clients),
     ...facts.commands,
   ];
 }

@@ -3,7 +3,7 @@
  * login that will run them, since most of them run while writes are paused.
  */
 import { ensembleOf } from "../../zookeeper/ensemble-of";
-import { CommandFailed, MigrationError, type Problem } from "../../engine/errors";
+import { CommandFailed, MigrationError, UnknownHost, type Problem } from "../../engine/errors";
 import type { UserCommand } from "../../transports/contract";
 import type { RuntimeContext } from "../../zookeeper/runtime";
 import { quote } from "../../transports/quote";
@@ -114,6 +114,8 @@ async function lookOn(
       return command ? [{ ...command, why }] : [];
     });
   } catch (error) {
+    if (error instanceof UnknownHost)
+      return commands.map((one) => ({ ...one, why: "no host of the migration" }));
     if (error instanceof CommandFailed)
       return commands.map((one) => ({ ...one, why: "that it cannot be checked" }));
     // Problems of the host itself are reported where the host is checked.

@@ -17,6 +17,7 @@ export interface SortedClients extends Clients {
   readonly addresses: readonly string[];
   /** Names of the consumers' hosts that are connected. */
   readonly consumerHosts: readonly string[];
+  readonly ofConsumers: readonly Client[];
   /** Neither a consumer's nor a writer's. */
   readonly foreign: readonly Client[];
 }
@@ -54,6 +55,7 @@ export async function sortClients(
     ...clients,
     addresses: [...new Set([...writers, ...places.flatMap(({ addresses }) => addresses)])],
     consumerHosts: [...new Set(owned.flatMap(({ name, own }) => (own.length > 0 ? name : [])))],
+    ofConsumers: [...known],
     foreign: clients.named.filter((one) => !known.has(one) && !writers.includes(one.peer.address)),
   };
 }
@@ -94,6 +96,21 @@ export function checkForeign(
     return [{ code: "clients-unknown", where, found, expected, fix }];
   });
   return [...ofNamed, ...ofUnnamed];
+}
+
+/** The pause waits until nobody is connected from the writers' addresses. A consumer that keeps running stays connected. */
+export function checkWriters({ consumers }: MigrationArgs, { ofConsumers }: SortedClients): Problem[] {
+  return consumers.flatMap(({ name, writers }: ConsumerArgs) =>
+    (writers?.addresses ?? [])
+      .filter((address) => ofConsumers.some(({ peer, program }) => program && peer.address === address))
+      .map((address) => ({
+        code: "writer-address-of-consumer",
+        where: `consumers.${name}.writers.addresses`,
+        found: `${address}, from which a consumer itself is connected`,
+        expected: "addresses that have no connection left once the writers are paused",
+        fix: "Take it out. For a writer on that host, set acceptForeignClients: true, and let pause wait until it has ended.",
+      })),
+  );
 }
 
 function formatConnections(count: number): string {

@@ -183,7 +183,7 @@ export const CLAIMS: Readonly<Record<string, Claim>> = {
   "consumers.pegasus.writers.pause": commands,
   "consumers.pegasus.writers.resume": commands,
 
-  "consumers.generic.hosts": hosts(/zk-old3|pg-rep2/, { swapped: false }),
+  "consumers.generic.hosts": hosts(/zk-old3|\.52: found 1 connection/, { swapped: false }),
   "consumers.generic.files.path": values(
     { "another file": "/etc/hostname", "none that exists": "/nowhere" },
     /hostname|nowhere/,

@@ -79,7 +79,14 @@ test.each([
 test("so is a run with steps and values that only the hosts could tell", () => {
   const args = asked();
   const { from, to } = sidesOf(args, "source");
-  const clients = { addresses: ["fe80::1"], consumerHosts: [], foreign: [], named: [], unnamed: new Map() };
+  const clients = {
+    addresses: ["fe80::1"],
+    consumerHosts: [],
+    foreign: [],
+    ofConsumers: [],
+    named: [],
+    unnamed: new Map(),
+  };
   const move = {
     args: { ...args, acceptForeignClients: true },
     route: askedRoute(args, "source"),
