@@ -61,12 +61,7 @@ const ALL = Object.entries(CLAIMS).flatMap(([path, claim]) =>
 );
 
 /** The preview does not find these yet. Once it does, their tests fail until they are taken out here. */
-const NOT_YET = [
-  "target.version",
-  "target.distribution.url",
-  "consumers.clickhouse.query.cluster",
-  "consumers.pegasus.clusterRoot",
-];
+const NOT_YET = ["target.version", "target.distribution.url", "consumers.clickhouse.query.cluster"];
 const isMissed = ({ path }: { readonly path: string }) => NOT_YET.includes(path);
 
 test.each(ALL.filter((one) => !isMissed(one)))("$path: $name", expectRefused);

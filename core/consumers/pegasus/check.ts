@@ -13,9 +13,25 @@ export function checkPegasus({ consumer, facts, route }: Pegasus, healthMatters:
     ...facts.metas.flatMap((meta) => checkMeta(consumer, meta)),
     // In a rollback, the file may already be as wanted.
     ...(healthMatters ? facts.metas.flatMap(({ obstacles = [] }) => obstacles) : []),
+    ...checkRoot(consumer, facts),
     ...checkStrategy(consumer, facts, route),
     ...(healthMatters ? checkHealth(consumer, facts) : []),
     ...checkUncarried(consumer, facts),
+  ];
+}
+
+/** A recovery clears the root on the side that it joins. A wrong one would be the znodes of somebody else. */
+function checkRoot({ name, clusterRoot }: PegasusArgs, { cluster }: PegasusFacts): Problem[] {
+  const [given, real] = [clusterRoot, cluster?.info.zookeeperRoot].map((root) => root?.replace(/\/+$/, ""));
+  if (given === undefined || real === undefined || given === real) return [];
+  return [
+    {
+      code: "pegasus-root-differs",
+      where: `consumers.${name}.clusterRoot`,
+      found: given,
+      expected: `${real}, as cluster_info says`,
+      fix: "Correct it, or leave it out.",
+    },
   ];
 }
 
