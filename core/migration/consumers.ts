@@ -15,6 +15,7 @@ import { argumentsOf } from "./args";
 import type { History } from "./history";
 import type { Consumer } from "../consumers/drivers";
 import { declaredBy, driverOf } from "../consumers/drivers";
+import type { Host } from "../transports/contract";
 
 /** Looks at every consumer before it goes to that side, all at the same time. */
 export function observeConsumers(context: Context, to: ActiveSide): Promise<ConsumerState[]> {
@@ -115,4 +116,10 @@ function pastOf(history: History, { name }: Consumer): Past {
 export function clientsOf(consumer: Consumer): { name: string; address: string }[] {
   const { hosts } = declaredBy(consumer);
   return namesOf(hosts).map((name) => ({ name, address: addressOf(hosts, name) }));
+}
+
+/** The hosts of all consumers, each once. */
+export function hostsOfConsumers({ runtime, args }: Pick<Context, "runtime" | "args">): Host[] {
+  const names = new Set(args.consumers.flatMap(clientsOf).map(({ name }) => name));
+  return [...names].map((name) => runtime.host(name));
 }

@@ -26,7 +26,7 @@ import { planRemoval } from "../zookeeper/install/plan-removal";
 import { enableByHand } from "../zookeeper/disable";
 import { observeEnsemble } from "../zookeeper/observe";
 import { namesIn, type Ensemble } from "../zookeeper/ensemble";
-import { countByClient, observeClients } from "../zookeeper/clients";
+import { countByClient, formatConnections, observeClients } from "../zookeeper/clients";
 import { tryPorts } from "../zookeeper/install/try-ports";
 import { ensembleId } from "./args";
 import { checkRemovedData } from "./removed-data";
@@ -264,7 +264,7 @@ async function isQuorumDisabled({ servers, quorum }: Ensemble): Promise<boolean>
 
 const checkClient = defineProblem("ensemble-has-clients", (address: string, connections: number) => ({
   where: address,
-  found: `${connections} connection${connections === 1 ? "" : "s"} to the ensemble`,
+  found: `${formatConnections(connections)} to the ensemble`,
   expected: "no clients, before the servers are removed",
   fix: "Nothing was changed. Stop the client or let it use another ensemble, then run the same command again.",
 }));

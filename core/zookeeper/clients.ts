@@ -147,3 +147,8 @@ export function countByClient(clients: readonly Client[]): Map<string, number> {
   for (const client of clients.map(formatClient)) counts.set(client, (counts.get(client) ?? 0) + 1);
   return counts;
 }
+
+/** `1 connection` */
+export function formatConnections(count: number): string {
+  return `${count} connection${count === 1 ? "" : "s"}`;
+}

@@ -11,7 +11,7 @@ import { checkServiceCommands } from "../preflight/check-service";
 import { compareSettings } from "../../zookeeper/compare-settings";
 import { observeSettings } from "../../zookeeper/observe-settings";
 import { checkForeign, checkWriters, sortClients } from "../preflight/clients";
-import { checkConsumer, clientsOf, moveOf, observeConsumers } from "../consumers";
+import { checkConsumer, hostsOfConsumers, moveOf, observeConsumers } from "../consumers";
 import { checkBeforeMove } from "../preflight/check-ensembles";
 import { checkCommands } from "../preflight/check-commands";
 import { checkNewer } from "../preflight/check-move";
@@ -49,8 +49,10 @@ export async function observeForward(context: Context, { isPreview = false } = {
   ]);
   const claims = await checkBeforeMove(context, { source: ensemble, target: onTarget });
   // This comes last, so that no check takes its listeners for servers.
-  const hosts = [...new Set(args.consumers.flatMap(clientsOf).map(({ name }) => runtime.host(name)))];
-  const ports = await tryPorts(target, args.target, { clients: hosts, listens: isPreview });
+  const ports = await tryPorts(target, args.target, {
+    clients: hostsOfConsumers(context),
+    listens: isPreview,
+  });
   return {
     ports,
     source: withFlags(source, ensemble),

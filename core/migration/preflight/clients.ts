@@ -1,15 +1,20 @@
 /** Tells the consumers' connections from those of other clients, and refuses to cut those off. */
-import { namesOf } from "../../arguments/hosts";
 import type { ConsumerArgs } from "../../consumers/driver";
-import { declaredBy, driverOf, type Consumer } from "../../consumers/drivers";
+import { driverOf, type Consumer } from "../../consumers/drivers";
 import { ifReachable, type Problem } from "../../engine/errors";
 import type { ActiveSide } from "../../engine/operation";
-import { countByClient, observeClients, type Client, type Clients } from "../../zookeeper/clients";
+import {
+  countByClient,
+  formatConnections,
+  observeClients,
+  type Client,
+  type Clients,
+} from "../../zookeeper/clients";
 import type { Ensemble } from "../../zookeeper/ensemble";
 import { isLoopback } from "../../zookeeper/named-servers";
 import { connectsFrom, type EnsembleFacts } from "../../zookeeper/observe";
 import type { MigrationArgs } from "../args";
-import { clientsOf } from "../consumers";
+import { clientsOf, hostsOfConsumers } from "../consumers";
 import type { Context } from "../context";
 
 export interface SortedClients extends Clients {
@@ -23,22 +28,19 @@ export interface SortedClients extends Clients {
 }
 
 export async function sortClients(
-  { runtime, args: { consumers } }: Pick<Context, "runtime" | "args">,
+  context: Pick<Context, "runtime" | "args">,
   ensemble: Ensemble,
   facts: EnsembleFacts,
 ): Promise<SortedClients> {
-  const hosts = [...new Set(consumers.flatMap((one) => namesOf(declaredBy(one).hosts)))];
+  const { runtime } = context;
+  const { consumers } = context.args;
   // If a host is declared by a name, or reaches the ensemble over another network, it is seen at another address.
   const observePlace = async (consumer: Consumer, { name, address }: { name: string; address: string }) => {
     const seen = await ifReachable(connectsFrom(runtime.host(name), ensemble.clientPort));
     return { consumer, name, addresses: [address, ...(seen ?? [])] };
   };
   const [clients, places] = await Promise.all([
-    observeClients(
-      ensemble,
-      facts,
-      hosts.map((name) => runtime.host(name)),
-    ),
+    observeClients(ensemble, facts, hostsOfConsumers(context)),
     Promise.all(consumers.flatMap((one) => clientsOf(one).map((host) => observePlace(one, host)))),
   ]);
   const isSame = (a: string, b: string) => runtime.host(a).address === runtime.host(b).address;
@@ -111,8 +113,4 @@ export function checkWriters({ consumers }: MigrationArgs, { ofConsumers }: Sort
         fix: "Take it out. For a writer on that host, set acceptForeignClients: true, and let pause wait until it has ended.",
       })),
   );
-}
-
-function formatConnections(count: number): string {
-  return `${count} connection${count === 1 ? "" : "s"}`;
 }
