@@ -21,7 +21,7 @@ import { observeServers } from "../zookeeper/install/observe";
 import { differing, driftOf, planEnsemble } from "../zookeeper/install/plan";
 import { checkPreflight } from "../zookeeper/install/check-preflight";
 import { preflight } from "../zookeeper/install/preflight";
-import { checkReleaseFile } from "../zookeeper/install/release-file";
+import { checkRelease } from "../zookeeper/install/check-release";
 import { planRemoval } from "../zookeeper/install/plan-removal";
 import { enableByHand } from "../zookeeper/disable";
 import { observeEnsemble } from "../zookeeper/observe";
@@ -232,8 +232,8 @@ async function observe(
   leftDown?: string;
 }> {
   const facts = await preflight(runtime, args);
-  const isMissing = facts.some(({ seen }) => seen?.unpacked === false);
-  const problems = [...(isMissing ? checkReleaseFile(args) : []), ...checkPreflight(args, facts)];
+  const without = facts.flatMap(({ name, seen }) => (seen?.unpacked === false ? runtime.host(name) : []));
+  const problems = [...(await checkRelease(args, without)), ...checkPreflight(args, facts)];
   if (problems.length > 0) return { problems };
   const [observed, leftDown] = await Promise.all([
     observeServers(runtime, args, facts),

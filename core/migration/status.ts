@@ -2,16 +2,19 @@
 import { formatProblem } from "../engine/errors";
 import { formatOperation, type ActiveSide } from "../engine/operation";
 import type { Row } from "../report/model";
-import type { ServerStatus } from "../zookeeper/ensemble";
+import type { Ensemble, ServerStatus } from "../zookeeper/ensemble";
 import { formatAnswer, isLead } from "../zookeeper/status";
 import type { MigrationArgs } from "./args";
 import type { Context } from "./context";
 import { checkSourceStopped } from "./preflight/source-stopped";
 import { readDrift } from "./repoint/consumer-drift";
 import { askedRoute, hasStoppedSource } from "./route";
-import { readMigration, withMigrationRuntime } from "./session/open";
+import { historyOf, readMigration, withMigrationRuntime } from "./session/open";
 import { formatWrites, WRITES_GO_ON } from "./session/status";
-import { readHistory, type History } from "./history";
+import type { History } from "./history";
+import { readJournal } from "./session/session";
+import { namesOf } from "../arguments/hosts";
+import type { RuntimeContext } from "../zookeeper/runtime";
 
 /** Those of monitoring plugins, the worst last. */
 const LEVELS = ["ok", "unknown", "warning", "critical"] as const;
@@ -36,8 +39,7 @@ export interface MigrationStatus {
 /** Changes nothing, and takes no lock. */
 export function observeStatus(args: MigrationArgs): Promise<MigrationStatus> {
   return withMigrationRuntime(args, async (runtime) => {
-    // The journal needs the old hosts, which may be gone once it is finalized.
-    const history = args.finalized ? FINALIZED : await readMigration(runtime, args);
+    const history = await (args.finalized ? readFinalized(runtime, args) : readMigration(runtime, args));
     const context = { runtime, args, history };
     const [ofServers, returned, ofConsumers] = await Promise.all([
       observeServers(context),
@@ -60,7 +62,11 @@ export function observeStatus(args: MigrationArgs): Promise<MigrationStatus> {
   });
 }
 
-const FINALIZED: History = { ...readHistory([]), active: "target", finalized: true };
+/** The old hosts may be gone. The new ones have the journal, too. */
+async function readFinalized(runtime: RuntimeContext, args: MigrationArgs): Promise<History> {
+  const entries = await readJournal(runtime, namesOf(args.target.hosts));
+  return { ...historyOf(entries, args), active: "target", finalized: true };
+}
 
 export async function observeServers(
   context: Context,
@@ -75,7 +81,7 @@ export async function observeServers(
       const all = await ensemble.status();
       const checks =
         side === history.active
-          ? checkServing(all, side)
+          ? checkServing(all, ensemble)
           : side === "source" && isLeftStopped
             ? checkStopped(all)
             : [];
@@ -94,9 +100,10 @@ function modeOf({ answer }: ServerStatus): string {
   return { refused: "stopped", notServing: "no quorum" }[answer.kind as string] ?? formatAnswer(answer);
 }
 
-function checkServing(all: readonly ServerStatus[], side: ActiveSide): Finding[] {
+function checkServing(all: readonly ServerStatus[], { side, quorum }: Ensemble): Finding[] {
   const serving = all.flatMap(({ answer }) => (answer?.kind === "serving" ? answer : []));
-  const isServed = serving.length > 0 || all.some(({ answer }) => !answer);
+  // Only the servers that we cannot reach may serve then, and they would have to be a quorum.
+  const isServed = serving.length > 0 || all.filter(({ answer }) => !answer).length >= quorum;
   const leaders = serving.filter(({ mode }) => isLead(mode)).length;
   if (!isServed || leaders > 1)
     return [{ level: "critical", text: `the ${side} is active, and has ${leaders} leaders` }];

@@ -92,10 +92,10 @@ test("the review fits on a screen", async () => {
     /WRITES PAUSE +about \d+ s, from step \d+ to step \d+/,
     /Next +pulumi up \(with --plan=FILE/,
   );
-  for (const { screen } of screens) {
-    const review = screen.slice(screen.indexOf("Diagnostics:"), screen.indexOf("Outputs:"));
-    expect(review.trim().split("\n").length).toBeLessThanOrEqual(25);
-  }
+  const reviews = screens.map(({ screen }) =>
+    screen.slice(screen.indexOf("Diagnostics:"), screen.indexOf("Outputs:")).trim(),
+  );
+  expect(reviews.filter((review) => review.split("\n").length > 25)).toEqual([]);
 });
 
 test("^C in the pause says that writes are paused; up goes on, and each way ends with where things stand", async () => {

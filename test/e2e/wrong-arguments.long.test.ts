@@ -60,12 +60,7 @@ const ALL = Object.entries(CLAIMS).flatMap(([path, claim]) =>
   Object.entries(claim.mistakes).map(([name, mistake]) => ({ path, name, claim, mistake })),
 );
 
-/** The preview does not find these yet. Once it does, their tests fail until they are taken out here. */
-const NOT_YET = ["target.version", "target.distribution.url", "consumers.clickhouse.query.cluster"];
-const isMissed = ({ path }: { readonly path: string }) => NOT_YET.includes(path);
-
-test.each(ALL.filter((one) => !isMissed(one)))("$path: $name", expectRefused);
-test.failing.each(ALL.filter(isMissed))("NOT FOUND YET: $path: $name", expectRefused);
+test.each(ALL)("$path: $name", expectRefused);
 
 async function expectRefused({ path, claim, mistake }: (typeof ALL)[number]): Promise<void> {
   const args = right();

@@ -45,6 +45,7 @@ function checkServer(
           ...checkUsesSource(configured, preflight),
           ...checkClaims(configured, consumer, preflight),
           ...checkDatabase(name, consumer, preflight),
+          ...checkCluster(name, consumer, preflight),
         ]
       : [];
   const files = [
@@ -77,6 +78,19 @@ function checkDatabase(where: string, { canary, query }: ClickHouseArgs, { engin
       found: `no database ${query.database}`,
       expected: "the database for the canary on every replica",
       fix: "Name another one in query.database, or set canary: false.",
+    },
+  ];
+}
+
+function checkCluster(where: string, { query }: ClickHouseArgs, { clusters }: Preflight): Problem[] {
+  if (query.cluster === undefined || !clusters || clusters.includes(query.cluster)) return [];
+  return [
+    {
+      code: "clickhouse-cluster-missing",
+      where,
+      found: `no cluster ${query.cluster}${clusters.length > 0 ? `, only ${clusters.join(", ")}` : ""}`,
+      expected: "query.cluster in the remote_servers of every replica",
+      fix: "Name another one, or leave it out.",
     },
   ];
 }

@@ -59,6 +59,8 @@ export interface Preflight {
   readonly aliased: readonly string[];
   /** Of `query.database`. Absent if there is no such database. */
   readonly engine?: string;
+  /** Those of remote_servers. Read only if `query.cluster` names one. */
+  readonly clusters?: readonly string[];
 }
 
 export interface ClickHouseFacts {
@@ -158,13 +160,16 @@ async function observePreflight(
   const { host } = server;
   const { runtime, consumer } = context;
   const files = known.configuration.loaded?.files ?? [];
-  const [merged, claimed, connection, aliased, engine] = await Promise.all([
+  const [merged, claimed, connection, aliased, engine, clusters] = await Promise.all([
     listMerged(host, files[0]),
     findSame(host, consumer.configPath, files),
     // A rollback must not wait for a target that is gone.
     isRollback(context) ? { sessions: [] } : observeConnection(server, known, context),
     isRollback(context) ? [] : findAliased(host, known, context),
     readEngine(server, consumer.query.database),
+    consumer.query.cluster === undefined
+      ? undefined
+      : query(server, "SELECT DISTINCT cluster FROM system.clusters"),
   ]);
   const others = merged.filter((path) => !files.includes(path));
   return {
@@ -173,6 +178,7 @@ async function observePreflight(
     ...connection,
     aliased,
     engine,
+    clusters: clusters?.flat(),
   };
 }
 

@@ -23,6 +23,7 @@ import { checkHeap, checkSessions } from "../preflight/check-move";
 import { moveArgsOf, observeSnapshotRollback } from "./snapshot-rollback";
 import type { ForwardFacts } from "../preflight/facts";
 import type { DataMove, DataReview, Strategy } from "./strategy";
+import { parseMntr } from "../../zookeeper/client/fourlw";
 
 export const snapshot: Strategy = {
   check: (args, facts) => [...checkSource(args, facts), ...checkLogins(facts.ensemble, args.target)],
@@ -95,8 +96,8 @@ export async function reviewTree(
 /** As the leader counts them now. 0 if it does not answer `mntr`: then the newest snapshot has to do. */
 async function countBytes({ source, ensemble: { leader } }: ForwardFacts): Promise<number> {
   const answer = leader && (await source.server(leader.name).ask("mntr"));
-  return Number(
-    /^zk_approximate_data_size\s+(\d+)/m.exec(answer?.kind === "answered" ? answer.text : "")?.[1] ?? 0,
+  return (
+    (answer?.kind === "answered" ? parseMntr(answer.text).numbers.get("zk_approximate_data_size") : 0) ?? 0
   );
 }
 

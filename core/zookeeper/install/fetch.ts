@@ -11,6 +11,14 @@ import { archiveOf, isUnpacked } from "./release";
 
 const FETCH_TIMEOUT_MS = 600_000;
 
+/** A shell function: `download URL FILE`. The file `-` is the standard output. */
+export const DOWNLOAD = `
+download() {
+  if command -v curl >/dev/null; then curl -fsSL --connect-timeout 15 --retry 3 -o "$2" -- "$1"
+  elif command -v wget >/dev/null; then wget -nv -T 15 -t 4 -O "$2" -- "$1"
+  else echo "neither curl nor wget is installed: give distribution.path instead of url" >&2; return 1; fi
+}`;
+
 export function fetchStep(installed: EnsembleArgs, name: string): Step {
   return fetchRelease.step({ installed }, { id: `fetch ${name}`, host: name, params: {} });
 }
@@ -32,7 +40,8 @@ export const fetchRelease = defineInstallStep({
     const { url, path = "", sha512 } = installed.distribution;
     const archive = archiveOf(installed);
     await host.run(["mkdir", "-p", installed.installDir]);
-    if (url !== undefined) await download(host, url, archive);
+    if (url !== undefined)
+      await host.script(`${DOWNLOAD}\ndownload "$@"`, [url, archive], { timeoutMs: FETCH_TIMEOUT_MS });
     else await host.writeStream(archive, createReadStream(localPath(path)), { mode: "0600" });
     const observation = await archiveIs(host, installed);
     if (observation.done) return;
@@ -48,14 +57,6 @@ export const fetchRelease = defineInstallStep({
     ]);
   },
 });
-
-async function download(host: Host, url: string, archive: string): Promise<void> {
-  const text = `
-    if command -v curl >/dev/null; then exec curl -fsSL --retry 3 -o "$2" -- "$1"
-    elif command -v wget >/dev/null; then exec wget -q -O "$2" -- "$1"
-    else echo "neither curl nor wget is installed: give distribution.path instead of url" >&2; exit 1; fi`;
-  await host.script(text, [url, archive], { timeoutMs: FETCH_TIMEOUT_MS });
-}
 
 async function archiveIs(host: Host, installed: EnsembleArgs): Promise<Observation<never>> {
   const { code, stdout } = await host.run(["sha512sum", archiveOf(installed)], {
