@@ -1,11 +1,11 @@
 /** Breaks lines between words. Pulumi leaves long lines to the terminal, which breaks them anywhere. */
-import { closeSync, constants, existsSync, openSync } from "node:fs";
+import { closeSync, constants, existsSync, openSync, readFileSync } from "node:fs";
 import { isatty, WriteStream } from "node:tty";
 
 /** The width of the terminal on which the engine prints. Undefined if it prints into a file or a pipe. */
 export function terminalColumns(): number | undefined {
   try {
-    const output = openSync(existsSync("/proc/self") ? `/proc/${process.ppid}/fd/1` : "/dev/tty", NO_WAIT);
+    const output = openSync(existsSync("/proc/self") ? `/proc/${enginePid()}/fd/1` : "/dev/tty", NO_WAIT);
     if (!isatty(output)) return void closeSync(output);
     const terminal = new WriteStream(output);
     terminal.destroy();
@@ -13,6 +13,12 @@ export function terminalColumns(): number | undefined {
   } catch {
     return undefined;
   }
+}
+
+/** A shell is between the engine and this process. @throws if no ancestor is the engine */
+function enginePid(pid = process.ppid): number {
+  const status = readFileSync(`/proc/${pid}/status`, "utf8");
+  return /^Name:\s+pulumi$/m.test(status) ? pid : enginePid(Number(/^PPid:\s+(\d+)/m.exec(status)?.[1]));
 }
 
 const NO_WAIT = constants.O_WRONLY | constants.O_NOCTTY | constants.O_NONBLOCK;

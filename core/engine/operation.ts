@@ -19,6 +19,8 @@ export interface Repointing {
 export type Operation =
   | Move
   | Repointing
+  /** Of servers that have followed live, once nobody waits for them any more. */
+  | { readonly kind: "restart" }
   | { readonly kind: "finalize" }
   | { readonly kind: "install" }
   | { readonly kind: "remove" };

@@ -21,7 +21,7 @@ const flag = z.literal(true).optional();
 const operation = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("move"), to: side, standby: flag }),
   z.object({ kind: z.literal("repoint"), consumer: name, to: side }),
-  z.object({ kind: z.enum(["finalize", "install", "remove"]) }),
+  z.object({ kind: z.enum(["restart", "finalize", "install", "remove"]) }),
 ]);
 
 const step = z.object({

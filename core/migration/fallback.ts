@@ -3,7 +3,7 @@ import { StepFailed } from "../engine/execute";
 import { closePort } from "../zookeeper/live/close-port";
 import { followOrigin } from "../zookeeper/live/follow-step";
 import { keepSessions } from "../zookeeper/live/kept-sessions";
-import { distribute } from "../zookeeper/snapshot/distribute";
+import { start } from "../zookeeper/service/start";
 import { isRefusal, RollbackRefused } from "./guard";
 
 /** Whether a rollback cannot follow live, and nobody has noticed. A lost host or a full disk is no such reason. */
@@ -13,5 +13,5 @@ export function onlyFollowingFailed(error: unknown): boolean {
   return cause instanceof StepFailed && isRefusal(cause) && ONLY_TO_FOLLOW.includes(cause.failed.kind);
 }
 
-/** Distributing refuses container and TTL znodes if the new ensemble is to follow. */
-const ONLY_TO_FOLLOW = [closePort, keepSessions, followOrigin, distribute].map(({ kind }) => kind);
+/** A start is refused if the server would delete containers and TTL znodes while it follows. */
+const ONLY_TO_FOLLOW = [closePort, keepSessions, followOrigin, start].map(({ kind }) => kind);

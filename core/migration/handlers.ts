@@ -12,6 +12,7 @@ import { consumerHandlers } from "../consumers/drivers";
 import { cleanSource } from "./finalize/clean-source";
 import { disableSource } from "./finalize/disable-source";
 import { markFinalized } from "./finalize/mark-finalized";
+import { resumeExpiry } from "../zookeeper/service/expiry";
 
 type Handlers = Readonly<Record<string, DefinedHandler>>;
 
@@ -21,6 +22,7 @@ const OF_INSTALLATION = { ...ensembleHandlers, ...serviceHandlers };
 const ALLOWED: Readonly<Record<Operation["kind"], Handlers>> = {
   move: { ...serviceHandlers, ...snapshotHandlers, ...treeHandlers, ...consumerHandlers },
   repoint: { ...consumerHandlers, ...handlersOf([stayedFenced]) },
+  restart: handlersOf([resumeExpiry]),
   finalize: handlersOf([joined, disableSource, cleanSource, markFinalized]),
   install: OF_INSTALLATION,
   remove: OF_INSTALLATION,

@@ -45,6 +45,7 @@ import { planRollback, refuseNewClients } from "./plan/rollback";
 import { askedRoute, hasStoppedSource, mayFallBack } from "./route";
 import { onlyFollowingFailed } from "./fallback";
 import { forgetMigration, keepMigration } from "./session/discover";
+import { planRestart } from "./plan/restart";
 
 export interface Moved {
   readonly active: ActiveSide;
@@ -59,7 +60,10 @@ export async function moveData(args: MigrationArgs, to: ActiveSide, caller: Call
   return withMigrationSession(args, caller, async (session) => {
     await refuseAnother(session.runtime, args, readHistory(await session.runs()));
     await session.own("migration");
-    return activate(session, { ...args, active: to });
+    const moved = await activate(session, { ...args, active: to });
+    // Consumers that wait are repointed first.
+    if (moved.timeline.length === 0 || args.consumers.length === 0) await restartIfDue(session, args);
+    return moved;
   });
 }
 
@@ -89,9 +93,7 @@ export async function repointOrRollBack(args: RepointArgs, caller: Caller): Prom
   const wanted = wantedOf(args);
   const { migration } = wanted;
   return withMigrationSession(migration, caller, async (session) => {
-    try {
-      return await repointConsumer(session, wanted);
-    } catch (error) {
+    const repointed = await repointConsumer(session, wanted).catch(async (error: unknown) => {
       const chosen = migration.onFailure === "rollBack" && migration.active === "target";
       if (!(error instanceof StaysFenced) || !chosen) throw error;
       session.progress.say(`${error.message}\nonFailure: rollBack: rolling back to the source`);
@@ -103,7 +105,9 @@ export async function repointOrRollBack(args: RepointArgs, caller: Caller): Prom
         throw notRolledBack(error, second);
       });
       throw rolledBack(error);
-    }
+    });
+    await restartIfDue(session, migration);
+    return repointed;
   });
 }
 
@@ -114,6 +118,16 @@ async function returnToSource(session: Session, args: MigrationArgs): Promise<vo
     if (!history.awaitsRelease(consumer.name)) continue;
     await repointConsumer(session, { consumer, migration: args, to: "source" });
   }
+  await restartIfDue(session, args);
+}
+
+async function restartIfDue(session: Session, args: MigrationArgs): Promise<void> {
+  const plan = await planRestart({
+    runtime: session.runtime,
+    args,
+    history: readHistory(await session.runs()),
+  });
+  if (plan) await session.run(plan);
 }
 
 /** Carries out everything that {@link next} decides for `args`. */

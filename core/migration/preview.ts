@@ -32,6 +32,7 @@ import { reviewForward } from "./plan/review";
 import { planRollback, refuseNewClients } from "./plan/rollback";
 import { isChosen } from "./route";
 import { observeServers, rowsOfStatus } from "./status";
+import { planRestart } from "./plan/restart";
 
 export type Preview =
   /** `chosen`: the name of the strategy that `auto` has chosen for a move forward. */
@@ -55,6 +56,8 @@ export async function previewMigration(args: MigrationArgs, caller: Caller): Pro
     switch (first?.kind) {
       case undefined:
       case "tidy": {
+        const restart = await planRestart(context);
+        if (restart) return shown([["Plan", restart.title]], describeSteps(restart));
         const found = history.runs.length > 0 ? rowsOfStatus(await observeServers(context)) : [];
         return { isSettled: true, found, takesOver: owner && formatTakesOver(owner) };
       }
@@ -130,8 +133,8 @@ function formatThen(then: Action | undefined, { active }: MigrationArgs): string
 /** Whether `up` has nothing to do for that migration. */
 export async function isAsWanted(args: MigrationArgs, caller: Caller): Promise<boolean> {
   return withMigrationRuntime(args, async (runtime) => {
-    const { acts, owner } = await decide(runtime, args, caller);
-    return isSettled(acts) && owner === undefined;
+    const { history, acts, owner } = await decide(runtime, args, caller);
+    return isSettled(acts) && owner === undefined && !(await planRestart({ runtime, args, history }));
   });
 }
 

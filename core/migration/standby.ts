@@ -30,6 +30,7 @@ import { planRollback } from "./plan/rollback";
 import { withMigrationSession } from "./session/open";
 import type { Caller } from "./session/progress";
 import type { Session } from "./session/session";
+import { serversWith } from "../zookeeper/service/expiry";
 
 /** Writes are paused from there on. */
 const WAITS = { before: "fence" } as const;
@@ -84,17 +85,18 @@ async function followUntilTaken(session: Session): Promise<never> {
     const minute = pause(SAY_EVERY_MS, undefined, { signal: session.lost }).catch(() => undefined);
     await Promise.race([ended, minute]);
     session.lost.throwIfAborted();
-    await Promise.all(following.servers.map((server) => keepUp(server, progress)));
+    const suspendsExpiry = (await serversWith(following, "suspended")).length > 0;
+    await Promise.all(following.servers.map((server) => keepUp(server, suspendsExpiry, progress)));
     show(progress, formatProgress(before, seenNow(relay)));
   }
 }
 
 /** A host that has rebooted lacks its server, and the rule that keeps clients out. */
-async function keepUp(server: Server, { say }: Progress): Promise<void> {
+async function keepUp(server: Server, suspendsExpiry: boolean, { say }: Progress): Promise<void> {
   try {
     await closeAgain(server);
     await markClosed(server.endpoint);
-    await server.start({ follows: true });
+    await server.start({ follows: true, suspendsExpiry });
   } catch (error) {
     if (!(error instanceof MigrationError)) throw error;
     say(error.message);
@@ -124,7 +126,7 @@ const CANNOT_FOLLOW: Problem = {
   code: "standby-not-possible",
   where: "standby",
   found:
-    "a migration that was moved by snapshot, a target without a leader, or a host that cannot be reached",
+    "a migration that was moved by snapshot, a target without a leader, a host that cannot be reached, or a source that is standalone or has a quorum login",
   expected: "strategy live or auto, a target that serves, and all hosts",
   fix: "Rolling back works without standby, too: pulumi destroy prepares it first.",
 };

@@ -82,6 +82,12 @@ export interface ReadOptions {
   readonly withoutPadding?: boolean;
 }
 
+/** A part of a file, in bytes. */
+export interface Range {
+  readonly start: number;
+  readonly length: number;
+}
+
 /** A run's turn to change something on a host. See `ssh/turn.ts`. */
 export interface TurnOptions {
   /** A file on the host that names the owner. Its folder is created if it is missing. */
@@ -143,6 +149,11 @@ export interface Host {
   readFile(path: string): Promise<Buffer | undefined>;
   /** The bytes from `start` to the end of the file, as it is when the read begins. */
   readStream(path: string, options?: ReadOptions): Promise<Readable>;
+  /**
+   * A part of a file, in one round trip. It is shorter at the end of the file, and undefined when there is no such file.
+   * This does not wait for the run's turn.
+   */
+  readRange(path: string, range: Range): Promise<Buffer | undefined>;
   /** Writes a temporary file in the same folder, syncs it and renames it. The temporary name starts with a dot. */
   writeFile(path: string, content: string | Buffer, options?: FileOptions): Promise<Written>;
   /** Like {@link writeFile}, but for content of any size. */

@@ -65,6 +65,8 @@ export interface StatusOptions {
 export interface StartOptions {
   /** Whether it follows the other ensemble live. Then it starts only while its client port is closed. @default false */
   readonly follows?: boolean;
+  /** Whether it must not delete containers and TTL znodes, see `service/expiry.ts`. @default false */
+  readonly suspendsExpiry?: boolean;
 }
 
 export interface StopOptions {
@@ -95,6 +97,8 @@ export interface EnsembleTraits {
   readonly juteMaxBuffer: number;
   /** Whether `extendedTypesEnabled=true`. Without it, servers delete TTL nodes at start, as dead ephemerals. */
   readonly extendedTypes: boolean;
+  /** Whether its leader takes only servers that log in, by SASL or TLS. Then it cannot follow live. */
+  readonly asksPeersToLogIn?: boolean;
 }
 
 export type Member = Pick<Server, "name" | "address" | "observer">;
@@ -132,6 +136,7 @@ export class Ensemble implements EnsembleTraits {
   declare readonly version?: string;
   declare readonly juteMaxBuffer: number;
   declare readonly extendedTypes: boolean;
+  declare readonly asksPeersToLogIn?: boolean;
   /** The content of its znode /zookeeper/config, which clients may follow. Undefined if that is not known. */
   declare readonly membership?: string;
   /** Present if this package installed the ensemble. */

@@ -21,7 +21,7 @@ async function main(): Promise<void> {
   const host = await openHost("here", { connection });
   const reached = (servers: Servers) => servers.map((place) => peerAt(host, place));
   const relay = await Relay.start({
-    from: reached(from),
+    from: reached(from).map(({ server }) => server),
     to: reached(to),
     seed: BigInt(seed),
     knowsContainers,

@@ -30,8 +30,8 @@ afterEach(async () => {
   await Promise.all(ensembles.splice(0).map((ensemble) => ensemble.remove()));
 });
 
-async function lay(version: string): Promise<Ensemble> {
-  const ensemble = await Ensemble.lay({ version, host: scene.zk1 });
+async function lay(version: string, jvm?: readonly string[]): Promise<Ensemble> {
+  const ensemble = await Ensemble.lay({ version, host: scene.zk1, jvm });
   ensembles.push(ensemble);
   return ensemble;
 }
@@ -51,7 +51,7 @@ async function begin(from: Ensemble, to: Ensemble): Promise<RelayOptions> {
   const newer = gte(from.version, to.version) ? from : to;
   const zxid = await seed(from, to, newer, knowsContainers);
   await to.start();
-  return { from: from.servers, to: to.servers, seed: zxid, knowsContainers };
+  return { from: from.servers.map(({ server }) => server), to: to.servers, seed: zxid, knowsContainers };
 }
 
 async function startRelay(options: RelayOptions): Promise<Relay> {
@@ -60,12 +60,12 @@ async function startRelay(options: RelayOptions): Promise<Relay> {
   return relay;
 }
 
-function startProcess({ from, to, seed, knowsContainers }: RelayOptions): ChildProcess {
+function startProcess(old: Ensemble, { to, seed, knowsContainers }: RelayOptions): ChildProcess {
   const child = spawn(process.execPath, ["--import", "tsx", `${__dirname}/live-relay-process.ts`], {
     stdio: ["pipe", "pipe", "inherit"],
   });
   processes.push(child);
-  const plain = (peers: RelayOptions["from"]) =>
+  const plain = (peers: RelayOptions["to"]) =>
     peers.map(({ server, quorum }) => ({
       clientPort: server.endpoint.port,
       quorum,
@@ -73,7 +73,7 @@ function startProcess({ from, to, seed, knowsContainers }: RelayOptions): ChildP
     }));
   const input: RelayInput = {
     connection: scene.sshd.connection,
-    from: plain(from),
+    from: plain(old.servers),
     to: plain(to),
     seed: String(seed),
     knowsContainers,
@@ -102,7 +102,7 @@ test("whatever dies while it follows, the trees are equal", async () => {
   const options = await begin(old, next);
 
   for (let life = 0; life < 4; life++) {
-    const relay = startProcess(options);
+    const relay = startProcess(old, options);
     await hasRelayed(relay);
     await pause(200 * life);
     relay.kill("SIGKILL");
@@ -149,12 +149,11 @@ test("clients go over in their own sessions, there and back", async () => {
   expect(load.acknowledged).toBeGreaterThan(1_000);
 });
 
-test("a leader has forgotten what happened while the relay was away, and its log has not; trees that differ are equal again after a new snapshot", async () => {
+test("the relay begins far behind; trees that differ are equal again after a new snapshot", async () => {
   const old = await (await lay("3.4.14")).start();
   const load = await writeOn(old);
   const next = await lay("3.7.1");
   const options = await begin(old, next);
-  // The leader keeps 500 transactions in memory. After this they no longer reach back to the seed.
   await until("there are 3000 more", async () => {
     const zxid = (await leaderOf(old.servers))?.zxid ?? 0n;
     return zxid > options.seed + 3_000n ? undefined : `it is at ${zxid}`;
@@ -186,4 +185,36 @@ test("a leader has forgotten what happened while the relay was away, and its log
   await client.close();
   await caughtUp(again, old);
   expect(differences(await treeOf(old), await treeOf(next))).toEqual([]);
+});
+
+test("the old leader deletes a container; a broker that registers meanwhile loses its session, also under the next relay", async () => {
+  const old = await (await lay("3.7.1", ["-Dznode.container.checkIntervalMs=200"])).start();
+  const connect = () =>
+    connectZooKeeper({ host: scene.zk1, port: portsOf(old)[0] ?? 0 }, { sessionTimeoutMs: 20_000 });
+  const [early, late] = await Promise.all([connect(), connect()]);
+  for (const path of ["/kafka", "/kafka/brokers", "/kafka/brokers/ids"]) await early.create(path, null);
+  await early.create("/kafka/brokers/ids/1", null, { mode: "ephemeral" });
+  const next = await lay("3.7.1");
+  const options = await begin(old, next);
+  const suspendExpiry = jest.fn(async () => undefined);
+  const first = await startRelay({ ...options, suspendExpiry });
+
+  await late.multi([{ kind: "create", path: "/kafka/brokers/ids/2", data: null, mode: "ephemeral" }]);
+  await early.create("/lock", null, { mode: "container" });
+  await early.delete(await early.create("/lock/held", null));
+  await until("the container is deleted", async () =>
+    (await early.exists("/lock")) ? "it is there" : undefined,
+  );
+  await caughtUp(first, old);
+  expect(suspendExpiry).toHaveBeenCalledTimes(1);
+  expect(differences(await treeOf(old), await treeOf(next))).toEqual([]);
+  await first.stop();
+
+  const second = await startRelay(options);
+  await second.finish((await old.stopInOrder()).server);
+  const sessions = [early, late].map(({ session }) => session.sessionId);
+  expect((await second.endSessions(new Set(sessions))).brokers).toEqual([late.session.sessionId]);
+  const paths = [...(await treeOf(next)).znodes.keys()];
+  expect(paths.filter((path) => path.includes("/ids/"))).toEqual(["/kafka/brokers/ids/1"]);
+  for (const { session } of [early, late]) session.abandon();
 });

@@ -11,6 +11,8 @@ import { openZooKeeper, type ZooKeeperSession } from "../lab/zookeeper-session";
 import { preview } from "./direct/discovered";
 import { Scene } from "./direct/scene";
 import type * as ssh from "../../core/transports/ssh";
+import { query } from "../lab/clickhouse";
+import { withRole } from "../lab/layout";
 
 type Blindness = "fails" | "answers nothing";
 
@@ -75,6 +77,8 @@ let client: ZooKeeperSession;
 beforeAll(async () => {
   const sourceSettings = ["maxSessionTimeout=90000", "skipACL=yes", "fancy=1"];
   scene = await Scene.bare({ scenario: "clickhouse", znodes: 50, metrics: false, sourceSettings });
+  // Otherwise system.query_log appears between two previews.
+  for (const host of withRole(scene.lab.specs, "clickhouse")) await query(host, "SYSTEM FLUSH LOGS");
   client = await openZooKeeper(scene.lab.inventory.old);
   await scene.on("zk-old1", "sed -i '1i # Managed by Puppet' /opt/zookeeper-3.4.14/conf/zoo.cfg");
 });

@@ -80,22 +80,25 @@ async function shows(args: readonly string[], ...patterns: readonly RegExp[]): P
 
 function expectOn(screens: readonly TerminalRun[], patterns: readonly RegExp[]): void {
   for (const { text } of screens) {
-    for (const pattern of patterns) expect(text).toMatch(pattern);
+    for (const pattern of patterns) expect(text.replace(/\n +/g, " ")).toMatch(pattern);
     expect(text).not.toContain("Undefined value");
   }
 }
 
-test("the review fits on a screen", async () => {
-  const screens = await shows(
-    ["preview"],
+test("the review fits on a screen, and its lines break between words", async () => {
+  const screens: TerminalRun[] = [];
+  for (const columns of WIDTHS) screens.push(await ends(["preview"], columns));
+  expectOn(screens, [
     /PREVIEW +can be carried out; nothing was changed/,
     /WRITES PAUSE +about \d+ s, from step \d+ to step \d+/,
     /Next +pulumi up \(with --plan=FILE/,
-  );
+  ]);
   const reviews = screens.map(({ screen }) =>
     screen.slice(screen.indexOf("Diagnostics:"), screen.indexOf("Outputs:")).trim(),
   );
   expect(reviews.filter((review) => review.split("\n").length > 25)).toEqual([]);
+  // The terminal continues a line at its left edge. Only the page's path may be too long for a line.
+  for (const review of reviews) expect(review.replace(/ Page .*\n.*/, "")).not.toMatch(/\n\S/);
 });
 
 test("^C in the pause says that writes are paused; up goes on, and each way ends with where things stand", async () => {

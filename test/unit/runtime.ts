@@ -77,6 +77,9 @@ export class FakeHost implements Host {
     };
   }
 
+  readRange: Host["readRange"] = async (path, { start, length }) =>
+    (await this.readFile(path))?.subarray(start, start + length);
+
   readStream = () => Promise.reject(new Error("not in this test"));
   writeStream = () => Promise.reject(new Error("not in this test"));
   inTurn = () => this;

@@ -54,7 +54,12 @@ export async function reviewForward(
   plan: Plan,
 ): Promise<{ readonly review: Review; readonly brief: Brief }> {
   const { args, route, instead } = context;
-  const { pause, pauseParts, ...data } = await STRATEGIES[route.strategy].review(context, facts, route);
+  const {
+    pause,
+    pauseParts,
+    warnings = [],
+    ...data
+  } = await STRATEGIES[route.strategy].review(context, facts, route);
   const { source, target, ensemble, consumers, settings } = facts;
   const goesOn = movesAll(route) ? "" : "; the source goes on";
   const review = {
@@ -70,6 +75,7 @@ export async function reviewForward(
     inherited: settings.inherited,
     warnings: [
       ...(instead === undefined ? [] : [`by snapshot, with a longer pause than live, because of ${instead}`]),
+      ...warnings,
       ...settings.warnings,
       ...settings.problems.map(({ found }) => `the old servers have ${found}`),
       ...(settings.unknown.length > 0

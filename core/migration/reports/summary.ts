@@ -221,5 +221,4 @@ export function warningsOf({ version, service }: EnsembleArgs): string[] {
   return [warnOfVersion(version) ?? [], service === "systemd" ? [] : NO_REBOOT].flat();
 }
 
-const NO_REBOOT =
-  "nothing starts the new servers after a reboot: that takes systemd on all hosts, and service: systemd";
+const NO_REBOOT = "without systemd, nothing starts the new servers after a reboot";

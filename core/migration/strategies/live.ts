@@ -6,18 +6,19 @@
  * be reached, the rollback is by snapshot.
  */
 import { type Problem, Refusal } from "../../engine/errors";
-import { formatServers } from "../../zookeeper/ensemble";
+import { formatServers, type Ensemble } from "../../zookeeper/ensemble";
 import {
   checkContainers,
   checkSecurePorts,
-  checkQuorumPorts,
+  checkQuorumPort,
   checkQuotas,
-  checkTree,
+  checkSchemes,
+  whyCannotFollow,
 } from "../../zookeeper/live/check-live";
 import { checkReservedAddress } from "../../zookeeper/live/check-reserved-address";
 import { formatEndingSessions } from "../../zookeeper/live/kept-sessions";
 import { checkFirewalls } from "../../zookeeper/live/port-rule";
-import type { MigrationArgs } from "../args";
+import { isManaged, type MigrationArgs } from "../args";
 import type { Context } from "../context";
 import { describeNewest, checkSource, oncePerObservation, reviewTree, snapshot } from "./snapshot";
 import type { ForwardFacts } from "../preflight/facts";
@@ -25,6 +26,7 @@ import type { Strategy } from "./strategy";
 import { tryQuorumPort } from "../../zookeeper/live/try-quorum-port";
 import { driverOf } from "../../consumers/drivers";
 import { moveOf } from "../consumers";
+import { hasExpiring, type TreeSummary } from "../../zookeeper/files/tree-summary";
 
 export const live: Strategy = {
   ...snapshot,
@@ -45,9 +47,30 @@ export const live: Strategy = {
       size: `${review.size}; the target follows live, before writes pause`,
       pause: `about 4 s, whatever the data${restarted.length > 0 ? `; about 10 s for ${restarted.join(", ")}` : ""}`,
       pauseParts: undefined,
+      warnings: warningsOf(args, facts.source, await describeNewest(context.runtime, facts)),
     };
   },
 };
+
+function warningsOf(
+  { source: written }: MigrationArgs,
+  source: Ensemble,
+  tree: TreeSummary | undefined,
+): string[] {
+  const isExpiring = tree !== undefined && hasExpiring(tree);
+  const supervisors = isManaged(written) ? [] : Object.values(written.supervisors ?? {});
+  const other = isExpiring ? supervisors.find(({ kind }) => kind !== "systemd") : undefined;
+  const why =
+    whyCannotFollow(source) ??
+    (other && `under ${other.kind}, the old servers would delete containers while they follow`);
+  return [
+    ...(isExpiring ? [RESTARTS] : []),
+    ...(why ? [`a rollback is by snapshot, with a longer pause, and ends all sessions: ${why}`] : []),
+  ];
+}
+
+const RESTARTS =
+  "there are container or TTL znodes: after the move, the new servers are restarted one at a time, with one election";
 
 /** Everything that speaks against following live, and not against moving by snapshot. */
 export async function checkFollowing(
@@ -61,7 +84,7 @@ export async function checkFollowing(
 function checkSettings({ target }: MigrationArgs, { ensemble, clients }: ForwardFacts): Problem[] {
   return [
     ...checkContainers(ensemble, clients.named),
-    ...checkQuorumPorts(ensemble, target),
+    ...checkQuorumPort(target),
     ...checkSecurePorts(ensemble, target),
     ...checkQuotas(ensemble, target),
   ];
@@ -76,10 +99,10 @@ async function lookAtHosts(
   const { source, target } = facts;
   const tree = await describeNewest(runtime, facts);
   return [
-    ...(tree ? checkTree(formatServers(source), tree, args.target) : []),
+    ...(tree ? checkSchemes(formatServers(source), tree, args.target) : []),
     // We check both sides, because the rollback needs the same.
     ...(await checkFirewalls([...source.servers, ...target.servers])),
-    ...(await tryQuorumPort(source, facts.ensemble)),
-    ...(await checkReservedAddress(facts.source, args.target)),
+    ...(whyCannotFollow(source) ? [] : await tryQuorumPort(source, facts.ensemble)),
+    ...(await checkReservedAddress(whyCannotFollow(source) ? source.only([]) : source, args.target)),
   ];
 }

@@ -22,6 +22,7 @@ import { checkForeign, sortClients } from "../preflight/clients";
 import { withFlags, withTraitsThen } from "../sides";
 import type { Ensembles } from "../preflight/facts";
 import type { DataMove, Rollback } from "./strategy";
+import { whyCannotFollow } from "../../zookeeper/live/check-live";
 
 export async function observeSnapshotRollback(context: Context, ensembles: Ensembles): Promise<Rollback> {
   const { runtime, args, history } = context;
@@ -52,6 +53,7 @@ export async function observeSnapshotRollback(context: Context, ensembles: Ensem
     // Nobody can follow an ensemble that has no leader. And the relay needs every host, since any of them may come to lead.
     canFollow:
       choice.chosen?.donorLeads === true &&
+      whyCannotFollow(source) === undefined &&
       hosts.reachableFrom.length === target.servers.length &&
       hosts.reachableTo.length === source.servers.length,
     plan(move) {

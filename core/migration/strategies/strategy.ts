@@ -59,4 +59,5 @@ export interface DataReview {
   readonly pause: string;
   /** What the pause is made of. The summary has no room for it. */
   readonly pauseParts?: string;
+  readonly warnings?: readonly string[];
 }

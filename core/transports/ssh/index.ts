@@ -18,6 +18,7 @@ import { readFile, readStream } from "./read";
 import { hold, run, runUserCommand } from "./run";
 import { HostTurn } from "./turn";
 import { write } from "./write";
+import { RangeReader } from "./read-range";
 
 export interface OpenHostOptions {
   /** The argument's path for messages. @default `hosts.${name}` */
@@ -42,6 +43,7 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
   const address = host.address ?? host.connection.host;
   const { host: sshAddress, port = 22 } = host.connection;
   const appenders = new Map<string, Appender>();
+  const ranges = new RangeReader(reader);
   const accessOf = (writer: Starter): Host => ({
     name,
     address,
@@ -59,6 +61,7 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
       await writer.turn?.taken();
       return readStream(reader, from, { ...readOptions, stallMs });
     },
+    readRange: async (path, range) => ranges.read(absolute(name, path), range),
     writeFile: async (path, content, fileOptions = {}) =>
       write(writer, [Buffer.from(content)], { ...fileOptions, path: absolute(name, path), stallMs }),
     writeStream: async (path, content, fileOptions = {}) =>
@@ -75,7 +78,7 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
     hold: (argv, input) => hold(reader, argv, { input, timeoutMs: dialTimeoutMs }),
     inTurn: (turn) => accessOf({ ...reader, turn: new HostTurn(reader, turn) }),
     close: async ({ leaves = false } = {}) => {
-      if (leaves) await Promise.all([...appenders.values()].map((appender) => appender.end()));
+      if (leaves) await Promise.all([...appenders.values(), ranges].map((resident) => resident.end()));
       await connection.close(leaves);
     },
   });

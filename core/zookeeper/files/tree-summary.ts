@@ -165,3 +165,8 @@ class MutableSample {
     return { count: this.count, paths: [...this.paths] };
   }
 }
+
+/** Whether the tree has znodes that a leader deletes by its own clock. */
+export function hasExpiring({ containers, ttls, ttls353 }: TreeSummary): boolean {
+  return containers.count + ttls.count + ttls353.count > 0;
+}

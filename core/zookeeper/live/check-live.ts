@@ -10,36 +10,34 @@ import type { EnsembleArgs } from "../args";
 import { formatClient, type Client } from "../clients";
 import { settingOf } from "../config-files";
 import type { TreeSummary } from "../files/tree-summary";
-import { entriesOf, type EnsembleFacts, type SeenServer } from "../observe";
+import { entriesOf, type EnsembleFacts } from "../observe";
+import type { Ensemble } from "../ensemble";
+import { peerLoginIn } from "../members";
 
 type Target = Pick<EnsembleArgs, "hosts" | "zooCfg" | "jvm">;
 
 const FIX = "Use strategy snapshot.";
 
-/** The relay joins both leaders as their followers do, but has no login. */
-export function checkQuorumPorts(source: EnsembleFacts, target: Target): Problem[] {
-  const closed = source.servers.flatMap(({ server, seen }) => {
-    const why = seen && (standsAlone(seen) ?? asksForLogin((key) => entriesOf(seen).get(key)));
-    return why === undefined ? [] : [{ where: server.name, found: why }];
-  });
-  const why =
-    Object.keys(target.hosts).length === 1 ? "one host" : asksForLogin((key) => settingOf(target, key));
-  if (why !== undefined) closed.push({ where: "target", found: why });
-  return closed.map((one) => ({
-    code: "live-takes-no-observer",
-    ...one,
-    expected: "for strategy live, an ensemble whose leader takes observers without a login",
-    fix: FIX,
-  }));
+/** The relay joins the leader that follows as its followers do, but has no login. */
+export function checkQuorumPort(target: Target): Problem[] {
+  const found =
+    Object.keys(target.hosts).length === 1 ? "one host" : peerLoginIn((key) => settingOf(target, key));
+  if (found === undefined) return [];
+  return [
+    {
+      code: "live-takes-no-observer",
+      where: "target",
+      found,
+      expected: "for strategy live, an ensemble whose leader takes observers without a login",
+      fix: FIX,
+    },
+  ];
 }
 
-function standsAlone({ answer }: SeenServer): string | undefined {
-  return answer.kind === "serving" && answer.mode === "standalone" ? "a standalone server" : undefined;
-}
-
-function asksForLogin(setting: (key: string) => string | undefined): string | undefined {
-  const key = ["quorum.auth.serverRequireSasl", "sslQuorum"].find((one) => setting(one) === "true");
-  return key && `${key}=true`;
+/** Why the source could not follow in a rollback. Undefined if nothing speaks against it. */
+export function whyCannotFollow({ servers, asksPeersToLogIn }: Ensemble): string | undefined {
+  if (servers.length === 1) return "the source is a single server";
+  return asksPeersToLogIn ? "the old servers ask each other for a login" : undefined;
 }
 
 /** The firewall closes only the plain client port while a server follows. The source follows in a rollback. */
@@ -105,33 +103,11 @@ export function checkQuotas(source: EnsembleFacts, target: Target): Problem[] {
   ];
 }
 
-/** @param where the file or the ensemble that has the tree */
-export function checkTree(where: string, tree: TreeSummary, target: Target): Problem[] {
-  return [...checkOwnClock(where, tree), ...checkSchemes(where, tree, target)];
-}
-
-/** Each leader deletes these by its own clock, and two leaders never do it at the same time. */
-export function checkOwnClock(where: string, { containers, ttls, ttls353 }: TreeSummary): Problem[] {
-  const kinds = [
-    { kind: "container", ...containers },
-    { kind: "TTL", paths: [...ttls.paths, ...ttls353.paths], count: ttls.count + ttls353.count },
-  ];
-  return kinds
-    .filter(({ count }) => count > 0)
-    .map(({ kind, count, paths }) => ({
-      code: "live-expiring-znodes",
-      where,
-      found: `${count} ${kind} znodes, for example ${paths[0]}`,
-      expected: "for strategy live, none: each ensemble deletes them at a time of its own",
-      fix: FIX,
-    }));
-}
-
 /**
  * Servers load any ACL, but set one only if they have a provider for its scheme (`PrepRequestProcessor.fixupACL`). The
  * class name of the provider contains the scheme: `SASLAuthenticationProvider`.
  */
-function checkSchemes(where: string, { aclSchemes }: TreeSummary, target: Target): Problem[] {
+export function checkSchemes(where: string, { aclSchemes }: TreeSummary, target: Target): Problem[] {
   const providers = providersOf(target).join(" ").toLowerCase();
   return [...aclSchemes]
     .filter(([scheme]) => !providers.includes(scheme.toLowerCase()))

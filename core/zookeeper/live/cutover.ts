@@ -15,6 +15,7 @@ import type { MoveArgs, MoveFacts } from "../snapshot/move";
 import { fencedByParam, fenceIds, reachedBefore, tail, tailResult } from "../snapshot/tail";
 import { keptIn } from "./kept-sessions";
 import { endRelay, ensureRelay, relayParams } from "./running";
+import { showZxid } from "../files/file-name";
 
 export function cutoverStep(move: MoveArgs, facts: MoveFacts): Step {
   const { donor, compactOn } = facts;
@@ -45,7 +46,11 @@ export const cutover = defineMoveStep({
     const problems = reachesServer(where, lastZxid, reachedBefore(params.fencedBy, context));
     if (problems.length > 0) throw new Refusal(problems);
     const ended = await relay.endSessions(keptIn(context));
-    say(`${relay.progress().verified} transactions came out the same; ${ended} sessions ended`);
+    say(`${relay.progress().verified} transactions came out the same; ${ended.sessions} sessions ended`);
+    for (const id of ended.brokers)
+      say(
+        `session ${showZxid(id)} is ended: its Kafka broker registered while following, and registers again`,
+      );
     await endRelay(runtime);
     const zxid = highestZxid(await to.status()) ?? lastZxid;
     return { lastZxid: lastZxid.toString(), zxid: zxid.toString(), end };

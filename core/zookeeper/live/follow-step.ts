@@ -46,11 +46,6 @@ const NEXT_TO_NOTHING = 100;
  * catches up at the cutover.
  */
 const SOON_BROUGHT = 1_000;
-/**
- * In transactions. So many are read from the log in a moment. After hours of following, all of them would have to be
- * read, unless the place is looked up again.
- */
-const SOON_READ = 20_000;
 const LOOK_EVERY_MS = 100;
 const SAY_EVERY_MS = 1_000;
 /** How long the relay may go on without catching up any further. */
@@ -65,16 +60,15 @@ export const followOrigin = defineMoveStep({
     params.again
       ? { action: "make sure that it still follows" }
       : { action: `follow ${params.donor} live until nothing is missing`, undo: "stop following" },
-  async observe({ runtime, resultIfAny }) {
+  async observe({ runtime, params, resultIfAny }) {
     // Clients may have written there since the cutover. Following is no longer possible, and no longer needed.
     if (resultIfAny(tail)) return { done: true, found: "past the cutover" };
-    const progress = runningRelay(runtime)?.progress();
-    if (!progress) return { done: false, found: "not followed" };
-    const { behind, toReread } = progress;
-    return {
-      done: behind <= SOON_BROUGHT && toReread <= SOON_READ,
-      found: `${behind} transactions behind`,
-    };
+    const relay = runningRelay(runtime);
+    if (!relay) return { done: false, found: "not followed" };
+    const { behind } = relay.progress();
+    const done = behind <= SOON_BROUGHT && !relay.isSuspending;
+    if (done && params.again) relay.hurry();
+    return { done, found: `${behind} transactions behind` };
   },
   async apply(context) {
     const { params, say } = context;
@@ -88,11 +82,11 @@ export const followOrigin = defineMoveStep({
       await Promise.race([failed, pause(LOOK_EVERY_MS)]);
       const now = performance.now();
       const progress = relay.progress();
-      if (relay.isReady && progress.behind <= NEXT_TO_NOTHING)
-        return relay.prepareFinish(from.server(params.donor));
+      if (relay.isReady && !relay.isSuspending && progress.behind <= NEXT_TO_NOTHING) return;
       // The run continues after the fence, so the rest is in the log.
       if (!relay.isReady && (await isQuorumDown(from))) return;
-      if (progress.behind < nearest.behind) nearest = { behind: progress.behind, at: now };
+      if (progress.behind < nearest.behind || relay.isSuspending)
+        nearest = { behind: progress.behind, at: now };
       if (now > nearest.at + PATIENCE_MS) throw tooSlow(progress);
       if (now < said.at + SAY_EVERY_MS) continue;
       say(formatProgress(said, { ...progress, at: now }));

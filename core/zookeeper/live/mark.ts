@@ -37,9 +37,16 @@ export function isRelayed({ cxid }: Header): boolean {
 }
 
 /**
+ * The relay's session. A leader deletes containers in session 0, in which nobody else can make a request. No server gives
+ * out this id, and it is no zxid.
+ */
+export const OWN_SESSION = 0x7fff_ffff_0000_0000n;
+
+/**
  * Whether somebody else changed the tree or ended a session. A new session does not count, because it has nothing yet.
  */
 export function isForeign(header: Header): boolean {
+  if (header.clientId === OWN_SESSION) return false;
   return !isRelayed(header) && header.type !== OpCode.error && header.type !== OpCode.createSession;
 }
 

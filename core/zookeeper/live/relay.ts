@@ -8,21 +8,23 @@
 import type { Server } from "../ensemble";
 import { counterOf, epochOf } from "../files/zxid-order";
 import type { LogPosition } from "../snapshot/walk-logs";
-import { follow } from "./follow";
-import { placeOf, readMissing } from "./gap";
+import { Committed, type Bookmark } from "./committed";
 import type { Peer } from "./peers";
-import type { SpoolOptions } from "./spool";
 import { statusOf } from "./status";
-import { Submission } from "./submission";
+import { Submission, type Ended } from "./submission";
+import { createsExpiring } from "./transaction";
 
 export interface RelayOptions {
-  readonly from: readonly Peer[];
+  readonly from: readonly Server[];
   readonly to: readonly Peer[];
   /** The old ensemble's last transaction in the snapshot that the new one began with. */
   readonly seed: bigint;
   /** Whether the new servers run 3.5 or later. */
   readonly knowsContainers: boolean;
-  readonly spool?: SpoolOptions;
+  /** Where a log of the old ensemble has `seed`. */
+  readonly bookmark?: Bookmark;
+  /** Keeps the new servers from deleting containers and TTL znodes. Called before the first one is relayed. */
+  readonly suspendExpiry?: () => Promise<void>;
 }
 
 export interface RelayProgress {
@@ -32,8 +34,6 @@ export interface RelayProgress {
   readonly behind: number;
   /** Transactions that had the same result on the new ensemble, since this relay began. */
   readonly verified: number;
-  /** Transactions that the new one has, but that {@link Relay.finish} would read again from the leader's log. */
-  readonly toReread: number;
 }
 
 export interface Finished {
@@ -48,21 +48,16 @@ export class Relay {
   private readonly sourceEnd = new AbortController();
   private readonly following: Promise<void>;
   private readonly submitting: Promise<void>;
-  private newest: bigint;
-  /**
-   * Whether the old ensemble has sent everything that it had when we joined it. Before that, nobody knows what is
-   * missing.
-   */
-  isReady = false;
-  /** Where the log of `leader` has the transaction `last`, which the new ensemble has. */
-  private place:
-    { readonly leader: string; readonly last: bigint; readonly at: LogPosition | undefined } | undefined;
+  private readonly committed: Committed;
+  private hasExpiring = false;
+  /** Whether it waits for {@link RelayOptions.suspendExpiry}. */
+  isSuspending = false;
 
   private constructor(
     private readonly options: RelayOptions,
     private readonly submission: Submission,
   ) {
-    this.newest = submission.position;
+    this.committed = new Committed(options.from, submission.position, options.bookmark);
     this.submitting = submission.run(this.end.signal);
     this.following = this.relay();
     for (const running of [this.submitting, this.following]) running.catch(() => {});
@@ -79,43 +74,39 @@ export class Relay {
     await Promise.all([this.following, this.submitting]);
   }
 
+  /** Whether a leader of the old ensemble has answered. Before that, nobody knows what is missing. */
+  get isReady(): boolean {
+    return this.committed.newest !== undefined;
+  }
+
   progress(): RelayProgress {
     const { position, verified } = this.submission;
-    const toReread = between(this.place?.last ?? this.options.seed, position);
-    return { position, behind: between(position, this.newest), verified, toReread };
+    return { position, behind: between(position, this.committed.newest ?? position), verified };
+  }
+
+  /** Call this when the cutover is near. From then on, the relay stays as close to the old ensemble as it can. */
+  hurry(): void {
+    this.committed.isHurried = true;
   }
 
   /**
-   * Makes {@link finish} short, because it then reads the leader's log only from here on. Call this while the leader
-   * serves.
-   */
-  async prepareFinish(leader: Server): Promise<void> {
-    const last = this.submission.handed;
-    this.place = { leader: leader.name, last, at: await placeOf(leader, last) };
-  }
-
-  /**
-   * Copies the rest after every server of the old ensemble has been stopped, the leader last. The rest is what was
-   * received, and what follows it in the leader's log. Resolves when the new ensemble has all of it.
+   * Copies the rest of the leader's log, after every server of the old ensemble has been stopped, the leader last.
+   * Resolves when the new ensemble has all of it.
    */
   async finish(leader: Server): Promise<Finished> {
     this.sourceEnd.abort();
     await this.following;
-    const from = this.place?.leader === leader.name ? this.place.at : undefined;
-    const rest = readMissing(leader, { after: this.submission.handed, from });
-    let step = await rest.next();
-    for (; !step.done; step = await rest.next()) await this.submission.submit(step.value);
+    for await (const transactions of this.committed.rest(leader)) await this.submission.submit(transactions);
     await this.submission.settled();
     this.submission.expectClients();
-    return { lastZxid: this.submission.position, end: step.value };
+    return { lastZxid: this.submission.position, end: this.committed.position };
   }
 
   /**
    * Ends old sessions. Their clients begin new ones on the new ensemble, and would wait for their old ephemerals.
    * @param kept sessions that stay
-   * @returns how many have ended
    */
-  endSessions(kept: ReadonlySet<bigint>): Promise<number> {
+  endSessions(kept: ReadonlySet<bigint>): Promise<Ended> {
     return this.submission.endSessions(kept);
   }
 
@@ -127,17 +118,19 @@ export class Relay {
   }
 
   private async relay(): Promise<void> {
-    const transactions = follow(this.options.from, {
-      after: this.submission.position,
-      signal: this.sourceEnd.signal,
-      spool: this.options.spool,
-      onReady: ({ last }) => {
-        this.newest = last;
-        this.isReady = true;
-      },
-      onReceived: (last) => (this.newest = last),
-    });
-    for await (const some of transactions) await this.submission.submit(some);
+    for await (const transactions of this.committed.transactions(this.sourceEnd.signal)) {
+      if (!this.hasExpiring && transactions.some(createsExpiring)) await this.suspendExpiry();
+      await this.submission.submit(transactions);
+    }
+  }
+
+  private async suspendExpiry(): Promise<void> {
+    this.hasExpiring = true;
+    // Writes are paused. Should the new leader delete one before the cutover, the relay stops.
+    if (this.committed.isHurried) return;
+    this.isSuspending = true;
+    await this.options.suspendExpiry?.();
+    this.isSuspending = false;
   }
 }
 

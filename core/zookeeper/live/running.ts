@@ -14,6 +14,7 @@ import { quorumAddressOf } from "../snapshot/served-tree";
 import { stage } from "../snapshot/stage";
 import type { Peer } from "./peers";
 import { Relay } from "./relay";
+import { restartFor } from "../service/expiry";
 
 /** What all steps of the relay need. */
 export const relayParams = z.object({
@@ -32,15 +33,21 @@ export function runningRelay({ ending }: Pick<RuntimeContext, "ending">): Relay 
 
 /**
  * The relay that runs, or else a new one.
- * @throws Refusal if one of the ensembles cannot be joined, or if they are no longer the same
+ * @throws Refusal if the ensemble that follows cannot be joined, or if the two are no longer the same
  */
 export async function ensureRelay(context: ContextOf<typeof relayParams, FromTo>): Promise<Relay> {
-  const { runtime, params, result } = context;
+  const { runtime, params, result, from, to, say } = context;
   const running = runningRelay(runtime);
   if (running) return running;
-  const seed = BigInt(result(stage).lastZxid);
-  const [from, to] = await Promise.all([peersOf(context.from), peersOf(context.to)]);
-  const relay = await Relay.start({ from, to, seed, knowsContainers: params.knowsContainers });
+  const { lastZxid, last } = result(stage);
+  const relay = await Relay.start({
+    from: from.servers,
+    to: await peersOf(to),
+    seed: BigInt(lastZxid),
+    bookmark: last && { server: params.donor, log: last.log, bytes: last.offset },
+    knowsContainers: params.knowsContainers,
+    suspendExpiry: params.knowsContainers ? () => restartFor(to, "suspended", say) : undefined,
+  });
   relays.set(runtime.ending, relay);
   relay.ended().catch(() => relays.get(runtime.ending) === relay && relays.delete(runtime.ending));
   runtime.ending.addEventListener("abort", () => void relay.stop(), { once: true });
@@ -62,7 +69,7 @@ async function peersOf(ensemble: Ensemble): Promise<Peer[]> {
   return Promise.all(
     servers.map(async ({ server: { name }, seen }) => {
       const server = ensemble.server(name);
-      // If the ensemble is down, only its log is read.
+      // If the ensemble is down, the relay says that it has no leader.
       if (!config && seen?.config.state !== "unknown")
         return { server, quorum: { address: server.address, port: 0 } };
       const id = await readMyid(server.host, server.folders.data);

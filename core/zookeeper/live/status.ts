@@ -12,11 +12,11 @@ import type { Server } from "../ensemble";
 import { parseFileName } from "../files/file-name";
 import { walkTree } from "../files/snapshot";
 import { txnOf } from "../files/txn";
-import { OpCode } from "../files/txn-types";
 import { listFiles } from "../snapshot/judge-files";
 import { foreign } from "./diverged";
 import { follow } from "./follow";
-import { readMissing } from "./gap";
+import { LogReader } from "./log-reader";
+import { Sessions } from "./sessions";
 import { barrier, headerOf, isSame, Trail } from "./mark";
 import { enter } from "./observer";
 import { leaderOf, type Peer } from "./peers";
@@ -35,18 +35,13 @@ export async function statusOf(peers: readonly Peer[], seed: bigint): Promise<St
   return { zxid, sessions, position: await positionIn(leader.peer.server, zxid, seed) };
 }
 
-interface Sessions {
-  /** The sessions are those of this moment, or a little later. */
-  readonly zxid: bigint;
-  readonly sessions: Set<bigint>;
-}
-
-async function sessionsOf(leader: Peer): Promise<Sessions> {
+/** The sessions are those at `zxid`, or a little later. */
+async function sessionsOf(leader: Peer): Promise<{ zxid: bigint; sessions: Sessions }> {
   const { socket, reader, how } = await enter(leader, 0n);
-  const sessions = new Set<bigint>();
+  const sessions = new Sessions();
   try {
     if (how.type !== PacketType.snap) throw new Error(`${reader.file}: no tree for an observer without data`);
-    await walkTree(reader, { onSession: (id) => void sessions.add(id) }).next();
+    await walkTree(reader, { onSession: (id, timeoutMs) => sessions.add(id, timeoutMs) }).next();
     return { zxid: how.zxid, sessions };
   } finally {
     socket.destroy();
@@ -54,7 +49,7 @@ async function sessionsOf(leader: Peer): Promise<Sessions> {
 }
 
 /** Keeps the sessions up to date until a barrier comes back. @returns its zxid */
-async function settle(peers: readonly Peer[], after: bigint, sessions: Set<bigint>): Promise<bigint> {
+async function settle(peers: readonly Peer[], after: bigint, sessions: Sessions): Promise<bigint> {
   const end = barrier();
   const enough = new AbortController();
   const joined = follow(peers, {
@@ -64,12 +59,11 @@ async function settle(peers: readonly Peer[], after: bigint, sessions: Set<bigin
   });
   for await (const transactions of joined) {
     for (const payload of transactions) {
-      const { clientId, type, zxid } = txnOf(payload);
-      if (type === OpCode.createSession) sessions.add(clientId);
-      if (type === OpCode.closeSession) sessions.delete(clientId);
+      const txn = txnOf(payload);
+      sessions.update(txn);
       if (!isSame(headerOf(payload), end)) continue;
       enough.abort();
-      return zxid;
+      return txn.zxid;
     }
   }
   throw new Error("the barrier did not come back");
@@ -83,7 +77,7 @@ async function positionIn(leader: Server, upTo: bigint, seed: bigint): Promise<b
   for (const { name } of logs.reverse()) {
     trail = new Trail();
     const after = (parseFileName(name)?.zxid ?? 0n) - 1n;
-    for await (const transactions of readMissing(leader, { after, upTo }))
+    for await (const transactions of new LogReader(leader, after).upTo(upTo))
       transactions.forEach(trail.add, trail);
     if (trail.position !== undefined) break;
   }

@@ -25,6 +25,7 @@ import {
   isSame,
   markOf,
   milestoneAt,
+  OWN_SESSION,
   type Failing,
   type Header,
 } from "./mark";
@@ -33,15 +34,23 @@ import type { Peer } from "./peers";
 import { encodePacket, PacketType, unframed, type QuorumPacket } from "./quorum-packet";
 import { requestOf } from "./request";
 import { inTermsOf, isFailed, SESSION_MS } from "./transaction";
+import { DOOMED_MS, registersBroker, type Sessions } from "./sessions";
 
 /** Where the new ensemble stands when the relay begins or continues. */
 export interface Status {
   /** The new ensemble's own last transaction that `sessions` and `position` include. */
   readonly zxid: bigint;
   /** Sessions that are open there. */
-  readonly sessions: ReadonlySet<bigint>;
+  readonly sessions: Sessions;
   /** The old ensemble's last transaction that it holds. */
   readonly position: bigint;
+}
+
+export interface Ended {
+  /** How many in all. */
+  readonly sessions: number;
+  /** Those that were to be kept, but belong to Kafka brokers that have to register again (`sessions.ts`). */
+  readonly brokers: readonly bigint[];
 }
 
 interface Pending {
@@ -62,7 +71,7 @@ export class Submission {
   /** By cxid, in order. */
   private readonly pending = new Map<number, Pending>();
   private pendingBytes = 0;
-  private readonly sessions: Set<bigint>;
+  private readonly sessions: Sessions;
   /** The last transaction that came back, and the last one that was handed to us. */
   private confirmed: bigint;
   handed: bigint;
@@ -84,7 +93,7 @@ export class Submission {
     private readonly status: Status,
     private readonly knowsContainers: boolean,
   ) {
-    this.sessions = new Set(status.sessions);
+    this.sessions = status.sessions;
     this.confirmed = this.handed = status.position;
     this.keptMs = knowsContainers ? INTERRUPTED_MS : SESSION_MS;
   }
@@ -99,7 +108,7 @@ export class Submission {
     const options: FollowOptions = {
       after: this.status.zxid,
       signal,
-      sessions: () => [...this.sessions].map((id) => [id, this.keptMs] as const),
+      sessions: () => [...this.sessions.open].map((id) => [id, this.keptMs] as const),
       onAnswer: (packet) => this.answered(packet),
       onReady: (observer) => this.joined(observer),
       onLost: () => (this.connection = this.joining = undefined),
@@ -132,7 +141,7 @@ export class Submission {
           send();
           await this.change();
         }
-        const packet = requestPacket(txn);
+        const packet = packetFor(txn);
         this.pending.set(markOf(txn.zxid), { txn, packet });
         this.pendingBytes += packet.length;
         packets.push(packet);
@@ -146,17 +155,21 @@ export class Submission {
     send();
   }
 
-  /** Ends every open session that is not in `kept`, and its ephemerals. @returns how many */
-  async endSessions(kept: ReadonlySet<bigint>): Promise<number> {
+  /** Ends every open session that is not in `kept` or cannot be kept, and its ephemerals. */
+  async endSessions(kept: ReadonlySet<bigint>): Promise<Ended> {
     await this.settled();
     const time = BigInt(new Date().getTime());
-    const over = [...this.sessions].filter((id) => !kept.has(id));
-    const ends = over.map((clientId, at) =>
-      endOfSession({ clientId, zxid: this.handed + 1n + BigInt(at), time }),
+    const { open, doomed } = this.sessions;
+    const over = [...open].filter((id) => !kept.has(id) || doomed.has(id));
+    const ended = {
+      sessions: over.filter((id) => id !== OWN_SESSION).length,
+      brokers: over.filter((id) => kept.has(id)),
+    };
+    await this.submit(
+      over.map((clientId, at) => endOfSession({ clientId, zxid: this.handed + 1n + BigInt(at), time })),
     );
-    await this.submit(ends);
     await this.settled();
-    return ends.length;
+    return ended;
   }
 
   /** Resolves once the new ensemble holds everything that was submitted. @throws what {@link run} throws */
@@ -192,7 +205,7 @@ export class Submission {
   private answered({ type, data }: QuorumPacket): void {
     if (type !== PacketType.revalidate || data.readUInt8(8) !== 0) return;
     const session = data.readBigInt64BE(0);
-    if (this.sessions.has(session)) throw expired(session);
+    if (this.sessions.open.has(session)) throw expired(session);
   }
 
   private committed(payload: Buffer): void {
@@ -205,8 +218,7 @@ export class Submission {
     if (echo.type !== txn.type || echo.clientId !== txn.clientId || !echo.body.equals(txn.body)) {
       throw other(txn, echo);
     }
-    if (txn.type === OpCode.createSession) this.sessions.add(txn.clientId);
-    if (txn.type === OpCode.closeSession) this.sessions.delete(txn.clientId);
+    this.sessions.update(txn);
     this.pending.delete(header.cxid);
     this.pendingBytes -= packet.length;
     this.confirmed = txn.zxid;
@@ -218,7 +230,9 @@ export class Submission {
     const { joining } = this;
     if (joining && isSame(header, joining.barrier)) {
       const { observer } = joining;
-      for (const id of this.sessions) observer.send(revalidation(id, this.keptMs));
+      this.sessions.open.delete(OWN_SESSION);
+      for (const id of this.sessions.open) observer.send(revalidation(id, this.keptMs));
+      observer.send(sessionPacket(OWN_SESSION, SESSION_MS));
       joining.milestone = milestoneAt(this.position);
       observer.send(failingPacket(joining.milestone));
     } else if (joining?.milestone && isSame(header, joining.milestone)) {
@@ -236,14 +250,27 @@ export class Submission {
 
   /** Handles a transaction that we did not wait for. */
   private unexpected(header: Header, payload: Buffer): void {
+    const { type, clientId } = header;
+    // One of `sessionPacket`.
+    if (type === OpCode.createSession && (clientId === OWN_SESSION || this.sessions.open.has(clientId)))
+      this.sessions.update(txnOf(payload));
     if (!isForeign(header)) return;
-    if (this.sessions.has(header.clientId)) throw expired(header.clientId);
+    if (this.sessions.open.has(header.clientId)) throw expired(header.clientId);
     if (header.type !== OpCode.closeSession) throw foreign(txnOf(payload));
   }
 }
 
-function requestPacket(txn: Txn): Buffer {
-  return request({ clientId: txn.clientId, cxid: markOf(txn.zxid), type: txn.type }, requestOf(txn));
+function packetFor(txn: Txn): Buffer {
+  const packet = request({ clientId: txn.clientId, cxid: markOf(txn.zxid), type: txn.type }, requestOf(txn));
+  return registersBroker(txn) ? Buffer.concat([sessionPacket(txn.clientId, DOOMED_MS), packet]) : packet;
+}
+
+/** Opens a session. If it is open, this sets its timeout, and takes it over. */
+function sessionPacket(clientId: bigint, timeoutMs: number): Buffer {
+  return request(
+    { clientId, cxid: 0, type: OpCode.createSession },
+    unframed(new JuteWriter().int(timeoutMs)),
+  );
 }
 
 /** A request that always fails, because its session does not exist. */

@@ -8,7 +8,9 @@
 import type { JuteReader } from "../client/zkwire/jute";
 import { inOlderTerms } from "../files/older-txn";
 import { partsOf, readBody, skipAcls, txnOf, type Txn } from "../files/txn";
-import { OpCode, UNKNOWN_TO_34 } from "../files/txn-types";
+import { collectTypes, OpCode, UNKNOWN_TO_34 } from "../files/txn-types";
+import { TXN_HEADER_BYTES } from "../files/log-end";
+import { OWN_SESSION } from "./mark";
 
 /** Where errors say that an unreadable transaction comes from. */
 export const WHERE = "the leader's transactions";
@@ -35,7 +37,18 @@ export const FIRST_SESSION_MS = 600_000;
 export function inTermsOf(knowsContainers: boolean, payload: Buffer): Txn {
   const txn = txnOf(inOlderTerms(WHERE, payload, knowsContainers ? NEVER_RELAYED : UNKNOWN_TO_34));
   const body = withoutDigest(txn.type, txn.body);
-  return { ...txn, body: txn.type === OpCode.createSession ? atLeast(SESSION_MS, body) : body };
+  return {
+    ...txn,
+    clientId: txn.clientId === 0n ? OWN_SESSION : txn.clientId,
+    body: txn.type === OpCode.createSession ? atLeast(SESSION_MS, body) : body,
+  };
+}
+
+/** Whether it creates a znode that a leader deletes by its own clock: a container, or one with a TTL. */
+export function createsExpiring(payload: Buffer): boolean {
+  const types = new Set<number>();
+  collectTypes(payload.readInt32BE(28), payload.subarray(TXN_HEADER_BYTES), types);
+  return types.has(OpCode.createContainer) || types.has(OpCode.createTTL);
 }
 
 /** Whether it changes nothing: a request that failed, or a multi with a part that failed. */

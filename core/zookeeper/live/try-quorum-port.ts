@@ -1,4 +1,4 @@
-/** Tries whether we reach the port at which the relay will join the leader. sshd may forward only to some ports. */
+/** Tries whether we reach the port at which the relay joins the leader in a rollback. sshd may forward only to some ports. */
 import { HostUnreachable, type Problem } from "../../engine/errors";
 import type { Ensemble } from "../ensemble";
 import { membersIn } from "../members";

@@ -25,15 +25,15 @@ export const joined = defineEnsembleStep({
     action: `wait for one leader and ${params.servers.length - 1} synced followers`,
   }),
   observe: ({ ensemble, params }) => haveJoined(ensemble.only(params.servers)),
-  async apply({ ensemble, params: { servers, timeoutMs } }) {
-    const observation = await waitFor(() => haveJoined(ensemble.only(servers)), { timeoutMs });
-    if (!observation.done)
-      throw new MigrationError(
-        "server-not-joined",
-        `${observation.found}. Check the servers' logs for the reason.`,
-      );
-  },
+  apply: ({ ensemble, params: { servers, timeoutMs } }) => awaitJoined(ensemble.only(servers), timeoutMs),
 });
+
+/** @throws MigrationError if they have not joined in that time */
+export async function awaitJoined(ensemble: Ensemble, timeoutMs: number): Promise<void> {
+  const { done, found } = await waitFor(() => haveJoined(ensemble), { timeoutMs });
+  if (!done)
+    throw new MigrationError("server-not-joined", `${found}. Check the servers' logs for the reason.`);
+}
 
 /** Observers count as joined. The leader does not count them as synced. */
 async function haveJoined({ servers }: Ensemble): Promise<Observation<never>> {

@@ -10,16 +10,21 @@ import { formatAnswer, runs } from "../status";
 import { enableServer, enableWhileClosed } from "../disable";
 import type { Server, StartOptions } from "../ensemble";
 import { AWAIT_PORT } from "./stop-server";
+import { requireSuspended, suspendingExpiry } from "./expiry";
 
 const START_TIMEOUT_MS = 60_000;
 
-export async function startServer(server: Server, { follows }: StartOptions = {}): Promise<void> {
+export async function startServer(
+  server: Server,
+  { follows, suspendsExpiry }: StartOptions = {},
+): Promise<void> {
   const { host, endpoint, ensemble } = server;
   const commands = ensemble.commandsOn(server.name);
   await (follows ? enableWhileClosed(endpoint, ensemble) : enableServer(host, ensemble));
   if ((await observeStarted(server)).done) return;
+  const own = suspendsExpiry ? suspendingExpiry(commands.start) : commands.start;
   // A daemon must not keep our channel open. Its output goes to its own logs.
-  const start = `${FORGET_DEAD}\n${AWAIT_PORT}\nawait_port "$2"\n{\n${commands.start}\n} >/dev/null 2>&1 </dev/null`;
+  const start = `${FORGET_DEAD}\n${AWAIT_PORT}\nawait_port "$2"\n{\n${own}\n} >/dev/null 2>&1 </dev/null`;
   let failed: Error | undefined;
   const command = host
     .command(start, [ensemble.dataDir, String(endpoint.port)], { timeoutMs: START_TIMEOUT_MS })
@@ -40,6 +45,7 @@ export async function startServer(server: Server, { follows }: StartOptions = {}
       `${host.name}: ${observation.found} ${START_TIMEOUT_MS / 1000} s after "${commands.start}". Check the server's log.`,
     );
   }
+  if (suspendsExpiry) await requireSuspended(server);
 }
 
 /** If a supervisor was faster, the start command fails although the server runs. */

@@ -4,6 +4,7 @@ import type { Step } from "../../engine/step";
 import { defineServerStep } from "../define-step";
 import type { Server, Ensemble } from "../ensemble";
 import { observeStarted } from "./start-server";
+import { distribute } from "../snapshot/distribute";
 
 const params = z.object({
   /** Whether it follows the other ensemble live. */
@@ -32,6 +33,7 @@ export const start = defineServerStep({
     undo: servesOthers ? undefined : "stop",
   }),
   observe: ({ server }) => observeStarted(server),
-  apply: ({ server, params: { follows } }) => server.start({ follows }),
+  apply: ({ server, params: { follows }, resultIfAny }) =>
+    server.start({ follows, suspendsExpiry: follows && resultIfAny(distribute)?.hasExpiring }),
   undo: ({ server }) => server.stop({ disable: true }),
 });

@@ -16,7 +16,7 @@ import type { Ensemble } from "../ensemble";
 import { NO_LOG } from "../files/file-name";
 import { refitSnapshot } from "../files/refit-snapshot";
 import { epochOf } from "../files/zxid-order";
-import { checkOwnClock } from "../live/check-live";
+import { hasExpiring } from "../files/tree-summary";
 import { FIRST_SESSION_MS } from "../live/transaction";
 import { compact } from "./compact";
 import { follows, hostsOf, stagingOf, type MoveArgs, type MoveFacts } from "./move";
@@ -56,6 +56,8 @@ export const distribute = defineMoveStep({
     dataBytes: z.number(),
     sessions: z.number(),
     ephemerals: z.number(),
+    /** Whether it has container or TTL znodes. */
+    hasExpiring: z.literal(true).optional(),
     /** What /zookeeper/config said before. In a rollback it must say this again. */
     membershipBefore: z.string().optional(),
   }),
@@ -78,10 +80,7 @@ export const distribute = defineMoveStep({
     const sha256 = await writeToEach(hosts, { folder: to.dataDir, name }, refit.bytes);
     if (params.follows) await beginEpoch(hosts, to.dataDir, epochOf(zxid) + EPOCHS_AHEAD);
     const { written, madePersistent, membershipBefore } = refit.result();
-    const problems = [
-      ...checkUnfit(params.servers.join(","), limits, written),
-      ...(params.follows ? checkOwnClock(path, written) : []),
-    ];
+    const problems = checkUnfit(params.servers.join(","), limits, written);
     if (problems.length > 0) throw new Refusal(problems);
     const { znodes, dataBytes, digest, aclDigest, sessions } = written;
     const ephemerals = written.ephemerals.count;
@@ -90,7 +89,14 @@ export const distribute = defineMoveStep({
     if (madePersistent > 0)
       say(`${madePersistent} container and TTL znodes were made persistent, as accepted`);
     const sums = { znodes, dataBytes, digest, aclDigest, sessions, ephemerals };
-    return { name, sha256, zxid: zxid.toString(), ...sums, membershipBefore };
+    return {
+      name,
+      sha256,
+      zxid: zxid.toString(),
+      ...sums,
+      hasExpiring: hasExpiring(written) || undefined,
+      membershipBefore,
+    };
   },
 });
 

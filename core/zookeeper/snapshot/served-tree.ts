@@ -19,7 +19,7 @@ import { Summariser, type TreeSummary } from "../files/tree-summary";
 import { enter } from "../live/observer";
 import type { Peer } from "../live/peers";
 import { PacketType } from "../live/quorum-packet";
-import { membersIn, normalId } from "../members";
+import { membersIn, normalId, peerLoginIn } from "../members";
 import { entriesOf, observeEnsemble, type ServerFacts } from "../observe";
 
 const SIGNATURE = "BenWasHere";
@@ -61,10 +61,7 @@ export function quorumAddressOf(
   id: string | undefined,
 ): QuorumAddress | undefined {
   const isAlone = seen?.answer.kind === "serving" && seen.answer.mode === "standalone";
-  const needsLogin = ["quorum.auth.serverRequireSasl", "sslQuorum"].some(
-    (key) => entriesOf(seen).get(key) === "true",
-  );
-  if (isAlone || needsLogin) return undefined;
+  if (isAlone || peerLoginIn((key) => entriesOf(seen).get(key))) return undefined;
   const own = membersIn(entriesOf(seen)).find((member) => id !== undefined && member.id === normalId(id));
   if (!own?.hosts[0] || !own.quorumPort) {
     const found = whyUnknown(seen?.config) ?? own?.line ?? `no line server.${id}`;

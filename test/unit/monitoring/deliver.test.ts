@@ -128,6 +128,7 @@ class HostOfAMap {
       script: unused,
       command: unused,
       readStream: unused,
+      readRange: unused,
       writeStream: unused,
       append: unused,
       dial: unused,

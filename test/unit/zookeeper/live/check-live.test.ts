@@ -1,15 +1,21 @@
 /** If an ensemble cannot be followed live, we say so before anything is changed. */
 import type { Sample, TreeSummary } from "../../../../core/zookeeper/files/tree-summary";
-import { checkQuorumPorts, checkQuotas, checkTree } from "../../../../core/zookeeper/live/check-live";
+import {
+  checkQuorumPort,
+  checkQuotas,
+  checkSchemes,
+  whyCannotFollow,
+} from "../../../../core/zookeeper/live/check-live";
 import type { EnsembleInput } from "../../inputs";
 import { ensembleOf } from "../../../../core/zookeeper/ensemble-of";
 import { configOf, ensemble, existing, hosts, serving } from "../samples";
 import { parseExisting } from "../../inputs";
+import { withFlags } from "../../../../core/migration/sides";
 
 const source = ensembleOf("source", parseExisting(existing));
 
-function found(config: Record<string, string> = {}, mode: "leader" | "standalone" = "leader") {
-  const leader = serving(source, "zk-old1", mode, { config: configOf(config) });
+function found(config: Record<string, string> = {}) {
+  const leader = serving(source, "zk-old1", "leader", { config: configOf(config) });
   return { servers: [leader], leader: leader.server };
 }
 
@@ -22,34 +28,25 @@ const plain: TreeSummary = {
 const withScheme = (scheme: string) => ({ ...plain, aclSchemes: new Map([[scheme, some("/secret")]]) });
 
 test("two ordinary ensembles can follow each other", () => {
-  expect(checkQuorumPorts(found(), ensemble())).toEqual([]);
+  expect(checkQuorumPort(ensemble())).toEqual([]);
   expect(checkQuotas(found(), ensemble())).toEqual([]);
-  expect(checkTree("zk-old1", plain, ensemble())).toEqual([]);
+  expect(checkSchemes("zk-old1", plain, ensemble())).toEqual([]);
 });
 
-test.each<[string, ReturnType<typeof found>, Partial<EnsembleInput>, string, string]>([
-  ["stands alone", found({}, "standalone"), {}, "zk-old1", "a standalone server"],
-  ["has TLS between its servers", found({ sslQuorum: "true" }), {}, "zk-old1", "sslQuorum=true"],
-  [
-    "asks its followers for a login",
-    found({ "quorum.auth.serverRequireSasl": "true" }),
-    {},
-    "zk-old1",
-    "quorum.auth.serverRequireSasl=true",
-  ],
-  ["will have TLS", found(), { zooCfg: { sslQuorum: "true" } }, "target", "sslQuorum=true"],
-  [
-    "will have TLS by a flag",
-    found(),
-    { jvm: { flags: ["-Dzookeeper.sslQuorum=true"] } },
-    "target",
-    "sslQuorum=true",
-  ],
-  ["will be one server", found(), { hosts: hosts(["zk-new1"], "10.0.0.21") }, "target", "one host"],
-])("an ensemble that %s is refused", (_, facts, target, where, what) => {
-  expect(checkQuorumPorts(facts, ensemble(target))).toEqual([
-    expect.objectContaining({ where, found: what, fix: "Use strategy snapshot." }),
+test.each<[string, Partial<EnsembleInput>, string]>([
+  ["TLS between its servers", { zooCfg: { sslQuorum: "true" } }, "sslQuorum=true"],
+  ["the same by a flag", { jvm: { flags: ["-Dzookeeper.sslQuorum=true"] } }, "sslQuorum=true"],
+  ["one server", { hosts: hosts(["zk-new1"], "10.0.0.21") }, "one host"],
+])("a target with %s is refused", (_, target, what) => {
+  expect(checkQuorumPort(ensemble(target))).toEqual([
+    expect.objectContaining({ where: "target", found: what, fix: "Use strategy snapshot." }),
   ]);
+});
+
+test("a source that nobody can join cannot follow in a rollback", () => {
+  expect(whyCannotFollow(source)).toBeUndefined();
+  expect(whyCannotFollow(source.only(["zk-old1"]))).toContain("single server");
+  expect(whyCannotFollow(withFlags(source, found({ sslQuorum: "true" })))).toContain("login");
 });
 
 test("quotas that the target alone enforces are refused", () => {
@@ -57,17 +54,6 @@ test("quotas that the target alone enforces are refused", () => {
   expect(checkQuotas(found(), target)).toHaveLength(1);
   expect(checkQuotas(found({ enforceQuota: "true" }), target)).toEqual([]);
 });
-
-test.each(["containers", "ttls", "ttls353"] as const)(
-  "znodes that end by a clock are refused: %s",
-  (kind) => {
-    expect(checkTree("zk-old1", { ...plain, [kind]: some("/lock") }, ensemble())).toEqual([
-      expect.objectContaining({
-        found: expect.stringMatching(/^1 (container|TTL) znodes, for example \/lock$/),
-      }),
-    ]);
-  },
-);
 
 test.each<[string, Partial<EnsembleInput>, number]>([
   ["sasl", {}, 1],
@@ -84,5 +70,5 @@ test.each<[string, Partial<EnsembleInput>, number]>([
   ],
   ["x509", { zooCfg: { secureClientPort: "2281" } }, 0],
 ])("ACLs of the scheme %s need a provider on the target: %j", (scheme, target, problems) => {
-  expect(checkTree("zk-old1", withScheme(scheme), ensemble(target))).toHaveLength(problems);
+  expect(checkSchemes("zk-old1", withScheme(scheme), ensemble(target))).toHaveLength(problems);
 });

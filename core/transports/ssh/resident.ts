@@ -1,0 +1,88 @@
+/**
+ * A program that keeps running on a host, and answers one request after the other.
+ *
+ * A new program for each request would cost one more round trip, and three times the work on the host.
+ */
+import { inOrder } from "../../engine/in-order";
+import { Deadline } from "../deadline";
+import { start, type Program, type Starter } from "./program";
+
+/**
+ * If our network is cut, the program on the host does not notice. So it ends by itself after this time, and we start a
+ * new one before then.
+ */
+const LIFE_SECONDS = 60;
+const ANSWER_MS = 15_000;
+const USED_FOR_MS = LIFE_SECONDS * 1000 - 2 * ANSWER_MS;
+
+/** Gets each piece of an answer. @returns the answer once it is complete */
+export type ReadAnswer<Answer> = (chunk: Buffer) => Answer | undefined;
+
+export class Resident {
+  private program: Promise<Program> | undefined;
+  private readonly queue = inOrder();
+  private startedAt = 0;
+
+  /**
+   * @param script ends when its input ends
+   * @param firstLine what it reads before the requests. It is no argument, because a stop command such as
+   *   `pkill -f zookeeper` could then kill the program.
+   */
+  constructor(
+    private readonly host: Starter,
+    private readonly script: string,
+    private readonly firstLine: string,
+  ) {}
+
+  /** After a failure, it is not known how far the program got. The next request starts another one. */
+  ask<Answer>(request: Buffer, read: ReadAnswer<Answer>): Promise<Answer> {
+    return this.queue(async () => {
+      if (performance.now() - this.startedAt > USED_FOR_MS) await this.end();
+      try {
+        return await exchange(await (this.program ??= this.start()), request, read);
+      } catch (error) {
+        this.program = undefined;
+        throw error;
+      }
+    });
+  }
+
+  async end(): Promise<void> {
+    const program = await this.program?.catch(() => undefined);
+    this.program = undefined;
+    await program?.finish().catch(() => undefined);
+  }
+
+  private async start(): Promise<Program> {
+    this.startedAt = performance.now();
+    const argv = ["sh", "-c", `exec timeout ${LIFE_SECONDS} sh -c "$1"`, "sh", this.script];
+    const { program } = await start(this.host, argv, () => new Deadline(ANSWER_MS));
+    program.channel.write(`${this.firstLine}\n`);
+    return program;
+  }
+}
+
+async function exchange<Answer>(
+  program: Program,
+  request: Buffer,
+  read: ReadAnswer<Answer>,
+): Promise<Answer> {
+  const answered = new Promise<Answer>((resolve) => {
+    program.read((chunk) => {
+      const answer = read(chunk);
+      if (answer !== undefined) resolve(answer);
+    });
+  });
+  const early = program.ended.then((code) => {
+    throw program.failure(code);
+  });
+  early.catch(() => undefined);
+  program.channel.write(request);
+  const deadline = new Deadline(ANSWER_MS);
+  try {
+    return await deadline.race(Promise.race([answered, early]), () => program.late(deadline));
+  } catch (error) {
+    program.abandon();
+    throw error;
+  }
+}
