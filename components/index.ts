@@ -17,6 +17,7 @@ export type {
   ExistingEnsemble as ExistingInput,
   GenericConsumer,
   Host,
+  Kafka,
   Pegasus,
 } from "../providers/arguments";
 export type { Consumer as ConsumerInput } from "../providers/inputs";

@@ -133,6 +133,18 @@ config:
       healthTimeoutSeconds: 300 # how long to wait until every partition is healthy
       writers: { pause: [], resume: [] }
 
+    # Kafka's brokers. With forwardClientPort they are restarted one at a time, and else stopped for the move. See docs/kafka.md.
+    kafka:
+      kind: kafka
+      hosts:
+        kafka1: { connection: { host: 192.0.2.51 } }
+      configPath: /etc/kafka/server.properties
+      restart: systemctl restart kafka # must also start it if it is stopped
+      stop: systemctl stop kafka
+      healthTimeoutSeconds: 600 # how long to wait until no partition is under-replicated
+      runAs: kafka # only this user's connections count; default: all of the host
+      writers: { pause: [], resume: [], addresses: [] }
+
     # Any other program that has a connect string in a file. See docs/generic.md.
     orders:
       kind: generic
@@ -163,6 +175,7 @@ config:
     strategy: auto # everything; docs/live.md has `live` and `snapshot`; only for Pegasus: { kind: tree, roots: [/pegasus/onebox] } or { kind: none }
     fence: stopSource # `consumersOnly`: the old ensemble goes on for other clients
     onFailure: stop # `rollBack`: if a consumer or check fails after the move, roll back at once
+    forwardClientPort: false # `true`: the old addresses go on working, for every client; see docs/forwarding.md
     acceptForeignClients: false # `true`: other clients may lose their ZooKeeper
     acceptDataLoss: false # `true`: roll back even if something is lost; the message says what
     cleanUpSource: false # `true`: `finalized` also removes the old ensemble's data

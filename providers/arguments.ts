@@ -526,6 +526,47 @@ export interface Pegasus {
   readonly writers?: PegasusWriters;
 }
 
+export interface Kafka {
+  /**
+   * What the consumer is.
+   */
+  readonly kind: "kafka";
+  /**
+   * The name of the consumer in plans and journals. Example: `zk1`.
+   * @default "kafka"
+   */
+  readonly name?: string;
+  /**
+   * The hosts, each by a short name of your choice. Example: `{ zk1: { connection: { host: 192.0.2.11 } } }`.
+   */
+  readonly hosts: Readonly<Record<string, Host>>;
+  /**
+   * The file that has zookeeper.connect, the same path on every broker. Example: `/etc/kafka/server.properties`.
+   */
+  readonly configPath: string;
+  /**
+   * The command that shuts a broker down in order and starts it, or starts it if it is stopped. Example: `systemctl restart kafka`.
+   */
+  readonly restart: string;
+  /**
+   * The command that stops a broker on its own host. Example: `systemctl stop kafka`.
+   */
+  readonly stop: string;
+  /**
+   * The seconds until a broker must be connected, and again until no partition is under-replicated.
+   * @default 600
+   */
+  readonly healthTimeoutSeconds?: number;
+  /**
+   * The user that it runs as (needed if another program of its host uses ZooKeeper, too).
+   */
+  readonly runAs?: string;
+  /**
+   * The jobs that write.
+   */
+  readonly writers?: ClickHouseWriters;
+}
+
 export interface GenericConsumerFiles {
   /**
    * The file, the same path on every host. Example: `/etc/kafka/server.properties`.
@@ -644,7 +685,7 @@ export interface Migration {
   /**
    * Who uses ZooKeeper, each by a name.
    */
-  readonly consumers?: Readonly<Record<string, ClickHouse | Pegasus | GenericConsumer>> | readonly (ClickHouse | Pegasus | GenericConsumer)[];
+  readonly consumers?: Readonly<Record<string, ClickHouse | Pegasus | Kafka | GenericConsumer>> | readonly (ClickHouse | Pegasus | Kafka | GenericConsumer)[];
   /**
    * Who can no longer write: stopSource stops the old ensemble, consumersOnly leaves it running for others.
    * @default "stopSource"
@@ -670,6 +711,11 @@ export interface Migration {
    * @default false
    */
   readonly acceptForeignClients?: boolean;
+  /**
+   * Whether the old hosts forward their client port to the new servers, from the cutover until finalized.
+   * @default false
+   */
+  readonly forwardClientPort?: boolean;
   /**
    * Your own checks, as a list of commands for each consumer.
    */
@@ -866,7 +912,7 @@ export interface ConsumerRepoint {
   /**
    * One of the migration's consumers.
    */
-  readonly consumer: ClickHouse | Pegasus | GenericConsumer;
+  readonly consumer: ClickHouse | Pegasus | Kafka | GenericConsumer;
   /**
    * The migration that it belongs to.
    */

@@ -21,7 +21,7 @@ import { checkLogins } from "./logins";
 import type { AskSsh } from "./openssh";
 import { openSsh } from "./openssh";
 
-const { strategy, fence, onFailure, acceptForeignClients, acceptDataLoss, cleanUpSource } =
+const { strategy, fence, onFailure, forwardClientPort, acceptForeignClients, acceptDataLoss, cleanUpSource } =
   migrationSchema.shape;
 
 /** Checked later with all other arguments, when the connections are complete. */
@@ -42,7 +42,15 @@ export const stackSchema = z.strictObject({
   reports: later,
   onCall: later,
   options: z
-    .strictObject({ strategy, fence, onFailure, acceptForeignClients, acceptDataLoss, cleanUpSource })
+    .strictObject({
+      strategy,
+      fence,
+      onFailure,
+      forwardClientPort,
+      acceptForeignClients,
+      acceptDataLoss,
+      cleanUpSource,
+    })
     .prefault({})
     .describe("the settings of the move itself"),
   sshPrivateKey: secretText.optional().describe("the text of the private key for all hosts"),

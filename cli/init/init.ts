@@ -79,7 +79,7 @@ async function writeStack(options: InitOptions, operator: Operator): Promise<voi
 }
 
 const OTHERS =
-  "Other clients. Add each as a consumer of kind: generic, end it, or set options.acceptForeignClients:";
+  "Other clients. Set options.forwardClientPort: true for them, or add each as a consumer of kind: generic:";
 
 function written(machines: readonly Machine[]): Plain {
   return Object.fromEntries(machines.map(({ name, written }) => [name, written]));

@@ -60,6 +60,8 @@ export interface ConsumerDriver<Args extends ConsumerArgs, Facts extends object>
   describe?(move: ConsumerMove<Args, Facts>): ConsumerDescription;
   /** How it follows a live move without a restart. @default it cannot */
   redirect?(move: ConsumerMove<Args, Facts>): Redirection | undefined;
+  /** Whether it goes on in its session through a forwarded port, until it is restarted. @default false */
+  keepsSession?(consumer: Args): boolean;
   /** Znodes that are never copied. @default none */
   excludedPaths?(state: ConsumerState<Args, Facts>): readonly string[];
   /**

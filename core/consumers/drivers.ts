@@ -9,8 +9,9 @@ import { pegasus } from "./pegasus/driver";
 import { userCommand } from "./steps/command";
 import type { Host } from "../transports/contract";
 import type { Program } from "../transports/programs";
+import { kafka } from "./kafka/driver";
 
-const DRIVERS = [clickhouse, pegasus, generic] as const;
+const DRIVERS = [clickhouse, pegasus, kafka, generic] as const;
 
 type Schemas<Drivers> = {
   readonly [At in keyof Drivers]: Drivers[At] extends { schema: infer S } ? S : never;

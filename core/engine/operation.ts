@@ -19,8 +19,8 @@ export interface Repointing {
 export type Operation =
   | Move
   | Repointing
-  /** Of servers that have followed live, once nobody waits for them any more. */
-  | { readonly kind: "restart" }
+  /** What is left to do on the hosts after a move and its repointings. */
+  | { readonly kind: "maintenance" }
   | { readonly kind: "finalize" }
   | { readonly kind: "install" }
   | { readonly kind: "remove" };

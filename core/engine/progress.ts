@@ -32,3 +32,35 @@ export function emit(progress: Progress, event: StepEvent): void {
   show(progress, `${step.host}  ${state === "undone" ? step.undo : step.description}  ${took}`);
   progress.step?.(event);
 }
+
+const SAY_EVERY_MS = 1_000;
+
+/**
+ * Passes the bytes on, and says once a second: `snapshot.1a: 120 of 480 MB, 40 MB/s, about 9 s left`.
+ * @param total undefined if it is not known
+ */
+export async function* metered(
+  bytes: AsyncIterable<Buffer>,
+  { name, total }: { readonly name: string; readonly total?: number },
+  say: (line: string) => void,
+): AsyncGenerator<Buffer, void, void> {
+  const began = performance.now();
+  let [done, said] = [0, began];
+  for await (const chunk of bytes) {
+    yield chunk;
+    done += chunk.length;
+    const now = performance.now();
+    if (now < said + SAY_EVERY_MS) continue;
+    said = now;
+    const rate = (1000 * done) / (now - began);
+    const [of, left] =
+      total !== undefined && total >= done
+        ? [` of ${megabytes(total)}`, `, about ${Math.ceil((total - done) / rate)} s left`]
+        : ["", ""];
+    say(`${name}: ${megabytes(done)}${of} MB, ${megabytes(rate)} MB/s${left}`);
+  }
+}
+
+export function megabytes(bytes: number): string {
+  return (bytes / 1e6).toFixed(bytes < 1e7 ? 1 : 0);
+}

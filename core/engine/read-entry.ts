@@ -21,7 +21,7 @@ const flag = z.literal(true).optional();
 const operation = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("move"), to: side, standby: flag }),
   z.object({ kind: z.literal("repoint"), consumer: name, to: side }),
-  z.object({ kind: z.enum(["restart", "finalize", "install", "remove"]) }),
+  z.object({ kind: z.enum(["maintenance", "finalize", "install", "remove"]) }),
 ]);
 
 const step = z.object({
@@ -53,6 +53,7 @@ const route = z.object({
   roots: z.array(z.string()).optional(),
   fromKeepsServing: z.boolean(),
   toServesOthers: z.boolean(),
+  forwards: flag,
 });
 
 const planWith = (steps: z.ZodType<StoredStep>) =>

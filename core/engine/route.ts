@@ -15,6 +15,8 @@ export interface Route {
   readonly fromKeepsServing: boolean;
   /** The ensemble that is joined has other clients already. A rollback of the whole ensemble stops it all the same. */
   readonly toServesOthers: boolean;
+  /** The hosts of the ensemble that is left forward their client port to the other one. Only with `live`. */
+  readonly forwards?: true;
 }
 
 /**

@@ -16,6 +16,7 @@ import type { Consumer } from "../consumers/drivers";
 import { consumerSchema, declaredBy } from "../consumers/drivers";
 import type { FoundEnsemble, FoundExisting } from "../zookeeper/complete";
 import { completeEnsemble, completeExisting } from "../zookeeper/complete";
+import type { ActiveSide } from "../engine/operation";
 
 /** Either kind of ensemble. One that is managed here has a `distribution`. */
 const eitherEnsemble = z
@@ -100,6 +101,12 @@ export const commonSchema = z.strictObject({
     .boolean()
     .default(false)
     .describe("whether clients that are no consumers may be cut off"),
+  forwardClientPort: z
+    .boolean()
+    .default(false)
+    .describe(
+      "whether the old hosts forward their client port to the new servers, from the cutover until finalized",
+    ),
   /** Run before the fence, after the repointing, and after a rollback. */
   verify: z
     .record(z.string(), z.array(userCommandSchema))
@@ -205,7 +212,9 @@ export function ensembleId(args: WrittenEnsemble): string {
 
 /** The arguments as steps see them. */
 export function argumentsOf(args: MigrationArgs): Arguments {
-  const ensembles = { source: ensembleOf("source", args.source), target: ensembleOf("target", args.target) };
+  const of = (side: ActiveSide) =>
+    ensembleOf(side, args[side]).with({ mayForward: args.forwardClientPort || undefined });
+  const ensembles = { source: of("source"), target: of("target") };
   return {
     ensemble: (side) => ensembles[side],
     installed: () => args.target,

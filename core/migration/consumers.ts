@@ -3,15 +3,13 @@ import { namesOf } from "../arguments/hosts";
 import { loadFiles } from "../consumers/config-files";
 import type { ConsumerContext, ConsumerMove, ConsumerState, Past } from "../consumers/driver";
 import type { Problem } from "../engine/errors";
-import { otherSide } from "../engine/advice";
 import { MigrationError } from "../engine/errors";
 import type { ActiveSide, Move, Repointing } from "../engine/operation";
 import type { Route } from "../engine/route";
-import type { FromTo } from "../zookeeper/define-step";
 import { addressOf } from "../zookeeper/args";
 import type { Context } from "./context";
 import type { MigrationArgs } from "./args";
-import { argumentsOf } from "./args";
+import { sidesOf } from "./sides";
 import type { History } from "./history";
 import type { Consumer } from "../consumers/drivers";
 import { declaredBy, driverOf } from "../consumers/drivers";
@@ -63,7 +61,7 @@ export function afterMove({ consumer, facts }: ConsumerState): ConsumerState {
 
 /** What a driver plans from. */
 export function moveOf(args: MigrationArgs, state: ConsumerState, route: Route): ConsumerMove {
-  return { ...state, ...ensemblesOf(args, route.to), route };
+  return { ...state, ...sidesOf(args, route.to), route };
 }
 
 /** An offline plan has no problems: nothing was found. */
@@ -91,7 +89,7 @@ function contextOf(
   consumer: Consumer,
   { kind: operation, to: side }: Pick<Move | Repointing, "kind" | "to">,
 ): ConsumerContext<Consumer> {
-  const { from, to } = ensemblesOf(args, side);
+  const { from, to } = sidesOf(args, side);
   return {
     runtime,
     consumer,
@@ -100,11 +98,6 @@ function contextOf(
     past: pastOf(history, consumer),
     operation,
   };
-}
-
-function ensemblesOf(args: MigrationArgs, to: ActiveSide): FromTo {
-  const { ensemble } = argumentsOf(args);
-  return { from: ensemble(otherSide(to)), to: ensemble(to) };
 }
 
 function pastOf(history: History, { name }: Consumer): Past {

@@ -13,6 +13,7 @@ import { cleanSource } from "./finalize/clean-source";
 import { disableSource } from "./finalize/disable-source";
 import { markFinalized } from "./finalize/mark-finalized";
 import { resumeExpiry } from "../zookeeper/service/expiry";
+import { forwardingHandlers } from "../zookeeper/forwarding/steps";
 
 type Handlers = Readonly<Record<string, DefinedHandler>>;
 
@@ -20,10 +21,16 @@ const OF_INSTALLATION = { ...ensembleHandlers, ...serviceHandlers };
 
 /** So a move from a journal can never delete the source's data, for example. */
 const ALLOWED: Readonly<Record<Operation["kind"], Handlers>> = {
-  move: { ...serviceHandlers, ...snapshotHandlers, ...treeHandlers, ...consumerHandlers },
+  move: {
+    ...serviceHandlers,
+    ...snapshotHandlers,
+    ...forwardingHandlers,
+    ...treeHandlers,
+    ...consumerHandlers,
+  },
   repoint: { ...consumerHandlers, ...handlersOf([stayedFenced]) },
-  restart: handlersOf([resumeExpiry]),
-  finalize: handlersOf([joined, disableSource, cleanSource, markFinalized]),
+  maintenance: { ...forwardingHandlers, ...handlersOf([resumeExpiry]) },
+  finalize: { ...forwardingHandlers, ...handlersOf([joined, disableSource, cleanSource, markFinalized]) },
   install: OF_INSTALLATION,
   remove: OF_INSTALLATION,
 };

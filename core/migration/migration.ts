@@ -45,7 +45,8 @@ import { planRollback, refuseNewClients } from "./plan/rollback";
 import { askedRoute, hasStoppedSource, mayFallBack } from "./route";
 import { onlyFollowingFailed } from "./fallback";
 import { forgetMigration, keepMigration } from "./session/discover";
-import { planRestart } from "./plan/restart";
+import { planMaintenance } from "./plan/maintenance";
+import { refuseChangedForwarding } from "./preflight/forwarding";
 
 export interface Moved {
   readonly active: ActiveSide;
@@ -58,11 +59,13 @@ export interface Moved {
 /** Brings the data to `to`. The consumers stay fenced until their own resources repoint and release them. */
 export async function moveData(args: MigrationArgs, to: ActiveSide, caller: Caller): Promise<Moved> {
   return withMigrationSession(args, caller, async (session) => {
-    await refuseAnother(session.runtime, args, readHistory(await session.runs()));
+    const history = readHistory(await session.runs());
+    await refuseAnother(session.runtime, args, history);
+    refuseChangedForwarding(args, history);
     await session.own("migration");
     const moved = await activate(session, { ...args, active: to });
     // Consumers that wait are repointed first.
-    if (moved.timeline.length === 0 || args.consumers.length === 0) await restartIfDue(session, args);
+    if (moved.timeline.length === 0 || args.consumers.length === 0) await maintain(session, args);
     return moved;
   });
 }
@@ -106,7 +109,7 @@ export async function repointOrRollBack(args: RepointArgs, caller: Caller): Prom
       });
       throw rolledBack(error);
     });
-    await restartIfDue(session, migration);
+    await maintain(session, migration);
     return repointed;
   });
 }
@@ -118,11 +121,11 @@ async function returnToSource(session: Session, args: MigrationArgs): Promise<vo
     if (!history.awaitsRelease(consumer.name)) continue;
     await repointConsumer(session, { consumer, migration: args, to: "source" });
   }
-  await restartIfDue(session, args);
+  await maintain(session, args);
 }
 
-async function restartIfDue(session: Session, args: MigrationArgs): Promise<void> {
-  const plan = await planRestart({
+async function maintain(session: Session, args: MigrationArgs): Promise<void> {
+  const plan = await planMaintenance({
     runtime: session.runtime,
     args,
     history: readHistory(await session.runs()),

@@ -32,7 +32,8 @@ import { reviewForward } from "./plan/review";
 import { planRollback, refuseNewClients } from "./plan/rollback";
 import { isChosen } from "./route";
 import { observeServers, rowsOfStatus } from "./status";
-import { planRestart } from "./plan/restart";
+import { planMaintenance } from "./plan/maintenance";
+import { refuseChangedForwarding } from "./preflight/forwarding";
 
 export type Preview =
   /** `chosen`: the name of the strategy that `auto` has chosen for a move forward. */
@@ -46,6 +47,7 @@ export async function previewMigration(args: MigrationArgs, caller: Caller): Pro
   return withMigrationRuntime(args, async (runtime) => {
     const { history, acts, owner } = await decide(runtime, args, caller);
     await refuseAnother(runtime, args, history);
+    refuseChangedForwarding(args, history);
     const context = { runtime, args, history };
     const problems = [
       ...(args.active === "target" ? await checkSourceStopped(context) : []),
@@ -56,8 +58,8 @@ export async function previewMigration(args: MigrationArgs, caller: Caller): Pro
     switch (first?.kind) {
       case undefined:
       case "tidy": {
-        const restart = await planRestart(context);
-        if (restart) return shown([["Plan", restart.title]], describeSteps(restart));
+        const due = await planMaintenance(context);
+        if (due) return shown([["Plan", due.title]], describeSteps(due));
         const found = history.runs.length > 0 ? rowsOfStatus(await observeServers(context)) : [];
         return { isSettled: true, found, takesOver: owner && formatTakesOver(owner) };
       }
@@ -68,8 +70,8 @@ export async function previewMigration(args: MigrationArgs, caller: Caller): Pro
       case "undo":
         return undoRun(first.run, args, formatThen(then, args));
       case "finalize": {
-        const { closes, steps } = reviewFinalize(context);
-        return shown([["Closes", closes]], steps);
+        const { summary, steps } = await reviewFinalize(context);
+        return shown(summary, steps);
       }
       case "move": {
         const how = await howToMove(history, first.to, () => isUnused(context));
@@ -134,7 +136,7 @@ function formatThen(then: Action | undefined, { active }: MigrationArgs): string
 export async function isAsWanted(args: MigrationArgs, caller: Caller): Promise<boolean> {
   return withMigrationRuntime(args, async (runtime) => {
     const { history, acts, owner } = await decide(runtime, args, caller);
-    return isSettled(acts) && owner === undefined && !(await planRestart({ runtime, args, history }));
+    return isSettled(acts) && owner === undefined && !(await planMaintenance({ runtime, args, history }));
   });
 }
 

@@ -15,7 +15,8 @@ import { stepsOf } from "../engine/step";
 import { printable } from "../engine/stored-plan";
 import type { MigrationArgs } from "./args";
 
-type Asked = Pick<MigrationArgs, "strategy" | "fence">;
+type Asked = Pick<MigrationArgs, "strategy" | "fence"> &
+  Partial<Pick<MigrationArgs, "forwardClientPort" | "consumers">>;
 
 /** What the journal says. `History` has this shape. */
 interface Moves {
@@ -24,7 +25,16 @@ interface Moves {
 }
 
 /** From the arguments alone. Until the hosts were asked, `auto` is the best strategy that the fence allows. */
-export function askedRoute({ strategy, fence }: Asked, to: ActiveSide): Route {
+export function askedRoute(args: Asked, to: ActiveSide): Route {
+  const route = withoutForwarding(args, to);
+  // In a rollback, only consumers have the target's addresses. It forwards until they are repointed.
+  const isNeeded = to === "target" || (args.consumers ?? []).length > 0;
+  return args.forwardClientPort && isNeeded && route.strategy === "live"
+    ? { ...route, forwards: true }
+    : route;
+}
+
+function withoutForwarding({ strategy, fence }: Asked, to: ActiveSide): Route {
   if (typeof strategy !== "string") {
     const roots = strategy.kind === "tree" ? { roots: strategy.roots } : {};
     return { to, strategy: strategy.kind, ...roots, fromKeepsServing: true, toServesOthers: true };
@@ -59,23 +69,24 @@ export async function chooseRoute(
   checkFollowing: () => Promise<readonly Problem[]>,
 ): Promise<Chosen> {
   const route = askedRoute(args, "target");
-  if (!isChosen(args) || route.strategy !== "live" || args.reviewed === "live") return { route };
+  if (!isChosen(args) || route.strategy !== "live" || route.forwards || args.reviewed === "live")
+    return { route };
   const [reason] = await checkFollowing();
   if (reason) return { route: bySnapshot(route), instead: `${reason.where}: ${reason.found}` };
   return { route: args.reviewed === "snapshot" ? bySnapshot(route) : route };
 }
 
 /** The same route, for ensembles that cannot follow each other. */
-export function bySnapshot(route: Route): Route {
+export function bySnapshot({ forwards: _, ...route }: Route): Route {
   return route.strategy === "live" ? { ...route, strategy: "snapshot" } : route;
 }
 
 /**
  * Whether the move goes on by snapshot if following turns out to be impossible. Only a rollback does, since somebody may
- * be waiting for it. A move forward stops.
+ * be waiting for it. A move forward stops. So does one that was to forward, since its consumers would need other steps.
  */
 export function mayFallBack(args: Asked, route: Route): boolean {
-  return isChosen(args) && route.to === "source" && route.strategy === "live";
+  return isChosen(args) && route.to === "source" && route.strategy === "live" && !route.forwards;
 }
 
 /**
@@ -87,7 +98,8 @@ export function rollbackRoute(args: Asked, forward: Route | undefined): Route {
   if (!forward || !movesAll(asked)) return asked;
   const toServesOthers = forward.fromKeepsServing;
   const follows = isChosen(args) ? forward.strategy === "live" : asked.strategy === "live";
-  return { ...asked, strategy: follows && !toServesOthers ? "live" : "snapshot", toServesOthers };
+  const live: Route = { ...asked, strategy: "live", toServesOthers };
+  return follows && !toServesOthers ? live : bySnapshot(live);
 }
 
 /** After a move of a part, the target has nothing else of the source. To copy more back would replace what others use. */
@@ -108,8 +120,10 @@ export function routeAfterMove(args: Asked, moves: Moves, to: ActiveSide): Route
   const asked = to === "target" ? askedRoute(args, to) : rollbackRoute(args, forwardRoute(moves));
   const taken = takenRoute(moves, to);
   if (!taken) return asked;
+  const { forwards: _, ...rest } = asked;
   return {
-    ...asked,
+    ...rest,
+    ...(taken.forwards && { forwards: true }),
     strategy: taken.strategy === "live" && movesAll(asked) ? "live" : asked.strategy,
     fromKeepsServing: asked.fromKeepsServing || taken.fromKeepsServing,
   };

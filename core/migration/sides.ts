@@ -5,18 +5,17 @@ import type { ActiveSide } from "../engine/operation";
 import type { FromTo } from "../zookeeper/define-step";
 import type { Ensemble } from "../zookeeper/ensemble";
 import { observersIn } from "../zookeeper/ensemble";
-import { ensembleOf } from "../zookeeper/ensemble-of";
+import { otherSide } from "../engine/advice";
 import type { EnsembleFacts } from "../zookeeper/observe";
 import { readJuteMaxBuffer } from "../zookeeper/settings";
 import { earlierMove } from "../zookeeper/snapshot/earlier-move";
-import type { MigrationArgs } from "./args";
+import { argumentsOf, type MigrationArgs } from "./args";
 import { peerLoginIn } from "../zookeeper/members";
 
 /** They have no hosts. The runtime has those that can be asked. */
 export function sidesOf(args: MigrationArgs, to: ActiveSide): FromTo {
-  const source = ensembleOf("source", args.source);
-  const target = ensembleOf("target", args.target);
-  return to === "target" ? { from: source, to: target } : { from: target, to: source };
+  const { ensemble } = argumentsOf(args);
+  return { from: ensemble(otherSide(to)), to: ensemble(to) };
 }
 
 /** Names of the servers that do not serve, whether their hosts can be reached or not. */

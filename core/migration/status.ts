@@ -1,5 +1,5 @@
 /** Looks again, after a move: who serves, whether the source has come back, whether a consumer's file has drifted. */
-import { formatProblem } from "../engine/errors";
+import { formatProblem, ifReachable } from "../engine/errors";
 import { formatOperation, type ActiveSide } from "../engine/operation";
 import type { Row } from "../report/model";
 import type { Ensemble, ServerStatus } from "../zookeeper/ensemble";
@@ -15,6 +15,9 @@ import type { History } from "./history";
 import { readJournal } from "./session/session";
 import { namesOf } from "../arguments/hosts";
 import type { RuntimeContext } from "../zookeeper/runtime";
+import { formatForwarded, type ForwardedClient } from "../zookeeper/forwarding/clients";
+import { forwardingOf } from "../zookeeper/forwarding/rules";
+import { forwardedClients, isForwarding } from "./preflight/forwarding";
 
 /** Those of monitoring plugins, the worst last. */
 const LEVELS = ["ok", "unknown", "warning", "critical"] as const;
@@ -33,8 +36,12 @@ export interface MigrationStatus {
   readonly finalized: boolean;
   /** By side and name: `leader`, `follower`, `stopped`, `unreachable`, …. The source is left out once it is finalized. */
   readonly servers: Partial<Record<ActiveSide, Readonly<Record<string, string>>>>;
+  /** Who comes through the old addresses, or did in the last week. Absent unless the old hosts forward. */
+  readonly forwarded?: readonly ForwardedClient[];
   readonly findings: readonly Finding[];
 }
+
+type OfServers = Pick<MigrationStatus, "servers" | "forwarded" | "findings">;
 
 /** Changes nothing, and takes no lock. */
 export function observeStatus(args: MigrationArgs): Promise<MigrationStatus> {
@@ -56,7 +63,7 @@ export function observeStatus(args: MigrationArgs): Promise<MigrationStatus> {
       level,
       active: history.active,
       finalized: history.finalized,
-      servers: ofServers.servers,
+      ...ofServers,
       findings,
     };
   });
@@ -68,9 +75,7 @@ async function readFinalized(runtime: RuntimeContext, args: MigrationArgs): Prom
   return { ...historyOf(entries, args), active: "target", finalized: true };
 }
 
-export async function observeServers(
-  context: Context,
-): Promise<Pick<MigrationStatus, "servers" | "findings">> {
+export async function observeServers(context: Context): Promise<OfServers> {
   const { runtime, args, history } = context;
   const sides = history.finalized ? (["target"] as const) : (["source", "target"] as const);
   const isLeftStopped =
@@ -90,8 +95,26 @@ export async function observeServers(
   );
   return {
     servers: Object.fromEntries(each.map(({ side, modes }) => [side, modes])),
-    findings: each.flatMap(({ checks }) => checks),
+    forwarded: await forwardedClients(context),
+    findings: [...each.flatMap(({ checks }) => checks), ...(await checkForwards(context))],
   };
+}
+
+async function checkForwards({ runtime, history }: Context): Promise<Finding[]> {
+  const { servers } = runtime.ensemble("source");
+  const states = await Promise.all(
+    isForwarding(history) ? servers.map(({ endpoint }) => ifReachable(forwardingOf(endpoint))) : [],
+  );
+  return states.flatMap((state, at): Finding[] =>
+    state && state !== "kept"
+      ? [
+          {
+            level: "warning",
+            text: `${servers[at]?.name}: nothing keeps its client port forwarded. pulumi up repairs it.`,
+          },
+        ]
+      : [],
+  );
 }
 
 function modeOf({ answer }: ServerStatus): string {
@@ -140,7 +163,7 @@ async function observeConsumers({ runtime, args, history }: Context): Promise<Fi
 }
 
 /** `Target  zk1 follower, zk2 leader, zk3 follower`, and a row for each finding. */
-export function rowsOfStatus({ servers, findings }: Pick<MigrationStatus, "servers" | "findings">): Row[] {
+export function rowsOfStatus({ servers, forwarded, findings }: OfServers): Row[] {
   const titled = (word: string) => word.replace(/^./, (first) => first.toUpperCase());
   return [
     ...Object.entries(servers).map(([side, modes]): Row => [
@@ -149,6 +172,8 @@ export function rowsOfStatus({ servers, findings }: Pick<MigrationStatus, "serve
         .map((one) => one.join(" "))
         .join(", "),
     ]),
+    ...(forwarded?.some(({ isCurrent }) => isCurrent) === false ? [["Forwarded", "nobody"] as const] : []),
+    ...(forwarded ?? []).map((one): Row => [one.isCurrent ? "Forwarded" : "Earlier", formatForwarded(one)]),
     ...findings.map(({ level, text }): Row => [titled(level), text]),
   ];
 }

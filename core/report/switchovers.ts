@@ -1,5 +1,5 @@
 /**
- * Groups the runs of the journal by report. One report has a move, and the repointings and the restart after it.
+ * Groups the runs of the journal by report. One report has a move, and the repointings and the maintenance after it.
  */
 import type { Run } from "../engine/journal";
 
@@ -8,7 +8,7 @@ export function switchoversOf(runs: readonly Run[]): Run[][] {
   const switchovers: Run[][] = [];
   for (const run of runs) {
     const current = switchovers[switchovers.length - 1];
-    if (current && ["repoint", "restart"].includes(run.plan.operation.kind)) current.push(run);
+    if (current && ["repoint", "maintenance"].includes(run.plan.operation.kind)) current.push(run);
     else switchovers.push([run]);
   }
   return switchovers;

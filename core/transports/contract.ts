@@ -135,6 +135,8 @@ export interface Host {
   run(argv: readonly string[], options?: RunOptions): Promise<RunResult>;
   /** Runs a script with `sh -c`. `args` become "$1", "$2", … */
   script(text: string, args?: readonly string[], options?: RunOptions): Promise<RunResult>;
+  /** Starts a shell that waits there, so that the next scripts take less time. Call this before clients have to wait. */
+  warmUp(): Promise<void>;
   /**
    * Like {@link script}, but for a command of the user. The command is not in the arguments of any process, so a
    * `pkill -f` in it does not kill the shell that runs it. When its time is up, we stop the command and everything that

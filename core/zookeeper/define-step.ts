@@ -278,6 +278,17 @@ export function runsOnce(done: string, notYet: string) {
   });
 }
 
+/** Whether the step is about to be applied. One that may be applied twice needs no look then, while clients wait. */
+export function isAhead({
+  applied,
+  has,
+  step,
+}: Pick<StepContext<unknown>, "applied" | "has" | "step">): boolean {
+  return !applied && !has(step.id);
+}
+
+export const NOT_YET: Observation<never> = { done: false, found: "not run by this process" };
+
 function commonContext(
   context: HandlerContext<RuntimeContext>,
   checkHost: () => void,

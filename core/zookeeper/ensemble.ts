@@ -133,6 +133,8 @@ export class Ensemble implements EnsembleTraits {
   declare readonly commandsOn: (server: string) => Commands;
   /** Whether servers run in containers that have a network of their own. */
   declare readonly inContainers?: boolean;
+  /** Whether its hosts may forward its client port to the other ensemble. Then we dial it at the reserved address. */
+  declare readonly mayForward?: true;
   declare readonly version?: string;
   declare readonly juteMaxBuffer: number;
   declare readonly extendedTypes: boolean;
@@ -202,7 +204,10 @@ export class Ensemble implements EnsembleTraits {
   }
 
   /** The same ensemble with what was found on its hosts. @param found.observers names of servers without a vote */
-  with({ observers = [], ...traits }: Partial<EnsembleTraits> & Observers): Ensemble {
+  with({
+    observers = [],
+    ...traits
+  }: Partial<EnsembleTraits & Pick<Ensemble, "mayForward">> & Observers): Ensemble {
     const servers = this.#settings.servers.map(({ name, address, observer }) =>
       observer || observers.includes(name) ? { name, address, observer: true as const } : { name, address },
     );

@@ -21,21 +21,31 @@ export async function observeSettings(ensemble: Ensemble, facts: EnsembleFacts):
 const WORDS_OF_OLD = "stat,wchs,dump,envi";
 
 async function readSettings(server: Server, seen: SeenServer): Promise<Settings | undefined> {
-  const [config, process] = [ifKnown(seen.config), ifKnown(seen.process)];
-  if (!config || !process) return undefined;
+  const config = ifKnown(seen.config);
+  if (!config || seen.process.state !== "known") return undefined;
   const settings = settingsIn(config);
-  const jaas = settings.get(JAAS)?.replace(/^=?(file:)?/, "");
   const [conf, logins] = await Promise.all([
     seen.answer.kind === "serving" ? server.ask("conf") : undefined,
-    jaas ? server.host.readFile(pathSeenBy(process.pid, jaas)) : undefined,
+    readJaas(server, seen),
   ]);
   // A file that is gone may have had a login for the server. One without a section for it has none.
-  if (logins?.length && !/\b\w*Server\w*\s*\{/.test(String(logins)) && !settings.has("sasl.serverconfig"))
+  if (logins && !/\b\w*Server\w*\s*\{/.test(logins) && !settings.has("sasl.serverconfig"))
     settings.delete(JAAS);
   if (seen.answer.kind === "serving" && lt(seen.answer.version, "3.5.3-0") && !settings.has(WORDS))
     settings.set(WORDS, WORDS_OF_OLD);
   if (conf?.kind === "answered") correct(settings, conf.text);
   return settings;
+}
+
+/** The text of the server's JAAS file, which may hold secrets. Undefined if it has none. */
+export async function readJaas({ host }: Server, seen: SeenServer): Promise<string | undefined> {
+  const [config, process] = [ifKnown(seen.config), ifKnown(seen.process)];
+  const path =
+    config &&
+    settingsIn(config)
+      .get(JAAS)
+      ?.replace(/^=?(file:)?/, "");
+  return path && process ? (await host.readFile(pathSeenBy(process.pid, path)))?.toString() : undefined;
 }
 
 /** The file may have been edited since the server read it. `conf` says what it has in memory. */

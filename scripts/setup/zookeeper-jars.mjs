@@ -21,12 +21,21 @@ const NEVER_PUBLISHED = ["com.sun.jdmk:jmxtools", "com.sun.jmx:jmxri", "javax.jm
 export async function jarsOf(version, work) {
   const project = join(work, "jars");
   mkdirSync(project);
-  writeFileSync(join(project, "pom.xml"), pomOf(version));
+  return fetchJars(project, pomOf(version), `ZooKeeper ${version}`);
+}
+
+/** The jars of these `GROUP:ARTIFACT:VERSION`, with all that they need. @returns their folder, below `project` */
+export function jarsOfArtifacts(artifacts, project, title) {
+  return fetchJars(project, pomWith(artifacts), title);
+}
+
+async function fetchJars(project, pom, title) {
+  writeFileSync(join(project, "pom.xml"), pom);
   const goal = ["dependency:copy-dependencies", "-DincludeScope=runtime", "-DoutputDirectory=lib"];
   // Leave out native TLS for five platforms. Java's own TLS is enough.
   const without = "-DexcludeArtifactIds=netty-tcnative-boringssl-static,netty-tcnative-classes";
   await run("mvn", ["--batch-mode", "--no-transfer-progress", "--strict-checksums", ...goal, without], {
-    title: `fetching the jars of ZooKeeper ${version}`,
+    title: `fetching the jars of ${title}`,
     cwd: project,
     // Maven ends before Java's optimizing compiler pays off.
     env: { ...process.env, MAVEN_OPTS: `-XX:TieredStopAtLevel=1 ${process.env.MAVEN_OPTS ?? ""}` },
@@ -50,8 +59,12 @@ function pomOf(version) {
   if (minor === 8) wanted.push(`${PROMETHEUS}:3.8.3`);
   if (minor >= 9) wanted.push(`${PROMETHEUS}:3.9.4`);
   const parent = `<parent>${coordinate(`org.apache.zookeeper:parent:${version}`)}<relativePath/></parent>`;
+  return pomWith(wanted, minor >= 5 ? parent : "");
+}
+
+function pomWith(wanted, parent = "") {
   return `<project xmlns="http://maven.apache.org/POM/4.0.0"><modelVersion>4.0.0</modelVersion>
-${minor >= 5 ? parent : ""}
+${parent}
 <groupId>local</groupId><artifactId>jars</artifactId><version>1</version><packaging>pom</packaging>
 <dependencies>${wanted.map(dependency).join("\n")}</dependencies></project>\n`;
 }

@@ -74,6 +74,11 @@ const SAMPLES = [
     command: "npm run chaos -- --scenario clickhouse-18.16 --lanes 1 --no-relays --points 4",
     minutes: 30,
   },
+  {
+    name: "crash-points-forwarding",
+    command: "npm run chaos -- --scenario forwarding --lanes 1 --no-relays --points 8",
+    minutes: 30,
+  },
   { name: "versions", command: "npm run versions -- --sample", minutes: 30 },
 ];
 

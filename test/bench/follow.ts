@@ -7,7 +7,7 @@
  * and belong to no consumer, so they keep writing all the time.
  */
 import Table from "cli-table3";
-import { Command, InvalidArgumentError } from "commander";
+import { Command, InvalidArgumentError, Option } from "commander";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { once } from "node:events";
 import { tmpdir } from "node:os";
@@ -26,6 +26,8 @@ import { SessionWriter, type Written } from "../lab/load/session-writer";
 import { BRIDGE_ADDRESS, withRole, ZK_CLIENT_PORT, type HostSpec } from "../lab/layout";
 import { must } from "../lab/shell";
 import { parseMigration } from "../unit/inputs";
+import { median } from "./figures";
+import { benchRate } from "./rate";
 
 const WRITERS = 4;
 /** How many znodes each writer keeps. A growing tree would need more memory. */
@@ -46,7 +48,14 @@ export function followCommand(): Command {
   return new Command("follow")
     .description("following live for a long time: memory, and links that are slow or cut")
     .option("--minutes <count>", "how long the new ensemble follows", minutes, 60)
-    .action(benchFollow);
+    .addOption(
+      new Option("--rate <rate>", "max: compares the greatest rates of source and relay instead").choices([
+        "max",
+      ]),
+    )
+    .action((options: { minutes: number; rate?: "max" }) =>
+      options.rate ? benchRate() : benchFollow(options),
+    );
 }
 
 function minutes(text: string): number {
@@ -207,5 +216,5 @@ function report(samples: readonly Sample[], written: readonly Written[]): void {
 }
 
 function medianOf(samples: readonly Sample[], who: keyof Sample): number {
-  return samples.map((one) => one[who]).sort((a, b) => a - b)[Math.floor(samples.length / 2)] ?? NaN;
+  return median(samples.map((one) => one[who]));
 }

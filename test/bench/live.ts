@@ -1,45 +1,63 @@
 /**
  * `npm run bench -- live`: how long a client cannot write while strategy `live` replaces its ensemble.
  *
- * The client knows the servers of both ensembles, and writes one znode after the other on one session. We measure the
- * longest time between two acknowledged writes, for trees of growing size. It must not grow with the tree.
+ * The client knows the servers of both ensembles, and writes one znode after the other in one session. We measure the
+ * longest time between two acknowledged writes. The yardstick is that time when the old leader is restarted.
+ *
+ * The whole move is compared with one `scp` of the same files to each new host, and a start on them.
  */
-import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import Table from "cli-table3";
 import { Command, InvalidArgumentError } from "commander";
-import { MigrationError } from "../../core/engine/errors";
-import { ensureEnsemble } from "../../core/migration/install";
+import { formatTimeline } from "../../core/engine/timeline";
 import type { MigrationArgs } from "../../core/migration/args";
+import { ensureEnsemble } from "../../core/migration/install";
 import { moveData } from "../../core/migration/migration";
-import { labArguments } from "../lab/arguments";
-import { bootLab, type Lab } from "../lab/lab";
-import type { Role } from "../lab/layout";
-import { SessionWriter } from "../lab/load/session-writer";
+import { serviceCommand } from "../../core/zookeeper/ensemble-of";
+import type { Lab } from "../lab/lab";
+import { withRole, ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec } from "../lab/layout";
+import { modeOf, untilQuorum } from "../lab/old-zookeeper";
+import { must } from "../lab/shell";
 import { parseMigration } from "../unit/inputs";
+import { startClient } from "./clients";
+import { delayConnections } from "./far-away";
+import { median, verdict } from "./figures";
+import { letServe, withLiveLab } from "./live-lab";
 
-interface Pauses {
-  readonly znodes: number;
-  /** Milliseconds. */
-  readonly forward: number;
-  readonly back: number;
+interface Options {
+  readonly znodes: readonly number[];
+  readonly roundTrip: number;
+  readonly verbose?: boolean;
 }
 
-const ALLOWED_MS = 1_000;
-/** Allowed ratio of the pause with the largest tree to the pause with the smallest. */
-const ALLOWED_RATIO = 1.5;
+interface Measured {
+  readonly znodes: number;
+  /** Milliseconds. */
+  readonly restart: number;
+  readonly forward: number;
+  /** Absent for a tree that is so large that only the move is measured. */
+  readonly back?: number;
+  /** Seconds. */
+  readonly whole: number;
+  readonly byScp: number;
+}
 
-/** If it is 1, Linux only compares priorities within a session, and every server has its own. */
-const AUTOGROUPS = "/proc/sys/kernel/sched_autogroup_enabled";
+const RESTARTS = 5;
+/** From this size on, the time of the whole move and our memory are judged, and not the pause. */
+const HUGE = 2_000_000;
+const AIM = { pause: 1, pauseFromFar: 2, whole: 2, megabytes: 400 };
 
 export function liveCommand(): Command {
   return new Command("live")
-    .description("the write pause with strategy live, of a client that knows both ensembles")
+    .description("the write pause with strategy live, against a restart of the leader")
     .option(
       "--znodes <counts>",
       "znodes in the old ensemble, one lab for each",
       counts,
       [20_000, 300_000, 1_000_000],
     )
+    .option("--round-trip <ms>", "between the operator and the hosts", (text) => counts(text)[0], 0)
+    .option("--verbose", "prints every step")
     .action(benchLive);
 }
 
@@ -49,85 +67,117 @@ function counts(text: string): number[] {
   throw new InvalidArgumentError("Give whole numbers, such as 20000,300000.");
 }
 
-async function benchLive({ znodes }: { readonly znodes: readonly number[] }): Promise<void> {
-  const measured: Pauses[] = [];
-  const autogroups = existsSync(AUTOGROUPS) ? readFileSync(AUTOGROUPS, "utf8") : undefined;
-  try {
-    if (autogroups !== undefined) writeFileSync(AUTOGROUPS, "0");
-    for (const count of znodes) measured.push(await measure(count));
-  } finally {
-    if (autogroups !== undefined) writeFileSync(AUTOGROUPS, autogroups);
+async function benchLive(options: Options): Promise<void> {
+  const measured: Measured[] = [];
+  for (const znodes of options.znodes) measured.push(await measure(znodes, options));
+  const head = ["znodes", "leader's restart", "cutover", "rollback", "whole move", "scp and start"];
+  const table = new Table({ head, style: { head: [], border: [] }, colAligns: head.map(() => "right") });
+  for (const { znodes, restart, forward, back, whole, byScp } of measured) {
+    const pauses = [restart, forward, back].map((ms) => (ms === undefined ? "" : `${ms} ms`));
+    table.push([znodes.toLocaleString("en"), ...pauses, `${whole.toFixed(0)} s`, `${byScp.toFixed(0)} s`]);
   }
-  const table = new Table({
-    head: ["znodes", "moving", "rolling back"],
-    style: { head: [], border: [] },
-    colAligns: ["right", "right", "right"],
-  });
-  for (const { znodes, forward, back } of measured)
-    table.push([znodes.toLocaleString("en"), `${forward} ms`, `${back} ms`]);
   console.log(table.toString());
-  const longest = measured.map(({ forward, back }) => Math.max(forward, back));
-  const ratio = (longest.at(-1) ?? NaN) / (longest[0] ?? NaN);
-  console.log(`longest ${Math.max(...longest)} ms; allowed ${ALLOWED_MS} ms`);
-  console.log(`largest tree to smallest ${ratio.toFixed(2)}; allowed ${ALLOWED_RATIO}`);
-  if (Math.max(...longest) > ALLOWED_MS || ratio > ALLOWED_RATIO) process.exitCode = 1;
+  const megabytes = Math.round(process.resourceUsage().maxRSS / 1024);
+  const verdicts = measured
+    .filter(({ znodes }) => znodes >= HUGE)
+    .flatMap(({ whole, byScp }) => [
+      verdict(
+        "our peak memory",
+        `${megabytes} MB`,
+        megabytes <= AIM.megabytes,
+        `at most ${AIM.megabytes} MB`,
+      ),
+      verdict(
+        "whole move to scp",
+        (whole / byScp).toFixed(2),
+        whole / byScp <= AIM.whole,
+        `at most ${AIM.whole}`,
+      ),
+    ]);
+  const worst = Math.max(
+    ...measured.map(({ restart, forward, back = 0 }) => Math.max(forward, back) / restart),
+  );
+  console.log(`worst ratio ${worst.toFixed(2)}`);
+  if (verdicts.includes(false) || worst > (options.roundTrip > 0 ? AIM.pauseFromFar : AIM.pause))
+    process.exitCode = 1;
 }
 
-async function measure(znodes: number): Promise<Pauses> {
-  const say = (line: string) => console.log(`${znodes} znodes  ${line}`);
-  const lab = await bootLab({ scenario: "zookeeper", znodes, replace: true });
-  try {
-    const args = argsOf(lab);
-    await ensureEnsemble(args.target, { say });
-    await letServe(lab, "old-zookeeper");
-    const { old, new: target } = lab.inventory;
-    const forward = await pauseOf([old, target], () => moveData(args, "target", { say }));
-    await letServe(lab, "new-zookeeper");
-    const back = await pauseOf([target, old], () => moveData(args, "source", { say }));
-    return { znodes, forward, back };
-  } finally {
-    await lab.down();
-  }
-}
-
-/**
- * Servers on hosts of their own do not share a processor. Here all do, and three that load a million znodes would slow
- * down the one that clients use. So the other ensemble, and all that is started there later, only gets what is left.
- */
-async function letServe(lab: Lab, role: Role): Promise<void> {
-  for (const { name, role: its } of lab.specs) {
-    const nice = its === role ? 0 : 19;
-    await lab.host(name).exec(["sh", "-c", `renice -n ${nice} -p $(ps -e -o pid=)`]);
-  }
-}
-
-function argsOf({ inventory }: Lab): MigrationArgs {
-  const args = labArguments(inventory);
-  const target = { ...args.target, startsWithData: true };
-  return parseMigration({
-    ...args,
-    target,
-    consumers: {},
-    strategy: "live",
-    // The measured client belongs to no consumer.
-    acceptForeignClients: true,
+function measure(znodes: number, { roundTrip, verbose }: Options): Promise<Measured> {
+  const say = (line: string) =>
+    console.log(`${new Date().toISOString().slice(14, 23)}  ${znodes} znodes  ${line}`);
+  const caller = { say, show: verbose ? say : () => undefined };
+  return withLiveLab(znodes, async (lab, written) => {
+    const endDelay = roundTrip > 0 ? await delayConnections(written, roundTrip) : undefined;
+    try {
+      const args = parseMigration(written);
+      await ensureEnsemble(args.target, caller);
+      const [old, fresh] = [lab.oldEnsemble, withRole(lab.specs, "new-zookeeper")];
+      const restarts: number[] = [];
+      while (restarts.length < RESTARTS) restarts.push(await pauseOf(old, () => restartLeader(lab)));
+      say(`restarts of the leader: ${restarts.join(", ")} ms`);
+      await letServe(lab, "old-zookeeper");
+      const byScp = await secondsOf(() => copyAndStart(lab, args));
+      await Promise.all(fresh.map(({ name }) => must(lab.host(name).enter(["sh", "-c", WIPE]))));
+      const move = async (to: "target" | "source") =>
+        say(formatTimeline((await moveData(args, to, caller)).timeline));
+      let whole = NaN;
+      const forward = await pauseOf(
+        [...old, ...fresh],
+        async () => (whole = await secondsOf(() => move("target"))),
+      );
+      await letServe(lab, "new-zookeeper");
+      const back = znodes < HUGE ? await pauseOf([...fresh, ...old], () => move("source")) : undefined;
+      return { znodes, restart: median(restarts), forward, back, whole, byScp };
+    } finally {
+      endDelay?.();
+    }
   });
 }
 
-/**
- * The client tries the servers of the ensemble that is left first. With a random order, it may have tried all addresses
- * at the cutover. Then the C library pauses for a sixtieth of the session's timeout, and its binding for Node for a third.
- *
- * @param servers of the ensemble that is left, and of the one that is joined
- */
-async function pauseOf(servers: readonly string[], move: () => Promise<unknown>): Promise<number> {
-  const writer = await SessionWriter.start(servers.join(), { inOrder: true });
-  await move();
-  const { missing, lost, longestGapMs } = await writer.end();
-  if (missing.length > 0 || lost)
-    throw new MigrationError(
-      "bench-writes-missing",
-      `${missing.length} acknowledged writes missing; ${lost}`,
-    );
-  return longestGapMs;
+async function pauseOf(servers: readonly HostSpec[], act: () => Promise<unknown>): Promise<number> {
+  const end = await startClient("steady", servers);
+  await act();
+  return (await end()).longestGapMs;
+}
+
+async function secondsOf(act: () => Promise<unknown>): Promise<number> {
+  const began = performance.now();
+  await act();
+  return (performance.now() - began) / 1000;
+}
+
+async function leaderOf(servers: readonly HostSpec[]): Promise<HostSpec> {
+  const modes = await Promise.all(servers.map(modeOf));
+  return servers[modes.indexOf("leader")] as HostSpec;
+}
+
+async function restartLeader(lab: Lab): Promise<void> {
+  const { name } = await leaderOf(lab.oldEnsemble);
+  await must(lab.host(name).enter([`${lab.inventory.source.home}/bin/zkServer.sh`, "restart"]));
+  await untilQuorum(lab.oldEnsemble, 600_000);
+}
+
+/** $1 key $2 a new host. The newest snapshot, and the logs from there on. */
+const SCP = `set -e
+copy() { to=$1; shift; scp -q -i "$key" -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null "$@" "root@$host:$to/"; }
+key=$1 host=$2 snapshot=$(ls -t ${ZK_DATA_DIR}/version-2/snapshot.* | head -n 1)
+copy ${ZK_DATA_DIR}/version-2 "$snapshot"
+copy ${ZK_DATA_LOG_DIR}/version-2 $(ls -t ${ZK_DATA_LOG_DIR}/version-2/log.* | head -n 2)`;
+const FOLDERS = `${ZK_DATA_DIR}/version-2 ${ZK_DATA_LOG_DIR}/version-2`;
+const WIPE = `pkill -9 -x java; while pgrep -x java; do sleep 0.1; done; rm -rf ${FOLDERS} ${ZK_DATA_DIR}/*.pid`;
+
+async function copyAndStart(lab: Lab, { target }: MigrationArgs): Promise<void> {
+  const fresh = withRole(lab.specs, "new-zookeeper");
+  const leader = lab.host((await leaderOf(lab.oldEnsemble)).name);
+  const key = lab.inventory.hosts[leader.name]?.keyPath ?? "";
+  await leader.exec(["sh", "-c", "umask 077; cat >/tmp/key"], readFileSync(key, "utf8"));
+  await Promise.all(
+    fresh.map(async ({ name, address }) => {
+      const on = (script: string) => must(lab.host(name).enter(["sh", "-c", script]));
+      await on(`mkdir -p ${FOLDERS}`);
+      await must(leader.enter(["sh", "-c", SCP, "sh", "/tmp/key", address]));
+      await on(`chown -R ${target.runAs}: ${FOLDERS}; ${serviceCommand(target, "start")} >/dev/null 2>&1`);
+    }),
+  );
+  await untilQuorum(fresh, 600_000);
 }

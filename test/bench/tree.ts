@@ -6,7 +6,7 @@
  *   of reading, ACLs and order. The two take turns, because servers get faster as their code is compiled.
  * - How fast an existing tool, zk-shell's `cp`, copies a thousand of the same znodes.
  *
- * If the servers' own work uses all cores, no client can reach the first rate. So the bench also prints what a client
+ * If the servers' own work uses all cores, no client can reach the first rate. So the copy is judged by what a client
  * without any cost of its own would reach, computed from the servers' processor time.
  *
  * Memory is measured last, in a separate process that only copies.
@@ -20,11 +20,13 @@ import { startEnsemble, type Ensemble } from "./ensemble";
 import type { MemoryReport } from "./tree-memory";
 import { endpointOf, fill, type Shape } from "./tree-seed";
 import { installZkShell, zkShellCopy } from "./zk-shell";
+import { median, verdict } from "./figures";
 
 const DATA_BYTES = 100;
 const ROUNDS = 5;
 const SHELL_ZNODES = 1_000;
-const BOUND_OF_BARE = 0.6;
+/** Of what a client without any cost of its own would reach. */
+const BOUND_OF_REACHABLE = 0.7;
 const BOUND_OF_SHELL = 20;
 const BOUND_MB = 300;
 
@@ -91,12 +93,13 @@ async function measure(old: Ensemble, fresh: Ensemble, znodes: number, shell: st
     SHELL_ZNODES / (await zkShellCopy(shell, old.servers[0] ?? "", fresh.servers[0] ?? "", "/shell"));
   // Compare within each round: other work on the machine changes between rounds, but affects both in the same way.
   const of = median(copies.map((each, round) => each / (bare[round] ?? NaN)));
+  const ofReachable = of / Math.min(1, median(atMost));
   const than = median(copies) / shellRate;
   console.log(
     `bare multis          ${rate(median(bare))} (median of ${ROUNDS}, ${znodes} znodes of ${DATA_BYTES} B)`,
   );
   console.log(
-    `tree copy            ${rate(median(copies))} (median of ${ROUNDS}; read back and found equal)`,
+    `tree copy            ${rate(median(copies))} (median of ${ROUNDS}; read back and found equal), ${(of * 100).toFixed(0)} % of bare multis`,
   );
   console.log(
     `a client for nothing  ${(median(atMost) * 100).toFixed(0)} % of bare multis, were the cores full: a znode's reading costs its server ${reading.toFixed(0)} µs`,
@@ -104,10 +107,10 @@ async function measure(old: Ensemble, fresh: Ensemble, znodes: number, shell: st
   console.log(`zk-shell cp          ${rate(shellRate)} (${SHELL_ZNODES} znodes)`);
   return [
     verdict(
-      "of bare multis",
-      `${(of * 100).toFixed(0)} %`,
-      of >= BOUND_OF_BARE,
-      `at least ${BOUND_OF_BARE * 100} %`,
+      "of the reachable",
+      `${(ofReachable * 100).toFixed(0)} %`,
+      ofReachable >= BOUND_OF_REACHABLE,
+      `at least ${BOUND_OF_REACHABLE * 100} %`,
     ),
     verdict("times zk-shell", than.toFixed(0), than >= BOUND_OF_SHELL, `at least ${BOUND_OF_SHELL}`),
   ];
@@ -156,15 +159,6 @@ async function measureMemory(old: Ensemble, fresh: Ensemble, znodes: number): Pr
     `a copy of ${report.znodes} znodes in ${report.seconds.toFixed(0)} s, ${rate(report.znodes / report.seconds)}`,
   );
   return verdict("peak RSS", `${report.peakMb} MB`, report.peakMb < BOUND_MB, `below ${BOUND_MB} MB`);
-}
-
-function verdict(what: string, found: string, holds: boolean, expected: string): boolean {
-  console.log(`${what.padEnd(20)} ${found.padEnd(10)} ${holds ? "ok" : "MISSED"} (${expected})`);
-  return holds;
-}
-
-function median(values: readonly number[]): number {
-  return values.slice().sort((one, other) => one - other)[Math.floor(values.length / 2)] ?? 0;
 }
 
 function rate(value = 0): string {

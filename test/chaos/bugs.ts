@@ -33,9 +33,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a fence is skipped: the source's servers count as stopped, and serve on",
     file: "core/zookeeper/service/stop.ts",
-    text: "  const observed = server.observeStopped(",
-    instead:
-      '  if (disable) return { done: true, found: "stopped" };\n' +
-      "  const observed = server.observeStopped(",
+    text: "  if (kill && isAhead(context)) return NOT_YET;",
+    instead: '  if (disable) return { done: true, found: "stopped" };',
   },
 ];

@@ -17,6 +17,7 @@ import { isEphemeral, readStats } from "../e2e/harness/tree";
 import { found, type Observation } from "./finding";
 import { leftOvers } from "./left-overs";
 import { clientsOf, serversOf, type Side, type Subject } from "./subject";
+import { traces } from "../lab/forwarding";
 
 /** Within this time, a side must come up, sessions must expire, and replicas must become active. */
 const WELL_WITHIN_MS = 60_000;
@@ -38,6 +39,7 @@ export class Invariants {
       await this.load.untilWriting();
       await this.subject.untilWell(active);
       await this.untilAllServe(active);
+      if (this.isForwarded(active)) await this.untilAllServe("source");
     });
     const both = fenced.length > 0 ? [] : await found("split brain", () => this.untilOnlyOn(active));
     if (fenced.length + both.length > 0) return [...fenced, ...both];
@@ -47,7 +49,12 @@ export class Invariants {
       ...(await this.lost(entries.slice(this.checked), active)),
       ...(await found("lost", async () => this.subject.checkOwn?.())),
       ...(this.subject.movesAll ? await this.history(active) : []),
-      ...(await found("left over", async () => leftOvers(lab))),
+      ...(await found("left over", async () =>
+        leftOvers(lab, this.isForwarded(active) ? serversOf(lab, "source") : []),
+      )),
+      ...(this.subject.args["forwardClientPort"] && active === "source" ? await traces(lab) : []).map(
+        (what): Observation => ({ kind: "left over", what }),
+      ),
     ];
     this.checked = entries.length;
     await this.load.give("resume");
@@ -62,6 +69,11 @@ export class Invariants {
     return findings;
   }
 
+  /** Whether the old addresses lead to the target. */
+  private isForwarded(active: Side): boolean {
+    return active === "target" && this.subject.args["forwardClientPort"] === true;
+  }
+
   private async untilOnlyOn(active: Side): Promise<void> {
     const { lab, movesAll } = this.subject;
     const others = serversOf(lab, active === "source" ? "target" : "source");
@@ -71,7 +83,7 @@ export class Invariants {
         for (const spec of others) {
           const left = clientsOf(this.subject, spec).map(({ address }) => address);
           if (left.length > 0) return `${left.join(", ")} connected to ${spec.name}`;
-          const mode = movesAll ? await modeOf(spec) : "";
+          const mode = movesAll && !this.isForwarded(active) ? await modeOf(spec) : "";
           if (/leader|follower|standalone/.test(mode)) return `${spec.name} is ${mode}`;
         }
         return undefined;

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { STATE_FOLDER } from "../../core/journal/folder";
 import type { LabHost } from "../lab/host";
 import type { Lab } from "../lab/lab";
-import { checkout } from "../lab/layout";
+import { checkout, type HostSpec } from "../lab/layout";
 import { relativesOf, runningIn, type Running } from "../lab/processes";
 import { capture } from "../lab/shell";
 import { until } from "../lab/wait";
@@ -15,8 +15,8 @@ import { until } from "../lab/wait";
 /** If the operator is killed, sshd notices the closed connection and ends the commands that belong to it. */
 const GONE_WITHIN_MS = 20_000;
 
-/** @throws Error with what is left */
-export async function leftOvers(lab: Lab): Promise<void> {
+/** @param forwarding hosts on which a keeper runs @throws Error with what is left */
+export async function leftOvers(lab: Lab, forwarding: readonly HostSpec[] = []): Promise<void> {
   await until(
     "nothing is left over",
     async () => {
@@ -24,7 +24,10 @@ export async function leftOvers(lab: Lab): Promise<void> {
       const found = await Promise.all(
         lab.specs.map(async ({ name }) => {
           const host = lab.host(name);
-          const processes = running.get(host.pidNamespace() ?? "") ?? [];
+          const all = running.get(host.pidNamespace() ?? "") ?? [];
+          const processes = all.filter(
+            ({ line }) => line.trim() !== "sh" || !forwarding.some((one) => one.name === name),
+          );
           const left = [
             ...processes.filter(({ line }) => !BELONGS.test(line)).map(formatRunning),
             ...files(host),

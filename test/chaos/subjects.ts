@@ -11,6 +11,7 @@ export const SUBJECTS_OF = {
   clickhouse: ["clickhouse"],
   live: ["clickhouse live"],
   snapshot: ["clickhouse snapshot"],
+  forwarding: ["clickhouse forwarding"],
   "clickhouse-18.16": ["clickhouse 18.16"],
   pegasus: ["pegasus copy", "pegasus recover"],
 } as const;
@@ -31,6 +32,8 @@ export function subjectOf(lab: Lab, name: SubjectName): Subject {
       return clickhouseSubject(lab, { strategy: "live" });
     case "clickhouse snapshot":
       return clickhouseSubject(lab, { strategy: "snapshot" });
+    case "clickhouse forwarding":
+      return clickhouseSubject(lab, { forwardClientPort: true });
     case "pegasus copy":
       return pegasusSubject(lab, "copy");
     case "pegasus recover":
@@ -38,7 +41,7 @@ export function subjectOf(lab: Lab, name: SubjectName): Subject {
   }
 }
 
-function clickhouseSubject(lab: Lab, more: { strategy?: string } = {}): Subject {
+function clickhouseSubject(lab: Lab, more: object = {}): Subject {
   return {
     lab,
     args: { ...labArguments(lab.inventory, { withLoad: true }), ...more },

@@ -213,7 +213,7 @@ test("the old leader deletes a container; a broker that registers meanwhile lose
   const second = await startRelay(options);
   await second.finish((await old.stopInOrder()).server);
   const sessions = [early, late].map(({ session }) => session.sessionId);
-  expect((await second.endSessions(new Set(sessions))).brokers).toEqual([late.session.sessionId]);
+  expect((await second.endSessions((id) => sessions.includes(id))).brokers).toEqual([late.session.sessionId]);
   const paths = [...(await treeOf(next)).znodes.keys()];
   expect(paths.filter((path) => path.includes("/ids/"))).toEqual(["/kafka/brokers/ids/1"]);
   for (const { session } of [early, late]) session.abandon();

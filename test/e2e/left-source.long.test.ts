@@ -77,7 +77,7 @@ async function reboot(hosts: readonly HostSpec[]): Promise<void> {
 /** Prepares the rollback, and then dies. */
 async function standByOnce(): Promise<void> {
   let isPrepared = false;
-  const step: OnStep = (event) => (isPrepared ||= after("still follows").isAt(event));
+  const step: OnStep = (event) => (isPrepared ||= after("zk.follow").isAt(event));
   // The next line that is kept comes when the journal has all steps.
   const say = () => {
     if (isPrepared) throw new Error("the operator's process dies here");

@@ -27,7 +27,7 @@ const ROWS = 50;
 const PROVIDER_GONE_WITHIN_MS = 20_000;
 
 // With a snapshot, writes stay paused while the stop and resume commands run. So a test can hold the run in the pause.
-const stage = useStage({ scenario: "clickhouse-single", strategy: "snapshot" });
+const stage = useStage({ scenario: "clickhouse-single", strategy: "snapshot", systemd: true });
 beforeAll(() =>
   stage.configure((config) => {
     const source = config["source"] as { stop: string };
@@ -93,12 +93,16 @@ test("the review fits on a screen, and its lines break between words", async () 
     /WRITES PAUSE +about \d+ s, from step \d+ to step \d+/,
     /Next +pulumi up \(with --plan=FILE/,
   ]);
+  // The lab's folder for reports has a path that is longer than a line.
   const reviews = screens.map(({ screen }) =>
-    screen.slice(screen.indexOf("Diagnostics:"), screen.indexOf("Outputs:")).trim(),
+    screen
+      .slice(screen.indexOf("Diagnostics:"), screen.indexOf("Outputs:"))
+      .replace(/( Page .*)\n\S+/, "$1")
+      .trim(),
   );
   expect(reviews.filter((review) => review.split("\n").length > 25)).toEqual([]);
-  // The terminal continues a line at its left edge. Only the page's path may be too long for a line.
-  for (const review of reviews) expect(review.replace(/ Page .*\n.*/, "")).not.toMatch(/\n\S/);
+  // The terminal continues a line at its left edge.
+  for (const review of reviews) expect(review).not.toMatch(/\n\S/);
 });
 
 test("^C in the pause says that writes are paused; up goes on, and each way ends with where things stand", async () => {

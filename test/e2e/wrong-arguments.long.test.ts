@@ -1,8 +1,8 @@
 /** Each claim of `direct/claims.ts` is made wrong in each of its ways. The preview must refuse, and name it. */
 import type { Arguments } from "../lab/arguments";
-import { CLAIMS } from "./direct/claims";
 import { preview } from "./direct/discovered";
 import { Scene } from "./direct/scene";
+import { testWrongClaims } from "./direct/wrong-claims";
 
 const MEMBERS = ["pg-rep1", "pg-rep2"];
 
@@ -43,32 +43,8 @@ function right(): Arguments {
   });
 }
 
-type Plain = Record<string, unknown>;
-
-/** Of a list, the first item is meant. */
-function placeOf(args: Arguments, path: string): [Plain, string] {
-  const keys = path.replace("strategy.tree", "strategy").split(".");
-  const last = keys.pop() ?? "";
-  return [keys.reduce<Plain>((parent, key) => [(parent[key] ??= {})].flat()[0] as Plain, args), last];
-}
-
 test("the right arguments are accepted", async () => {
   expect((await preview(right())).refused).toBe("");
 });
 
-const ALL = Object.entries(CLAIMS).flatMap(([path, claim]) =>
-  Object.entries(claim.mistakes).map(([name, mistake]) => ({ path, name, claim, mistake })),
-);
-
-test.each(ALL)("$path: $name", expectRefused);
-
-async function expectRefused({ path, claim, mistake }: (typeof ALL)[number]): Promise<void> {
-  const args = right();
-  claim.given?.(args);
-  const [parent, key] = placeOf(args, path);
-  parent[key] = mistake(parent[key], args);
-  const { refused } = await preview(args);
-  expect(refused).toMatch(
-    new RegExp([`\\b${key}\\b`, ...(claim.alias ? [claim.alias.source] : [])].join("|")),
-  );
-}
+testWrongClaims(right);

@@ -10,6 +10,8 @@ import { join } from "node:path";
  * - `single`: one standalone old server, and one new host.
  * - `clickhouse-single` and `pegasus-single`: the same, with consumers. For tests that are not about ensembles.
  * - `clickhouse-auxiliary`: `clickhouse`, and a standalone ZooKeeper that takes no part in the move.
+ * - `standalone`: one standalone old server, and three new hosts.
+ * - `apps`: the two ensembles, and two empty hosts for clients.
  * - `observer`: five old servers. The last one is an observer.
  */
 export const SCENARIOS = [
@@ -22,11 +24,19 @@ export const SCENARIOS = [
   "clickhouse-auxiliary",
   "pegasus-single",
   "observer",
+  "standalone",
+  "apps",
 ] as const;
 export type Scenario = (typeof SCENARIOS)[number];
 
 export type Role =
-  "old-zookeeper" | "new-zookeeper" | "other-zookeeper" | "clickhouse" | "pegasus-meta" | "pegasus-replica";
+  | "old-zookeeper"
+  | "new-zookeeper"
+  | "other-zookeeper"
+  | "clickhouse"
+  | "pegasus-meta"
+  | "pegasus-replica"
+  | "app";
 
 export interface HostSpec {
   readonly name: string;
@@ -95,6 +105,7 @@ const ADDRESSES: Readonly<Record<Role, readonly [prefix: string, firstAddress: n
   clickhouse: ["ck", 31, 2],
   "pegasus-meta": ["pg-meta", 41, 2],
   "pegasus-replica": ["pg-rep", 51, 3],
+  app: ["app", 71, 2],
 };
 
 const ROLES: Readonly<Record<Scenario, readonly Role[]>> = {
@@ -107,6 +118,8 @@ const ROLES: Readonly<Record<Scenario, readonly Role[]>> = {
   "clickhouse-auxiliary": ["old-zookeeper", "new-zookeeper", "other-zookeeper", "clickhouse"],
   "pegasus-single": ["old-zookeeper", "new-zookeeper", "pegasus-meta", "pegasus-replica"],
   observer: ["old-zookeeper", "new-zookeeper"],
+  standalone: ["old-zookeeper", "new-zookeeper"],
+  apps: ["old-zookeeper", "new-zookeeper", "app"],
 };
 const ONE_OF_EACH = { "old-zookeeper": 1, "new-zookeeper": 1 };
 /** Numbers of hosts that differ from {@link ADDRESSES}. */
@@ -115,6 +128,7 @@ const COUNTS: Partial<Record<Scenario, Partial<Record<Role, number>>>> = {
   "clickhouse-single": ONE_OF_EACH,
   "pegasus-single": ONE_OF_EACH,
   observer: { "old-zookeeper": 5 },
+  standalone: { "old-zookeeper": 1 },
 };
 
 /** The hosts of a scenario, the old ensemble first. */

@@ -18,6 +18,10 @@ import { until } from "./wait";
  */
 const snapCountFor = (znodes: number) => (znodes > 500_000 ? 100_000 : 2_000);
 
+/** For `-Xmx`. */
+export const heapFor = (znodes: number) =>
+  `${Math.max(znodes > 150_000 ? 1024 : 512, Math.ceil(znodes / 1_800))}m`;
+
 /** What the old ensemble runs. */
 export interface OldZooKeeper {
   readonly version: string;
@@ -36,7 +40,7 @@ export function putOldZooKeeper(
   const id = ensemble.findIndex((host) => host.name === disk.host) + 1;
   const conf = `${source.home}/conf`;
   disk.write(`${conf}/zoo.cfg`, zooCfg(ensemble, id, source));
-  const heap = znodes > 150_000 ? "1024m" : "512m";
+  const heap = heapFor(znodes);
   disk.write(
     `${conf}/java.env`,
     `export JVMFLAGS="-Xms64m -Xmx${heap} ${layout.jvmFlagsOf("source").join(" ")} -Dzookeeper.snapCount=${snapCountFor(znodes)}"
@@ -56,14 +60,18 @@ export JMXDISABLE=true
 }
 
 /** Waits until there is exactly one leader and all others follow it. A single server must be standalone. */
-export async function untilQuorum(ensemble: readonly layout.HostSpec[]): Promise<void> {
-  await until("one leader in the old ensemble", async () => {
-    const modes = await Promise.all(ensemble.map((host) => modeOf(host)));
-    const lead = ensemble.length === 1 ? "standalone" : "leader";
-    const leaders = modes.filter((mode) => mode === lead).length;
-    const others = modes.filter((mode) => mode === "follower" || mode === "observer").length;
-    return leaders === 1 && others === ensemble.length - 1 ? undefined : `modes are ${modes.join(", ")}`;
-  });
+export async function untilQuorum(ensemble: readonly layout.HostSpec[], timeoutMs?: number): Promise<void> {
+  await until(
+    "one leader in the old ensemble",
+    async () => {
+      const modes = await Promise.all(ensemble.map((host) => modeOf(host)));
+      const lead = ensemble.length === 1 ? "standalone" : "leader";
+      const leaders = modes.filter((mode) => mode === lead).length;
+      const others = modes.filter((mode) => mode === "follower" || mode === "observer").length;
+      return leaders === 1 && others === ensemble.length - 1 ? undefined : `modes are ${modes.join(", ")}`;
+    },
+    timeoutMs,
+  );
 }
 
 /** `leader`, `follower`, `observer`, `standalone`, or the reason why there is no mode. */

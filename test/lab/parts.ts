@@ -47,6 +47,7 @@ export const PARTS: Readonly<Record<Role, Part>> = {
   "old-zookeeper": runningEnsemble,
   "other-zookeeper": runningEnsemble,
   "new-zookeeper": nothing,
+  app: nothing,
   clickhouse: {
     layers: ["clickhouse", "firewall", "base"],
     put: (disk, _spec, lab) => putClickHouse(disk, withRole(lab.everyHost, "old-zookeeper"), lab.clickhouse),

@@ -82,6 +82,7 @@ export class FakeHost implements Host {
 
   readStream = () => Promise.reject(new Error("not in this test"));
   writeStream = () => Promise.reject(new Error("not in this test"));
+  warmUp = () => Promise.resolve();
   inTurn = () => this;
   close = () => Promise.resolve();
 

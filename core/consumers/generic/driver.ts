@@ -2,7 +2,7 @@
  * Any program that reads a connect string from a file.
  *
  * Its hosts must never work with two ensembles. While the old one is stopped, a host that is not restarted yet cannot
- * write, so they may be restarted one by one. In all other cases every host is stopped before the data moves.
+ * write, so they may be restarted one by one. If the old port is forwarded, they even work meanwhile. In all other cases every host is stopped before the data moves.
  */
 import { namesOf } from "../../arguments/hosts";
 import { defineProblem, MigrationError, type Problem } from "../../engine/errors";
@@ -12,7 +12,7 @@ import { checkFile, loadFiles, type ConfigFile } from "../config-files";
 import type { ConsumerContext, ConsumerDriver, ConsumerMove, ConsumerSchema, HostContext } from "../driver";
 import { mayJoin } from "../driver";
 import { defineEditStep, defineTrialWriteStep } from "../steps/config-file";
-import { connectionsOfService, defineServiceSteps, type ServiceArgs } from "../steps/service";
+import { connectionsOfService, defineServiceSteps, type Health, type ServiceArgs } from "../steps/service";
 import { genericSchema, type GenericArgs } from "./args";
 import { filesNamedIn } from "./files";
 
@@ -21,20 +21,42 @@ interface Facts {
   readonly obstacles: readonly Problem[];
   /** Signs that a host does not work with the ensemble that it leaves. */
   readonly doubts: readonly Problem[];
+  /** The host that is restarted last. @default the last by its name */
+  readonly last?: string;
 }
 
-type ProgramArgs = ServiceArgs & Pick<GenericArgs, "hosts" | "rollout" | "fence">;
+type ProgramArgs = ServiceArgs & Pick<GenericArgs, "hosts"> & Partial<Pick<GenericArgs, "rollout" | "fence">>;
 
-export const generic = defineGenericDriver(genericSchema, filesNamedIn);
+/** What one kind of program has of its own. */
+interface ProgramKind<Args> {
+  filesOf(consumer: Args): ConfigFile[];
+  readonly health: Health<Args>;
+  /** What only this kind can find out. @default nothing */
+  observe?(context: ConsumerContext<Args>): Promise<Omit<Facts, "obstacles">>;
+  /** Whether it cannot be restarted while it has no ZooKeeper. Then it is stopped before. @default false */
+  readonly needsZooKeeperToStop?: boolean;
+}
 
-/**
- * Makes this driver for a kind with a schema of its own. Its steps are named after that kind.
- * @public for the folder of such a kind
- */
+export const generic = defineGenericDriver<GenericArgs, typeof genericSchema>(genericSchema, {
+  filesOf: filesNamedIn,
+  health: {
+    describe: ({ health }) => health,
+    async observe({ host, consumer: { health, healthTimeoutSeconds } }) {
+      await host.command(health, [], { timeoutMs: Math.min(healthTimeoutSeconds * 1000, 30_000) });
+      return { done: true, found: "healthy" };
+    },
+  },
+});
+
+/** Makes this driver for a kind with a schema of its own. Its steps are named after that kind. */
 export function defineGenericDriver<Args extends ProgramArgs, Schema>(
   schema: Schema & ConsumerSchema<Args>,
-  filesOf: (consumer: Args) => ConfigFile[],
+  { filesOf, health, observe, needsZooKeeperToStop }: ProgramKind<Args>,
 ): ConsumerDriver<Args, Facts> & { readonly schema: Schema } {
+  const isStopped = ({ consumer, route }: Move) =>
+    consumer.fence === "stopped" || isShared(route) || (needsZooKeeperToStop === true && !route.forwards);
+  const goesOn = (move: Move) => move.route.forwards === true && !isStopped(move);
+  const isFenced = (move: Move) => isStopped(move) || (mayJoin(move) && !goesOn(move));
   const kind = schema.shape.kind.value;
   const files = {
     schema,
@@ -46,7 +68,7 @@ export function defineGenericDriver<Args extends ProgramArgs, Schema>(
   };
   const trialWrite = defineTrialWriteStep(`${kind}.tryEdit`, files);
   const edit = defineEditStep(`${kind}.edit`, files);
-  const service = defineServiceSteps<Args>(schema);
+  const service = defineServiceSteps<Args>(schema, health);
 
   return {
     schema,
@@ -62,8 +84,11 @@ export function defineGenericDriver<Args extends ProgramArgs, Schema>(
       const all = await Promise.all(
         namesOf(consumer.hosts).map((name) => observeHost(context, name, filesOf(consumer))),
       );
-      return { obstacles: all.flatMap((one) => one.obstacles), doubts: all.flatMap((one) => one.doubts) };
+      const obstacles = all.flatMap((one) => one.obstacles);
+      const own = obstacles.length === 0 ? await observe?.(context) : undefined;
+      return { obstacles, doubts: [...all, own].flatMap((one) => one?.doubts ?? []), last: own?.last };
     },
+    keepsSession: ({ fence }) => fence !== "stopped",
     check: ({ consumer, facts, route }, healthMatters) => [
       ...facts.obstacles,
       ...(healthMatters ? facts.doubts : []),
@@ -75,19 +100,19 @@ export function defineGenericDriver<Args extends ProgramArgs, Schema>(
         onEach(move, (_, host) =>
           trialWrite.step(move, { id: `try to edit ${move.consumer.name} ${host}`, host, params: {} }),
         ),
-        onEach(move, service.untilHealthy),
+        onEach(move, service.healthyBefore),
       ),
-    planFence: (move) =>
-      stagesOf("fence", isStopped(move) || mayJoin(move) ? onEach(move, service.stop) : []),
+    planFence: (move) => stagesOf("fence", isFenced(move) ? onEach(move, service.stop) : []),
     planRepoint(move) {
       const { consumer, route } = move;
-      const hosts = namesOf(consumer.hosts);
-      const mayRun = !isStopped(move) && !(move.past?.fencedBy !== undefined && mayJoin(move));
-      const groups = mayRun && consumer.rollout === "oneByOne" ? hosts.map((host) => [host]) : [hosts];
+      const isLast = (host: string) => Number(host === move.facts?.last);
+      const hosts = namesOf(consumer.hosts).sort((a, b) => isLast(a) - isLast(b));
+      const mayRun = !isStopped(move) && !(move.past?.fencedBy !== undefined && isFenced(move));
+      const groups = mayRun && consumer.rollout !== "allAtOnce" ? hosts.map((host) => [host]) : [hosts];
       // A program that can reload may also watch its files.
       const loads = consumer.reload === undefined ? "atStart" : "unknown";
       const flags = loads === "atStart" ? {} : ({ pointOfNoReturn: true } as const);
-      return stagesOf(
+      const repoint = stagesOf(
         "repoint",
         route.fromKeepsServing ? onEach(move, service.stayedStopped) : [],
         hosts.map((host) =>
@@ -95,12 +120,13 @@ export function defineGenericDriver<Args extends ProgramArgs, Schema>(
         ),
         ...service.rolling(move, groups, { mayReload: mayRun }),
       );
+      return [...stagesOf("release", goesOn(move) ? onEach(move, service.stillHealthy) : []), ...repoint];
     },
     describe: (move) => ({
       impact: [
-        isStopped(move) || mayJoin(move)
+        isFenced(move)
           ? "stopped on all hosts while writes are paused"
-          : `without ZooKeeper until it is restarted, ${move.consumer.rollout === "oneByOne" ? "one host after the other" : "on all hosts at once"}`,
+          : `${goesOn(move) ? "is forwarded" : "without ZooKeeper"} until it is restarted, ${move.consumer.rollout === "allAtOnce" ? "on all hosts at once" : "one host after the other"}`,
       ],
     }),
     // The program works meanwhile. So only hosts with a changed file are restarted, and those one by one.
@@ -112,14 +138,9 @@ export function defineGenericDriver<Args extends ProgramArgs, Schema>(
   };
 }
 
-function isStopped({ consumer, route }: ConsumerMove<ProgramArgs, Facts>): boolean {
-  return consumer.fence === "stopped" || isShared(route);
-}
+type Move = ConsumerMove<ProgramArgs, Facts>;
 
-function onEach<Move extends ConsumerMove<ProgramArgs, Facts>>(
-  move: Move,
-  stepOn: (move: Move, host: string) => Step,
-): Step[] {
+function onEach<Some extends Move>(move: Some, stepOn: (move: Some, host: string) => Step): Step[] {
   return namesOf(move.consumer.hosts).map((host) => stepOn(move, host));
 }
 

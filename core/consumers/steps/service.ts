@@ -12,6 +12,8 @@ import { orNotYet, waitFor } from "../../engine/wait";
 import { connected } from "../connected";
 import { consumerStepDefiner, type ConsumerStepContext } from "../define-step";
 import type { Between, ConsumerArgs, ConsumerSchema, HostContext } from "../driver";
+import { isAhead, NOT_YET } from "../../zookeeper/define-step";
+import type { Ensemble } from "../../zookeeper/ensemble";
 
 /** Each command runs on the service's own host. */
 export interface ServiceArgs extends ConsumerArgs {
@@ -19,7 +21,6 @@ export interface ServiceArgs extends ConsumerArgs {
   /** It also starts a service that is stopped. */
   readonly restart: string;
   readonly reload?: string;
-  readonly health: string;
   readonly healthTimeoutSeconds: number;
   /** Only this user's connections count. */
   readonly runAs?: string;
@@ -32,8 +33,19 @@ const DISCONNECT_TIMEOUT_MS = 30_000;
 
 type Context = ConsumerStepContext<ServiceArgs>;
 
+/** How a kind of consumer tells that it works. */
+export interface Health<Args> {
+  /** What is waited for, in a few words. */
+  describe(consumer: Args): string;
+  /** Looks once, at one host. @param serving the ensemble that serves it now @throws MigrationError counts as "not yet" */
+  observe(context: HostContext<Args>, serving: Ensemble): Promise<Observation<never>>;
+}
+
 /** Defines the kinds `KIND.stop`, `KIND.stayedStopped`, `KIND.restart` and `KIND.healthy` for that kind of consumer. */
-export function defineServiceSteps<Args extends ServiceArgs>(schema: ConsumerSchema<Args>) {
+export function defineServiceSteps<Args extends ServiceArgs>(
+  schema: ConsumerSchema<Args>,
+  health: Health<Args>,
+) {
   const define = consumerStepDefiner(schema);
   const { value: prefix } = schema.shape.kind;
 
@@ -42,7 +54,7 @@ export function defineServiceSteps<Args extends ServiceArgs>(schema: ConsumerSch
     role: "fence",
     params: z.object({}),
     describe: ({ consumer }) => ({ action: `stop (${consumer.stop})`, undo: `start (${consumer.restart})` }),
-    observe: async (context) => (wasApplied(context) ? isDisconnected(context) : NOT_YET),
+    observe: async (context) => (isAhead(context) ? NOT_YET : isDisconnected(context)),
     async apply(context) {
       await run(context, context.consumer.stop);
       await waitFor(() => isDisconnected(context), { timeoutMs: DISCONNECT_TIMEOUT_MS });
@@ -78,7 +90,7 @@ export function defineServiceSteps<Args extends ServiceArgs>(schema: ConsumerSch
       const brief = `${params.mayReload && reload ? `reload (${reload}), or else ` : ""}restart (${command})`;
       return { action: `${brief}, connected to the ${to.side} only`, brief };
     },
-    observe: async (context) => (wasApplied(context) ? connectionsOfService(context) : NOT_YET),
+    observe: async (context) => (isAhead(context) ? NOT_YET : connectionsOfService(context)),
     async apply(context) {
       const { consumer, params, to, say } = context;
       const { reload, healthTimeoutSeconds } = consumer;
@@ -100,28 +112,23 @@ export function defineServiceSteps<Args extends ServiceArgs>(schema: ConsumerSch
   const healthy = define({
     kind: `${prefix}.healthy`,
     role: "verify",
-    params: z.object({}),
-    describe: ({ consumer: { name, health } }) => ({
-      action: `until it is healthy (${health})`,
-      brief: health,
-      verifies: `${name} is healthy`,
+    params: z.object({ beforeMove: z.literal(true).optional() }),
+    describe: ({ consumer }) => ({
+      action: `until it is healthy (${health.describe(consumer)})`,
+      brief: health.describe(consumer),
+      verifies: `${consumer.name} is healthy`,
     }),
-    // Once is enough: a second run of the command may fail by chance.
+    // Once is enough: a second look may fail by chance.
     observe: async ({ applied }) => (applied ? { done: true, found: "healthy" } : NOT_YET),
-    async apply({ host, consumer: { health, healthTimeoutSeconds } }) {
-      const timeoutMs = healthTimeoutSeconds * 1000;
-      const tryOnce = async () => {
-        await host.command(health, [], { timeoutMs: Math.min(timeoutMs, 30_000) });
-        return { done: true, found: "healthy" };
-      };
-      const { done, found } = await waitFor(() => orNotYet(tryOnce, CommandFailed), {
-        timeoutMs,
-        everyMs: 500,
-      });
+    async apply(context) {
+      const { consumer, params, from, to } = context;
+      const seconds = consumer.healthTimeoutSeconds;
+      const tryOnce = () => orNotYet(() => health.observe(context, params.beforeMove ? from : to));
+      const { done, found } = await waitFor(tryOnce, { timeoutMs: seconds * 1000, everyMs: 500 });
       if (done) return;
       throw new MigrationError(
         "service-unhealthy",
-        `"${health}" did not succeed within ${healthTimeoutSeconds} s. Look at the service's log, or raise healthTimeoutSeconds. The last try: ${found}`,
+        `"${health.describe(consumer)}" did not succeed within ${seconds} s. Look at the service's log, or raise healthTimeoutSeconds. The last try: ${found}`,
       );
     },
   });
@@ -144,7 +151,10 @@ export function defineServiceSteps<Args extends ServiceArgs>(schema: ConsumerSch
     });
   return {
     kinds: [stop, stayedStopped, restart, healthy],
-    untilHealthy,
+    healthyBefore: ((subject, host) =>
+      healthy.step(subject, { ...on("healthy", subject, host), params: { beforeMove: true } })) satisfies On,
+    /** After the cutover, for a service that was not restarted. */
+    stillHealthy: ((subject, host) => healthy.step(subject, on("still healthy", subject, host))) satisfies On,
     stop: ((subject, host) =>
       stop.step(subject, { ...on("stop", subject, host), lasting: true })) satisfies On,
     /** For an ensemble that keeps serving: a host's boot may have started the service there again. */
@@ -160,12 +170,6 @@ export function defineServiceSteps<Args extends ServiceArgs>(schema: ConsumerSch
         hosts.map((host) => untilHealthy(subject, host)),
       ]),
   };
-}
-
-const NOT_YET = { done: false, found: "not run by this process" };
-
-function wasApplied({ applied, has, step }: Context): boolean {
-  return applied || has(step.id);
 }
 
 async function run({ host }: Context, command: string): Promise<void> {

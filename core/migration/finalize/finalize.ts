@@ -15,17 +15,32 @@ import { askedRoute, hasStoppedSource } from "../route";
 import { cleanSourceStep } from "./clean-source";
 import { disableSourceStep } from "./disable-source";
 import { markFinalizedStep } from "./mark-finalized";
+import type { Row } from "../../report/model";
+import { removeForwardingStep } from "../../zookeeper/forwarding/steps";
+import { checkNobodyForwarded, forwardedClients } from "../preflight/forwarding";
 
 /** What a preview shows of finalizing. */
-export function reviewFinalize({ args, history }: Context): { closes: string; steps: string[] } {
+export async function reviewFinalize(context: Context): Promise<{ summary: Row[]; steps: string[] }> {
+  const earlier = ((await forwardedClients(context)) ?? []).flatMap(({ address }) => address ?? []);
+  const warning = `${[...new Set(earlier)].sort().join(", ")} came through the old addresses in the last week, and will be refused there`;
   return {
-    closes: "the rollback, for good: destroy then removes the resources and touches no host",
-    steps: describeSteps(planFinalize(args, history), "-- from here on there is no rollback --"),
+    summary: [
+      ["Closes", "the rollback, for good: destroy then removes the resources and touches no host"],
+      ...(earlier.length > 0 ? [["Warning", warning] as const] : []),
+    ],
+    steps: describeSteps(
+      planFinalize(context.args, context.history),
+      "-- from here on there is no rollback --",
+    ),
   };
 }
 
-/** The reasons against `cleanUpSource`. No argument overrides them, since no copy would be left. */
 export async function checkFinalize(context: Context): Promise<Problem[]> {
+  return [...checkNobodyForwarded((await forwardedClients(context)) ?? []), ...(await checkCleanUp(context))];
+}
+
+/** The reasons against `cleanUpSource`. No argument overrides them, since no copy would be left. */
+async function checkCleanUp(context: Context): Promise<Problem[]> {
   const { args, history } = context;
   if (!args.cleanUpSource) return [];
   const changes = await writesSinceLeft(context, "source");
@@ -54,6 +69,7 @@ export function planFinalize(args: MigrationArgs, history?: History): Plan {
   const first = target.servers[0];
   const stages: Stage[] = [
     { phase: "clean up", steps: first ? [joinedStep(target, first, 60_000)] : [] },
+    { phase: "clean up", steps: args.forwardClientPort ? source.servers.map(removeForwardingStep) : [] },
     { phase: "clean up", steps: first && isStopped ? [disableSourceStep(source, first)] : [] },
     {
       phase: "clean up",

@@ -27,6 +27,7 @@ import { withConsumers } from "./consumer-stages";
 import { checksBefore } from "./verify";
 import type { Chosen } from "../route";
 import { askedRoute, chooseRoute } from "../route";
+import { checkForwarding, checkForwardingRoute } from "../preflight/forwarding";
 
 /** A server that has lost its session needs seconds to find an ensemble that serves again. */
 const WELL_AGAIN_MS = 60_000;
@@ -48,6 +49,8 @@ export async function observeForward(context: Context, { isPreview = false } = {
     askedRoute(args, "target").fromKeepsServing ? [] : checkServiceCommands(source, ensemble),
   ]);
   const claims = await checkBeforeMove(context, { source: ensemble, target: onTarget });
+  const forwards = askedRoute(args, "target").forwards;
+  const ofForwarding = forwards ? await checkForwarding(context, { source, target, ensemble, clients }) : [];
   // This comes last, so that no check takes its listeners for servers.
   const ports = await tryPorts(target, args.target, {
     clients: hostsOfConsumers(context),
@@ -58,7 +61,7 @@ export async function observeForward(context: Context, { isPreview = false } = {
     source: withFlags(source, ensemble),
     target,
     ensemble,
-    ensembleProblems: [...crossReferences, ...claims],
+    ensembleProblems: [...crossReferences, ...claims, ...ofForwarding],
     consumers,
     fenced,
     clients,
@@ -103,6 +106,7 @@ export function checkForward(args: MigrationArgs, facts: ForwardFacts, route: Ro
   return [
     ...STRATEGIES[route.strategy].check(args, facts),
     ...facts.ensembleProblems,
+    ...checkForwardingRoute(args, route),
     ...checkNewer(args, ensemble),
     ...facts.ports.problems,
     ...(movesAll(route) ? facts.settings.problems : []),

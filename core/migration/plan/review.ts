@@ -21,7 +21,7 @@ import type { Route } from "../../engine/route";
 import { movesAll } from "../../engine/route";
 import type { Ensemble } from "../../zookeeper/ensemble";
 
-export interface Review extends Omit<DataReview, "pauseParts"> {
+export interface Review extends Omit<DataReview, "pauseParts" | "preparation"> {
   readonly moves: string;
   /** Connect strings. */
   readonly from: string;
@@ -41,6 +41,7 @@ export interface Review extends Omit<DataReview, "pauseParts"> {
 /** What the summary has instead of the review's longer texts. */
 export interface Brief {
   readonly pause: string;
+  readonly preparation?: string;
   /** Hosts of consumers that are connected. */
   readonly consumerHosts: readonly string[];
   /** A line for each other client. */
@@ -57,6 +58,7 @@ export async function reviewForward(
   const {
     pause,
     pauseParts,
+    preparation,
     warnings = [],
     ...data
   } = await STRATEGIES[route.strategy].review(context, facts, route);
@@ -90,7 +92,10 @@ export async function reviewForward(
     steps: describeSteps(plan),
   };
   const { consumerHosts } = facts.clients;
-  return { review, brief: { pause, consumerHosts, otherClients: formatOtherClients(facts, args, route) } };
+  return {
+    review,
+    brief: { pause, preparation, consumerHosts, otherClients: formatOtherClients(facts, args, route) },
+  };
 }
 
 /** See `journal/quorum.ts`. */
@@ -150,9 +155,11 @@ function formatOtherClients(facts: ForwardFacts, args: MigrationArgs, route: Rou
   const keepsSessions = route.strategy === "live";
   const fate = route.fromKeepsServing
     ? "stays on the source"
-    : args.acceptForeignClients
-      ? `NOT a consumer: will be cut off, as accepted${keepsSessions ? ", unless it knows both ensembles" : ""}`
-      : "NOT a consumer: refused with fence stopSource";
+    : route.forwards
+      ? "is forwarded, and keeps its session"
+      : args.acceptForeignClients
+        ? `NOT a consumer: will be cut off, as accepted${keepsSessions ? ", unless it knows both ensembles" : ""}`
+        : "NOT a consumer: refused with fence stopSource";
   const { foreign, unnamed } = facts.clients;
   const uncounted = [...unnamed].flatMap(([name, more]) =>
     more.state === "absent" ? [] : `whoever else uses ${name}`,

@@ -16,14 +16,18 @@ import { connectsFrom, type EnsembleFacts } from "../../zookeeper/observe";
 import type { MigrationArgs } from "../args";
 import { clientsOf, hostsOfConsumers } from "../consumers";
 import type { Context } from "../context";
+import { addressesOf } from "../../zookeeper/forwarding/clients";
+import { partnerOf } from "../../zookeeper/forwarding/pairs";
 
 export interface SortedClients extends Clients {
   /** Every address from which consumers or their writers may be connected. */
   readonly addresses: readonly string[];
+  /** The same without consumers that go on working through a forwarded port. */
+  readonly notForwarded: readonly string[];
   /** Names of the consumers' hosts that are connected. */
   readonly consumerHosts: readonly string[];
   readonly ofConsumers: readonly Client[];
-  /** Neither a consumer's nor a writer's. */
+  /** Neither a consumer's nor a writer's, and not forwarded by an old host. */
   readonly foreign: readonly Client[];
 }
 
@@ -39,9 +43,10 @@ export async function sortClients(
     const seen = await ifReachable(connectsFrom(runtime.host(name), ensemble.clientPort));
     return { consumer, name, addresses: [address, ...(seen ?? [])] };
   };
-  const [clients, places] = await Promise.all([
+  const [clients, places, forwarders] = await Promise.all([
     observeClients(ensemble, facts, hostsOfConsumers(context)),
     Promise.all(consumers.flatMap((one) => clientsOf(one).map((host) => observePlace(one, host)))),
+    ensemble.mayForward && ensemble.side === "target" ? addressesOfSource(runtime) : [],
   ]);
   const isSame = (a: string, b: string) => runtime.host(a).address === runtime.host(b).address;
   const owned = places.map(({ consumer, name, addresses }) => {
@@ -56,10 +61,22 @@ export async function sortClients(
   return {
     ...clients,
     addresses: [...new Set([...writers, ...places.flatMap(({ addresses }) => addresses)])],
+    notForwarded: places.flatMap(({ consumer, addresses }) =>
+      driverOf(consumer).keepsSession?.(consumer) ? [] : addresses,
+    ),
     consumerHosts: [...new Set(owned.flatMap(({ name, own }) => (own.length > 0 ? name : [])))],
     ofConsumers: [...known],
-    foreign: clients.named.filter((one) => !known.has(one) && !writers.includes(one.peer.address)),
+    foreign: clients.named.filter(
+      (one) => !known.has(one) && ![...writers, ...forwarders].includes(one.peer.address),
+    ),
   };
+}
+
+async function addressesOfSource({ ensemble }: Context["runtime"]): Promise<string[]> {
+  const move = { from: ensemble("source"), to: ensemble("target") };
+  return (
+    await Promise.all(move.from.servers.map((one) => addressesOf(one, partnerOf(move, one.name))))
+  ).flat();
 }
 
 /** A connection without a process has ended since, or comes through NAT from a container of that host. */
@@ -69,14 +86,30 @@ function ownAmong(clients: readonly Client[], consumer: Consumer): Client[] {
   return clients.filter(({ program }) => !program || own.includes(program));
 }
 
-/** @param left the side that is about to be stopped. Only a move forward is refused for a count that cannot be made. */
+type Others = Pick<SortedClients, "foreign" | "unnamed">;
+
+/** @param left the side that is about to be stopped */
 export function checkForeign(
-  { acceptForeignClients, fence }: Pick<MigrationArgs, "acceptForeignClients" | "fence">,
-  { foreign, unnamed }: Pick<SortedClients, "foreign" | "unnamed">,
+  args: Pick<MigrationArgs, "acceptForeignClients" | "fence"> &
+    Partial<Pick<MigrationArgs, "forwardClientPort">>,
+  others: Others,
   left: ActiveSide = "source",
 ): Problem[] {
-  const mayServeOn = left === "source";
-  if (acceptForeignClients || (mayServeOn && fence === "consumersOnly")) return [];
+  const isRollback = left === "target";
+  if (
+    args.acceptForeignClients ||
+    (!isRollback && (args.fence === "consumersOnly" || args.forwardClientPort))
+  )
+    return [];
+  return checkCutOff(others, { side: left, isRollback });
+}
+
+/** Only a move forward is refused for a count that cannot be made. */
+export function checkCutOff(
+  { foreign, unnamed }: Others,
+  { side: left, isRollback }: { readonly side: ActiveSide; readonly isRollback: boolean },
+): Problem[] {
+  const mayServeOn = !isRollback;
   const expected = `only the consumers' clients, since the ${left} will be stopped`;
   const accept = "set acceptForeignClients: true and run pulumi up, to cut";
   const ofNamed = [...countByClient(foreign)].map(([where, count]): Problem => ({
@@ -85,7 +118,10 @@ export function checkForeign(
     found: `${formatConnections(count)} to the ${left}, and no consumer that ${count === 1 ? "it belongs" : "they belong"} to`,
     expected,
     fix:
-      "Find out whose it is. Then add it to the consumers (or to their writers.addresses, or set runAs of a generic one), end it, " +
+      (mayServeOn
+        ? "Set forwardClientPort: true, and it goes on working through the old addresses. Or find"
+        : "Find") +
+      " out whose it is. Then add it to the consumers (or to their writers.addresses, or set runAs of a generic one), end it, " +
       `${mayServeOn ? "choose fence consumersOnly, " : ""}or ${accept} it off.`,
   }));
   const ofUnnamed = [...unnamed].flatMap(([where, more]): Problem[] => {

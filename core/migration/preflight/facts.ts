@@ -30,3 +30,15 @@ export interface Ensembles {
   readonly source: EnsembleFacts;
   readonly target: EnsembleFacts;
 }
+
+/** A preview asks twice: to choose the strategy, and to review it. The hosts are asked once for each observation. */
+export function oncePerObservation<Where, Found>(
+  observe: (where: Where, facts: ForwardFacts) => Promise<Found>,
+): typeof observe {
+  const known = new WeakMap<ForwardFacts["ensemble"], Promise<Found>>();
+  return (where, facts) => {
+    const found = known.get(facts.ensemble) ?? observe(where, facts);
+    known.set(facts.ensemble, found);
+    return found;
+  };
+}

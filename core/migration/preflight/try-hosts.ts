@@ -60,8 +60,8 @@ for tool in cmp flock getent pgrep readlink sha256sum stat timeout xargs; do com
 printf 'a\\0b\\0' | grep -qzx b || fails grep
 [ "$(printf 'b:\\na:\\n' | sort | cut -d : -f 1 | tr -d '\\n')" = ab ] || fails "sort, cut or tr"`;
 
-/** The lock, the journal, a file that is read, one that is written, and a command. Further programs wait: see `ssh/link.ts`. */
-const CHANNELS = 5;
+/** The lock, the journal, the log's reader, a shell, and a file that is read while one is written. More wait: `ssh/link.ts`. */
+const CHANNELS = 6;
 
 /** $1 folder $2 a name of its own $3 how many. Waits up to 10 s until all run at the same time, unless one has given up. */
 const MEET = `

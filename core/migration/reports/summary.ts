@@ -55,6 +55,7 @@ export function summaryOf(reviewed: Reviewed, chapters: readonly Chapter[]): Row
     ["Discovered", review?.discovered.join("; ") ?? ""],
     ["Inherited", review?.inherited.join(" ") ?? ""],
     ["Clients", brief ? clientsOf(brief) : ""],
+    ["Preparation", brief?.preparation ?? ""],
     [WRITES_PAUSE, formatPause(chapters, brief)],
     ...consumers.flatMap((one): Row[] =>
       describeConsumer(moveOf(args, one, route)).impact.map((line) => [one.consumer.name, line]),

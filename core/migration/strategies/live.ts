@@ -20,37 +20,59 @@ import { formatEndingSessions } from "../../zookeeper/live/kept-sessions";
 import { checkFirewalls } from "../../zookeeper/live/port-rule";
 import { isManaged, type MigrationArgs } from "../args";
 import type { Context } from "../context";
-import { describeNewest, checkSource, oncePerObservation, reviewTree, snapshot } from "./snapshot";
-import type { ForwardFacts } from "../preflight/facts";
+import { describeNewest, checkSource, reviewTree, snapshot } from "./snapshot";
+import { oncePerObservation, type ForwardFacts } from "../preflight/facts";
+import { checkLoad } from "./load";
 import type { Strategy } from "./strategy";
 import { tryQuorumPort } from "../../zookeeper/live/try-quorum-port";
 import { driverOf } from "../../consumers/drivers";
 import { moveOf } from "../consumers";
 import { hasExpiring, type TreeSummary } from "../../zookeeper/files/tree-summary";
+import type { ConsumerState } from "../../consumers/driver";
+import { checkAddressAcls } from "../../zookeeper/forwarding/check-forwarding";
+import { tryForwarding, warnOfReboot } from "../../zookeeper/forwarding/try-forwarding";
 
 export const live: Strategy = {
   ...snapshot,
   check: (args, facts) => [...checkSource(args, facts), ...checkSettings(args, facts)],
   async review(context, facts, route) {
     const { args } = context;
-    const problems = await checkHosts(context, facts);
+    const problems = [
+      ...(await checkHosts(context, facts)),
+      ...(route.forwards ? await tryForwarded(context, facts) : []),
+    ];
     if (problems.length > 0) throw new Refusal(problems);
     const review = await reviewTree(context, facts);
-    const ending = args.acceptForeignClients ? await formatEndingSessions(facts.source) : [];
+    const ending =
+      args.acceptForeignClients && !route.forwards ? await formatEndingSessions(facts.source) : [];
+    const goesOn = ({ consumer }: ConsumerState) =>
+      route.forwards && driverOf(consumer).keepsSession?.(consumer);
     const restarted = facts.consumers
-      .filter((one) => !driverOf(one.consumer).redirect?.(moveOf(args, one, route)))
+      .filter((one) => !goesOn(one) && !driverOf(one.consumer).redirect?.(moveOf(args, one, route)))
       .map(({ consumer }) => consumer.name);
-    const ofConsumers = facts.consumers.length > 0 ? ["sessions and ephemerals of the consumers"] : [];
+    const ofConsumers = !facts.consumers.every(goesOn) ? ["sessions and ephemerals of the consumers"] : [];
     return {
       ...review,
       cannotMove: [...ofConsumers, ...review.cannotMove, ...ending],
       size: `${review.size}; the target follows live, before writes pause`,
       pause: `about 4 s, whatever the data${restarted.length > 0 ? `; about 10 s for ${restarted.join(", ")}` : ""}`,
       pauseParts: undefined,
-      warnings: warningsOf(args, facts.source, await describeNewest(context.runtime, facts)),
+      warnings: [
+        ...warningsOf(args, facts.source, await describeNewest(context.runtime, facts)),
+        ...(route.forwards ? await warnOfReboot(facts.source) : []),
+      ],
     };
   },
 };
+
+async function tryForwarded({ runtime }: Pick<Context, "runtime">, facts: ForwardFacts): Promise<Problem[]> {
+  const { source: from, target: to } = facts;
+  const tree = await describeNewest(runtime, facts);
+  return [
+    ...(tree ? checkAddressAcls(formatServers(from), tree) : []),
+    ...(await tryForwarding({ from, to })),
+  ];
+}
 
 function warningsOf(
   { source: written }: MigrationArgs,
@@ -100,9 +122,13 @@ async function lookAtHosts(
   const tree = await describeNewest(runtime, facts);
   return [
     ...(tree ? checkSchemes(formatServers(source), tree, args.target) : []),
+    ...(await checkLoad(facts)),
     // We check both sides, because the rollback needs the same.
     ...(await checkFirewalls([...source.servers, ...target.servers])),
     ...(whyCannotFollow(source) ? [] : await tryQuorumPort(source, facts.ensemble)),
-    ...(await checkReservedAddress(whyCannotFollow(source) ? source.only([]) : source, args.target)),
+    ...(await checkReservedAddress(
+      whyCannotFollow(source) && !source.mayForward ? source.only([]) : source,
+      args.target,
+    )),
   ];
 }

@@ -18,7 +18,7 @@ import type { MigrationArgs } from "../args";
 import type { Context } from "../context";
 import { checkQuorum } from "../preflight/check-move";
 import { checkReplaced, lastCopied } from "../preflight/left-behind";
-import { checkForeign, sortClients } from "../preflight/clients";
+import { checkCutOff, checkForeign, sortClients } from "../preflight/clients";
 import { withFlags, withTraitsThen } from "../sides";
 import type { Ensembles } from "../preflight/facts";
 import type { DataMove, Rollback } from "./strategy";
@@ -73,6 +73,7 @@ export async function observeSnapshotRollback(context: Context, ensembles: Ensem
 
 export function moveArgsOf(move: DataMove): MoveArgs {
   const { route, from, to, args, consumerFence, redirections, clients } = move;
+  const addresses = route.forwards ? clients?.notForwarded : clients?.addresses;
   return {
     route,
     from,
@@ -80,7 +81,7 @@ export function moveArgsOf(move: DataMove): MoveArgs {
     consumerFence: [...consumerFence.check, ...consumerFence.stop],
     redirections,
     acceptDataLoss: args.acceptDataLoss,
-    consumersAt: args.acceptForeignClients ? [...(clients?.addresses ?? [])] : undefined,
+    consumersAt: args.acceptForeignClients || args.forwardClientPort ? [...(addresses ?? [])] : undefined,
   };
 }
 
@@ -121,8 +122,7 @@ async function checkSourceClients(
   if (args.acceptForeignClients && args.acceptDataLoss) return [];
   if (!facts.servers.some(({ seen }) => seen?.answer.kind === "serving")) return [];
   const { foreign, unnamed } = await sortClients(context, source.on(context.runtime), facts);
-  const seen = { foreign, unnamed: new Map([...unnamed].filter(([, more]) => more.state === "known")) };
-  return checkForeign({ acceptForeignClients: false, fence: "stopSource" }, seen).map((problem) => ({
+  return checkCutOff({ foreign, unnamed }, { side: "source", isRollback: true }).map((problem) => ({
     ...problem,
     fix:
       "Find out whose it is, and end it for the time of the rollback. To cut it off, and to give up whatever it has " +

@@ -21,7 +21,8 @@ import type { Context } from "../context";
 import { formatBytes, formatCount, upperBound } from "./bounds";
 import { checkHeap, checkSessions } from "../preflight/check-move";
 import { moveArgsOf, observeSnapshotRollback } from "./snapshot-rollback";
-import type { ForwardFacts } from "../preflight/facts";
+import { oncePerObservation, type ForwardFacts } from "../preflight/facts";
+import { formatPreparation } from "./load";
 import type { DataMove, DataReview, Strategy } from "./strategy";
 import { parseMntr } from "../../zookeeper/client/fourlw";
 
@@ -90,6 +91,7 @@ export async function reviewTree(
     data: formatData(znodes, tree),
     cannotMove: tree && kindsDeletedBy(limits).has("ttl") ? formatTtls(tree) : [],
     ...formatPause(znodes),
+    preparation: await formatPreparation(facts),
   };
 }
 
@@ -130,18 +132,6 @@ function formatPause(znodes: number): Pick<DataReview, "pause" | "pauseParts"> {
 
 /** Describes the newest snapshot on the leader's disk. It may be days old. */
 export const describeNewest = oncePerObservation(readNewest);
-
-/** A preview asks twice: to choose the strategy, and to review it. The hosts are asked once for each observation. */
-export function oncePerObservation<Where, Found>(
-  observe: (where: Where, facts: ForwardFacts) => Promise<Found>,
-): typeof observe {
-  const known = new WeakMap<ForwardFacts["ensemble"], Promise<Found>>();
-  return (where, facts) => {
-    const found = known.get(facts.ensemble) ?? observe(where, facts);
-    known.set(facts.ensemble, found);
-    return found;
-  };
-}
 
 async function readNewest(
   runtime: Context["runtime"],

@@ -59,5 +59,7 @@ export interface DataReview {
   readonly pause: string;
   /** What the pause is made of. The summary has no room for it. */
   readonly pauseParts?: string;
+  /** How long it takes until writes pause. It is measured, so it differs each time. Absent if it takes seconds. */
+  readonly preparation?: string;
   readonly warnings?: readonly string[];
 }

@@ -19,6 +19,7 @@ import { hold, run, runUserCommand } from "./run";
 import { HostTurn } from "./turn";
 import { write } from "./write";
 import { RangeReader } from "./read-range";
+import { WaitingShell } from "./waiting-shell";
 
 export interface OpenHostOptions {
   /** The argument's path for messages. @default `hosts.${name}` */
@@ -44,12 +45,21 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
   const { host: sshAddress, port = 22 } = host.connection;
   const appenders = new Map<string, Appender>();
   const ranges = new RangeReader(reader);
+  const shell = new WaitingShell(reader);
   const accessOf = (writer: Starter): Host => ({
     name,
     address,
     sshAddress: port === 22 && isIP(sshAddress) !== 0 ? sshAddress : undefined,
     run: (argv, runOptions) => run(writer, argv, runOptions),
-    script: (text, args = [], runOptions) => run(writer, ["sh", "-c", text, "sh", ...args], runOptions),
+    script: (text, args = [], runOptions = {}) => {
+      const argv = ["sh", "-c", text, "sh", ...args];
+      const isPlain = Object.keys(runOptions).length === 0;
+      return isPlain && shell.isFree ? shell.run(argv, writer.turn) : run(writer, argv, runOptions);
+    },
+    warmUp: async () => {
+      await shell.end();
+      await shell.run(["true"], writer.turn);
+    },
     command: (text, args = [], runOptions) => runUserCommand(writer, text, { ...runOptions, args }),
     readFile: async (path) => {
       const from = absolute(name, path);
@@ -78,7 +88,7 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
     hold: (argv, input) => hold(reader, argv, { input, timeoutMs: dialTimeoutMs }),
     inTurn: (turn) => accessOf({ ...reader, turn: new HostTurn(reader, turn) }),
     close: async ({ leaves = false } = {}) => {
-      if (leaves) await Promise.all([...appenders.values(), ranges].map((resident) => resident.end()));
+      if (leaves) await Promise.all([...appenders.values(), ranges, shell].map((resident) => resident.end()));
       await connection.close(leaves);
     },
   });

@@ -3,7 +3,6 @@
  *
  * A new program for each request would cost one more round trip, and three times the work on the host.
  */
-import { inOrder } from "../../engine/in-order";
 import { Deadline } from "../deadline";
 import { start, type Program, type Starter } from "./program";
 
@@ -12,15 +11,17 @@ import { start, type Program, type Starter } from "./program";
  * new one before then.
  */
 const LIFE_SECONDS = 60;
-const ANSWER_MS = 15_000;
-const USED_FOR_MS = LIFE_SECONDS * 1000 - 2 * ANSWER_MS;
+const USED_FOR_MS = 25_000;
+const START_MS = 15_000;
 
 /** Gets each piece of an answer. @returns the answer once it is complete */
 export type ReadAnswer<Answer> = (chunk: Buffer) => Answer | undefined;
 
 export class Resident {
   private program: Promise<Program> | undefined;
-  private readonly queue = inOrder();
+  private last: Promise<unknown> = Promise.resolve();
+  /** Milliseconds. At most what is left of its life. */
+  protected readonly answerMs: number = 15_000;
   private startedAt = 0;
 
   /**
@@ -36,15 +37,18 @@ export class Resident {
 
   /** After a failure, it is not known how far the program got. The next request starts another one. */
   ask<Answer>(request: Buffer, read: ReadAnswer<Answer>): Promise<Answer> {
-    return this.queue(async () => {
+    const mine = this.last.then(async () => {
       if (performance.now() - this.startedAt > USED_FOR_MS) await this.end();
       try {
-        return await exchange(await (this.program ??= this.start()), request, read);
+        const program = await (this.program ??= this.start());
+        return await exchange(program, { request, read, deadline: new Deadline(this.answerMs) });
       } catch (error) {
         this.program = undefined;
         throw error;
       }
     });
+    this.last = mine.catch(() => undefined);
+    return mine;
   }
 
   async end(): Promise<void> {
@@ -56,16 +60,20 @@ export class Resident {
   private async start(): Promise<Program> {
     this.startedAt = performance.now();
     const argv = ["sh", "-c", `exec timeout ${LIFE_SECONDS} sh -c "$1"`, "sh", this.script];
-    const { program } = await start(this.host, argv, () => new Deadline(ANSWER_MS));
+    const { program } = await start(this.host, argv, () => new Deadline(START_MS));
     program.channel.write(`${this.firstLine}\n`);
+    // If its connection is lost between two requests, the next one connects again.
+    const started = this.program;
+    void program.ended
+      .catch(() => undefined)
+      .then(() => this.program === started && (this.program = undefined));
     return program;
   }
 }
 
 async function exchange<Answer>(
   program: Program,
-  request: Buffer,
-  read: ReadAnswer<Answer>,
+  { request, read, deadline }: { request: Buffer; read: ReadAnswer<Answer>; deadline: Deadline },
 ): Promise<Answer> {
   const answered = new Promise<Answer>((resolve) => {
     program.read((chunk) => {
@@ -78,7 +86,6 @@ async function exchange<Answer>(
   });
   early.catch(() => undefined);
   program.channel.write(request);
-  const deadline = new Deadline(ANSWER_MS);
   try {
     return await deadline.race(Promise.race([answered, early]), () => program.late(deadline));
   } catch (error) {

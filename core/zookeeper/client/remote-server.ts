@@ -2,7 +2,7 @@
 import type { Duplex } from "node:stream";
 import type { Observation } from "../../engine/step";
 import type { Endpoint, Host } from "../../transports/contract";
-import type { Late, SrvrAnswer } from "../status";
+import { RESERVED_ADDRESS, type Late, type SrvrAnswer } from "../status";
 import { askPatiently, askSrvr, askWord } from "./ask-server";
 import type { Answer, Word } from "./fourlw";
 import type { ConnectOptions, ZooKeeperClient } from "./zkwire";
@@ -52,8 +52,13 @@ class RemoteServer implements Server {
   }
 
   get endpoint(): ServerPort {
-    const { clientPort: port, inContainers, dataDir } = this.ensemble;
-    return { host: this.host, port, ...(inContainers && { containedWith: dataDir }) };
+    const { clientPort: port, inContainers, mayForward, dataDir } = this.ensemble;
+    return {
+      host: this.host,
+      port,
+      ...(inContainers && { containedWith: dataDir }),
+      ...(mayForward && { address: RESERVED_ADDRESS }),
+    };
   }
 
   get folders(): Server["folders"] {
@@ -64,7 +69,7 @@ class RemoteServer implements Server {
     const endpoint = {
       host: from ?? this.host,
       port: this.ensemble.clientPort,
-      address: address ?? (from && this.address),
+      address: address ?? (from ? this.address : this.endpoint.address),
     };
     return this.#pastFirewall(endpoint, quick ? askSrvr : askPatiently);
   }

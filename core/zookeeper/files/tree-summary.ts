@@ -38,13 +38,13 @@ export interface TreeSummary {
   readonly ttls353: Sample;
   /** Nodes whose ACL is not in the file: possible in a fuzzy snapshot, never in a compacted one. */
   readonly missingAcls: Sample;
-  /** Nodes whose ACLs name a scheme that not every server knows, such as `sasl` or `x509`; by scheme. */
+  /** Nodes whose ACLs name an unusual scheme, such as `ip`, `sasl` or `x509`; by scheme. */
   readonly aclSchemes: ReadonlyMap<string, Sample>;
 }
 
 const SAMPLES = 5;
-/** Every server knows these schemes without any setting. */
-const BUILT_IN_SCHEMES: ReadonlySet<string> = new Set(["world", "auth", "digest", "ip"]);
+/** These work on every server, and from every address. */
+const USUAL_SCHEMES: ReadonlySet<string> = new Set(["world", "auth", "digest"]);
 
 /** Visits a snapshot and summarises it. ACL lists must come first. Nodes may come in any order. */
 export class Summariser implements SnapshotVisitor {
@@ -76,7 +76,7 @@ export class Summariser implements SnapshotVisitor {
 
   onAcl(key: number, list: Buffer): void {
     this.acls.set(key, crc32(list));
-    const unusual = schemesIn(list).filter((scheme) => !BUILT_IN_SCHEMES.has(scheme));
+    const unusual = schemesIn(list).filter((scheme) => !USUAL_SCHEMES.has(scheme));
     if (unusual.length > 0) this.unusualSchemes.set(key, unusual);
   }
 

@@ -110,7 +110,7 @@ export function checkQuotas(source: EnsembleFacts, target: Target): Problem[] {
 export function checkSchemes(where: string, { aclSchemes }: TreeSummary, target: Target): Problem[] {
   const providers = providersOf(target).join(" ").toLowerCase();
   return [...aclSchemes]
-    .filter(([scheme]) => !providers.includes(scheme.toLowerCase()))
+    .filter(([scheme]) => scheme !== "ip" && !providers.includes(scheme.toLowerCase()))
     .map(([scheme, { count, paths }]) => ({
       code: "live-acl-scheme-unknown",
       where,

@@ -17,7 +17,7 @@ export async function checkReservedAddress(
       // A server in a container is reached at the container's own address instead.
       if ((await ifReachable(containerAddressOf(server.endpoint))) !== undefined) return [];
       const [usual, reserved] = await Promise.all([
-        ifReachable(server.status()),
+        ifReachable(server.status({ address: server.address })),
         ifReachable(server.status({ address: RESERVED_ADDRESS })),
       ]);
       if (usual?.kind !== "serving" || reserved?.kind === "serving") return [];

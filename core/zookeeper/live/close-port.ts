@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { HostUnreachable, MigrationError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { defineServerStep } from "../define-step";
+import { defineServerStep, isAhead } from "../define-step";
 import { isMarkedClosed, markClosed, unmarkClosed } from "../disable";
 import type { Server } from "../ensemble";
 import { close, endConnections, observationOf, isPortClosed, letIn, ruleOf } from "./port-rule";
@@ -29,9 +29,14 @@ export const closePort = defineServerStep({
       ? { action: `let clients on port ${port} wait (firewall)`, undo: "let them go on" }
       : { action: `refuse clients on port ${port} until the cutover (firewall)`, undo: "let clients in" };
   },
-  async observe({ server: { endpoint }, params }) {
-    const isMarked = params.silent ?? isMarkedClosed(endpoint);
-    return observationOf((await Promise.all([isPortClosed(endpoint), isMarked])).every(Boolean), true);
+  async observe(context) {
+    const { endpoint } = context.server;
+    // This rule only makes clients wait, and they wait for us, too.
+    if (context.params.silent) return observationOf(!isAhead(context), true);
+    return observationOf(
+      (await Promise.all([isPortClosed(endpoint), isMarkedClosed(endpoint)])).every(Boolean),
+      true,
+    );
   },
   async apply({ server, host, params }) {
     await close(host, ruleOf(server, params.silent));

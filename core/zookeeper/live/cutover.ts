@@ -7,7 +7,6 @@
  */
 import { Refusal } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { highestZxid } from "../status";
 import { defineMoveStep, runsOnce } from "../define-step";
 import { knowsContainers } from "../ensemble";
 import { reachesServer } from "../files/choose-set";
@@ -37,7 +36,7 @@ export const cutover = defineMoveStep({
   }),
   observe: runsOnce("nothing is missing", "no cutover yet"),
   async apply(context) {
-    const { runtime, from, to, params, say } = context;
+    const { runtime, from, params, say } = context;
     const relay = await ensureRelay(context);
     const leader = from.server(params.donor);
     const { lastZxid, end } = await relay.finish(leader);
@@ -52,7 +51,6 @@ export const cutover = defineMoveStep({
         `session ${showZxid(id)} is ended: its Kafka broker registered while following, and registers again`,
       );
     await endRelay(runtime);
-    const zxid = highestZxid(await to.status()) ?? lastZxid;
-    return { lastZxid: lastZxid.toString(), zxid: zxid.toString(), end };
+    return { lastZxid: lastZxid.toString(), zxid: ended.zxid.toString(), end };
   },
 });

@@ -4,7 +4,7 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { z } from "zod";
-import { Refusal } from "../../engine/errors";
+import { ifReachable, Refusal } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { defineMoveStep } from "../define-step";
 import { observersIn, knowsContainers } from "../ensemble";
@@ -60,14 +60,17 @@ export const followOrigin = defineMoveStep({
     params.again
       ? { action: "make sure that it still follows" }
       : { action: `follow ${params.donor} live until nothing is missing`, undo: "stop following" },
-  async observe({ runtime, params, resultIfAny }) {
+  async observe({ runtime, from, to, params, resultIfAny }) {
     // Clients may have written there since the cutover. Following is no longer possible, and no longer needed.
     if (resultIfAny(tail)) return { done: true, found: "past the cutover" };
     const relay = runningRelay(runtime);
     if (!relay) return { done: false, found: "not followed" };
     const { behind } = relay.progress();
     const done = behind <= SOON_BROUGHT && !relay.isSuspending;
-    if (done && params.again) relay.hurry();
+    if (done && params.again) {
+      await Promise.all([...from.servers, ...to.servers].map(({ host }) => ifReachable(host.warmUp())));
+      relay.hurry();
+    }
     return { done, found: `${behind} transactions behind` };
   },
   async apply(context) {

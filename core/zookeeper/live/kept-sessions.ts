@@ -5,6 +5,8 @@
  * Consumers are restarted and open new sessions. So their old ones are ended, and no consumer waits for its own
  * ephemerals. Sessions without a connected client are ended too, because they may be old sessions of consumers.
  *
+ * With `forwardClientPort`, every client can reach the new servers. Then all sessions are kept but those of such consumers.
+ *
  * We ask the servers twice. Right before they stop, they know every client. But if a run is interrupted after that, it
  * continues from the step that follows live, and cannot ask them any more. Then the first answers count.
  */
@@ -12,7 +14,7 @@ import { z } from "zod";
 import { ifReachable } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { parseCons } from "../client/fourlw";
-import { defineServerStep, runsOnce, type StepContext } from "../define-step";
+import { defineServerStep, runsOnce, zxidParam, type StepContext } from "../define-step";
 import type { Ensemble } from "../ensemble";
 import type { MoveArgs, MoveFacts } from "../snapshot/move";
 
@@ -46,25 +48,34 @@ export const keepSessions = defineServerStep({
     /** Where consumers and their writers were found to connect from. These are only compared, and never dialled. */
     consumersAt: z.array(z.string()).readonly(),
   }),
-  /** Decimal ids. */
-  result: z.object({ sessions: z.array(z.string().regex(/^-?\d+$/)) }),
+  /** Decimal ids: of those that are kept, and if all others are, of those that are not. */
+  result: z.object({ sessions: z.array(zxidParam), allBut: z.array(zxidParam).optional() }),
   describe: ({ params }) => ({ action: ACTIONS[params.asked] }),
   observe: runsOnce("found", "not looked for yet"),
   async apply({ server, params, say }) {
+    const { mayForward } = server.ensemble;
+    const { consumersAt } = params;
+    if (mayForward && consumersAt.length === 0) return { sessions: [], allBut: [] };
     const { clients, silent } = await askClients(server.ensemble);
+    const idsOf = (ofConsumers: boolean) =>
+      clients.flatMap(({ address, sessionId }) =>
+        sessionId && consumersAt.includes(address) === ofConsumers ? `${sessionId}` : [],
+      );
+    if (mayForward) return { sessions: [], allBut: idsOf(true) };
     if (silent.length > 0)
       say(`${silent.join(", ")}: no answer to cons, so no further sessions of its clients are kept`);
-    const kept = clients.filter(({ address }) => !params.consumersAt.includes(address));
-    return { sessions: kept.flatMap(({ sessionId }) => (sessionId ? [sessionId.toString()] : [])) };
+    return { sessions: idsOf(false) };
   },
 });
 
-/** The sessions from both times. */
-export function keptIn({ resultIfAny }: Pick<StepContext<unknown>, "resultIfAny">): ReadonlySet<bigint> {
-  const sessions = askedParam.options.flatMap(
-    (asked) => resultIfAny(keepSessions, idOf(asked))?.sessions ?? [],
-  );
-  return new Set(sessions.map(BigInt));
+/** Tells whether a session is kept, by the answers of both times. */
+export function keptIn({
+  resultIfAny,
+}: Pick<StepContext<unknown>, "resultIfAny">): (session: bigint) => boolean {
+  const results = askedParam.options.flatMap((asked) => resultIfAny(keepSessions, idOf(asked)) ?? []);
+  const keepsOthers = results.some(({ allBut }) => allBut);
+  const named = new Set(results.flatMap(({ sessions, allBut }) => allBut ?? sessions).map(BigInt));
+  return (session) => named.has(session) !== keepsOthers;
 }
 
 /** For a preview: servers whose clients would lose their sessions. */

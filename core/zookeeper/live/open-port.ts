@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { ifReachable } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { defineServerStep } from "../define-step";
+import { defineServerStep, isAhead, NOT_YET } from "../define-step";
 import { noLogIn, startsOnlyWhileClosed, unmarkClosed } from "../disable";
 import type { Server } from "../ensemble";
 import type { MoveArgs } from "../snapshot/move";
@@ -31,9 +31,12 @@ export const openPort = defineServerStep({
   describe: ({ server, params }) => ({
     action: params.silent ? "let waiting clients reconnect" : `let clients in on port ${ruleOf(server).port}`,
   }),
-  async observe({ server: { host, endpoint, folders }, params, say }) {
-    const isLinked = !params.silent && startsOnlyWhileClosed(host, folders.log);
-    const closed = await ifReachable(Promise.all([isPortClosed(endpoint), isLinked]));
+  async observe(context) {
+    const { server, params, say } = context;
+    const { host, endpoint, folders } = server;
+    if (isAhead(context)) return NOT_YET;
+    const looks = [isPortClosed(endpoint), !params.silent && startsOnlyWhileClosed(host, folders.log)];
+    const closed = await ifReachable(Promise.all(looks));
     if (closed) return observationOf(closed.includes(true), false);
     // The other servers serve without this host, and no later run comes back to it.
     if (!params.silent) {
@@ -45,9 +48,7 @@ export const openPort = defineServerStep({
     return { done: true, found: "out of reach" };
   },
   async apply({ server, params: { silent } }) {
-    await Promise.all([
-      letIn(server.host, ruleOf(server, silent)),
-      !silent && unmarkClosed(server.endpoint, server.folders.log),
-    ]);
+    const opened = letIn(server.host, ruleOf(server, silent));
+    await ifReachable(Promise.all([opened, !silent && unmarkClosed(server.endpoint, server.folders.log)]));
   },
 });

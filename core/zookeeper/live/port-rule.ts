@@ -178,7 +178,7 @@ say_failure close`;
 
 const OPEN = `
 ${TOOLS}
-! closed_by_nft || nft delete table inet "$table"
+! { has nft && nft delete table inet "$table" 2>/dev/null; } || exit 0
 for tool in iptables ip6tables; do
   for one in refuse refuse_remote ignore mute; do
     while has $tool && $one $tool -C 2>/dev/null; do $one $tool -D; done

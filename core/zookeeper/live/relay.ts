@@ -102,12 +102,9 @@ export class Relay {
     return { lastZxid: this.submission.position, end: this.committed.position };
   }
 
-  /**
-   * Ends old sessions. Their clients begin new ones on the new ensemble, and would wait for their old ephemerals.
-   * @param kept sessions that stay
-   */
-  endSessions(kept: ReadonlySet<bigint>): Promise<Ended> {
-    return this.submission.endSessions(kept);
+  /** Ends old sessions. Their clients begin new ones on the new ensemble, and would wait for their old ephemerals. */
+  endSessions(isKept: (session: bigint) => boolean): Promise<Ended> {
+    return this.submission.endSessions(isKept);
   }
 
   /** Stops the relay. Another one can continue at any time. */

@@ -13,7 +13,7 @@
  */
 import { JuteWriter } from "../client/zkwire/jute";
 import type { Txn } from "../files/txn";
-import { endOfSession, txnOf } from "../files/txn";
+import { endOfSession, txnOf, zxidIn } from "../files/txn";
 import { OpCode } from "../files/txn-types";
 import { expired, failed, foreign, other } from "./diverged";
 import { follow, type FollowOptions } from "./follow";
@@ -51,6 +51,8 @@ export interface Ended {
   readonly sessions: number;
   /** Those that were to be kept, but belong to Kafka brokers that have to register again (`sessions.ts`). */
   readonly brokers: readonly bigint[];
+  /** The new ensemble's last transaction afterwards. */
+  readonly zxid: bigint;
 }
 
 interface Pending {
@@ -61,7 +63,7 @@ interface Pending {
 /** How long a run may be interrupted. Until then, the sessions live without a relay. */
 const INTERRUPTED_MS = 3_600_000;
 /** Requests that are on their way at the same time. A link of 100 ms has fewer at 10 000 a second. */
-const MAX_PENDING = 2_000;
+export const MAX_PENDING = 2_000;
 const MAX_PENDING_BYTES = 16 * 1024 * 1024;
 const SESSION_MOVED = -118;
 /** Requests between two milestones. A log has 100 000 by default. */
@@ -84,6 +86,8 @@ export class Submission {
   private keptMs: number;
   private wake: () => void = () => {};
   private failure: { readonly error: unknown } | undefined;
+  /** The new ensemble's own last transaction. */
+  zxid: bigint;
   /** Transactions that came back the same. */
   verified = 0;
 
@@ -94,6 +98,7 @@ export class Submission {
     private readonly knowsContainers: boolean,
   ) {
     this.sessions = status.sessions;
+    this.zxid = status.zxid;
     this.confirmed = this.handed = status.position;
     this.keptMs = knowsContainers ? INTERRUPTED_MS : SESSION_MS;
   }
@@ -116,6 +121,8 @@ export class Submission {
     try {
       for await (const transactions of follow(this.peers, options)) {
         for (const payload of transactions) this.committed(payload);
+        const last = transactions.at(-1);
+        if (last) this.zxid = zxidIn(last);
         this.wake();
       }
     } catch (error) {
@@ -155,21 +162,18 @@ export class Submission {
     send();
   }
 
-  /** Ends every open session that is not in `kept` or cannot be kept, and its ephemerals. */
-  async endSessions(kept: ReadonlySet<bigint>): Promise<Ended> {
+  /** Ends every open session that is not kept or cannot be, and its ephemerals. */
+  async endSessions(isKept: (session: bigint) => boolean): Promise<Ended> {
     await this.settled();
     const time = BigInt(new Date().getTime());
     const { open, doomed } = this.sessions;
-    const over = [...open].filter((id) => !kept.has(id) || doomed.has(id));
-    const ended = {
-      sessions: over.filter((id) => id !== OWN_SESSION).length,
-      brokers: over.filter((id) => kept.has(id)),
-    };
+    const over = [...open].filter((id) => !isKept(id) || doomed.has(id) || id === OWN_SESSION);
+    const sessions = over.filter((id) => id !== OWN_SESSION);
     await this.submit(
       over.map((clientId, at) => endOfSession({ clientId, zxid: this.handed + 1n + BigInt(at), time })),
     );
     await this.settled();
-    return ended;
+    return { sessions: sessions.length, brokers: sessions.filter(isKept), zxid: this.zxid };
   }
 
   /** Resolves once the new ensemble holds everything that was submitted. @throws what {@link run} throws */

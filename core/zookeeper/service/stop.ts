@@ -6,7 +6,7 @@ import { z } from "zod";
 import { HostUnreachable, ifReachable, MigrationError } from "../../engine/errors";
 import type { Observation, Step } from "../../engine/step";
 import type { ContextOf } from "../define-step";
-import { defineServerStep, nameParam, stepIdParam, zxidParam } from "../define-step";
+import { defineServerStep, isAhead, nameParam, NOT_YET, stepIdParam, zxidParam } from "../define-step";
 import { enableByHand } from "../disable";
 import { observersIn, type Server, type Ensemble } from "../ensemble";
 import { hasBackup } from "../snapshot/backup";
@@ -105,13 +105,17 @@ export const stop = defineServerStep({
 async function stayedStopped(context: Context): Promise<Observation<never>> {
   const { server, has, applied, say } = context;
   const { kill, disable, mayBeLostAfter } = context.params;
+  if (kill && isAhead(context)) return NOT_YET;
   const observed = server.observeStopped(kill ? PATIENCE_MS.cutover : PATIENCE_MS.step);
-  const now = await ifReachable(observed);
+  const [now, isDisabled] = await Promise.all([
+    ifReachable(observed),
+    disable && ifReachable(server.isDisabled()),
+  ]);
   // For servers that nobody can see, it is enough that they cannot serve by themselves.
   const mayBeLost = mayBeLostAfter !== undefined && has(mayBeLostAfter);
   if (!now && mayBeLost && (await isQuorumDown(ensembleIn(context))))
     return { done: true, found: "out of reach, and the others are down", outOfReach: true };
-  if (!now?.done || !disable || (await server.isDisabled())) return observed;
+  if (!now?.done || !disable || isDisabled) return observed;
   if (!applied) return { done: false, found: "stopped, but free to start: it may have run since" };
   // For example because its disk cannot be written. That must not keep anybody from rolling back.
   say("stopped, but it could not be kept from starting again: make sure that nobody starts it");

@@ -15,6 +15,8 @@ import type { HostsByName } from "../ensemble";
 import { redirectedAway } from "../live/redirect-rules";
 import { isLoopback } from "../named-servers";
 import { processesOf, type ServerPort } from "../process";
+import { forwardingOf, isOn } from "../forwarding/rules";
+import { RESERVED_ADDRESS } from "../status";
 
 /**
  * Milliseconds to wait for hosts that are neither answered nor refused, as behind a firewall that drops packets.
@@ -66,8 +68,21 @@ export async function observeStopped(
  */
 export async function askEverywhere(
   runtime: HostsByName,
-  { host, port }: Endpoint<Host>,
+  server: Endpoint<Host>,
   timeUp: Promise<unknown> = after(PATIENCE_MS.step),
+): Promise<Reply[]> {
+  const replies = await askAtUsualAddresses(runtime, server, timeUp);
+  if (replies.length === 0 || server.address !== RESERVED_ADDRESS) return replies;
+  // The other ensemble answers there if the host forwards its port. One that we cannot ask may do that, too.
+  const state = await ifReachable(forwardingOf(server));
+  if (state && !isOn(state)) return replies;
+  return [(await askOnce(server, after(PATIENCE_MS.step))) ?? []].flat();
+}
+
+async function askAtUsualAddresses(
+  runtime: HostsByName,
+  { host, port }: Endpoint<Host>,
+  timeUp: Promise<unknown>,
 ): Promise<Reply[]> {
   const addresses = [...new Set([host.address, host.sshAddress ?? host.address])];
   const own = [...new Set([...addresses, "127.0.0.1", "::1"])].map((address) =>

@@ -13,6 +13,7 @@ import { judgeServer, requireSet } from "./judge-files";
 import { END_OFFLINE } from "./offline-start";
 import type { ServerLimits } from "./unfit";
 import { checkUnfit } from "./unfit";
+import { metered } from "../../engine/progress";
 
 export interface Staging {
   /** Where the files come from. */
@@ -21,6 +22,8 @@ export interface Staging {
   /** The host that compacts, and its staging folder. */
   readonly on: Host;
   readonly folder: string;
+  /** Gets lines of progress. @default nobody */
+  readonly say?: (line: string) => void;
 }
 
 /** What was copied, and where to continue in the donor's last log. */
@@ -77,12 +80,18 @@ const TRIES = 3;
  * snapshot taken at that moment is ahead of the log that we read. Then we read everything again, because only a whole
  * set compacts into one exact state.
  */
-async function copyJudged({ from, folders, on, folder }: Staging): Promise<JudgedFiles> {
+async function copyJudged({
+  from,
+  folders,
+  on,
+  folder,
+  say = () => undefined,
+}: Staging): Promise<JudgedFiles> {
   for (let left = TRIES; ; left--) {
     await removeStaged(on, folder);
     await on.script('set -e; umask 077; mkdir -p "$1/data/version-2" "$1/log/version-2"', [folder]);
-    const listing = await judgeServer(from, folders, async (kind, name, bytes) => {
-      await on.writeStream(stagedPath(folder, kind, name), bytes, { mode: "0600" });
+    const listing = await judgeServer(from, folders, async (kind, file, bytes) => {
+      await on.writeStream(stagedPath(folder, kind, file.name), metered(bytes, file, say), { mode: "0600" });
     });
     const logged = listing.logs.map(({ verdict }) => verdict.lastZxid ?? 0n);
     const ahead = (listing.tree?.maxZxid ?? 0n) > logged.reduce((a, b) => (a > b ? a : b), 0n);

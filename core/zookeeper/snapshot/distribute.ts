@@ -25,6 +25,8 @@ import { fileNameParam, limitsParam, namesParam, treeSums } from "./params";
 import { stage } from "./stage";
 import { checkUnfit, kindsDeletedBy, limitsOf } from "./unfit";
 import { writeToEach } from "./write-to-each";
+import { metered } from "../../engine/progress";
+import { checkAddressAcls } from "../forwarding/check-forwarding";
 
 export function distributeStep(
   move: MoveArgs,
@@ -69,7 +71,9 @@ export const distribute = defineMoveStep({
     const { limits } = params;
     const { host, folder } = stagingOf(context);
     const path = compactedPath(folder, result(compact).name);
-    const refit = refitSnapshot(path, (await host.readStream(path)) as AsyncIterable<Buffer>, {
+    const [bytes, size] = await Promise.all([host.readStream(path), host.run(["stat", "-c", "%s", path])]);
+    const file = { name: result(compact).name, total: Number(size.stdout) };
+    const refit = refitSnapshot(path, metered(bytes as AsyncIterable<Buffer>, file, say), {
       asPersistent: limits.acceptDataLoss ? kindsDeletedBy(limits) : undefined,
       membership: to.side === "target" ? to.membership : params.membership,
       sessionMs: params.follows ? FIRST_SESSION_MS : undefined,
@@ -80,7 +84,10 @@ export const distribute = defineMoveStep({
     const sha256 = await writeToEach(hosts, { folder: to.dataDir, name }, refit.bytes);
     if (params.follows) await beginEpoch(hosts, to.dataDir, epochOf(zxid) + EPOCHS_AHEAD);
     const { written, madePersistent, membershipBefore } = refit.result();
-    const problems = checkUnfit(params.servers.join(","), limits, written);
+    const problems = [
+      ...checkUnfit(params.servers.join(","), limits, written),
+      ...(params.follows && to.mayForward && to.side === "target" ? checkAddressAcls(path, written) : []),
+    ];
     if (problems.length > 0) throw new Refusal(problems);
     const { znodes, dataBytes, digest, aclDigest, sessions } = written;
     const ephemerals = written.ephemerals.count;

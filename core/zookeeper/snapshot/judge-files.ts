@@ -22,8 +22,12 @@ export interface Folders {
   readonly dataLogDir: string;
 }
 
-/** Gets a copy of every file that is checked. Compressed snapshots are unpacked first. */
-export type Tap = (kind: "snapshot" | "log", name: string, bytes: AsyncIterable<Buffer>) => Promise<void>;
+/** Gets a copy of every file that is checked. Compressed snapshots are unpacked first. `total` is its size, if that is known. */
+export type Tap = (
+  kind: "snapshot" | "log",
+  file: { readonly name: string; readonly total?: number },
+  bytes: AsyncIterable<Buffer>,
+) => Promise<void>;
 
 export interface JudgedFiles extends Listing {
   /** What the newest whole snapshot holds. */
@@ -36,8 +40,8 @@ export async function judgeServer(host: Host, folders: Folders, tap?: Tap): Prom
   const named = await listFiles(host, folders);
   let from = 0n;
   let tree: TreeSummary | undefined;
-  for (const { name } of [...named.snapshots].reverse()) {
-    const { facts, summary } = await readSnapshotFacts({ host, folder: folders.dataDir, name }, tap);
+  for (const { name, bytes: total } of [...named.snapshots].reverse()) {
+    const { facts, summary } = await readSnapshotFacts({ host, folder: folders.dataDir, name, total }, tap);
     snapshots.push(facts);
     if (!facts.whole) continue;
     tree = summary;
@@ -120,10 +124,11 @@ interface ServerFile {
   /** dataDir or dataLogDir. */
   readonly folder: string;
   readonly name: string;
+  readonly total?: number;
 }
 
 async function readSnapshotFacts(
-  { host, folder, name }: ServerFile,
+  { host, folder, name, total }: ServerFile,
   tap: Tap | undefined,
 ): Promise<{ facts: SnapshotFacts; summary: TreeSummary }> {
   const summary = new Summariser();
@@ -137,7 +142,7 @@ async function readSnapshotFacts(
   const source = await host.readStream(`${folder}/version-2/${name}`);
   try {
     const plain = unpacked(name, source as AsyncIterable<Buffer>);
-    await tee(plain, tap ? [judge, (content) => tap("snapshot", name, content)] : [judge]);
+    await tee(plain, tap ? [judge, (content) => tap("snapshot", { name, total }, content)] : [judge]);
   } catch (error) {
     // A compressed file that is damaged breaks the stream for every reader.
     if (!(error instanceof BrokenFile)) throw error;
@@ -154,7 +159,7 @@ async function readLog({ host, folder, name }: ServerFile, tap: Tap | undefined)
   };
   const path = `${folder}/version-2/${name}`;
   const source = await host.readStream(path, { withoutPadding: true });
-  await tee(source, tap ? [judge, (content) => tap("log", name, content)] : [judge]);
+  await tee(source, tap ? [judge, (content) => tap("log", { name }, content)] : [judge]);
   if (!verdict) throw new Error(`${name} was not judged`);
   return verdict;
 }

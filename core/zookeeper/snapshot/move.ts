@@ -14,7 +14,7 @@ export interface MoveArgs extends FromTo {
   readonly redirections?: readonly Redirection[];
   readonly acceptDataLoss: boolean;
   /**
-   * The addresses of the consumers and of their writers. Set only if other clients are accepted. In a live move, the
+   * The addresses of the consumers and of their writers. Set only if other clients are accepted or forwarded. In a live move, the
    * sessions of these other clients continue.
    */
   readonly consumersAt?: readonly string[];

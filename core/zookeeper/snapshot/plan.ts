@@ -19,7 +19,7 @@
  * Pure: facts come from `observe.ts`, steps are run by `engine/execute.ts`.
  */
 import { moveTo } from "../../engine/operation";
-import type { Plan, Stage } from "../../engine/step";
+import type { Plan, Stage, Step } from "../../engine/step";
 import { type Ensemble, type Server, formatServers } from "../ensemble";
 import { closePortStep, holdClientsStep } from "../live/close-port";
 import { cutoverStep } from "../live/cutover";
@@ -45,6 +45,7 @@ import { stillLeadsStep } from "./still-leads";
 import { tail, tailStep } from "./tail";
 import { undoGuardStep } from "./undo-guard";
 import { verifyTreeStep } from "./verify-tree";
+import { forwardStep, keepForwardingStep, stopForwardingStep, tryForwardingStep } from "../forwarding/steps";
 
 export function planMove(move: MoveArgs, facts: MoveFacts): Plan {
   const { from, to } = move;
@@ -58,6 +59,7 @@ export function planMove(move: MoveArgs, facts: MoveFacts): Plan {
   const since = (server: Server) => (runs(facts, server) ? facts.toUnchangedSince : undefined);
   return planOf(move, `move ${formatServers(from)} to ${formatServers(to)}`, [
     { phase: "prepare", steps: servers.map(stop) },
+    { phase: "prepare", steps: move.route.forwards ? [tryForwardingStep(move)] : [] },
     { phase: "prepare", steps: servers.map((server) => backUpDataStep(move, server, since(server))) },
     { phase: "prepare", steps: [stageStep(move, facts)] },
     { phase: "fold", steps: [compactStep(move, facts)] },
@@ -103,6 +105,7 @@ function tailStages(move: MoveArgs, facts: MoveFacts): Stage[] {
     { phase: "copy", steps: [tailStep(move, facts)] },
     ...startStages(move, facts),
     { phase: "start", steps: fromKeepsServing ? [noWritesSinceStep(move, facts)] : [] },
+    { phase: "start", steps: stopForwardingSteps(move, facts) },
     { phase: "clean up", steps: [cleanStagingStep(move, facts)] },
   ];
 }
@@ -115,6 +118,7 @@ function liveStages(move: MoveArgs, facts: MoveFacts): Stage[] {
   const othersReconnect = move.consumersAt !== undefined;
   // Consumers that are redirected have nowhere to go until `to` is open.
   const held = othersReconnect || redirections.length > 0 ? from.only(facts.reachableFrom).servers : [];
+  const forwarding = route.forwards ? held : [];
   return [
     ...followStages(move, facts),
     ...move.consumerFence,
@@ -134,20 +138,30 @@ function liveStages(move: MoveArgs, facts: MoveFacts): Stage[] {
       phase: "switch",
       steps: [
         ...to.only(facts.reachableTo).servers.map((server) => openPortStep(move, server)),
+        ...stopForwardingSteps(move, facts),
         // With other clients, this stage is the point of no return.
         ...(othersReconnect ? [] : [undoGuardStep(move, facts)]),
       ],
     },
     {
       phase: "switch",
-      steps: redirections.flatMap(({ hosts }) => hosts.map((host) => redirectStep(host, move))),
+      steps: [
+        ...redirections.flatMap(({ hosts }) => hosts.map((host) => redirectStep(host, move))),
+        ...forwarding.map((server) => forwardStep(move, server)),
+      ],
     },
     { phase: "switch", steps: held.map(releaseClientsStep) },
     {
       phase: "switch",
       steps: [...held.map(tellClientsStep), ...redirections.flatMap(({ settle }) => settle)],
     },
+    { phase: "clean up", steps: forwarding.map(keepForwardingStep) },
   ];
+}
+
+/** An earlier move may have left the hosts of `to` forwarding. The rest is removed once nobody waits. */
+function stopForwardingSteps({ to }: MoveArgs, { reachableTo }: ReachableHosts): Step[] {
+  return to.mayForward ? to.only(reachableTo).servers.map(stopForwardingStep) : [];
 }
 
 function followStages(move: MoveArgs, facts: MoveFacts): Stage[] {
@@ -208,6 +222,7 @@ export function planOwnFiles(move: MoveArgs, hosts: ReachableHosts): Plan {
       },
       { phase: "start", steps: started.servers.map(start) },
       ...joinStages(started),
+      { phase: "start", steps: stopForwardingSteps(move, hosts) },
     ],
   );
 }

@@ -57,7 +57,7 @@ export const stage = defineMoveStep({
   async apply(context) {
     const { from, params, say } = context;
     const { host: on, folder } = stagingOf(context);
-    const staging = { from: from.server(params.donor).host, folders: from, on, folder };
+    const staging = { from: from.server(params.donor).host, folders: from, on, folder, say };
     const { set, last, settings } = await copySet(staging, {
       where: params.servers.join(","),
       limits: params.limits,

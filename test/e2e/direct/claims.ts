@@ -204,6 +204,30 @@ export const CLAIMS: Readonly<Record<string, Claim>> = {
     mistakes: { "that of another consumer": (_, all) => [hostOf(all, "ck1")] },
   },
 
+  // `forwarding.long.test.ts` tries these, since it has real brokers.
+  "consumers.kafka.hosts": {
+    mistakes: {
+      "one too many": (right, all) => ({ ...(right as Hosts), "zk-old3": all.source.hosts["zk-old3"] }),
+    },
+    alias: /zk-old3/,
+  },
+  "consumers.kafka.configPath": values(
+    { "another file": "/etc/hostname", "none that exists": "/nowhere" },
+    /hostname|nowhere/,
+  ),
+  "consumers.kafka.restart": values({ ...NO_PROGRAM, "another verb": "systemctl stop kafka" }),
+  "consumers.kafka.stop": values({ ...NO_PROGRAM, "another verb": "systemctl restart kafka" }),
+  "consumers.kafka.runAs": values({ "another user": "root", "none that exists": "nothing" }),
+  "consumers.kafka.writers.pause": commands,
+  "consumers.kafka.writers.resume": commands,
+  "consumers.kafka.writers.addresses": {
+    mistakes: {
+      "that of a broker": (_, all) => [
+        (all.consumers["kafka"]?.["hosts"] as Hosts)["app1"]?.connection["host"],
+      ],
+    },
+  },
+
   verify: values({
     "for no consumer": { nobody: ["true"] },
     "a program that is not there": { clickhouse: ["nothing"] },
@@ -224,6 +248,7 @@ export const CHOICES: readonly string[] = [
     "fence",
     "finalized",
     "cleanUpSource",
+    "forwardClientPort",
   ],
   ...["acceptDataLoss", "acceptForeignClients", "onFailure", "onCall.name", "onCall.contact", "reports"],
   // A chart that cannot be marked is said, and stops nothing.
@@ -238,6 +263,7 @@ export const CHOICES: readonly string[] = [
     "consumers.pegasus",
     "kind name method skipBadNodes skipLostPartitions acceptLost canary healthTimeoutSeconds",
   ),
+  ...under("consumers.kafka", "kind name healthTimeoutSeconds"),
   ...under("consumers.generic", "kind name healthTimeoutSeconds rollout fence"),
 ];
 

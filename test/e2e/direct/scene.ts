@@ -17,7 +17,7 @@ import type { StepEvent } from "../../../core/engine/progress";
 import type { Lab, LabOptions } from "../../lab/lab";
 import { bootLab } from "../../lab/lab";
 import { withRole, ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec, type Scenario } from "../../lab/layout";
-import { modeOf } from "../../lab/old-zookeeper";
+import { modeOf, untilQuorum } from "../../lab/old-zookeeper";
 import { labArguments, type Arguments, type Ensemble } from "../../lab/arguments";
 import { completeEnsemble } from "../../../core/zookeeper/complete";
 
@@ -153,6 +153,24 @@ export class Scene {
     const { code, stdout, stderr } = await this.lab.host(host).exec(["sh", "-c", script, "sh", ...args]);
     if (code !== 0) throw new Error(`${host}: ${script}: exit code ${code}: ${stderr}`);
     return stdout.trim();
+  }
+
+  /** Restarts the old servers with more flags of the JVM, and more lines in zoo.cfg. */
+  async restartOld({
+    flags = "",
+    settings = [],
+  }: {
+    flags?: string;
+    settings?: readonly string[];
+  }): Promise<void> {
+    const restart = `cd "$1"; echo "JVMFLAGS=\\"\\$JVMFLAGS $2\\"" >>conf/java.env; echo "$3" >>conf/zoo.cfg; "$1/bin/zkServer.sh" restart`;
+    const { oldEnsemble, inventory } = this.lab;
+    await Promise.all(
+      oldEnsemble.map(({ name }) =>
+        this.on(name, restart, inventory.source.home, flags, settings.join("\n")),
+      ),
+    );
+    await untilQuorum(oldEnsemble);
   }
 
   /** Starts a server that a move has left stopped, as somebody might do by hand. */

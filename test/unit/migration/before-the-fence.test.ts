@@ -42,7 +42,16 @@ const generic = {
   files: [{ path: "/etc/app.properties", key: "zk" }],
   ...{ restart: "restart", stop: "stop", health: "health" },
 };
+const kafka = {
+  kind: "kafka",
+  hosts: generic.hosts,
+  configPath: "/etc/kafka.properties",
+  restart: "restart",
+  stop: "stop",
+};
 const CASES = [
+  { consumers: [kafka], fence: "consumersOnly" },
+  { consumers: [kafka], forwardClientPort: true },
   { consumers: [generic], fence: "consumersOnly" },
   { consumers: [clickhouse] },
   { consumers: [clickhouse], fence: "consumersOnly" },

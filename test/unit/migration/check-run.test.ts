@@ -81,6 +81,7 @@ test("so is a run with steps and values that only the hosts could tell", () => {
   const { from, to } = sidesOf(args, "source");
   const clients = {
     addresses: ["fe80::1"],
+    notForwarded: [],
     consumerHosts: [],
     foreign: [],
     ofConsumers: [],

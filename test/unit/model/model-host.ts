@@ -47,7 +47,7 @@ const CHANGES: Readonly<Record<string, Change>> = {
     delete machine.backups[name];
   },
   "say_failure close": (machine) => (machine.portClosed = true),
-  "! closed_by_nft || nft delete": (machine) => (machine.portClosed = false),
+  "has nft && nft delete": (machine) => (machine.portClosed = false),
   ZKLG: (machine) => (machine.markedClosed = true),
   '[ ! -L "$2" ] || { rm'(machine, [, link]) {
     if (link && machine.data.noLog === "link") machine.data.noLog = undefined;

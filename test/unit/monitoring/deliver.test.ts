@@ -129,6 +129,7 @@ class HostOfAMap {
       command: unused,
       readStream: unused,
       readRange: unused,
+      warmUp: unused,
       writeStream: unused,
       append: unused,
       dial: unused,

@@ -19,7 +19,7 @@ function znode(path: string, aclKey: number): ZnodeView {
   return node;
 }
 
-test("schemes that need a provider are told, where a znode has them", () => {
+test("unusual schemes are told, where a znode has them", () => {
   const summary = new Summariser();
   summary.onAcl(1, acl(["world", "anyone"], ["digest", "u:hash"], ["ip", "10.0.0.1"]));
   summary.onAcl(2, acl(["sasl", "clickhouse"], ["sasl", "admin"], ["x509", "CN=admin"]));
@@ -29,6 +29,7 @@ test("schemes that need a provider are told, where a znode has them", () => {
   const both = { count: 2, paths: ["/b", "/c"] };
   expect(summary.result().aclSchemes).toEqual(
     new Map([
+      ["ip", { count: 1, paths: ["/a"] }],
       ["sasl", both],
       ["x509", both],
     ]),

@@ -1,0 +1,35 @@
+/** The brokers of a Kafka cluster that keeps its metadata in ZooKeeper. */
+import { z } from "zod";
+import { absolutePath, serviceCommand, shortName } from "../../arguments/fields";
+import { genericSchema } from "../generic/args";
+
+const { hosts, runAs, writers } = genericSchema.shape;
+
+export const kafkaSchema = z
+  .strictObject({
+    kind: z.literal("kafka").describe("what the consumer is"),
+    name: shortName.default("kafka").describe("the name of the consumer in plans and journals"),
+    hosts,
+    configPath: absolutePath
+      .describe("the file that has zookeeper.connect, the same path on every broker")
+      .meta({ namesFiles: true, examples: ["/etc/kafka/server.properties"] }),
+    restart: serviceCommand
+      .describe("the command that shuts a broker down in order and starts it, or starts it if it is stopped")
+      .meta({ examples: ["systemctl restart kafka"] }),
+    stop: serviceCommand
+      .describe("the command that stops a broker on its own host")
+      .meta({ examples: ["systemctl stop kafka"] }),
+    healthTimeoutSeconds: z
+      .number()
+      .positive()
+      .default(600)
+      .describe(
+        "the seconds until a broker must be connected, and again until no partition is under-replicated",
+      )
+      .meta({ mark: "correctable" }),
+    runAs,
+    writers,
+  })
+  .meta({ title: "Kafka" });
+
+export type KafkaArgs = z.output<typeof kafkaSchema>;

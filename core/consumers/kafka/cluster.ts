@@ -1,0 +1,118 @@
+/**
+ * Reads the state of a Kafka cluster from ZooKeeper, as its controller does (`ZkData.scala`). That needs none of Kafka's
+ * own logins: everybody may read these znodes, also with `zookeeper.set.acl`.
+ */
+import { z } from "zod";
+import { readProperties } from "../../editors/properties/parse-properties";
+import { MigrationError } from "../../engine/errors";
+import type { Host } from "../../transports/contract";
+import type { ZooKeeperClient } from "../../zookeeper/client/zkwire";
+import type { Ensemble } from "../../zookeeper/ensemble";
+import { isLed } from "../../zookeeper/status";
+
+export interface Broker {
+  readonly id: string;
+  /** Of `zookeeper.connect`. Empty if it has none. */
+  readonly chroot: string;
+}
+
+export interface Cluster {
+  /** Ids of the brokers that are registered. */
+  readonly brokers: readonly string[];
+  readonly controller?: string;
+  /** `orders-3` */
+  readonly underReplicated: readonly string[];
+}
+
+/** An id that Kafka has generated is only in its data folder. @throws MigrationError if there is none */
+export async function readBroker(host: Host, configPath: string): Promise<Broker> {
+  const read = async (path: string) => readProperties(String((await host.readFile(path)) ?? ""));
+  const config = await read(configPath);
+  const [folder = ""] = (config.get("log.dirs") ?? config.get("log.dir") ?? "/tmp/kafka-logs").split(",");
+  const written = config.get("broker.id")?.trim() ?? "-1";
+  const id = written === "-1" ? (await read(`${folder.trim()}/meta.properties`)).get("broker.id") : written;
+  if (id === undefined)
+    throw new MigrationError(
+      "kafka-broker-id-missing",
+      `${host.name}: found no broker.id in ${configPath}, nor in ${folder}`,
+    );
+  return { id, chroot: /\/.*/.exec(config.get("zookeeper.connect") ?? "")?.[0].trim() ?? "" };
+}
+
+/** @throws MigrationError if no server serves, or the znodes are not Kafka's */
+export async function readCluster(ensemble: Ensemble, chroot: string): Promise<Cluster> {
+  const serving = (await ensemble.status({ quick: true })).find(isLed);
+  if (!serving)
+    throw new MigrationError("kafka-without-zookeeper", `no server of the ${ensemble.side} serves`);
+  const client = await serving.server.connect({ chroot });
+  try {
+    await client.sync();
+    const [{ children: brokers }, [controller], underReplicated] = await Promise.all([
+      client.getChildren("/brokers/ids"),
+      readAll(client, ["/controller"], controllerSchema),
+      findUnderReplicated(client),
+    ]);
+    return { brokers, controller: controller && String(controller.brokerid), underReplicated };
+  } finally {
+    await client.close();
+  }
+}
+
+const controllerSchema = z.object({ brokerid: z.number() });
+const topicSchema = z.object({ partitions: z.record(z.string(), z.array(z.number())) });
+const stateSchema = z.object({ leader: z.number(), isr: z.array(z.number()) });
+
+async function findUnderReplicated(client: ZooKeeperClient): Promise<string[]> {
+  const { children: topics } = await client.getChildren("/brokers/topics");
+  const assignments = await readAll(
+    client,
+    topics.map((topic) => `/brokers/topics/${topic}`),
+    topicSchema,
+  );
+  const partitions = topics.flatMap((topic, at) =>
+    Object.entries(assignments[at]?.partitions ?? {}).map(([partition, replicas]) => ({
+      topic,
+      partition,
+      replicas,
+    })),
+  );
+  const paths = partitions.map(
+    ({ topic, partition }) => `/brokers/topics/${topic}/partitions/${partition}/state`,
+  );
+  const states = await readAll(client, paths, stateSchema);
+  return partitions.flatMap(({ topic, partition, replicas }, at) => {
+    const state = states[at];
+    const isWhole = state && state.leader !== -1 && replicas.every((id) => state.isr.includes(id));
+    return isWhole ? [] : `${topic}-${partition}`;
+  });
+}
+
+/** @returns undefined for a znode that is not there */
+async function readAll<Value>(
+  client: ZooKeeperClient,
+  paths: readonly string[],
+  schema: z.ZodType<Value>,
+): Promise<(Value | undefined)[]> {
+  return (await client.getDatas(paths)).map((data, at) => {
+    try {
+      return data ? schema.parse(JSON.parse(String(data))) : undefined;
+    } catch (cause) {
+      throw new MigrationError(
+        "kafka-znode-unreadable",
+        `${paths[at]}: found data that Kafka does not write`,
+        { cause },
+      );
+    }
+  });
+}
+
+/** Why no further broker may be stopped. Undefined if that one is back, and every replica is in sync. */
+export function whyUnhealthy(
+  { id }: Broker,
+  { brokers, controller, underReplicated }: Cluster,
+): string | undefined {
+  if (!brokers.includes(id)) return `no broker ${id} among those that are registered`;
+  if (controller === undefined) return "no controller";
+  const [first] = underReplicated;
+  return first && `${underReplicated.length} under-replicated partitions, for example ${first}`;
+}

@@ -1,0 +1,94 @@
+/**
+ * Kafka's brokers. With `forwardClientPort`, they go on working, and are restarted one at a time: each when no partition
+ * is under-replicated, and the controller last, so that it moves only once. Without it, they are stopped for the move,
+ * because a controlled shutdown needs ZooKeeper.
+ */
+import { posix } from "node:path";
+import { namesOf } from "../../arguments/hosts";
+import { defineProblem, MigrationError } from "../../engine/errors";
+import { ifKnown } from "../../engine/fact";
+import type { Host } from "../../transports/contract";
+import type { Program } from "../../transports/programs";
+import { commandsOf, supervisorOf } from "../../zookeeper/supervisor";
+import type { ConsumerContext, Recognized } from "../driver";
+import { defineGenericDriver } from "../generic/driver";
+import { filesNamedIn } from "../generic/files";
+import { kafkaSchema, type KafkaArgs } from "./args";
+import { readBroker, readCluster, whyUnhealthy } from "./cluster";
+
+const MAIN_CLASS = "kafka.Kafka";
+
+export const kafka = {
+  ...defineGenericDriver<KafkaArgs, typeof kafkaSchema>(kafkaSchema, {
+    filesOf: ({ configPath: path }) =>
+      filesNamedIn({ files: [{ path, key: "zookeeper.connect", format: "properties" }] }),
+    health: {
+      describe: () => "registered, and no partition under-replicated",
+      async observe({ host, consumer }, serving) {
+        const broker = await readBroker(host, consumer.configPath);
+        const why = whyUnhealthy(broker, await readCluster(serving, broker.chroot));
+        return { done: why === undefined, found: why ?? "healthy" };
+      },
+    },
+    observe: observeCluster,
+    needsZooKeeperToStop: true,
+  }),
+  selectOwn: (programs: readonly Program[], { runAs }: KafkaArgs) =>
+    programs.filter(({ name, user }) => name === MAIN_CLASS && user === (runAs ?? user)),
+  recognize,
+};
+
+async function observeCluster({ runtime, consumer, from, to, past, operation }: ConsumerContext<KafkaArgs>) {
+  const names = namesOf(consumer.hosts);
+  const isMoved = operation === "repoint" && (past.fencedBy !== undefined || past.worked.on === to.side);
+  try {
+    const brokers = await Promise.all(
+      names.map((name) => readBroker(runtime.host(name), consumer.configPath)),
+    );
+    const cluster = await readCluster(isMoved ? to : from, brokers[0]?.chroot ?? "");
+    const reasons = new Set(brokers.flatMap((broker) => whyUnhealthy(broker, cluster) ?? []));
+    return {
+      doubts: [...reasons].map((why) => unhealthy(consumer.name, why)),
+      last: names[brokers.findIndex(({ id }) => id === cluster.controller)],
+    };
+  } catch (error) {
+    if (!(error instanceof MigrationError)) throw error;
+    return { doubts: [unhealthy(consumer.name, `that its state cannot be read: ${error.text}`)] };
+  }
+}
+
+const unhealthy = defineProblem("kafka-unhealthy", (name: string, found: string) => ({
+  where: `consumers.${name}`,
+  found,
+  expected: "every broker registered and every replica in sync, before any broker is restarted",
+  fix: "Repair the cluster first: see kafka-topics.sh --describe --under-replicated-partitions. Or correct hosts and configPath.",
+}));
+
+/** `java … kafka.Kafka server.properties`. With `--override`, the file may not say what the broker uses. */
+async function recognize({ name, args, pid, user }: Program, host: Host): Promise<Recognized | undefined> {
+  const [file, ...overrides] = args.slice(args.indexOf(MAIN_CLASS) + 1);
+  if (
+    name !== MAIN_CLASS ||
+    file === undefined ||
+    overrides.some((arg) => arg.includes("zookeeper.connect="))
+  )
+    return undefined;
+  const { stdout: folder } = await host.run(["readlink", `/proc/${pid}/cwd`]);
+  const supervisor = ifKnown(await supervisorOf(host, pid));
+  const { restart, stop } = supervisor ? commandsOf(supervisor) : {};
+  return {
+    hostsKey: "hosts",
+    args: {
+      kind: "kafka",
+      configPath: posix.resolve(folder.trim(), file),
+      runAs: user,
+      ...(supervisor && { restart, stop }),
+    },
+    questions: supervisor
+      ? {}
+      : {
+          restart: "the command that restarts a broker on its own host",
+          stop: "the command that stops a broker on its own host",
+        },
+  };
+}

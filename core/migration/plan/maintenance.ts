@@ -1,0 +1,58 @@
+/**
+ * Plans what is left to do on the hosts after a move, once every consumer is repointed. So no writer waits for it.
+ * Nothing is resumed here: the hosts say what is due.
+ */
+import { ifReachable } from "../../engine/errors";
+import { stagesOf, type Plan, type Step } from "../../engine/step";
+import { knowsContainers, namesIn, type Server } from "../../zookeeper/ensemble";
+import { forwardingOf } from "../../zookeeper/forwarding/rules";
+import { forwardStep, keepForwardingStep, removeForwardingStep } from "../../zookeeper/forwarding/steps";
+import { resumeExpiry, resumeExpiryStep, serversWith } from "../../zookeeper/service/expiry";
+import { earlierMove } from "../../zookeeper/snapshot/earlier-move";
+import type { Context } from "../context";
+import { isForwarding } from "../preflight/forwarding";
+import { routeOfRun } from "../route";
+
+/** @returns undefined if there is nothing to do, or not yet */
+export async function planMaintenance(context: Context): Promise<Plan | undefined> {
+  const { args, history } = context;
+  const { active, isSettledOn, awaitsRepointing } = history;
+  if (!isSettledOn(active) || args.consumers.some(({ name }) => awaitsRepointing(name))) return undefined;
+  const [forwarding, restart] = await Promise.all([forwardingSteps(context), restartSteps(context)]);
+  const stages = stagesOf("clean up", ...forwarding, restart);
+  return stages.length > 0
+    ? { title: "maintenance after the move", operation: { kind: "maintenance" }, stages }
+    : undefined;
+}
+
+/** The old hosts forward until the migration is finalized. The new ones forward only during a rollback. */
+async function forwardingSteps({ runtime, args, history }: Context): Promise<Step[][]> {
+  if (!args.forwardClientPort || history.finalized || history.runs.length === 0) return [];
+  const move = { from: runtime.ensemble("source"), to: runtime.ensemble("target") };
+  const wanted: readonly Server[] = isForwarding(history) ? move.from.servers : [];
+  const servers = [...move.from.servers, ...move.to.servers];
+  const states = await Promise.all(servers.map(({ endpoint }) => ifReachable(forwardingOf(endpoint))));
+  const wrong = servers.filter(
+    (one, at) => states[at] && states[at] !== (wanted.includes(one) ? "kept" : "none"),
+  );
+  const missing = wrong.filter((one) => wanted.includes(one));
+  return [
+    wrong.filter((one) => !wanted.includes(one)).map(removeForwardingStep),
+    missing.map((server) => forwardStep(move, server)),
+    missing.map(keepForwardingStep),
+  ];
+}
+
+/** For servers that were kept from deleting containers and TTL znodes while they followed (`service/expiry.ts`). */
+async function restartSteps({ runtime, history }: Context): Promise<Step[]> {
+  const { active, runs, lastMoveTo } = history;
+  const move = lastMoveTo(active);
+  const source = earlierMove(lastMoveTo("target"))?.traits ?? {};
+  if (!move || routeOfRun(move)?.strategy !== "live" || !knowsContainers(source)) return [];
+  const earlier = runs.slice(runs.indexOf(move)).findLast(({ plan }) => resumeExpiry.isIn(plan));
+  if (earlier?.outcome === "done") return [];
+  const ensemble = runtime.ensemble(active);
+  const begun = earlier && resumeExpiry.paramsIn(earlier.plan)?.servers;
+  const servers = begun ?? namesIn({ servers: await serversWith(ensemble, "suspended") });
+  return servers.length > 0 ? [resumeExpiryStep(ensemble, servers)] : [];
+}

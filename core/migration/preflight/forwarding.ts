@@ -1,0 +1,118 @@
+/** The checks of `forwardClientPort`. */
+import { ifReachable, Refusal, type Problem } from "../../engine/errors";
+import { isPastReturn } from "../../engine/execute";
+import { ifKnown } from "../../engine/fact";
+import type { Route } from "../../engine/route";
+import { settingOf } from "../../zookeeper/config-files";
+import {
+  cannotForward,
+  checkConnectionLimit,
+  checkIpv4,
+  needsOldName,
+  takesKerberos,
+} from "../../zookeeper/forwarding/check-forwarding";
+import { formatForwarded, observeForwarded, type ForwardedClient } from "../../zookeeper/forwarding/clients";
+import { formatEndingSessions } from "../../zookeeper/live/kept-sessions";
+import { readJaas } from "../../zookeeper/observe-settings";
+import type { MigrationArgs } from "../args";
+import type { Context } from "../context";
+import type { History } from "../history";
+import { forwardRoute, routeOfRun } from "../route";
+import type { ForwardFacts } from "./facts";
+
+/** ZooKeeper's own default. */
+const MAX_CLIENT_CONNECTIONS = "60";
+
+/** The reasons against forwarding that need no trial. */
+export async function checkForwarding(
+  { args }: Pick<Context, "args">,
+  { source, target, ensemble, clients }: Pick<ForwardFacts, "source" | "target" | "ensemble" | "clients">,
+): Promise<Problem[]> {
+  const ofServers = ensemble.servers.map(async ({ server: { name, address }, seen }) => [
+    ...(ifKnown(seen?.config)?.container
+      ? [cannotForward(name, "a server in a container with its own network")]
+      : []),
+    ...(target.servers.some((one) => one.address === address)
+      ? [cannotForward(name, "a host of both ensembles")]
+      : []),
+    ...(seen && takesKerberos(await ifReachable(readJaas(source.server(name), seen)))
+      ? [needsOldName(name)]
+      : []),
+  ]);
+  const silent = clients.notForwarded.length > 0 ? await formatEndingSessions(source) : [];
+  return [
+    ...(await Promise.all(ofServers)).flat(),
+    ...checkIpv4(clients.named),
+    ...checkConnectionLimit(
+      clients.named,
+      Number(settingOf(args.target, "maxClientCnxns") ?? MAX_CLIENT_CONNECTIONS),
+    ),
+    ...(silent.length > 0 ? [NEEDS_CONS] : []),
+  ];
+}
+
+const NEEDS_CONS: Problem = {
+  code: "forwarding-needs-cons",
+  where: "source",
+  found: "a server that does not answer cons",
+  expected:
+    "for forwardClientPort, to tell the sessions of consumers that are restarted from those that are kept",
+  fix: "Add cons to 4lw.commands.whitelist of the old servers.",
+};
+
+export function checkForwardingRoute({ forwardClientPort }: MigrationArgs, route: Route): Problem[] {
+  if (!forwardClientPort || route.forwards) return [];
+  return [
+    {
+      code: "forwarding-needs-live",
+      where: "forwardClientPort",
+      found: `true, with a move by ${route.strategy}`,
+      expected: "a live move, since no other keeps the clients' sessions",
+      fix: "Set strategy: live and fence: stopSource. If that cannot be, the preview then says why.",
+    },
+  ];
+}
+
+/** Without the argument, we would take the forwarded port for a source that serves. @throws Refusal */
+export function refuseChangedForwarding({ forwardClientPort }: MigrationArgs, history: History): void {
+  const { pendingMove, active, finalized } = history;
+  const isThere = pendingMove?.plan.operation.to === "target" && isPastReturn(pendingMove);
+  const route = isThere ? routeOfRun(pendingMove) : active === "target" ? forwardRoute(history) : undefined;
+  if (!route || finalized || (route.forwards ?? false) === forwardClientPort) return;
+  throw new Refusal([
+    {
+      code: "forwarding-changed",
+      where: "forwardClientPort",
+      found: `${forwardClientPort}, after a move to the target ${forwardClientPort ? "without" : "with"} it`,
+      expected: "the value of that move",
+      fix: "Set it back. It can be changed after a rollback. finalized removes the forwarding.",
+    },
+  ]);
+}
+
+/** Whether the old hosts should forward now. */
+export function isForwarding(history: History): boolean {
+  return history.isSettledOn("target") && !history.finalized && forwardRoute(history)?.forwards === true;
+}
+
+/** Undefined unless the old hosts forward. */
+export async function forwardedClients({
+  runtime,
+  history,
+}: Context): Promise<ForwardedClient[] | undefined> {
+  if (!isForwarding(history)) return undefined;
+  return observeForwarded({ from: runtime.ensemble("source"), to: runtime.ensemble("target") });
+}
+
+/** Finalizing removes the forwarding. */
+export function checkNobodyForwarded(clients: readonly ForwardedClient[]): Problem[] {
+  return clients
+    .filter(({ isCurrent }) => isCurrent)
+    .map((client) => ({
+      code: "old-addresses-in-use",
+      where: "finalized",
+      found: formatForwarded(client),
+      expected: "no client of the old addresses for a minute, before the forwarding is removed",
+      fix: "Give it the new addresses, and restart it. npx pulumi-zookeeper status lists who is left.",
+    }));
+}

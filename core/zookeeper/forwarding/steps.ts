@@ -1,0 +1,108 @@
+/** The steps that try, begin, keep, stop and remove the forwarding of a client port (`rules.ts`). */
+import { z } from "zod";
+import { ifReachable, Refusal } from "../../engine/errors";
+import type { Observation, Step } from "../../engine/step";
+import { defineMoveStep, defineServerStep, handlersOf, runsOnce, type FromTo } from "../define-step";
+import { formatServers, type Server } from "../ensemble";
+import { forwardingFrom, partnerOf } from "./pairs";
+import {
+  beginForwarding,
+  forwardingOf,
+  keepForwarding,
+  removeForwarding,
+  stopForwarding,
+  type ForwardingState,
+} from "./rules";
+import { tryForwarding } from "./try-forwarding";
+
+const params = z.object({});
+
+export function tryForwardingStep(move: FromTo): Step {
+  return trial.step(move, { params: {} });
+}
+
+const trial = defineMoveStep({
+  kind: "zk.tryForwarding",
+  id: "try forwarding",
+  role: "check",
+  params,
+  describe: ({ from }) => ({ action: `try the forwarding from ${formatServers(from)}, on a spare port` }),
+  observe: runsOnce("it works", "not tried yet"),
+  async apply(move) {
+    const problems = await tryForwarding(move);
+    if (problems.length > 0) throw new Refusal(problems);
+  },
+});
+
+/** Comes after the other side is open, and before the clients that wait are told. */
+export function forwardStep(move: FromTo, { name }: Server): Step {
+  return forward.step(move, { id: `forward ${name}`, host: name, params: {} });
+}
+
+const forward = defineMoveStep({
+  kind: "zk.forward",
+  role: "resume",
+  params,
+  describe: ({ hostName, ...move }) => ({
+    action: `forward port ${move.from.clientPort} to ${partnerOf(move, hostName).name} (firewall)`,
+  }),
+  observe: runsOnce("forwarded", "not forwarded yet"),
+  async apply(context) {
+    // Clients try the other addresses. A later run catches up on it.
+    await ifReachable(beginForwarding(forwardingFrom(context, context.step.host)));
+  },
+});
+
+export function keepForwardingStep(server: Server): Step {
+  return keep.step({ server }, { id: `keep forwarding ${server.name}`, params: {} });
+}
+
+const keep = defineServerStep({
+  kind: "zk.keepForwarding",
+  role: "cleanup",
+  params,
+  describe: () => ({
+    action: "keep forwarding after a reload of the firewall, and with systemd after a reboot",
+  }),
+  // It has none if it was out of reach a moment ago.
+  observe: ({ server }) => isIn(server, ["kept", "left", "none"]),
+  apply: ({ server }) => keepForwarding(server.endpoint),
+});
+
+/** For a host whose server is about to take clients again. */
+export function stopForwardingStep(server: Server): Step {
+  return stop.step({ server }, { id: `stop forwarding ${server.name}`, params: {}, pointOfNoReturn: true });
+}
+
+const stop = defineServerStep({
+  kind: "zk.stopForwarding",
+  role: "resume",
+  params,
+  describe: ({ server }) => ({ action: `stop forwarding port ${server.ensemble.clientPort}` }),
+  observe: runsOnce("not forwarded", "perhaps forwarded"),
+  async apply({ server }) {
+    await ifReachable(stopForwarding(server.endpoint));
+  },
+});
+
+export function removeForwardingStep(server: Server): Step {
+  return remove.step({ server }, { id: `remove forwarding ${server.name}`, params: {} });
+}
+
+const remove = defineServerStep({
+  kind: "zk.removeForwarding",
+  role: "cleanup",
+  params,
+  describe: ({ server }) => ({ action: `remove the forwarding of port ${server.ensemble.clientPort}` }),
+  observe: ({ server }) => isIn(server, ["none"]),
+  apply: ({ server }) => removeForwarding(server.endpoint),
+});
+
+async function isIn({ endpoint }: Server, wanted: readonly ForwardingState[]): Promise<Observation<never>> {
+  const state = await ifReachable(forwardingOf(endpoint));
+  return state
+    ? { done: wanted.includes(state), found: `forwarding: ${state}` }
+    : { done: true, found: "out of reach" };
+}
+
+export const forwardingHandlers = handlersOf([trial, forward, keep, stop, remove]);

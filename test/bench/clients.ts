@@ -1,0 +1,125 @@
+/**
+ * The clients of the live benchmarks, each in a process of its own.
+ *
+ * They reconnect at once. ZooKeeper's own libraries sleep between their tries, for up to a third of a session's timeout.
+ * That would be measured instead of the time in which no server serves.
+ */
+import { fork } from "node:child_process";
+import { once } from "node:events";
+import { setTimeout as sleep } from "node:timers/promises";
+import { MigrationError } from "../../core/engine/errors";
+import { directlyTo } from "../../core/transports/direct";
+import type { ConnectOptions, ZooKeeperClient } from "../../core/zookeeper/client/zkwire";
+import { connectZooKeeper } from "../../core/zookeeper/client/zkwire/connect";
+import { SessionExpired } from "../../core/zookeeper/client/zkwire/errors";
+import { ZK_CLIENT_PORT, type HostSpec } from "../lab/layout";
+
+interface Report {
+  readonly acknowledged: number;
+  /** The longest time between two acknowledged writes. */
+  readonly longestGapMs: number;
+}
+
+/** It ends its process with an error if an acknowledged write or its session is lost. */
+const CLIENTS = { steady, flood };
+
+/** Resolves once the client writes. @returns the function that ends it */
+export async function startClient(
+  kind: keyof typeof CLIENTS,
+  servers: readonly HostSpec[],
+): Promise<() => Promise<Report>> {
+  const child = fork(__filename, [kind, ...servers.map(({ address }) => address)], {
+    execArgv: ["--import", "tsx"],
+  });
+  const failed = once(child, "exit").then(() => {
+    throw new MigrationError("bench-client-failed", "A client has lost a write or its session. See above.");
+  });
+  failed.catch(() => undefined);
+  const answer = async () => (await Promise.race([once(child, "message"), failed]))[0] as Report;
+  await answer();
+  return () => {
+    child.send("end");
+    return answer().finally(() => child.kill());
+  };
+}
+
+let isOver = false;
+const connect = (address: string, options?: ConnectOptions) =>
+  connectZooKeeper(
+    { host: directlyTo(address), port: ZK_CLIENT_PORT },
+    { sessionTimeoutMs: 30_000, ...options },
+  );
+
+/** Creates one znode after the other, in one session. */
+async function steady(addresses: readonly string[]): Promise<Report> {
+  let client = await connect(addresses[0] ?? "");
+  const folder = await client.create("/steady-", null, { mode: "persistentSequential" });
+  process.send?.("writing");
+  const written: string[] = [];
+  let [last, longestGapMs] = [performance.now(), 0];
+  for (let isLast = false; !isLast; await sleep(2)) {
+    const wasOver = isOver;
+    try {
+      written.push(await client.create(`${folder}/n`, null, { mode: "persistentSequential" }));
+      longestGapMs = Math.max(longestGapMs, Math.round(performance.now() - last));
+      [last, isLast] = [performance.now(), wasOver];
+    } catch {
+      client = await reconnect(client, addresses);
+    }
+  }
+  const there = await Promise.all(written.map((path) => client.exists(path)));
+  if (there.includes(undefined)) throw new Error("an acknowledged write is missing");
+  await client.close();
+  return { acknowledged: written.length, longestGapMs };
+}
+
+async function reconnect(
+  { session }: ZooKeeperClient,
+  addresses: readonly string[],
+): Promise<ZooKeeperClient> {
+  const { sessionId, password, lastZxid: lastZxidSeen } = session;
+  session.abandon();
+  for (;;) {
+    for (const address of addresses) {
+      try {
+        return await connect(address, { resume: { sessionId, password }, lastZxidSeen });
+      } catch (error) {
+        if (error instanceof SessionExpired) throw error;
+      }
+    }
+    await sleep(10);
+  }
+}
+
+const IN_FLIGHT_PER_SERVER = 100;
+const PART = Buffer.alloc(200, "p");
+
+/** Writes as fast as the servers take it: multis like those of ClickHouse's inserts, and of its clean-up. */
+async function flood(addresses: readonly string[]): Promise<Report> {
+  const clients = await Promise.all(addresses.map((address) => connect(address)));
+  let acknowledged = 0;
+  const insertAndClean = async (client: ZooKeeperClient) => {
+    const table = await client.create("/table-", null, { mode: "persistentSequential" });
+    const paths = ["block", "log", "part", "part/columns"].map((name) => `${table}/${name}`);
+    for (; !isOver; acknowledged += 2) {
+      await client.multi([
+        { kind: "check", path: table, version: 0 },
+        ...paths.map((path) => ({ kind: "create" as const, path, data: PART })),
+      ]);
+      await client.multi([...paths].reverse().map((path) => ({ kind: "delete", path })));
+    }
+  };
+  process.send?.("writing");
+  await Promise.all(
+    clients.flatMap((one) => Array.from({ length: IN_FLIGHT_PER_SERVER }, () => insertAndClean(one))),
+  );
+  await Promise.all(clients.map((client) => client.close()));
+  return { acknowledged, longestGapMs: NaN };
+}
+
+if (require.main === module) {
+  const [kind, ...addresses] = process.argv.slice(2);
+  process.once("message", () => (isOver = true));
+  process.once("disconnect", () => process.exit());
+  void CLIENTS[kind as keyof typeof CLIENTS](addresses).then((report) => process.send?.(report));
+}

@@ -1,0 +1,31 @@
+/** Puts the operator far from the hosts: a proxy on loopback delays all of SSH's bytes. */
+import { once } from "node:events";
+import { connect, createServer, type AddressInfo, type Server, type Socket } from "node:net";
+import type { Arguments } from "../lab/arguments";
+
+/** Changes the connections of both ensembles. @returns the function that ends the proxies */
+export async function delayConnections(
+  { source, target }: Arguments,
+  roundTripMs: number,
+): Promise<() => void> {
+  const proxies: Server[] = [];
+  for (const host of Object.values({ ...source.hosts, ...target.hosts })) {
+    const { host: address, port } = host.connection as { host: string; port: number };
+    const proxy = createServer({ noDelay: true }, (near) => {
+      const far = connect({ host: address, port, noDelay: true });
+      passLate(near, far, roundTripMs / 2);
+      passLate(far, near, roundTripMs / 2);
+    });
+    // The arguments are refused if two hosts have one address.
+    const own = `127.0.1.${proxies.push(proxy)}`;
+    await once(proxy.listen(0, own), "listening");
+    host.address = address;
+    Object.assign(host.connection, { host: own, port: (proxy.address() as AddressInfo).port });
+  }
+  return () => proxies.forEach((proxy) => proxy.close());
+}
+
+function passLate(from: Socket, to: Socket, ms: number): void {
+  from.on("data", (chunk) => setTimeout(() => to.write(chunk), ms));
+  from.on("error", () => undefined).on("close", () => setTimeout(() => to.destroy(), ms));
+}

@@ -1,0 +1,51 @@
+/**
+ * `npm run bench -- follow --rate max`: the most transactions a second that the source takes, and that the relay does.
+ *
+ * On hosts of their own, the two ensembles would not share processors. So we measure one after the other: the source
+ * writes a backlog after the copy was staged, and is idle while the relay works that off.
+ */
+import { setTimeout as sleep } from "node:timers/promises";
+import { ensureEnsemble } from "../../core/migration/install";
+import { moveData } from "../../core/migration/migration";
+import { followOrigin } from "../../core/zookeeper/live/follow-step";
+import type { Lab } from "../lab/lab";
+import { parseMigration } from "../unit/inputs";
+import { startClient } from "./clients";
+import { verdict } from "./figures";
+import { withLiveLab } from "./live-lab";
+
+const FLOOD_MS = 30_000;
+const AIM = 0.8;
+
+export function benchRate(): Promise<void> {
+  return withLiveLab(20_000, async (lab, written) => {
+    const args = parseMigration(written);
+    const caller = { say: console.log, show: () => undefined };
+    await ensureEnsemble(args.target, caller);
+    const { handler } = followOrigin;
+    const apply = handler.apply.bind(handler);
+    const measured = { transactions: 0, source: 0, relay: 0 };
+    handler.apply = async (context) => {
+      Object.assign(measured, await flood(lab));
+      const began = performance.now();
+      await apply(context);
+      measured.relay = (1000 * measured.transactions) / (performance.now() - began);
+    };
+    await moveData(args, "target", caller);
+    const { transactions, source, relay } = measured;
+    console.log(
+      `${transactions} multis: the source took ${source.toFixed(0)} a second, the relay ${relay.toFixed(0)}`,
+    );
+    if (!verdict("relay to source", (relay / source).toFixed(2), relay / source >= AIM, `at least ${AIM}`))
+      process.exitCode = 1;
+  });
+}
+
+/** Neither side is warm when it begins, so both rates include the time in which a JVM compiles. */
+async function flood(lab: Lab): Promise<{ transactions: number; source: number }> {
+  const end = await startClient("flood", lab.oldEnsemble);
+  const began = performance.now();
+  await sleep(FLOOD_MS);
+  const { acknowledged } = await end();
+  return { transactions: acknowledged, source: (1000 * acknowledged) / (performance.now() - began) };
+}

@@ -1,0 +1,14 @@
+/** What the tests of `forwardClientPort` look at. */
+import type { MigrationArgs } from "../../../core/migration/args";
+import { observeStatus } from "../../../core/migration/status";
+import type { Scene } from "../direct/scene";
+import { traces } from "../../lab/forwarding";
+
+/** Who comes through the old addresses now, as `status` says. */
+export async function forwardedNow(args: MigrationArgs) {
+  return ((await observeStatus(args)).forwarded ?? []).filter(({ isCurrent }) => isCurrent);
+}
+
+export async function expectNoTraces({ lab }: Scene): Promise<void> {
+  expect(await traces(lab)).toEqual([]);
+}

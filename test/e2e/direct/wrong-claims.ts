@@ -1,0 +1,32 @@
+/** Makes each claim of `claims.ts` wrong in each of its ways. The preview must refuse, and name it. */
+import type { Arguments } from "../../lab/arguments";
+import { CLAIMS } from "./claims";
+import { preview } from "./discovered";
+
+const ALL = Object.entries(CLAIMS).flatMap(([path, claim]) =>
+  Object.entries(claim.mistakes).map(([name, mistake]) => ({ path, name, claim, mistake })),
+);
+
+/** @param right arguments that are accepted @param areOfKafka whether to try the claims about Kafka, or all others */
+export function testWrongClaims(right: () => Arguments, { areOfKafka = false } = {}): void {
+  const some = ALL.filter(({ path }) => path.startsWith("consumers.kafka.") === areOfKafka);
+  test.each(some)("$path: $name", async ({ path, claim, mistake }) => {
+    const args = right();
+    claim.given?.(args);
+    const [parent, key] = placeOf(args, path);
+    parent[key] = mistake(parent[key], args);
+    const { refused } = await preview(args);
+    expect(refused).toMatch(
+      new RegExp([`\\b${key}\\b`, ...(claim.alias ? [claim.alias.source] : [])].join("|")),
+    );
+  });
+}
+
+type Plain = Record<string, unknown>;
+
+/** Of a list, the first item is meant. */
+function placeOf(args: Arguments, path: string): [Plain, string] {
+  const keys = path.replace("strategy.tree", "strategy").split(".");
+  const last = keys.pop() ?? "";
+  return [keys.reduce<Plain>((parent, key) => [(parent[key] ??= {})].flat()[0] as Plain, args), last];
+}

@@ -1,0 +1,166 @@
+/** What can break a forwarded port: each works, or is refused in the preview. These hosts have no systemd. */
+import { directlyTo } from "../../core/transports/direct";
+import { observeStatus } from "../../core/migration/status";
+import { OPEN_ACL } from "../../core/zookeeper/client/zkwire";
+import { connectZooKeeper } from "../../core/zookeeper/client/zkwire/connect";
+import { serviceCommand } from "../../core/zookeeper/ensemble-of";
+import type { Arguments } from "../lab/arguments";
+import { ZK_CLIENT_PORT } from "../lab/layout";
+import { SessionWriter } from "../lab/load/session-writer";
+import { modeOf } from "../lab/old-zookeeper";
+import { until } from "../lab/wait";
+import { expectNoTraces, forwardedNow } from "./clients/forwarded";
+import { discover, preview } from "./direct/discovered";
+import { withoutFirewall } from "./direct/faults";
+import { Scene } from "./direct/scene";
+import { withZooKeeper, write } from "./direct/tree";
+
+let scene: Scene;
+beforeAll(async () => {
+  scene = await Scene.bare({ scenario: "apps", metrics: false });
+});
+afterAll(() => scene?.close());
+
+function written(more: object = {}, target: object = {}): Arguments {
+  return scene.arguments((args) => {
+    Object.assign(args, { forwardClientPort: true }, more);
+    Object.assign(args.target, target);
+  });
+}
+
+const refusal = async (wanted = written()) => (await preview(wanted)).refused;
+const addressOf = (name: string) => scene.lab.host(name).spec.address;
+const serves = async (name: string) => /leader|follower/.test(await modeOf(scene.lab.host(name).spec));
+const untilServes = (name: string) =>
+  until(`${name} answers`, async () => ((await serves(name)) ? undefined : "not yet"));
+
+/** Whether app1 gets a connection to that address and port, by way of zk-old1. */
+async function reachesThroughOld(address: string, port: number): Promise<boolean> {
+  const dial = `ip route replace "$1" via "$3" && timeout 1 bash -c 'exec 3<>"/dev/tcp/$0/$1"' "$1" "$2" 2>/dev/null && echo yes; ip route del "$1"`;
+  return (await scene.on("app1", dial, address, String(port), addressOf("zk-old1"))) === "yes";
+}
+
+describe("the preview refuses", () => {
+  afterEach(() => expectNoTraces(scene));
+
+  test("a move by snapshot", async () => {
+    expect(await refusal(written({ strategy: "snapshot" }))).toContain("[forwarding-needs-live]");
+  });
+
+  test("more connections than the new servers take from one address", () =>
+    withZooKeeper(scene.lab.inventory.old, async () => {
+      expect(await refusal(written({}, { zooCfg: { maxClientCnxns: "1" } }))).toContain(
+        "[forwarding-too-many-connections]",
+      );
+    }));
+
+  test("a firewall that drops forwarded packets", async () => {
+    await scene.on(
+      "zk-old2",
+      "nft 'table ip docker { chain forward { type filter hook forward priority 0; policy drop; }; }'",
+    );
+    const refused = await refusal().finally(() => scene.on("zk-old2", "nft delete table ip docker"));
+    expect(refused).toMatch(/^zk-old2: [^\n]*\[forwarding-blocked\]$/);
+  });
+
+  test("a host without nftables", async () => {
+    expect(await withoutFirewall(scene.lab.host("zk-old3"), refusal)).toMatch(
+      /zk-old3: .*\[forwarding-not-possible\]/,
+    );
+  });
+});
+
+test("an ip: ACL that is newer than the last snapshot is refused before the pause", async () => {
+  const client = await connectZooKeeper({ host: directlyTo(addressOf("zk-old1")), port: ZK_CLIENT_PORT });
+  await client.create("/by-address", null, {
+    acl: [...OPEN_ACL, { perms: 31, scheme: "ip", id: "192.0.2.7" }],
+  });
+  const args = await discover(written());
+  await scene.install(args.target);
+  const { failed, said } = await scene.up(args);
+  expect(failed).toMatch(/ip: ACL, for example \/by-address.*\[forwarding-ip-acl\]/);
+  expect(said).not.toContain("stop (follower)");
+  await client.delete("/by-address");
+  await client.close();
+});
+
+describe("after the move", () => {
+  let writer: SessionWriter;
+
+  test("the preview has warned of a reboot, and a client keeps its session", async () => {
+    writer = await SessionWriter.start(scene.lab.inventory.old);
+    expect((await preview(written())).summary).toContain(
+      "without systemd, a reboot of zk-old1, zk-old2, zk-old3",
+    );
+    expect((await scene.up(await discover(written()))).failed).toBe("");
+  });
+
+  test("our own connections do not take the new servers for the old ones, and four-letter words are no clients", async () => {
+    const args = await discover(written());
+    await scene.on(
+      "app2",
+      `bash -c 'exec 3<>/dev/tcp/${addressOf("zk-old1")}/2181; echo srvr >&3; grep Mode <&3'`,
+    );
+    const { level, servers } = await observeStatus(args);
+    expect([level, Object.values(servers.source ?? {})]).toEqual(["ok", ["stopped", "stopped", "stopped"]]);
+    expect((await forwardedNow(args)).map(({ address }) => address)).not.toContain(addressOf("app2"));
+  });
+
+  test("the argument cannot be changed", async () => {
+    expect(await refusal(written({ forwardClientPort: false }))).toContain("[forwarding-changed]");
+  });
+
+  test("an old host is no router, not even while its firewall is flushed", async () => {
+    expect(await reachesThroughOld(addressOf("zk-old1"), ZK_CLIENT_PORT)).toBe(true);
+    for (const name of ["app2", "zk-new1"]) expect(await reachesThroughOld(addressOf(name), 22)).toBe(false);
+    const keeper = "/run/pulumi-zookeeper/forward-2181/lock";
+    await scene.on(
+      "zk-old1",
+      `setsid flock ${keeper} sh -c 'nft flush ruleset; touch /tmp/flushed; while [ -e /tmp/flushed ]; do sleep 0.1; done' >/dev/null 2>&1 & until [ -e /tmp/flushed ]; do sleep 0.05; done`,
+    );
+    expect([await serves("zk-old1"), await reachesThroughOld(addressOf("app2"), 22)]).toEqual([false, false]);
+    await scene.on("zk-old1", "rm /tmp/flushed");
+  });
+
+  test("the keeper puts the rules back", () => untilServes("zk-old1"));
+
+  test("status tells of a reboot, and up repairs it", async () => {
+    await scene.lab.host("zk-old3").kill();
+    await scene.lab.host("zk-old3").start();
+    await until(
+      "its server has exited",
+      async () => (await scene.on("zk-old3", "pgrep -x java || true")) || undefined,
+    );
+    const args = await discover(written());
+    expect((await observeStatus(args)).findings).toEqual([
+      { level: "warning", text: expect.stringMatching(/^zk-old3: .*pulumi up/) },
+    ]);
+    expect((await scene.up(args)).failed).toBe("");
+    expect(await serves("zk-old3")).toBe(true);
+  });
+
+  test("while a new server is down, its old address refuses, and clients take the others", async () => {
+    const args = await discover(written());
+    await scene.on("zk-new2", serviceCommand(args.target, "stop"));
+    await untilServes("zk-old1");
+    expect(await serves("zk-old2")).toBe(false);
+    await write(scene.lab.inventory.old, "/meanwhile", 3);
+    expect(await writer.end()).toMatchObject({ missing: [], lost: "" });
+  });
+
+  test("a rollback by snapshot leaves no rule behind", async () => {
+    expect((await scene.destroy(await discover(written({ strategy: "snapshot" })))).failed).toBe("");
+    await expectNoTraces(scene);
+    await withZooKeeper(scene.lab.inventory.old, async (session) =>
+      expect(await session.children("/meanwhile")).toHaveLength(3),
+    );
+  });
+});
+
+test("the preview refuses a source that takes Kerberos logins", async () => {
+  // Only this section's name is looked up at the start, so no KDC is needed.
+  const jaas = "Kerberized { com.sun.security.auth.module.Krb5LoginModule required; };";
+  for (const { name } of scene.lab.oldEnsemble) await scene.on(name, 'echo "$1" >/etc/jaas.conf', jaas);
+  await scene.restartOld({ flags: "-Djava.security.auth.login.config=/etc/jaas.conf" });
+  expect(await refusal()).toContain("[forwarding-kerberos]");
+});

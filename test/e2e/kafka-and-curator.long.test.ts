@@ -1,0 +1,80 @@
+/** Curator's recipes and two Kafka brokers that know both ensembles, through a live move and a live rollback. */
+import { until } from "../lab/wait";
+import { restartBroker, startKafka, Witness } from "./clients/real-clients";
+import { discover, preview } from "./direct/discovered";
+import { betweenSteps } from "./direct/faults";
+import { after } from "./direct/places";
+import { Scene } from "./direct/scene";
+import { withZooKeeper } from "./direct/tree";
+
+let scene: Scene;
+let witness: Witness;
+beforeAll(async () => {
+  const sourceSettings = ["4lw.commands.whitelist=*"];
+  scene = await Scene.bare({
+    scenario: "apps",
+    sourceVersion: "3.6.4",
+    sourceSettings,
+    systemd: true,
+    metrics: false,
+  });
+  await scene.restartOld({ flags: "-Dznode.container.checkIntervalMs=1000" });
+  const both = `${scene.lab.inventory.old},${scene.lab.inventory.new}`;
+  await startKafka(scene, both);
+  witness = await Witness.java(scene, both);
+}, 900_000);
+afterAll(() => {
+  witness?.kill();
+  return scene?.close();
+});
+
+const written = () =>
+  scene.arguments((args) => {
+    Object.assign(args, { strategy: "live", acceptForeignClients: true });
+    args.target["startsWithData"] = true;
+  });
+
+/** Each leader has to take the other broker into its in-sync replicas again. */
+async function expectBrokersWork(): Promise<void> {
+  for (const name of ["app1", "app2"]) {
+    await witness.untilInSync();
+    await restartBroker(scene, name);
+  }
+  await witness.untilInSync();
+}
+
+/** The witness makes the same 50 containers again and again. */
+function expectContainersDeleted(side: "old" | "new"): Promise<void> {
+  return withZooKeeper(scene.lab.inventory[side], async (session) => {
+    const before = await session.children("/curator/once").catch((): string[] => []);
+    await until("an empty container is deleted", async () => {
+      const now = await session.children("/curator/once").catch((): string[] => []);
+      before.push(...now);
+      return before.some((name) => !now.includes(name)) ? undefined : `${now.length} are there`;
+    });
+  });
+}
+
+test.each(["target", "source"] as const)(
+  "to the %s, with a broker that is restarted meanwhile",
+  async (active) => {
+    const wanted = { ...written(), active };
+    if (active === "target") expect((await preview(wanted)).refused).toBe("");
+    const args = await discover(wanted);
+    if (active === "target") await scene.install(args.target);
+    const { failed, said } = await betweenSteps(
+      (onStep) => scene.up(args, onStep),
+      after("zk.follow"),
+      () => restartBroker(scene, "app2"),
+    );
+    expect(failed).toBe("");
+    expect(said.match(/its Kafka broker registered while following/g)).toHaveLength(1);
+    await expectContainersDeleted(active === "target" ? "new" : "old");
+    await expectBrokersWork();
+  },
+);
+
+test("nothing that was acknowledged is lost, and no lock had two holders", async () => {
+  await witness.expectWell("end curator");
+  await witness.expectWell("end kafka");
+});

@@ -1,0 +1,108 @@
+/** Sources that nobody can join, and znodes that a leader deletes by its own clock. All of them move live. */
+import { directlyTo } from "../../core/transports/direct";
+import { connectZooKeeper } from "../../core/zookeeper/client/zkwire/connect";
+import type { Arguments } from "../lab/arguments";
+import { ZK_CLIENT_PORT, type HostSpec } from "../lab/layout";
+import { SessionWriter } from "../lab/load/session-writer";
+import { until } from "../lab/wait";
+import { discover, preview } from "./direct/discovered";
+import { betweenSteps } from "./direct/faults";
+import { after } from "./direct/places";
+import { Scene } from "./direct/scene";
+import { readTree, write } from "./direct/tree";
+
+let scene: Scene;
+afterEach(() => scene?.close());
+
+const live = (target: object = {}): Arguments =>
+  scene.arguments((args) => {
+    Object.assign(args, { strategy: "live", acceptForeignClients: true });
+    Object.assign(args.target, { startsWithData: true, ...target });
+  });
+
+async function expectLiveThereAndBackBySnapshot(written: Arguments, why: string): Promise<void> {
+  const { old, new: target } = scene.lab.inventory;
+  const { refused, summary } = await preview(written);
+  expect([refused, summary]).toEqual([
+    "",
+    expect.stringMatching(new RegExp(`a rollback is by snapshot.*${why}`)),
+  ]);
+  const args = await discover(written);
+  await scene.install(args.target);
+  // The C library needs an odd number of addresses.
+  const all = `${old},${target}`.split(",");
+  const writer = await SessionWriter.start([...all, all[0]].join());
+  expect((await scene.forward(args)).failed).toBe("");
+  expect(await writer.end()).toMatchObject({ missing: [], lost: "" });
+  await write(target, "/after", 3);
+  const tree = await readTree(target);
+  expect((await scene.destroy(args)).failed).toBe("");
+  expect(await readTree(old)).toEqual(tree);
+}
+
+test("a standalone server", async () => {
+  scene = await Scene.bare({ scenario: "standalone", metrics: false });
+  await expectLiveThereAndBackBySnapshot(live(), "a single server");
+});
+
+const JAAS = `QuorumServer { org.apache.zookeeper.server.auth.DigestLoginModule required user_peer="lab"; };
+QuorumLearner { org.apache.zookeeper.server.auth.DigestLoginModule required username="peer" password="lab"; };`;
+
+test("servers that ask each other for a login", async () => {
+  scene = await Scene.bare({ scenario: "zookeeper", metrics: false });
+  for (const { name } of scene.lab.oldEnsemble) await scene.on(name, 'echo "$1" >/etc/jaas.conf', JAAS);
+  const keys = ["enableSasl", "learnerRequireSasl", "serverRequireSasl"].map((key) => `quorum.auth.${key}`);
+  await scene.restartOld({
+    flags: "-Djava.security.auth.login.config=/etc/jaas.conf",
+    settings: keys.map((key) => `${key}=true`),
+  });
+  await expectLiveThereAndBackBySnapshot(
+    live({ notInherited: [...keys, "-Djava.security.auth.login.config"] }),
+    "a login",
+  );
+});
+
+const connect = ({ address }: HostSpec) =>
+  connectZooKeeper({ host: directlyTo(address), port: ZK_CLIENT_PORT });
+
+test("containers and TTL znodes that appear while it follows, and that the new leader would delete first", async () => {
+  scene = await Scene.bare({ scenario: "zookeeper", sourceVersion: "3.6.4", metrics: false });
+  await scene.restartOld({
+    flags: "-Dznode.container.checkIntervalMs=20000",
+    settings: ["extendedTypesEnabled=true"],
+  });
+  const written = live();
+  (written.target["jvm"] as { flags: string[] }).flags.push("-Dznode.container.checkIntervalMs=100");
+  const args = await discover(written);
+  await scene.install(args.target);
+
+  const meanwhile = async () => {
+    const client = await connect(scene.lab.oldEnsemble[0]!);
+    await client.create("/brief", null, { mode: { ttlMs: 1 } });
+    for (const path of ["/early", "/late"]) await client.create(path, null, { mode: "container" });
+    await client.create("/late/child", null);
+    await client.delete(await client.create("/early/child", null));
+    await until("the old leader has deleted them", async () =>
+      (await client.exists("/early")) ? "not yet" : undefined,
+    );
+    await client.close();
+  };
+  const { failed, said } = await betweenSteps(
+    (onStep) => scene.forward(args, onStep),
+    after("zk.follow"),
+    meanwhile,
+  );
+  expect(failed).toBe("");
+  expect(said.match(/restart, so that it (keeps|deletes)/g)).toHaveLength(6);
+
+  const client = await connect(scene.newEnsemble[0]!);
+  await client.delete("/late/child");
+  await client.create("/brief", null, { mode: { ttlMs: 1 } });
+  await until(
+    "the new leader deletes them",
+    async () =>
+      (await client.getChildren("/")).children.filter((name) => /brief|early|late/.test(name)).join() ||
+      undefined,
+  );
+  await client.close();
+});

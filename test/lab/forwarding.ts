@@ -1,0 +1,18 @@
+/** Looks for what forwarding may leave on the lab's hosts. None of it is there when they boot. */
+import type { Lab } from "./lab";
+
+const TRACES = `
+! command -v nft >/dev/null || nft list tables | grep pulumi_zookeeper
+ip rule | grep iif
+grep -l 1 /proc/sys/net/ipv4/conf/*/forwarding /proc/sys/net/ipv4/conf/*/route_localnet
+ls -d /var/lib/pulumi-zookeeper/forward-* /run/pulumi-zookeeper/forward-* /etc/systemd/system/pulumi-* /etc/systemd/system/*/pulumi-*`;
+
+export async function traces(lab: Lab): Promise<string[]> {
+  const found = await Promise.all(
+    lab.specs.map(async ({ name }) => {
+      const { stdout } = await lab.host(name).exec(["sh", "-c", TRACES]);
+      return stdout.split("\n").flatMap((line) => (line === "" ? [] : `${name}: ${line}`));
+    }),
+  );
+  return found.flat();
+}
