@@ -34,7 +34,8 @@ PATH=$PATH:/usr/sbin:/sbin
 port=$1 table=pulumi_zookeeper_forward_$1 unit=pulumi-zookeeper-forward-$1.service
 state=${STATE_FOLDER}/forward-$1 run=/run/pulumi-zookeeper/forward-$1 conf=/proc/sys/net/ipv4/conf
 locked() { mkdir -p "$run" && { flock 8 && "$@"; } 8>>"$run/lock"; }
-is_zero() { read -r value <"$1" && [ "$value" = 0 ]; }
+# dash reads byte by byte, and these files end after the first read.
+is_zero() { value=; read -r value <"$1"; [ "$value" = 0 ]; }
 resolve() {
   case $1 in *[!0-9.]*) getent ahostsv4 "$1" | awk 'NR == 1 { print $1 }' ;; *) echo "$1" ;; esac | grep . ||
     { echo "$1 has no IPv4 address" >&2; return 1; }
