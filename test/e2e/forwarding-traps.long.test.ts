@@ -34,10 +34,10 @@ const serves = async (name: string) => /leader|follower/.test(await modeOf(scene
 const untilServes = (name: string) =>
   until(`${name} answers`, async () => ((await serves(name)) ? undefined : "not yet"));
 
-/** Whether app1 gets a connection to that address and port, by way of zk-old1. */
-async function reachesThroughOld(address: string, port: number): Promise<boolean> {
-  const dial = `ip route replace "$1" via "$3" && timeout 1 bash -c 'exec 3<>"/dev/tcp/$0/$1"' "$1" "$2" 2>/dev/null && echo yes; ip route del "$1"`;
-  return (await scene.on("app1", dial, address, String(port), addressOf("zk-old1"))) === "yes";
+/** Whether app1 reaches the sshd of a host by way of another one. */
+async function routes(router: string, to: string): Promise<boolean> {
+  const dial = `ip route add "$1" via "$2"; timeout 1 bash -c 'exec 3<>"/dev/tcp/$0/22"' "$1" >/dev/null 2>&1 && echo yes; ip route del "$1"`;
+  return (await scene.on("app1", dial, addressOf(to), addressOf(router))) === "yes";
 }
 
 describe("the preview refuses", () => {
@@ -111,14 +111,17 @@ describe("after the move", () => {
   });
 
   test("an old host is no router, not even while its firewall is flushed", async () => {
-    expect(await reachesThroughOld(addressOf("zk-old1"), ZK_CLIENT_PORT)).toBe(true);
-    for (const name of ["app2", "zk-new1"]) expect(await reachesThroughOld(addressOf(name), 22)).toBe(false);
+    const setting = "/proc/sys/net/ipv4/conf/eth0/forwarding";
+    await scene.on("app2", `echo 1 >${setting}`);
+    expect(await routes("app2", "zk-new2")).toBe(true);
+    await scene.on("app2", `echo 0 >${setting}`);
+    for (const name of ["app2", "zk-new1"]) expect(await routes("zk-old1", name)).toBe(false);
     const keeper = "/run/pulumi-zookeeper/forward-2181/lock";
     await scene.on(
       "zk-old1",
       `setsid flock ${keeper} sh -c 'nft flush ruleset; touch /tmp/flushed; while [ -e /tmp/flushed ]; do sleep 0.1; done' >/dev/null 2>&1 & until [ -e /tmp/flushed ]; do sleep 0.05; done`,
     );
-    expect([await serves("zk-old1"), await reachesThroughOld(addressOf("app2"), 22)]).toEqual([false, false]);
+    expect([await serves("zk-old1"), await routes("zk-old1", "app2")]).toEqual([false, false]);
     await scene.on("zk-old1", "rm /tmp/flushed");
   });
 

@@ -135,5 +135,5 @@ const OPEN_ACL = Buffer.concat([int32(1), entry(PERMS_ALL, "world", "anyone")]);
 const CLOSED_ACL = Buffer.concat([
   int32(2),
   entry(PERMS_READ, "world", "anyone"),
-  entry(PERMS_ALL, "ip", "127.0.0.1"),
+  entry(PERMS_ALL, "digest", "nobody:bQ8RDnnjZ5W1bCJO0S8Cd1nhXNQ="),
 ]);

@@ -48,8 +48,10 @@ done <"$disk/shared"
 pivot_root . .
 umount -l .
 cd /
-# The network namespace outlives the host. A power cut would clear the firewall's rules, so we clear them here.
+# The network namespace outlives the host. A power cut would clear its firewall and its routing, so we do that here.
 ! [ -x /usr/sbin/nft ] || /usr/sbin/nft flush ruleset
+for setting in /proc/sys/net/ipv4/conf/*/forwarding /proc/sys/net/ipv4/conf/*/route_localnet; do echo 0 >"$setting"; done
+while ip rule del iif eth0 2>/dev/null; do :; done
 [ "$init" != systemd ] || exec sh /etc/lab/systemd.sh </dev/null
 exec env -i PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root USER=root LANG=C.UTF-8 \
   sh /etc/lab/init.sh </dev/null
