@@ -16,7 +16,7 @@ import { connectionsOfService, defineServiceSteps, type Health, type ServiceArgs
 import { genericSchema, type GenericArgs } from "./args";
 import { filesNamedIn } from "./files";
 
-interface Facts {
+export interface Facts {
   /** What keeps a host from being repointed. */
   readonly obstacles: readonly Problem[];
   /** Signs that a host does not work with the ensemble that it leaves. */

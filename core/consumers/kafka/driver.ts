@@ -10,15 +10,15 @@ import { ifKnown } from "../../engine/fact";
 import type { Host } from "../../transports/contract";
 import type { Program } from "../../transports/programs";
 import { commandsOf, supervisorOf } from "../../zookeeper/supervisor";
-import type { ConsumerContext, Recognized } from "../driver";
-import { defineGenericDriver } from "../generic/driver";
+import type { ConsumerContext, ConsumerDriver, Recognized } from "../driver";
+import { defineGenericDriver, type Facts } from "../generic/driver";
 import { filesNamedIn } from "../generic/files";
 import { kafkaSchema, type KafkaArgs } from "./args";
 import { readBroker, readCluster, whyUnhealthy } from "./cluster";
 
 const MAIN_CLASS = "kafka.Kafka";
 
-export const kafka = {
+export const kafka: ConsumerDriver<KafkaArgs, Facts> & { readonly schema: typeof kafkaSchema } = {
   ...defineGenericDriver<KafkaArgs, typeof kafkaSchema>(kafkaSchema, {
     filesOf: ({ configPath: path }) =>
       filesNamedIn({ files: [{ path, key: "zookeeper.connect", format: "properties" }] }),
@@ -33,7 +33,7 @@ export const kafka = {
     observe: observeCluster,
     needsZooKeeperToStop: true,
   }),
-  selectOwn: (programs: readonly Program[], { runAs }: KafkaArgs) =>
+  selectOwn: (programs, { runAs }) =>
     programs.filter(({ name, user }) => name === MAIN_CLASS && user === (runAs ?? user)),
   recognize,
 };

@@ -29,6 +29,7 @@ export interface ServiceArgs extends ConsumerArgs {
 /** For a command that stops or restarts a server. */
 export const SERVICE_TIMEOUT_MS = 120_000;
 const RELOAD_TIMEOUT_MS = 10_000;
+const RECONNECT_MS = 10_000;
 const DISCONNECT_TIMEOUT_MS = 30_000;
 
 type Context = ConsumerStepContext<ServiceArgs>;
@@ -90,7 +91,11 @@ export function defineServiceSteps<Args extends ServiceArgs>(
       const brief = `${params.mayReload && reload ? `reload (${reload}), or else ` : ""}restart (${command})`;
       return { action: `${brief}, connected to the ${to.side} only`, brief };
     },
-    observe: async (context) => (isAhead(context) ? NOT_YET : connectionsOfService(context)),
+    async observe(context) {
+      if (isAhead(context)) return NOT_YET;
+      // A program may end its first session, and open another. Kafka makes its chroot in one.
+      return waitFor(() => connectionsOfService(context), { timeoutMs: context.applied ? RECONNECT_MS : 0 });
+    },
     async apply(context) {
       const { consumer, params, to, say } = context;
       const { reload, healthTimeoutSeconds } = consumer;
