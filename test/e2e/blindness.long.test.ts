@@ -42,6 +42,7 @@ const NOTHING: Readonly<Record<string, () => unknown>> = {
   script: () => NO_OUTPUT,
   command: () => NO_OUTPUT,
   readFile: () => undefined,
+  readRange: () => undefined,
   readStream: silence,
   dial: silence,
   hold: () => ({ firstLine: "", release: async () => undefined }),

@@ -35,8 +35,8 @@ export const openPort = defineServerStep({
     const { server, params, say } = context;
     const { host, endpoint, folders } = server;
     if (isAhead(context)) return NOT_YET;
-    const looks = [isPortClosed(endpoint), !params.silent && startsOnlyWhileClosed(host, folders.log)];
-    const closed = await ifReachable(Promise.all(looks));
+    const isLinked = !params.silent && startsOnlyWhileClosed(host, folders.log);
+    const closed = await ifReachable(Promise.all([isPortClosed(endpoint), isLinked]));
     if (closed) return observationOf(closed.includes(true), false);
     // The other servers serve without this host, and no later run comes back to it.
     if (!params.silent) {

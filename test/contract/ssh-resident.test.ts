@@ -1,0 +1,51 @@
+/** Programs that keep running on a host: the reader of ranges, and the shell that waits for scripts. */
+import { randomBytes } from "node:crypto";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { sshScene } from "./ssh-scene";
+
+const scene = sshScene();
+const folder = mkdtempSync(join(tmpdir(), "resident-"));
+afterAll(() => rmSync(folder, { recursive: true }));
+
+test("a range is whole, is cut at the end of its file, and tells that there is no file", async () => {
+  const [path, bytes] = [join(folder, "a log"), randomBytes(3_000_000)];
+  writeFileSync(path, bytes);
+  for (const [start, length] of [
+    [5, 2_000_000],
+    [2_999_990, 100],
+    [4_000_000, 1],
+  ] as const)
+    expect(
+      (await scene.zk1.readRange(path, { start, length }))?.equals(bytes.subarray(start, start + length)),
+    ).toBe(true);
+  expect(await scene.zk1.readRange(`${path}.gone`, { start: 0, length: 1 })).toBeUndefined();
+  await expect(scene.zk1.readRange(folder, { start: 0, length: 1 })).rejects.toThrow("Is a directory");
+});
+
+test("after a warm-up, scripts are run by one shell, and behave as before", async () => {
+  const host = scene.zk1;
+  const sessionOf = async () => (await host.script("ps -o sid= -p $$")).stdout;
+  expect(await sessionOf()).not.toBe(await sessionOf());
+  await host.warmUp();
+  expect(await sessionOf()).toBe(await sessionOf());
+
+  const odd = `it's "$(odd)" \\ ) %s 中\n`;
+  expect(await host.script('printf %s "$1"; cat; echo said >&2', [odd])).toEqual({
+    code: 0,
+    stdout: odd,
+    stderr: "said",
+  });
+  await expect(host.script("echo why >&2; exit 3")).rejects.toMatchObject({ exitCode: 3, output: "why" });
+  const both = await Promise.all([host.script("echo 1"), host.script("echo 2")]);
+  expect(both.map(({ stdout }) => stdout)).toEqual(["1\n", "2\n"]);
+});
+
+test("its scripts do not run once a later run has taken its turn", async () => {
+  const turnOf = (owner: string) => scene.zk1.inTurn({ file: join(folder, "turn"), owner });
+  const first = turnOf("first");
+  await first.warmUp();
+  await turnOf("second").run(["true"]);
+  await expect(first.script("echo done")).rejects.toThrow("another run has started on this host: second");
+});
