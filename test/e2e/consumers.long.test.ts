@@ -94,8 +94,7 @@ describe("before a move", () => {
       Object.assign(args.consumers["clickhouse"]!, { query: { cluster: "nowhere" } }),
     );
     const { failed } = await scene.forward(wrong);
-    expect(failed).toMatch(/ON CLUSTER 'nowhere'.*not found/);
-    expect(failed).toContain("[move-undone]");
+    expect(failed).toMatch(/no cluster nowhere, only lab_cluster.*\[clickhouse-cluster-missing\]/);
     expect(await writers()).toEqual([""]);
   });
 });

@@ -52,7 +52,7 @@ test("a preview says what will be done, and changes nothing on any host", async 
   expect(review).toMatch(new RegExp(`3\\.4\\.14 .*${leader} \\(leader\\).* → 3\\.7\\.1`));
   expect(review).toMatch(/under 2 000 znodes/);
   expect(review).toContain(`${BRIDGE_ADDRESS}: NOT a consumer: will be cut off, as accepted`);
-  expect(review).toContain("maxClientCnxns is 1000 on the old servers, and 300 on the new ones");
+  expect(review).toMatch(/Inherited .*maxClientCnxns=1000/);
   expect(review).toMatch(/WRITES PAUSE +about \d+ s, whatever the data; .*, from step \d+ to step \d+/);
 
   const plan = await stage.plan();

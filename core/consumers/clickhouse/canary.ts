@@ -6,7 +6,7 @@
  * It can run again at once after a kill. Each try has a table of its own, and first drops those of earlier tries.
  */
 import { randomBytes } from "node:crypto";
-import { MigrationError } from "../../engine/errors";
+import { HostUnreachable, MigrationError } from "../../engine/errors";
 import type { JsonObject } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import { MAIN } from "./loaded";
@@ -51,9 +51,13 @@ export async function runCanary(
   await dropAll();
   const table = { database, name: `${prefix}${randomBytes(4).toString("hex")}` };
   const found = await exercise(replicas, table, options).catch(async (error: unknown) => {
-    // The first error has the cause. What is left is dropped by the next try.
-    await dropAll().catch(() => undefined);
-    throw error;
+    // A statement waits for a replica that is gone. Otherwise the first error has the cause.
+    const [answers] = await Promise.allSettled([
+      Promise.all(servers.map((server) => query(server, "SELECT 1"))),
+      // What is left is dropped by the next try.
+      dropAll(),
+    ]);
+    throw answers.status === "rejected" && answers.reason instanceof HostUnreachable ? answers.reason : error;
   });
   await dropAll();
   return found;

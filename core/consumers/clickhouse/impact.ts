@@ -134,9 +134,13 @@ function formatSeen(impacts: ReadonlyMap<string, Impact>, pauses: boolean): stri
       users.length > 0 ? `${kind} (${users.slice(0, 3).join(", ")}${users.length > 3 ? ", …" : ""})` : kind,
     ];
   });
-  const unknown = [...impacts].flatMap(([host, { atRisk }]) =>
-    typeof atRisk === "string" ? [`system.query_log cannot be read on ${host} (${atRisk})`] : [],
+  const reasons = new Set(
+    [...impacts.values()].flatMap(({ atRisk }) => (typeof atRisk === "string" ? atRisk : [])),
   );
+  const unknown = [...reasons].map((reason) => {
+    const hosts = [...impacts].flatMap(([host, { atRisk }]) => (atRisk === reason ? host : []));
+    return `system.query_log cannot be read on ${hosts.join(", ")} (${reason})`;
+  });
   if (seen.length + unknown.length === 0)
     return `system.query_log shows none since yesterday${pauses ? "" : ", so no writers.pause is needed"}`;
   const found = [

@@ -7,6 +7,9 @@ import { readReplicas, problemsOf } from "../health";
 import type { ReplicaServerFacts } from "../observe";
 import type { ClickHouseServer } from "../query";
 import { defineClickHouseStep, type Subject } from "./define";
+import type { ConsumerStepContext } from "../../define-step";
+import { isRollback } from "../../driver";
+import type { ClickHouseArgs } from "../args";
 
 export function verifyHealthyStep(
   subject: Subject,
@@ -23,24 +26,31 @@ export const verifyHealthy = defineClickHouseStep({
   role: "verify",
   /** Names of the server's ensembles that do not move. */
   params: z.object({ staying: z.array(z.string()).readonly().optional() }),
-  describe: () => ({
-    action: "every replicated table writable, all replicas active",
+  describe: (move) => ({
+    action: `every replicated table writable${isRollback(move) ? "" : ", all replicas active"}`,
     verifies: "replicated tables work",
   }),
-  observe: (context) => isHealthy(serverOf(context), context.params.staying),
+  observe: observeHealth,
   async apply(context) {
-    await waitFor(() => isHealthy(serverOf(context), context.params.staying), {
-      timeoutMs: HEALTH_TIMEOUT_MS,
-    });
+    await waitFor(() => observeHealth(context), { timeoutMs: HEALTH_TIMEOUT_MS });
   },
 });
 
+/** A replica that is gone for good, and was taken out of the arguments, must not hold up a rollback. */
+function observeHealth(context: ConsumerStepContext<ClickHouseArgs, { staying?: readonly string[] }>) {
+  return isHealthy(serverOf(context), context.params.staying, { alone: isRollback(context) });
+}
+
+/** @param options.alone whether it is enough that this replica is active */
 export function isHealthy(
   server: ClickHouseServer,
   staying?: readonly string[],
+  { alone = false } = {},
 ): Promise<Observation<never>> {
   return orNotYet(async () => {
-    const problems = problemsOf(await readReplicas(server, staying)).map(({ found }) => found);
+    const replicas = await readReplicas(server, staying);
+    const own = replicas.map((one) => (alone && one.active > 0 ? { ...one, total: one.active } : one));
+    const problems = problemsOf(own).map(({ found }) => found);
     return { done: problems.length === 0, found: problems.join("; ") || "every replicated table works" };
   });
 }
