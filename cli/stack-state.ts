@@ -1,10 +1,10 @@
 /** Reads the arguments of a migration from the stack's state. So they need no second place, and secrets stay in memory. */
-import { spawnSync } from "node:child_process";
 import { MigrationError } from "../core/engine/errors";
 import type { MigrationArgs } from "../core/migration/args";
 import { migrationSchema } from "../core/migration/schema";
 import { discoverMigration } from "../core/migration/session/discover";
 import { readArgs } from "../core/resources/lifecycle";
+import { runPulumi } from "./run-pulumi";
 
 interface Resource {
   readonly type: string;
@@ -19,8 +19,7 @@ export function migrationOfStack(stack: string | undefined): Promise<MigrationAr
 
 function exportStack(stack: string | undefined): string {
   const args = ["stack", "export", "--show-secrets", ...(stack === undefined ? [] : ["--stack", stack])];
-  const { error, status, stdout, stderr } = spawnSync("pulumi", args, {
-    encoding: "utf8",
+  const { error, status, stdout, stderr } = runPulumi(args, {
     maxBuffer: 2 ** 30,
   });
   if (error)

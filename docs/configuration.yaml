@@ -8,6 +8,7 @@
 #   pulumi config set --secret sshPassword
 #   pulumi config set --secret sshPrivateKey < ~/.ssh/id_ed25519 # if the machine that runs Pulumi has no key
 #   pulumi config set --secret sshPrivateKeyPassword # if the key has a passphrase
+#   pulumi config set --secret --path 'target.secretSettings["ssl.keyStore.password"]' # see docs/secured.md
 config:
   # Which ensemble is in use: `target` is the new one, `source` the old one. To move or roll back, change this and run `pulumi up`.
   pulumi-zookeeper:active: target
@@ -71,6 +72,11 @@ config:
     initLimit: 10 # ticks
     syncLimit: 5 # ticks
     zooCfg: { extendedTypesEnabled: "true" } # example; more lines for zoo.cfg, without secrets. They win over inherited ones
+    secretSettings: { ssl.keyStore.password: "" } # example; lines of zoo.cfg that are never shown. Set them with --secret --path
+    files: # example; keytabs, JAAS files and key stores, with mode 0400. See docs/secured.md
+      keytab: { path: /etc/zookeeper/zookeeper.keytab, localPath: "secrets/{host}.keytab" } # {host} is each host's short name
+      jaas: { path: /etc/zookeeper/jaas.conf, text: "", hosts: [zk-new1] } # set text with --secret --path; default: all hosts
+      trust: { path: /etc/zookeeper/trust.jks, base64: "" } # likewise
     metrics: { port: 7000, exportJvmInfo: true } # for Prometheus; `false` turns it off
     jvm: { initialHeap: 4096m, maxHeap: 5120m, flags: ["-Djute.maxbuffer=4194304"] } # the flag is an example
     log4j: { level: INFO, maxFileSize: 256MB, maxBackupIndex: 20 } # also for logback, which ZooKeeper uses from 3.8 on
@@ -83,6 +89,7 @@ config:
   pulumi-zookeeper:consumers:
     clickhouse:
       kind: clickhouse
+      secure: false # `true`: it dials the TLS port of the ensembles; it does if the source has no other
       hosts:
         ck1: { connection: { host: 192.0.2.31 } }
         ck2: { connection: { host: 192.0.2.32 } }
@@ -136,6 +143,7 @@ config:
     # Kafka's brokers. With forwardClientPort they are restarted one at a time, and else stopped for the move. See docs/kafka.md.
     kafka:
       kind: kafka
+      secure: false # `true`: it dials the TLS port of the ensembles; it does if the source has no other
       hosts:
         kafka1: { connection: { host: 192.0.2.51 } }
       configPath: /etc/kafka/server.properties
@@ -148,6 +156,7 @@ config:
     # Any other program that has a connect string in a file. See docs/generic.md.
     orders:
       kind: generic
+      secure: false # `true`: it dials the TLS port of the ensembles; it does if the source has no other
       hosts:
         app1: { connection: { host: 192.0.2.61 } }
       files: # format: properties, xml, yaml or env; default: by the file's name

@@ -118,6 +118,29 @@ export interface EnsembleInheritFrom {
   readonly clientPort?: number;
 }
 
+export interface SecretFile {
+  /**
+   * The file on the hosts; it gets mode 0400 and belongs to runAs. Example: `/etc/zookeeper/zookeeper.keytab`.
+   */
+  readonly path: string;
+  /**
+   * Its content as a file on the machine that runs Pulumi, where {host} stands for each host's short name. Example: `secrets/{host}.keytab`.
+   */
+  readonly localPath?: string;
+  /**
+   * Its content as text. Always encrypted.
+   */
+  readonly text?: string;
+  /**
+   * Its content in Base64. Always encrypted.
+   */
+  readonly base64?: string;
+  /**
+   * The short names of the hosts that get it (all if it is left out).
+   */
+  readonly hosts?: (string)[];
+}
+
 export interface EnsembleMetrics {
   /**
    * The port that Prometheus reads.
@@ -243,6 +266,14 @@ export interface Ensemble {
    * Further lines of zoo.cfg by their key.
    */
   readonly zooCfg?: Readonly<Record<string, string | number | boolean>>;
+  /**
+   * Lines of zoo.cfg that are never shown, by their key; zoo.cfg then has mode 0400. Example: `{ ssl.keyStore.password: … }`.
+   */
+  readonly secretSettings?: Readonly<Record<string, string>>;
+  /**
+   * Keytabs, JAAS files and key stores for the hosts, each by a short name of your choice.
+   */
+  readonly files?: Readonly<Record<string, SecretFile>>;
   /**
    * Where Prometheus reads the metrics of the servers, or false for none. Example: `{ port: 7000 }`.
    */
@@ -398,6 +429,10 @@ export interface ClickHouse {
    */
   readonly hosts: Readonly<Record<string, Host>>;
   /**
+   * Whether it dials the TLS port of the ensembles (it does if the source has no other).
+   */
+  readonly secure?: boolean;
+  /**
    * A file that names the ZooKeeper servers; it is only checked, since each server is asked which files it has loaded. Example: `/etc/clickhouse-server/config.d/zookeeper.xml`.
    */
   readonly configPath?: string;
@@ -541,6 +576,10 @@ export interface Kafka {
    */
   readonly hosts: Readonly<Record<string, Host>>;
   /**
+   * Whether it dials the TLS port of the ensembles (it does if the source has no other).
+   */
+  readonly secure?: boolean;
+  /**
    * The file that has zookeeper.connect, the same path on every broker. Example: `/etc/kafka/server.properties`.
    */
   readonly configPath: string;
@@ -596,6 +635,10 @@ export interface GenericConsumer {
    * The hosts, each by a short name of your choice. Example: `{ zk1: { connection: { host: 192.0.2.11 } } }`.
    */
   readonly hosts: Readonly<Record<string, Host>>;
+  /**
+   * Whether it dials the TLS port of the ensembles (it does if the source has no other).
+   */
+  readonly secure?: boolean;
   /**
    * The files that hold a connect string, once for each key. Example: `[{ path: /etc/kafka/server.properties, key: zookeeper.connect }]`.
    */

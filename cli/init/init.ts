@@ -1,5 +1,4 @@
 /** `npx pulumi-zookeeper init`: writes a stack's file from what runs on the hosts. It changes nothing on any of them. */
-import { spawnSync } from "node:child_process";
 import { resolve } from "node:path";
 import type { Recognized } from "../../core/consumers/driver";
 import { Refusal } from "../../core/engine/errors";
@@ -15,6 +14,7 @@ import { Operator } from "./operator";
 import { findRelease } from "./release";
 import { findSource, type Source } from "./source";
 import { openStackFile, writeStackFile } from "./stack-file";
+import { runPulumi } from "../run-pulumi";
 
 /** As `cli/pulumi-zookeeper.ts` describes them. */
 export interface InitOptions {
@@ -34,7 +34,7 @@ export async function init(options: InitOptions): Promise<void> {
   const operator = new Operator(options.set ?? [], options.acceptHostKeys === true);
   await writeStack(options, operator).finally(closeSpares);
   const select = ["stack", "select", "--create", options.stack];
-  const isSelected = spawnSync("pulumi", select, { stdio: "inherit" }).status === 0;
+  const isSelected = runPulumi(select, { stdio: "inherit" }).status === 0;
   operator.say(`Next: ${isSelected ? "" : `pulumi ${select.join(" ")} && `}pulumi preview`);
 }
 

@@ -4,6 +4,7 @@ import { MigrationError, UnknownHost } from "../engine/errors";
 import { nameParam, sideParam, stepDefiner, type StepContext } from "../zookeeper/define-step";
 import { readDeclared } from "./declared";
 import type { Between, ConsumerArgs, ConsumerSchema } from "./driver";
+import { dialledBy } from "./secure";
 
 export interface Subject<Args> extends Between<Args> {
   /** Something found on the hosts that params cannot hold, such as a path. Only a new plan has it, for its texts. */
@@ -29,7 +30,7 @@ export function consumerStepDefiner<Args extends ConsumerArgs>(schema: ConsumerS
         throw new MigrationError("consumer-kind-changed", text);
       }
       const from = args.ensemble(to === "target" ? "source" : "target");
-      return { consumer: consumer as Args, from, to: args.ensemble(to) };
+      return { consumer: consumer as Args, ...dialledBy(consumer, { from, to: args.ensemble(to) }) };
     },
     // A journal must not have a consumer's command run on any other host.
     checkHost({ consumer }, host) {

@@ -24,6 +24,8 @@ export interface ConsumerArgs {
   readonly kind: string;
   readonly name: string;
   readonly writers?: Writers;
+  /** See `secure.ts`. */
+  readonly secure?: boolean;
 }
 
 /** @typeParam Facts what `observe` finds. They are never stored. */

@@ -157,13 +157,14 @@ function isNotDone({ observation }: CheckedStep): boolean {
   return !observation.done;
 }
 
-async function runStage<Runtime>(pass: Pass<Runtime>, { steps: todo }: Stage): Promise<void> {
+async function runStage<Runtime>(pass: Pass<Runtime>, { steps: todo, phase }: Stage): Promise<void> {
   const { journal } = pass;
   await journal.write(todo.map((step) => ({ event: "intent", step: step.id })));
   let underWay = todo.length;
   const one = async (step: Step) => {
     const done = await runStep(pass, step).finally(() => underWay--);
-    if (underWay > 0) await journal.write([done]);
+    // While clients wait, the steps of a stage share one write.
+    if (underWay > 0 && phase !== "fence" && phase !== "switch") await journal.write([done]);
     else journal.note([done]);
   };
   const settled = await Promise.allSettled(todo.map(one));

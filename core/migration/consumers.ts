@@ -13,7 +13,8 @@ import { sidesOf } from "./sides";
 import type { History } from "./history";
 import type { Consumer } from "../consumers/drivers";
 import { declaredBy, driverOf } from "../consumers/drivers";
-import type { Host } from "../transports/contract";
+import type { Endpoint, Host } from "../transports/contract";
+import { checkDialled, dialledBy } from "../consumers/secure";
 
 /** Looks at every consumer before it goes to that side, all at the same time. */
 export function observeConsumers(context: Context, to: ActiveSide): Promise<ConsumerState[]> {
@@ -61,12 +62,16 @@ export function afterMove({ consumer, facts }: ConsumerState): ConsumerState {
 
 /** What a driver plans from. */
 export function moveOf(args: MigrationArgs, state: ConsumerState, route: Route): ConsumerMove {
-  return { ...state, ...sidesOf(args, route.to), route };
+  return { ...state, ...dialledBy(state.consumer, sidesOf(args, route.to)), route };
 }
 
 /** An offline plan has no problems: nothing was found. */
 export function checkConsumer({ facts, ...move }: ConsumerMove, healthMatters: boolean): Problem[] {
-  return facts ? driverOf(move.consumer).check({ ...move, facts }, healthMatters) : [];
+  if (!facts) return [];
+  return [
+    ...(healthMatters ? checkDialled(move) : []),
+    ...driverOf(move.consumer).check({ ...move, facts }, healthMatters),
+  ];
 }
 
 export function describeConsumer(move: ConsumerMove) {
@@ -89,7 +94,7 @@ function contextOf(
   consumer: Consumer,
   { kind: operation, to: side }: Pick<Move | Repointing, "kind" | "to">,
 ): ConsumerContext<Consumer> {
-  const { from, to } = sidesOf(args, side);
+  const { from, to } = dialledBy(consumer, sidesOf(args, side));
   return {
     runtime,
     consumer,
@@ -115,4 +120,15 @@ export function clientsOf(consumer: Consumer): { name: string; address: string }
 export function hostsOfConsumers({ runtime, args }: Pick<Context, "runtime" | "args">): Host[] {
   const names = new Set(args.consumers.flatMap(clientsOf).map(({ name }) => name));
   return [...names].map((name) => runtime.host(name));
+}
+
+/** The same, each with the target's port that it will dial. */
+export function dialledByConsumers({ runtime, args }: Pick<Context, "runtime" | "args">): Endpoint<Host>[] {
+  const all = args.consumers.flatMap((consumer) => {
+    const port = dialledBy(consumer, sidesOf(args, "target")).to.clientPort;
+    return clientsOf(consumer).map(
+      ({ name }) => [`${name} ${port}`, { host: runtime.host(name), port }] as const,
+    );
+  });
+  return [...new Map(all).values()];
 }

@@ -14,6 +14,7 @@ import { disableSource } from "./finalize/disable-source";
 import { markFinalized } from "./finalize/mark-finalized";
 import { resumeExpiry } from "../zookeeper/service/expiry";
 import { forwardingHandlers } from "../zookeeper/forwarding/steps";
+import { tryLogin } from "../zookeeper/security/try-login";
 
 type Handlers = Readonly<Record<string, DefinedHandler>>;
 
@@ -27,6 +28,7 @@ const ALLOWED: Readonly<Record<Operation["kind"], Handlers>> = {
     ...forwardingHandlers,
     ...treeHandlers,
     ...consumerHandlers,
+    ...handlersOf([tryLogin]),
   },
   repoint: { ...consumerHandlers, ...handlersOf([stayedFenced]) },
   maintenance: { ...forwardingHandlers, ...handlersOf([resumeExpiry]) },

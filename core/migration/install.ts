@@ -37,6 +37,7 @@ import type { Caller } from "./session/progress";
 import { readJournal, withSession } from "./session/session";
 import { withRuntime } from "./session/runtime";
 import { forgetEnsemble, keepEnsemble } from "./session/discover";
+import { checkSecurity } from "../zookeeper/security/check-own";
 
 /**
  * Installs what is missing, changes what differs, and starts servers that are down, except those that must stay
@@ -117,10 +118,16 @@ function diffsOf(args: EnsembleArgs, observed: EnsembleObserved): Record<string,
     for (const file of differing(args, state)) {
       const where = `${state.name}:${file.path}`;
       const change = { before: state.files.get(file.path) ?? "", after: file.content };
-      diffs[where] = unifiedDiff(where, change, lineSecrets);
+      diffs[where] = file.secret
+        ? formatSecret(state.files.has(file.path))
+        : unifiedDiff(where, change, lineSecrets);
     }
   }
   return diffs;
+}
+
+function formatSecret(exists: boolean): string[] {
+  return [...(exists ? ["-(secret)"] : []), "+(secret)"];
 }
 
 /** How the hosts differ from the arguments, in words. */
@@ -234,6 +241,8 @@ async function observe(
   const facts = await preflight(runtime, args);
   const without = facts.flatMap(({ name, seen }) => (seen?.unpacked === false ? runtime.host(name) : []));
   const problems = [...(await checkRelease(args, without)), ...checkPreflight(args, facts)];
+  // The checks of key stores need Java.
+  if (problems.length === 0) problems.push(...(await checkSecurity(runtime, args)));
   if (problems.length > 0) return { problems };
   const [observed, leftDown] = await Promise.all([
     observeServers(runtime, args, facts),

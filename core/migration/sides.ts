@@ -10,7 +10,6 @@ import type { EnsembleFacts } from "../zookeeper/observe";
 import { readJuteMaxBuffer } from "../zookeeper/settings";
 import { earlierMove } from "../zookeeper/snapshot/earlier-move";
 import { argumentsOf, type MigrationArgs } from "./args";
-import { peerLoginIn } from "../zookeeper/members";
 
 /** They have no hosts. The runtime has those that can be asked. */
 export function sidesOf(args: MigrationArgs, to: ActiveSide): FromTo {
@@ -35,7 +34,6 @@ export function withFlags(ensemble: Ensemble, facts: EnsembleFacts): Ensemble {
       ...configs.map(({ properties }) => readJuteMaxBuffer(properties.get("jute.maxbuffer"))),
     ),
     extendedTypes: configs.every(({ entries }) => entries.get("extendedTypesEnabled") === "true"),
-    asksPeersToLogIn: configs.some(({ entries }) => peerLoginIn((key) => entries.get(key))) || undefined,
   });
 }
 

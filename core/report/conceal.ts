@@ -3,7 +3,7 @@
  * and plan pages use it, and `migration/session/concealed.ts` does for the journal, the progress and errors.
  */
 
-const SECRET_KEY = /passw(?:or)?d|passphrase|privateKey$|secret|token/i;
+const SECRET_KEY = /passw(?:or)?d|passphrase|privateKey$|secret|token|superDigest/i;
 const STRUCK = "•••";
 
 /** All values in `args` with a name that means a secret, in the forms in which they may be printed. */

@@ -11,7 +11,7 @@ import { formatFacts } from "../report/plan-text";
 import type { Caller } from "../migration/session/progress";
 import { callerOf } from "../migration/session/progress";
 import type { EnsembleArgs } from "../zookeeper/args";
-import { addressOf, connectStringOf, ensembleSchema, serverIds } from "../zookeeper/args";
+import { addressOf, ensembleSchema, serverIds } from "../zookeeper/args";
 import type { Lifecycle, Properties } from "./lifecycle";
 import {
   accepted,
@@ -30,6 +30,7 @@ import {
   urnOf,
 } from "./lifecycle";
 import { discoverEnsemble } from "../migration/session/discover";
+import { ensembleOf } from "../zookeeper/ensemble-of";
 
 export const ensemble: Lifecycle = {
   async check(olds, news) {
@@ -120,13 +121,14 @@ async function removeFailed(olds: Properties, wanted: EnsembleArgs): Promise<voi
 async function ensure(args: EnsembleArgs, inputs: Properties, caller: Caller): Promise<Properties> {
   const timeline = await ensureEnsemble(args, caller);
   const ids = serverIds(args);
+  const { connectString, clientPort } = ensembleOf("target", args);
   return outputs({
     ...inputs,
-    connectString: connectStringOf(args),
+    connectString,
     servers: Object.fromEntries(
       namesOf(args.hosts).map((name) => [
         name,
-        { id: ids.get(name), address: addressOf(args.hosts, name), clientPort: args.clientPort },
+        { id: ids.get(name), address: addressOf(args.hosts, name), clientPort },
       ]),
     ),
     rollbackPlan: `stop the servers, remove the release from ${args.installDir}; the data ${args.removeData ? "is removed too" : "stays"}`,

@@ -109,6 +109,14 @@ export interface Endpoint<From extends Dialler = Dialler> {
   readonly port: number;
   /** The service's address, as seen from that host. @default the host's own address */
   readonly address?: string;
+  /** Begins TLS on a new connection. @default it is plain */
+  secure?(socket: Duplex): Promise<Duplex>;
+}
+
+/** Rejects as {@link Host.dial} does. */
+export async function dial(endpoint: Endpoint): Promise<Duplex> {
+  const socket = await endpoint.host.dial(endpoint.port, endpoint.address);
+  return endpoint.secure?.(socket) ?? socket;
 }
 
 /** `10.0.0.1:2181` */
@@ -141,11 +149,12 @@ export interface Host {
    * Like {@link script}, but for a command of the user. The command is not in the arguments of any process, so a
    * `pkill -f` in it does not kill the shell that runs it. When its time is up, we stop the command and everything that
    * it started. The exit code is then 124.
+   * @param options.isBrief it ends within seconds, and with 0. Then it may run in the shell of {@link warmUp}.
    */
   command(
     text: string,
     args?: readonly string[],
-    options?: Pick<RunOptions, "timeoutMs" | "accept">,
+    options?: Pick<RunOptions, "timeoutMs" | "accept"> & { readonly isBrief?: boolean },
   ): Promise<RunResult>;
   /** The content of a file; undefined when there is no such file. Refuses files above 64 MiB. */
   readFile(path: string): Promise<Buffer | undefined>;

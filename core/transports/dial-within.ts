@@ -1,15 +1,11 @@
 /** Opens a connection within a deadline. */
 import type { Duplex } from "node:stream";
-import type { Endpoint } from "./contract";
+import { dial, type Endpoint } from "./contract";
 import type { Deadline } from "./deadline";
 
 /** Rejects as `host.dial` does, or with `late()` when the time is up. A connection that comes too late is closed. */
-export async function dialWithin(
-  { host, port, address }: Endpoint,
-  deadline: Deadline,
-  late: () => Error,
-): Promise<Duplex> {
-  const dialling = host.dial(port, address);
+export async function dialWithin(endpoint: Endpoint, deadline: Deadline, late: () => Error): Promise<Duplex> {
+  const dialling = dial(endpoint);
   try {
     return await deadline.race(dialling, late);
   } catch (error) {

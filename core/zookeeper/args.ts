@@ -8,7 +8,7 @@ import { isIP } from "node:net";
 import { z } from "zod";
 import type { OwnWords } from "../arguments/problems";
 import { problemIn } from "../arguments/problems";
-import { absolutePath, command, port, shortName } from "../arguments/fields";
+import { absolutePath, command, port, secretText, shortName } from "../arguments/fields";
 import { formatList } from "../arguments/describe";
 import { hostsSchema, namesOf } from "../arguments/hosts";
 import { isNewInput } from "../arguments/read";
@@ -17,6 +17,8 @@ import type { FolderArgument } from "./install/own-folders";
 import { FOLDER_ARGUMENTS, isIn, isSystemFolder } from "./install/own-folders";
 import { argumentOf } from "./zoo-cfg-keys";
 import type { Supervisor } from "./supervisor";
+import { NO_PORT, type ClientPorts } from "./client-ports";
+import { fileSchema, filesOn } from "./security/files";
 
 /**
  * A path to install to. zkServer.sh, zoo.cfg (Latin-1, backslash escapes), log4j and systemd all parse it differently.
@@ -127,6 +129,23 @@ export const ensembleSchema = z
       .record(z.string().regex(/^[\w.-]+$/, "a key of zoo.cfg"), zooCfgValue)
       .default({})
       .describe("further lines of zoo.cfg by their key"),
+    secretSettings: z
+      .record(
+        z
+          .string()
+          .regex(
+            /^[\w.-]*(passw(or)?d|secret|passphrase|superDigest)[\w.-]*$/i,
+            "a key of zoo.cfg that names a secret",
+          ),
+        secretText.regex(/^[\x20-\x7e]*$/, "one line of ASCII").meta({ secret: true }),
+      )
+      .default({})
+      .describe("lines of zoo.cfg that are never shown, by their key; zoo.cfg then has mode 0400")
+      .meta({ examples: ["{ ssl.keyStore.password: … }"] }),
+    files: z
+      .record(shortName, fileSchema)
+      .default({})
+      .describe("keytabs, JAAS files and key stores for the hosts, each by a short name of your choice"),
     metrics: z
       .union([
         z.literal(false),
@@ -233,7 +252,7 @@ export const existingEnsembleSchema = z
 export type WrittenExisting = z.output<typeof existingEnsembleSchema>;
 
 /** The same with what was found on its hosts (`complete.ts`). Without `dataLogDir`, the logs are in `dataDir`. */
-export interface ExistingArgs extends WrittenExisting {
+export interface ExistingArgs extends WrittenExisting, Pick<ClientPorts, "tls"> {
   readonly clientPort: number;
   readonly dataDir: string;
   /** By the name of the host. Every host has one, unless `start` and `stop` are given. */
@@ -276,7 +295,7 @@ function secretsIn(args: Pick<WrittenEnsemble, "zooCfg" | "jvm">): Mistake[] {
   const words: Omit<OwnWords, "found"> = {
     code: "secret-in-configuration",
     expected: "no secret, since this is printed in previews",
-    fix: "Put it into a file that only the server reads.",
+    fix: "Move it to secretSettings, by its key in zoo.cfg.",
   };
   return [
     ...Object.keys(args.zooCfg)
@@ -362,11 +381,12 @@ function problemsOf(args: ComparedArgs): Mistake[] {
       });
     }
   }
+  problems.push(...checkFiles(args));
   const ports = [args.clientPort, args.peerPort, args.electionPort];
   if (args.metrics !== false) ports.push(args.metrics.port);
   for (const key of Object.keys(args.zooCfg)) {
     const argument = argumentOf(key);
-    if (argument === undefined) continue;
+    if (argument === undefined || (key === "clientPort" && args.zooCfg[key] === NO_PORT)) continue;
     problems.push({
       code: "zoo-cfg-key-reserved",
       path: ["zooCfg", key],
@@ -387,9 +407,27 @@ function problemsOf(args: ComparedArgs): Mistake[] {
   return problems;
 }
 
+function checkFiles({ hosts, files }: ComparedArgs): Mistake[] {
+  const names = namesOf(hosts);
+  const words = {
+    code: "file-place-unclear",
+    expected: "each path once on each host of the ensemble",
+    fix: "Correct its hosts or its path.",
+  } as const;
+  return Object.entries(files).flatMap(([key, file]) => {
+    const unknown = file.hosts?.find((name) => !names.includes(name));
+    const isOther = ({ name, path }: { name: string; path: string }) =>
+      path === file.path && name < `files.${key}`;
+    const twice = (file.hosts ?? names).find((name) => filesOn(files, name).some(isOther));
+    const found =
+      unknown === undefined ? twice && `a second ${file.path} for ${twice}` : `the unknown host ${unknown}`;
+    return found ? [{ path: ["files", key], found, ...words }] : [];
+  });
+}
+
 type ComparedArgs = Pick<
   WrittenEnsemble,
-  "hosts" | "myIds" | "clientPort" | "peerPort" | "electionPort" | "metrics" | "zooCfg"
+  "hosts" | "myIds" | "clientPort" | "peerPort" | "electionPort" | "metrics" | "zooCfg" | "files"
 >;
 
 function isLoopback(address: string): boolean {

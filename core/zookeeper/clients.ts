@@ -13,6 +13,7 @@ import type { Ensemble, Server } from "./ensemble";
 import { isLoopback } from "./named-servers";
 import type { EnsembleFacts, SeenServer } from "./observe";
 import { formatAnswer, RESERVED_ADDRESS } from "./status";
+import { allPortsOf, clientPortsIn } from "./client-ports";
 
 /** One connection. `own` is the server's end. */
 export interface Client extends Pick<TcpConnection, "own" | "peer"> {
@@ -56,9 +57,9 @@ export async function observeClients(
 }
 
 /** The ports on which the server takes clients. */
-export function clientPortsOf({ endpoint }: Server, { config }: SeenServer): number[] {
-  const secure = Number(ifKnown(config)?.entries.get("secureClientPort"));
-  return secure ? [endpoint.port, secure] : [endpoint.port];
+function clientPortsOf({ endpoint }: Server, { config, myid }: SeenServer): number[] {
+  const entries = ifKnown(config)?.entries ?? new Map<string, string>();
+  return allPortsOf({ ...clientPortsIn(entries, myid), clientPort: endpoint.port });
 }
 
 /** Connections come and go between our looks, so a count that disagrees is tried again. */

@@ -10,6 +10,7 @@ import {
   isProvider,
   kindOf,
   LIMITS,
+  namesPlace,
   TICKS,
   WORDS,
   wordsIn,
@@ -34,7 +35,7 @@ export function compareSettings(source: EnsembleSettings, target: EnsembleArgs):
   );
   const lacking = all.filter((one) => one.kind !== "own" && !isMet(one, has));
   const isChosen = ({ key }: Setting) =>
-    target.notInherited.includes(key) || (has.has(key) && !isProvider(key));
+    target.notInherited.includes(key) || (has.has(key) && !isProvider(key) && key !== "clientPort");
   const isVital = (one: Setting) => (one.kind === "access" || one.kind === "site") && !isChosen(one);
   const isNoticed = ({ key, kind }: Setting) =>
     kind !== "unknown" && !(key in LIMITS) && !TICKS.includes(key);
@@ -48,7 +49,11 @@ export function compareSettings(source: EnsembleSettings, target: EnsembleArgs):
       ...lacking.filter((one) => isNoticed(one) && !isVital(one)).map((one) => formatDiffering(one, has)),
     ]),
     inherited: Object.entries(inheritedOf(source).inherited)
-      .filter(([key, value]) => isMet({ key, value, kind: kindOf(key, value) }, has))
+      .filter(
+        ([key, value]) =>
+          isMet({ key, value, kind: kindOf(key, value) }, has) &&
+          !(namesPlace(key) && has.get(key) !== value),
+      )
       .map(([key, value]) => `${key}=${value}`),
     unknown: distinct(lacking.filter(({ kind }) => kind === "unknown").map(({ key }) => printable(key))),
   };
@@ -64,7 +69,7 @@ function isMet({ key, value, kind }: Setting, target: Settings): boolean {
   if (isProvider(key)) return [...target].some(([other, name]) => isProvider(other) && name === value);
   if (key === WORDS) return missingWords(value, target).length === 0;
   // A secret, a path or a port is another one on the new hosts.
-  if (!isInherited(kind)) return target.has(key) && (target.get(key) !== "false" || value === "false");
+  if (!isInherited(kind) || namesPlace(key)) return target.has(key);
   return target.get(key) === value;
 }
 
@@ -93,34 +98,19 @@ function addToTarget(key: string, value = "…"): string {
   return `add to target: ${isFlag(key) ? `jvm: { flags: ["${key}=${value}"] }` : `zooCfg: { ${key}: "${value}" }`}`;
 }
 
-/** What the user has to do for the settings that only the site can give to the new hosts. */
-const BY_SITE: readonly (readonly [RegExp, what: string, how: string])[] = [
-  [
-    /login\.config$/,
-    "logins by SASL",
-    "Put a JAAS file on each new host, with the keytab if it needs one, and",
-  ],
-  [/^quorum\.auth/, "a login between the servers", "Put a JAAS file for that on each new host, and"],
-  [
-    /^(secure|client\.port|ssl)/,
-    "TLS",
-    "Put a key store and a trust store on each new host, name them (ssl.*), and",
-  ],
-  [/^authProvider/, "a provider of your own", "Put its jar on the class path of each new host, and"],
-];
-
 const notOnTarget = defineProblem("setting-not-on-target", (where: string, { key, value, kind }: Setting) => {
-  const [, what, how] = BY_SITE.find(([keys]) => kind === "site" && keys.test(key)) ?? [];
   const name = printable(key);
+  const isClass = kind === "site" && /^(authProvider|serverCnxn)|class$/.test(key);
+  const how = isClass ? "Put its jar on the class path of each new host, and" : "To keep it,";
   const add = /superDigest$/.test(key)
-    ? `It is a secret, so put its flag into a file on each new host, and name that in target.jvm.flags (@FILE, from Java 9 on). Then, or to go without it,`
-    : `${how ?? "To keep it,"} ${addToTarget(name, isInherited(kind) ? value : undefined)}. To go without it,`;
+    ? `It is a secret, so run: pulumi config set --secret --path 'target.secretSettings["${name}"]'`
+    : `${how} ${addToTarget(name, isInherited(kind) ? value : undefined)}`;
   return {
     where,
-    found: `${isInherited(kind) ? `${name}=${value}` : name}${what ? ` (${what})` : ""}, which the new servers would not have`,
+    found: `${isInherited(kind) ? `${name}=${value}` : name}, which the new servers would not have`,
     expected:
       "the same on the target: clients would lose rights, or the target would be more open than the source",
-    fix: `${add} set target.notInherited: [${name}].`,
+    fix: `${add}. To go without it, set target.notInherited: [${name}].`,
   };
 });
 

@@ -9,10 +9,12 @@ import { OUR_WORDS } from "./config-files";
 import { propertiesIn, settingsIn } from "./running-config";
 import { isFlag, isInherited, kindOf, TICKS, WORDS, wordsIn } from "./settings";
 import { supervisorSchema } from "./supervisor";
+import { tlsPortsSchema } from "./client-ports";
 
 /** What was found of an ensemble that exists. It is kept on the hosts, so it is checked when it is read. */
 export const foundExistingSchema = z.object({
   clientPort: port.optional(),
+  tls: tlsPortsSchema.optional(),
   dataDir: absolutePath.optional(),
   dataLogDir: absolutePath.optional(),
   inContainers: z.boolean().optional(),
@@ -35,7 +37,8 @@ export type FoundEnsemble = z.output<typeof foundEnsembleSchema>;
 
 /** @throws Refusal for each argument that is neither written nor found */
 export function completeExisting(written: WrittenExisting, found: FoundExisting = {}): ExistingArgs {
-  const { inContainers, supervisors = {} } = found;
+  const { inContainers, tls, supervisors = {} } = found;
+  const isLocal = tls?.isPlainLocal && written.clientPort === tls.plainPort;
   const dataDir = written.dataDir ?? found.dataDir;
   const alone = namesOf(written.hosts).filter((name) => !Object.hasOwn(supervisors, name));
   const commands = (["start", "stop"] as const).filter((verb) => alone.length > 0 && !written[verb]);
@@ -43,7 +46,8 @@ export function completeExisting(written: WrittenExisting, found: FoundExisting 
   if (commands.length > 0) throw new Refusal([commandsUnknown(commands, alone)]);
   return {
     ...written,
-    clientPort: written.clientPort ?? found.clientPort ?? DEFAULT_CLIENT_PORT,
+    clientPort: (isLocal ? undefined : written.clientPort) ?? found.clientPort ?? DEFAULT_CLIENT_PORT,
+    ...(tls && { tls }),
     dataDir,
     dataLogDir: written.dataLogDir ?? found.dataLogDir,
     discovered: (["clientPort", "dataDir", "dataLogDir", "start", "stop"] as const).filter(

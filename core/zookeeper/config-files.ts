@@ -13,13 +13,24 @@ import { homeOf, serverIds } from "./args";
 import { serverEntries } from "./membership";
 import { propertiesIn, settingsIn } from "./running-config";
 import type { Settings } from "./settings";
+import { NO_PORT } from "./client-ports";
+import { filesOn } from "./security/files";
 
 export interface ConfigFile {
   readonly path: string;
   readonly content: string;
   readonly mode: string;
   readonly owner: string;
+  /** Set for one of the user's `files`: `files.keytab`. Its content is in Base64, and is never shown. */
+  readonly secret?: string;
 }
+
+export function encodingOf({ secret }: ConfigFile): BufferEncoding {
+  return secret === undefined ? "utf8" : "base64";
+}
+
+/** Of files that only the servers' user may read. */
+export const SECRET_MODE = "0400";
 
 /**
  * @param name short name of the server
@@ -29,11 +40,19 @@ export function configFiles(args: EnsembleArgs, name: string, javaMajor: number)
   const conf = `${homeOf(args)}/conf`;
   const owner = `${args.runAs}:`;
   const readable = { mode: "0644", owner };
+  const hasSecrets = Object.keys(args.secretSettings).length > 0;
   const files: ConfigFile[] = [
-    { path: `${conf}/zoo.cfg`, content: zooCfg(args), ...readable },
+    { path: `${conf}/zoo.cfg`, content: zooCfg(args), ...readable, ...(hasSecrets && { mode: SECRET_MODE }) },
     { path: `${conf}/java.env`, content: javaEnv(args, javaMajor), ...readable },
     logging(args, conf, readable),
     { path: `${args.dataDir}/myid`, content: `${serverIds(args).get(name)}\n`, mode: "0640", owner },
+    ...filesOn(args.files, name).map((file) => ({
+      path: file.path,
+      content: file.read().toString("base64"),
+      mode: SECRET_MODE,
+      owner,
+      secret: file.name,
+    })),
   ];
   if (args.service === "systemd") {
     files.push({ path: UNIT_PATH, content: systemdUnit(args), mode: "0644", owner: "root:root" });
@@ -69,7 +88,14 @@ export function settingOf(
 }
 
 function zooCfg(args: EnsembleArgs): string {
-  return lines(Object.entries(entriesOf(args)).map(([key, value]) => `${key}=${value}`));
+  const entries = entriesOf(args);
+  if (entries["clientPort"] === NO_PORT) delete entries["clientPort"];
+  return formatEntries(entries);
+}
+
+/** As a file of Java's properties. */
+export function formatEntries(entries: Readonly<Record<string, string>>): string {
+  return lines(Object.entries(entries).map(([key, value]) => `${key}=${value.replaceAll("\\", "\\\\")}`));
 }
 
 function entriesOf(args: EnsembleArgs): Record<string, string> {
@@ -83,6 +109,7 @@ function entriesOf(args: EnsembleArgs): Record<string, string> {
     ...HARDENING,
     ...metricsEntries(args),
     ...args.zooCfg,
+    ...args.secretSettings,
     ...serverEntries(args),
   };
 }

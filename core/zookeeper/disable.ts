@@ -129,7 +129,6 @@ elif [ -e "$renamed" ]; then mv "$renamed" "$myid" && sync "\${myid%/*}"; fi`;
 /** $1 the mark. It is a log without records: "ZKLG" · int 2 · long 0. */
 const MARK_CLOSED = `
 set -e
-umask 022
 mkdir -p "\${1%/*}"
 [ -s "$1" ] || printf 'ZKLG\\0\\0\\0\\002\\0\\0\\0\\0\\0\\0\\0\\0' > "$1"`;
 

@@ -7,20 +7,20 @@ import { DEFAULT_CLIENT_PORT, type WrittenExisting } from "./args";
 import { completeExisting, type FoundExisting } from "./complete";
 import { readMyid } from "./disable";
 import { allServersOn, mayBeZooKeeper } from "./process";
-import { clientPortIn, readRunningConfig, trimSlash, type RunningConfig } from "./running-config";
+import { readRunningConfig, trimSlash, type RunningConfig } from "./running-config";
 import { supervisorOf, type Supervisor } from "./supervisor";
 import type { Ensemble } from "./ensemble";
 import { ensembleOf } from "./ensemble-of";
+import { allPortsOf, clientPortsIn, type ClientPorts } from "./client-ports";
 
 /** What the user has said about the server that is meant. */
 export type Hints = Pick<WrittenExisting, "clientPort" | "dataDir">;
 
-export interface RunningServer {
+export interface RunningServer extends ClientPorts {
   /** Short name of its host. */
   readonly name: string;
   readonly process: Listener;
   readonly config: RunningConfig;
-  readonly clientPort: number;
   readonly myid?: string;
   readonly supervisor?: Supervisor;
 }
@@ -47,8 +47,8 @@ async function serversOn(host: Host, port: number | undefined): Promise<RunningS
   const each = [...new Map(all.map((one) => [one.pid, one])).values()].map(async (process) => {
     const config = ifKnown(await readRunningConfig(host, process));
     const myid = config && (await readMyid(host, config.folders.dataDir));
-    const clientPort = config && clientPortIn(config, myid);
-    return config && clientPort ? [{ name: host.name, process, config, clientPort, myid }] : [];
+    const ports = config && clientPortsIn(config.entries, myid);
+    return config && ports ? [{ name: host.name, process, config, ...ports, myid }] : [];
   });
   return (await Promise.all(each)).flat();
 }
@@ -56,7 +56,7 @@ async function serversOn(host: Host, port: number | undefined): Promise<RunningS
 function choose(all: readonly RunningServer[], { clientPort, dataDir }: Hints): RunningServer | undefined {
   const only = (some: readonly RunningServer[]) =>
     new Set(some.map(({ config }) => config.folders.dataDir)).size === 1 ? some[0] : undefined;
-  const on = (port: number) => all.filter((one) => one.clientPort === port);
+  const on = (port: number) => all.filter((one) => allPortsOf(one).includes(port));
   if (dataDir === undefined) return only(clientPort === undefined ? all : on(clientPort));
   const inFolder = (one: RunningServer) => one.config.folders.dataDir === trimSlash(dataDir);
   const listening = on(clientPort ?? DEFAULT_CLIENT_PORT);
@@ -80,6 +80,7 @@ export async function discoverExisting(hosts: readonly Host[], hints: Hints): Pr
   });
   return {
     clientPort: first.clientPort,
+    ...(first.tls && { tls: first.tls }),
     dataDir,
     ...(dataLogDir !== dataDir && { dataLogDir }),
     ...(running.some(({ config }) => config.container) && { inContainers: true }),

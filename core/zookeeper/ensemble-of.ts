@@ -5,12 +5,13 @@ import type { ActiveSide } from "../engine/operation";
 import type { EnsembleArgs, ExistingArgs } from "./args";
 import { addressOf, homeOf } from "./args";
 import { remoteServer } from "./client/remote-server";
-import { settingOf } from "./config-files";
+import { settingOf, settingsOf } from "./config-files";
 import type { Commands, MakeServer, Settings } from "./ensemble";
 import { Ensemble } from "./ensemble";
 import { membershipOf } from "./membership";
 import { DEFAULT_JUTE_MAX_BUFFER, readJuteMaxBuffer } from "./settings";
 import { commandsOf } from "./supervisor";
+import { clientPortsIn, type ClientPorts } from "./client-ports";
 
 /** It has no hosts yet, which is enough for planning. A context has those that can be asked. */
 export function ensembleOf(
@@ -18,10 +19,18 @@ export function ensembleOf(
   args: EnsembleArgs | ExistingArgs,
   makeServer: MakeServer = remoteServer,
 ): Ensemble {
-  const { hosts, clientPort, dataDir, dataLogDir = dataDir } = args;
+  const { hosts, dataDir, dataLogDir = dataDir } = args;
   const servers = namesOf(hosts).map((name) => ({ name, address: addressOf(hosts, name) }));
   const own = "distribution" in args ? ofManaged(args) : ofExisting(args);
-  return new Ensemble({ side, servers, clientPort, dataDir, dataLogDir, ...own }, makeServer);
+  const { clientPort, tls } = "distribution" in args ? clientPortsOf(args) : args;
+  return new Ensemble(
+    { side, servers, clientPort, ...(tls && { tls }), dataDir, dataLogDir, ...own },
+    makeServer,
+  );
+}
+
+export function clientPortsOf(args: EnsembleArgs): ClientPorts {
+  return clientPortsIn(settingsOf(args)) ?? { clientPort: args.clientPort };
 }
 
 type Own = Omit<Settings, "side" | "servers" | "clientPort" | "dataDir" | "dataLogDir">;

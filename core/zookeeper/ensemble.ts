@@ -12,6 +12,7 @@ import type { Late, SrvrAnswer } from "./status";
 import type { Answer, Word } from "./client/fourlw";
 import type { ConnectOptions, ZooKeeperClient } from "./client/zkwire";
 import type { ServerPort } from "./process";
+import type { ClientPorts } from "./client-ports";
 
 export interface Server {
   /** Short name of its host. */
@@ -41,7 +42,7 @@ export interface Server {
 
   /** Opens a session. */
   connect(options?: ConnectOptions): Promise<ZooKeeperClient>;
-  /** Sends a four-letter word, and waits as long as a busy server may need. */
+  /** Sends a four-letter word, and waits as long as a busy server may need. `cons` has the clients of every port. */
   ask(word: Word): Promise<Answer | Late>;
   /** Connects as a follower would. @param at as the configuration of the running server has it */
   joinQuorum(at: QuorumAddress): Promise<Duplex>;
@@ -80,6 +81,8 @@ export interface StopOptions {
 export interface QuorumAddress {
   readonly address: string;
   readonly port: number;
+  /** Whether the leader takes only servers with TLS or a login. @default false */
+  readonly isSecured?: boolean;
 }
 
 /** The status of one of several servers. `answer` is missing if its host cannot be reached. */
@@ -97,8 +100,6 @@ export interface EnsembleTraits {
   readonly juteMaxBuffer: number;
   /** Whether `extendedTypesEnabled=true`. Without it, servers delete TTL nodes at start, as dead ephemerals. */
   readonly extendedTypes: boolean;
-  /** Whether its leader takes only servers that log in, by SASL or TLS. Then it cannot follow live. */
-  readonly asksPeersToLogIn?: boolean;
 }
 
 export type Member = Pick<Server, "name" | "address" | "observer">;
@@ -118,15 +119,25 @@ export type Settings = Omit<Ensemble, Derived | "servers"> & {
   readonly view?: readonly string[];
 };
 type Derived =
-  "connectString" | "addresses" | "voters" | "quorum" | "server" | "status" | "only" | "with" | "on";
+  | "connectString"
+  | "addresses"
+  | "voters"
+  | "quorum"
+  | "server"
+  | "status"
+  | "only"
+  | "with"
+  | "overTls"
+  | "on";
 
 /** Makes the servers of an ensemble. Tests pass fakes. */
 export type MakeServer = (member: Member, ensemble: Ensemble, hosts: HostsByName) => Server;
 export type HostsByName = Pick<Connections, "host" | "hostNames">;
 
-export class Ensemble implements EnsembleTraits {
+export class Ensemble implements EnsembleTraits, ClientPorts {
   declare readonly side: ActiveSide;
   declare readonly clientPort: number;
+  declare readonly tls?: ClientPorts["tls"];
   declare readonly dataDir: string;
   declare readonly dataLogDir: string;
   /** For the server of that name. */
@@ -138,7 +149,6 @@ export class Ensemble implements EnsembleTraits {
   declare readonly version?: string;
   declare readonly juteMaxBuffer: number;
   declare readonly extendedTypes: boolean;
-  declare readonly asksPeersToLogIn?: boolean;
   /** The content of its znode /zookeeper/config, which clients may follow. Undefined if that is not known. */
   declare readonly membership?: string;
   /** Present if this package installed the ensemble. */
@@ -213,6 +223,12 @@ export class Ensemble implements EnsembleTraits {
     );
     const found = Object.fromEntries(Object.entries<unknown>(traits).filter(([, one]) => one !== undefined));
     return new Ensemble({ ...this.#settings, ...found, servers }, this.#makeServer, this.#hosts);
+  }
+
+  /** The same ensemble at its TLS port, if it has one. */
+  overTls(): Ensemble {
+    const clientPort = this.tls?.securePort ?? this.clientPort;
+    return new Ensemble({ ...this.#settings, clientPort }, this.#makeServer, this.#hosts);
   }
 
   /** The same ensemble, reached through these hosts. */

@@ -31,9 +31,3 @@ export function membersIn(config: ReadonlyMap<string, string>): Member[] {
 export function normalId(id: string): string {
   return id.replace(/^0+(?=\d)/, "");
 }
-
-/** The setting by which a leader takes only servers that log in, if there is one: `sslQuorum=true`. */
-export function peerLoginIn(setting: (key: string) => string | undefined): string | undefined {
-  const key = ["quorum.auth.serverRequireSasl", "sslQuorum"].find((one) => setting(one) === "true");
-  return key && `${key}=true`;
-}

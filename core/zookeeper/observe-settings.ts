@@ -3,8 +3,11 @@ import { lt } from "semver";
 import { ifKnown } from "../engine/fact";
 import type { Ensemble, Server } from "./ensemble";
 import type { EnsembleFacts, SeenServer } from "./observe";
-import { pathSeenBy, settingsIn } from "./running-config";
+import { settingsIn } from "./running-config";
 import { JAAS, LIMITS, WORDS, type EnsembleSettings, type Settings } from "./settings";
+import { Refusal } from "../engine/errors";
+import { clientPortsIn, NO_PORT } from "./client-ports";
+import { configuredBy, readJaas, sectionOf } from "./security/credentials";
 
 /** Servers whose configuration is not known are left out. `check-visible.ts` refuses those that run. */
 export async function observeSettings(ensemble: Ensemble, facts: EnsembleFacts): Promise<EnsembleSettings> {
@@ -24,28 +27,25 @@ async function readSettings(server: Server, seen: SeenServer): Promise<Settings 
   const config = ifKnown(seen.config);
   if (!config || seen.process.state !== "known") return undefined;
   const settings = settingsIn(config);
-  const [conf, logins] = await Promise.all([
+  const [conf, jaas] = await Promise.all([
     seen.answer.kind === "serving" ? server.ask("conf") : undefined,
-    readJaas(server, seen),
+    readJaas(configuredBy(server.host, seen.process.value.pid, config)).catch(unlessRefused),
   ]);
   // A file that is gone may have had a login for the server. One without a section for it has none.
-  if (logins && !/\b\w*Server\w*\s*\{/.test(logins) && !settings.has("sasl.serverconfig"))
+  if (jaas && !(["server", "quorumServer"] as const).some((use) => jaas.has(sectionOf(settings, use))))
     settings.delete(JAAS);
+  const { tls } = clientPortsIn(config.entries, seen.myid) ?? {};
+  settings.delete("clientPortAddress");
+  if (tls?.isPlainLocal) settings.set("clientPortAddress", "127.0.0.1");
+  if (tls && !tls.plainPort) settings.set("clientPort", NO_PORT);
   if (seen.answer.kind === "serving" && lt(seen.answer.version, "3.5.3-0") && !settings.has(WORDS))
     settings.set(WORDS, WORDS_OF_OLD);
   if (conf?.kind === "answered") correct(settings, conf.text);
   return settings;
 }
 
-/** The text of the server's JAAS file, which may hold secrets. Undefined if it has none. */
-export async function readJaas({ host }: Server, seen: SeenServer): Promise<string | undefined> {
-  const [config, process] = [ifKnown(seen.config), ifKnown(seen.process)];
-  const path =
-    config &&
-    settingsIn(config)
-      .get(JAAS)
-      ?.replace(/^=?(file:)?/, "");
-  return path && process ? (await host.readFile(pathSeenBy(process.pid, path)))?.toString() : undefined;
+function unlessRefused(error: unknown): undefined {
+  if (!(error instanceof Refusal)) throw error;
 }
 
 /** The file may have been edited since the server read it. `conf` says what it has in memory. */

@@ -75,7 +75,8 @@ async function write(server: Server): Promise<bigint> {
   }
 }
 
-const REFUSED: readonly number[] = [Code.noNode, Code.badVersion, Code.noAuth];
+/** A server that requires a login refuses the request itself. Then the write is that of our session. */
+const REFUSED: readonly number[] = [Code.noNode, Code.badVersion, Code.noAuth, Code.loginRequired];
 
 /** The session shows that this server takes clients, too. */
 async function expectApplied(server: Server, zxid: bigint): Promise<void> {

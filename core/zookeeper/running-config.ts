@@ -10,7 +10,6 @@ import { ABSENT, attempt, known, unknown, type Fact } from "../engine/fact";
 import type { Host } from "../transports/contract";
 import { firstAndRest, look } from "../transports/look";
 import type { Listener } from "../transports/sockets";
-import { membersIn, normalId } from "./members";
 import { MAIN_CLASS } from "./process";
 
 export interface RunningConfig {
@@ -149,12 +148,6 @@ export function propertiesIn(flags: readonly string[]): Properties {
 /** Both in one map, as `settings.ts` names them. */
 export function settingsIn({ entries, properties }: Properties): Map<string, string> {
   return new Map([...entries, ...[...properties].map(([key, value]) => [`-D${key}`, value] as const)]);
-}
-
-/** The port without TLS. From 3.5 on, it may stand in the server's own line instead: `server.1=a:1:2;2181`. */
-export function clientPortIn({ entries }: RunningConfig, myid: string | undefined): number | undefined {
-  const own = membersIn(entries).find(({ id }) => myid !== undefined && id === normalId(myid));
-  return Number(entries.get("clientPort") ?? /;(?:.*:)?(\d+)\s*$/.exec(own?.line ?? "")?.[1]) || undefined;
 }
 
 export function trimSlash(path: string): string {

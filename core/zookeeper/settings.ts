@@ -4,6 +4,7 @@
  * as its flag: `-Djute.maxbuffer`. Pure.
  */
 import { lt } from "semver";
+import { isLocal, NO_PORT } from "./client-ports";
 
 /** The settings of one server. Values may be secrets: print only those of keys that are inherited. */
 export type Settings = ReadonlyMap<string, string>;
@@ -11,7 +12,7 @@ export type Settings = ReadonlyMap<string, string>;
 /**
  * - `behaviour`: inherited. Clients may notice if it differs.
  * - `access`: inherited. If it differs, clients lose rights, or get more.
- * - `site`: only the site can give it to the new hosts: a secret, a login, a certificate or a class of its own.
+ * - `site`: only the site can give it to the new hosts: a secret, or a class of its own.
  * - `own`: belongs to the old hosts and their installation.
  * - `unknown`: not inherited, and listed in the preview.
  */
@@ -19,6 +20,7 @@ export type Kind = "behaviour" | "access" | "site" | "own" | "unknown";
 
 export const WORDS = "4lw.commands.whitelist";
 export const JAAS = "-Djava.security.auth.login.config";
+export const KRB5_CONF = "-Djava.security.krb5.conf";
 
 /** The first that matches counts. `since`: older servers ignore the setting. */
 const KINDS: readonly { readonly kind: Kind; readonly keys: RegExp; readonly since?: string }[] = [
@@ -42,18 +44,25 @@ const KINDS: readonly { readonly kind: Kind; readonly keys: RegExp; readonly sin
     keys: /^(sessionRequireClientSASLAuth|enforce\.auth\.(enabled|schemes))$/,
     since: "3.6.0",
   },
+  { kind: "site", keys: /^(DigestAuthenticationProvider\.superDigest|ssl\..*supplier\.class)$/ },
+  // It opens a file of the old host. Whether the new one's file opens is checked.
+  { kind: "own", keys: /^ssl\..*\.password$/ },
   {
-    kind: "site",
-    keys: /^(DigestAuthenticationProvider\.superDigest|-Djava\.security\.auth\.login\.config)$/,
+    kind: "access",
+    keys: /^(-Djava\.security\.(auth\.login\.config|krb5\.\w+)|sasl\.serverconfig|quorum\.auth\..+)$/,
   },
-  { kind: "site", keys: /^quorum\.auth\.(enableSasl|(learner|server)RequireSasl)$/ },
-  { kind: "site", keys: /^(secureClientPort|client\.portUnification|sslQuorum)$/, since: "3.5.0" },
+  {
+    kind: "access",
+    keys: /^(secureClientPort|(client\.)?portUnification|sslQuorum|ssl\..+)$/,
+    since: "3.5.0",
+  },
+  { kind: "behaviour", keys: /^(serverCnxnFactory|fips-mode|quorum\.cnxn\.threads\.size)$/ },
   {
     kind: "own",
-    keys: /^(data(Log)?Dir|clientPort(Address)?|server\.\d+|peerType|dynamicConfigFile|version)$/,
+    keys: /^(data(Log)?Dir|clientPort|(secureC|c)lientPortAddress|server\.\d+|peerType|dynamicConfigFile|version)$/,
   },
   { kind: "own", keys: /^(autopurge|admin|metricsProvider|log|root|jmx)\./ },
-  { kind: "own", keys: /^(snapCount|standaloneEnabled|leader\.maxTimeToWaitForEpoch)$/ },
+  { kind: "own", keys: /^(snapCount|standaloneEnabled|jaasLoginRenew|leader\.maxTimeToWaitForEpoch)$/ },
   {
     kind: "own",
     keys: /^-D(log4j|logback\.|kafka\.logs\.dir|file\.encoding|com\.sun\.management\.|java\.awt\.)/,
@@ -61,17 +70,31 @@ const KINDS: readonly { readonly kind: Kind; readonly keys: RegExp; readonly sin
 ];
 
 /** What can be written into zoo.cfg, or among the JVM's flags, as it is. */
-const PLAIN = { entry: /^[\x20-\x5b\x5d-\x7e]{1,2000}$/, flag: /^[\w.]{1,100}$/ };
+const PLAIN = { entry: /^[\x20-\x5b\x5d-\x7e]{1,2000}$/, flag: /^[\w./:-]{1,200}$/ };
 
 /** @param version of the server that has it, if that is known */
 export function kindOf(key: string, value: string, version?: string): Kind {
+  if (key === "clientPort" ? value === NO_PORT : /lientPortAddress$/.test(key) && isLocal(value))
+    return "access";
+  if (value === "false" && SWITCHES.test(key)) return "own";
   const { kind, since } = KINDS.find(({ keys }) => keys.test(key)) ?? { kind: "unknown" };
   if (since !== undefined && version !== undefined && lt(version, `${since}-0`)) return "unknown";
-  if (kind === "site") return value === "false" ? "own" : kind;
   if (!isInherited(kind)) return kind;
-  const isForeignClass = isProvider(key) && !value.startsWith("org.apache.zookeeper.");
+  if (namesPlace(key) && !/^(\/|\d+$)/.test(value)) return "site";
+  const isForeignClass =
+    (isProvider(key) || key === "serverCnxnFactory") && !value.startsWith("org.apache.zookeeper.");
   const isPlain = /^[\w.-]+$/.test(key) && (isFlag(key) ? PLAIN.flag : PLAIN.entry).test(value);
   return isPlain && !isForeignClass && (!TICKS.includes(key) || /^[1-9]\d{0,8}$/.test(value)) ? kind : "site";
+}
+
+/** Off unless they are set. */
+const SWITCHES = /^(quorum\.auth\.\w+Sasl|sslQuorum|(client\.)?portUnification)$/;
+
+/** Whether it names a file or a port. The new servers may have another one. */
+export function namesPlace(key: string): boolean {
+  return (
+    key === JAAS || key === KRB5_CONF || /^(secureClientPort|ssl\..*\.(location|passwordPath))$/.test(key)
+  );
 }
 
 /** Those that have an argument of their own. */

@@ -2,36 +2,30 @@
 package main
 
 import (
+	"example.com/pulumi-zookeeper/sdk/go/zookeeper"
 	"github.com/pulumi/pulumi/sdk/v3/go/pulumi"
 	"github.com/pulumi/pulumi/sdk/v3/go/pulumi/config"
 )
 
-// ZooKeeperMigration is the whole move: the new ensemble, the data, and every consumer.
-type ZooKeeperMigration struct {
-	pulumi.ResourceState
-
-	ConnectString pulumi.StringOutput    `pulumi:"connectString"`
-	ActiveSide    pulumi.StringOutput    `pulumi:"activeSide"`
-	PlanPage      pulumi.StringPtrOutput `pulumi:"planPage"`
-	Report        pulumi.StringPtrOutput `pulumi:"report"`
-}
-
 func main() {
 	pulumi.Run(func(ctx *pulumi.Context) error {
 		stack := config.New(ctx, "")
-		arguments := pulumi.Map{}
-		for _, name := range []string{"source", "target", "consumers"} {
-			var value map[string]interface{}
-			stack.RequireObject(name, &value)
-			arguments[name] = pulumi.Any(value)
+		var target zookeeper.Ensemble
+		stack.RequireObject("target", &target)
+		// Each of these may have several types, which Go cannot say.
+		var source, consumers map[string]interface{}
+		stack.RequireObject("source", &source)
+		stack.RequireObject("consumers", &consumers)
+		args := zookeeper.ZooKeeperMigrationArgs{
+			Source:    pulumi.ToMap(source),
+			Target:    pulumi.ToOutput(target).(zookeeper.EnsembleOutput),
+			Consumers: pulumi.ToMap(consumers),
 		}
 		if active := stack.Get("active"); active != "" {
-			arguments["active"] = pulumi.String(active)
+			args.Active = pulumi.String(active)
 		}
 
-		var migration ZooKeeperMigration
-		err := ctx.RegisterRemoteComponentResource(
-			"zookeeper:index:ZooKeeperMigration", "zookeeper", arguments, &migration)
+		migration, err := zookeeper.NewZooKeeperMigration(ctx, "zookeeper", &args)
 		if err != nil {
 			return err
 		}

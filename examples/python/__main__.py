@@ -1,26 +1,22 @@
 """Moves ZooKeeper to new hosts. The hosts, and how to log in, are in the stack's configuration."""
 import pulumi
-
-
-class ZooKeeperMigration(pulumi.ComponentResource):
-    """The whole move: the new ensemble, the data, and every consumer."""
-
-    OUTPUTS = ["connectString", "activeSide", "planPage", "report"]
-
-    def __init__(self, name, args, opts=None):
-        outputs = dict.fromkeys(self.OUTPUTS)
-        super().__init__("zookeeper:index:ZooKeeperMigration", name, {**outputs, **args}, opts, remote=True)
-
+import pulumi_zookeeper as zookeeper
 
 config = pulumi.Config()
-migration = ZooKeeperMigration(
+target = config.require_object("target")
+migration = zookeeper.ZooKeeperMigration(
     "zookeeper",
-    {
-        "source": config.require_object("source"),
-        "target": config.require_object("target"),
-        "consumers": config.get_object("consumers") or {},
-        "active": config.get("active") or "target",
-    },
+    source=config.require_object("source"),
+    target=zookeeper.EnsembleArgs(
+        hosts=target["hosts"],
+        distribution=zookeeper.EnsembleDistributionArgs(**target["distribution"]),
+        version=target.get("version"),
+        jvm=target.get("jvm"),
+    ),
+    consumers=config.get_object("consumers"),
+    active=config.get("active"),
 )
-for output in ZooKeeperMigration.OUTPUTS:
-    pulumi.export(output, getattr(migration, output))
+pulumi.export("connectString", migration.connect_string)
+pulumi.export("activeSide", migration.active_side)
+pulumi.export("planPage", migration.plan_page)
+pulumi.export("report", migration.report)

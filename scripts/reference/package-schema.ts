@@ -17,6 +17,7 @@ export function packageSchemaOf(model: Model): Json {
     keywords: ["zookeeper", "migration", "clickhouse", "pegasus"],
     license: "MIT",
     language: {
+      go: { respectSchemaVersion: true, importBasePath: "example.com/pulumi-zookeeper/sdk/go/zookeeper" },
       nodejs: { respectSchemaVersion: true },
       python: { respectSchemaVersion: true, pyproject: { enabled: true } },
     },

@@ -85,6 +85,11 @@ export function unpackClickHouse(folder) {
   return downloadAndUnpack(folder, ["clickhouse-common", "clickhouse-server", "clickhouse-client"]);
 }
 
+/** Unpacks MIT's KDC into `folder`. */
+export function unpackKerberos(folder) {
+  return downloadAndUnpack(folder, ["krb5-kdc", "krb5-admin-server"]);
+}
+
 /** The path of shellcheck: the one on PATH, or else Debian's, unpacked. */
 export async function shellcheck() {
   const installed = paths.onPath("shellcheck");

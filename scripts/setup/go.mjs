@@ -1,8 +1,8 @@
 /** Builds programs of Pulumi from Go modules, for machines that cannot reach the vendor's site. */
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { copyFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { isExecutable, onPath } from "./paths.mjs";
-import { run } from "./steps.mjs";
+import { run, SetupStop } from "./steps.mjs";
 
 const WHERE_IT_INSTALLS_ITSELF = "/usr/local/go/bin/go";
 /** Pulumi's own `replace` for the module that copies to the clipboard; `go get` of a package does not inherit it. */
@@ -13,17 +13,25 @@ export function findGo() {
   return onPath("go") ?? (isExecutable(WHERE_IT_INSTALLS_ITSELF) ? WHERE_IT_INSTALLS_ITSELF : undefined);
 }
 
+export function neededGo() {
+  const go = findGo();
+  if (!go) throw new SetupStop("There is no Go. Install it, and run this again.");
+  return go;
+}
+
 /**
  * Builds programs into `folder`/bin. What they share is compiled once.
- * @param {{ name: string, version: string, packages: Record<string, string>, libraries?: string[] }} what `version` is
+ * @param {{ name: string, version: string, packages: Record<string, string>, libraries?: string[], main?: string }} what `version` is
  *   what the programs say of themselves; `packages` has the version of each package; `libraries` are those of an earlier
- *   build. They are used again, so that no other versions of them are fetched and compiled.
+ *   build. They are used again, so that no other versions of them are fetched and compiled. With `main`,
+ *   that file of ours is built instead of the packages.
  */
-export async function goBuild(go, folder, { name, version, packages, libraries = [] }) {
+export async function goBuild(go, folder, { name, version, packages, libraries = [], main }) {
   const module = join(folder, `module-${name}`);
   mkdirSync(module);
   const lines = [`module local/${name}`, "go 1.23", CLIPBOARD, ...libraries.map((one) => `require ${one}`)];
   writeFileSync(join(module, "go.mod"), `${lines.join("\n")}\n`);
+  if (main) copyFileSync(main, join(module, "main.go"));
   const options = {
     cwd: module,
     // The compiler collects garbage less often, as long as it needs less than 2 GiB.
@@ -37,10 +45,21 @@ export async function goBuild(go, folder, { name, version, packages, libraries =
   // functions, because the CLI reads large lists of words at each start.
   const flags = ["-trimpath", "-gcflags=all=-l -dwarf=false", "-gcflags=std=-dwarf=false"];
   const ldflags = ["-ldflags", `-s -w ${stamp}`];
-  await run(go, ["build", ...flags, ...ldflags, "-o", `${join(folder, "bin")}/`, ...Object.keys(packages)], {
-    ...options,
-    title: `compiling ${name}`,
-  });
+  await run(
+    go,
+    [
+      "build",
+      ...flags,
+      ...ldflags,
+      "-o",
+      `${join(folder, "bin")}/`,
+      ...(main ? ["."] : Object.keys(packages)),
+    ],
+    {
+      ...options,
+      title: `compiling ${name}`,
+    },
+  );
 }
 
 /**

@@ -6,7 +6,7 @@ import { execFileSync } from "node:child_process";
 import { chmodSync, copyFileSync, existsSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
 import { asProgram } from "../setup.mjs";
-import { findGo, goBuild, librariesOfCli } from "./go.mjs";
+import { goBuild, librariesOfCli, neededGo } from "./go.mjs";
 import {
   builtPulumiDir,
   cacheDir,
@@ -69,10 +69,4 @@ function copyPythonStarter(folder, host) {
   const sdk = execFileSync(neededGo(), list, { cwd: join(folder, `module-${host}`), encoding: "utf8" });
   copyFileSync(join(sdk.trim(), "python/cmd", name), join(folder, "bin", name));
   chmodSync(join(folder, "bin", name), 0o755);
-}
-
-function neededGo() {
-  const go = findGo();
-  if (!go) throw new SetupStop("There is no Go. Install it, and run this again.");
-  return go;
 }

@@ -23,6 +23,7 @@ import { startClient } from "./clients";
 import { delayConnections } from "./far-away";
 import { median, verdict } from "./figures";
 import { letServe, withLiveLab } from "./live-lab";
+import { until } from "../lab/wait";
 
 interface Options {
   readonly znodes: readonly number[];
@@ -33,9 +34,9 @@ interface Options {
 interface Measured {
   readonly znodes: number;
   /** Milliseconds. */
-  readonly restart: number;
   readonly forward: number;
-  /** Absent for a tree that is so large that only the move is measured. */
+  /** These two are absent for a tree that is so large that only the move is measured. */
+  readonly restart?: number;
   readonly back?: number;
   /** Seconds. */
   readonly whole: number;
@@ -94,10 +95,11 @@ async function benchLive(options: Options): Promise<void> {
         `at most ${AIM.whole}`,
       ),
     ]);
-  const worst = Math.max(
-    ...measured.map(({ restart, forward, back = 0 }) => Math.max(forward, back) / restart),
+  const ratios = measured.flatMap(({ restart, forward, back = 0 }) =>
+    restart ? Math.max(forward, back) / restart : [],
   );
-  console.log(`worst ratio ${worst.toFixed(2)}`);
+  const worst = Math.max(0, ...ratios);
+  if (ratios.length > 0) console.log(`worst ratio ${worst.toFixed(2)}`);
   if (verdicts.includes(false) || worst > (options.roundTrip > 0 ? AIM.pauseFromFar : AIM.pause))
     process.exitCode = 1;
 }
@@ -113,8 +115,10 @@ function measure(znodes: number, { roundTrip, verbose }: Options): Promise<Measu
       await ensureEnsemble(args.target, caller);
       const [old, fresh] = [lab.oldEnsemble, withRole(lab.specs, "new-zookeeper")];
       const restarts: number[] = [];
-      while (restarts.length < RESTARTS) restarts.push(await pauseOf(old, () => restartLeader(lab)));
-      say(`restarts of the leader: ${restarts.join(", ")} ms`);
+      while (znodes < HUGE && restarts.length < RESTARTS)
+        restarts.push(await pauseOf(old, () => restartLeader(lab)));
+      if (znodes < HUGE) say(`restarts of the leader: ${restarts.join(", ")} ms`);
+      else await untilSnapshots(lab);
       await letServe(lab, "old-zookeeper");
       const byScp = await secondsOf(() => copyAndStart(lab, args));
       await Promise.all(fresh.map(({ name }) => must(lab.host(name).enter(["sh", "-c", WIPE]))));
@@ -127,7 +131,7 @@ function measure(znodes: number, { roundTrip, verbose }: Options): Promise<Measu
       );
       await letServe(lab, "new-zookeeper");
       const back = znodes < HUGE ? await pauseOf([...fresh, ...old], () => move("source")) : undefined;
-      return { znodes, restart: median(restarts), forward, back, whole, byScp };
+      return { znodes, restart: znodes < HUGE ? median(restarts) : undefined, forward, back, whole, byScp };
     } finally {
       endDelay?.();
     }
@@ -136,7 +140,10 @@ function measure(znodes: number, { roundTrip, verbose }: Options): Promise<Measu
 
 async function pauseOf(servers: readonly HostSpec[], act: () => Promise<unknown>): Promise<number> {
   const end = await startClient("steady", servers);
-  await act();
+  await act().catch(async (error: unknown) => {
+    await end();
+    throw error;
+  });
   return (await end()).longestGapMs;
 }
 
@@ -157,6 +164,25 @@ async function restartLeader(lab: Lab): Promise<void> {
   await untilQuorum(lab.oldEnsemble, 600_000);
 }
 
+/** The seed has too few transactions for a snapshot, and these servers are not restarted. */
+async function untilSnapshots(lab: Lab): Promise<void> {
+  const onAll = (what: string, script: string) => {
+    const observe = async () => {
+      const each = await Promise.all(
+        lab.oldEnsemble.map(({ name }) => lab.host(name).exec(["sh", "-c", script])),
+      );
+      return each.every(({ code }) => code === 0) ? undefined : "not yet";
+    };
+    return until(what, observe, 600_000);
+  };
+  const end = await startClient("flood", lab.oldEnsemble);
+  await onAll(
+    "a snapshot is begun",
+    `find ${ZK_DATA_DIR}/version-2 -name 'snapshot.*' -size +1M | grep -q .`,
+  ).finally(end);
+  await onAll("it is written", "! ls -l /proc/$(pgrep -x java)/fd | grep -q snapshot");
+}
+
 /** $1 key $2 a new host. The newest snapshot, and the logs from there on. */
 const SCP = `set -e
 copy() { to=$1; shift; scp -q -i "$key" -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null "$@" "root@$host:$to/"; }
@@ -174,9 +200,12 @@ async function copyAndStart(lab: Lab, { target }: MigrationArgs): Promise<void> 
   await Promise.all(
     fresh.map(async ({ name, address }) => {
       const on = (script: string) => must(lab.host(name).enter(["sh", "-c", script]));
-      await on(`mkdir -p ${FOLDERS}`);
+      // scp cannot bear the noise of the lab's logins.
+      await on(`mkdir -p ${FOLDERS}; mv /root/.bashrc /root/.noise`);
       await must(leader.enter(["sh", "-c", SCP, "sh", "/tmp/key", address]));
-      await on(`chown -R ${target.runAs}: ${FOLDERS}; ${serviceCommand(target, "start")} >/dev/null 2>&1`);
+      await on(
+        `mv /root/.noise /root/.bashrc; chown -R ${target.runAs}: ${FOLDERS}; ${serviceCommand(target, "start")} >/dev/null 2>&1`,
+      );
     }),
   );
   await untilQuorum(fresh, 600_000);

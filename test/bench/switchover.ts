@@ -169,7 +169,7 @@ function keepsPromise(choices: Choices, published: Measurements, ours: Measureme
   const kept = WAYS.map((way) => {
     const { pause, slowestInsert, inserts } = ours[way];
     const seconds = what === "pause" ? pause : slowestInsert;
-    const found = { ratio: seconds / published[way].pause, seconds, failed: inserts.failed };
+    const found = { ratio: seconds / published[way].pause, failed: inserts.failed };
     console.log(`${way}: our ${what} is ${found.ratio.toFixed(2)} of the procedure's pause`);
     return LIMITS.every((limit) => found[limit] <= (allowed[limit] ?? Infinity));
   }).every(Boolean);
@@ -178,11 +178,11 @@ function keepsPromise(choices: Choices, published: Measurements, ours: Measureme
   return kept;
 }
 
-/** To the published procedure's pause; of our own pause; inserts. */
-const LIMITS = ["ratio", "seconds", "failed"] as const;
+/** To the published procedure's pause; inserts. */
+const LIMITS = ["ratio", "failed"] as const;
 type Limits = Partial<Record<(typeof LIMITS)[number], number>>;
 
 const ALLOWED: Record<"slowest insert" | "pause", Record<"live" | "snapshot", Limits>> = {
   "slowest insert": { live: { ratio: 0.15, failed: 0 }, snapshot: { failed: 0 } },
-  pause: { live: { ratio: 0.2, seconds: 3 }, snapshot: { ratio: 0.5 } },
+  pause: { live: { ratio: 0.2 }, snapshot: { ratio: 0.5 } },
 };

@@ -90,9 +90,10 @@ export class State {
 
 function resourcesOf(args: Arguments): Resource[] {
   const consumers = Object.entries(args.consumers).map(([name, consumer]) => ({ name, ...consumer }));
-  const move = { ...args, consumers };
+  const target = { inheritFrom: { hosts: args.source.hosts }, ...args.target };
+  const move = { ...args, target, consumers };
   return [
-    { name: "ensemble", lifecycle: ensemble, inputs: args.target },
+    { name: "ensemble", lifecycle: ensemble, inputs: target },
     { name: "data", lifecycle: migration, inputs: move },
     ...consumers.map((consumer) => ({
       name: `consumer ${consumer.name}`,

@@ -12,6 +12,7 @@ export const SUBJECTS_OF = {
   live: ["clickhouse live"],
   snapshot: ["clickhouse snapshot"],
   forwarding: ["clickhouse forwarding"],
+  tls: ["clickhouse tls"],
   "clickhouse-18.16": ["clickhouse 18.16"],
   pegasus: ["pegasus copy", "pegasus recover"],
 } as const;
@@ -20,6 +21,7 @@ export type SubjectName = (typeof SUBJECTS_OF)[keyof typeof SUBJECTS_OF][number]
 
 export function labOf(name: SubjectName): LabOptions {
   if (name === "clickhouse 18.16") return { scenario: "clickhouse", clickhouseVersion: "18.16" };
+  if (name === "clickhouse tls") return { scenario: "clickhouse", security: "tls" };
   return { scenario: name.startsWith("clickhouse") ? "clickhouse" : "pegasus" };
 }
 
@@ -29,6 +31,7 @@ export function subjectOf(lab: Lab, name: SubjectName): Subject {
     case "clickhouse 18.16":
       return clickhouseSubject(lab);
     case "clickhouse live":
+    case "clickhouse tls":
       return clickhouseSubject(lab, { strategy: "live" });
     case "clickhouse snapshot":
       return clickhouseSubject(lab, { strategy: "snapshot" });

@@ -38,8 +38,13 @@ test("after a warm-up, scripts are run by one shell, and behave as before", asyn
     stderr: "said",
   });
   await expect(host.script("echo why >&2; exit 3")).rejects.toMatchObject({ exitCode: 3, output: "why" });
-  const both = await Promise.all([host.script("echo 1"), host.script("echo 2")]);
-  expect(both.map(({ stdout }) => stdout)).toEqual(["1\n", "2\n"]);
+  const atOnce = [sessionOf(), host.script("exit 4").catch(() => "failed"), sessionOf()];
+  expect(await Promise.all(atOnce)).toEqual([await sessionOf(), "failed", await sessionOf()]);
+  const brief =
+    'ps -o sid= -p $$; case $(ps -e -o args=) in *"$1"*) echo "is in a list of processes" ;; esac';
+  expect((await host.command(brief, [randomBytes(8).toString("hex")], { isBrief: true })).stdout).toBe(
+    await sessionOf(),
+  );
 });
 
 test("its scripts do not run once a later run has taken its turn", async () => {

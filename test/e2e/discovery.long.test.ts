@@ -166,7 +166,7 @@ test("logins by SASL are refused until the target has them", async () => {
     echo authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider >>${CONF}/zoo.cfg
     echo 'JVMFLAGS="$JVMFLAGS -Djava.security.auth.login.config=/etc/jaas.conf"' >>${CONF}/java.env; ${OLD_SERVER} start`);
   const { refused } = await preview(written(BY_SCRIPT));
-  expect(refused).toMatch(/logins by SASL.*\[setting-not-on-target\]$/);
+  expect(refused).toMatch(/no file \/etc\/jaas.conf.*\[security-file-missing\]$/);
   expect(refused).not.toContain("hunter2");
 });
 

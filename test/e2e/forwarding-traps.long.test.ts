@@ -14,6 +14,8 @@ import { discover, preview } from "./direct/discovered";
 import { withoutFirewall } from "./direct/faults";
 import { Scene } from "./direct/scene";
 import { withZooKeeper, write } from "./direct/tree";
+import { openHost } from "../../core/transports/ssh";
+import { beginForwarding, removeForwarding, stopForwarding } from "../../core/zookeeper/forwarding/rules";
 
 let scene: Scene;
 beforeAll(async () => {
@@ -68,6 +70,18 @@ describe("the preview refuses", () => {
       /zk-old3: .*\[forwarding-not-possible\]/,
     );
   });
+});
+
+test("the trial works beside the table that a rollback leaves if it is killed before its clean-up", async () => {
+  const host = await openHost("zk-old1", (await discover(written())).source.hosts["zk-old1"]!);
+  const pairs = [[ZK_CLIENT_PORT, ZK_CLIENT_PORT]] as const;
+  const left = { host, port: ZK_CLIENT_PORT, toAddress: addressOf("zk-new1"), pairs };
+  await beginForwarding(left);
+  await stopForwarding(left);
+  const refused = await refusal();
+  await removeForwarding(left).finally(() => host.close());
+  expect(refused).toBe("");
+  await expectNoTraces(scene);
 });
 
 test("an ip: ACL that is newer than the last snapshot is refused before the pause", async () => {
@@ -158,12 +172,4 @@ describe("after the move", () => {
       expect(await session.children("/meanwhile")).toHaveLength(3),
     );
   });
-});
-
-test("the preview refuses a source that takes Kerberos logins", async () => {
-  // Only this section's name is looked up at the start, so no KDC is needed.
-  const jaas = "Kerberized { com.sun.security.auth.module.Krb5LoginModule required; };";
-  for (const { name } of scene.lab.oldEnsemble) await scene.on(name, 'echo "$1" >/etc/jaas.conf', jaas);
-  await scene.restartOld({ flags: "-Djava.security.auth.login.config=/etc/jaas.conf" });
-  expect(await refusal()).toContain("[forwarding-kerberos]");
 });

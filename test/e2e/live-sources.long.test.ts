@@ -45,23 +45,6 @@ test("a standalone server", async () => {
   await expectLiveThereAndBackBySnapshot(live(), "a single server");
 });
 
-const JAAS = `QuorumServer { org.apache.zookeeper.server.auth.DigestLoginModule required user_peer="lab"; };
-QuorumLearner { org.apache.zookeeper.server.auth.DigestLoginModule required username="peer" password="lab"; };`;
-
-test("servers that ask each other for a login", async () => {
-  scene = await Scene.bare({ scenario: "zookeeper", metrics: false });
-  for (const { name } of scene.lab.oldEnsemble) await scene.on(name, 'echo "$1" >/etc/jaas.conf', JAAS);
-  const keys = ["enableSasl", "learnerRequireSasl", "serverRequireSasl"].map((key) => `quorum.auth.${key}`);
-  await scene.restartOld({
-    flags: "-Djava.security.auth.login.config=/etc/jaas.conf",
-    settings: keys.map((key) => `${key}=true`),
-  });
-  await expectLiveThereAndBackBySnapshot(
-    live({ notInherited: [...keys, "-Djava.security.auth.login.config"] }),
-    "a login",
-  );
-});
-
 const connect = ({ address }: HostSpec) =>
   connectZooKeeper({ host: directlyTo(address), port: ZK_CLIENT_PORT });
 

@@ -26,12 +26,22 @@ beforeAll(async () => (await stage.startLoad()).untilWriting());
 const folder = mkdtempSync(join(tmpdir(), "other-languages-"));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
+const SDK = "sdks/zookeeper";
+
 /** Makes a program ready to run. `host` is what its language host needs on PATH. @returns more folders for PATH */
 const INSTALL: Readonly<Record<string, (program: string, host: string) => Promise<string[]>>> = {
   async python(program) {
     await must(["python3", "-m", "venv", join(program, "venv")]);
     const requirements = join(program, "requirements.txt");
-    await must([join(program, "venv/bin/pip"), "install", "--quiet", "--no-compile", "-r", requirements]);
+    await must([
+      join(program, "venv/bin/pip"),
+      "install",
+      "--quiet",
+      "--no-compile",
+      "-r",
+      requirements,
+      join(program, SDK),
+    ]);
     // The language host that the set-up builds is too old for the option `virtualenv`, as today's Pulumi CLI passes it.
     return [join(program, "venv/bin")];
   },
@@ -64,8 +74,9 @@ async function install(language: string): Promise<(...args: string[]) => Promise
   const host = lastLine(
     await must([process.execPath, join(checkout(), "scripts/setup/language-host.mjs"), language]),
   );
-  const path = [...((await INSTALL[language]?.(program, host)) ?? []), host];
   symlinkSync(await plugin(), join(program, "node_modules"));
+  if (language in INSTALL) await generateSdk(program, language);
+  const path = [...((await INSTALL[language]?.(program, host)) ?? []), host];
   const pulumi = await programIn(program, ...path);
   const { source, target, consumers } = labArguments(stage.lab.inventory, { withLoad: true });
   const stackFile = join(program, "Pulumi.test.yaml");
@@ -78,6 +89,21 @@ async function install(language: string): Promise<(...args: string[]) => Promise
     }),
   );
   return pulumi;
+}
+
+/** What `pulumi package add` does: asks the plugin for its schema, and gives that to Pulumi's generator. */
+async function generateSdk(program: string, language: string): Promise<void> {
+  const generator = lastLine(
+    await must([process.execPath, join(checkout(), "scripts/setup/sdk-generator.mjs")]),
+  );
+  const schema = join(folder, "schema.json");
+  const environment = Object.entries(stage.pulumi.env).map(([name, value]) => `${name}=${value}`);
+  const binary = join(program, "node_modules/.bin/pulumi-resource-zookeeper");
+  writeFileSync(
+    schema,
+    await must(["env", "-C", folder, ...environment, "pulumi", "package", "get-schema", binary]),
+  );
+  await must([generator, language, schema, join(program, SDK)]);
 }
 
 /** Installs the packed package. All programs share it. @returns the folder node_modules */

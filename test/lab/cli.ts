@@ -13,6 +13,7 @@ import { inventoryFile, SCENARIOS, type HostSpec } from "./layout";
 import { modeOf } from "./old-zookeeper";
 import { view } from "./pegasus-hosts";
 import { initOptionsOf } from "./stack-config";
+import { SECURITIES } from "./security";
 
 const program = new Command("lab")
   .description("Real servers on hosts of their own, on this machine: see CONTRIBUTING.md, Labs.")
@@ -38,6 +39,11 @@ program
     )
       .choices(Object.keys(ENSEMBLE_FILES))
       .default("metrika"),
+  )
+  .addOption(
+    new Option("--security <kind>", "how clients and servers log in (default: not at all)").choices(
+      SECURITIES,
+    ),
   )
   .option("--no-systemd", "boot the hosts with a script, as most tests do")
   .option("--replace", "take down a lab that runs already")

@@ -68,7 +68,7 @@ export class Disk {
     return join(hostDir(this.host), "upper", path);
   }
 
-  write(path: string, content: string, mode = 0o644, owner = 0): void {
+  write(path: string, content: string | Buffer, mode = 0o644, owner = 0): void {
     this.folder(dirname(path));
     writeFileSync(this.at(path), content, { mode });
     chownSync(this.at(path), owner, owner);

@@ -12,6 +12,7 @@ import type { ClickHouseServers } from "./clickhouse";
 import { clientKeyFile, hostKeyOf, PLAIN_USER } from "./disk";
 import * as layout from "./layout";
 import type { OldZooKeeper } from "./old-zookeeper";
+import { flagsOf, settingsOf, type Security } from "./security";
 
 export interface InventoryHost extends layout.HostSpec {
   readonly sshPort: number;
@@ -28,6 +29,7 @@ export interface Inventory {
   readonly scenario: layout.Scenario;
   /** Whether the hosts run systemd. */
   readonly systemd?: boolean;
+  readonly security?: Security;
   /** By name, the old ensemble first. */
   readonly hosts: Readonly<Record<string, InventoryHost>>;
   /** Connect string of the old ensemble. */
@@ -46,10 +48,12 @@ export function takeInventory(
   {
     sourceSettings,
     systemd,
+    security,
     clickhouse,
   }: {
     readonly sourceSettings: readonly string[];
     readonly systemd: boolean;
+    readonly security?: Security;
     readonly clickhouse: ClickHouseServers;
   },
 ): Inventory {
@@ -58,6 +62,7 @@ export function takeInventory(
     createdAt: new Date().toISOString(),
     scenario,
     systemd,
+    security,
     hosts: Object.fromEntries(
       hosts.map((host) => [
         host.name,
@@ -73,7 +78,13 @@ export function takeInventory(
     ),
     old: layout.connectString(layout.withRole(hosts, "old-zookeeper")),
     new: layout.connectString(layout.withRole(hosts, "new-zookeeper")),
-    source: { version: assets.source.version, home: assets.source.home, settings: sourceSettings },
+    source: {
+      version: assets.source.version,
+      home: assets.source.home,
+      settings: [...(security ? settingsOf(security) : []), ...sourceSettings],
+      flags: security && flagsOf(security),
+      byName: security?.kind === "kerberos",
+    },
     distribution: {
       version: assets.target.version,
       path: assets.target.release,

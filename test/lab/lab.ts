@@ -26,10 +26,13 @@ import { PARTS } from "./parts";
 import { seedZnodes } from "./seed";
 import { must } from "./shell";
 import { refuseWithoutSystemd } from "./cgroup";
+import { makeSecurity, putSecurity, type SecurityKind } from "./security";
 
 export interface LabOptions extends Versions, ClickHouseOptions {
   /** More lines of the old servers' zoo.cfg. @default none */
   readonly sourceSettings?: readonly string[];
+  /** How clients and servers log in. With `tls`, the old ensemble runs 3.6.4 by default. @default not at all */
+  readonly security?: SecurityKind;
   /** @default "clickhouse" */
   readonly scenario?: Scenario;
   /** Znodes to load into the old ensemble. @default 0 */
@@ -57,7 +60,8 @@ export async function bootLab(options: LabOptions = {}): Promise<Lab> {
   } = options;
   refuseWithoutRoot();
   if (systemd) refuseWithoutSystemd();
-  const assets = await makeAssets(options, say);
+  const sourceVersion = options.sourceVersion ?? (options.security === "tls" ? "3.6.4" : undefined);
+  const assets = await makeAssets({ ...options, sourceVersion }, say);
   const specs = hostsOf(scenario);
   const clickhouse = withRole(specs, "clickhouse");
   const servers = chooseServers(clickhouse, options, assets.clickhouse);
@@ -69,10 +73,11 @@ export async function bootLab(options: LabOptions = {}): Promise<Lab> {
   if (withRole(specs, "pegasus-meta").length > 0)
     say(`Pegasus's shells pick metas by the seed ${SHELL_SEED} (PULUMI_ZOOKEEPER_LAB_SEED)`);
   await Promise.all([layLayers(assets, versions.includes("18.16")), createKeys(specs), createNetwork(specs)]);
+  const security = options.security && (await makeSecurity(options.security, specs));
 
   const lab = new Lab(
     specs,
-    takeInventory(scenario, assets, { sourceSettings, systemd, clickhouse: servers }),
+    takeInventory(scenario, assets, { sourceSettings, systemd, security, clickhouse: servers }),
     znodes,
   );
   await lab.bootAll((host) => lab.resetHost(host.name));
@@ -150,9 +155,10 @@ export class Lab {
     await host.kill();
     const disk = new Disk(name);
     await reportingCrashes(() => disk.wipe(this.specs));
-    const { source, clickhouse } = this.inventory;
+    const { source, clickhouse, security } = this.inventory;
     const context = { everyHost: this.specs, znodes: this.znodes, source, clickhouse };
     PARTS[host.spec.role].put(disk, host.spec, context);
+    if (security) putSecurity(disk, host.spec, security);
     await host.start();
   }
 

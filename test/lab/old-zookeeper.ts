@@ -29,6 +29,10 @@ export interface OldZooKeeper {
   readonly home: string;
   /** More lines of zoo.cfg. */
   readonly settings: readonly string[];
+  /** More flags of the JVM. */
+  readonly flags?: readonly string[];
+  /** Whether the servers know each other by name, as Kerberos needs it. */
+  readonly byName?: boolean;
 }
 
 export function putOldZooKeeper(
@@ -43,7 +47,7 @@ export function putOldZooKeeper(
   const heap = heapFor(znodes);
   disk.write(
     `${conf}/java.env`,
-    `export JVMFLAGS="-Xms64m -Xmx${heap} ${layout.jvmFlagsOf("source").join(" ")} -Dzookeeper.snapCount=${snapCountFor(znodes)}"
+    `export JVMFLAGS="-Xms64m -Xmx${heap} ${[...layout.jvmFlagsOf("source"), ...(source.flags ?? [])].join(" ")} -Dzookeeper.snapCount=${snapCountFor(znodes)}"
 export ZOO_LOG_DIR=/var/log/zookeeper
 export ZOO_LOG4J_PROP=INFO,ROLLINGFILE
 export JMXDISABLE=true
@@ -106,7 +110,7 @@ function zooCfg(ensemble: readonly layout.HostSpec[], id: number, source: OldZoo
   const client = gte(source.version, "3.5.0") ? `;${layout.ZK_CLIENT_PORT}` : "";
   const servers = ensemble.map((host, at) => {
     const role = at + 1 === OBSERVER ? ":observer" : "";
-    return `server.${at + 1}=${host.address}:${ports}${role}${client}`;
+    return `server.${at + 1}=${source.byName ? host.name : host.address}:${ports}${role}${client}`;
   });
   return `${[
     "tickTime=2000",

@@ -1,6 +1,6 @@
 /**
- * `Pulumi.lab.yaml`: the stack configuration for a lab, written together with the inventory. It has no secrets, only
- * the path of the lab's key.
+ * `Pulumi.lab.yaml`: the stack configuration for a lab, written together with the inventory. It has the paths of the
+ * lab's keys. Its only secret is the password of a TLS lab's stores, which ends with that lab.
  */
 import { rmSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
@@ -9,6 +9,7 @@ import { ENSEMBLE_FILES } from "./clickhouse-config";
 import type { Inventory, InventoryHost } from "./inventory";
 import * as layout from "./layout";
 import { metaList, PEGASUS_CONFIG, PEGASUS_ROOT, PEGASUS_RUN, PEGASUS_SERVICE } from "./pegasus-hosts";
+import { targetOf } from "./security";
 
 /** `Pulumi.lab.yaml`, and `Pulumi.lab1.yaml` for lab 1. */
 export const STACK_NAME = layout.LAB_NUMBER === 0 ? "lab" : `lab${layout.LAB_NUMBER}`;
@@ -53,7 +54,13 @@ export function stackConfig(inventory: Inventory, options: StackOptions = {}): R
     Object.fromEntries(
       Object.entries(inventory.hosts)
         .filter(([, host]) => host.role === role)
-        .map(([name, host]) => [name, { connection: connectionOf(host) }]),
+        .map(([name, host]) => [
+          name,
+          {
+            connection: connectionOf(host),
+            ...(inventory.source.byName && role.endsWith("zookeeper") && { address: name }),
+          },
+        ]),
     );
   const first = Object.values(inventory.hosts)[0] as InventoryHost;
   const zkServer = (verb: string) => `${inventory.source.home}/bin/zkServer.sh ${verb}`;
@@ -72,6 +79,7 @@ export function stackConfig(inventory: Inventory, options: StackOptions = {}): R
       version: inventory.distribution.version,
       distribution: { path: inventory.distribution.path, sha512: inventory.distribution.sha512 },
       jvm: { initialHeap: "256m", maxHeap: "768m", flags: layout.jvmFlagsOf("target") },
+      ...(inventory.security && targetOf(inventory.security)),
     },
     ...consumersOf(inventory, withRole, options),
   };

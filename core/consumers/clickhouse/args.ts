@@ -3,6 +3,7 @@ import { z } from "zod";
 import { absolutePath, port, secretText, serviceCommand, shortName } from "../../arguments/fields";
 import { hostsSchema } from "../../arguments/hosts";
 import { writersSchema } from "../writers";
+import { secureSchema } from "../secure";
 
 const CORRECTABLE = { mark: "correctable" } as const;
 
@@ -11,6 +12,7 @@ export const clickhouseSchema = z
     kind: z.literal("clickhouse").describe("what the consumer is"),
     name: shortName.default("clickhouse").describe("the name of the consumer in plans and journals"),
     hosts: hostsSchema,
+    secure: secureSchema,
     configPath: absolutePath
       .optional()
       .describe(

@@ -33,6 +33,7 @@ import { tryCanarySteps } from "./steps/try-canary";
 import { tryEditStep, type When } from "./steps/try-edit";
 import { tryReloadStep } from "./steps/try-reload";
 import { reloadsZooKeeper } from "./version";
+import { usesTls } from "../../zookeeper/client-ports";
 
 export type Move = ConsumerMove<ClickHouseArgs, ClickHouseFacts>;
 
@@ -87,8 +88,11 @@ export function planFence(move: Move): Stage[] {
 
 /** False if the servers are stopped anyway, or need no restart: newer versions reload their files while they run. */
 export function canRedirect(move: Move): boolean {
+  // Over TLS, it would get a certificate with other names than it has dialled.
   return (
-    move.consumer.fence === "readOnly" && !serversIn(move).some(({ version }) => reloadsZooKeeper(version))
+    move.consumer.fence === "readOnly" &&
+    !usesTls(move.from) &&
+    !serversIn(move).some(({ version }) => reloadsZooKeeper(version))
   );
 }
 

@@ -4,6 +4,7 @@ import { absolutePath, serviceCommand, shortName } from "../../arguments/fields"
 import { hostsSchema } from "../../arguments/hosts";
 import { FORMATS } from "../../editors/connect-string/find-setting";
 import { writersSchema } from "../writers";
+import { secureSchema } from "../secure";
 
 const fileSchema = z.strictObject({
   path: absolutePath
@@ -25,6 +26,7 @@ export const genericSchema = z
     kind: z.literal("generic").describe("what the consumer is"),
     name: shortName.default("generic").describe("the name of the consumer in plans and journals"),
     hosts: hostsSchema,
+    secure: secureSchema,
     files: z
       .array(fileSchema)
       .min(1)

@@ -3,13 +3,14 @@ import { z } from "zod";
 import { absolutePath, serviceCommand, shortName } from "../../arguments/fields";
 import { genericSchema } from "../generic/args";
 
-const { hosts, runAs, writers } = genericSchema.shape;
+const { hosts, secure, runAs, writers } = genericSchema.shape;
 
 export const kafkaSchema = z
   .strictObject({
     kind: z.literal("kafka").describe("what the consumer is"),
     name: shortName.default("kafka").describe("the name of the consumer in plans and journals"),
     hosts,
+    secure,
     configPath: absolutePath
       .describe("the file that has zookeeper.connect, the same path on every broker")
       .meta({ namesFiles: true, examples: ["/etc/kafka/server.properties"] }),

@@ -11,7 +11,7 @@ import { checkServiceCommands } from "../preflight/check-service";
 import { compareSettings } from "../../zookeeper/compare-settings";
 import { observeSettings } from "../../zookeeper/observe-settings";
 import { checkForeign, checkWriters, sortClients } from "../preflight/clients";
-import { checkConsumer, hostsOfConsumers, moveOf, observeConsumers } from "../consumers";
+import { checkConsumer, dialledByConsumers, moveOf, observeConsumers } from "../consumers";
 import { checkBeforeMove } from "../preflight/check-ensembles";
 import { checkCommands } from "../preflight/check-commands";
 import { checkNewer } from "../preflight/check-move";
@@ -28,6 +28,7 @@ import { checksBefore } from "./verify";
 import type { Chosen } from "../route";
 import { askedRoute, chooseRoute } from "../route";
 import { checkForwarding, checkForwardingRoute } from "../preflight/forwarding";
+import { checkClientPorts, compareSecurity } from "../../zookeeper/security/compare";
 
 /** A server that has lost its session needs seconds to find an ensemble that serves again. */
 const WELL_AGAIN_MS = 60_000;
@@ -49,11 +50,17 @@ export async function observeForward(context: Context, { isPreview = false } = {
     askedRoute(args, "target").fromKeepsServing ? [] : checkServiceCommands(source, ensemble),
   ]);
   const claims = await checkBeforeMove(context, { source: ensemble, target: onTarget });
-  const forwards = askedRoute(args, "target").forwards;
+  const asked = askedRoute(args, "target");
+  const { forwards = false } = asked;
+  const security = { from: source, to: target, facts: ensemble, target: args.target, forwards };
+  const ofSecurity = [
+    ...checkClientPorts(source, ensemble),
+    ...(movesAll(asked) ? await compareSecurity(security) : []),
+  ];
   const ofForwarding = forwards ? await checkForwarding(context, { source, target, ensemble, clients }) : [];
   // This comes last, so that no check takes its listeners for servers.
   const ports = await tryPorts(target, args.target, {
-    clients: hostsOfConsumers(context),
+    clients: dialledByConsumers(context),
     listens: isPreview,
   });
   return {
@@ -61,7 +68,7 @@ export async function observeForward(context: Context, { isPreview = false } = {
     source: withFlags(source, ensemble),
     target,
     ensemble,
-    ensembleProblems: [...crossReferences, ...claims, ...ofForwarding],
+    ensembleProblems: [...crossReferences, ...claims, ...ofSecurity, ...ofForwarding],
     consumers,
     fenced,
     clients,

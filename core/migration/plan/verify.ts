@@ -11,6 +11,7 @@ import type { Route } from "../../engine/route";
 import { isClosing, stagesOf, type Stage } from "../../engine/step";
 import { argumentsOf, type MigrationArgs } from "../args";
 import { moveOf } from "../consumers";
+import { tryLoginSteps } from "../../zookeeper/security/try-login";
 
 /** One check after the other, in the user's order. */
 function verifyStages(args: MigrationArgs, consumer: ConsumerArgs, list: "preflight" | "verify"): Stage[] {
@@ -18,16 +19,17 @@ function verifyStages(args: MigrationArgs, consumer: ConsumerArgs, list: "prefli
   return stagesOf(list === "verify" ? "repoint" : "prepare", ...steps.map((step) => [step]));
 }
 
-/** Each consumer's built-in check, then the user's own. */
+/** A login at the target; then each consumer's built-in check, and the user's own. */
 export function checksBefore(
   args: MigrationArgs,
   consumers: readonly ConsumerState[],
   route: Route,
 ): Stage[] {
-  return consumers.flatMap((one) => [
+  const ofConsumers = consumers.flatMap((one) => [
     ...driverOf(one.consumer).planPreflight(moveOf(args, one, route)),
     ...verifyStages(args, one.consumer, "preflight"),
   ]);
+  return [...stagesOf("prepare", tryLoginSteps(args.target)), ...ofConsumers];
 }
 
 /** Adds the user's checks to a repointing, right before the writers continue. */

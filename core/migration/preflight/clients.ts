@@ -18,6 +18,7 @@ import { clientsOf, hostsOfConsumers } from "../consumers";
 import type { Context } from "../context";
 import { addressesOf } from "../../zookeeper/forwarding/clients";
 import { partnerOf } from "../../zookeeper/forwarding/pairs";
+import { allPortsOf } from "../../zookeeper/client-ports";
 
 export interface SortedClients extends Clients {
   /** Every address from which consumers or their writers may be connected. */
@@ -40,8 +41,10 @@ export async function sortClients(
   const { consumers } = context.args;
   // If a host is declared by a name, or reaches the ensemble over another network, it is seen at another address.
   const observePlace = async (consumer: Consumer, { name, address }: { name: string; address: string }) => {
-    const seen = await ifReachable(connectsFrom(runtime.host(name), ensemble.clientPort));
-    return { consumer, name, addresses: [address, ...(seen ?? [])] };
+    const seen = await ifReachable(
+      Promise.all(allPortsOf(ensemble).map((port) => connectsFrom(runtime.host(name), port))),
+    );
+    return { consumer, name, addresses: [address, ...(seen ?? []).flat()] };
   };
   const [clients, places, forwarders] = await Promise.all([
     observeClients(ensemble, facts, hostsOfConsumers(context)),

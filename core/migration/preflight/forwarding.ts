@@ -1,5 +1,5 @@
 /** The checks of `forwardClientPort`. */
-import { ifReachable, Refusal, type Problem } from "../../engine/errors";
+import { Refusal, type Problem } from "../../engine/errors";
 import { isPastReturn } from "../../engine/execute";
 import { ifKnown } from "../../engine/fact";
 import type { Route } from "../../engine/route";
@@ -8,12 +8,10 @@ import {
   cannotForward,
   checkConnectionLimit,
   checkIpv4,
-  needsOldName,
-  takesKerberos,
+  checkPortsForwarded,
 } from "../../zookeeper/forwarding/check-forwarding";
 import { formatForwarded, observeForwarded, type ForwardedClient } from "../../zookeeper/forwarding/clients";
 import { formatEndingSessions } from "../../zookeeper/live/kept-sessions";
-import { readJaas } from "../../zookeeper/observe-settings";
 import type { MigrationArgs } from "../args";
 import type { Context } from "../context";
 import type { History } from "../history";
@@ -28,20 +26,18 @@ export async function checkForwarding(
   { args }: Pick<Context, "args">,
   { source, target, ensemble, clients }: Pick<ForwardFacts, "source" | "target" | "ensemble" | "clients">,
 ): Promise<Problem[]> {
-  const ofServers = ensemble.servers.map(async ({ server: { name, address }, seen }) => [
+  const ofServers = ensemble.servers.flatMap(({ server: { name, address }, seen }) => [
     ...(ifKnown(seen?.config)?.container
       ? [cannotForward(name, "a server in a container with its own network")]
       : []),
     ...(target.servers.some((one) => one.address === address)
       ? [cannotForward(name, "a host of both ensembles")]
       : []),
-    ...(seen && takesKerberos(await ifReachable(readJaas(source.server(name), seen)))
-      ? [needsOldName(name)]
-      : []),
   ]);
   const silent = clients.notForwarded.length > 0 ? await formatEndingSessions(source) : [];
   return [
-    ...(await Promise.all(ofServers)).flat(),
+    ...ofServers,
+    ...checkPortsForwarded({ from: source, to: target }, clients.named),
     ...checkIpv4(clients.named),
     ...checkConnectionLimit(
       clients.named,

@@ -9,7 +9,6 @@ import { type Problem, Refusal } from "../../engine/errors";
 import { formatServers, type Ensemble } from "../../zookeeper/ensemble";
 import {
   checkContainers,
-  checkSecurePorts,
   checkQuorumPort,
   checkQuotas,
   checkSchemes,
@@ -107,7 +106,6 @@ function checkSettings({ target }: MigrationArgs, { ensemble, clients }: Forward
   return [
     ...checkContainers(ensemble, clients.named),
     ...checkQuorumPort(target),
-    ...checkSecurePorts(ensemble, target),
     ...checkQuotas(ensemble, target),
   ];
 }

@@ -11,7 +11,6 @@ import { describeSnapshot } from "../../zookeeper/files/refit-snapshot";
 import type { TreeSummary } from "../../zookeeper/files/tree-summary";
 import { unpacked } from "../../zookeeper/files/unpack";
 import { type SeenServer, countZnodes } from "../../zookeeper/observe";
-import { checkLogins } from "../../zookeeper/snapshot/check-logins";
 import { targetOf, type Donor } from "../../zookeeper/snapshot/move";
 import { chooseServing, checkFolders } from "../../zookeeper/snapshot/observe";
 import { planMove } from "../../zookeeper/snapshot/plan";
@@ -27,7 +26,7 @@ import type { DataMove, DataReview, Strategy } from "./strategy";
 import { parseMntr } from "../../zookeeper/client/fourlw";
 
 export const snapshot: Strategy = {
-  check: (args, facts) => [...checkSource(args, facts), ...checkLogins(facts.ensemble, args.target)],
+  check: checkSource,
   plan(move, { ensemble, clients }) {
     const { chosen } = chooseServing(ensemble);
     if (!chosen) throw new Error("a source without a leader should have been refused");

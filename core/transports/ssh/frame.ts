@@ -50,9 +50,13 @@ read -r owner < "$1" || :
 [ "$owner" = "$2" ] || { echo "another run has started on this host: $owner" >&2; exit 75; }
 `;
 
+/** Servers must be able to read what we make, whatever the login has set. What is secret gets its mode by itself. */
+const UMASK = "umask 022";
+
 /** `exec` runs the program, not a shell built-in of the same name. */
 const ALONE = `
 ${BEGIN}
+${UMASK}
 (shift; exec "$@")
 set -- "$1" $?
 ${END}
@@ -61,6 +65,7 @@ exit "$2"`;
 /** The command must not inherit the lock: a server that it starts would hold it forever. */
 const IN_TURN = `
 ${BEGIN}
+${UMASK}
 enter() {${ENTER}}
 enter "$2" "$3"
 (shift 3; exec "$@") 9>&-

@@ -20,6 +20,8 @@ import { HostTurn } from "./turn";
 import { write } from "./write";
 import { RangeReader } from "./read-range";
 import { WaitingShell } from "./waiting-shell";
+import { quote } from "../quote";
+import { READS_COMMAND } from "../user-command";
 
 export interface OpenHostOptions {
   /** The argument's path for messages. @default `hosts.${name}` */
@@ -54,13 +56,17 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
     script: (text, args = [], runOptions = {}) => {
       const argv = ["sh", "-c", text, "sh", ...args];
       const isPlain = Object.keys(runOptions).length === 0;
-      return isPlain && shell.isFree ? shell.run(argv, writer.turn) : run(writer, argv, runOptions);
+      return isPlain && shell.isFree ? shell.run({ argv, turn: writer.turn }) : run(writer, argv, runOptions);
     },
     warmUp: async () => {
       await shell.end();
-      await shell.run(["true"], writer.turn);
+      await shell.run({ argv: ["true"], turn: writer.turn });
     },
-    command: (text, args = [], runOptions) => runUserCommand(writer, text, { ...runOptions, args }),
+    command: (text, args = [], { isBrief, ...runOptions } = {}) => {
+      if (!isBrief || !shell.isFree) return runUserCommand(writer, text, { ...runOptions, args });
+      const stdin = `set -- ${args.map(quote).join(" ")}\n${text}`;
+      return shell.run({ argv: READS_COMMAND, turn: writer.turn, stdin });
+    },
     readFile: async (path) => {
       const from = absolute(name, path);
       await writer.turn?.taken();

@@ -2,6 +2,7 @@
  * A shell that waits on a host for scripts: see {@link Host.warmUp}. A script then takes one round trip, and neither a
  * login shell nor sudo has to start.
  */
+import { setImmediate } from "node:timers/promises";
 import { CommandFailed } from "../../engine/errors";
 import type { RunResult } from "../contract";
 import { newMark } from "../output";
@@ -10,36 +11,62 @@ import { ENTER } from "./frame";
 import type { Starter, Turn } from "./program";
 import { Resident } from "./resident";
 
+interface Request {
+  readonly argv: readonly string[];
+  readonly turn?: Turn;
+  /** Its standard input. @default none */
+  readonly stdin?: string;
+}
+
 export class WaitingShell extends Resident {
   protected override readonly answerMs = 30_000;
   /** Whether it was started, and runs no script. */
   isFree = false;
+  /** Scripts that are asked for at the same moment share one round trip. They run one after the other. */
+  private batch: { readonly requests: Request[]; readonly results: Promise<RunResult[]> } | undefined;
 
   constructor(private readonly starter: Starter) {
     super(starter, "exec sh", "export SHLVL=1");
   }
 
   /** Like {@link Host.run} without options. */
-  async run(argv: readonly string[], turn?: Turn): Promise<RunResult> {
-    this.isFree = false;
-    await turn?.taken();
+  async run(request: Request): Promise<RunResult> {
+    if (!this.batch) {
+      const requests: Request[] = [];
+      this.batch = { requests, results: setImmediate().then(() => this.send(requests)) };
+    }
+    const at = this.batch.requests.push(request) - 1;
+    const result = (await this.batch.results)[at] as RunResult;
+    const { code, stdout, stderr } = result;
+    if (code === 0) return result;
+    const output = stderr.trim() || stdout;
+    throw new CommandFailed(this.starter.connection.name, formatCommand(request.argv), { code, output });
+  }
+
+  private async send(requests: readonly Request[]): Promise<RunResult[]> {
+    [this.batch, this.isFree] = [undefined, false];
+    await Promise.all(requests.flatMap(({ turn }) => turn?.taken() ?? []));
     const mark = newMark();
-    const enter = turn ? `enter() {${ENTER}}\nenter ${turn.args.map(quote).join(" ")}` : "";
-    // If only a part of this text arrives, it is not a complete command.
-    const request = `{
-      said=$({ ${enter}\n${argv.map(quote).join(" ")} 9>&-; exit $?; } 2>&1 >&3 3>&- </dev/null)
-      printf '${mark}%s${mark}%s${mark}' "$?" "$said"
-    } 3>&1\n`;
     let received = Buffer.alloc(0);
-    const [stdout = "", exit, stderr = ""] = await this.ask(Buffer.from(request), (chunk) => {
+    const parts = await this.ask(Buffer.from(requests.map((one) => textOf(one, mark)).join("")), (chunk) => {
       received = Buffer.concat([received, chunk]);
-      const parts = received.toString("utf8").split(mark);
-      return parts.length === 4 ? parts : undefined;
+      const all = received.toString("utf8").split(mark);
+      return all.length > 3 * requests.length ? all : undefined;
     });
     this.isFree = true;
-    const code = Number(exit);
-    if (code === 0) return { code, stdout, stderr };
-    const output = stderr.trim() || stdout;
-    throw new CommandFailed(this.starter.connection.name, formatCommand(argv), { code, output });
+    return requests.map((_, at) => {
+      const [stdout = "", exit, stderr = ""] = parts.slice(3 * at);
+      return { code: Number(exit), stdout, stderr };
+    });
   }
+}
+
+/** If only a part of this text arrives, it is not a complete command. */
+function textOf({ argv, turn, stdin }: Request, mark: string): string {
+  const enter = turn ? `enter() {${ENTER}}\nenter ${turn.args.map(quote).join(" ")}` : "";
+  const input = stdin === undefined ? "" : `printf %s ${quote(stdin)} | `;
+  return `{
+    said=$({ ${enter}\n${input}${argv.map(quote).join(" ")} 9>&-; exit $?; } 2>&1 >&3 3>&- </dev/null)
+    printf '${mark}%s${mark}%s${mark}' "$?" "$said"
+  } 3>&1\n`;
 }

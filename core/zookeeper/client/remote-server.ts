@@ -24,6 +24,9 @@ import { containerAddressOf, type ServerPort } from "../process";
 import { startServer } from "../service/start-server";
 import { stopServer } from "../service/stop-server";
 import { observeStopped } from "../service/stopped";
+import { allPortsOf } from "../client-ports";
+import { joinSecured } from "../security/quorum-login";
+import { startClientTls } from "../security/tls";
 
 export const remoteServer: MakeServer = (member, ensemble, hosts) =>
   new RemoteServer(member, ensemble, hosts);
@@ -52,13 +55,7 @@ class RemoteServer implements Server {
   }
 
   get endpoint(): ServerPort {
-    const { clientPort: port, inContainers, mayForward, dataDir } = this.ensemble;
-    return {
-      host: this.host,
-      port,
-      ...(inContainers && { containedWith: dataDir }),
-      ...(mayForward && { address: RESERVED_ADDRESS }),
-    };
+    return this.#endpointAt(this.ensemble.clientPort);
   }
 
   get folders(): Server["folders"] {
@@ -67,8 +64,8 @@ class RemoteServer implements Server {
 
   status({ quick, from, address }: StatusOptions = {}): Promise<SrvrAnswer> {
     const endpoint = {
+      ...this.endpoint,
       host: from ?? this.host,
-      port: this.ensemble.clientPort,
       address: address ?? (from ? this.address : this.endpoint.address),
     };
     return this.#pastFirewall(endpoint, quick ? askSrvr : askPatiently);
@@ -99,13 +96,32 @@ class RemoteServer implements Server {
     return connectZooKeeper(this.endpoint, options);
   }
 
-  ask(word: Word): Promise<Answer | Late> {
-    return this.#pastFirewall(this.endpoint, (endpoint) => askWord(endpoint, word));
+  async ask(word: Word): Promise<Answer | Late> {
+    // `cons` lists only the connections of the port on which it is asked (`ConsCommand`).
+    const ports = word === "cons" ? allPortsOf(this.ensemble) : [this.ensemble.clientPort];
+    const answers = await Promise.all(
+      ports.map((port) => this.#pastFirewall(this.#endpointAt(port), (at) => askWord(at, word))),
+    );
+    const texts = answers.flatMap((one) => (one.kind === "answered" ? one.text : []));
+    return answers.find(({ kind }) => kind !== "answered") ?? { kind: "answered", text: texts.join("") };
   }
 
-  async joinQuorum({ address, port }: QuorumAddress): Promise<Duplex> {
+  joinQuorum({ address, port, isSecured }: QuorumAddress): Promise<Duplex> {
     // In a container, the configuration has a name or a wildcard that means nothing on the host.
-    return this.host.dial(port, (await containerAddressOf(this.endpoint)) ?? address);
+    const dial = async () => this.host.dial(port, (await containerAddressOf(this.endpoint)) ?? address);
+    return isSecured ? joinSecured(this.endpoint, address, dial) : dial();
+  }
+
+  #endpointAt(port: number): ServerPort {
+    const { inContainers, mayForward, dataDir, tls } = this.ensemble;
+    const isLocal = tls?.isPlainLocal && port === tls.plainPort;
+    const at = {
+      host: this.host,
+      port,
+      ...(inContainers && { containedWith: dataDir }),
+      ...(isLocal ? { address: "127.0.0.1" } : mayForward && { address: RESERVED_ADDRESS }),
+    };
+    return port === tls?.securePort ? { ...at, secure: (socket) => startClientTls(socket, at) } : at;
   }
 
   /** While a server in a container follows, its published port is closed. Its host still reaches the container. */

@@ -3,6 +3,8 @@ import { isIPv4 } from "node:net";
 import { defineProblem, type Problem } from "../../engine/errors";
 import { formatClient, type Client } from "../clients";
 import type { TreeSummary } from "../files/tree-summary";
+import type { FromTo } from "../define-step";
+import { portPairsOf } from "./pairs";
 
 /** @param where the file or the ensemble that has the tree */
 export function checkAddressAcls(where: string, { aclSchemes }: TreeSummary): Problem[] {
@@ -47,15 +49,16 @@ export const cannotForward = defineProblem("forwarding-unsupported", (where: str
   fix: "Change that, or repoint every client as a consumer.",
 }));
 
-export const needsOldName = defineProblem("forwarding-kerberos", (where: string) => ({
-  where,
-  found: "a server that takes Kerberos logins",
-  expected:
-    "for forwardClientPort, none: a client asks for a ticket in the old host's name, and a failed login ends it",
-  fix: "Repoint every client as a consumer. Or give the old hosts' names and principals to the new hosts afterwards.",
-}));
-
-/** @param jaas a server's JAAS file. Its section for clients may have any name, but not that of another purpose. */
-export function takesKerberos(jaas = ""): boolean {
-  return /\b(?!Client\b|Quorum)\w+\s*\{[^}]*Krb5LoginModule/.test(jaas);
+/** A port is forwarded only if both sides offer one of its kind to other hosts. */
+export function checkPortsForwarded(move: FromTo, clients: readonly Client[]): Problem[] {
+  const forwarded = portPairsOf(move).map(([port]) => port);
+  const others = clients.filter(({ own }) => !forwarded.includes(own.port));
+  const found = new Map(others.map((one) => [formatClient(one), one.own.port]));
+  return [...found].map(([where, port]) => ({
+    code: "forwarding-port-unmatched",
+    where,
+    found: `a client on port ${port}, which would not be forwarded`,
+    expected: "for forwardClientPort, a port of that kind on both sides that other hosts can dial",
+    fix: "Give the target such a port, or let the client use the other one.",
+  }));
 }

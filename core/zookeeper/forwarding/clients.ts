@@ -8,6 +8,7 @@ import { showZxid } from "../files/file-name";
 import { isLoopback, readOwnAddresses, resolveNames } from "../named-servers";
 import { partnerOf } from "./pairs";
 import { readSeen } from "./rules";
+import { allPortsOf } from "../client-ports";
 
 export interface ForwardedClient {
   /** Name of the old host. */
@@ -46,13 +47,13 @@ async function observeThrough(old: Server, partner: Server): Promise<ForwardedCl
   const [seen, addresses, connections, cons] = await Promise.all([
     ifReachable(readSeen(old.endpoint)),
     addressesOf(old, partner),
-    ifReachable(connectionsOf(partner.host, { own: partner.endpoint.port })),
+    ifReachable(Promise.all(allPortsOf(partner.ensemble).map((own) => connectionsOf(partner.host, { own })))),
     ifReachable(partner.ask("cons")),
   ]);
   const through = old.name;
-  const ports = (connections ?? []).flatMap(({ peer }) =>
-    addresses.includes(peer.address) ? peer.port : [],
-  );
+  const ports = (connections ?? [])
+    .flat()
+    .flatMap(({ peer }) => (addresses.includes(peer.address) ? peer.port : []));
   const sessions = (cons?.kind === "answered" ? parseCons(cons.text) : []).filter((one) =>
     addresses.includes(one.address),
   );

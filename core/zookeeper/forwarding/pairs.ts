@@ -2,6 +2,7 @@
 import type { FromTo } from "../define-step";
 import type { Server } from "../ensemble";
 import type { Forwarding } from "./rules";
+import { openPortsOf } from "../client-ports";
 
 export function partnerOf({ from, to }: FromTo, name: string): Server {
   const at = from.servers.indexOf(from.server(name));
@@ -10,9 +11,13 @@ export function partnerOf({ from, to }: FromTo, name: string): Server {
 
 export function forwardingFrom(move: FromTo, name: string): Forwarding {
   const { host, endpoint } = move.from.server(name);
-  return {
-    host,
-    port: endpoint.port,
-    to: { address: partnerOf(move, name).address, port: move.to.clientPort },
-  };
+  return { host, port: endpoint.port, toAddress: partnerOf(move, name).address, pairs: portPairsOf(move) };
+}
+
+/** The plain port leads to the plain one, and the TLS port to the TLS port. */
+export function portPairsOf({ from, to }: FromTo): Forwarding["pairs"] {
+  return (["plain", "secure"] as const).flatMap((kind) => {
+    const [left, joined] = [openPortsOf(from)[kind], openPortsOf(to)[kind]];
+    return left && joined ? [[left, joined] as const] : [];
+  });
 }

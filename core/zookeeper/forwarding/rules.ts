@@ -13,9 +13,10 @@ import type { Endpoint, Held, Host } from "../../transports/contract";
 import { look } from "../../transports/look";
 import { RESERVED_ADDRESS } from "../status";
 
-/** A port of a host, and where it leads. */
+/** Ports of a host, and where they lead. `port` names the forwarding. */
 export interface Forwarding extends Endpoint<Host> {
-  readonly to: { readonly address: string; readonly port: number };
+  readonly toAddress: string;
+  readonly pairs: readonly (readonly [from: number, to: number])[];
 }
 
 /**
@@ -28,11 +29,15 @@ export type ForwardingState = "kept" | "unkept" | "left" | "none";
 /** Seconds for which the host remembers a connection, and an address, after its last request. */
 const REMEMBERS = { connection: 600, address: 7 * 86_400 };
 
+const UNIT = "pulumi-zookeeper-forward-$port.service";
+const UNIT_FILE = `/etc/systemd/system/${UNIT}`;
+
 /** $1 port. The file `on` says where it leads. `routes` and `localnet` name the interfaces whose settings we have changed. */
 const TOOLS = `
 PATH=$PATH:/usr/sbin:/sbin
-port=$1 table=pulumi_zookeeper_forward_$1 unit=pulumi-zookeeper-forward-$1.service
-state=${STATE_FOLDER}/forward-$1 run=/run/pulumi-zookeeper/forward-$1 conf=/proc/sys/net/ipv4/conf
+port=$1
+table=pulumi_zookeeper_forward_$port
+state=${STATE_FOLDER}/forward-$port run=/run/pulumi-zookeeper/forward-$port conf=/proc/sys/net/ipv4/conf
 locked() { mkdir -p "$run" && { flock 8 && "$@"; } 8>>"$run/lock"; }
 # dash reads byte by byte, and these files end after the first read.
 is_zero() { value=; read -r value <"$1"; [ "$value" = 0 ]; }
@@ -54,32 +59,47 @@ drop_routing_rules() {
   done
   true
 }
+on_each_port() {
+  for pair in $pairs; do
+    from=\${pair%:*} to=\${pair#*:} ours="ip daddr $address tcp dport \${pair#*:} ct status dnat ct original proto-dst \${pair%:*}"
+    "$1"
+  done
+}
+send_on() { echo "ip daddr != ${RESERVED_ADDRESS} tcp dport $from tcp flags & (syn | ack) == syn fib daddr type local dnat to $address:$to"; }
+masquerade() { echo "$ours masquerade"; }
+# A request begins with a zero byte, or with 23 in TLS, and a four-letter word does not. Its header has time stamps, or no options.
+count() { for byte in 0 23; do printf '%s\\n' "$ours tcp doff 8 @th,256,8 $byte jump remember" "$ours tcp doff 5 @th,160,8 $byte jump remember"; done; }
 forward() {
+  address=$1 pairs=$2
   routes=$(note routes "$(not_routing)")
   way=$(ip -o route get "$1" | sed 's/.* dev \\([^ ]*\\).*/\\1/')
   localnet=$(note localnet "$(! is_zero "$conf/$way/route_localnet" || echo "$way")")
-  ours="ip daddr $1 tcp dport $2 ct status dnat ct original proto-dst $port"
   nft -f - <<EOF || return 1
 table ip $table
 delete table ip $table
 table ip $table {
   set connections { type ipv4_addr . inet_service; flags dynamic, timeout; timeout ${REMEMBERS.connection}s; size 65535; }
   set addresses { type ipv4_addr; flags dynamic, timeout; timeout ${REMEMBERS.address}s; size 65535; }
-  chain send_on { ip daddr != ${RESERVED_ADDRESS} tcp dport $port tcp flags & (syn | ack) == syn fib daddr type local dnat to $1:$2; }
+  chain send_on {
+    $(on_each_port send_on)
+  }
   chain prerouting { type nat hook prerouting priority -110; jump send_on; }
   chain output { type nat hook output priority -110; jump send_on; }
   chain input { type nat hook input priority 100; }
-  chain postrouting { type nat hook postrouting priority 90; $ours masquerade; }
+  chain postrouting {
+    type nat hook postrouting priority 90
+    $(on_each_port masquerade)
+  }
   chain remember { update @connections { ip saddr . tcp sport }; update @addresses { ip saddr }; }
-  # A request begins with a zero byte, and a four-letter word does not. Its header has time stamps, or no options.
   chain count {
     type filter hook postrouting priority 0
-    $ours tcp doff 8 @th,256,8 0 jump remember
-    $ours tcp doff 5 @th,160,8 0 jump remember
+    $(on_each_port count)
   }
   chain no_router {
     type filter hook forward priority -10
-    meta l4proto tcp ct status dnat ct original proto-dst $port accept
+    # Whatever the port: a trial may run beside a table that an interrupted rollback has left.
+    meta l4proto tcp ct status dnat ip daddr $address accept
+    meta l4proto tcp ct status dnat ip saddr $address accept
     $(on_each "$routes" drop)
   }
   chain no_loopback {
@@ -114,7 +134,7 @@ remove() {
   rm -rf "$state" "$run"
 }`;
 
-/** $2 address $3 port. */
+/** $2 address $3 the pairs of ports, such as `2181:2181 2281:2281`. */
 const BEGIN = `
 ${TOOLS}
 begin() { address=$(resolve "$1") && mkdir -p "$state" && echo "$address $2" >"$state/on" && forward "$address" "$2"; }
@@ -123,7 +143,7 @@ locked begin "$2" "$3"`;
 /** It ends with 3 once the port is no longer to be forwarded. */
 const KEEPER = `
 ${TOOLS}
-mend() { read -r address to <"$state/on" && { { sends_on && [ -z "$(not_routing)" ]; } || forward "$address" "$to"; }; }
+mend() { read -r address pairs <"$state/on" && { { sends_on && [ -z "$(not_routing)" ]; } || forward "$address" "$pairs"; }; }
 [ -e "$state/on" ] && mkdir -p "$run" && exec 7>>"$run/keeper" && flock -w 5 7 || exit 3
 while [ -e "$state/on" ]; do locked mend 7>&-; sleep 1 7>&-; done
 exit 3`;
@@ -134,7 +154,7 @@ ${TOOLS}
 set -e
 { echo "set -- $port"; cat; } >"$state/.keeper" && mv "$state/.keeper" "$state/keeper"
 if [ -d /run/systemd/system ]; then
-  cat >"/etc/systemd/system/$unit" <<EOF
+  cat >"${UNIT_FILE}" <<EOF
 [Unit]
 Description=Forwards port $port to the other ZooKeeper ensemble (pulumi-zookeeper)
 After=network-online.target
@@ -150,7 +170,7 @@ SuccessExitStatus=3
 [Install]
 WantedBy=multi-user.target
 EOF
-  systemctl enable --quiet --now "$unit"
+  systemctl enable --quiet --now "${UNIT}"
   sync -f /etc/systemd/system
 else
   setsid sh <"$state/keeper" >/dev/null 2>&1 &
@@ -161,8 +181,8 @@ for _ in $(seq 200); do ! has_keeper || exit 0; sleep 0.05; done`;
 const REMOVE = `
 ${TOOLS}
 locked stop_sending || exit 1
-if [ -e "/etc/systemd/system/$unit" ]; then
-  systemctl disable --quiet --now "$unit" && rm "/etc/systemd/system/$unit" && systemctl daemon-reload || exit 1
+if [ -e "${UNIT_FILE}" ]; then
+  systemctl disable --quiet --now "${UNIT}" && rm "${UNIT_FILE}" && systemctl daemon-reload || exit 1
 fi
 [ ! -e "$run/keeper" ] || flock -w 10 "$run/keeper" true
 locked remove`;
@@ -170,7 +190,7 @@ locked remove`;
 const STATE = `
 ${TOOLS}
 if [ -e "$state/on" ]; then if has_keeper && sends_on; then echo state=kept; else echo state=unkept; fi
-elif [ -e "$state" ] || [ -e "/etc/systemd/system/$unit" ] || has_table; then echo state=left
+elif [ -e "$state" ] || [ -e "${UNIT_FILE}" ] || has_table; then echo state=left
 else echo state=none
 fi`;
 
@@ -182,8 +202,8 @@ if said=$({ address=$(resolve "$2") && locked forward "$address" "$3"; } 2>&1); 
 while [ -n "$(timeout 30 head -c 1)" ]; do :; done
 locked remove`;
 
-function argsOf({ port, to }: Forwarding): string[] {
-  return [String(port), to.address, String(to.port)];
+function argsOf({ port, toAddress, pairs }: Forwarding): string[] {
+  return [String(port), toAddress, pairs.map((pair) => pair.join(":")).join(" ")];
 }
 
 export async function beginForwarding(forwarding: Forwarding): Promise<void> {
@@ -230,7 +250,7 @@ ${TOOLS}
 has_table || exit 0
 for set in connections addresses; do
   listed=$(nft -n list set ip "$table" "$set") || exit 1
-  echo "$listed" | tr ',{}' '\\n\\n\\n' | sed -n "s/^[[:space:]]*\\([0-9].* expires .*\\)/$set=\\1/p"
+  echo "$listed" | sed 's/[{}]/,/g' | tr , '\\n' | sed -n "s/^[[:space:]]*\\([0-9].* expires .*\\)/$set=\\1/p"
 done`;
 
 /** The host forgets them when it reboots, and when its firewall is reloaded. */

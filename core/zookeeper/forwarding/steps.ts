@@ -4,7 +4,7 @@ import { ifReachable, Refusal } from "../../engine/errors";
 import type { Observation, Step } from "../../engine/step";
 import { defineMoveStep, defineServerStep, handlersOf, runsOnce, type FromTo } from "../define-step";
 import { formatServers, type Server } from "../ensemble";
-import { forwardingFrom, partnerOf } from "./pairs";
+import { forwardingFrom, partnerOf, portPairsOf } from "./pairs";
 import {
   beginForwarding,
   forwardingOf,
@@ -44,7 +44,9 @@ const forward = defineMoveStep({
   role: "resume",
   params,
   describe: ({ hostName, ...move }) => ({
-    action: `forward port ${move.from.clientPort} to ${partnerOf(move, hostName).name} (firewall)`,
+    action: `forward port ${portPairsOf(move)
+      .map(([port]) => port)
+      .join(" and ")} to ${partnerOf(move, hostName).name} (firewall)`,
   }),
   observe: runsOnce("forwarded", "not forwarded yet"),
   async apply(context) {

@@ -9,15 +9,16 @@ import { tryPort } from "../client/try-port";
 import type { FromTo } from "../define-step";
 import { formatServers, type Ensemble, type Server } from "../ensemble";
 import { look } from "../../transports/look";
-import { forwardingFrom } from "./pairs";
+import { forwardingFrom, portPairsOf } from "./pairs";
 import { forwardForAMoment } from "./rules";
+import { allPortsOf } from "../client-ports";
 
 const SPARE_PORT = 21810;
 
 /** Where no server of `to` runs, we listen on its port meanwhile. Its firewall must not refuse clients yet. */
 export async function tryForwarding(move: FromTo): Promise<Problem[]> {
   const { from, to } = move;
-  const listening = await Promise.all(to.servers.map(({ host }) => listen(host, [to.clientPort])));
+  const listening = await Promise.all(to.servers.map(({ host }) => listen(host, allPortsOf(to))));
   try {
     return (await Promise.all(from.servers.map((server) => tryOn(move, server)))).flat();
   } finally {
@@ -25,22 +26,29 @@ export async function tryForwarding(move: FromTo): Promise<Problem[]> {
   }
 }
 
-async function tryOn(move: FromTo, { name, host, address }: Server): Promise<Problem[]> {
+async function tryOn(move: FromTo, server: Server): Promise<Problem[]> {
+  const problems: Problem[] = [];
+  // One at a time: each trial changes the host's routing, and puts it back.
+  for (const [, toPort] of portPairsOf(move))
+    if (problems.length === 0) problems.push(...(await tryTo(move, server, toPort)));
+  return problems;
+}
+
+async function tryTo(move: FromTo, { name, host, address }: Server, toPort: number): Promise<Problem[]> {
   let port = SPARE_PORT;
   while (await isListening({ host, port })) port++;
-  const forwarding = { ...forwardingFrom(move, name), port };
+  const forwarding = { ...forwardingFrom(move, name), port, pairs: [[port, toPort] as const] };
   const held = await forwardForAMoment(forwarding);
   try {
     if (held.firstLine !== "ready") return [withoutRules(name, held.firstLine)];
     const other = [...move.from.servers, ...move.to.servers].find((one) => one.name !== name) as Server;
     const { kind, reason } = await tryPort({ host: other.host, port, address });
     if (kind === "open") return [];
-    const { to } = forwarding;
     return [
       {
         code: "forwarding-blocked",
         where: name,
-        found: `no connection from ${other.name} through its port ${port} to ${to.address}:${to.port}: ${reason}`,
+        found: `no connection from ${other.name} through its port ${port} to ${forwarding.toAddress}:${toPort}: ${reason}`,
         expected: "for forwardClientPort, that it can forward connections there",
         fix:
           "Let its firewall forward them: with Docker in the chain DOCKER-USER, with firewalld by a policy. " +

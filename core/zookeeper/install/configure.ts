@@ -2,11 +2,11 @@
 import { posix } from "node:path";
 import { z } from "zod";
 import type { Step } from "../../engine/step";
-import { configFiles, UNIT_PATH, type ConfigFile } from "../config-files";
+import { configFiles, encodingOf, UNIT_PATH, type ConfigFile } from "../config-files";
 import type { EnsembleArgs } from "../args";
 import { nameParam } from "../define-step";
 import { defineInstallStep } from "./define";
-import type { ServerState } from "./observe";
+import { openAmong, type ServerState } from "./observe";
 
 const params = z.object({
   /** Those that are missing or different on the host, without their folders. */
@@ -19,7 +19,7 @@ export function configureStep(
   { name, javaMajor }: ServerState,
   differing: readonly ConfigFile[],
 ): Step {
-  const files = differing.map(({ path }) => posix.basename(path));
+  const files = differing.map(nameOf);
   return configure.step({ installed }, { id: `configure ${name}`, host: name, params: { files, javaMajor } });
 }
 
@@ -29,9 +29,11 @@ export const configure = defineInstallStep({
   params,
   describe: ({ params: { files } }) => ({ action: `write ${files.join(", ")}` }),
   async observe({ host, installed, params: which }) {
-    for (const { path, content } of filesOf(installed, host.name, which)) {
-      const found = await host.readFile(path);
-      if (found?.toString("utf8") !== content) return { done: false, found: `${path} is different` };
+    for (const file of filesOf(installed, host.name, which)) {
+      const found = await host.readFile(file.path);
+      const isSame =
+        found?.toString(encodingOf(file)) === file.content && (await openAmong(host, [file])).length === 0;
+      if (!isSame) return { done: false, found: `${file.path} is different` };
     }
     return { done: true, found: "the files are as they should be" };
   },
@@ -39,8 +41,15 @@ export const configure = defineInstallStep({
     const { runAs, dataDir, dataLogDir, logDir } = installed;
     const files = filesOf(installed, host.name, which);
     await host.script(FOLDERS, [runAs, dataDir, dataLogDir, logDir]);
+    const parents = files.flatMap(({ path, secret }) => (secret ? posix.dirname(path) : []));
+    if (parents.length > 0) await host.run(["mkdir", "-p", ...parents]);
     await Promise.all(
-      files.map(({ path, content, mode, owner }) => host.writeFile(path, content, { mode, owner })),
+      files.map((file) =>
+        host.writeFile(file.path, Buffer.from(file.content, encodingOf(file)), {
+          mode: file.mode,
+          owner: file.owner,
+        }),
+      ),
     );
     if (files.some(({ path }) => path === UNIT_PATH)) {
       await host.script("systemctl daemon-reload && systemctl enable zookeeper");
@@ -49,7 +58,11 @@ export const configure = defineInstallStep({
 });
 
 function filesOf(installed: EnsembleArgs, name: string, { files, javaMajor }: z.output<typeof params>) {
-  return configFiles(installed, name, javaMajor).filter(({ path }) => files.includes(posix.basename(path)));
+  return configFiles(installed, name, javaMajor).filter((file) => files.includes(nameOf(file)));
+}
+
+function nameOf({ path, secret }: ConfigFile): string {
+  return secret ?? posix.basename(path);
 }
 
 /** $1 user; then the folders that belong to it. */

@@ -1,10 +1,12 @@
 /** Observes the servers of a managed ensemble: which of its files are on each host, and what each server answers. */
 import type { RuntimeContext } from "../runtime";
 import type { SrvrAnswer } from "../status";
-import { configFiles } from "../config-files";
+import { configFiles, encodingOf, SECRET_MODE, type ConfigFile } from "../config-files";
 import type { EnsembleArgs } from "../args";
 import { RENAMED_MYID } from "../disable";
 import type { HostFacts } from "./preflight";
+import type { Host } from "../../transports/contract";
+import { look } from "../../transports/look";
 
 export interface ServerState {
   readonly name: string;
@@ -13,7 +15,7 @@ export interface ServerState {
   readonly unpacked: boolean;
   /** `no answer`: the server runs and may serve, but its answer does not tell. */
   readonly mode: "down" | "no quorum" | "no answer" | "leader" | "follower" | "standalone";
-  /** Content of each configuration file that exists. */
+  /** Content of each configuration file that exists. One with secrets counts only if it is closed to others. */
   readonly files: ReadonlyMap<string, string>;
 }
 
@@ -37,23 +39,32 @@ async function observeServer(
 ): Promise<ServerState> {
   const javaMajor = seen?.java?.major ?? 0;
   const host = runtime.host(name);
-  const paths = configFiles(args, name, javaMajor).map((file) => file.path);
-  const [answer, ...contents] = await Promise.all([
+  const wanted = configFiles(args, name, javaMajor);
+  const [answer, open, ...contents] = await Promise.all([
     runtime.ensemble("target").server(name).status(),
-    ...paths.map((path) => host.readFile(path)),
+    openAmong(host, wanted),
+    ...wanted.map(({ path }) => host.readFile(path)),
   ]);
   const mode = modeOf(answer);
   const files = new Map<string, string>();
-  contents.forEach((content, index) => {
-    const path = paths[index];
-    if (content !== undefined && path !== undefined) files.set(path, content.toString("utf8"));
-  });
+  for (const [at, file] of wanted.entries()) {
+    const content = open.includes(file.path) ? undefined : contents[at];
+    if (content !== undefined) files.set(file.path, content.toString(encodingOf(file)));
+  }
   // A move that continued without this server has renamed its myid. Starting the server renames it back.
   const myid = `${args.dataDir}/myid`;
   const renamed = files.has(myid) ? undefined : await host.readFile(`${args.dataDir}/${RENAMED_MYID}`);
   if (renamed && mode === "down") files.set(myid, renamed.toString("utf8"));
   return { name, javaMajor, unpacked: seen?.unpacked ?? false, mode, files };
 }
+
+/** The paths of those with secrets that others may read. */
+export async function openAmong(host: Host, files: readonly ConfigFile[]): Promise<string[]> {
+  const args = files.flatMap(({ path, mode }) => (mode === SECRET_MODE ? path : []));
+  return args.length === 0 ? [] : (await look(host, OPEN, { args }))("open");
+}
+
+const OPEN = `for path; do [ ! -e "$path" ] || find "$path" -perm /077 -printf 'open=%p\\n'; done`;
 
 function modeOf(answer: SrvrAnswer): ServerState["mode"] {
   if (answer.kind === "notServing") return "no quorum";

@@ -15,7 +15,7 @@ import type { Plan, Stage, Step } from "../../engine/step";
 import type { ConfigFile } from "../config-files";
 import { configFiles } from "../config-files";
 import type { EnsembleArgs } from "../args";
-import { connectStringOf, homeOf } from "../args";
+import { homeOf } from "../args";
 import { joinedStep } from "../service/joined";
 import { startStep } from "../service/start";
 import { stopStep } from "../service/stop";
@@ -53,7 +53,7 @@ export function planEnsemble(args: EnsembleArgs, observed: EnsembleObserved, lea
     ]),
   ];
   return {
-    title: `ZooKeeper ${args.version} on ${namesOf(args.hosts).join(", ")} (${connectStringOf(args)})`,
+    title: `ZooKeeper ${args.version} on ${namesOf(args.hosts).join(", ")} (${ensemble.connectString})`,
     operation: { kind: "install" },
     stages: stages.filter((stage) => stage.steps.length > 0),
   };

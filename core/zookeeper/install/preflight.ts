@@ -12,6 +12,9 @@ import { NO_LOG } from "../files/file-name";
 import { checkFolders } from "./check-folders";
 import { lookAtJava, type JavaFacts } from "./java";
 import { firstAndRest, look, type Found } from "../../transports/look";
+import { allPortsOf } from "../client-ports";
+import { clientPortsOf } from "../ensemble-of";
+import { OBSTACLES, readObstacles } from "./obstacles";
 
 export interface HostFacts {
   readonly name: string;
@@ -40,7 +43,7 @@ export interface SeenHost extends JavaFacts {
   readonly otherUnit?: string;
   /** Older data that does not belong to the user that the servers run as, each with its owner. */
   readonly foreignFiles: ReadonlyMap<string, string>;
-  /** Reasons not to give the folders to the servers' user. */
+  /** Reasons not to give the folders to the servers' user, or why a server could not use them. */
   readonly folders?: readonly Problem[];
   /** Another ZooKeeper that listens on our client port, and how many znodes it serves. */
   readonly otherServer?: { readonly pid: number; readonly znodes?: number };
@@ -77,6 +80,8 @@ for dir in "$@"; do
   while [ ! -d "$at" ]; do at=$(dirname "$at"); done
   df -Pk "$at" | awk -v dir="$dir" 'NR==2 {print "free=" $4 " " dir}'
 done
+[ -x "$home/bin/zkServer.sh" ] || {${OBSTACLES}
+}
 true`;
 
 export async function preflight(runtime: RuntimeContext, args: EnsembleArgs): Promise<HostFacts[]> {
@@ -99,7 +104,10 @@ async function observeHost(runtime: RuntimeContext, args: EnsembleArgs, name: st
       seen.isRoot ? checkFolders(host, args) : [],
     ]);
     const otherServer = await observeOther(server, args, listeners.get(server.endpoint.port));
-    return { name, seen: { ...seen, ...java, listeners, otherServer, folders: unfit } };
+    return {
+      name,
+      seen: { ...seen, ...java, listeners, otherServer, folders: [...unfit, ...readObstacles(name, found)] },
+    };
   } catch (error) {
     if (error instanceof HostUnreachable || error instanceof Refusal || error instanceof CommandFailed) {
       return { name, unreachable: error.message };
@@ -156,8 +164,12 @@ export function isOurs(args: EnsembleArgs, listener: Listener): boolean {
 
 /** The ports that the ensemble needs, each with the argument that sets it. */
 export function portsOf(args: EnsembleArgs): [string, number][] {
+  const own = clientPortsOf(args);
   const ports: [string, number][] = [
-    ["clientPort", args.clientPort],
+    ...allPortsOf(own).map((port): [string, number] => [
+      port === own.tls?.securePort ? "zooCfg.secureClientPort" : "clientPort",
+      port,
+    ]),
     ["peerPort", args.peerPort],
     ["electionPort", args.electionPort],
   ];

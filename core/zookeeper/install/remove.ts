@@ -6,6 +6,8 @@ import { homeOf, type EnsembleArgs } from "../args";
 import { UNIT_PATH } from "../config-files";
 import { defineInstallStep } from "./define";
 import { FOLDER_ARGUMENTS, OWN_NAMES } from "./own-folders";
+import { filesOn } from "../security/files";
+import { foreignAmong } from "../security/check-own";
 
 interface Removed {
   /** Removed with everything in them. */
@@ -14,10 +16,14 @@ interface Removed {
   readonly folders: readonly { readonly path: string; readonly names: readonly string[] }[];
 }
 
-function removedOf(installed: EnsembleArgs): Removed {
+function removedOf(installed: EnsembleArgs, name: string): Removed {
   const folders = FOLDER_ARGUMENTS.map((one) => ({ path: installed[one], names: OWN_NAMES[one] }));
   return {
-    paths: [homeOf(installed), ...(installed.service === "systemd" ? [UNIT_PATH] : [])],
+    paths: [
+      homeOf(installed),
+      ...filesOn(installed.files, name).map(({ path }) => path),
+      ...(installed.service === "systemd" ? [UNIT_PATH] : []),
+    ],
     folders: installed.removeData ? folders : [],
   };
 }
@@ -30,19 +36,19 @@ export const remove = defineInstallStep({
   kind: "zk.remove",
   role: "cleanup",
   params: z.object({}),
-  describe({ installed }) {
-    const removed = removedOf(installed);
+  describe({ installed, hostName }) {
+    const removed = removedOf(installed, hostName);
     const folders = [...new Set(removed.folders.map(({ path }) => path))];
     const data = folders.length > 0 ? `, and ZooKeeper's files in ${folders.join(", ")}` : "";
     return { action: `remove ${removed.paths.join(", ")}${data}` };
   },
   async observe({ host, installed }) {
-    const { stdout } = await host.script(LEFT, await pathsOf(host, removedOf(installed)));
+    const { stdout } = await host.script(LEFT, await pathsOf(host, await ownOf(host, installed)));
     const left = stdout.trim().replaceAll("\n", ", ");
     return { done: left === "", found: left === "" ? "nothing is left" : `${left} left` };
   },
   async apply({ host, installed }) {
-    const { paths, folders } = removedOf(installed);
+    const { paths, folders } = await ownOf(host, installed);
     const unit = paths.includes(UNIT_PATH);
     // An ensemble that was only partly created or removed may have no unit.
     if (unit) await host.script('[ ! -e "$1" ] || systemctl disable zookeeper', [UNIT_PATH]);
@@ -53,6 +59,13 @@ export const remove = defineInstallStep({
     if (unit) await host.script("systemctl daemon-reload");
   },
 });
+
+/** A failed update may have left a path in `files` that was refused. */
+async function ownOf(host: Host, installed: EnsembleArgs): Promise<Removed> {
+  const { paths, folders } = removedOf(installed, host.name);
+  const foreign = await foreignAmong(host, installed);
+  return { paths: paths.filter((path) => !foreign.includes(path)), folders };
+}
 
 async function pathsOf(host: Host, { paths, folders }: Removed): Promise<string[]> {
   const pairs = folders.flatMap(({ path, names }) => names.flatMap((name) => [path, name]));

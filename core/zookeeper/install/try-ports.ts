@@ -3,12 +3,13 @@
  * often in no security group yet, and a name may resolve only for the operator.
  */
 import { defineProblem, type Problem } from "../../engine/errors";
-import { DialFailed, formatEndpoint, type Host } from "../../transports/contract";
+import { DialFailed, formatEndpoint, type Endpoint, type Host } from "../../transports/contract";
 import { listen } from "../../transports/listen";
 import type { EnsembleArgs } from "../args";
 import { tryPort, type Dialled } from "../client/try-port";
 import type { Ensemble, Server } from "../ensemble";
 import { portsOf } from "./preflight";
+import { allPortsOf } from "../client-ports";
 
 export interface TriedPorts {
   readonly problems: readonly Problem[];
@@ -17,8 +18,8 @@ export interface TriedPorts {
 }
 
 interface Options {
-  /** The consumers' hosts. */
-  readonly clients?: readonly Host[];
+  /** The consumers' hosts, each with the port that it will dial. */
+  readonly clients?: readonly Endpoint<Host>[];
   /** Whether we listen on ports that no server has yet, and try the ports between the servers. @default true */
   readonly listens?: boolean;
 }
@@ -28,17 +29,17 @@ export async function tryPorts(
   args: EnsembleArgs,
   { clients = [], listens = true }: Options = {},
 ): Promise<TriedPorts> {
-  const { servers, clientPort } = ensemble;
+  const { servers } = ensemble;
   const ports = listens ? portsOf(args).map(([, port]) => port) : [];
   const held = await Promise.all(listens ? servers.map(({ host }) => listen(host, ports)) : []);
   try {
     const own = await Promise.all(servers.map((server, at) => checkOwn(server, held[at]?.ports ?? [])));
     const all = (
-      await Promise.all(servers.map((one) => statesOf(one, listens ? ports : [clientPort])))
+      await Promise.all(servers.map((one) => statesOf(one, listens ? ports : allPortsOf(ensemble))))
     ).flat();
     const isPeers = ({ port }: Port) => port === args.peerPort || port === args.electionPort;
     const tried = await Promise.all([
-      ...clients.map((host) =>
+      ...clients.map(({ host, port: clientPort }) =>
         tryFrom(
           host,
           all.filter(({ port }) => port === clientPort),

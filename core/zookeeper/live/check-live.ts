@@ -12,52 +12,28 @@ import { settingOf } from "../config-files";
 import type { TreeSummary } from "../files/tree-summary";
 import { entriesOf, type EnsembleFacts } from "../observe";
 import type { Ensemble } from "../ensemble";
-import { peerLoginIn } from "../members";
 
 type Target = Pick<EnsembleArgs, "hosts" | "zooCfg" | "jvm">;
 
 const FIX = "Use strategy snapshot.";
 
-/** The relay joins the leader that follows as its followers do, but has no login. */
+/** The relay joins the leader that follows, as its followers do. */
 export function checkQuorumPort(target: Target): Problem[] {
-  const found =
-    Object.keys(target.hosts).length === 1 ? "one host" : peerLoginIn((key) => settingOf(target, key));
-  if (found === undefined) return [];
+  if (Object.keys(target.hosts).length > 1) return [];
   return [
     {
       code: "live-takes-no-observer",
       where: "target",
-      found,
-      expected: "for strategy live, an ensemble whose leader takes observers without a login",
+      found: "one host",
+      expected: "for strategy live, an ensemble whose leader takes observers",
       fix: FIX,
     },
   ];
 }
 
 /** Why the source could not follow in a rollback. Undefined if nothing speaks against it. */
-export function whyCannotFollow({ servers, asksPeersToLogIn }: Ensemble): string | undefined {
-  if (servers.length === 1) return "the source is a single server";
-  return asksPeersToLogIn ? "the old servers ask each other for a login" : undefined;
-}
-
-/** The firewall closes only the plain client port while a server follows. The source follows in a rollback. */
-export function checkSecurePorts(source: EnsembleFacts, { zooCfg }: Target): Problem[] {
-  const ports = [
-    ...source.servers.map(
-      ({ server, seen }) => [server.name, entriesOf(seen).get("secureClientPort")] as const,
-    ),
-    ["target", zooCfg["secureClientPort"]] as const,
-  ];
-  return ports
-    .filter(([, port]) => port !== undefined)
-    .map(([where, port]) => ({
-      code: "live-secure-port",
-      where,
-      found: `secureClientPort=${port}`,
-      expected:
-        "for strategy live, only the plain client port: a client could write through another one too early",
-      fix: FIX,
-    }));
+export function whyCannotFollow({ servers }: Ensemble): string | undefined {
+  return servers.length === 1 ? "the source is a single server" : undefined;
 }
 
 /**
@@ -127,7 +103,11 @@ function providersOf({ zooCfg, jvm }: Target): string[] {
   const named = Object.entries(zooCfg).flatMap(([key, value]) => (key.startsWith(PROVIDER) ? [value] : []));
   const flags = flagsOf(jvm).filter((flag) => flag.startsWith(`-Dzookeeper.${PROVIDER}`));
   // A server with a TLS port adds this provider by itself (`QuorumPeerConfig.configureSSLAuth`).
-  return [...named, ...flags, ...("secureClientPort" in zooCfg ? ["x509"] : [])];
+  return [
+    ...named,
+    ...flags,
+    ...("secureClientPort" in zooCfg || zooCfg["client.portUnification"] === "true" ? ["x509"] : []),
+  ];
 }
 
 function flagsOf({ flags }: Target["jvm"]): string[] {

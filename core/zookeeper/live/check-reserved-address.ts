@@ -7,11 +7,10 @@ import type { EnsembleArgs } from "../args";
 import { RESERVED_ADDRESS } from "../status";
 import type { Ensemble } from "../ensemble";
 import { containerAddressOf } from "../process";
+import { usesTls } from "../client-ports";
+import { clientPortsOf } from "../ensemble-of";
 
-export async function checkReservedAddress(
-  source: Ensemble,
-  { zooCfg }: Pick<EnsembleArgs, "zooCfg">,
-): Promise<Problem[]> {
+export async function checkReservedAddress(source: Ensemble, target: EnsembleArgs): Promise<Problem[]> {
   const unreached = await Promise.all(
     source.servers.map(async (server) => {
       // A server in a container is reached at the container's own address instead.
@@ -24,10 +23,9 @@ export async function checkReservedAddress(
       return { where: server.name, found: `a server that does not answer at ${RESERVED_ADDRESS}` };
     }),
   );
-  const bound = zooCfg["clientPortAddress"] ?? "0.0.0.0";
-  const ofTarget = ["0.0.0.0", "::"].includes(bound)
-    ? []
-    : [{ where: "target.zooCfg.clientPortAddress", found: bound }];
+  const key = usesTls(clientPortsOf(target)) ? "secureClientPortAddress" : "clientPortAddress";
+  const bound = target.zooCfg[key] ?? "0.0.0.0";
+  const ofTarget = ["0.0.0.0", "::"].includes(bound) ? [] : [{ where: `target.zooCfg.${key}`, found: bound }];
   return [...unreached.flat(), ...ofTarget].map((one) => ({
     code: "live-reserved-address-closed",
     ...one,

@@ -6,6 +6,7 @@ import { defineServerStep, isAhead } from "../define-step";
 import { isMarkedClosed, markClosed, unmarkClosed } from "../disable";
 import type { Server } from "../ensemble";
 import { close, endConnections, observationOf, isPortClosed, letIn, ruleOf } from "./port-rule";
+import { formatPorts } from "../client-ports";
 
 export function closePortStep(server: Server): Step {
   return closePort.step(
@@ -24,7 +25,7 @@ export const closePort = defineServerStep({
   /** See `PortRule`. */
   params: z.object({ silent: z.literal(true).optional() }),
   describe({ server, params }) {
-    const { port } = ruleOf(server);
+    const port = formatPorts(server.ensemble);
     return params.silent
       ? { action: `let clients on port ${port} wait (firewall)`, undo: "let them go on" }
       : { action: `refuse clients on port ${port} until the cutover (firewall)`, undo: "let clients in" };
@@ -51,7 +52,7 @@ export const closePort = defineServerStep({
       );
     if (!params.silent) await unmarkClosed(server.endpoint);
     await letIn(host, ruleOf(server, params.silent));
-    if (params.silent) await endConnections(server.endpoint, "fin-wait-1");
+    if (params.silent) await endConnections(server, "fin-wait-1");
   },
   // The host may be gone for good, and a reboot removes the rule. Whether the others serve is for `stop.ts` to say.
   canSkipUndo: async ({ params }, failure) => params.silent === true && failure instanceof HostUnreachable,

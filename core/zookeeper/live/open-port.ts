@@ -7,6 +7,7 @@ import { noLogIn, startsOnlyWhileClosed, unmarkClosed } from "../disable";
 import type { Server } from "../ensemble";
 import type { MoveArgs } from "../snapshot/move";
 import { observationOf, isPortClosed, letIn, ruleOf } from "./port-rule";
+import { formatPorts } from "../client-ports";
 
 /**
  * From then on, clients that know both ensembles write there. So the source's own files no longer have everything.
@@ -29,7 +30,9 @@ export const openPort = defineServerStep({
   /** Without `silent`, the server has followed. From now on it also starts after a reboot. */
   params: z.object({ silent: z.literal(true).optional() }),
   describe: ({ server, params }) => ({
-    action: params.silent ? "let waiting clients reconnect" : `let clients in on port ${ruleOf(server).port}`,
+    action: params.silent
+      ? "let waiting clients reconnect"
+      : `let clients in on port ${formatPorts(server.ensemble)}`,
   }),
   async observe(context) {
     const { server, params, say } = context;

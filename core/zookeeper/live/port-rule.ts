@@ -20,9 +20,12 @@ import { look } from "../../transports/look";
 import { RESERVED_ADDRESS } from "../status";
 import type { Server } from "../ensemble";
 import { FIREWALL } from "./firewall";
+import { allPortsOf } from "../client-ports";
 
 export interface PortRule {
   readonly port: number;
+  /** The server's other client ports. They are closed and opened together with the first. @default none */
+  readonly others?: readonly number[];
   /**
    * Whether clients get no answer at all, not even that their connection has ended. @default false: they are refused
    */
@@ -31,9 +34,14 @@ export interface PortRule {
   readonly published?: boolean;
 }
 
-/** The rule for that server's client port. Asks no host. */
+/** The rule for that server's client ports. Asks no host. */
 export function ruleOf({ ensemble }: Server, silent?: boolean): PortRule {
-  return { port: ensemble.clientPort, silent, published: ensemble.inContainers };
+  return {
+    port: ensemble.clientPort,
+    others: allPortsOf(ensemble).slice(1),
+    silent,
+    published: ensemble.inContainers,
+  };
 }
 
 /** Following may last for weeks. A host that has rebooted since has lost its rule. */
@@ -79,18 +87,12 @@ export async function letIn(host: Host, rule: PortRule): Promise<void> {
  * Otherwise they are told at the kernel's next retry.
  * @param state of the connections to end, as `ss` names it
  */
-export async function endConnections(
-  { host, port }: Endpoint<Host>,
-  state: "fin-wait-1" | "connected",
-): Promise<void> {
-  await host.script(`${TOOLS}\n! has ss || ss -K state "$2" sport = ":$port" >/dev/null 2>&1 || true`, [
-    String(port),
-    state,
-  ]);
+export async function endConnections(server: Server, state: "fin-wait-1" | "connected"): Promise<void> {
+  await server.host.script(END, [...argsOf(ruleOf(server)), state]);
 }
 
-function argsOf({ port, silent, published }: PortRule): string[] {
-  return [String(port), silent ? "silent" : "", published ? "published" : ""];
+function argsOf({ port, others = [], silent, published }: PortRule): string[] {
+  return [String(port), silent ? "silent" : "", published ? "published" : "", others.join(" ")];
 }
 
 export async function isPortClosed({ host, port }: Endpoint<Host>): Promise<boolean> {
@@ -102,14 +104,14 @@ export async function isPortClosed({ host, port }: Endpoint<Host>): Promise<bool
 }
 
 /**
- * $1 port $2 `silent` $3 `published`, or nothing. With nftables, we use a table of our own, which no other tool touches.
+ * $1 port $2 `silent` $3 `published`, or nothing, $4 more ports. With nftables, we use a table of our own, which no other tool touches.
  * Older systems only have iptables. That will not do for a container, whose engine puts its own rules before ours.
  *
  * -w waits while others change rules.
  */
 const TOOLS = `
 ${FIREWALL}
-port=$1 silent=$2 published=\${3:-} table=pulumi_zookeeper_$1
+port=$1 silent=$2 published=$3 ports="$1 $4" table=pulumi_zookeeper_$1
 rule() {
   tool=$1 do=$2 chain=$3; shift 3
   "$tool" -w "$do" "$chain" -p tcp "$@" -m comment --comment pulumi-zookeeper
@@ -128,12 +130,13 @@ closed_by_iptables() { has iptables && { refuse iptables -C || refuse_remote ipt
 has_ipv6() { grep -qs . /proc/net/if_inet6; }
 # If our table already exists, it is replaced in one transaction. The arguments are options of nft.
 close_by_nft() {
-  input="ip daddr ${RESERVED_ADDRESS} accept; tcp dport $port reject with tcp reset" output='' forward=''
+  all=$(for one in $ports; do printf '%s, ' "$one"; done) all="{ \${all%, } }"
+  input="ip daddr ${RESERVED_ADDRESS} accept; tcp dport $all reject with tcp reset" output='' forward=''
   if [ -n "$published" ] && [ -z "$silent" ]; then
-    output="ct status dnat tcp dport $port reject with tcp reset"
+    output="ct status dnat tcp dport $all reject with tcp reset"
     forward="chain forward { type filter hook forward priority -10; $output; }"
   fi
-  [ -z "$silent" ] || input="iifname != lo tcp dport $port drop" output="oifname != lo tcp sport $port drop"
+  [ -z "$silent" ] || input="iifname != lo tcp dport $all drop" output="oifname != lo tcp sport $all drop"
   nft "$@" "
     table inet $table
     delete table inet $table
@@ -170,8 +173,11 @@ const CLOSE = `
 ${TOOLS}
 close_by_iptables() { iptables_will_do && add_rules iptables && { ! has_ipv6 || add_rules ip6tables; }; }
 add_rules() {
-  for one in $([ -z "$silent" ] && echo refuse || echo ignore mute); do
-    "$one" "$1" -C 2>/dev/null || "$one" "$1" -I || return 1
+  # The first port tells whether they are closed, so it comes last.
+  for port in \${ports#* } \${ports%% *}; do
+    for one in $([ -z "$silent" ] && echo refuse || echo ignore mute); do
+      "$one" "$1" -C 2>/dev/null || "$one" "$1" -I || return 1
+    done
   done
 }
 say_failure close`;
@@ -179,8 +185,15 @@ say_failure close`;
 const OPEN = `
 ${TOOLS}
 ! { has nft && nft delete table inet "$table" 2>/dev/null; } || exit 0
-for tool in iptables ip6tables; do
-  for one in refuse refuse_remote ignore mute; do
-    while has $tool && $one $tool -C 2>/dev/null; do $one $tool -D; done
+for port in \${ports#* } \${ports%% *}; do
+  for tool in iptables ip6tables; do
+    for one in refuse refuse_remote ignore mute; do
+      while has $tool && $one $tool -C 2>/dev/null; do $one $tool -D; done
+    done
   done
 done`;
+
+/** $5 the state. */
+const END = `
+${TOOLS}
+for port in $ports; do ! has ss || ss -K state "$5" sport = ":$port" >/dev/null 2>&1 || true; done`;

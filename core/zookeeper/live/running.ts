@@ -86,7 +86,7 @@ function closed(server: string): Refusal {
     {
       code: "live-cannot-join",
       where: server,
-      found: "a standalone server, or one that nobody can join without a login",
+      found: "a standalone server",
       expected: "an ensemble whose leader takes observers",
       fix: "Use strategy snapshot.",
     },

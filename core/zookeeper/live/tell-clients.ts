@@ -21,6 +21,6 @@ export const tellClients = defineServerStep({
   observe: runsOnce("told", "not told yet"),
   async apply({ server }) {
     // The server was killed. Its connections may still be there while the kernel frees its memory.
-    await ifReachable(endConnections(server.endpoint, "connected"));
+    await ifReachable(endConnections(server, "connected"));
   },
 });

@@ -11,6 +11,7 @@ import { enableServer, enableWhileClosed } from "../disable";
 import type { Server, StartOptions } from "../ensemble";
 import { AWAIT_PORT } from "./stop-server";
 import { requireSuspended, suspendingExpiry } from "./expiry";
+import { listFiles } from "../snapshot/judge-files";
 
 const START_TIMEOUT_MS = 60_000;
 
@@ -31,21 +32,31 @@ export async function startServer(
     .catch((failure: Error) => unlessStarted(server, failure))
     .catch((failure: Error) => void (failed = failure));
   // We check while the command still runs, because zkServer.sh sleeps for a second. If it fails, we stop waiting.
-  const observation = await waitFor(
-    () => {
-      if (failed) throw failed;
-      return observeStarted(server);
-    },
-    { timeoutMs: START_TIMEOUT_MS },
-  );
+  const look = async () => {
+    if (failed) throw failed;
+    const answer = await server.status();
+    return { done: runs({ answer }), found: formatAnswer(answer), mayLoad: answer.kind === "late" };
+  };
+  let observation = await waitFor(look, { timeoutMs: START_TIMEOUT_MS });
+  // A server opens its port first, and answers once it has loaded its data.
+  const loadMs = observation.mayLoad ? await loadTimeOf(server) : 0;
+  if (loadMs > 0) observation = await waitFor(look, { timeoutMs: loadMs });
   await command;
   if (!observation.done) {
     throw new MigrationError(
       "server-start-timeout",
-      `${host.name}: ${observation.found} ${START_TIMEOUT_MS / 1000} s after "${commands.start}". Check the server's log.`,
+      `${host.name}: ${observation.found} ${Math.round((START_TIMEOUT_MS + loadMs) / 1000)} s after "${commands.start}". Check the server's log, and with systemd its journalctl.`,
     );
   }
   if (suspendsExpiry) await requireSuspended(server);
+}
+
+/** 1 MB a second. Three servers that shared two cores were ten times as fast. */
+const LOADS_BYTES_PER_MS = 1000;
+
+async function loadTimeOf({ host, ensemble }: Server): Promise<number> {
+  const { snapshots } = await listFiles(host, ensemble);
+  return Math.max(0, ...snapshots.map(({ bytes }) => bytes)) / LOADS_BYTES_PER_MS;
 }
 
 /** If a supervisor was faster, the start command fails although the server runs. */

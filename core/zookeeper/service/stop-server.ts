@@ -29,7 +29,10 @@ export async function stopServer(
   { seconds = STOP_SECONDS, kill = false }: How = {},
 ): Promise<void> {
   const args = [String(port), command, String(seconds), kill ? "kill" : "", containedWith];
-  const { stdout } = await host.command(STOP_SERVER, args, { timeoutMs: (seconds + 30) * 1000 });
+  const { stdout } = await host.command(STOP_SERVER, args, {
+    timeoutMs: (seconds + 30) * 1000,
+    isBrief: kill,
+  });
   if (stdout.trim() === "") return;
   throw new MigrationError(
     "server-still-runs",

@@ -87,6 +87,23 @@ function argumentsOf(options: OfflineStart, port: number): string[] {
   ];
 }
 
+/** For scripts: writes the files of log4j and logback into `$folder`. */
+export const LOG_TO_CONSOLE = `
+cat > "$folder/log4j.properties" <<EOF
+log4j.rootLogger=INFO, CONSOLE
+log4j.appender.CONSOLE=org.apache.log4j.ConsoleAppender
+log4j.appender.CONSOLE.layout=org.apache.log4j.PatternLayout
+log4j.appender.CONSOLE.layout.ConversionPattern=%d{ISO8601} %-5p %m%n
+EOF
+cat > "$folder/logback.xml" <<EOF
+<configuration>
+  <appender name="CONSOLE" class="ch.qos.logback.core.ConsoleAppender">
+    <encoder><pattern>%d{ISO8601} %-5p %m%n</pattern></encoder>
+  </appender>
+  <root level="INFO"><appender-ref ref="CONSOLE" /></root>
+</configuration>
+EOF`;
+
 /**
  * $1 folder $2 home $3 user $4 heap $5 jute.maxbuffer $6 trust an empty start $7 port $8 settings. The log shows when
  * the snapshot is written. With the C1 compiler alone, such a short run takes a third less time. Digests are off: if a
@@ -107,20 +124,7 @@ admin.enableServer=false
 digest.enabled=false
 $8
 EOF
-cat > "$folder/log4j.properties" <<EOF
-log4j.rootLogger=INFO, CONSOLE
-log4j.appender.CONSOLE=org.apache.log4j.ConsoleAppender
-log4j.appender.CONSOLE.layout=org.apache.log4j.PatternLayout
-log4j.appender.CONSOLE.layout.ConversionPattern=%d{ISO8601} %-5p %m%n
-EOF
-cat > "$folder/logback.xml" <<EOF
-<configuration>
-  <appender name="CONSOLE" class="ch.qos.logback.core.ConsoleAppender">
-    <encoder><pattern>%d{ISO8601} %-5p %m%n</pattern></encoder>
-  </appender>
-  <root level="INFO"><appender-ref ref="CONSOLE" /></root>
-</configuration>
-EOF
+${LOG_TO_CONSOLE}
 rm -f "$folder/fold.log" "$folder/fold.ended"
 ( runuser -u "$user" -- sh -c 'echo $$ > "$1/fold.pid"; echo 1000 > /proc/$$/oom_score_adj
   jars=$(printf %s: "$0"/lib/*.jar)

@@ -8,7 +8,7 @@
  * nothing. It costs the leader as much as a follower that has lost its disk: 100 000 znodes take less than a second. A
  * client would need two requests for each znode, and the right to read it.
  */
-import { MigrationError } from "../../engine/errors";
+import { MigrationError, Refusal } from "../../engine/errors";
 import { ifKnown, whyUnknown } from "../../engine/fact";
 import { DialFailed } from "../../transports/contract";
 import { readMyid } from "../disable";
@@ -19,7 +19,7 @@ import { Summariser, type TreeSummary } from "../files/tree-summary";
 import { enter } from "../live/observer";
 import type { Peer } from "../live/peers";
 import { PacketType } from "../live/quorum-packet";
-import { membersIn, normalId, peerLoginIn } from "../members";
+import { membersIn, normalId } from "../members";
 import { entriesOf, observeEnsemble, type ServerFacts } from "../observe";
 
 const SIGNATURE = "BenWasHere";
@@ -46,7 +46,8 @@ export async function readLeader(ensemble: Ensemble): Promise<Served> {
     await readServedTree({ server: leader, quorum }, summary);
   } catch (error) {
     // Writes may be paused, and nothing has tried this port before. sshd or a firewall may not allow it.
-    if (error instanceof DialFailed) return { leader, tree: undefined };
+    if (error instanceof DialFailed || (error instanceof Refusal && quorum.isSecured))
+      return { leader, tree: undefined };
     throw error;
   }
   return { leader, tree: summary.result() };
@@ -54,14 +55,14 @@ export async function readLeader(ensemble: Ensemble): Promise<Served> {
 
 /**
  * Finds the address at which followers connect to a leader: `server.N=address:port:port`, in its own configuration.
- * @returns undefined if it lets nobody in: a standalone server has no such port, and some servers require SASL or TLS
+ * @returns undefined for a standalone server, which has no such port
  */
 export function quorumAddressOf(
   { server, seen }: ServerFacts,
   id: string | undefined,
 ): QuorumAddress | undefined {
   const isAlone = seen?.answer.kind === "serving" && seen.answer.mode === "standalone";
-  if (isAlone || peerLoginIn((key) => entriesOf(seen).get(key))) return undefined;
+  if (isAlone) return undefined;
   const own = membersIn(entriesOf(seen)).find((member) => id !== undefined && member.id === normalId(id));
   if (!own?.hosts[0] || !own.quorumPort) {
     const found = whyUnknown(seen?.config) ?? own?.line ?? `no line server.${id}`;
@@ -70,7 +71,10 @@ export function quorumAddressOf(
       `${server.name}:${ifKnown(seen?.config)?.path}: found ${found}, expected address:port:port`,
     );
   }
-  return { address: own.hosts[0], port: own.quorumPort };
+  const isSecured = ["quorum.auth.serverRequireSasl", "sslQuorum"].some(
+    (key) => entriesOf(seen).get(key) === "true",
+  );
+  return { address: own.hosts[0], port: own.quorumPort, ...(isSecured && { isSecured }) };
 }
 
 /** @returns the last transaction in the tree */

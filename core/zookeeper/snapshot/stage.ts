@@ -15,12 +15,11 @@ export const traitsParam = z.object({
   version: versionParam.optional(),
   juteMaxBuffer: z.number(),
   extendedTypes: z.boolean(),
-  asksPeersToLogIn: z.boolean().optional(),
 });
 
 export function stageStep(move: MoveArgs, { donor, compactOn, reachableTo: servers }: MoveFacts): Step {
-  const { version, juteMaxBuffer, extendedTypes, asksPeersToLogIn } = move.from;
-  const fromTraits = { version, juteMaxBuffer, extendedTypes, ...(asksPeersToLogIn && { asksPeersToLogIn }) };
+  const { version, juteMaxBuffer, extendedTypes } = move.from;
+  const fromTraits = { version, juteMaxBuffer, extendedTypes };
   return stage.step(move, {
     host: compactOn,
     params: { donor, servers, limits: limitsOf(move.to, move.acceptDataLoss), fromTraits },

@@ -83,7 +83,7 @@ function checkLargest(
     {
       code: "znode-too-large",
       where: path,
-      found: `${what} of ${bytes} bytes`,
+      found: `${what} of ${bytes} bytes, which needs up to ${needed} with its path and stat`,
       expected: `less than jute.maxbuffer of ${where}, which are to load it (${limits.juteMaxBuffer})`,
       fix:
         `Start them with -Djute.maxbuffer=${2 ** Math.ceil(Math.log2(needed))} (in the target's jvm.flags; ` +

@@ -10,6 +10,7 @@ import { connectionsOf } from "../../transports/sockets";
 import { nameParam, sideParam, stepDefiner } from "../define-step";
 import type { Ensemble, Server } from "../ensemble";
 import { mayBeZooKeeper, processesOf } from "../process";
+import { allPortsOf } from "../client-ports";
 
 interface Writers {
   /** The one that they leave. */
@@ -63,8 +64,8 @@ async function areGone({ ensemble, consumer }: Writers): Promise<Observation<nev
   };
 }
 
-async function peersOf({ host, endpoint }: Server): Promise<string[]> {
+async function peersOf({ host, endpoint, ensemble }: Server): Promise<string[]> {
   const inContainer = endpoint.containedWith && (await processesOf(endpoint)).find(mayBeZooKeeper)?.pid;
-  const connections = await connectionsOf(host, { own: endpoint.port }, inContainer || undefined);
-  return connections.map(({ peer }) => peer.address);
+  const each = allPortsOf(ensemble).map((own) => connectionsOf(host, { own }, inContainer || undefined));
+  return (await Promise.all(each)).flat().map(({ peer }) => peer.address);
 }

@@ -6,6 +6,8 @@ import { checkout, withRole } from "../../lab/layout";
 import { must } from "../../lab/shell";
 import { until } from "../../lab/wait";
 import type { Scene } from "../direct/scene";
+import type { Lab } from "../../lab/lab";
+import { flagsOf, SECURITY_DIR } from "../../lab/security";
 
 /** What a witness says at its end. */
 export interface Witnessed {
@@ -69,6 +71,17 @@ export async function restartBroker(scene: Scene, name: string): Promise<void> {
   await untilLogged(scene, name, STARTED, from);
 }
 
+export async function loginCommand({ inventory: { security } }: Lab, servers: string): Promise<string[]> {
+  const program = [
+    "-cp",
+    `${await home()}/lib/*`,
+    `${__dirname}/Login.java`,
+    servers,
+    `${SECURITY_DIR}/client.cfg`,
+  ];
+  return ["java", ...SMALL_JVM, ...(security ? flagsOf(security) : []), ...program];
+}
+
 /** A program that answers each line with a line of JSON. */
 export class Witness {
   private readonly child: ChildProcessByStdio<Writable, Readable, Readable>;
@@ -89,6 +102,11 @@ export class Witness {
     const brokers = withRole(scene.lab.specs, "app").map(({ address }) => `${address}:9092`);
     const program = ["-cp", `${await home()}/lib/*`, `${__dirname}/Witness.java`];
     return new Witness(["java", ...SMALL_JVM, ...program, servers, brokers.join()]).ready();
+  }
+
+  /** `Login.java`, on app1 of a secured lab. */
+  static async login(lab: Lab, servers: string): Promise<Witness> {
+    return new Witness(lab.host("app1").enter(await loginCommand(lab, servers))).ready();
   }
 
   /** `witness.py`. @param on a host of the lab. @default this machine */

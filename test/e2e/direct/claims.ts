@@ -65,6 +65,7 @@ const commands = values(
   },
   /ck9/,
 );
+const WITHOUT_TLS = values({ "while there is no TLS port": true });
 const taken = values({ "that of sshd": 22 });
 const OTHER_CONFIG = "/opt/zookeeper-3.4.14/bin/zkServer.sh VERB /etc/other-zoo.cfg";
 
@@ -117,6 +118,11 @@ export const CLAIMS: Readonly<Record<string, Claim>> = {
   "target.logDir": values({ "a folder of the system": "/var/log" }),
   "target.jvm.maxHeap": values({ "more than the host has": "9999g", "less than the tree": "1k" }),
   "target.jvm.flags": values({ "one that Java does not know": ["-XX:+Nonsense"] }),
+  "target.files": values({
+    "a local file that does not exist": { one: { path: "/etc/zookeeper/one", localPath: "/nowhere" } },
+    "the path of a file of the host": { one: { path: "/etc/hostname", text: "" } },
+    "a host that is not there": { one: { path: "/etc/zookeeper/one", text: "", hosts: ["zk-new9"] } },
+  }),
   "target.service": values({ "one that the hosts lack": "systemd" }),
   "target.inheritFrom.hosts": {
     mistakes: { "hosts without a server": (_, all) => all.target.hosts },
@@ -133,6 +139,7 @@ export const CLAIMS: Readonly<Record<string, Claim>> = {
   },
 
   "consumers.clickhouse.hosts": hosts(/ck2|zk-old3/, { swapped: false }),
+  "consumers.clickhouse.secure": WITHOUT_TLS,
   "consumers.clickhouse.configPath": values({
     "another file of it": "/etc/clickhouse-server/users.xml",
     "none that exists": "/nowhere.xml",
@@ -184,6 +191,7 @@ export const CLAIMS: Readonly<Record<string, Claim>> = {
   "consumers.pegasus.writers.resume": commands,
 
   "consumers.generic.hosts": hosts(/zk-old3|\.52: found 1 connection/, { swapped: false }),
+  "consumers.generic.secure": WITHOUT_TLS,
   "consumers.generic.files.path": values(
     { "another file": "/etc/hostname", "none that exists": "/nowhere" },
     /hostname|nowhere/,
@@ -211,6 +219,7 @@ export const CLAIMS: Readonly<Record<string, Claim>> = {
     },
     alias: /zk-old3/,
   },
+  "consumers.kafka.secure": WITHOUT_TLS,
   "consumers.kafka.configPath": values(
     { "another file": "/etc/hostname", "none that exists": "/nowhere" },
     /hostname|nowhere/,
@@ -256,6 +265,8 @@ export const CHOICES: readonly string[] = [
   // A wrong one is like none: `unit/migration/tree-acls.test.ts`.
   "strategy.tree.digests",
   ...under("target", "myIds installDir runAs inheritFrom notInherited tickTime initLimit syncLimit zooCfg"),
+  // A store that does not open with them is refused: `secured-traps.long.test.ts`.
+  "target.secretSettings",
   ...under("target", "metrics metrics.exportJvmInfo jvm.initialHeap startsWithData removeData"),
   ...under("target.log4j", "level maxFileSize maxBackupIndex"),
   ...under("consumers.clickhouse", "kind name fence canary query.insecureSkipVerify"),

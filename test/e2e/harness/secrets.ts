@@ -66,8 +66,8 @@ export async function plantSecrets(stage: Stage, options: StackOptions): Promise
   };
 }
 
-function setSecret(stage: Stage, key: string, value: string): void {
-  execFileSync("pulumi", ["config", "set", "--secret", key, "--stack", STACK_NAME], {
+export function setSecret(stage: Stage, key: string, value: string): void {
+  execFileSync("pulumi", ["config", "set", "--secret", "--path", key, "--stack", STACK_NAME], {
     cwd: checkout(),
     env: { ...process.env, ...stage.pulumi.env },
     input: value,
@@ -104,7 +104,7 @@ const COPIES = [
 ];
 
 /** Files on the hosts that contain a planted secret, except these copies. */
-function foundOnDisks(stage: Stage, plants: readonly string[]): string[] {
+export function foundOnDisks(stage: Stage, plants: readonly string[]): string[] {
   return stage.lab.specs.flatMap(({ name }) =>
     foundBelow(join(hostDir(name), "upper"), plants)
       .filter((path) => !COPIES.some((copies) => copies.test(path)))
@@ -112,7 +112,7 @@ function foundOnDisks(stage: Stage, plants: readonly string[]): string[] {
   );
 }
 
-function foundBelow(root: string, plants: readonly string[]): string[] {
+export function foundBelow(root: string, plants: readonly string[]): string[] {
   const patterns = plants.flatMap((plant) => ["-e", plant]);
   const { status, stdout, stderr } = spawnSync("grep", ["-rlaF", ...patterns, root], { encoding: "utf8" });
   if (status === null || status > 1) throw new Error(stderr);
@@ -123,7 +123,7 @@ function foundBelow(root: string, plants: readonly string[]): string[] {
 }
 
 /** Reads the arguments of every process on this machine again and again, including those of the hosts. */
-function watchCommandLines(plants: readonly string[]) {
+export function watchCommandLines(plants: readonly string[]) {
   const watch = { looks: 0, found: new Set<string>(), end: () => clearTimeout(timer) };
   const observe = () => {
     watch.looks++;

@@ -21,7 +21,7 @@ import { stackConfig, type StackOptions } from "../../lab/stack-config";
 
 export type StackConfig = Record<string, unknown> & { options: Record<string, unknown> };
 
-export interface StageOptions extends Versions, ClickHouseOptions, Pick<LabOptions, "systemd"> {
+export interface StageOptions extends Versions, ClickHouseOptions, Pick<LabOptions, "systemd" | "security"> {
   /** Znodes to load into the old ensemble. @default 500 */
   readonly znodes?: number;
   /** @default "clickhouse" */

@@ -1,5 +1,5 @@
 /** What is read from nftables, and what a forwarded port cannot carry. */
-import { checkIpv4, takesKerberos } from "../../../core/zookeeper/forwarding/check-forwarding";
+import { checkIpv4 } from "../../../core/zookeeper/forwarding/check-forwarding";
 import { parseSeen } from "../../../core/zookeeper/forwarding/rules";
 
 test.each([
@@ -7,15 +7,6 @@ test.each([
   ["192.0.2.7 . 43210 timeout 10m expires 600s", { address: "192.0.2.7", port: 43210, secondsAgo: 0 }],
   ["192.0.2.7 expires 6d23h ", { address: "192.0.2.7", secondsAgo: 3600 }],
 ])("an element of a set: %s", (element, seen) => expect(parseSeen(element)).toEqual(seen));
-
-test("Kerberos counts in the section for clients, not in that of a client or of the quorum", () => {
-  const section = (name: string) => `${name} {\n com.sun.security.auth.module.Krb5LoginModule required; };\n`;
-  expect(takesKerberos(section("Client") + section("QuorumServer") + section("QuorumLearner"))).toBe(false);
-  expect(takesKerberos(section("Client") + section("Server"))).toBe(true);
-  expect(takesKerberos("Server { org.apache.zookeeper.server.auth.DigestLoginModule required; };")).toBe(
-    false,
-  );
-});
 
 test("a client over IPv6 is refused", () => {
   const at = (address: string) => ({

@@ -65,14 +65,48 @@ test("a key that we do not know is listed without its value, and so is one that 
 
 test.each<Settings>([
   { "DigestAuthenticationProvider.superDigest": "super:hunter2" },
-  { "-Djava.security.auth.login.config": "/etc/hunter2.conf" },
-  { secureClientPort: "2281" },
+  { "-Djava.security.auth.login.config": "http://example.com/hunter2.conf" },
+  { serverCnxnFactory: "com.example.Own" },
   { "authProvider.1": "com.example.Own" },
 ])("%j is refused, unless the user does without it", (old) => {
   const { problems, target } = inherit([old]);
   expect(problems).toMatchObject([{ code: "setting-not-on-target" }]);
   expect(JSON.stringify([problems, target])).not.toContain("hunter2");
   expect(inherit([old], { notInherited: Object.keys(old) }).problems).toEqual([]);
+});
+
+test("logins and TLS are inherited with their paths, and without the passwords of the old stores", () => {
+  const zooCfg = { secureClientPort: "2281", "ssl.keyStore.location": "/etc/zk.jks", sslQuorum: "true" };
+  const jaas = "-Djava.security.auth.login.config";
+  const compared = inherit([{ ...zooCfg, [jaas]: "/etc/jaas.conf", "ssl.keyStore.password": "hunter2" }]);
+  expect(compared).toMatchObject({
+    target: { zooCfg, jvm: { flags: [`${jaas}=/etc/jaas.conf`] } },
+    problems: [],
+    unknown: [],
+  });
+  expect(JSON.stringify(compared)).not.toContain("hunter2");
+});
+
+test("a path that differs between the old servers must be given, and may be any", () => {
+  const old = ["/run/1/zk.jks", "/run/2/zk.jks"].map((path) => ({
+    tickTime: "2000",
+    "ssl.keyStore.location": path,
+  }));
+  expect(inherit(old).problems).toMatchObject([{ code: "setting-not-on-target" }]);
+  expect(inherit(old, { zooCfg: { "ssl.keyStore.location": "/etc/zk.jks" } })).toMatchObject({
+    problems: [],
+    warnings: [],
+  });
+});
+
+test("a target gets a plain port that the source lacks only if the user says so", () => {
+  const old = [{ tickTime: "2000", secureClientPort: "2281", clientPort: "none" }];
+  expect(inherit(old).target.zooCfg).toEqual({ secureClientPort: "2281", clientPort: "none" });
+  expect(inherit(old, { inheritFrom: false, zooCfg: { secureClientPort: 2281 } }).problems).toHaveLength(1);
+  expect(inherit(old, { notInherited: ["clientPort"] })).toMatchObject({
+    problems: [],
+    warnings: [expect.stringContaining("clientPort")],
+  });
 });
 
 test("a right that only one server gives is neither inherited nor dropped in silence", () => {

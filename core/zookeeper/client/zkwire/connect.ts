@@ -1,15 +1,18 @@
 /** Dials a client port. A migration does that with `Server.connect`. */
-import type { Endpoint } from "../../../transports/contract";
+import { dial, type Endpoint } from "../../../transports/contract";
 import { ZooKeeperClient, type ConnectOptions } from "./client";
 import { ZooKeeperSession } from "./session";
 
 /** Opens a session with a server. Also rejects as `host.dial` does. */
 export async function connectZooKeeper(
-  { host, port, address }: Endpoint,
+  endpoint: Endpoint,
   options: ConnectOptions = {},
 ): Promise<ZooKeeperClient> {
-  const socket = await host.dial(port, address);
-  return new ZooKeeperClient(await ZooKeeperSession.open(socket, host.name, options), options.chroot);
+  const socket = await dial(endpoint);
+  return new ZooKeeperClient(
+    await ZooKeeperSession.open(socket, endpoint.host.name, options),
+    options.chroot,
+  );
 }
 
 /** A server of which only the address is known, for a tool that has no arguments. */

@@ -82,6 +82,7 @@ export const Code = {
   authFailed: -115,
   sessionMoved: -118,
   notReadOnly: -119,
+  loginRequired: -124,
 } as const;
 
 const NAMES: Readonly<Record<number, string>> = {

@@ -10,7 +10,6 @@ import type { EnsembleInput } from "../../inputs";
 import { ensembleOf } from "../../../../core/zookeeper/ensemble-of";
 import { configOf, ensemble, existing, hosts, serving } from "../samples";
 import { parseExisting } from "../../inputs";
-import { withFlags } from "../../../../core/migration/sides";
 
 const source = ensembleOf("source", parseExisting(existing));
 
@@ -33,20 +32,15 @@ test("two ordinary ensembles can follow each other", () => {
   expect(checkSchemes("zk-old1", plain, ensemble())).toEqual([]);
 });
 
-test.each<[string, Partial<EnsembleInput>, string]>([
-  ["TLS between its servers", { zooCfg: { sslQuorum: "true" } }, "sslQuorum=true"],
-  ["the same by a flag", { jvm: { flags: ["-Dzookeeper.sslQuorum=true"] } }, "sslQuorum=true"],
-  ["one server", { hosts: hosts(["zk-new1"], "10.0.0.21") }, "one host"],
-])("a target with %s is refused", (_, target, what) => {
-  expect(checkQuorumPort(ensemble(target))).toEqual([
-    expect.objectContaining({ where: "target", found: what, fix: "Use strategy snapshot." }),
+test("a target with one server is refused", () => {
+  expect(checkQuorumPort(ensemble({ hosts: hosts(["zk-new1"], "10.0.0.21") }))).toEqual([
+    expect.objectContaining({ where: "target", found: "one host", fix: "Use strategy snapshot." }),
   ]);
 });
 
 test("a source that nobody can join cannot follow in a rollback", () => {
   expect(whyCannotFollow(source)).toBeUndefined();
   expect(whyCannotFollow(source.only(["zk-old1"]))).toContain("single server");
-  expect(whyCannotFollow(withFlags(source, found({ sslQuorum: "true" })))).toContain("login");
 });
 
 test("quotas that the target alone enforces are refused", () => {

@@ -72,10 +72,10 @@ test.each([
   expect(quorumAddressOf(leading({ "server.1": line }), "1")).toEqual(address);
 });
 
-test("who lets nobody join is not asked", () => {
+test("a standalone server cannot be joined, and some leaders need a login", () => {
   expect(quorumAddressOf(leading({}, "standalone"), undefined)).toBeUndefined();
   const strict = { "server.1": "zk-old1:2888:3888", "quorum.auth.serverRequireSasl": "true" };
-  expect(quorumAddressOf(leading(strict), "1")).toBeUndefined();
+  expect(quorumAddressOf(leading(strict), "1")).toMatchObject({ isSecured: true });
   expect(() => quorumAddressOf(leading({ "server.2": "a:1:2" }), "1")).toThrow(
     "zk-old1:/etc/zoo.cfg: found no line server.1, expected address:port:port",
   );

@@ -1,0 +1,13 @@
+/** Runs the Pulumi CLI that the user's shell would run. */
+import { spawnSync, type SpawnSyncOptions } from "node:child_process";
+import { delimiter } from "node:path";
+
+/** npx puts node_modules/.bin first on the PATH. The `pulumi` there would download a CLI of its own. */
+export function runPulumi(args: readonly string[], options: SpawnSyncOptions) {
+  const isNpms = (folder: string) => Number(/node_modules[\\/]\.bin$/.test(folder));
+  const PATH = (process.env.PATH ?? "")
+    .split(delimiter)
+    .sort((a, b) => isNpms(a) - isNpms(b))
+    .join(delimiter);
+  return spawnSync("pulumi", args, { ...options, encoding: "utf8", env: { ...process.env, PATH } });
+}

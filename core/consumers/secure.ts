@@ -1,0 +1,34 @@
+/** A consumer dials the plain port of both ensembles, or the TLS port of both. Pure. */
+import { z } from "zod";
+import type { Problem } from "../engine/errors";
+import { formatPorts, usesTls } from "../zookeeper/client-ports";
+import type { FromTo } from "../zookeeper/define-step";
+import type { Between, ConsumerArgs } from "./driver";
+
+export const secureSchema = z
+  .boolean()
+  .optional()
+  .describe("whether it dials the TLS port of the ensembles (it does if the source has no other)");
+
+/** The two ensembles as that consumer dials them. */
+export function dialledBy(consumer: ConsumerArgs, { from, to }: FromTo): FromTo {
+  return isSecure({ consumer, from, to }) ? { from: from.overTls(), to: to.overTls() } : { from, to };
+}
+
+function isSecure({ consumer, from, to }: Between<ConsumerArgs>): boolean {
+  return consumer.secure === true || usesTls(from.side === "source" ? from : to);
+}
+
+export function checkDialled(move: Between<ConsumerArgs>): Problem[] {
+  const lacking = [move.from, move.to].find((side) => usesTls(side) !== isSecure(move));
+  if (!lacking) return [];
+  return [
+    {
+      code: "consumer-port-missing",
+      where: `consumers.${move.consumer.name}`,
+      found: `a ${lacking.side} with client port ${formatPorts(lacking)}`,
+      expected: `${isSecure(move) ? "a TLS port" : "a plain port that other hosts can dial"} on both sides: only its addresses are changed`,
+      fix: "Give the target the same kinds of ports as the source, or correct the consumer's argument secure.",
+    },
+  ];
+}

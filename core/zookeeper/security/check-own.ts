@@ -1,0 +1,233 @@
+/** Checks the files, principals and certificates of an ensemble that we install, before anything is written. */
+import type { X509Certificate } from "node:crypto";
+import { isIP } from "node:net";
+import { lt } from "semver";
+import { namesOf } from "../../arguments/hosts";
+import { defineProblem, Refusal, type Problem } from "../../engine/errors";
+import type { Host } from "../../transports/contract";
+import { look } from "../../transports/look";
+import { addressOf, type EnsembleArgs } from "../args";
+import { clientPortsIn, usesTls } from "../client-ports";
+import { settingsOf } from "../config-files";
+import type { HostsByName } from "../ensemble";
+import { KRB5_CONF, type Settings } from "../settings";
+import {
+  configuredFor,
+  readCredentials,
+  sectionOf,
+  type Certificates,
+  type Credentials,
+} from "./credentials";
+import { filesOn } from "./files";
+import { isKerberos, type LoginModule } from "./jaas";
+import { principalsIn, splitPrincipal } from "./keytab";
+import type { TlsPrefix } from "./stores";
+
+export async function checkSecurity(hosts: HostsByName, args: EnsembleArgs): Promise<Problem[]> {
+  const unusable = checkSettings(settingsOf(args), args.version);
+  if (unusable.length > 0) return unusable;
+  const read: Credentials[] = [];
+  const each = namesOf(args.hosts).map((name) =>
+    problemsOf(async () => {
+      const host = hosts.host(name);
+      for (const file of filesOn(args.files, name)) file.read();
+      const credentials = await readCredentials(configuredFor(host, args));
+      read.push(credentials);
+      return [
+        ...(await checkPlaces(host, args)),
+        ...(await checkLogins(credentials, addressOf(args.hosts, name))),
+      ];
+    }),
+  );
+  const problems = (await Promise.all(each)).flat();
+  return [...problems, ...read.flatMap((one) => checkCertificates(one, read))];
+}
+
+/** What `check` finds, or why it could not look. */
+export async function problemsOf(check: () => Promise<Problem[]>): Promise<Problem[]> {
+  try {
+    return await check();
+  } catch (error) {
+    if (error instanceof Refusal) return [...error.problems];
+    throw error;
+  }
+}
+
+function checkSettings(settings: Settings, version: string): Problem[] {
+  const ports = clientPortsIn(settings);
+  const passwordPath = [...settings.keys()].find((key) => /^ssl\..*passwordPath$/.test(key));
+  return [
+    ...(ports
+      ? []
+      : [unusable("clientPort=none without a secureClientPort", "Set zooCfg.secureClientPort.")]),
+    ...(ports?.tls && !settings.get("serverCnxnFactory")?.includes("Netty")
+      ? [unusable("a secureClientPort without Netty", `Set zooCfg.serverCnxnFactory to ${NETTY}.`)]
+      : []),
+    ...(passwordPath && lt(version, "3.8.0")
+      ? [
+          unusable(
+            `${passwordPath}, which ${version} ignores`,
+            "Put it into notInherited, and the password into secretSettings.",
+          ),
+        ]
+      : []),
+  ];
+}
+
+const NETTY = "org.apache.zookeeper.server.NettyServerCnxnFactory";
+
+const unusable = defineProblem("security-settings-unusable", (found: string, fix: string) => ({
+  where: "zooCfg",
+  found,
+  expected: "settings with which the servers start and take clients",
+  fix,
+}));
+
+/** $1 the servers' user, then paths. */
+const FOREIGN = `
+user=$1; shift
+for path; do
+  [ -e "$path" ] || [ -L "$path" ] || continue
+  [ -f "$path" ] && [ ! -L "$path" ] && [ "$(stat -c %U "$path")" = "$user" ] || echo "foreign=$path"
+done`;
+
+/** The paths of `files` at which the host has something that we have not put there. */
+export async function foreignAmong(host: Host, { files, runAs }: EnsembleArgs): Promise<string[]> {
+  const paths = filesOn(files, host.name).map(({ path }) => path);
+  return paths.length === 0 ? [] : (await look(host, FOREIGN, { args: [runAs, ...paths] }))("foreign");
+}
+
+async function checkPlaces(host: Host, args: EnsembleArgs): Promise<Problem[]> {
+  return (await foreignAmong(host, args)).map((path) => ({
+    code: "file-belongs-to-host",
+    where: `${host.name}:${path}`,
+    found: `something that is no file of ${args.runAs}`,
+    expected:
+      "for files, a path of the ensemble's own: it is replaced, closed to other users, and removed with it",
+    fix: "Take it out of files to use it as it is, or choose another path.",
+  }));
+}
+
+async function checkLogins({ server, jaas, login }: Credentials, address: string): Promise<Problem[]> {
+  const { host, settings } = server;
+  const isOn = settings.get("quorum.auth.enableSasl") === "true";
+  const ofQuorum = isOn ? [sectionOf(settings, "quorumServer"), sectionOf(settings, "learner")] : [];
+  const lacking = ofQuorum.filter((section) => !jaas.has(section));
+  if (lacking.length > 0) return [withoutSections(host.name, lacking)];
+  const peers = ofQuorum.flatMap((section) => jaas.get(section) ?? []).filter(isKerberos);
+  const modules = [...(login && isKerberos(login) ? [login] : []), ...peers];
+  const krb5Conf = settings.get(KRB5_CONF);
+  if (krb5Conf !== undefined && modules.length > 0) await server.readFile(krb5Conf, KRB5_CONF);
+  for (const module of modules) {
+    const [path = "", principal] = [module.options.get("keyTab"), principalOf(module)];
+    const has = principalsIn(await server.readFile(path, "keyTab in the JAAS file"));
+    if (!has?.some((one) => one === principal || one.startsWith(`${principal}@`)))
+      return [notInKeytab(`${host.name}:${path}`, principal, has)];
+  }
+  // `SaslQuorumServerCallbackHandler` lets only those peers in whose principals have the name in a server's line.
+  const misnamed = peers
+    .map(principalOf)
+    .find((one) => splitPrincipal(one).host?.toLowerCase() !== address.toLowerCase());
+  const isByHost = settings.get("quorum.auth.kerberos.servicePrincipal")?.includes("/_HOST");
+  return misnamed !== undefined && isByHost ? [notNamedSo(host.name, address, misnamed)] : [];
+}
+
+export function principalOf({ options }: LoginModule): string {
+  return options.get("principal") ?? "";
+}
+
+const withoutSections = defineProblem(
+  "jaas-section-missing",
+  (where: string, sections: readonly string[]) => ({
+    where,
+    found: `no JAAS section ${sections.join(" or ")}`,
+    expected: "both, since quorum.auth.enableSasl is true",
+    fix: "Add them to the JAAS file, as the old servers have them.",
+  }),
+);
+
+const notInKeytab = defineProblem(
+  "principal-not-in-keytab",
+  (where: string, principal: string, has: readonly string[] | undefined) => ({
+    where,
+    found: has ? `keys of ${has.join(", ") || "nobody"}` : "a file that is no keytab",
+    expected: `a key of ${principal || "a principal"}, which the JAAS file names`,
+    fix: "Give this host its own keytab and JAAS file.",
+  }),
+);
+
+const notNamedSo = defineProblem(
+  "address-not-in-principal",
+  (name: string, address: string, principal: string) => ({
+    where: `hosts.${name}.address`,
+    found: address,
+    expected: `the name in ${principal}, since the servers log in to each other with Kerberos`,
+    fix: `Set it to ${splitPrincipal(principal).host ?? "that name"}.`,
+  }),
+);
+
+function checkCertificates({ server, tls }: Credentials, all: readonly Credentials[]): Problem[] {
+  const { host, settings } = server;
+  return (Object.entries(tls) as [TlsPrefix, Certificates][]).flatMap(([prefix, { own, chain }]) => {
+    const isQuorum = prefix === "ssl.quorum";
+    const ports = clientPortsIn(settings);
+    const isShownByUs = ports !== undefined && usesTls(ports) && needsCertificate(settings);
+    const judges = isQuorum ? all : isShownByUs ? [{ server, tls }] : [];
+    const doubter = judges.find((one) => !isTrusted(chain, one.tls[prefix]?.trusted))?.server.host.name;
+    const outdated = chain.find((one) => !isCurrent(one));
+    const isChecked = settings.get(`${prefix}.hostnameVerification`) !== "false";
+    const faults = [
+      outdated && `that is valid only from ${outdated.validFrom} to ${outdated.validTo}`,
+      isChecked && !isFor(own, host.address) && `for ${namesIn(own).join(", ")}, and not for ${host.address}`,
+      doubter !== undefined && `that is signed by nobody in the trust store of ${doubter}`,
+      judges.length > 0 && !mayBeClient(own) && "without the extended key usage clientAuth",
+    ];
+    return faults.flatMap((fault) =>
+      fault ? unfit(`${host.name}:${settings.get(`${prefix}.keyStore.location`)}`, fault) : [],
+    );
+  });
+}
+
+const unfit = defineProblem("certificate-unfit", (where: string, fault: string) => ({
+  where,
+  found: `a certificate ${fault}`,
+  expected: "one that clients and the other servers accept for this host",
+  fix: "Have a new one made. If it names the host in another way, set the host's address to that.",
+}));
+
+/** Whether a client on the TLS port must show a certificate. That is the default. */
+export function needsCertificate(settings: Settings): boolean {
+  return (settings.get("ssl.clientAuth") ?? "need").toLowerCase() === "need";
+}
+
+function isCurrent({ validFrom, validTo }: X509Certificate): boolean {
+  const now = new Date();
+  return new Date(validFrom) <= now && now <= new Date(validTo);
+}
+
+export function isFor(certificate: X509Certificate, address: string): boolean {
+  return (isIP(address) ? certificate.checkIP(address) : certificate.checkHost(address)) !== undefined;
+}
+
+/** The hosts that it is for. */
+export function namesIn({ subjectAltName = "", subject }: X509Certificate): string[] {
+  const names = [...subjectAltName.matchAll(/(?:DNS|IP Address):([^,]+)/g)].map(([, name = ""]) => name);
+  return names.length > 0 ? names : [/^CN=(.*)/m.exec(subject)?.[1] ?? subject];
+}
+
+/** Without a trust store, nothing can be said. The login trial shows it. */
+export function isTrusted(
+  chain: readonly X509Certificate[],
+  trusted: readonly X509Certificate[] | undefined,
+): boolean {
+  const vouches = (root: X509Certificate, one: X509Certificate) =>
+    one.fingerprint256 === root.fingerprint256 || (one.checkIssued(root) && one.verify(root.publicKey));
+  return trusted?.some((root) => chain.some((one) => vouches(root, one))) ?? true;
+}
+
+const CLIENT_AUTH = "1.3.6.1.5.5.7.3.2";
+
+/** Node calls the extended key usages `keyUsage`. */
+export function mayBeClient({ keyUsage }: X509Certificate): boolean {
+  return (keyUsage as readonly string[] | undefined)?.includes(CLIENT_AUTH) ?? true;
+}

@@ -1,0 +1,116 @@
+/** The logins and certificates of one server, from the files that its settings name. */
+import type { X509Certificate } from "node:crypto";
+import { defineProblem, Refusal } from "../../engine/errors";
+import { ifKnown } from "../../engine/fact";
+import type { Host } from "../../transports/contract";
+import type { EnsembleArgs } from "../args";
+import { settingsOf } from "../config-files";
+import { mayBeZooKeeper, processesOf, type ServerPort } from "../process";
+import { pathSeenBy, readRunningConfig, settingsIn, type RunningConfig } from "../running-config";
+import { JAAS, type Settings } from "../settings";
+import { filesOn } from "./files";
+import { parseJaas, type LoginModule } from "./jaas";
+import { readChain, readTrusted, type Configured, type TlsPrefix } from "./stores";
+
+export interface Certificates {
+  readonly own: X509Certificate;
+  /** Its own, and those that it shows with it. */
+  readonly chain: readonly X509Certificate[];
+  /** Undefined if it trusts what its JVM does. */
+  readonly trusted?: readonly X509Certificate[];
+}
+
+export interface Credentials {
+  readonly server: Configured;
+  /** The sections of its JAAS file. */
+  readonly jaas: ReadonlyMap<string, LoginModule>;
+  /** The one with which it takes clients' logins. */
+  readonly login?: LoginModule;
+  readonly tls: Partial<Record<TlsPrefix, Certificates>>;
+}
+
+/** Reads nothing for a server without logins and TLS. @throws Refusal if a file is missing, or does not open */
+export async function readCredentials(server: Configured): Promise<Credentials> {
+  const { settings } = server;
+  const jaas = await readJaas(server);
+  const tls: Credentials["tls"] = {};
+  for (const prefix of tlsIn(settings)) {
+    const [chain, trusted] = await Promise.all([readChain(server, prefix), readTrusted(server, prefix)]);
+    tls[prefix] = { own: chain[0] as X509Certificate, chain, trusted };
+  }
+  return { server, jaas, login: jaas.get(sectionOf(settings, "server")), tls };
+}
+
+export async function readJaas(server: Configured): Promise<Map<string, LoginModule>> {
+  const path = server.settings.get(JAAS)?.replace(/^=?(file:)?/, "");
+  return parseJaas(path ? String(await server.readFile(path, JAAS)) : "");
+}
+
+/** The setting that names each section of the JAAS file, and its default. */
+const SECTIONS = {
+  server: ["sasl.serverconfig", "Server"],
+  quorumServer: ["quorum.auth.server.saslLoginContext", "QuorumServer"],
+  learner: ["quorum.auth.learner.saslLoginContext", "QuorumLearner"],
+} as const;
+
+export function sectionOf(settings: Settings, use: keyof typeof SECTIONS): string {
+  return settings.get(SECTIONS[use][0]) ?? SECTIONS[use][1];
+}
+
+/** Where the server uses TLS. */
+export function tlsIn(settings: Settings): TlsPrefix[] {
+  const isOn = (key: string) => settings.get(key) === "true";
+  return [
+    ...(settings.has("secureClientPort") || isOn("client.portUnification") ? (["ssl"] as const) : []),
+    ...(isOn("sslQuorum") || isOn("portUnification") ? (["ssl.quorum"] as const) : []),
+  ];
+}
+
+/** A server that runs. */
+export function configuredBy(host: Host, pid: number, config: RunningConfig): Configured {
+  const readFile = async (path: string, setting: string) => {
+    const content = path === "" ? undefined : await host.readFile(pathSeenBy(pid, path));
+    if (content === undefined) throw new Refusal([goneSinceStart(host.name, path, setting)]);
+    return content;
+  };
+  return { host, pid, settings: settingsIn(config), readFile };
+}
+
+/** The server that holds that port. Undefined if there is none, or if its configuration cannot be read. */
+export async function configuredAt(endpoint: ServerPort): Promise<Configured | undefined> {
+  const process = (await processesOf(endpoint)).find(mayBeZooKeeper);
+  const config = ifKnown(await readRunningConfig(endpoint.host, process));
+  return process && config && configuredBy(endpoint.host, process.pid, config);
+}
+
+/** A server that we install. A file comes from `files`, or else it must be on the host. */
+export function configuredFor(host: Host, args: EnsembleArgs): Configured {
+  const readFile = async (path: string, setting: string) => {
+    const given = filesOn(args.files, host.name).find((file) => file.path === path);
+    const content = given?.read() ?? (path.startsWith("/") ? await host.readFile(path) : undefined);
+    if (content === undefined) throw new Refusal([notGiven(host.name, path, setting)]);
+    return content;
+  };
+  return { host, settings: settingsOf(args), readFile };
+}
+
+const goneSinceStart = defineProblem(
+  "security-file-gone",
+  (where: string, path: string, setting: string) => ({
+    where,
+    found: `no file ${path} (${setting})`,
+    expected:
+      "the file that the server was started with: it is compared with the other side, and a rollback needs it",
+    fix: "Put it back.",
+  }),
+);
+
+const notGiven = defineProblem("security-file-missing", (where: string, path: string, setting: string) => ({
+  where,
+  found: path === "" ? `no ${setting}` : `no file ${path} (${setting})`,
+  expected: "a file of the new host's own, which only your site can make",
+  fix:
+    path === ""
+      ? "Set it in zooCfg, and give the file in files."
+      : `Add to the ensemble: files: { NAME: { path: ${path}, localPath: "secrets/{host}.NAME" } }. docs/secured.md also says how to go without it.`,
+}));

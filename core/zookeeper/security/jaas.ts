@@ -1,0 +1,41 @@
+/** Reads a JAAS file, with the syntax of `javax.security.auth.login.Configuration`. Its options may be secrets. Pure. */
+
+export interface LoginModule {
+  /** `com.sun.security.auth.module.Krb5LoginModule` */
+  readonly name: string;
+  readonly options: ReadonlyMap<string, string>;
+}
+
+const TOKEN = /\/\/.*|\/\*[^]*?\*\/|"((?:[^"\\\n]|\\.)*)"|[{};=]|[^\s{};="]+/g;
+
+/** @returns the first module of each section, by the section's name. What does not parse is left out. */
+export function parseJaas(text: string): Map<string, LoginModule> {
+  const tokens = [...text.matchAll(TOKEN)].filter(([whole]) => !/^\/[/*]/.test(whole));
+  const valueAt = (at: number) => tokens[at]?.[1]?.replace(/\\(.)/g, "$1") ?? tokens[at]?.[0] ?? "";
+  const sections = new Map<string, LoginModule>();
+  for (const [at, [token]] of tokens.entries()) {
+    if (token !== "{" || tokens[at + 1]?.[0] === "}") continue;
+    const options = new Map<string, string>();
+    // The module and its flag come first.
+    for (let key = at + 3; tokens[key + 1]?.[0] === "="; key += 3)
+      options.set(valueAt(key), valueAt(key + 2));
+    sections.set(valueAt(at - 1), { name: valueAt(at + 1), options });
+  }
+  return sections;
+}
+
+export function formatJaas(section: string, { name, options }: LoginModule): string {
+  const quoted = [...options].map(([key, value]) => `  ${key}="${value.replace(/["\\]/g, "\\$&")}"\n`);
+  return `${section} {\n  ${name} required\n${quoted.join("")}  ;\n};\n`;
+}
+
+export function isKerberos({ name }: LoginModule): boolean {
+  return name.endsWith(".Krb5LoginModule");
+}
+
+/** The passwords of DIGEST-MD5, by user (`SaslServerCallbackHandler`). */
+export function usersOf({ options }: LoginModule): Map<string, string> {
+  return new Map(
+    [...options].flatMap(([key, value]) => (key.startsWith("user_") ? [[key.slice(5), value]] : [])),
+  );
+}

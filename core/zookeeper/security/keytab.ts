@@ -1,0 +1,38 @@
+/**
+ * Lists the principals of a keytab, as `klist -k` does. The hosts need not have that program. Pure.
+ *
+ *     keytab = 0x0502 · n × {int size, short count, text realm, count × text name, … the key}      (MIT, "Keytab file format")
+ */
+
+/** @returns each as `zookeeper/zk1.example.com@EXAMPLE.COM`, or undefined if that is no keytab */
+export function principalsIn(keytab: Buffer): string[] | undefined {
+  const principals = new Set<string>();
+  try {
+    if (keytab.readUInt16BE(0) !== 0x0502) return undefined;
+    for (let at = 2; at < keytab.length;) {
+      const size = keytab.readInt32BE(at);
+      if (size === 0) break;
+      // A negative size is a hole.
+      if (size > 0) principals.add(readPrincipal(keytab.subarray(at + 4, at + 4 + size)));
+      at += 4 + Math.abs(size);
+    }
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code?.includes("OUT_OF_")) return undefined;
+    throw error;
+  }
+  return [...principals];
+}
+
+function readPrincipal(entry: Buffer): string {
+  const texts: string[] = [];
+  for (let at = 2; texts.length <= entry.readUInt16BE(0); at += 2 + entry.readUInt16BE(at))
+    texts.push(entry.toString("utf8", at + 2, at + 2 + entry.readUInt16BE(at)));
+  const [realm, ...names] = texts;
+  return `${names.join("/")}@${realm}`;
+}
+
+/** The parts of `service/host@REALM`. */
+export function splitPrincipal(principal: string): { service: string; host?: string; realm?: string } {
+  const [, service = "", host, realm] = /^([^/@]*)(?:\/([^@]*))?(?:@(.*))?$/s.exec(principal) ?? [];
+  return { service, host, realm };
+}

@@ -1,0 +1,120 @@
+/**
+ * Joins a leader that takes only servers with TLS (`sslQuorum`), or with a login (`quorum.auth.*`).
+ *
+ * The login is that of the leader's own server. `QuorumLogin.java` does it on that host, with the server's Java, jars and
+ * JAAS file, so no keytab leaves the host. We only pass its bytes on. Afterwards the connection is ours alone: ZooKeeper
+ * agrees on no security layer.
+ */
+import { once } from "node:events";
+import type { Duplex } from "node:stream";
+import { text } from "node:stream/consumers";
+import { Refusal } from "../../engine/errors";
+import { DialFailed } from "../../transports/contract";
+import type { ServerPort } from "../process";
+import { isFlag, type Settings } from "../settings";
+import { configuredAt, sectionOf } from "./credentials";
+import { QUORUM_LOGIN } from "./quorum-login-class";
+import type { Configured } from "./stores";
+import { startTls } from "./tls";
+
+/**
+ * @param name the leader's, as its own line of zoo.cfg has it
+ * @throws DialFailed if the server ends meanwhile
+ * @throws Refusal if the login is refused
+ */
+export async function joinSecured(
+  endpoint: ServerPort,
+  name: string,
+  dial: () => Promise<Duplex>,
+): Promise<Duplex> {
+  const server = await configuredAt(endpoint);
+  if (!server) throw ended(endpoint.host.name);
+  const { settings } = server;
+  const open = async () =>
+    settings.get("sslQuorum") === "true" ? startTls(await dial(), server, "ssl.quorum") : dial();
+  return settings.get("quorum.auth.serverRequireSasl") === "true" ? logIn(server, name, open) : open();
+}
+
+async function logIn(
+  { host, pid, settings }: Configured,
+  name: string,
+  open: () => Promise<Duplex>,
+): Promise<Duplex> {
+  const principal = settings.get("quorum.auth.kerberos.servicePrincipal") ?? "zkquorum/localhost";
+  const java = [...flagsOf(settings), "QuorumLogin", principal, sectionOf(settings, "learner"), name];
+  const held = await host.hold(["sh", "-c", RUN, "sh", String(pid), QUORUM_LOGIN.base64, ...java]);
+  let leader: Duplex | undefined;
+  try {
+    const [, port, token = ""] = /^login=(\d+) (\S+)$/.exec(held.firstLine) ?? [];
+    if (held.firstLine === GONE) throw ended(host.name);
+    if (port === undefined) throw refused(host.name, held.firstLine);
+    const dialHelper = async () => {
+      const socket = await host.dial(Number(port), "127.0.0.1");
+      socket.on("error", () => {}).write(token);
+      return socket;
+    };
+    leader = await open();
+    await passOn(leader, await dialHelper());
+    const outcome = await text(await dialHelper());
+    if (outcome !== "done")
+      throw outcome.includes("SaslException") ? refused(host.name, outcome) : ended(host.name);
+    return leader;
+  } catch (error) {
+    leader?.destroy();
+    throw error;
+  } finally {
+    held.release().catch(() => undefined);
+  }
+}
+
+/** Resolves when the helper has closed its end. */
+async function passOn(leader: Duplex, helper: Duplex): Promise<void> {
+  const end = () => helper.end();
+  leader.on("error", () => {}).once("close", end);
+  leader.pipe(helper).pipe(leader, { end: false });
+  await Promise.race([once(helper, "end"), once(helper, "close")]).catch(() => undefined);
+  leader.off("close", end).unpipe(helper);
+  helper.destroy();
+}
+
+/** Those that say where the JAAS file and the KDC are. None is a secret. */
+function flagsOf(settings: Settings): string[] {
+  return [...settings]
+    .filter(([key]) => /^(-Djavax?\.security\.(auth|krb5)\.|fips-mode$)/.test(key))
+    .map(([key, value]) => `${isFlag(key) ? "" : "-Dzookeeper."}${key}=${value}`);
+}
+
+const GONE = "the server has ended";
+
+/** $1 the server's pid $2 our class, then the arguments of the JVM. The first line is the helper's, or why there is none. */
+const RUN = `
+pid=$1 class=$2; shift 2
+PATH=$PATH:/usr/sbin:/sbin; unset JAVA_TOOL_OPTIONS
+trap '' HUP PIPE
+{ cd "/proc/$pid/cwd" && java=$(readlink "/proc/$pid/exe") && user=$(stat -c %U "/proc/$pid/"); } || { echo "${GONE}"; exit; }
+[ "/proc/$pid/root" -ef / ] || { echo "it runs in a container"; exit; }
+jars=$(tr '\\0' '\\n' <"/proc/$pid/cmdline" | sed -n '/^-\\(cp\\|classpath\\)$/{n;p;q}')
+[ -n "$jars" ] || jars=$(tr '\\0' '\\n' <"/proc/$pid/environ" | sed -n 's/^CLASSPATH=//p')
+folder=$(mktemp -d) || exit 1
+trap 'rm -rf "$folder"' EXIT
+echo "$class" | base64 -d >"$folder/QuorumLogin.class"
+echo '<configuration/>' >"$folder/logback.xml"; : >"$folder/log4j.properties"
+chmod -R a+rX "$folder"
+runuser -u "$user" -- "\${java% (deleted)}" -Xmx64m -XX:TieredStopAtLevel=1 -cp "$folder:$jars" "$@" </dev/null 2>"$folder/errors" |
+  grep --line-buffered '^login=' || { grep -v '^[[:space:]]' "$folder/errors" | tail -n 1; echo "no reason given"; }`;
+
+function ended(host: string): DialFailed {
+  return new DialFailed(host, "failed", { reason: `${GONE}, or no longer leads`, fix: "Check its log." });
+}
+
+function refused(where: string, why: string): Refusal {
+  return new Refusal([
+    {
+      code: "quorum-login-failed",
+      where,
+      found: `no login at the leader with its own JAAS file: ${why}`,
+      expected: "for strategy live, that we can log in there as its followers do",
+      fix: "Check that host's keytab, its clock and the KDC. A server in a container needs strategy snapshot.",
+    },
+  ]);
+}

@@ -1,0 +1,55 @@
+/** The checks of a new ensemble's certificates, with files that openssl has made. The hosts are fakes that have no files. */
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { Host } from "../../core/transports/contract";
+import { LAST_LINE } from "../../core/transports/look";
+import { ensembleSchema } from "../../core/zookeeper/args";
+import { completeEnsemble } from "../../core/zookeeper/complete";
+import { checkSecurity } from "../../core/zookeeper/security/check-own";
+import { issue, makeAuthority } from "../lab/security";
+import { ensembleInput, hosts } from "../unit/zookeeper/samples";
+
+const folder = mkdtempSync(join(tmpdir(), "certificates-"));
+const SERVER = { name: "zk-new1", address: "192.0.2.21" };
+beforeAll(() => Promise.all(["ca", "other"].map((name) => makeAuthority(folder, name))));
+afterEach(() => jest.useRealTimers());
+afterAll(() => rmSync(folder, { recursive: true }));
+
+async function findings(
+  how: Parameters<typeof issue>[3],
+  { address = SERVER.address, days = 0 } = {},
+): Promise<string[]> {
+  await issue({ folder, password: "unused" }, "own", [{ ...SERVER, address }], how);
+  jest.useFakeTimers({ now: Date.now() + days * 86_400_000, advanceTimers: true });
+  const given = ensembleInput({
+    hosts: hosts([SERVER.name], SERVER.address),
+    zooCfg: {
+      sslQuorum: true,
+      "ssl.quorum.keyStore.location": "/etc/own.pem",
+      "ssl.quorum.trustStore.location": "/etc/ca.pem",
+    },
+    files: Object.fromEntries(
+      ["own", "ca"].map((name) => [name, { path: `/etc/${name}.pem`, localPath: `${folder}/${name}.pem` }]),
+    ),
+  });
+  const host = { ...SERVER, script: async () => ({ stdout: LAST_LINE }) } as unknown as Host;
+  const problems = await checkSecurity(
+    { host: () => host, hostNames: [] },
+    completeEnsemble(ensembleSchema.parse(given)),
+  );
+  return problems.map(({ found }) => found);
+}
+
+test("one for the host, from the trusted authority, is accepted", async () =>
+  expect(await findings({})).toEqual([]));
+
+test.each([
+  ["valid only from", {}, { days: 31 }],
+  ["valid only from", {}, { days: -1 }],
+  ["and not for 192.0.2.21", {}, { address: "192.0.2.22" }],
+  ["signed by nobody in the trust store", { authority: "other" }, {}],
+  ["without the extended key usage clientAuth", { usage: "serverAuth" }, {}],
+])("refused: %s", async (words, how, others) => {
+  expect(await findings(how, others)).toEqual([expect.stringContaining(words)]);
+});

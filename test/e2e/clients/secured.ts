@@ -1,0 +1,40 @@
+/** What the tests of secured labs share. */
+import { directlyTo } from "../../../core/transports/direct";
+import { connectZooKeeper } from "../../../core/zookeeper/client/zkwire/connect";
+import type { Lab } from "../../lab/lab";
+import { withRole, ZK_CLIENT_PORT, type HostSpec } from "../../lab/layout";
+import { ZK_SECURE_PORT, type Security } from "../../lab/security";
+import type { Witness, Witnessed } from "./real-clients";
+
+export function securityOf(lab: Lab): Security {
+  if (!lab.inventory.security) throw new Error("the lab is not secured");
+  return lab.inventory.security;
+}
+
+/** The connect string of those sides, for a client with the lab's login. */
+export function serversOf(lab: Lab, ...sides: readonly ("old" | "new")[]): string {
+  const port = securityOf(lab).kind === "tls" ? ZK_SECURE_PORT : ZK_CLIENT_PORT;
+  return sides
+    .flatMap((side) => withRole(lab.specs, `${side}-zookeeper`).map(({ name }) => `${name}:${port}`))
+    .join();
+}
+
+/** Expects that the client writes in its first session and under its name, and that nothing acknowledged is missing. */
+export async function expectLoggedIn(lab: Lab, client: Witness): Promise<void> {
+  const { faults, identity } = await client.ask<Witnessed & { identity: string }>("report");
+  expect({ faults, identity }).toEqual({
+    faults: [],
+    identity: securityOf(lab).kind === "tls" ? "'x509,'CN=app" : "'sasl,'app",
+  });
+}
+
+/** What a client without a login is told when it reads the znodes of `Login.java`. */
+export async function readWithoutLogin({ address }: HostSpec): Promise<string> {
+  try {
+    const client = await connectZooKeeper({ host: directlyTo(address), port: ZK_CLIENT_PORT });
+    await client.getChildren("/private").finally(() => client.close());
+    return "it may";
+  } catch (error) {
+    return (error as Error).message;
+  }
+}

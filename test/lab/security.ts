@@ -1,0 +1,288 @@
+/**
+ * Secured labs: `npm run lab -- up --security KIND`. The old servers, the new ones and the clients get their files from
+ * one folder, which is made anew for each lab.
+ *
+ * - `digest`: DIGEST-MD5 for clients, and between the servers.
+ * - `kerberos`: the same with Kerberos, as CDH sets it up. Each old host runs a copy of the KDC.
+ * - `tls`: a TLS port beside the plain one, and `sslQuorum`. Its stores have all three formats.
+ */
+import { randomBytes } from "node:crypto";
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Disk } from "./disk";
+import { checkout, stateDir, withRole, type HostSpec } from "./layout";
+import { must } from "./shell";
+
+export const SECURITIES = ["digest", "kerberos", "tls"] as const;
+export type SecurityKind = (typeof SECURITIES)[number];
+
+export interface Security {
+  readonly kind: SecurityKind;
+  /** On this machine. */
+  readonly folder: string;
+  /** Of the clients' login, or of the stores. */
+  readonly password: string;
+  /** The folder of the KDC's programs. */
+  readonly kdc?: string;
+}
+
+export const ZK_SECURE_PORT = 2281;
+/** On every host. */
+export const SECURITY_DIR = "/etc/zookeeper";
+const REALM = "LAB.EXAMPLE.COM";
+/** The name under which clients log in. */
+export const CLIENT = "app";
+
+/** By their names on a host: the files in the lab's folder. `{host}` is a server's name, or {@link CLIENT}. */
+export const FILES: Readonly<Record<SecurityKind, Readonly<Record<string, string>>>> = {
+  digest: { "jaas.conf": "{host}.jaas" },
+  kerberos: { "jaas.conf": "{host}.jaas", "own.keytab": "{host}.keytab", "krb5.conf": "krb5.conf" },
+  tls: { "own.p12": "{host}.p12", "trust.jks": "trust.jks", "own.pem": "{host}.pem", "ca.pem": "ca.pem" },
+};
+
+export async function makeSecurity(kind: SecurityKind, hosts: readonly HostSpec[]): Promise<Security> {
+  const folder = join(stateDir(), "security");
+  mkdirSync(folder, { recursive: true, mode: 0o700 });
+  const security = { kind, folder, password: `lab-${randomBytes(6).toString("hex")}` };
+  const servers = hosts.filter(({ role }) => role.endsWith("zookeeper"));
+  if (kind === "kerberos") return makeKerberos(security, servers);
+  if (kind === "tls") await makeCertificates(security, servers);
+  else makePasswords(security, servers);
+  return security;
+}
+
+const isSasl = ({ kind }: Security) => kind !== "tls";
+
+/** Lines of the old servers' zoo.cfg. */
+export function settingsOf(security: Security): string[] {
+  if (!isSasl(security)) {
+    return [
+      `secureClientPort=${ZK_SECURE_PORT}`,
+      "serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory",
+      ...Object.entries(storesOf(security)).map(([key, value]) => `${key}=${value}`),
+      "sslQuorum=true",
+      `ssl.quorum.keyStore.location=${SECURITY_DIR}/own.pem`,
+      `ssl.quorum.trustStore.location=${SECURITY_DIR}/ca.pem`,
+      "4lw.commands.whitelist=*",
+    ];
+  }
+  return [
+    "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider",
+    ...["enableSasl", "learnerRequireSasl", "serverRequireSasl"].map((key) => `quorum.auth.${key}=true`),
+    ...(security.kind === "kerberos"
+      ? [
+          "kerberos.removeHostFromPrincipal=true",
+          "kerberos.removeRealmFromPrincipal=true",
+          "quorum.auth.kerberos.servicePrincipal=zookeeper/_HOST",
+        ]
+      : []),
+  ];
+}
+
+function storesOf({ password }: Security): Record<string, string> {
+  return {
+    "ssl.keyStore.location": `${SECURITY_DIR}/own.p12`,
+    "ssl.keyStore.password": password,
+    "ssl.trustStore.location": `${SECURITY_DIR}/trust.jks`,
+    "ssl.trustStore.password": password,
+  };
+}
+
+/** Of the JVM, for servers and clients. Without the export, 3.4 does not find the default realm on Java 17. */
+export function flagsOf(security: Security): string[] {
+  return [
+    ...(isSasl(security) ? [`-Djava.security.auth.login.config=${SECURITY_DIR}/jaas.conf`] : []),
+    ...(security.kind === "kerberos"
+      ? [
+          `-Djava.security.krb5.conf=${SECURITY_DIR}/krb5.conf`,
+          "--add-exports=java.security.jgss/sun.security.krb5=ALL-UNNAMED",
+        ]
+      : []),
+  ];
+}
+
+/** Gives an old server its files. A host of the role `app` gets those of a client, and client.cfg for `ZKClientConfig`. */
+export function putSecurity(disk: Disk, { name, role }: HostSpec, security: Security): void {
+  if (role !== "old-zookeeper" && role !== "app") return;
+  for (const [file, local] of Object.entries(FILES[security.kind])) {
+    const content = readFileSync(
+      join(security.folder, local.replace("{host}", role === "app" ? CLIENT : name)),
+    );
+    disk.write(`${SECURITY_DIR}/${file}`, content, 0o400);
+  }
+  if (role === "app") {
+    const tls = {
+      "client.secure": "true",
+      clientCnxnSocket: "org.apache.zookeeper.ClientCnxnSocketNetty",
+      ...storesOf(security),
+    };
+    const entries = Object.entries(isSasl(security) ? {} : tls);
+    disk.write(
+      `${SECURITY_DIR}/client.cfg`,
+      entries.map(([key, value]) => `zookeeper.${key}=${value}\n`).join(""),
+      0o400,
+    );
+  } else if (security.kdc) putKdc(disk, security.folder, security.kdc);
+}
+
+/** What the stack's `target` needs. All else follows from the source. */
+export function targetOf(security: Security): Record<string, unknown> {
+  const files = Object.entries(FILES[security.kind]).map(([file, local]) => [
+    file.replace(".", "-"),
+    { path: `${SECURITY_DIR}/${file}`, localPath: join(security.folder, local) },
+  ]);
+  const passwords = Object.entries(storesOf(security)).filter(([key]) => key.endsWith(".password"));
+  return {
+    files: Object.fromEntries(files) as unknown,
+    ...(!isSasl(security) && { secretSettings: Object.fromEntries(passwords) }),
+  };
+}
+
+function jaas(module: string, sections: Readonly<Record<string, string>>): string {
+  return Object.entries(sections)
+    .map(([name, options]) => `${name} {\n  ${module} required\n  ${options};\n};\n`)
+    .join("");
+}
+
+function makePasswords({ folder, password }: Security, servers: readonly HostSpec[]): void {
+  const module = "org.apache.zookeeper.server.auth.DigestLoginModule";
+  const ofServer = jaas(module, {
+    Server: `user_${CLIENT}="${password}"`,
+    QuorumServer: `user_peer="${password}-peer"`,
+    QuorumLearner: `username="peer" password="${password}-peer"`,
+  });
+  for (const { name } of servers) writeFileSync(join(folder, `${name}.jaas`), ofServer);
+  writeFileSync(
+    join(folder, `${CLIENT}.jaas`),
+    jaas(module, { Client: `username="${CLIENT}" password="${password}"` }),
+  );
+}
+
+async function makeKerberos(made: Security, servers: readonly HostSpec[]): Promise<Security> {
+  const kdc =
+    (await must([process.execPath, join(checkout(), "scripts/kerberos.mjs")])).trim().split("\n").at(-1) ??
+    "";
+  const security = { ...made, kdc };
+  const { folder, password } = security;
+  const kdcs = withRole(servers, "old-zookeeper").map(({ address }) => `    kdc = ${address}\n`);
+  writeFileSync(
+    join(folder, "krb5.conf"),
+    `[libdefaults]\n  default_realm = ${REALM}\n  udp_preference_limit = 1\n[realms]\n  ${REALM} = {\n${kdcs.join("")}  }\n`,
+  );
+  mkdirSync(join(folder, "kdc"));
+  writeFileSync(join(folder, "kdc.conf"), kdcConf(join(folder, "kdc"), kdc));
+  await runKerberos(security, ["kdb5_util", "create", "-s"], `${password}\n${password}\n`);
+  const principals = [
+    ...servers.map(({ name }) => [name, `zookeeper/${name}`] as const),
+    [CLIENT, CLIENT] as const,
+  ];
+  await kadmin(
+    security,
+    principals.flatMap(([name, one]) => [
+      `addprinc -randkey ${one}`,
+      `ktadd -k ${folder}/${name}.keytab ${one}`,
+    ]),
+  );
+  for (const [name, principal] of principals) {
+    const options = `useKeyTab=true keyTab="${SECURITY_DIR}/own.keytab" storeKey=true useTicketCache=false principal="${principal}@${REALM}"`;
+    const sections = name === CLIENT ? ["Client"] : ["Server", "QuorumServer", "QuorumLearner"];
+    const text = jaas(
+      "com.sun.security.auth.module.Krb5LoginModule",
+      Object.fromEntries(sections.map((one) => [one, options])),
+    );
+    writeFileSync(join(folder, `${name}.jaas`), text);
+  }
+  return security;
+}
+
+/** Changes the database in the lab's folder. The hosts have copies from before. */
+export function kadmin(security: Security, commands: readonly string[]): Promise<string> {
+  return runKerberos(security, ["kadmin.local", "-p", "lab"], commands.map((one) => `${one}\n`).join(""));
+}
+
+const librariesIn = (home: string) =>
+  `${home}/usr/lib/${process.arch === "arm64" ? "aarch64" : "x86_64"}-linux-gnu`;
+
+function runKerberos(
+  { folder, kdc = "" }: Security,
+  [program, ...args]: readonly string[],
+  input: string,
+): Promise<string> {
+  const environment = [
+    `KRB5_CONFIG=${folder}/krb5.conf`,
+    `KRB5_KDC_PROFILE=${folder}/kdc.conf`,
+    `LD_LIBRARY_PATH=${librariesIn(kdc)}`,
+  ];
+  return must(["env", ...environment, `${kdc}/usr/sbin/${program}`, ...args], input);
+}
+
+function kdcConf(database: string, home: string): string {
+  return `[realms]
+  ${REALM} = {
+    database_name = ${database}/principal
+    key_stash_file = ${database}/stash
+  }
+[dbmodules]
+  db_module_dir = ${librariesIn(home)}/krb5/plugins/kdb
+`;
+}
+
+function putKdc(disk: Disk, folder: string, programs: string): void {
+  const [home, database] = ["/opt/kerberos", "/var/lib/kdc"];
+  disk.share(home, programs);
+  for (const file of readdirSync(join(folder, "kdc")))
+    disk.write(`${database}/${file}`, readFileSync(join(folder, "kdc", file)), 0o600);
+  disk.write(`${database}/kdc.conf`, kdcConf(database, home));
+  const environment = `KRB5_CONFIG=${SECURITY_DIR}/krb5.conf KRB5_KDC_PROFILE=${database}/kdc.conf LD_LIBRARY_PATH=${librariesIn(home)}`;
+  disk.atBoot("kdc", `#!/bin/sh\n${environment} exec ${home}/usr/sbin/krb5kdc -n\n`);
+}
+
+const NEW_KEY = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "30"];
+
+async function makeCertificates(security: Security, servers: readonly HostSpec[]): Promise<void> {
+  const { folder, password } = security;
+  await makeAuthority(folder, "ca");
+  const trust = [
+    "-noprompt",
+    "-file",
+    `${folder}/ca.pem`,
+    "-keystore",
+    `${folder}/trust.jks`,
+    "-storetype",
+    "JKS",
+  ];
+  await Promise.all([
+    must(["keytool", "-importcert", ...trust], `${password}\n${password}\n`),
+    issue(security, CLIENT, []),
+    ...servers.map((server) => issue(security, server.name, [server])),
+  ]);
+}
+
+/** Writes `NAME.pem` and `NAME.key`. */
+export async function makeAuthority(folder: string, name: string): Promise<void> {
+  const files = ["-keyout", `${folder}/${name}.key`, "-out", `${folder}/${name}.pem`];
+  await must(["openssl", "req", "-x509", ...NEW_KEY, "-subj", `/CN=lab ${name}`, ...files]);
+}
+
+/** Writes `NAME.pem` and `NAME.p12`, with a certificate for those hosts. */
+export async function issue(
+  { folder, password }: Pick<Security, "folder" | "password">,
+  name: string,
+  hosts: readonly Pick<HostSpec, "name" | "address">[],
+  { authority = "ca", usage = "serverAuth,clientAuth" } = {},
+): Promise<void> {
+  const names = hosts.map((host) => `DNS:${host.name},IP:${host.address}`).join();
+  const extensions = [
+    "basicConstraints=CA:FALSE",
+    `extendedKeyUsage=${usage}`,
+    ...(names ? [`subjectAltName=${names}`] : []),
+  ];
+  const signer = ["-CA", `${folder}/${authority}.pem`, "-CAkey", `${folder}/${authority}.key`];
+  const request = ["openssl", "req", "-x509", ...NEW_KEY, ...signer, "-subj", `/CN=${name}`, "-keyout", "-"];
+  const pem = `${folder}/${name}.pem`;
+  writeFileSync(pem, `${await must([...request, ...extensions.flatMap((one) => ["-addext", one])])}\n`);
+  await must(
+    ["openssl", "pkcs12", "-export", "-in", pem, "-out", `${folder}/${name}.p12`, "-passout", "stdin"],
+    `${password}\n`,
+  );
+}

@@ -1,0 +1,61 @@
+/** What is read from JAAS files, keytabs and the settings of ports. */
+import { createHash } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { clientPortsIn } from "../../../core/zookeeper/client-ports";
+import { formatJaas, parseJaas, usersOf } from "../../../core/zookeeper/security/jaas";
+import { principalsIn } from "../../../core/zookeeper/security/keytab";
+import { QUORUM_LOGIN } from "../../../core/zookeeper/security/quorum-login-class";
+
+test("a JAAS file with comments, and with punctuation in a password", () => {
+  const sections = parseJaas(`// Old { Gone required; };
+    Server{ a.DigestLoginModule required /* user_gone="x" */
+      user_app = "p//w;{=\\"}" user_other=plain; };
+    Empty { };
+    Client { b.Krb5LoginModule sufficient; };`);
+  expect([...sections.keys()]).toEqual(["Server", "Client"]);
+  const server = sections.get("Server")!;
+  expect(Object.fromEntries(usersOf(server))).toEqual({ app: 'p//w;{="}', other: "plain" });
+  expect(parseJaas(formatJaas("Again", server)).get("Again")).toEqual(server);
+});
+
+test("a keytab with a hole, one that is cut off, and another file", () => {
+  const entry = Buffer.from("\0\x02\0\x01R\0\x02zk\0\x01hkey", "latin1");
+  const keytab = Buffer.concat([
+    Buffer.from("0502fffffffe0000", "hex"),
+    Buffer.of(0, 0, 0, entry.length),
+    entry,
+  ]);
+  expect([keytab, keytab.subarray(0, 18), Buffer.from("text"), Buffer.of()].map(principalsIn)).toEqual([
+    ["zk/h@R"],
+    undefined,
+    undefined,
+    undefined,
+  ]);
+});
+
+const BOTH = { securePort: 2281, plainPort: 2181 };
+
+test.each([
+  [{ clientPort: "2181" }, { clientPort: 2181 }],
+  [{ secureClientPort: "2281" }, { clientPort: 2281, tls: { securePort: 2281 } }],
+  [
+    { secureClientPort: "2281", "server.1": "a:1:2;0.0.0.0:2181" },
+    { clientPort: 2181, tls: BOTH },
+  ],
+  [
+    { secureClientPort: "2281", clientPort: "2181", clientPortAddress: "::" },
+    { clientPort: 2181, tls: BOTH },
+  ],
+  [
+    { secureClientPort: "2281", "server.1": "a:1:2;[::1]:2181" },
+    { clientPort: 2281, tls: { ...BOTH, isPlainLocal: true } },
+  ],
+  [{}, undefined],
+])("the client ports of %j", (entries, ports) => {
+  expect(clientPortsIn(new Map(Object.entries(entries)), "1")).toEqual(ports);
+});
+
+test("the class is that of QuorumLogin.java: if not, run npm run quorum-login", () => {
+  const source = readFileSync(`${__dirname}/../../../core/zookeeper/security/QuorumLogin.java`);
+  expect(QUORUM_LOGIN.sourceSha256).toBe(createHash("sha256").update(source).digest("hex"));
+});
