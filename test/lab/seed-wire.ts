@@ -132,8 +132,5 @@ const entry = (perms: number, scheme: string, id: string) =>
   Buffer.concat([int32(perms), ustring(scheme), ustring(id)]);
 
 const OPEN_ACL = Buffer.concat([int32(1), entry(PERMS_ALL, "world", "anyone")]);
-const CLOSED_ACL = Buffer.concat([
-  int32(2),
-  entry(PERMS_READ, "world", "anyone"),
-  entry(PERMS_ALL, "digest", "nobody:bQ8RDnnjZ5W1bCJO0S8Cd1nhXNQ="),
-]);
+/** No `ip`, which forwarding refuses. No `digest`, which 3.5 and newer hide from readers. */
+const CLOSED_ACL = Buffer.concat([int32(1), entry(PERMS_READ, "world", "anyone")]);
