@@ -53,16 +53,16 @@ test("a hand-edited zoo.cfg and a dead server are shown by refresh, and fixed by
 
 test("a change with which no server joins costs the first of them alone, however often; put back, it goes on", async () => {
   const modes = async () => (await Promise.all(stage.new.map(modeOf))).sort();
-  const configured = (zooCfg: object) =>
-    stage.configure((config) => Object.assign(config.target as object, { zooCfg }));
-  configured({ sslQuorum: "true" });
+  // With a proxy that is not there, a server runs, but reaches nobody.
+  const flags = [...jvmFlagsOf("target"), "-DsocksProxyHost=127.0.0.1"];
+  stage.configure((config) => Object.assign((config.target as { jvm: object }).jvm, { flags }));
   for (let times = 0; times < 2; times++) {
     expect(refused(await stage.pulumi.up(ENSEMBLE))).toContain(
       "wait for one leader and 2 synced followers: ",
     );
     expect((await modes()).slice(1)).toEqual(["follower", "leader"]);
   }
-  configured({ maxClientCnxns: "60" });
+  stage.configure((config) => Object.assign(config.target as object, { zooCfg: { maxClientCnxns: "60" } }));
   ended(await stage.pulumi.up(ENSEMBLE));
   expect(await modes()).toEqual(["follower", "follower", "leader"]);
 });

@@ -115,8 +115,9 @@ trap 'rm -rf "$folder"' EXIT; trap 'exit 1' HUP PIPE TERM
 cat >"$folder/store"
 java=$(readlink -f "\${JAVA_HOME:+$JAVA_HOME/bin/java}" || readlink -f "$(command -v java)") user=$(id -un)
 # The server may have a Java of its own. Whoever can replace that must gain nothing by it.
-if [ -n "$2" ] && [ "/proc/$2/root" -ef / ]; then
-  java=$(readlink "/proc/$2/exe") && user=$(stat -c %U "/proc/$2/") && chown "$user" "$folder/store" "$folder" || exit 1
+# An update of Java may have removed the one that it runs on.
+if [ -n "$2" ] && [ "/proc/$2/root" -ef / ] && own=$(readlink "/proc/$2/exe") && [ -x "\${own%/*}/keytool" ]; then
+  java=$own user=$(stat -c %U "/proc/$2/") && chown "$user" "$folder/store" "$folder" || exit 1
 fi
 keytool=\${java%/*}/keytool PATH=$PATH:/usr/sbin:/sbin
 tool() { runuser -u "$user" -- "$keytool" -J-Duser.language=en -J-XX:TieredStopAtLevel=1 "$@" 2>&1 </dev/null; }`;
