@@ -37,6 +37,13 @@ export async function isListening({ host, port }: Endpoint<Host>): Promise<boole
   return stdout.trim() !== "";
 }
 
+/** The first port from `first` on that no process listens on. */
+export async function freePort(host: Host, first: number): Promise<number> {
+  let port = first;
+  while (await isListening({ host, port })) port++;
+  return port;
+}
+
 /** The users that the listening sockets on the port belong to. */
 export async function listeningUids({ host, port }: Endpoint<Host>): Promise<number[]> {
   const { stdout } = await host.script(`${SOCKETS}\nlistening "$1"`, [String(port)]);

@@ -4,7 +4,7 @@
  */
 import { defineProblem, type Problem } from "../../engine/errors";
 import { listen } from "../../transports/listen";
-import { isListening } from "../../transports/sockets";
+import { freePort } from "../../transports/sockets";
 import { tryPort } from "../client/try-port";
 import type { FromTo } from "../define-step";
 import { formatServers, type Ensemble, type Server } from "../ensemble";
@@ -35,8 +35,7 @@ async function tryOn(move: FromTo, server: Server): Promise<Problem[]> {
 }
 
 async function tryTo(move: FromTo, { name, host, address }: Server, toPort: number): Promise<Problem[]> {
-  let port = SPARE_PORT;
-  while (await isListening({ host, port })) port++;
+  const port = await freePort(host, SPARE_PORT);
   const forwarding = { ...forwardingFrom(move, name), port, pairs: [[port, toPort] as const] };
   const held = await forwardForAMoment(forwarding);
   try {

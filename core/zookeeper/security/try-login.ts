@@ -11,7 +11,7 @@ import { namesOf } from "../../arguments/hosts";
 import { Refusal } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { look } from "../../transports/look";
-import { isListening } from "../../transports/sockets";
+import { freePort } from "../../transports/sockets";
 import { homeOf, type EnsembleArgs } from "../args";
 import { formatEntries, settingsOf } from "../config-files";
 import { runsOnce } from "../define-step";
@@ -44,8 +44,7 @@ export const tryLogin = defineInstallStep({
   }),
   observe: runsOnce("it works", "not tried yet"),
   async apply({ host, installed, say }) {
-    let port = SPARE_PORT;
-    while (await isListening({ host, port })) port++;
+    const port = await freePort(host, SPARE_PORT);
     const credentials = await readCredentials(configuredFor(host, installed));
     const client = await clientOf(credentials);
     if (credentials.tls.ssl && !client.usesTls)

@@ -10,7 +10,7 @@
  */
 import { MigrationError } from "../../engine/errors";
 import type { Host } from "../../transports/contract";
-import { isListening } from "../../transports/sockets";
+import { freePort } from "../../transports/sockets";
 import { parseFileName, showZxid } from "../files/file-name";
 
 export interface OfflineStart {
@@ -33,7 +33,8 @@ const COMPACT_TIMEOUT_MS = 900_000;
 
 /** @returns the name of the snapshot, see {@link compactedPath} */
 export async function compactOffline(host: Host, options: OfflineStart): Promise<string> {
-  await host.script(START_OFFLINE, argumentsOf(options, await freePort(host)), { timeoutMs: 30_000 });
+  const port = await freePort(host, 20_000 + (process.pid % 20_000));
+  await host.script(START_OFFLINE, argumentsOf(options, port), { timeoutMs: 30_000 });
   const { stdout: state } = await host.script(AWAIT_SNAPSHOT, [options.folder], {
     timeoutMs: COMPACT_TIMEOUT_MS,
   });
@@ -48,12 +49,6 @@ export async function compactOffline(host: Host, options: OfflineStart): Promise
     "compaction-failed",
     `${host.name}: the offline start did not compact the files up to zxid ${showZxid(options.lastZxid)}: ${log.stdout.trim()}`,
   );
-}
-
-async function freePort(host: Host): Promise<number> {
-  let port = 20_000 + (process.pid % 20_000);
-  while (await isListening({ host, port })) port++;
-  return port;
 }
 
 /** The name of the snapshot of exactly `lastZxid`, if there is one. */
