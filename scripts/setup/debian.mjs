@@ -4,7 +4,7 @@
  *
  * The packages are not installed, because that would start services and add users on the machine that runs the lab. The
  * lab copies the folders onto its hosts' own disks. Only the tools that the lab itself runs (`ip`, `unshare`,
- * `ssh-keygen`, Java, Maven, pip, a C compiler) are installed here, and only if they are missing.
+ * `ssh-keygen`, Java, Maven, pip, a C compiler, `openssl`) are installed here, and only if they are missing.
  */
 import { cpSync, existsSync, mkdirSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -24,6 +24,8 @@ const MACHINE_TOOLS = [
   { program: "pip3", package: "python3-pip" },
   { program: "unzip", package: "unzip" },
   { program: "cc", package: "build-essential" },
+  // Makes the certificates of tests, and of the lab with TLS.
+  { program: "openssl", package: "openssl" },
 ];
 /** One folder each, so that a host holds only what its part needs. */
 const HOST_PACKAGES = {
