@@ -141,7 +141,8 @@ export class PulumiStack {
 
   /** Starts a command and does not wait for it, so that a test can inspect or break things while it runs. */
   start(args: readonly string[], options: PulumiOptions = {}): PulumiRun {
-    return new PulumiRun([...args, "--non-interactive", "--color", "never", ...stackOf(args)], {
+    const plain = ["--non-interactive", "--color", "never", ...withoutDots(args)];
+    return new PulumiRun([...args, ...plain, ...stackOf(args)], {
       ...options,
       env: { ...this.env, ...options.env },
     });
@@ -173,14 +174,14 @@ export class PulumiRun {
     this.child = child;
     for (const stream of [child.stdout, child.stderr]) {
       stream.setEncoding("utf8").on("data", (text: string) => (this.text += text));
-      if (options.onLine) createInterface({ input: stream }).on("line", withoutDotLines(options.onLine));
+      if (options.onLine) createInterface({ input: stream }).on("line", options.onLine);
     }
     const timer = setTimeout(() => this.end(), options.timeoutMs ?? 600_000);
     this.done = new Promise<PulumiResult>((resolve, reject) => {
       child.on("error", reject);
       // Processes that the CLI has left behind keep our pipe open, so "close" would never come.
       child.on("exit", () => child.pid !== undefined && !this.leavesRest && endSession(child.pid));
-      child.on("close", (code) => resolve({ code: code ?? ENDED_BY_US, output: withoutDots(this.text) }));
+      child.on("close", (code) => resolve({ code: code ?? ENDED_BY_US, output: this.text }));
     }).finally(() => clearTimeout(timer));
   }
 
@@ -217,13 +218,7 @@ export function stackOf([command, what]: readonly string[]): string[] {
   return hasNone ? [] : ["--stack", STACK_NAME];
 }
 
-/** Removes the lines that Pulumi prints as a sign of life if it cannot redraw a line. */
-function withoutDots(text: string): string {
-  return text.replace(/^@ .*\n/gm, "");
-}
-
-function withoutDotLines(take: (line: string) => void): (line: string) => void {
-  return (line) => {
-    if (!line.startsWith("@ ")) take(line);
-  };
+/** Without a terminal, Pulumi prints `@ updating....` as a sign of life. A row may land in the middle of that line. */
+function withoutDots([command = ""]: readonly string[]): string[] {
+  return ["preview", "up", "refresh", "destroy"].includes(command) ? ["--suppress-progress"] : [];
 }
