@@ -16,7 +16,7 @@ export interface Progress {
   say(line: string): void;
   /** What is being done right now. The next line replaces it. @default say */
   show?(line: string): void;
-  /** The steps of another phase begin. @default description nothing */
+  /** The steps of another phase begin. @default nothing */
   begin?(phase: Phase): void;
   /** Called after the step's line is shown. A step that is done is not yet in the journal. @default nothing */
   step?(event: StepEvent): void;

@@ -13,12 +13,12 @@ import { formatStatus, WRITES_GO_ON } from "../../core/migration/session/status"
 import { serviceCommand } from "../../core/zookeeper/ensemble-of";
 import { backUpData } from "../../core/zookeeper/snapshot/back-up-data";
 import { undoGuard } from "../../core/zookeeper/snapshot/undo-guard";
-import { connectString, ZK_DATA_LOG_DIR } from "../lab/layout";
+import { BRIDGE_ADDRESS, connectString, ZK_DATA_LOG_DIR } from "../lab/layout";
 import { modeOf, untilQuorum } from "../lab/old-zookeeper";
 import { until } from "../lab/wait";
-import { betweenSteps, cutOffFromOperator, diesAt, reconnectToOperator } from "./direct/faults";
+import { betweenSteps, cutOffFromOperator, diesAt, fileToRemove, reconnectToOperator } from "./direct/faults";
 import { after } from "./direct/places";
-import { OLD_SERVER, Scene, tell, type Told } from "./direct/scene";
+import { OLD_SERVER, Scene, tell, type OnStep, type Told } from "./direct/scene";
 import { readTree, withZooKeeper, write } from "./direct/tree";
 
 const NEW_SERVER = "/opt/zookeeper/apache-zookeeper-3.7.1-bin/bin/zkServer.sh";
@@ -194,28 +194,51 @@ test("somebody starts a new server in an undo: once it is stopped, the same comm
   expect((await follow(back)).said).toContain("zk-new1  restore version-2");
 });
 
-test("a new host is out of reach at a live cutover: without the file and after a reboot, its server serves clients", async () => {
-  const host = scene.lab.host("zk-new3");
-  const alone = connectString([host.spec]);
-  const live = args({ strategy: "live" });
+describe("a new host is out of reach at a live cutover: after the command and a reboot, its server serves clients", () => {
+  const NAME = "zk-new3";
+  const live = (active = "target") => args({ strategy: "live", active });
 
-  const { said, failed } = await betweenSteps(
-    (onStep) => scene.up(live, onStep),
-    after("zk.switchOver"),
-    () => cutOffFromOperator(scene, "zk-new3"),
-  );
-  await reconnectToOperator(scene, "zk-new3");
+  /** @returns the file that the advice removes */
+  async function moveWith(fault: () => Promise<unknown>): Promise<string> {
+    const up = (onStep: OnStep) => scene.up(live(), onStep);
+    const told = await betweenSteps(up, after("zk.switchOver"), fault);
+    await reconnectToOperator(scene, NAME);
 
-  expect(failed).toBe("");
-  const file = /zk-new3 .* remove (\S+) there, reboot it, and start the server/.exec(said)?.[1];
-  expect(file).toBeDefined();
-  await scene.on("zk-new3", 'rm "$1"', file ?? "");
-  await host.kill();
-  await host.start();
-  await scene.on("zk-new3", newServer("start"));
-  await untilQuorum(scene.newEnsemble);
-  acknowledged.push(...(await write(alone, "/rejoined", 5)));
-  await follow(live, alone);
+    expect(told.failed).toBe("");
+    const file = fileToRemove(told, NAME) ?? "";
+    expect(file).not.toBe("");
+    return file;
+  }
+
+  async function rejoin(file: string, parent: string): Promise<void> {
+    const host = scene.lab.host(NAME);
+    const alone = connectString([host.spec]);
+    await scene.on(NAME, 'rm -f "$1"', file);
+    await host.kill();
+    await host.start();
+    await scene.on(NAME, newServer("start"));
+    await untilQuorum(scene.newEnsemble);
+    acknowledged.push(...(await write(alone, parent, 5)));
+    await follow(live(), alone);
+  }
+
+  test("if only its answers are lost", async () => {
+    const file = await moveWith(() => cutOffFromOperator(scene, NAME));
+
+    await rejoin(file, "/unanswered");
+    await follow(live("source"));
+  });
+
+  test("if no command reaches it", async () => {
+    const deaf = `nft "table ip deaf { chain in { type filter hook input priority 0; ip saddr $1 drop; }; }"`;
+    const file = await moveWith(async () => {
+      await cutOffFromOperator(scene, NAME);
+      await scene.on(NAME, deaf, BRIDGE_ADDRESS);
+    });
+
+    expect(await scene.on(NAME, 'readlink "$1"', file)).toContain("is-closed");
+    await rejoin(file, "/unreached");
+  });
 });
 
 test("a rollback cannot start over, and its host stays away: with active: target the other two serve again", async () => {

@@ -41,11 +41,12 @@ export const openPort = defineServerStep({
     const isLinked = !params.silent && startsOnlyWhileClosed(host, folders.log);
     const closed = await ifReachable(Promise.all([isPortClosed(endpoint), isLinked]));
     if (closed) return observationOf(closed.includes(true), false);
-    // The other servers serve without this host, and no later run comes back to it.
+    // The other servers serve without this host, and no later run comes back to it. If only its answer was lost, it has
+    // opened the port.
     if (!params.silent) {
       say(
-        "out of reach, so its server stays closed to clients. " +
-          `Once the host is back, remove ${noLogIn(folders.log)} there, reboot it, and start the server.`,
+        "out of reach, so its server may still be closed to clients. " +
+          `Once the host is back, run "rm -f ${noLogIn(folders.log)}" there, reboot it, and start the server.`,
       );
     }
     return { done: true, found: "out of reach" };

@@ -7,7 +7,7 @@ import type { ActiveSide } from "../../../core/engine/operation";
 import { serviceCommand } from "../../../core/zookeeper/ensemble-of";
 import { fourLetterWord, untilQuorum } from "../../lab/old-zookeeper";
 import { until } from "../../lab/wait";
-import { cutOffFromOperator, expectSaid, reconnectToOperator } from "../direct/faults";
+import { cutOffFromOperator, expectSaid, fileToRemove, reconnectToOperator } from "../direct/faults";
 import { after, FOLLOWER_STOPPED, LAST_WRITES, LEADER_STOPPED, type Place } from "../direct/places";
 import type { SceneStrategy, Told } from "../direct/scene";
 import { useFaultScene, type FaultScene } from "./scene";
@@ -81,11 +81,11 @@ export function testLostHosts(strategy: SceneStrategy): void {
 }
 
 /** A live move ends without a server that is out of reach at the cutover. It says how to open that server later. */
-async function openAsTold(scene: FaultScene, { said }: Told, name: string): Promise<void> {
-  const [, file] = new RegExp(`^${name} .* remove (\\S+) there, reboot it`, "m").exec(said) ?? [];
+async function openAsTold(scene: FaultScene, told: Told, name: string): Promise<void> {
+  const file = fileToRemove(told, name);
   if (file === undefined) return;
   const host = scene.lab.host(name);
-  await scene.on(name, 'rm "$1"', file);
+  await scene.on(name, 'rm -f "$1"', file);
   await host.kill();
   await host.start();
   // An old server starts when its host boots.
