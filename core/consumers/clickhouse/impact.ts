@@ -20,6 +20,7 @@ const RETRIES = "insert_keeper_max_retries";
 const FIRST_BACKOFF = "insert_keeper_retry_initial_backoff_ms";
 const MAX_BACKOFF = "insert_keeper_retry_max_backoff_ms";
 const ASYNC_TIMEOUT = "wait_for_async_insert_timeout";
+const NO_TABLE = "there is none";
 
 /** The statements that fail when the session ends, and how `system.query_log` shows them. */
 const AT_RISK: Readonly<Record<string, string>> = {
@@ -72,11 +73,7 @@ async function orWhyNot<T>(asked: Promise<T>): Promise<T | string> {
   } catch (error) {
     if (!(error instanceof MigrationError)) throw error;
     if (!(error instanceof QueryFailed)) return "no answer in time";
-    return error.is("UNKNOWN_TABLE")
-      ? "there is none"
-      : error.is("ACCESS_DENIED")
-        ? "no grant"
-        : error.reason;
+    return error.is("UNKNOWN_TABLE") ? NO_TABLE : error.is("ACCESS_DENIED") ? "no grant" : error.reason;
   }
 }
 
@@ -139,7 +136,9 @@ function formatSeen(impacts: ReadonlyMap<string, Impact>, pauses: boolean): stri
   );
   const unknown = [...reasons].map((reason) => {
     const hosts = [...impacts].flatMap(([host, { atRisk }]) => (atRisk === reason ? host : []));
-    return `system.query_log cannot be read on ${hosts.join(", ")} (${reason})`;
+    return reason === NO_TABLE
+      ? `no system.query_log on ${hosts.join(", ")}`
+      : `system.query_log cannot be read on ${hosts.join(", ")} (${reason})`;
   });
   if (seen.length + unknown.length === 0)
     return `system.query_log shows none since yesterday${pauses ? "" : ", so no writers.pause is needed"}`;

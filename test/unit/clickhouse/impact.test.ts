@@ -36,4 +36,6 @@ test("only logs that were read can show that no pause is needed", () => {
   const unknown = said(impact(20), impact(20, { atRisk: "no grant" }));
   expect(unknown).toContain("system.query_log cannot be read on ck2 (no grant)");
   expect(unknown).not.toContain("no writers.pause is needed");
+  const absent = said(impact(20), impact(20, { atRisk: "there is none" }));
+  expect(absent).toContain("no system.query_log on ck2. Stop them with writers.pause");
 });
