@@ -1,4 +1,5 @@
 /** Rows in the lab's ClickHouse. Each writer numbers its own rows. */
+import { randomUUID } from "node:crypto";
 import { query, untilWritable } from "../../lab/clickhouse";
 import type { HostSpec } from "../../lab/layout";
 import { until } from "../../lab/wait";
@@ -27,4 +28,12 @@ export async function expectRowsOf(
       return found === `${count}` ? undefined : `it has ${found}`;
     });
   }
+}
+
+/** Expects that a new row on each replica reaches all of them. Then none relies on its earlier session any more. */
+export async function expectReplication(clickhouse: readonly HostSpec[]): Promise<void> {
+  const writer = randomUUID();
+  await untilWritable(clickhouse);
+  for (const [id, host] of clickhouse.entries()) await insertRow([host], writer, id);
+  await expectRowsOf(clickhouse, writer, clickhouse.length);
 }

@@ -3,6 +3,7 @@ import type { ActiveSide } from "../../../core/engine/operation";
 import type { MigrationArgs } from "../../../core/migration/args";
 import { cutOffFromOperator, expectSaid, happening, reconnectToOperator, within } from "../direct/faults";
 import { after, LEADER_STOPPED, type Place } from "../direct/places";
+import { expectReplication } from "../direct/rows";
 import type { Scene } from "../direct/scene";
 
 const FAULTS = {
@@ -44,5 +45,6 @@ export async function moveLosing(
   // A ClickHouse that boots while its ensemble is fenced does not come up. The move has to start it.
   const again = await within(scene.up(args));
   expect(again).toMatchObject({ failed: "" });
+  await expectReplication(scene.lab.clickhouse);
   return `${told.said}\n${again.said}`;
 }
