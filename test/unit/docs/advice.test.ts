@@ -7,7 +7,9 @@ const page = read("docs/advice.md");
 test("every test that docs/advice.md names exists", () => {
   const links = [...page.matchAll(/\[([^\]]+)\]\(\.\.\/(test\/[^)]+)\)/g)];
   const exists = (words = "", path = "") =>
-    [...read(path).matchAll(/(?:test\(|\)\(|async )\s*"(.+)"/g)].some(([, name]) => name?.includes(words));
+    [...read(path).matchAll(/(?:test\(|describe\(|\)\(|async )\s*"(.+)"/g)].some(([, name]) =>
+      name?.includes(words),
+    );
   expect(links).not.toEqual([]);
   expect(links.filter(([, words, path]) => !exists(words, path)).map(([link]) => link)).toEqual([]);
 });
