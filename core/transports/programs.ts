@@ -50,7 +50,7 @@ function nameOf([program = "", ...args]: readonly string[]): string {
 
 /**
  * For ports. Each network namespace has its own table of sockets, which any of its processes shows. Processes that end
- * meanwhile make `find` and `cat` complain. That does not matter.
+ * meanwhile make `find` and `cat` print errors. That does not matter.
  */
 const PROGRAMS = `
 [ -r /proc/net/tcp ] || exit 1

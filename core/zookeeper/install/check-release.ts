@@ -41,7 +41,7 @@ async function checkFile(release: Release, path: string): Promise<Problem[]> {
   ];
 }
 
-/** The download's complaint about the closed pipe is printed too. It counts only if nothing has come. */
+/** The download's error about the closed pipe is printed too. It counts only if nothing has come. */
 const FETCH_HEAD = `${DOWNLOAD}
 exec 3>&1
 { download "$1" - | head -c ${HEAD_BYTES} | base64 | sed 's/^/head=/' >&3; } 2>&1 | sed 's/^/said=/'`;
