@@ -8,6 +8,7 @@ import { EditError } from "../../editors/errors";
 import { decodeText } from "../../editors/text";
 import { listEnsembles } from "../../editors/xml/list-ensembles";
 import { Refusal } from "../../engine/errors";
+import { waitFor } from "../../engine/wait";
 import type { Node } from "./config-file";
 import { ifKnown, query, type ClickHouseServer } from "./query";
 
@@ -34,10 +35,25 @@ export function ensembleOf(element: string): string | undefined {
   return element.startsWith(AUXILIARY) ? element.slice(AUXILIARY.length) : undefined;
 }
 
-/** @throws MigrationError if the server does not answer; Refusal if the merged configuration cannot be read */
+/** ClickHouse rewrites the file in place whenever it reloads (ConfigProcessor::savePreprocessedConfig). */
+const REWRITE_TIMEOUT_MS = 2_000;
+
+/** @throws MigrationError if the server does not answer; Refusal if the merged configuration stays unreadable */
 export async function readLoaded(server: ClickHouseServer): Promise<Loaded> {
-  const { host } = server;
   const folder = `${await readDataFolder(server)}preprocessed_configs`;
+  const { loaded } = await waitFor(
+    async () => {
+      const loaded = await readMerged(server, folder);
+      return { done: !(loaded instanceof Refusal), found: "the merged configuration", loaded };
+    },
+    { timeoutMs: REWRITE_TIMEOUT_MS },
+  );
+  if (loaded instanceof Refusal) throw loaded;
+  return loaded;
+}
+
+/** @returns a Refusal if the file is incomplete, which may pass @throws Refusal if there is no file */
+async function readMerged({ host }: ClickHouseServer, folder: string): Promise<Loaded | Refusal> {
   const { stdout } = await host.script(MAIN_CONFIG, [folder]);
   const path = stdout.trim() || `${folder}/config.xml`;
   const unreadable = (found: string) =>
@@ -46,7 +62,7 @@ export async function readLoaded(server: ClickHouseServer): Promise<Loaded> {
   if (!file) throw unreadable("no such file, or no right to see it");
   const { text } = decodeText(file);
   const files = filesOf(text);
-  if (files.length === 0) throw unreadable("no list of the merged files");
+  if (files.length === 0) return unreadable("no list of the merged files");
   try {
     const used = [...listEnsembles(text)].flatMap(([element, nodes]) => {
       const name = ensembleOf(element);
@@ -54,7 +70,8 @@ export async function readLoaded(server: ClickHouseServer): Promise<Loaded> {
     });
     return { ensembles: new Map(used), files };
   } catch (error) {
-    throw error instanceof EditError ? unreadable(error.problem.found) : error;
+    if (error instanceof EditError) return unreadable(error.problem.found);
+    throw error;
   }
 }
 

@@ -1,0 +1,30 @@
+/** ClickHouse rewrites its merged configuration in place, so a reader may find only the first part of it. */
+import { MAIN, readLoaded } from "../../../core/consumers/clickhouse/loaded";
+import { FakeRuntime } from "../runtime";
+import { ensemble, play } from "./scene";
+
+/** A fake server whose file ends before `text`, the first `times` that it is read. */
+function rewriting(text: string, times: number) {
+  const host = new FakeRuntime(["ck1"]).host("ck1");
+  play(host, { loaded: `<!-- a comment -->${ensemble("zookeeper", "10.0.0.11")}` });
+  const readWhole = host.readFile.bind(host);
+  host.readFile = async (path) => {
+    const file = await readWhole(path);
+    return times-- > 0 ? file?.subarray(0, file.indexOf(text)) : file;
+  };
+  return { host, port: 8123, user: "default" };
+}
+
+test.each(["<!-- Files", "<clickhouse>", "a comment", "<zookeeper>", "</node>"])(
+  "a file that ends before %s is read again",
+  async (text) => {
+    const { ensembles } = await readLoaded(rewriting(text, 1));
+    expect(ensembles.get(MAIN)).toEqual([{ host: "10.0.0.11", port: 2181 }]);
+  },
+);
+
+test("a file that stays incomplete is refused", async () => {
+  await expect(readLoaded(rewriting("a comment", Infinity))).rejects.toThrow(
+    "a comment that is never closed",
+  );
+});
