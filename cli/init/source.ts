@@ -122,7 +122,11 @@ function observe(servers: readonly Machine[], clientPort: number, clients: reado
       clients.map(({ name }) => host(name)),
     );
     const recognized = await Promise.all(
-      named.map(async ({ program }) => program && recognizeConsumer(program, host(program.host))),
+      named.map(async ({ program, own }) => {
+        const one = program && (await recognizeConsumer(program, host(program.host)));
+        const isOnTls = own.port === ensemble.tls?.securePort;
+        return one && isOnTls ? { ...one, args: { ...one.args, secure: true } } : one;
+      }),
     );
     const uncounted = [...unnamed].flatMap(([name, more]) =>
       more.state === "absent" ? [] : `${ifKnown(more) ?? "perhaps"} more on ${name}, which cannot be seen`,

@@ -1,7 +1,7 @@
 /** A consumer dials the plain port of both ensembles, or the TLS port of both. Pure. */
 import { z } from "zod";
 import type { Problem } from "../engine/errors";
-import { formatPorts, usesTls } from "../zookeeper/client-ports";
+import { formatPorts, usesTls, type ClientPorts } from "../zookeeper/client-ports";
 import type { FromTo } from "../zookeeper/define-step";
 import type { Between, ConsumerArgs } from "./driver";
 
@@ -12,22 +12,28 @@ export const secureSchema = z
 
 /** The two ensembles as that consumer dials them. */
 export function dialledBy(consumer: ConsumerArgs, { from, to }: FromTo): FromTo {
-  return isSecure({ consumer, from, to }) ? { from: from.overTls(), to: to.overTls() } : { from, to };
+  return isSecure(consumer, sourceOf({ from, to }))
+    ? { from: from.overTls(), to: to.overTls() }
+    : { from, to };
 }
 
-function isSecure({ consumer, from, to }: Between<ConsumerArgs>): boolean {
-  return consumer.secure === true || usesTls(from.side === "source" ? from : to);
+/** Whether it dials the TLS ports. */
+export function isSecure(consumer: ConsumerArgs, source: ClientPorts): boolean {
+  return consumer.secure === true || usesTls(source);
 }
+
+const sourceOf = ({ from, to }: FromTo) => (from.side === "source" ? from : to);
 
 export function checkDialled(move: Between<ConsumerArgs>): Problem[] {
-  const lacking = [move.from, move.to].find((side) => usesTls(side) !== isSecure(move));
+  const needsTls = isSecure(move.consumer, sourceOf(move));
+  const lacking = [move.from, move.to].find((side) => usesTls(side) !== needsTls);
   if (!lacking) return [];
   return [
     {
       code: "consumer-port-missing",
       where: `consumers.${move.consumer.name}`,
       found: `a ${lacking.side} with client port ${formatPorts(lacking)}`,
-      expected: `${isSecure(move) ? "a TLS port" : "a plain port that other hosts can dial"} on both sides: only its addresses are changed`,
+      expected: `${needsTls ? "a TLS port" : "a plain port that other hosts can dial"} on both sides: only its addresses are changed`,
       fix: "Give the target the same kinds of ports as the source, or correct the consumer's argument secure.",
     },
   ];

@@ -80,6 +80,7 @@ const BY_LENGTH = [
   "clickhouse-18",
   "finalize",
   "installed-elsewhere",
+  "clickhouse-tls",
   "clickhouse-mixed",
   "odd-hosts",
   "install",

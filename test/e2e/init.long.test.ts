@@ -1,11 +1,9 @@
 /** From the lab's addresses alone: init, preview, up and status, with ClickHouse and Pegasus, on hosts with systemd. */
 import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { METRIKA_XML } from "../lab/clickhouse";
-import { BRIDGE_ADDRESS, checkout, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../lab/layout";
+import { BRIDGE_ADDRESS, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../lab/layout";
 import { PEGASUS_SERVICE } from "../lab/pegasus-hosts";
-import { capture } from "../lab/shell";
-import { initOptionsOf, STACK_CONFIG, STACK_NAME } from "../lab/stack-config";
+import { initOptionsOf, STACK_CONFIG } from "../lab/stack-config";
 import { withZooKeeper } from "./direct/tree";
 import { ended } from "./harness/expect";
 import { useStage } from "./harness/stage";
@@ -15,13 +13,7 @@ import { OLD_SERVER } from "./direct/scene";
 
 const stage = useStage({ scenario: "full", systemd: true, znodes: 50 });
 
-function cli(...args: string[]) {
-  const env = Object.entries(stage.pulumi.env).map(([name, value]) => `${name}=${value}`);
-  const program = [process.execPath, join(checkout(), "dist/cli/pulumi-zookeeper.js")];
-  return capture(["env", "-C", checkout(), ...env, ...program, ...args, "--stack", STACK_NAME]);
-}
-
-const init = (...more: string[]) => cli("init", ...initOptionsOf(stage.lab.inventory), ...more);
+const init = (...more: string[]) => stage.cli("init", ...initOptionsOf(stage.lab.inventory), ...more);
 
 test("init overwrites nothing, accepts no key by itself, and asks for what it cannot find", async () => {
   expect((await init()).stderr).toContain("[init-stack-configured]");
@@ -44,13 +36,13 @@ test("its file needs no edit", async () => {
 });
 
 test("status finds a file that has drifted, and a source that has come back", async () => {
-  expect(await cli("status")).toMatchObject({
+  expect(await stage.cli("status")).toMatchObject({
     code: 0,
     stdout: expect.stringMatching(/^OK +the target is active/),
   });
   const [from, to] = [stage.new[0]?.address, stage.old[0]?.address];
   await stage.lab.host("ck1").exec(["sed", "-i", `s/${from}/${to}/`, METRIKA_XML]);
-  const drifted = await cli("status", "--json");
+  const drifted = await stage.cli("status", "--json");
   expect([drifted.code, JSON.parse(drifted.stdout)]).toMatchObject([
     1,
     { level: "warning", findings: [{ text: expect.stringContaining("ck1") }] },
@@ -60,7 +52,7 @@ test("status finds a file that has drifted, and a source that has come back", as
   for (const { name } of stage.old)
     await stage.lab.host(name).exec(["sh", "-c", `${enable} && ${OLD_SERVER} start`]);
   await untilQuorum(stage.old);
-  expect(await cli("status")).toMatchObject({
+  expect(await stage.cli("status")).toMatchObject({
     code: 2,
     stdout: expect.stringContaining("[source-serves-again]"),
   });

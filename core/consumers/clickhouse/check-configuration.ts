@@ -105,8 +105,8 @@ export function checkUsesSource(server: Configured, preflight: Preflight): Probl
     ...aliased.map((ensemble): Problem => ({
       code: "clickhouse-source-by-other-address",
       where: name,
-      found: `that ${elementOf(ensemble)} names the old servers too, by other addresses: ${formatNodes(loaded.ensembles.get(ensemble) ?? [])}`,
-      expected: "the addresses that the source's hosts have in the arguments",
+      found: `that ${elementOf(ensemble)} names the old servers too, by other addresses or ports: ${formatNodes(loaded.ensembles.get(ensemble) ?? [])}`,
+      expected: "the addresses that the source's hosts have in the arguments, and one port in all elements",
       fix: "Write these addresses into that element.",
     })),
   ];

@@ -115,5 +115,9 @@ export interface Session {
  */
 export async function readSessions(server: ClickHouseServer): Promise<Session[] | undefined> {
   const rows = await query(server, "SELECT name, host, port FROM system.zookeeper_connection").catch(ifKnown);
-  return rows?.map(([ensemble = "", host = "", port]) => ({ ensemble, node: { host, port: Number(port) } }));
+  return rows?.map(([ensemble = "", host = "", port]) => ({
+    ensemble,
+    // A node with `<secure>` has this scheme before its host (seen with 25.8).
+    node: { host: host.replace(/^secure:\/\//, ""), port: Number(port) },
+  }));
 }

@@ -7,6 +7,7 @@ import type { Problem } from "../../engine/errors";
 import { ifReachable, Refusal, MigrationError } from "../../engine/errors";
 import { checkReplace } from "../../journal/replaceable";
 import type { Host } from "../../transports/contract";
+import { allPortsOf } from "../../zookeeper/client-ports";
 import { isLoopback, readOwnAddresses } from "../../zookeeper/named-servers";
 import { serverOf } from "./asked-server";
 import { observeBlockable, type Blockable } from "./block";
@@ -232,7 +233,7 @@ async function findAliased(host: Host, known: Known, { runtime, from }: Context)
     from.servers.map(({ name }) => ifReachable(readOwnAddresses(runtime.host(name)))),
   );
   const addresses = own.flatMap((some) => [...(some ?? [])]).filter((address) => !isLoopback(address));
-  const aliases = addresses.map((address) => `${address}:${from.clientPort}`);
+  const aliases = addresses.flatMap((address) => allPortsOf(from).map((port) => `${address}:${port}`));
   const sidesOf = await sidesOfNodes(
     host,
     { from: { addresses: aliases }, to: { addresses: [] } },

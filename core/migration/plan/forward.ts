@@ -10,7 +10,7 @@ import { findCrossReferences } from "../../zookeeper/snapshot/cross-references";
 import { checkServiceCommands } from "../preflight/check-service";
 import { compareSettings } from "../../zookeeper/compare-settings";
 import { observeSettings } from "../../zookeeper/observe-settings";
-import { checkForeign, checkWriters, sortClients } from "../preflight/clients";
+import { checkForeign, checkSecure, checkWriters, sortClients } from "../preflight/clients";
 import { checkConsumer, dialledByConsumers, moveOf, observeConsumers } from "../consumers";
 import { checkBeforeMove } from "../preflight/check-ensembles";
 import { checkCommands } from "../preflight/check-commands";
@@ -118,6 +118,7 @@ export function checkForward(args: MigrationArgs, facts: ForwardFacts, route: Ro
     ...facts.ports.problems,
     ...(movesAll(route) ? facts.settings.problems : []),
     ...(route.fromKeepsServing ? [] : checkForeign(args, clients)),
+    ...checkSecure(args.source, clients),
     ...consumers.flatMap((one) =>
       checkConsumer(moveOf(args, one, route), !facts.fenced.has(one.consumer.name)),
     ),

@@ -1,6 +1,7 @@
 /** Tells the consumers' connections from those of other clients, and refuses to cut those off. */
 import type { ConsumerArgs } from "../../consumers/driver";
 import { driverOf, type Consumer } from "../../consumers/drivers";
+import { isSecure } from "../../consumers/secure";
 import { ifReachable, type Problem } from "../../engine/errors";
 import type { ActiveSide } from "../../engine/operation";
 import {
@@ -18,7 +19,7 @@ import { clientsOf, hostsOfConsumers } from "../consumers";
 import type { Context } from "../context";
 import { addressesOf } from "../../zookeeper/forwarding/clients";
 import { partnerOf } from "../../zookeeper/forwarding/pairs";
-import { allPortsOf } from "../../zookeeper/client-ports";
+import { allPortsOf, type ClientPorts } from "../../zookeeper/client-ports";
 
 export interface SortedClients extends Clients {
   /** Every address from which consumers or their writers may be connected. */
@@ -27,7 +28,8 @@ export interface SortedClients extends Clients {
   readonly notForwarded: readonly string[];
   /** Names of the consumers' hosts that are connected. */
   readonly consumerHosts: readonly string[];
-  readonly ofConsumers: readonly Client[];
+  /** Each with its consumers: those on one host cannot always be told apart. */
+  readonly ofConsumers: readonly (Client & { readonly consumers: readonly ConsumerArgs[] })[];
   /** Neither a consumer's nor a writer's, and not forwarded by an old host. */
   readonly foreign: readonly Client[];
 }
@@ -57,7 +59,7 @@ export async function sortClients(
       if (program) return isSame(program.host, name);
       return isLoopback(address) ? isSame(server, name) : addresses.includes(address);
     });
-    return { name, own: ownAmong(there, consumer) };
+    return { consumer, name, own: ownAmong(there, consumer) };
   });
   const writers = consumers.flatMap((one: ConsumerArgs) => one.writers?.addresses ?? []);
   const known = new Set(owned.flatMap(({ own }) => own));
@@ -68,7 +70,10 @@ export async function sortClients(
       driverOf(consumer).keepsSession?.(consumer) ? [] : addresses,
     ),
     consumerHosts: [...new Set(owned.flatMap(({ name, own }) => (own.length > 0 ? name : [])))],
-    ofConsumers: [...known],
+    ofConsumers: [...known].map((client) => ({
+      ...client,
+      consumers: owned.flatMap(({ consumer, own }) => (own.includes(client) ? consumer : [])),
+    })),
     foreign: clients.named.filter(
       (one) => !known.has(one) && ![...writers, ...forwarders].includes(one.peer.address),
     ),
@@ -152,4 +157,29 @@ export function checkWriters({ consumers }: MigrationArgs, { ofConsumers }: Sort
         fix: "Take it out. For a writer on that host, set acceptForeignClients: true, and let pause wait until it has ended.",
       })),
   );
+}
+
+/** `secure` is a claim. A connection on the other port would be cut off, and its address would not be changed. */
+export function checkSecure(
+  source: ClientPorts,
+  { ofConsumers }: Pick<SortedClients, "ofConsumers">,
+): Problem[] {
+  const { tls } = source;
+  if (!tls) return [];
+  return [true, false].flatMap((isOnTls) => {
+    const unclaimed = ofConsumers.filter(
+      ({ own, program, consumers }) =>
+        program &&
+        (own.port === tls.securePort) === isOnTls &&
+        consumers.every((one) => isSecure(one, source) !== isOnTls),
+    );
+    const [dialled, claimed] = isOnTls ? ["TLS", "plain"] : ["plain", "TLS"];
+    return [...countByClient(unclaimed)].map(([where, count]): Problem => ({
+      code: "consumer-on-other-port",
+      where,
+      found: `${formatConnections(count)} to the source's ${dialled} port`,
+      expected: `only the ${claimed} port, which is the one that is repointed for its consumer`,
+      fix: `${isOnTls ? "Set secure: true for" : "Make it dial the TLS port, or take secure out of"} that consumer. If it uses both ports, first make it use one. If this is another program, set runAs of the consumer.`,
+    }));
+  });
 }

@@ -13,11 +13,14 @@ import { serverInUse, untilWritable, type ClickHouseOptions } from "../../lab/cl
 import { startsOf } from "../../lab/clickhouse-log";
 import { bootLab, type Lab, type LabOptions } from "../../lab/lab";
 import type { HostSpec, Scenario } from "../../lab/layout";
-import { checkout, withRole } from "../../lab/layout";
+import { checkout, withRole, ZK_CLIENT_PORT } from "../../lab/layout";
 import { Load, NEVER_PAUSED } from "../../lab/load/process";
 import { PulumiStack } from "../../lab/pulumi";
-import { must } from "../../lab/shell";
-import { stackConfig, type StackOptions } from "../../lab/stack-config";
+import { ZK_SECURE_PORT } from "../../lab/security";
+import { capture, must, type Output } from "../../lab/shell";
+import { STACK_NAME, stackConfig, type StackOptions } from "../../lab/stack-config";
+
+const CLI = [process.execPath, join(checkout(), "dist/cli/pulumi-zookeeper.js")];
 
 export type StackConfig = Record<string, unknown> & { options: Record<string, unknown> };
 
@@ -94,8 +97,13 @@ export class Stage {
 
   /** The whole plan of the last preview, as a reviewer reads it in a terminal. */
   plan(): Promise<string> {
-    const cli = join(checkout(), "dist/cli/pulumi-zookeeper.js");
-    return must([process.execPath, cli, "plan", "--reports", this.pulumi.reports]);
+    return must([...CLI, "plan", "--reports", this.pulumi.reports]);
+  }
+
+  /** Runs `pulumi-zookeeper` for the lab's stack. */
+  cli(...args: string[]): Promise<Output> {
+    const env = Object.entries(this.pulumi.env).map(([name, value]) => `${name}=${value}`);
+    return capture(["env", "-C", checkout(), ...env, ...CLI, ...args, "--stack", STACK_NAME]);
   }
 
   /**
@@ -117,13 +125,17 @@ export class Stage {
   /**
    * Expects that every replica uses that side and has every acknowledged row. Since {@link startUnpausedLoad}, no statement
    * may have failed, and no server may have been restarted.
+   * @param secure whether the replicas dial the TLS port
    */
-  async expectUnnoticed(side: "old" | "new"): Promise<void> {
+  async expectUnnoticed(side: "old" | "new", { secure = false } = {}): Promise<void> {
     const load = this.load;
     if (!load) throw new Error("there is no load");
     await load.untilWriting();
     const ensemble = this.lab.inventory[side];
-    for (const host of this.clickhouse) expect(ensemble.split(",")).toContain(await serverInUse(host));
+    const servers = this[side].map(({ address }) =>
+      secure ? `secure://${address}:${ZK_SECURE_PORT}` : `${address}:${ZK_CLIENT_PORT}`,
+    );
+    for (const host of this.clickhouse) expect(servers).toContain(await serverInUse(host));
     const { missing } = await load.verify(this.lab.inventory, ensemble);
     const { failures, selects } = load.statements();
     expect({ missing, failures, starts: this.starts() }).toEqual({

@@ -1,5 +1,5 @@
-/** ClickHouse rewrites its merged configuration in place, so a reader may find only the first part of it. */
-import { MAIN, readLoaded } from "../../../core/consumers/clickhouse/loaded";
+/** What a server has loaded. It rewrites that file in place, so a reader may find only the first part of it. */
+import { MAIN, readLoaded, readSessions } from "../../../core/consumers/clickhouse/loaded";
 import { FakeRuntime } from "../runtime";
 import { ensemble, play } from "./scene";
 
@@ -27,4 +27,12 @@ test("a file that stays incomplete is refused", async () => {
   await expect(readLoaded(rewriting("a comment", Infinity))).rejects.toThrow(
     "a comment that is never closed",
   );
+});
+
+test("a session over TLS names its server without the scheme", async () => {
+  const host = new FakeRuntime(["ck1"]).host("ck1");
+  play(host, { answer: () => "default\tsecure://192.0.2.11\t2281\n" });
+  expect(await readSessions({ host, port: 8123, user: "default" })).toEqual([
+    { ensemble: MAIN, node: { host: "192.0.2.11", port: 2281 } },
+  ]);
 });

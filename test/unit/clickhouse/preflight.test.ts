@@ -153,7 +153,7 @@ test.each<[string, Case, string]>([
       loaded: MAIN + auxiliary("192.0.2.11"),
       prepare: (runtime) => owning(runtime.host("zk-old1"), "192.0.2.11"),
     },
-    "auxiliary_zookeepers/second names the old servers too, by other addresses: 192.0.2.11:2181",
+    "auxiliary_zookeepers/second names the old servers too, by other addresses or ports: 192.0.2.11:2181",
   ],
   [
     "a loaded file that is broken by now",

@@ -1,10 +1,11 @@
 /** Reasons against a whole move that follow from versions and settings alone. */
 import { checkHeap, checkNewer, checkSessions } from "../../../core/migration/preflight/check-move";
 import { formatProblem } from "../../../core/engine/errors";
+import type { Client } from "../../../core/zookeeper/clients";
 import { ensembleOf } from "../../../core/zookeeper/ensemble-of";
 import { configOf, ensemble, existing, serving } from "../zookeeper/samples";
 import { parseExisting } from "../inputs";
-import { checkForeign } from "../../../core/migration/preflight/clients";
+import { checkForeign, checkSecure } from "../../../core/migration/preflight/clients";
 
 const source = ensembleOf("source", parseExisting(existing));
 const extended = { target: ensemble({ zooCfg: { extendedTypesEnabled: "true" } }) };
@@ -55,6 +56,28 @@ test.each([
   const problems = checkForeign({ acceptForeignClients: false, fence }, foreign, left).map(formatProblem);
   expect(problems).toEqual(said ? [expect.stringMatching(said)] : []);
   expect(checkForeign({ acceptForeignClients: true, fence }, foreign, left)).toEqual([]);
+});
+
+describe("secure is compared with the port that a consumer is connected to", () => {
+  const both = { clientPort: 2181, tls: { securePort: 2281, plainPort: 2181 } };
+  const tlsOnly = { clientPort: 2281, tls: { securePort: 2281 } };
+  const program = { name: "app", user: "app", host: "app1" } as Client["program"];
+
+  test.each([
+    [both, 2281, [false], /TLS port.* Set secure: true/],
+    [both, 2181, [true], /plain port.* take secure out/],
+    [both, 2281, [true], undefined],
+    [both, 2181, [false], undefined],
+    [both, 2281, [false, true], undefined],
+    [tlsOnly, 2281, [false], undefined],
+    [{ clientPort: 2181 }, 2181, [false], undefined],
+  ])("source %j, port %d, secure %j", (ports, port, claims, said) => {
+    const consumers = claims.map((secure) => ({ kind: "generic", name: "app", secure }));
+    const own = { address: "192.0.2.1", port };
+    const ofConsumers = [{ server: "zk-old1", own, peer: end("192.0.2.60"), program, consumers }];
+    const problems = checkSecure(ports, { ofConsumers }).map(formatProblem);
+    expect(problems).toEqual(said ? [expect.stringMatching(said)] : []);
+  });
 });
 
 test("it is fine with any other source", () => {
