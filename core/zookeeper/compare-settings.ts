@@ -2,6 +2,7 @@
 import { defineProblem, type Problem } from "../engine/errors";
 import type { EnsembleArgs } from "./args";
 import { settingsOf } from "./config-files";
+import { withTlsProtocol } from "./security/credentials";
 import type { EnsembleSettings, Kind, Settings } from "./settings";
 import {
   inheritedOf,
@@ -28,7 +29,7 @@ export interface Comparison {
 }
 
 export function compareSettings(source: EnsembleSettings, target: EnsembleArgs): Comparison {
-  const has = settingsOf(target);
+  const has = withTlsProtocol(settingsOf(target), target.version);
   const servers = [...source.servers.values()];
   const all = servers.flatMap((settings) =>
     [...settings].map(([key, value]) => ({ key, value, kind: kindOf(key, value, source.version) })),

@@ -7,14 +7,14 @@ import { settingsIn } from "./running-config";
 import { JAAS, LIMITS, WORDS, type EnsembleSettings, type Settings } from "./settings";
 import { Refusal } from "../engine/errors";
 import { clientPortsIn, NO_PORT } from "./client-ports";
-import { configuredBy, readJaas, sectionOf } from "./security/credentials";
+import { configuredBy, readJaas, sectionOf, withTlsProtocol } from "./security/credentials";
 
 /** Servers whose configuration is not known are left out. `check-visible.ts` refuses those that run. */
 export async function observeSettings(ensemble: Ensemble, facts: EnsembleFacts): Promise<EnsembleSettings> {
   const each = await Promise.all(
     facts.servers.map(async ({ server: { name }, seen }) => {
       const settings = seen && (await readSettings(ensemble.server(name), seen));
-      return settings ? [[name, settings] as const] : [];
+      return settings ? [[name, withTlsProtocol(settings, facts.version)] as const] : [];
     }),
   );
   return { version: facts.version, servers: new Map(each.flat()) };

@@ -15,9 +15,9 @@ let scene: Scene;
 let client: Witness | undefined;
 afterEach(() => client?.kill());
 
-function useLab(security: SecurityKind, sourceVersion?: string): void {
+function useLab(security: SecurityKind, sourceVersion?: string, targetVersion?: string): void {
   beforeAll(async () => {
-    scene = await Scene.bare({ scenario: "apps", security, sourceVersion, metrics: false });
+    scene = await Scene.bare({ scenario: "apps", security, sourceVersion, targetVersion, metrics: false });
     await scene.reset();
   });
   afterAll(() => scene.close());
@@ -88,6 +88,30 @@ describe("DIGEST-MD5", () => {
         expect(await readWithoutLogin(scene.newEnsemble[0]!)).toContain("SessionClosedRequireSaslAuth");
       });
       if (strategy === "live") await expectLoggedIn(scene.lab, client!);
+    },
+  );
+});
+
+describe("DIGEST-MD5 to 3.9, which is in FIPS mode by default", () => {
+  useLab("digest", undefined, "3.9.4");
+
+  test("a login between the servers is refused", async () => {
+    expect(await refusalOf()).toContain("[digest-in-fips-mode]");
+  });
+
+  const OF_QUORUM = ["enableSasl", "learnerRequireSasl", "serverRequireSasl"].map(
+    (key) => `quorum.auth.${key}`,
+  );
+  test.each([{ zooCfg: { "fips-mode": "false" } }, { notInherited: OF_QUORUM }])(
+    "it moves with %j",
+    async (more) => {
+      await scene.reset();
+      client = await Witness.login(scene.lab, serversOf(scene.lab, "old", "new"));
+      await expectThereAndBack(
+        written({}, (_, { target }) => Object.assign(target, more)),
+        () => expectLoggedIn(scene.lab, client!),
+      );
+      await expectLoggedIn(scene.lab, client);
     },
   );
 });

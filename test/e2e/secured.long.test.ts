@@ -18,8 +18,11 @@ function base64Of({ kind, folder }: Security, host: string): string {
   return readFileSync(join(folder, FILES[kind][SECRET_FILE[kind]]!.replace("{host}", host)), "base64");
 }
 
-describe.each(SECURITIES)("%s", (kind) => {
-  const stage = useStage({ scenario: "apps", security: kind });
+/** 3.9 has other defaults for TLS. Its DIGEST-MD5 is in `secured-traps`. */
+const LABS = [...SECURITIES.map((kind) => [kind, "3.7.1"] as const), ["tls", "3.9.4"] as const];
+
+describe.each(LABS)("%s, to %s", (kind, targetVersion) => {
+  const stage = useStage({ scenario: "apps", security: kind, targetVersion });
   let client: Witness | undefined;
   let watch: ReturnType<typeof watchCommandLines> | undefined;
   afterAll(() => [client?.kill(), watch?.end()]);

@@ -1,7 +1,7 @@
 /** Checks the files, principals and certificates of an ensemble that we install, before anything is written. */
 import type { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
-import { lt } from "semver";
+import { gte, lt, satisfies } from "semver";
 import { namesOf } from "../../arguments/hosts";
 import { defineProblem, Refusal, type Problem } from "../../engine/errors";
 import type { Host } from "../../transports/contract";
@@ -36,6 +36,7 @@ export async function checkSecurity(hosts: HostsByName, args: EnsembleArgs): Pro
       return [
         ...(await checkPlaces(host, args)),
         ...(await checkLogins(credentials, addressOf(args.hosts, name))),
+        ...checkFipsMode(credentials, args.version),
       ];
     }),
   );
@@ -130,6 +131,28 @@ async function checkLogins({ server, jaas, login }: Credentials, address: string
     .find((one) => splitPrincipal(one).host?.toLowerCase() !== address.toLowerCase());
   const isByHost = settings.get("quorum.auth.kerberos.servicePrincipal")?.includes("/_HOST");
   return misnamed !== undefined && isByHost ? [notNamedSo(host.name, address, misnamed)] : [];
+}
+
+/**
+ * From 3.8.5 and 3.9.4 on, a follower in FIPS mode does not log in with DIGEST-MD5 (`SecurityUtils.createSaslClient`), and
+ * so no quorum forms. That mode is the default of 3.9. The server still takes such logins from its clients.
+ */
+function checkFipsMode({ server: { host, settings }, jaas }: Credentials, version: string): Problem[] {
+  const learner = jaas.get(sectionOf(settings, "learner"));
+  const usesDigest = settings.get("quorum.auth.enableSasl") === "true" && learner && !isKerberos(learner);
+  const isOn = settings.has("fips-mode")
+    ? settings.get("fips-mode")?.toLowerCase() === "true"
+    : gte(version, "3.9.0");
+  if (!usesDigest || !isOn || !satisfies(version, "~3.8.5 || >=3.9.4")) return [];
+  return [
+    {
+      code: "digest-in-fips-mode",
+      where: host.name,
+      found: `DIGEST-MD5 between the servers, which ${version} does not use in FIPS mode`,
+      expected: "servers that can log in to each other",
+      fix: 'Add to the ensemble: zooCfg: { fips-mode: "false" }.',
+    },
+  ];
 }
 
 export function principalOf({ options }: LoginModule): string {

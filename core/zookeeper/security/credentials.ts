@@ -1,5 +1,6 @@
 /** The logins and certificates of one server, from the files that its settings name. */
 import type { X509Certificate } from "node:crypto";
+import { lt } from "semver";
 import { defineProblem, Refusal } from "../../engine/errors";
 import { ifKnown } from "../../engine/fact";
 import type { Host } from "../../transports/contract";
@@ -64,6 +65,17 @@ export function tlsIn(settings: Settings): TlsPrefix[] {
     ...(settings.has("secureClientPort") || isOn("client.portUnification") ? (["ssl"] as const) : []),
     ...(isOn("sslQuorum") || isOn("portUnification") ? (["ssl.quorum"] as const) : []),
   ];
+}
+
+/**
+ * Writes out the protocol of the client port. By default, releases before 3.9.2 speak only TLS 1.2 there, and later ones only
+ * TLS 1.3 (`X509Util.DEFAULT_PROTOCOL`). So do their clients, and a new server with its own default would lock those out.
+ */
+export function withTlsProtocol(settings: Settings, version: string | undefined): Settings {
+  const isDefault = !settings.has("ssl.protocol") && !settings.has("ssl.enabledProtocols");
+  return isDefault && tlsIn(settings).includes("ssl") && version !== undefined && lt(version, "3.9.2-0")
+    ? new Map([...settings, ["ssl.enabledProtocols", "TLSv1.2"]])
+    : settings;
 }
 
 /** A server that runs. */

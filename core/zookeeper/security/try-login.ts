@@ -113,6 +113,8 @@ async function clientOf({ server: { settings, host }, login, tls: { ssl } }: Cre
       clientCnxnSocket: "org.apache.zookeeper.ClientCnxnSocketNetty",
     }),
     "sasl.client": String(module !== undefined),
+    // In FIPS mode, which is the default of 3.9, a client does not use DIGEST-MD5. The real ones do.
+    ...(module && !isKerberos(module) && { "fips-mode": "false" }),
     // Clients make the server's principal from the name that they dial, unless all servers share one.
     ...(login &&
       isKerberos(login) &&

@@ -2,9 +2,10 @@
 import { ensembleSchema } from "../../../core/zookeeper/args";
 import { compareSettings } from "../../../core/zookeeper/compare-settings";
 import { completeEnsemble } from "../../../core/zookeeper/complete";
+import { withTlsProtocol } from "../../../core/zookeeper/security/credentials";
 import { inheritedOf } from "../../../core/zookeeper/settings";
 import type { EnsembleInput } from "../inputs";
-import { ensembleInput } from "./samples";
+import { ensemble, ensembleInput } from "./samples";
 
 type Settings = Record<string, string>;
 
@@ -48,6 +49,31 @@ test("the user's own value wins, with a warning if clients lose by it", () => {
   expect(
     inherit([{ tickTime: "2000", maxClientCnxns: "10" }], { zooCfg: { maxClientCnxns: 100 } }).warnings,
   ).toEqual([]);
+});
+
+describe("the default protocol of a TLS port", () => {
+  const tls = { secureClientPort: "2281" };
+  const running = (settings: Settings, version = "3.7.1") =>
+    Object.fromEntries(withTlsProtocol(new Map(Object.entries(settings)), version));
+
+  test("is inherited from the releases that have TLS 1.2", () => {
+    expect(inherit([running(tls, "3.9.1")]).target.zooCfg).toEqual({
+      ...tls,
+      "ssl.enabledProtocols": "TLSv1.2",
+    });
+    expect(running(tls, "3.9.2")).toEqual(tls);
+    expect(running({})).toEqual({});
+    expect(running({ ...tls, "ssl.protocol": "TLSv1.3" })).toEqual({ ...tls, "ssl.protocol": "TLSv1.3" });
+  });
+
+  test.each([
+    ["3.7.1", []],
+    ["3.9.4", ["setting-not-on-target"]],
+  ])("is compared with that of a %s that inherits nothing", (version, codes) => {
+    const source = { version: "3.7.1", servers: new Map([["zk1", new Map(Object.entries(running(tls)))]]) };
+    const { problems } = compareSettings(source, { ...ensemble({ zooCfg: tls }), version });
+    expect(problems.map(({ code }) => code)).toEqual(codes);
+  });
 });
 
 test("our own four-letter words are added to the old ones", () => {
