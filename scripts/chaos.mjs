@@ -1,6 +1,6 @@
 /**
- * `npm run chaos -- …`: makes sure that the lab's parts are there, then runs test/chaos/main.ts, or for
- * `npm run chaos -- mutants` to test/chaos/mutants.ts.
+ * Sets up the lab's servers, then runs test/chaos/main.ts for `npm run chaos`, or test/chaos/mutants.ts for
+ * `npm run mutants`.
  */
 import { spawn } from "node:child_process";
 import { join } from "node:path";

@@ -17,6 +17,8 @@ const MACHINE_TOOLS = [
   { program: "unshare", package: "util-linux" },
   { program: "ssh-keygen", package: "openssh-client" },
   { program: "java", package: "default-jre-headless" },
+  // A contract test compiles QuorumLogin.java and compares it with the packaged class.
+  { program: "javac", package: "default-jdk-headless" },
   { program: "mvn", package: "maven" },
   // Runs the example in Python, and lists the classes that ZooKeeper starts with.
   { program: "python3", package: "python3-venv" },

@@ -88,7 +88,7 @@ const BY_LENGTH = [
 
 /** In full, `chaos` and `versions` take hours. So a release tries a sample of each. */
 const SAMPLES = [
-  { name: "mutants", command: "npm run chaos -- mutants", minutes: 60 },
+  { name: "mutants", command: "npm run mutants -- --lab", minutes: 60 },
   { name: "crash-points", command: "npm run chaos -- --lanes 1 --no-relays --points 8", minutes: 30 },
   {
     name: "crash-points-18.16",

@@ -1,98 +1,138 @@
 /**
- * `npm run chaos -- mutants`: inserts bugs on purpose, one at a time. The model tests have to find each of them, and
- * so has the explorer on a lab, unless it `escapesSamples`. With `--model`, no lab is used.
+ * `npm run mutants -- [--lab] [WORD…]`: inserts the bugs of `mutant-list.ts` one at a time, and checks that each is caught
+ * by the test file that it names. Words select the mutants whose name or file contains one of them. With `--lab`, the chaos
+ * explorer must also find the mutants that are marked `foundByExplorer`.
  *
- * Each mutant is a copy of this checkout, which is removed afterwards. The checkout itself is never changed. The
- * command exits with 0 if every mutant was caught.
+ * Mutants are inserted into a temporary copy, so the checkout is never changed. The exit code is 0 if all were caught.
  */
+import { spawnSync } from "node:child_process";
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, relative } from "node:path";
-import { spawn, spawnSync } from "node:child_process";
+import { stripVTControlCharacters } from "node:util";
 import { checkout } from "../lab/layout";
-import { MUTANTS, type Mutant } from "./bugs";
 import { FOUND } from "./finding";
+import { MUTANTS, type Mutant } from "./mutant-list";
 
 /** Not copied, because it is not under test or is rebuilt automatically. */
-const LEFT_OUT = new Set(["node_modules", ".git", ".lab", "dist"]);
+const NOT_COPIED = new Set(["node_modules", ".git", ".lab", "dist"]);
+const LAB_OPTION = "--lab";
+const MAX_MESSAGE_LINES = 8;
 
-async function main(args: readonly string[]): Promise<void> {
-  let caught = 0;
-  for (const mutant of MUTANTS) {
-    console.log(`\n== ${mutant.name}`);
-    const copy = mkdtempSync(join(tmpdir(), "mutant-"));
-    try {
-      apply(mutant, copy);
-      checkTypes(copy);
-      const needsLab = !mutant.escapesSamples && !args.includes("--model");
-      const found = failsModelTests(copy) && (!needsLab || (await explore(copy, args)));
-      if (found) caught++;
-      console.log(found ? "== caught" : "== NOT CAUGHT");
-    } finally {
-      rmSync(copy, { recursive: true, force: true });
-    }
+interface TestResult {
+  readonly fullName: string;
+  readonly status: string;
+  readonly failureMessages: readonly string[];
+}
+
+/** The part of Jest's `--json` output that is used here. */
+interface JestOutput {
+  readonly success: boolean;
+  readonly testResults: readonly { readonly message: string; readonly assertionResults: TestResult[] }[];
+}
+
+function main(args: readonly string[]): boolean {
+  const words = args.filter((arg) => arg !== LAB_OPTION);
+  const unknown = words.find((word) => !MUTANTS.some((mutant) => matchesWord(mutant, word)));
+  if (unknown !== undefined) {
+    console.error(`No mutant has "${unknown}" in its name or file. See test/chaos/mutant-list.ts.`);
+    return false;
   }
-  console.log(`\n${caught} of ${MUTANTS.length} mutants caught`);
-  if (caught < MUTANTS.length) process.exitCode = 1;
-}
-
-function apply({ file, text, instead }: Mutant, copy: string): void {
-  const from = checkout();
-  cpSync(from, copy, {
-    recursive: true,
-    filter: (path) => !LEFT_OUT.has(relative(from, path).split("/")[0] ?? ""),
-  });
-  symlinkSync(join(from, "node_modules"), join(copy, "node_modules"));
-  const before = readFileSync(join(copy, file), "utf8");
-  if (before.split(text).length !== 2)
-    throw new Error(`${file} does not contain this exactly once:\n${text}`);
-  writeFileSync(
-    join(copy, file),
-    before.replace(text, () => instead),
+  const mutants = MUTANTS.filter(
+    (mutant) => words.length === 0 || words.some((word) => matchesWord(mutant, word)),
   );
+  const copy = mkdtempSync(join(tmpdir(), "mutants-"));
+  try {
+    copyCheckout(copy);
+    if (!passesWithoutMutants(copy, mutants)) return false;
+    const survivors = mutants.filter((mutant) => !tryMutant(copy, mutant, args.includes(LAB_OPTION)));
+    console.log(`\n${mutants.length - survivors.length} of ${mutants.length} mutants caught`);
+    for (const { name } of survivors) console.log(`NOT CAUGHT: ${name}`);
+    return survivors.length === 0;
+  } finally {
+    rmSync(copy, { recursive: true, force: true });
+  }
 }
 
-/** A mutant that no longer fits the code would crash, and count as caught without having tested anything. */
-function checkTypes(copy: string): void {
+function matchesWord({ name, file }: Mutant, word: string): boolean {
+  return name.includes(word) || file.includes(word);
+}
+
+function copyCheckout(copy: string): void {
+  const root = checkout();
+  cpSync(root, copy, { recursive: true, filter: (path) => !NOT_COPIED.has(relative(root, path)) });
+  symlinkSync(join(root, "node_modules"), join(copy, "node_modules"));
+}
+
+/** A test that already fails would seem to catch every mutant. */
+function passesWithoutMutants(copy: string, mutants: readonly Mutant[]): boolean {
+  const { success, testResults } = runTests(copy, [...new Set(mutants.map(({ caughtBy }) => caughtBy))]);
+  if (!success)
+    console.error("These tests fail without a mutant:", ...testResults.map(({ message }) => message));
+  return success;
+}
+
+/** @returns whether the mutant was caught. One that no longer fits the source has tested nothing, and is not. */
+function tryMutant(copy: string, mutant: Mutant, usesLab: boolean): boolean {
+  console.log(`\n== ${mutant.name}`);
+  const path = join(copy, mutant.file);
+  const original = readFileSync(path, "utf8");
+  const pieces = original.split(mutant.text);
+  if (pieces.length !== 2) {
+    console.log(`${mutant.file} has this text ${pieces.length - 1} times instead of once:\n${mutant.text}`);
+    return false;
+  }
+  writeFileSync(path, pieces.join(mutant.instead));
+  try {
+    const needsExplorer = usesLab && mutant.foundByExplorer;
+    return compiles(copy) && breaksExpectation(copy, mutant) && (!needsExplorer || explorerFindsBug(copy));
+  } finally {
+    writeFileSync(path, original);
+  }
+}
+
+/** A mutant that refers to a name that is gone would fail any test by crashing. */
+function compiles(copy: string): boolean {
   const { status } = spawnSync("npm", ["run", "--silent", "types"], { cwd: copy, stdio: "inherit" });
-  if (status !== 0) throw new Error("This mutant does not compile. Correct it in test/chaos/bugs.ts.");
+  if (status !== 0) console.log("This mutant does not compile. Correct it in test/chaos/mutant-list.ts.");
+  return status === 0;
 }
 
-/** Only a broken expectation counts. A test that crashes or runs out of time has shown nothing. */
-function failsModelTests(copy: string): boolean {
-  const jest = ["jest", "--selectProjects", "unit", "--testPathPatterns", "unit/model/", "--json"];
-  const output = join(copy, "model.json");
-  spawnSync("npx", [...jest, "--outputFile", output], { cwd: copy, stdio: "ignore" });
-  const { testResults } = JSON.parse(readFileSync(output, "utf8")) as FormattedTestResults;
-  const tests = testResults.flatMap(({ assertionResults }) => assertionResults);
-  const failed = tests.filter(({ failureMessages }) =>
-    failureMessages?.some((one) => one.includes("toEqual")),
+/** Only a failed `expect` counts. A test that crashes or times out does not show that the behaviour is checked. */
+function breaksExpectation(copy: string, { caughtBy }: Mutant): boolean {
+  const tests = runTests(copy, [caughtBy]).testResults.flatMap(({ assertionResults }) => assertionResults);
+  const failed = tests.filter(({ status }) => status === "failed");
+  const catching = failed.filter((test) => /\bexpect\(.*\)\./.test(formatFailure(test)));
+  console.log(
+    `${caughtBy}: ${failed.length} of ${tests.length} tests fail, ${catching.length} in an expectation`,
   );
-  console.log(`${failed.length} of ${tests.length} model tests find it`);
-  console.log(failed[0]?.failureMessages?.[0]?.split("\n    at ")[0] ?? "");
-  return failed.length > 0;
+  const example = catching[0] ?? failed[0];
+  if (example) console.log(`${example.fullName}\n${formatFailure(example)}`.replace(/^/gm, "    "));
+  return catching.length > 0;
 }
 
-interface FormattedTestResults {
-  readonly testResults: readonly { readonly assertionResults: readonly { failureMessages?: string[] }[] }[];
+function formatFailure({ failureMessages: [message = ""] }: TestResult): string {
+  const [withoutStack = ""] = stripVTControlCharacters(message).split("\n    at ");
+  return withoutStack.split("\n").filter(Boolean).slice(0, MAX_MESSAGE_LINES).join("\n");
 }
 
-/** @returns whether the explorer found something wrong; it prints what */
-function explore(copy: string, args: readonly string[]): Promise<boolean> {
-  // With this seed, no kill of a live move shows the first mutant.
-  const what = ["--scenario", "snapshot", "--only", "up"];
-  const only = [...what, "--points", "0", "--seed", "1", "--lanes", "1", "--bail", ...args];
-  const child = spawn(process.execPath, ["--import", "tsx", join(copy, "test/chaos/main.ts"), ...only], {
-    cwd: copy,
-    stdio: ["ignore", "inherit", "inherit"],
-  });
-  return new Promise((resolve, reject) => {
-    child.on("error", reject);
-    child.on("close", (code) => resolve(code === FOUND));
-  });
+function runTests(copy: string, files: readonly string[]): JestOutput {
+  const output = join(copy, "jest-output.json");
+  rmSync(output, { force: true });
+  // The cache is keyed by path, so a shared one would only fill up with entries for deleted copies.
+  const options = ["--runInBand", "--forceExit", "--cacheDirectory", join(copy, ".jest-cache")];
+  const args = [...options, "--json", "--outputFile", output, "--runTestsByPath", ...files];
+  spawnSync(process.execPath, ["node_modules/jest/bin/jest.js", ...args], { cwd: copy, stdio: "ignore" });
+  return JSON.parse(readFileSync(output, "utf8")) as JestOutput;
 }
 
-main(process.argv.slice(2)).catch((error: unknown) => {
-  console.error(error);
-  process.exitCode = 1;
-});
+/** The explorer prints what it finds. */
+function explorerFindsBug(copy: string): boolean {
+  // With this seed, no kill of a live move shows the mutant that trusts the journal.
+  const scenario = ["--scenario", "snapshot", "--only", "up"];
+  const sample = ["--points", "0", "--seed", "1", "--lanes", "1", "--bail"];
+  const argv = ["--import", "tsx", "test/chaos/main.ts", ...scenario, ...sample];
+  return spawnSync(process.execPath, argv, { cwd: copy, stdio: "inherit" }).status === FOUND;
+}
+
+process.exitCode = main(process.argv.slice(2)) ? 0 : 1;

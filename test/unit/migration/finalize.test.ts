@@ -53,6 +53,26 @@ test("cleanUpSource is refused where the source has taken writes, whatever is ac
   expect(await check()).toMatchObject([{ found: expect.stringContaining("create /others") }]);
 });
 
+describe("with forwardClientPort", () => {
+  /** @param expires what is left of the week for which zk-old2 remembers the address of a client */
+  function checkWithClient(expires: string) {
+    const args = migration({ finalized: true, forwardClientPort: true });
+    fake.runtime.host("zk-old2").answer = (script) =>
+      script.includes("list set") ? `addresses=192.0.2.7 timeout 7d expires ${expires}` : "";
+    return checkFinalize({ runtime: fake.runtime, args, history: moved(args) });
+  }
+
+  test("finalizing is refused while a client still uses an old address", async () => {
+    expect(await checkWithClient("6d23h59m55s")).toMatchObject([
+      { code: "old-addresses-in-use", found: expect.stringContaining("192.0.2.7 through zk-old2") },
+    ]);
+  });
+
+  test("finalizing is accepted once the last client has been gone for over a minute", async () => {
+    expect(await checkWithClient("6d23h58m")).toEqual([]);
+  });
+});
+
 test("cleanUpSource follows a dataDir that is a link", async () => {
   const [dataDir, link] = [dataFolder(), join(fake.folder, "link")];
   symlinkSync(dataDir, link);

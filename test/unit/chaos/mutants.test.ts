@@ -1,0 +1,14 @@
+/** `npm run mutants` takes minutes and runs only before a release. This checks at once that its list fits the sources. */
+import { existsSync, readFileSync } from "node:fs";
+import { MUTANTS } from "../../chaos/mutant-list";
+
+describe.each(MUTANTS)("$name", ({ file, text, caughtBy }) => {
+  test("replaces a text that occurs exactly once", () => {
+    expect(readFileSync(file, "utf8").split(text).length - 1).toBe(1);
+  });
+
+  test("names a test file that runs for every submission", () => {
+    expect(caughtBy).toMatch(/^test\/(unit|contract)\/.*\.test\.ts$/);
+    expect(existsSync(caughtBy)).toBe(true);
+  });
+});
