@@ -8,7 +8,7 @@ import { defineProblem, MigrationError, Refusal } from "../../core/engine/errors
 import { ifKnown } from "../../core/engine/fact";
 import type { Host } from "../../core/transports/contract";
 import { look } from "../../core/transports/look";
-import { formatCommand } from "../../core/transports/quote";
+import { quoteCommand } from "../../core/transports/quote";
 import { formatClient, observeClients, type Client } from "../../core/zookeeper/clients";
 import type { FoundExisting } from "../../core/zookeeper/complete";
 import { discoverExisting, findServer, lookedAt, type RunningServer } from "../../core/zookeeper/discover";
@@ -92,7 +92,7 @@ async function scriptOf(host: Host, { process, config }: RunningServer): Promise
   if (user === undefined) return undefined;
   const file = posix.normalize(config.path);
   const command = (verb: string) =>
-    formatCommand([
+    quoteCommand([
       ...(user === "root" ? [] : ["runuser", "-u", user, "--"]),
       script,
       verb,

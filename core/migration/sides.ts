@@ -7,7 +7,8 @@ import type { Ensemble } from "../zookeeper/ensemble";
 import { observersIn } from "../zookeeper/ensemble";
 import { otherSide } from "../engine/advice";
 import type { EnsembleFacts } from "../zookeeper/observe";
-import { readJuteMaxBuffer } from "../zookeeper/settings";
+import { settingsIn } from "../zookeeper/running-config";
+import { isEnabled, readInteger } from "../zookeeper/setting-values";
 import { earlierMove } from "../zookeeper/snapshot/earlier-move";
 import { argumentsOf, type MigrationArgs } from "./args";
 
@@ -30,10 +31,8 @@ export function withFlags(ensemble: Ensemble, facts: EnsembleFacts): Ensemble {
   return ensemble.with({
     observers: observersIn({ servers: facts.servers.map(({ server }) => server) }),
     version: facts.version,
-    juteMaxBuffer: Math.min(
-      ...configs.map(({ properties }) => readJuteMaxBuffer(properties.get("jute.maxbuffer"))),
-    ),
-    extendedTypes: configs.every(({ entries }) => entries.get("extendedTypesEnabled") === "true"),
+    juteMaxBuffer: Math.min(...configs.map((config) => readInteger(settingsIn(config), "-Djute.maxbuffer"))),
+    extendedTypes: configs.every(({ entries }) => isEnabled(entries, "extendedTypesEnabled")),
   });
 }
 

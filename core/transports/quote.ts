@@ -20,9 +20,16 @@ export function quote(argument: string): string {
   return `'${argument.replaceAll("'", `'\\''`)}'`;
 }
 
-/** `argv` for messages: only the first line, and at most 160 characters. */
-export function formatCommand(argv: readonly string[]): string {
-  const text = argv.map((each) => (/^[\w@%+=:,./-]+$/.test(each) ? each : quote(each))).join(" ");
-  const [line = ""] = text.split("\n");
-  return line.length > 160 || line !== text ? `${line.slice(0, 160)}…` : line;
+/** Joins `argv` into a complete shell command that people can read, quoting only the arguments that need it. */
+export function quoteCommand(argv: readonly string[]): string {
+  return argv.map((argument) => (/^[\w@%+=:,./-]+$/.test(argument) ? argument : quote(argument))).join(" ");
+}
+
+const MAX_ABBREVIATED_CHARS = 160;
+
+/** Shortens `argv` to one line for a message. The result must never be executed: use {@link quoteCommand} for that. */
+export function abbreviateCommand(argv: readonly string[]): string {
+  const command = quoteCommand(argv);
+  const abbreviated = command.replace(/\n.*/s, "").slice(0, MAX_ABBREVIATED_CHARS);
+  return abbreviated === command ? command : `${abbreviated}…`;
 }

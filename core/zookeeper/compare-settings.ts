@@ -16,6 +16,7 @@ import {
   WORDS,
   wordsIn,
 } from "./settings";
+import { isSameValue } from "./setting-values";
 
 export interface Comparison {
   /** Without these settings, clients would be locked out or let in. Nobody has said that they may be left out. */
@@ -71,7 +72,7 @@ function isMet({ key, value, kind }: Setting, target: Settings): boolean {
   if (key === WORDS) return missingWords(value, target).length === 0;
   // A secret, a path or a port is another one on the new hosts.
   if (!isInherited(kind) || namesPlace(key)) return target.has(key);
-  return target.get(key) === value;
+  return isSameValue(key, target.get(key), value);
 }
 
 function missingWords(list: string, target: Settings): string[] {

@@ -79,12 +79,9 @@ export function settingsOf(args: EnsembleArgs): Settings {
   return new Map([...settingsIn(propertiesIn(args.jvm.flags)), ...Object.entries(entriesOf(args))]);
 }
 
-/** The same for one setting that has no argument of its own. */
-export function settingOf(
-  { zooCfg, jvm }: Pick<EnsembleArgs, "zooCfg" | "jvm">,
-  key: string,
-): string | undefined {
-  return zooCfg[key] ?? settingsIn(propertiesIn(jvm.flags)).get(key);
+/** Returns the settings given in `zooCfg` and `jvm.flags`, without our defaults and those that have their own argument. */
+export function getCustomSettings({ zooCfg, jvm }: Pick<EnsembleArgs, "zooCfg" | "jvm">): Settings {
+  return new Map([...settingsIn(propertiesIn(jvm.flags)), ...Object.entries(zooCfg)]);
 }
 
 function zooCfg(args: EnsembleArgs): string {

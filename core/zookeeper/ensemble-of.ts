@@ -5,11 +5,11 @@ import type { ActiveSide } from "../engine/operation";
 import type { EnsembleArgs, ExistingArgs } from "./args";
 import { addressOf, homeOf } from "./args";
 import { remoteServer } from "./client/remote-server";
-import { settingOf, settingsOf } from "./config-files";
+import { settingsOf } from "./config-files";
 import type { Commands, MakeServer, Settings } from "./ensemble";
 import { Ensemble } from "./ensemble";
 import { membershipOf } from "./membership";
-import { DEFAULT_JUTE_MAX_BUFFER, readJuteMaxBuffer } from "./settings";
+import { DEFAULT_JUTE_MAX_BUFFER, isEnabled, readInteger } from "./setting-values";
 import { commandsOf } from "./supervisor";
 import { clientPortsIn, type ClientPorts } from "./client-ports";
 
@@ -46,8 +46,8 @@ function ofManaged(args: EnsembleArgs): Own {
       maxHeap: args.jvm.maxHeap,
       digestLog: digests(args) ? `${args.logDir}/zookeeper.log` : undefined,
     },
-    juteMaxBuffer: readJuteMaxBuffer(settingOf(args, "-Djute.maxbuffer")),
-    extendedTypes: settingOf(args, "extendedTypesEnabled") === "true",
+    juteMaxBuffer: readInteger(settingsOf(args), "-Djute.maxbuffer"),
+    extendedTypes: isEnabled(settingsOf(args), "extendedTypesEnabled"),
   };
 }
 
@@ -65,7 +65,7 @@ function ofExisting({ start, stop, supervisors, inContainers }: ExistingArgs): O
 
 /** Whether the servers compute digests. */
 function digests(args: EnsembleArgs): boolean {
-  return gte(args.version, "3.6.0") && (settingOf(args, "digest.enabled") ?? "true").toLowerCase() === "true";
+  return gte(args.version, "3.6.0") && isEnabled(settingsOf(args), "digest.enabled");
 }
 
 export function serviceCommand(args: EnsembleArgs, verb: "start" | "stop"): string {

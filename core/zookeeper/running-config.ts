@@ -124,8 +124,11 @@ async function readEntries(
 }
 
 /** ZooKeeper reads these from its file alone. Every other key of that file becomes the property `zookeeper.KEY`. */
-const ONLY_IN_FILE =
-  /^(data(Log)?Dir|(secure)?[cC]lientPort(Address)?|tickTime|maxClientCnxns|m(in|ax)SessionTimeout|(init|sync)Limit|server\.\d+)$/;
+const ONLY_IN_FILE = [
+  /^(data(Log)?Dir|(secure)?[cC]lientPort(Address)?|server\.\d+|peerType|dynamicConfigFile)$/,
+  /^(tickTime|maxClientCnxns|m(in|ax)SessionTimeout|(init|sync)Limit)$/,
+  /^(sslQuorum|portUnification|quorum\.auth\.(\w+Sasl|\w+\.saslLoginContext|kerberos\.servicePrincipal))$/,
+];
 
 type Properties = Pick<RunningConfig, "entries" | "properties">;
 
@@ -139,7 +142,9 @@ export function propertiesIn(flags: readonly string[]): Properties {
     });
   return {
     entries: new Map(
-      all.flatMap(({ short, value }) => (short && !ONLY_IN_FILE.test(short) ? [[short, value]] : [])),
+      all.flatMap(({ short, value }) =>
+        short && !ONLY_IN_FILE.some((keys) => keys.test(short)) ? [[short, value]] : [],
+      ),
     ),
     properties: new Map(all.flatMap(({ key, short, value }) => (short ? [] : [[key, value]]))),
   };

@@ -5,6 +5,7 @@
  */
 import { lt } from "semver";
 import { isLocal, NO_PORT } from "./client-ports";
+import { isSameValue, readInteger } from "./setting-values";
 
 /** The settings of one server. Values may be secrets: print only those of keys that are inherited. */
 export type Settings = ReadonlyMap<string, string>;
@@ -76,7 +77,7 @@ const PLAIN = { entry: /^[\x20-\x5b\x5d-\x7e]{1,2000}$/, flag: /^[\w./:-]{1,200}
 export function kindOf(key: string, value: string, version?: string): Kind {
   if (key === "clientPort" ? value === NO_PORT : /lientPortAddress$/.test(key) && isLocal(value))
     return "access";
-  if (value === "false" && SWITCHES.test(key)) return "own";
+  if (SWITCHES.test(key) && isSameValue(key, value, "false")) return "own";
   const { kind, since } = KINDS.find(({ keys }) => keys.test(key)) ?? { kind: "unknown" };
   if (since !== undefined && version !== undefined && lt(version, `${since}-0`)) return "unknown";
   if (!isInherited(kind)) return kind;
@@ -124,7 +125,8 @@ export function inheritedOf({ version, servers }: EnsembleSettings) {
   const all = [...servers.values()];
   const candidates = new Map(all.flatMap((one) => [...one]).sort(([a], [b]) => a.localeCompare(b, "en")));
   const wanted = [...candidates].filter(([key, value]) => isInherited(kindOf(key, value, version)));
-  const isAgreed = ([key, value]: [string, string]) => all.every((one) => one.get(key) === value);
+  const isAgreed = ([key, value]: [string, string]) =>
+    all.every((settings) => isSameValue(key, settings.get(key), value));
   return {
     inherited: Object.fromEntries(wanted.filter(isAgreed)),
     differing: wanted.filter((one) => !isAgreed(one)).map(([key]) => key),
@@ -138,22 +140,23 @@ export function wordsIn(list: string | undefined): string[] {
 
 /** For the limits: what a server goes by, with ZooKeeper's defaults. A greater number is always better for clients. */
 export const LIMITS: Readonly<Record<string, (settings: Settings) => number>> = {
-  maxClientCnxns: (settings) => Number(settings.get("maxClientCnxns") ?? 60) || Infinity,
-  maxCnxns: (settings) => Number(settings.get("maxCnxns") ?? 0) || Infinity,
+  maxClientCnxns: (settings) => toConnectionLimit(readInteger(settings, "maxClientCnxns")),
+  maxCnxns: (settings) => toConnectionLimit(readInteger(settings, "maxCnxns")),
   maxSessionTimeout: (settings) => timeoutIn(settings, "maxSessionTimeout", 20),
   minSessionTimeout: (settings) => -timeoutIn(settings, "minSessionTimeout", 2),
-  "-Djute.maxbuffer": (settings) => readJuteMaxBuffer(settings.get("-Djute.maxbuffer")),
+  "-Djute.maxbuffer": (settings) => readInteger(settings, "-Djute.maxbuffer"),
 };
 
-function timeoutIn(settings: Settings, key: string, ticks: number): number {
-  const given = Number(settings.get(key) ?? -1);
-  return given === -1 ? ticks * Number(settings.get("tickTime") ?? 3000) : given;
+/** ZooKeeper enforces a connection limit only if it is positive. */
+function toConnectionLimit(value: number): number {
+  return value > 0 ? value : Infinity;
 }
 
-/** `jute.maxbuffer`'s default, org.apache.jute.BinaryInputArchive. */
-export const DEFAULT_JUTE_MAX_BUFFER = 0xfffff;
-
-/** Bytes. Decimal or 0x, as `Integer.getInteger` reads it; that takes anything else for the default. */
-export function readJuteMaxBuffer(value: string | undefined): number {
-  return /^(0x[0-9a-fA-F]+|\d+)$/.test(value ?? "") ? Number(value) : DEFAULT_JUTE_MAX_BUFFER;
+function timeoutIn(
+  settings: Settings,
+  key: "minSessionTimeout" | "maxSessionTimeout",
+  ticks: number,
+): number {
+  const given = readInteger(settings, key);
+  return given === -1 ? ticks * readInteger(settings, "tickTime") : given;
 }

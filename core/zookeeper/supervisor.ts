@@ -7,7 +7,7 @@ import { ifReachable } from "../engine/errors";
 import { ABSENT, attempt, ifKnown, known, unknown, type Fact } from "../engine/fact";
 import type { Host } from "../transports/contract";
 import { look } from "../transports/look";
-import { formatCommand } from "../transports/quote";
+import { quoteCommand } from "../transports/quote";
 import type { Commands, Ensemble } from "./ensemble";
 import { mayBeZooKeeper, processesOf } from "./process";
 
@@ -33,7 +33,7 @@ export type Supervisor = z.output<typeof supervisorSchema>;
 
 /** The supervisor's own commands for that process. */
 export function commandsOf({ kind, unit }: Supervisor): Commands & { readonly restart: string } {
-  const command = (verb: string) => formatCommand([PROGRAMS[kind], verb, unit]);
+  const command = (verb: string) => quoteCommand([PROGRAMS[kind], verb, unit]);
   return { start: command("start"), stop: command("stop"), restart: command("restart") };
 }
 

@@ -26,7 +26,7 @@ held = socket.socket()
 held.bind(("127.0.0.1", int(sys.argv[1])))
 print("held", flush=True)
 sys.stdin.read()`;
-import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/settings";
+import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/setting-values";
 
 test("a connection of somebody else has the port that the server would take", async () => {
   const folder = scene.path("staging");

@@ -5,7 +5,7 @@ import { bringTail } from "../../core/zookeeper/snapshot/bring-tail";
 import { copySet, type CopiedSet } from "../../core/zookeeper/snapshot/copy-set";
 import { sshScene } from "./ssh-scene";
 import { loopback, startZooKeeper, type ZooKeeper } from "./zookeeper";
-import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/settings";
+import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/setting-values";
 
 const limits = {
   juteMaxBuffer: DEFAULT_JUTE_MAX_BUFFER,

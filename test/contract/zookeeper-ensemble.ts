@@ -19,7 +19,7 @@ import { releaseOf } from "./zookeeper";
 import { leaderOf, type Peer } from "../../core/zookeeper/live/peers";
 import { peerAt, type Place } from "./peers";
 import { fakeEnsemble } from "../unit/runtime";
-import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/settings";
+import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/setting-values";
 
 export interface EnsembleOptions {
   readonly version: string;

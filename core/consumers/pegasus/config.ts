@@ -23,6 +23,11 @@ export function readSettings(config: Buffer): ZooKeeperSettings {
   };
 }
 
+/** Returns whether `recover_from_replica_server` is on. Pegasus ignores the case of a boolean (`dsn::buf2bool`). */
+export function isRecoveryEnabled({ recover }: ZooKeeperSettings): boolean {
+  return recover?.toLowerCase() === "true";
+}
+
 /** Returns the file with these values. If it already has them, not a byte changes. @throws EditError */
 export function writeSettings(config: Buffer, settings: ZooKeeperSettings): Buffer {
   const changes: IniChange[] = [{ section: "zookeeper", key: "hosts_list", value: settings.hostsList }];

@@ -7,7 +7,7 @@
  */
 import type { Host } from "../../transports/contract";
 import { connectionsOfProcesses, listenersOn } from "../../transports/sockets";
-import { readSettings } from "./config";
+import { isRecoveryEnabled, readSettings } from "./config";
 import { sidesInList } from "./users-config";
 
 /** A meta server, and the two ensembles that it may work with, each as `10.0.0.1:2181,10.0.0.2:2181`. */
@@ -40,7 +40,7 @@ export async function observeLoaded(host: Host, meta: MetaBetween): Promise<Load
   const age = (await host.script(FILE_AGE, [String(pids[0]), meta.path])).stdout.trim();
   if (age === "ended") return undefined;
   const file = config && readSettings(config);
-  const recover = file && age === "older" ? file.recover === "true" : undefined;
+  const recover = file && age === "older" ? isRecoveryEnabled(file) : undefined;
   const peers = connections.map(({ peer }) => `${peer.address}:${peer.port}`);
   const { isTo, isFrom } = await sidesInList(host, peers.join(","), meta);
   if (isTo || isFrom) return { hostsList: isFrom ? meta.left : meta.servers, isCertain: true, recover };

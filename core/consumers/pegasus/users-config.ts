@@ -2,7 +2,7 @@
 import { readOriginal, type NamedSides } from "../../journal/originals";
 import type { Host } from "../../transports/contract";
 import { sidesNamed } from "../../zookeeper/named-servers";
-import { readSettings } from "./config";
+import { isRecoveryEnabled, readSettings } from "./config";
 
 /**
  * This is the original that was kept before the first edit. If there is none, either the file was never edited, or the
@@ -20,10 +20,10 @@ export async function readUsersConfig(
   if (original) return original;
   const file = await host.readFile(path);
   if (!file) return undefined;
-  const { hostsList, recover } = readSettings(file);
+  const settings = readSettings(file);
   // Only our own edits turn the recovery on, so this is not the user's file.
-  if (recover === "true") return undefined;
-  const named = await sidesInList(host, hostsList, options);
+  if (isRecoveryEnabled(settings)) return undefined;
+  const named = await sidesInList(host, settings.hostsList, options);
   return named.isTo && !named.isFrom ? file : undefined;
 }
 

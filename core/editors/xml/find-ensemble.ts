@@ -121,13 +121,16 @@ export function readNode(text: string, element: Element): FoundNode {
     element,
     host,
     port: portElement ? readPort(text, portElement) : DEFAULT_PORT,
-    secure: secureElement ? /^(?:[1-9][0-9]*|true|yes|on)$/i.test(readText(text, secureElement)) : false,
+    secure: secureElement ? POCO_TRUE.test(readText(text, secureElement)) : false,
     index: attribute(element, "index")?.value,
     hostElement,
     portElement,
     secureElement,
   };
 }
+
+/** ClickHouse reads booleans with Poco's `AbstractConfiguration::parseBool`: any non-zero integer, or one of three words. */
+const POCO_TRUE = /^(?:[+-]?0*[1-9][0-9]*|true|yes|on)$/i;
 
 function one(text: string, element: Element, name: string): Element | undefined {
   const [first, second] = children(element).filter((child) => child.name === name);

@@ -5,6 +5,8 @@ import { entriesOf, type EnsembleFacts } from "../../zookeeper/observe";
 import type { MigrationArgs } from "../args";
 import type { Ensemble } from "../../zookeeper/ensemble";
 import { kibibytesOf } from "../../zookeeper/install/check-preflight";
+import { getCustomSettings } from "../../zookeeper/config-files";
+import { isEnabled } from "../../zookeeper/setting-values";
 
 export function checkNewer(
   args: Pick<MigrationArgs, "target">,
@@ -32,7 +34,7 @@ export function checkSessions({ target }: Pick<MigrationArgs, "target">, ensembl
   const { version } = ensemble;
   const isOld = version !== undefined && lt(version, "3.4.6");
   const is255 = ensemble.servers.some(({ seen }) => entriesOf(seen).has("server.255"));
-  if (target.zooCfg["extendedTypesEnabled"] !== "true" || !(isOld || is255)) return [];
+  if (!isEnabled(getCustomSettings(target), "extendedTypesEnabled") || !(isOld || is255)) return [];
   return [
     {
       code: "session-ids-incompatible",

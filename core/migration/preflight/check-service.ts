@@ -51,7 +51,10 @@ async function whyOtherServer({ host }: Server, seen: SeenServer, words: Words):
     args[0] === "--config" ? args.slice(1) : [`${posix.dirname(program)}/../conf`, ...args];
   const path = file.startsWith("/") ? file : `${folder}/${file}`;
   if (config.path === undefined || !path.startsWith("/")) return undefined;
-  const [found] = (await look(host, SAME_SERVER, { args: [path, pathSeenBy(pid, config.path)] }))("other");
+  const paths = [path, pathSeenBy(pid, config.path), pathSeenBy(pid, path)];
+  const [found] = (await look(host, SAME_SERVER, { args: paths }))("other");
+  // If no file is named, zkEnv.sh may choose another folder than conf/.
+  if (found === "missing") return path === file ? `but ${path} does not exist` : undefined;
   return found === undefined
     ? undefined
     : `which uses ${posix.normalize(path)}, while the server runs on ${config.path}`;
@@ -70,9 +73,10 @@ for unit in "$@"; do
 done
 echo other=unit`;
 
-/** $1 the file that zkServer.sh would read $2 the server's. The script finds the process by a file in dataDir. */
+/** $1 the file that zkServer.sh would read $2 the server's $3 the first, as the server sees it. The script finds the process by a file in dataDir. */
 const SAME_SERVER = `
 data() { sed -n 's/^[[:space:]]*dataDir[[:space:]]*=[[:space:]]*//p' "$1" | tail -n 1; }
+[ -e "$1" ] || [ -e "$3" ] || echo other=missing
 [ ! -e "$1" ] || [ "$(data "$1")" = "$(data "$2")" ] || echo other=file`;
 
 /** The supervisor would start the server again during the move, and in a rollback beside our own start command. */

@@ -3,7 +3,7 @@ import { Refusal, type Problem } from "../../engine/errors";
 import { isPastReturn } from "../../engine/execute";
 import { ifKnown } from "../../engine/fact";
 import type { Route } from "../../engine/route";
-import { settingOf } from "../../zookeeper/config-files";
+import { settingsOf } from "../../zookeeper/config-files";
 import {
   cannotForward,
   checkConnectionLimit,
@@ -17,9 +17,7 @@ import type { Context } from "../context";
 import type { History } from "../history";
 import { forwardRoute, routeOfRun } from "../route";
 import type { ForwardFacts } from "./facts";
-
-/** ZooKeeper's own default. */
-const MAX_CLIENT_CONNECTIONS = "60";
+import { readInteger } from "../../zookeeper/setting-values";
 
 /** The reasons against forwarding that need no trial. */
 export async function checkForwarding(
@@ -39,10 +37,7 @@ export async function checkForwarding(
     ...ofServers,
     ...checkPortsForwarded({ from: source, to: target }, clients.named),
     ...checkIpv4(clients.named),
-    ...checkConnectionLimit(
-      clients.named,
-      Number(settingOf(args.target, "maxClientCnxns") ?? MAX_CLIENT_CONNECTIONS),
-    ),
+    ...checkConnectionLimit(clients.named, readInteger(settingsOf(args.target), "maxClientCnxns")),
     ...(silent.length > 0 ? [NEEDS_CONS] : []),
   ];
 }

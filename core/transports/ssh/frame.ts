@@ -6,7 +6,7 @@
  */
 import { BEGIN, END, newMark } from "../output";
 import { READS_COMMAND, userCommand } from "../user-command";
-import { quote, formatCommand } from "../quote";
+import { quote, abbreviateCommand } from "../quote";
 
 export interface Framed {
   readonly argv: readonly string[];
@@ -22,7 +22,11 @@ export function frame(argv: readonly string[], turn?: readonly [string, string])
   if (!program || program.startsWith("-")) throw new TypeError(`not a program: ${JSON.stringify(program)}`);
   const mark = newMark();
   const text = turn ? IN_TURN : ALONE;
-  return { argv: ["sh", "-c", text, "sh", mark, ...(turn ?? []), ...argv], mark, said: formatCommand(argv) };
+  return {
+    argv: ["sh", "-c", text, "sh", mark, ...(turn ?? []), ...argv],
+    mark,
+    said: abbreviateCommand(argv),
+  };
 }
 
 export interface UserCommandFrame {
@@ -39,7 +43,7 @@ export function frameUserCommand(
   const mark = newMark();
   const enter = turn && `enter() {${ENTER}}\nenter ${turn.map(quote).join(" ")}`;
   const stdin = userCommand(text, { mark, seconds, args, enter });
-  return { argv: READS_COMMAND, mark, said: formatCommand(["sh", "-c", text]), stdin };
+  return { argv: READS_COMMAND, mark, said: abbreviateCommand(["sh", "-c", text]), stdin };
 }
 
 /** For scripts: $1 file, $2 owner. From here on, descriptor 9 holds the lock. */

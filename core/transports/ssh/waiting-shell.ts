@@ -6,7 +6,7 @@ import { setImmediate } from "node:timers/promises";
 import { CommandFailed } from "../../engine/errors";
 import type { RunResult } from "../contract";
 import { newMark } from "../output";
-import { formatCommand, quote } from "../quote";
+import { abbreviateCommand, quote } from "../quote";
 import { ENTER } from "./frame";
 import type { Starter, Turn } from "./program";
 import { Resident } from "./resident";
@@ -40,7 +40,7 @@ export class WaitingShell extends Resident {
     const { code, stdout, stderr } = result;
     if (code === 0) return result;
     const output = stderr.trim() || stdout;
-    throw new CommandFailed(this.starter.connection.name, formatCommand(request.argv), { code, output });
+    throw new CommandFailed(this.starter.connection.name, abbreviateCommand(request.argv), { code, output });
   }
 
   private async send(requests: readonly Request[]): Promise<RunResult[]> {

@@ -23,7 +23,7 @@ export function checkAddressAcls(where: string, { aclSchemes }: TreeSummary): Pr
 
 /** @param limit `maxClientCnxns` of the new servers. 0 is none. */
 export function checkConnectionLimit(clients: readonly Client[], limit: number): Problem[] {
-  if (limit === 0 || clients.length < limit) return [];
+  if (limit <= 0 || clients.length < limit) return [];
   return [
     {
       code: "forwarding-too-many-connections",

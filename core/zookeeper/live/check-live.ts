@@ -8,10 +8,12 @@ import type { Problem } from "../../engine/errors";
 import { ifKnown } from "../../engine/fact";
 import type { EnsembleArgs } from "../args";
 import { formatClient, type Client } from "../clients";
-import { settingOf } from "../config-files";
+import { getCustomSettings } from "../config-files";
 import type { TreeSummary } from "../files/tree-summary";
 import { entriesOf, type EnsembleFacts } from "../observe";
 import type { Ensemble } from "../ensemble";
+import { isEnabled } from "../setting-values";
+import { isProvider } from "../settings";
 
 type Target = Pick<EnsembleArgs, "hosts" | "zooCfg" | "jvm">;
 
@@ -66,8 +68,8 @@ export function checkContainers(source: EnsembleFacts, clients: readonly Client[
 
 /** The target would refuse writes that the source has accepted. */
 export function checkQuotas(source: EnsembleFacts, target: Target): Problem[] {
-  const enforces = source.servers.every(({ seen }) => entriesOf(seen).get("enforceQuota") === "true");
-  if (enforces || settingOf(target, "enforceQuota") !== "true") return [];
+  const enforces = source.servers.every(({ seen }) => isEnabled(entriesOf(seen), "enforceQuota"));
+  if (enforces || !isEnabled(getCustomSettings(target), "enforceQuota")) return [];
   return [
     {
       code: "live-quotas-differ",
@@ -96,20 +98,11 @@ export function checkSchemes(where: string, { aclSchemes }: TreeSummary, target:
     }));
 }
 
-const PROVIDER = "authProvider.";
-
 /** Class names, or other words that contain the scheme. */
-function providersOf({ zooCfg, jvm }: Target): string[] {
-  const named = Object.entries(zooCfg).flatMap(([key, value]) => (key.startsWith(PROVIDER) ? [value] : []));
-  const flags = flagsOf(jvm).filter((flag) => flag.startsWith(`-Dzookeeper.${PROVIDER}`));
+function providersOf(target: Target): string[] {
+  const settings = getCustomSettings(target);
+  const classNames = [...settings].flatMap(([key, value]) => (isProvider(key) ? [value] : []));
   // A server with a TLS port adds this provider by itself (`QuorumPeerConfig.configureSSLAuth`).
-  return [
-    ...named,
-    ...flags,
-    ...("secureClientPort" in zooCfg || zooCfg["client.portUnification"] === "true" ? ["x509"] : []),
-  ];
-}
-
-function flagsOf({ flags }: Target["jvm"]): string[] {
-  return flags.flatMap((flag) => flag.split(/\s+/));
+  const hasTlsPort = settings.has("secureClientPort") || isEnabled(settings, "client.portUnification");
+  return hasTlsPort ? [...classNames, "x509"] : classNames;
 }

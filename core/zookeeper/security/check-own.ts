@@ -22,6 +22,7 @@ import { filesOn } from "./files";
 import { isKerberos, type LoginModule } from "./jaas";
 import { principalsIn, splitPrincipal } from "./keytab";
 import type { TlsPrefix } from "./stores";
+import { isEnabled } from "../setting-values";
 
 export async function checkSecurity(hosts: HostsByName, args: EnsembleArgs): Promise<Problem[]> {
   const unusable = checkSettings(settingsOf(args), args.version);
@@ -111,7 +112,7 @@ async function checkPlaces(host: Host, args: EnsembleArgs): Promise<Problem[]> {
 
 async function checkLogins({ server, jaas, login }: Credentials, address: string): Promise<Problem[]> {
   const { host, settings } = server;
-  const isOn = settings.get("quorum.auth.enableSasl") === "true";
+  const isOn = isEnabled(settings, "quorum.auth.enableSasl");
   const ofQuorum = isOn ? [sectionOf(settings, "quorumServer"), sectionOf(settings, "learner")] : [];
   const lacking = ofQuorum.filter((section) => !jaas.has(section));
   if (lacking.length > 0) return [withoutSections(host.name, lacking)];
@@ -139,10 +140,8 @@ async function checkLogins({ server, jaas, login }: Credentials, address: string
  */
 function checkFipsMode({ server: { host, settings }, jaas }: Credentials, version: string): Problem[] {
   const learner = jaas.get(sectionOf(settings, "learner"));
-  const usesDigest = settings.get("quorum.auth.enableSasl") === "true" && learner && !isKerberos(learner);
-  const isOn = settings.has("fips-mode")
-    ? settings.get("fips-mode")?.toLowerCase() === "true"
-    : gte(version, "3.9.0");
+  const usesDigest = isEnabled(settings, "quorum.auth.enableSasl") && learner && !isKerberos(learner);
+  const isOn = settings.has("fips-mode") ? isEnabled(settings, "fips-mode") : gte(version, "3.9.0");
   if (!usesDigest || !isOn || !satisfies(version, "~3.8.5 || >=3.9.4")) return [];
   return [
     {
@@ -198,7 +197,7 @@ function checkCertificates({ server, tls }: Credentials, all: readonly Credentia
     const judges = isQuorum ? all : isShownByUs ? [{ server, tls }] : [];
     const doubter = judges.find((one) => !isTrusted(chain, one.tls[prefix]?.trusted))?.server.host.name;
     const outdated = chain.find((one) => !isCurrent(one));
-    const isChecked = settings.get(`${prefix}.hostnameVerification`) !== "false";
+    const isChecked = isEnabled(settings, `${prefix}.hostnameVerification`);
     const faults = [
       outdated && `that is valid only from ${outdated.validFrom} to ${outdated.validTo}`,
       isChecked && !isFor(own, host.address) && `for ${namesIn(own).join(", ")}, and not for ${host.address}`,
@@ -220,7 +219,7 @@ const unfit = defineProblem("certificate-unfit", (where: string, fault: string) 
 
 /** Whether a client on the TLS port must show a certificate. That is the default. */
 export function needsCertificate(settings: Settings): boolean {
-  return (settings.get("ssl.clientAuth") ?? "need").toLowerCase() === "need";
+  return (settings.get("ssl.clientAuth") || "need").toLowerCase() === "need";
 }
 
 function isCurrent({ validFrom, validTo }: X509Certificate): boolean {

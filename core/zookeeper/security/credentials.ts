@@ -12,6 +12,7 @@ import { JAAS, type Settings } from "../settings";
 import { filesOn } from "./files";
 import { parseJaas, type LoginModule } from "./jaas";
 import { readChain, readTrusted, type Configured, type TlsPrefix } from "./stores";
+import { isEnabled } from "../setting-values";
 
 export interface Certificates {
   readonly own: X509Certificate;
@@ -60,10 +61,13 @@ export function sectionOf(settings: Settings, use: keyof typeof SECTIONS): strin
 
 /** Where the server uses TLS. */
 export function tlsIn(settings: Settings): TlsPrefix[] {
-  const isOn = (key: string) => settings.get(key) === "true";
   return [
-    ...(settings.has("secureClientPort") || isOn("client.portUnification") ? (["ssl"] as const) : []),
-    ...(isOn("sslQuorum") || isOn("portUnification") ? (["ssl.quorum"] as const) : []),
+    ...(settings.has("secureClientPort") || isEnabled(settings, "client.portUnification")
+      ? (["ssl"] as const)
+      : []),
+    ...(isEnabled(settings, "sslQuorum") || isEnabled(settings, "portUnification")
+      ? (["ssl.quorum"] as const)
+      : []),
   ];
 }
 

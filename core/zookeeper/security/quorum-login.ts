@@ -16,6 +16,7 @@ import { configuredAt, sectionOf } from "./credentials";
 import { QUORUM_LOGIN } from "./quorum-login-class";
 import type { Configured } from "./stores";
 import { startTls } from "./tls";
+import { isEnabled } from "../setting-values";
 
 /**
  * @param name the leader's, as its own line of zoo.cfg has it
@@ -31,8 +32,8 @@ export async function joinSecured(
   if (!server) throw ended(endpoint.host.name);
   const { settings } = server;
   const open = async () =>
-    settings.get("sslQuorum") === "true" ? startTls(await dial(), server, "ssl.quorum") : dial();
-  return settings.get("quorum.auth.serverRequireSasl") === "true" ? logIn(server, name, open) : open();
+    isEnabled(settings, "sslQuorum") ? startTls(await dial(), server, "ssl.quorum") : dial();
+  return isEnabled(settings, "quorum.auth.serverRequireSasl") ? logIn(server, name, open) : open();
 }
 
 async function logIn(

@@ -21,6 +21,7 @@ import type { Peer } from "../live/peers";
 import { PacketType } from "../live/quorum-packet";
 import { membersIn, normalId } from "../members";
 import { entriesOf, observeEnsemble, type ServerFacts } from "../observe";
+import { isEnabled } from "../setting-values";
 
 const SIGNATURE = "BenWasHere";
 
@@ -71,9 +72,8 @@ export function quorumAddressOf(
       `${server.name}:${ifKnown(seen?.config)?.path}: found ${found}, expected address:port:port`,
     );
   }
-  const isSecured = ["quorum.auth.serverRequireSasl", "sslQuorum"].some(
-    (key) => entriesOf(seen).get(key) === "true",
-  );
+  const isSecured =
+    isEnabled(entriesOf(seen), "quorum.auth.serverRequireSasl") || isEnabled(entriesOf(seen), "sslQuorum");
   return { address: own.hosts[0], port: own.quorumPort, ...(isSecured && { isSecured }) };
 }
 

@@ -2,7 +2,7 @@
 import { execFileSync } from "node:child_process";
 import fc from "fast-check";
 import { frame } from "../../../core/transports/ssh/frame";
-import { commandLine, quote, formatCommand } from "../../../core/transports/quote";
+import { commandLine, quote, quoteCommand, abbreviateCommand } from "../../../core/transports/quote";
 
 test("a shell gives any argument back unchanged", () => {
   const argument = fc.string({ unit: "binary" }).filter((text) => !text.includes("\0") && isWellFormed(text));
@@ -41,10 +41,15 @@ test("what no argument can hold, and what is no program, is a bug and is said", 
   expect(() => frame(["-c"])).toThrow(TypeError);
 });
 
+test("a command that will be executed is never shortened", () => {
+  const long = "x".repeat(500);
+  expect(quoteCommand(["echo", long, "a\nb"])).toBe(`echo ${long} 'a\nb'`);
+});
+
 test("messages show one line of it", () => {
-  expect(formatCommand(["ls", "-l", "/a b"])).toBe("ls -l '/a b'");
-  expect(formatCommand(["sh", "-c", "set -e\necho x"])).toBe("sh -c 'set -e…");
-  expect(formatCommand(["echo", "x".repeat(500)]).length).toBeLessThan(170);
+  expect(abbreviateCommand(["ls", "-l", "/a b"])).toBe("ls -l '/a b'");
+  expect(abbreviateCommand(["sh", "-c", "set -e\necho x"])).toBe("sh -c 'set -e…");
+  expect(abbreviateCommand(["echo", "x".repeat(500)]).length).toBeLessThan(170);
 });
 
 /** Lone surrogates have no UTF-8 form, so they cannot be in an argument. */

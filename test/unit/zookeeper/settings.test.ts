@@ -143,3 +143,12 @@ test("a right that only one server gives is neither inherited nor dropped in sil
 test("a value that a shell would read is never written", () => {
   expect(inherit([{ "-Djute.maxbuffer": "1 -javaagent:/tmp/x.jar" }]).target.jvm.flags).toEqual([]);
 });
+
+test("spellings that ZooKeeper reads as the same value do not count as differences", () => {
+  const servers = [{ extendedTypesEnabled: "True" }, { extendedTypesEnabled: "true" }];
+  expect(inherit(servers).target.zooCfg).toEqual({ extendedTypesEnabled: "true" });
+  expect(
+    inherit([{ tickTime: "2000", enforceQuota: "True" }], { zooCfg: { enforceQuota: "true" } }).warnings,
+  ).toEqual([]);
+  expect(inherit([{ sslQuorum: "False" }]).inherited).toEqual([]);
+});

@@ -80,3 +80,13 @@ test("a standalone server cannot be joined, and some leaders need a login", () =
     "zk-old1:/etc/zoo.cfg: found no line server.1, expected address:port:port",
   );
 });
+
+test.each([
+  ["sslQuorum", "true", true],
+  ["sslQuorum", "True", true],
+  ["quorum.auth.serverRequireSasl", "TRUE", true],
+  ["sslQuorum", "False", undefined],
+])("the quorum port is secured as ZooKeeper reads %s=%s", (key, value, isSecured) => {
+  const leader = leading({ "server.1": "zk-old1:2888:3888", [key]: value });
+  expect(quorumAddressOf(leader, "1")?.isSecured).toBe(isSecured);
+});

@@ -1,0 +1,102 @@
+/**
+ * Reads boolean and integer server settings exactly as ZooKeeper parses them.
+ *
+ * ZooKeeper has no single rule: most switches ignore case, some require an exact spelling, and integers are decimal in
+ * zoo.cfg but may be octal or hexadecimal as system properties. Use these functions instead of comparing a setting's text.
+ */
+
+/** The settings of one server, by zoo.cfg key or, for other JVM properties, by flag (`-Djute.maxbuffer`). */
+type SettingTexts = ReadonlyMap<string, string>;
+
+/** Bytes. @see org.apache.jute.BinaryInputArchive */
+export const DEFAULT_JUTE_MAX_BUFFER = 0xfffff;
+
+/** Returns whether the server has this switch on, applying ZooKeeper's default if it is not set. */
+export function isEnabled(settings: SettingTexts, key: keyof typeof SWITCHES): boolean {
+  return SWITCHES[key](settings.get(key)?.trim());
+}
+
+/** Returns the value that the server uses, applying ZooKeeper's default if the setting is missing or malformed. */
+export function readInteger(settings: SettingTexts, key: keyof typeof INTEGERS): number {
+  const { parse, fallback } = INTEGERS[key];
+  return parse(settings.get(key)?.trim() ?? "") ?? fallback;
+}
+
+/** Returns whether two spellings of a setting, such as `True` and `true`, mean the same to the server. */
+export function isSameValue(key: string, left: string | undefined, right: string | undefined): boolean {
+  if (left === undefined || right === undefined) return left === right;
+  return parseValue(key, left) === parseValue(key, right);
+}
+
+function parseValue(key: string, text: string): boolean | number | string {
+  const settings = new Map([[key, text]]);
+  if (isKeyOf(SWITCHES, key)) return isEnabled(settings, key);
+  return isKeyOf(INTEGERS, key) ? readInteger(settings, key) : text;
+}
+
+function isKeyOf<Table extends object>(table: Table, key: string): key is keyof Table & string {
+  return Object.hasOwn(table, key);
+}
+
+/** `Boolean.parseBoolean` and `QuorumPeerConfig.parseBoolean`: only `true`, in any case, turns the switch on. */
+const offByDefault = (text: string | undefined) => text?.toLowerCase() === "true";
+const onByDefault = (text: string | undefined) => offByDefault(text ?? "true");
+const onlyIfExactly = (word: string) => (text: string | undefined) => text === word;
+
+const SWITCHES = {
+  // QuorumPeerConfig
+  sslQuorum: offByDefault,
+  portUnification: offByDefault,
+  "quorum.auth.enableSasl": offByDefault,
+  "quorum.auth.serverRequireSasl": offByDefault,
+  "quorum.auth.learnerRequireSasl": offByDefault,
+  // NettyServerCnxnFactory, EphemeralType, QuorumPeer
+  "client.portUnification": offByDefault,
+  extendedTypesEnabled: offByDefault,
+  emulate353TTLNodes: offByDefault,
+  "-Dreadonlymode.enabled": offByDefault,
+  // ZooKeeperServer
+  enforceQuota: offByDefault,
+  allowSaslFailedClients: offByDefault,
+  "digest.enabled": onByDefault,
+  skipACL: onlyIfExactly("yes"),
+  // AuthenticationHelper, DigestAuthenticationProvider, SaslServerCallbackHandler
+  sessionRequireClientSASLAuth: offByDefault,
+  "enforce.auth.enabled": offByDefault,
+  "DigestAuthenticationProvider.enabled": onByDefault,
+  "kerberos.removeHostFromPrincipal": onlyIfExactly("true"),
+  "kerberos.removeRealmFromPrincipal": onlyIfExactly("true"),
+  // X509Util. FIPS mode is on by default from 3.9, which callers that know the version must apply.
+  "ssl.hostnameVerification": onByDefault,
+  "ssl.quorum.hostnameVerification": onByDefault,
+  "fips-mode": offByDefault,
+};
+
+const INTEGERS = {
+  // QuorumPeerConfig. A session timeout of -1 is derived from tickTime.
+  tickTime: { parse: parseDecimal, fallback: 3000 },
+  minSessionTimeout: { parse: parseDecimal, fallback: -1 },
+  maxSessionTimeout: { parse: parseDecimal, fallback: -1 },
+  maxClientCnxns: { parse: parseDecimal, fallback: 60 },
+  // ServerCnxnFactory, BinaryInputArchive
+  maxCnxns: { parse: decodeInteger, fallback: 0 },
+  "-Djute.maxbuffer": { parse: decodeInteger, fallback: DEFAULT_JUTE_MAX_BUFFER },
+};
+
+/** Java's `Integer.parseInt`. */
+function parseDecimal(text: string): number | undefined {
+  return /^[+-]?\d+$/.test(text) ? toInt32(Number(text)) : undefined;
+}
+
+/** Java's `Integer.decode`, which `Integer.getInteger` applies to system properties: `0x` and `#` are hex, `0` is octal. */
+function decodeInteger(text: string): number | undefined {
+  const [, sign, hex, octal, decimal] =
+    /^([+-]?)(?:(?:0x|#)([\da-f]+)|(0[0-7]*)|([1-9]\d*))$/i.exec(text) ?? [];
+  const digits = hex ?? octal ?? decimal;
+  if (digits === undefined) return undefined;
+  return toInt32(parseInt(`${sign}${digits}`, hex ? 16 : octal ? 8 : 10));
+}
+
+function toInt32(value: number): number | undefined {
+  return value >= -(2 ** 31) && value < 2 ** 31 ? value : undefined;
+}

@@ -1,0 +1,38 @@
+/** The source's `start` and `stop` are compared with the running server. Scripts run in a real shell, and this process stands in for the server. */
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { known } from "../../../core/engine/fact";
+import { checkServiceCommands } from "../../../core/migration/preflight/check-service";
+import { fakeEnsemble } from "../runtime";
+import { shellHost } from "../shell";
+import { configOf, serving } from "../zookeeper/samples";
+
+let folder: string;
+beforeEach(() => (folder = mkdtempSync(join(tmpdir(), "check-service-"))));
+afterEach(() => rmSync(folder, { recursive: true }));
+
+async function checkStartCommand(start: string): Promise<string[]> {
+  writeFileSync(join(folder, "zoo.cfg"), "dataDir=/data\n");
+  const host = shellHost("zk1");
+  const ensemble = fakeEnsemble("source", ["zk1"], { start }).on({ host: () => host, hostNames: ["zk1"] });
+  const server = serving(ensemble, "zk1", "leader", {
+    process: known({ pid: process.pid, args: ["java"] }),
+    config: configOf({}, join(folder, "zoo.cfg")),
+  });
+  return (await checkServiceCommands(ensemble, { servers: [server] })).map(({ found }) => found);
+}
+
+test("zkServer.sh with the server's own configuration file is accepted", async () => {
+  expect(await checkStartCommand(`/opt/zk/bin/zkServer.sh start ${folder}/zoo.cfg`)).toEqual([]);
+});
+
+test("zkServer.sh with a configuration file that does not exist is refused", async () => {
+  expect(await checkStartCommand(`/opt/zk/bin/zkServer.sh start ${folder}/zoo.c`)).toEqual([
+    expect.stringContaining(`${folder}/zoo.c does not exist`),
+  ]);
+});
+
+test("zkServer.sh without a file is accepted, because zkEnv.sh may find one outside conf/", async () => {
+  expect(await checkStartCommand("/opt/zk/bin/zkServer.sh start")).toEqual([]);
+});
