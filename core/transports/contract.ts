@@ -80,6 +80,8 @@ export interface ReadOptions {
    * @default false
    */
   readonly withoutPadding?: boolean;
+  /** Sends at most this many bytes from the end, not counting padding that is left out. @default all */
+  readonly lastBytes?: number;
 }
 
 /** A part of a file, in bytes. */

@@ -15,6 +15,7 @@ import {
 import { CommandFailed, Refusal } from "../../core/engine/errors";
 import { digest } from "./digest";
 import { rejection } from "./rejection";
+import { buffer } from "node:stream/consumers";
 import { sshScene } from "./ssh-scene";
 
 const scene = sshScene();
@@ -82,6 +83,23 @@ describe("files", () => {
     expect(received.length).toBeGreaterThanOrEqual(data);
     expect(received.length - data).toBeLessThanOrEqual(64);
   });
+
+  test.each([100, 4_500_000])(
+    "lastBytes sends only the end of %d bytes of data before the padding",
+    async (used) => {
+      const content = Buffer.concat([
+        randomBytes(used - 1),
+        Buffer.from([1]),
+        Buffer.alloc((16 << 20) - used),
+      ]);
+      writeFileSync(path("padded"), content);
+      const received = await buffer(
+        await scene.zk1.readStream(path("padded"), { withoutPadding: true, lastBytes: 1000 }),
+      );
+      expect(received.length).toBeLessThanOrEqual(1000);
+      expect(received.includes(content.subarray(Math.max(0, used - 900), used))).toBe(true);
+    },
+  );
 
   test("a preallocated log that grows while it is read comes as it was", async () => {
     const before = Buffer.concat([randomBytes(8_650_000), Buffer.from([1])]);

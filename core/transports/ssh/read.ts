@@ -43,9 +43,18 @@ export async function readFile(host: Starter, path: string, stallMs: number): Pr
 export async function readStream(
   host: Starter,
   path: string,
-  { start: from = 0, withoutPadding = false, stallMs }: ReadOptions & { readonly stallMs: number },
+  { start: from = 0, withoutPadding = false, lastBytes, stallMs }: ReadOptions & { readonly stallMs: number },
 ): Promise<Readable> {
-  const argv = ["sh", "-c", SEND, "send", path, String(from), withoutPadding ? "1" : ""];
+  const argv = [
+    "sh",
+    "-c",
+    SEND,
+    "send",
+    path,
+    String(from),
+    withoutPadding ? "1" : "",
+    String(lastBytes ?? ""),
+  ];
   const { program, deadline } = await start(host, argv, () => new Deadline(stallMs));
   program.channel.end();
   const announced = new Promise<number>((resolve) => {
@@ -73,8 +82,8 @@ export async function readStream(
 }
 
 /**
- * $1 path, $2 offset, $3 whether to leave out the padding. Prints the length on standard error, then sends that many
- * bytes.
+ * $1 path, $2 offset, $3 whether to leave out the padding, $4 how many bytes to send from the end, or nothing for all.
+ * Prints the length on standard error, then sends that many bytes.
  *
  * The padding is the zeros at the end, except for fewer than 64 of them. We find its start by binary search. If a
  * server appends to the log in the meantime, we only send the bytes from before. (If we also sent the zeros, the server
@@ -98,8 +107,10 @@ while [ -n "$3" ] && [ $((length - data)) -gt 64 ]; do
     *) echo "cmp ended with $code" >&2; exit $code ;;
   esac
 done
+skip=$2
+if [ -n "$4" ] && [ $length -gt "$4" ]; then skip=$(($2 + length - $4)) length=$4; fi
 echo "length=$length" >&2
-exec dd bs=256K iflag=skip_bytes,count_bytes,fullblock skip="$2" count=$length status=none
+exec dd bs=256K iflag=skip_bytes,count_bytes,fullblock skip="$skip" count=$length status=none
 `;
 
 function announcement(stderr: string): number | undefined {

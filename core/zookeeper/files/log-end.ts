@@ -79,7 +79,7 @@ function lengthWithoutZeros(bytes: Buffer): number {
 }
 
 /** Offset of a whole, good record behind the first byte; −1 when there is none. A torn end holds none. */
-function findRecord(bytes: Buffer): number {
+export function findRecord(bytes: Buffer): number {
   const last = lengthWithoutZeros(bytes) - FRAME_BYTES - TXN_HEADER_BYTES - 1;
   for (let at = 1; at <= last; at++) {
     // An Adler-32 in a long: four zero bytes, then the sum, which is never zero.

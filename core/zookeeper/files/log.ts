@@ -44,7 +44,7 @@ export interface LogVerdict {
   readonly types: readonly number[];
 }
 
-const HEADER_BYTES = 16;
+export const HEADER_BYTES = 16;
 const MAGIC = Buffer.from("ZKLG");
 
 /** Gets every good record, in order. The payload is valid until the walk continues. */

@@ -10,6 +10,7 @@ import type { Step } from "../../engine/step";
 import { defineMoveStep, runsOnce } from "../define-step";
 import { knowsContainers } from "../ensemble";
 import { reachesServer } from "../files/choose-set";
+import { fencedLogsParams, toFencedLogsParams, withFencedLogsCheck } from "../snapshot/fenced-logs";
 import type { MoveArgs, MoveFacts } from "../snapshot/move";
 import { fencedByParam, fenceIds, reachedBefore, tail, tailResult } from "../snapshot/tail";
 import { keptIn } from "./kept-sessions";
@@ -20,7 +21,12 @@ export function cutoverStep(move: MoveArgs, facts: MoveFacts): Step {
   const { donor, compactOn } = facts;
   return cutover.step(move, {
     host: compactOn,
-    params: { donor, knowsContainers: knowsContainers(move.to), fencedBy: fenceIds(move, facts) },
+    params: {
+      donor,
+      knowsContainers: knowsContainers(move.to),
+      fencedBy: fenceIds(move, facts),
+      ...toFencedLogsParams(move, facts),
+    },
   });
 }
 
@@ -28,7 +34,7 @@ export const cutover = defineMoveStep({
   kind: "zk.switchOver",
   id: tail.id,
   role: "copy",
-  params: relayParams.extend({ fencedBy: fencedByParam }),
+  params: relayParams.extend({ fencedBy: fencedByParam, ...fencedLogsParams.shape }),
   result: tailResult,
   describe: ({ params }) => ({
     action: `bring the last transactions of ${params.donor}; end the consumers' old sessions`,
@@ -39,11 +45,13 @@ export const cutover = defineMoveStep({
     const { runtime, from, params, say } = context;
     const relay = await ensureRelay(context);
     const leader = from.server(params.donor);
-    const { lastZxid, end } = await relay.finish(leader);
-    // The leader may still have been writing a transaction that a quorum had already synced.
-    const where = `${leader.name}:${leader.folders.log}`;
-    const problems = reachesServer(where, lastZxid, reachedBefore(params.fencedBy, context));
-    if (problems.length > 0) throw new Refusal(problems);
+    const { lastZxid, end } = await withFencedLogsCheck(context, async () => {
+      const finished = await relay.finish(leader);
+      const where = `${leader.name}:${leader.folders.log}`;
+      const problems = reachesServer(where, finished.lastZxid, reachedBefore(params.fencedBy, context));
+      if (problems.length > 0) throw new Refusal(problems);
+      return finished;
+    });
     const ended = await relay.endSessions(keptIn(context));
     say(`${relay.progress().verified} transactions came out the same; ${ended.sessions} sessions ended`);
     for (const id of ended.brokers)

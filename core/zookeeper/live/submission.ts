@@ -70,8 +70,8 @@ const SESSION_MOVED = -118;
 const MILESTONE_EVERY = 20_000;
 
 export class Submission {
-  /** By cxid, in order. */
-  private readonly pending = new Map<number, Pending>();
+  /** By {@link toRequestKey}, in order. */
+  private readonly pending = new Map<string, Pending>();
   private pendingBytes = 0;
   private readonly sessions: Sessions;
   /** The last transaction that came back, and the last one that was handed to us. */
@@ -149,7 +149,7 @@ export class Submission {
           await this.change();
         }
         const packet = packetFor(txn);
-        this.pending.set(markOf(txn.zxid), { txn, packet });
+        this.pending.set(toRequestKey({ clientId: txn.clientId, cxid: markOf(txn.zxid) }), { txn, packet });
         this.pendingBytes += packet.length;
         packets.push(packet);
         if (++this.sinceMilestone >= MILESTONE_EVERY) {
@@ -169,9 +169,9 @@ export class Submission {
     const { open, doomed } = this.sessions;
     const over = [...open].filter((id) => !isKept(id) || doomed.has(id) || id === OWN_SESSION);
     const sessions = over.filter((id) => id !== OWN_SESSION);
-    await this.submit(
-      over.map((clientId, at) => endOfSession({ clientId, zxid: this.handed + 1n + BigInt(at), time })),
-    );
+    // The old ensemble never logged these transactions, so they carry the mark of the current position. With a later
+    // zxid, a resumed cutover would search the old ensemble's log for a transaction that does not exist.
+    await this.submit(over.map((clientId) => endOfSession({ clientId, zxid: this.handed, time })));
     await this.settled();
     return { sessions: sessions.length, brokers: sessions.filter(isKept), zxid: this.zxid };
   }
@@ -215,7 +215,7 @@ export class Submission {
   private committed(payload: Buffer): void {
     const header = headerOf(payload);
     if (header.type === OpCode.error) return this.refused(payload, header);
-    const pending = isRelayed(header) ? this.pending.get(header.cxid) : undefined;
+    const pending = isRelayed(header) ? this.pending.get(toRequestKey(header)) : undefined;
     if (!pending) return this.unexpected(header, payload);
     const { txn, packet } = pending;
     const echo = inTermsOf(this.knowsContainers, payload);
@@ -223,7 +223,7 @@ export class Submission {
       throw other(txn, echo);
     }
     this.sessions.update(txn);
-    this.pending.delete(header.cxid);
+    this.pending.delete(toRequestKey(header));
     this.pendingBytes -= packet.length;
     this.confirmed = txn.zxid;
     this.verified++;
@@ -245,7 +245,7 @@ export class Submission {
       this.connection = joining.observer;
       this.joining = undefined;
     } else if (this.connection && isRelayed(header)) {
-      const pending = this.pending.get(header.cxid);
+      const pending = this.pending.get(toRequestKey(header));
       const error = txnOf(payload);
       // Session moved: the request was sent on the lost connection and comes late. It has been sent again.
       if (pending && error.body.readInt32BE() !== SESSION_MOVED) throw failed(pending.txn, error);
@@ -262,6 +262,11 @@ export class Submission {
     if (this.sessions.open.has(header.clientId)) throw expired(header.clientId);
     if (header.type !== OpCode.closeSession) throw foreign(txnOf(payload));
   }
+}
+
+/** The cxid alone is not unique: all requests of {@link Submission.endSessions} share one. */
+function toRequestKey({ clientId, cxid }: Pick<Header, "clientId" | "cxid">): string {
+  return `${clientId}:${cxid}`;
 }
 
 function packetFor(txn: Txn): Buffer {

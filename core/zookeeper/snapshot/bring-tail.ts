@@ -9,7 +9,7 @@ import { Refusal } from "../../engine/errors";
 import type { Host } from "../../transports/contract";
 import { chainLogs, type Chain, type LogFacts } from "../files/chain-logs";
 import { reachesServer } from "../files/choose-set";
-import { parseFileName, showZxid } from "../files/file-name";
+import { NO_LOG, parseFileName, showZxid } from "../files/file-name";
 import { unread, walkLog } from "../files/log";
 import { TailWriter, type WrittenTail, type TailOptions } from "../files/tail-writer";
 import { zxidIn } from "../files/txn";
@@ -53,7 +53,7 @@ export async function bringTail(
     if (unfit.length > 0) throw new Refusal(unfit);
   })();
   await Promise.all(
-    target.hosts.map((host) => host.script('rm -f "$1"/version-2/log.*', [target.dataLogDir])),
+    target.hosts.map((host) => host.script(REMOVE_EARLIER_TAIL, [target.dataLogDir, NO_LOG])),
   );
   // A log is named after its first transaction. We know it once the first bytes arrive.
   const first = await bytes.next();
@@ -65,6 +65,15 @@ export async function bringTail(
   if (!chain) throw new Error("the tail was not read to its end");
   return { ...writer.result(), log, chain };
 }
+
+/**
+ * $1 dataLogDir $2 the file that disables the server, which must stay until the move starts it. The folder was emptied
+ * for this run, so any other log is the tail of an interrupted attempt. That tail may begin at another zxid.
+ */
+const REMOVE_EARLIER_TAIL = `
+for log in "$1"/version-2/log.*; do
+  [ "\${log##*/}" = "$2" ] || rm -f "$log" || exit 1
+done`;
 
 async function* copyTail(
   { from, folders, last, atLeast }: TailSource,

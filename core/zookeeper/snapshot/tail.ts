@@ -17,6 +17,7 @@ import { sessionsIn } from "../files/snapshot";
 import { stop, stopId } from "../service/stop";
 import { bringTail } from "./bring-tail";
 import { compact } from "./compact";
+import { fencedLogsParams, toFencedLogsParams, withFencedLogsCheck } from "./fenced-logs";
 import { hostsOf, stagingOf, type MoveArgs, type MoveFacts } from "./move";
 import { noWrites } from "./no-writes";
 import { compactedPath } from "./offline-start";
@@ -27,7 +28,10 @@ import { limitsOf, unknownTypes } from "./unfit";
 export const tailResult = z.object({
   /** The log that the servers got. Absent if nothing was left to copy. */
   log: fileNameParam.optional(),
-  /** The last transaction of the ensemble that is left. The records that end its sessions come after it. */
+  /**
+   * The zxid of the fence: the last transaction of the ensemble that is left. The logs of its stopped voters have shown
+   * that no later write was acknowledged (`fenced-logs.ts`). The records that end its sessions come after it.
+   */
   lastZxid: zxidParam,
   /** The last transaction of the other ensemble, once it has loaded the log. */
   zxid: zxidParam,
@@ -47,7 +51,7 @@ export function tailStep(move: MoveArgs, facts: MoveFacts): Step {
   const limits = limitsOf(move.to, move.acceptDataLoss);
   return tail.step(move, {
     host: compactOn,
-    params: { donor, servers, limits, fencedBy: fenceIds(move, facts) },
+    params: { donor, servers, limits, fencedBy: fenceIds(move, facts), ...toFencedLogsParams(move, facts) },
   });
 }
 
@@ -55,7 +59,13 @@ export const tail = defineMoveStep({
   kind: "zk.tail",
   id: "tail",
   role: "copy",
-  params: z.object({ donor: nameParam, servers: namesParam, limits: limitsParam, fencedBy: fencedByParam }),
+  params: z.object({
+    donor: nameParam,
+    servers: namesParam,
+    limits: limitsParam,
+    fencedBy: fencedByParam,
+    ...fencedLogsParams.shape,
+  }),
   result: tailResult,
   describe: ({ params: { donor, servers } }) => ({
     action: `bring the rest of ${donor}'s log to ${servers.join(", ")}; end the sessions in it`,
@@ -66,21 +76,27 @@ export const tail = defineMoveStep({
     const { last, lastZxid } = result(stage);
     const { host, folder } = stagingOf(context);
     const path = compactedPath(folder, result(compact).name);
-    const brought = await bringTail(
-      {
-        from: from.server(params.donor).host,
-        folders: from,
-        last,
-        atLeast: reachedBefore(params.fencedBy, context),
-      },
-      { hosts: hostsOf(to, params.servers), dataLogDir: to.dataLogDir, limits: params.limits },
-      {
-        after: BigInt(lastZxid),
-        sessions: await sessionsIn(path, (await host.readStream(path)) as AsyncIterable<Buffer>),
-        unknown: unknownTypes(params.limits),
-        now: new Date().getTime(),
-      },
-    );
+    const copy = async () => {
+      const brought = await bringTail(
+        {
+          from: from.server(params.donor).host,
+          folders: from,
+          last,
+          atLeast: reachedBefore(params.fencedBy, context),
+        },
+        { hosts: hostsOf(to, params.servers), dataLogDir: to.dataLogDir, limits: params.limits },
+        {
+          after: BigInt(lastZxid),
+          sessions: await sessionsIn(path, (await host.readStream(path)) as AsyncIterable<Buffer>),
+          unknown: unknownTypes(params.limits),
+          now: new Date().getTime(),
+        },
+      );
+      return { brought, lastZxid: brought.originZxid };
+    };
+    // An ensemble that keeps serving has no stopped servers. `no-writes-since.ts` checks it after the copy.
+    const keepsServing = params.fencedBy.includes(String(noWrites.id));
+    const { brought } = await (keepsServing ? copy() : withFencedLogsCheck(context, copy));
     for (const note of brought.chain.notes) say(note);
     say(`${brought.records} transactions since it was staged; ${brought.closedSessions} sessions ended`);
     const end = brought.chain.logs.at(-1);
@@ -96,10 +112,10 @@ export const tail = defineMoveStep({
 /** The highest zxid that a server reported just before it was stopped, or when nobody wrote any more. */
 export function reachedBefore(
   fencedBy: readonly string[],
-  { result }: Pick<StepContext<unknown>, "result">,
+  { resultIfAny }: Pick<StepContext<unknown>, "resultIfAny">,
 ): bigint | undefined {
   const zxids = fencedBy.flatMap((id) => {
-    const { zxid } = result<{ readonly zxid?: string }>(id === noWrites.id ? noWrites : stop, id);
+    const zxid = resultIfAny<{ readonly zxid?: string }>(id === noWrites.id ? noWrites : stop, id)?.zxid;
     return zxid === undefined ? [] : [BigInt(zxid)];
   });
   return zxids.reduce<bigint | undefined>((a, b) => (a === undefined || b > a ? b : a), undefined);

@@ -1,6 +1,12 @@
 /** What we bring over once the origin is fenced, and when we refuse to. */
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { disableServer, isDisabled } from "../../../../core/zookeeper/disable";
+import { NO_LOG } from "../../../../core/zookeeper/files/file-name";
 import { judgeLog } from "../../../../core/zookeeper/files/log";
 import { bringTail, type TailSource } from "../../../../core/zookeeper/snapshot/bring-tail";
+import { shellHost } from "../../shell";
 import { inChunks, logOf, recorded } from "../files/recorded";
 import { Disk, LOGS } from "./disk";
 
@@ -104,4 +110,26 @@ test("what the destination would delete as it starts is refused, and nothing of 
   );
   await refuses(bringing, /zk-old1: found 1 container znode to load/);
   expect([...target.files.keys()]).toEqual([]);
+});
+
+test("a server stays disabled if its tail cannot be read, and loses the tail of an earlier attempt", async () => {
+  const dataDir = mkdtempSync(join(tmpdir(), "bring-tail-"));
+  try {
+    mkdirSync(join(dataDir, "version-2"));
+    writeFileSync(join(dataDir, "version-2/log.2"), logOf(2n));
+    const [host, server] = [shellHost("zk1"), { dataDir, dataLogDir: dataDir, alone: true }];
+    await disableServer(host, server);
+    const from = new Disk("zk-new1", { "log.1": logOf(1n, 2n, 3n) });
+    from.down = "connection lost";
+    const bringing = bringTail(
+      { from, folders: { dataDir: "/data", dataLogDir: "/logs" }, last: undefined, atLeast: 3n },
+      { hosts: [host], dataLogDir: dataDir, limits },
+      { after: 1n, sessions: [], unknown: new Set(), now: 0 },
+    );
+    await refuses(bringing, /connection lost/);
+    expect(await isDisabled(host, server)).toBe(true);
+    expect(readdirSync(join(dataDir, "version-2"))).toEqual([NO_LOG]);
+  } finally {
+    rmSync(dataDir, { recursive: true });
+  }
 });

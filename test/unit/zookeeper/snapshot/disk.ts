@@ -13,8 +13,10 @@ export class Disk extends FakeHost {
     for (const [file, bytes] of Object.entries(files)) this.files.set(`${LOGS}/${file}`, bytes);
     const access: Partial<Host> = {
       run: async () => ({ code: 0, stdout: "1000:1000\n", stderr: "" }),
-      readStream: async (path: string, options: ReadOptions = {}) =>
-        Readable.from(inChunks((this.files.get(path) ?? Buffer.alloc(0)).subarray(options.start ?? 0), 900)),
+      readStream: async (path: string, { start = 0, lastBytes = Infinity }: ReadOptions = {}) =>
+        Readable.from(
+          inChunks((this.files.get(path) ?? Buffer.alloc(0)).subarray(start).subarray(-lastBytes), 900),
+        ),
       writeStream: async (path: string, content: AsyncIterable<Buffer>) => {
         const bytes = await collect(content);
         this.files.set(path, bytes);
