@@ -8,13 +8,16 @@
  * again. Later steps relied on it, so the run starts over from its first step. Files that it left on the hosts earlier
  * no longer count as done. If a server that the run started has stopped since, the run does not start over. It
  * continues from the step that starts this server.
+ *
+ * A step on an unreachable host fails. If its stage has a quorum and reaches it without that host, the step is journaled
+ * as deferred instead, and so are the host's steps in later stages with a quorum, which keeps them in order.
  */
-import { MigrationError } from "./errors";
+import { HostUnreachable, MigrationError } from "./errors";
 import type { Execution } from "./execution";
 import { asError, contextOf, handlerOf, secondsSince } from "./execution";
 import type { Event, Run } from "./journal";
 import { emit } from "./progress";
-import type { JsonObject, Phase, Observation, Stage, Step } from "./step";
+import type { JsonObject, Phase, Observation, Stage, StageQuorum, Step } from "./step";
 import { stepsOf } from "./step";
 import { passGuards } from "./undo";
 
@@ -35,6 +38,8 @@ interface Pass<Runtime> extends Execution<Runtime> {
   readonly results: Map<string, JsonObject>;
   /** The run has started over: what looks done on a host may be left from before. */
   readonly startedOver: boolean;
+  /** Hosts on which an earlier stage has deferred a step. Grows with each stage. */
+  readonly deferredHosts: Set<string>;
 }
 
 /**
@@ -53,7 +58,13 @@ export async function execute<Runtime>(execution: Execution<Runtime>): Promise<M
     : { from: 0, startedOver: false };
   const passed = new Set(plan.stages.slice(0, from).flatMap((stage) => stage.steps.map((step) => step.id)));
   const results = new Map([...(earlier?.results ?? [])].filter(([step]) => passed.has(step)));
-  const pass = { ...execution, results, startedOver };
+  const deferred = stepsOf(plan).filter(({ id }) => passed.has(id) && earlier?.deferred.has(id));
+  const pass = {
+    ...execution,
+    results,
+    startedOver,
+    deferredHosts: new Set(deferred.map(({ host }) => host)),
+  };
   let phase: Phase | undefined;
   for (const stage of plan.stages.slice(from)) {
     if (stage.phase === execution.before) {
@@ -84,8 +95,9 @@ function repeatsNothing(run: Run): boolean {
 }
 
 /** Index of the first stage that is not done. */
-function stageReached({ plan: { stages }, results }: Run): number {
-  const unfinished = stages.findIndex((stage) => stage.steps.some((step) => !results.has(step.id)));
+function stageReached({ plan: { stages }, results, deferred }: Run): number {
+  const isPassed = ({ id }: Step) => results.has(id) || deferred.has(id);
+  const unfinished = stages.findIndex((stage) => !stage.steps.every(isPassed));
   return unfinished === -1 ? stages.length : unfinished;
 }
 
@@ -105,12 +117,12 @@ async function whereToResume<Runtime>(
     step.lasting ?? (step.holdsUntil !== undefined && !begun.has(step.holdsUntil));
   const passed = stages.slice(0, reached);
   const lasting = passed.flatMap((stage) => stage.steps.filter(holds));
-  const checked = await lookAll(execution, earlier, lasting);
-  const broken = checked.find(isNotDone);
+  const checked = await observeAgain(execution, earlier, lasting);
+  const broken = checked.find(isBroken);
   if (broken) {
     const { step, observation } = broken;
     const because = `${step.host}: "${step.description}" is no longer in effect: ${observation.found}`;
-    const unreachable = checked.filter((one) => one.observation.outOfReach);
+    const unreachable = checked.filter((check) => !check.observation);
     if (unreachable.length > 0) throw cannotStartOver(because, unreachable);
     await passGuards(earlier, execution);
     execution.progress.say(`${because}; starting over`);
@@ -118,7 +130,7 @@ async function whereToResume<Runtime>(
     return { from: 0, startedOver: true };
   }
   const started = passed.flatMap((stage) => stage.steps.filter((step) => step.startsAgain === true));
-  const ended = (await lookAll(execution, earlier, started)).find(isNotDone);
+  const ended = (await observeAgain(execution, earlier, started)).find(isBroken);
   const from = ended ? stages.findIndex((stage) => stage.steps.includes(ended.step)) : reached;
   return { from, startedOver: earlier.restarted };
 }
@@ -137,41 +149,101 @@ function cannotStartOver(because: string, unreachable: readonly CheckedStep[]): 
 
 interface CheckedStep {
   readonly step: Step;
-  readonly observation: Observation;
+  /** Absent if the host is unreachable and the run can be resumed without it. */
+  readonly observation?: Observation;
 }
 
-function lookAll<Runtime>(
+/** Checks whether completed steps are still in effect. Deferred steps were never completed, and are left out. */
+function observeAgain<Runtime>(
   execution: Execution<Runtime>,
-  { results }: Run,
+  { results, deferred }: Run,
   steps: readonly Step[],
 ): Promise<CheckedStep[]> {
-  return Promise.all(
-    steps.map(async (step) => ({
-      step,
-      observation: await handlerOf(execution, step).observe(contextOf(execution, step, results)),
-    })),
+  const check = async (step: Step): Promise<CheckedStep> => {
+    const handler = handlerOf(execution, step);
+    const context = contextOf(execution, step, results);
+    try {
+      return { step, observation: await handler.observe(context) };
+    } catch (error) {
+      if (error instanceof HostUnreachable && (await handler.canResumeWithoutHost?.(context)))
+        return { step };
+      throw error;
+    }
+  };
+  return Promise.all(steps.filter(({ id }) => !deferred.has(id)).map(check));
+}
+
+function isBroken(check: CheckedStep): check is Required<CheckedStep> {
+  return check.observation?.done === false;
+}
+
+async function runStage<Runtime>(pass: Pass<Runtime>, { steps, phase, quorum }: Stage): Promise<void> {
+  const { journal, progress, deferredHosts } = pass;
+  await journal.write(steps.map((step) => ({ event: "intent", step: step.id })));
+  const reasonsToDefer = new Map<Step, string>();
+  let running = steps.length;
+  const runOrDefer = async (step: Step) => {
+    if (quorum && deferredHosts.has(step.host)) {
+      running--;
+      reasonsToDefer.set(step, "an earlier step on this host was deferred");
+      return;
+    }
+    const done = await runStep(pass, step).finally(() => running--);
+    // While clients wait, the steps of a stage share one journal write.
+    if (running > 0 && phase !== "fence" && phase !== "switch") await journal.write([done]);
+    else journal.note([done]);
+  };
+  const settled = await Promise.allSettled(steps.map(runOrDefer));
+  const failures = settled.flatMap((outcome) =>
+    outcome.status === "rejected" ? [asError(outcome.reason)] : [],
+  );
+  const unreachable = failures.filter(isOnUnreachableHost);
+  for (const { failed, cause } of unreachable) reasonsToDefer.set(failed, cause.reason);
+  const missingHosts = new Set([...reasonsToDefer.keys()].map(({ host }) => host));
+  const failure = quorum
+    ? (failures.find((error) => !isOnUnreachableHost(error)) ??
+      checkQuorum(quorum, missingHosts, unreachable[0]))
+    : failures[0];
+  if (failure) {
+    await journal.write([]);
+    throw failure;
+  }
+  for (const [step, reason] of reasonsToDefer) {
+    journal.note([{ event: "deferred", step: step.id, reason }]);
+    if (!deferredHosts.has(step.host))
+      progress.say(`${step.host}  deferred "${step.description}": ${reason}`);
+    deferredHosts.add(step.host);
+  }
+}
+
+function isOnUnreachableHost(error: Error): error is StepFailed & { readonly cause: HostUnreachable } {
+  return (
+    error instanceof StepFailed &&
+    error.cause instanceof HostUnreachable &&
+    error.cause.host === error.failed.host
   );
 }
 
-function isNotDone({ observation }: CheckedStep): boolean {
-  return !observation.done;
-}
-
-async function runStage<Runtime>(pass: Pass<Runtime>, { steps: todo, phase }: Stage): Promise<void> {
-  const { journal } = pass;
-  await journal.write(todo.map((step) => ({ event: "intent", step: step.id })));
-  let underWay = todo.length;
-  const one = async (step: Step) => {
-    const done = await runStep(pass, step).finally(() => underWay--);
-    // While clients wait, the steps of a stage share one write.
-    if (underWay > 0 && phase !== "fence" && phase !== "switch") await journal.write([done]);
-    else journal.note([done]);
-  };
-  const settled = await Promise.allSettled(todo.map(one));
-  const failed = settled.find((one): one is PromiseRejectedResult => one.status === "rejected");
-  if (!failed) return;
-  await journal.write([]);
-  throw failed.reason;
+/** @returns the error of a stage that misses its quorum without these hosts */
+function checkQuorum(
+  { hosts, needs }: StageQuorum,
+  missingHosts: ReadonlySet<string>,
+  firstFailure: StepFailed | undefined,
+): MigrationError | undefined {
+  const missing = hosts.filter((host) => missingHosts.has(host));
+  const succeeded = hosts.length - missing.length;
+  if (succeeded >= needs) return undefined;
+  const shortfall =
+    `${missing.join(", ")}: unreachable, so the step succeeded on ${succeeded} of ${hosts.length} hosts; ` +
+    `expected at least ${needs}. Bring the hosts back.`;
+  return new MigrationError(
+    "stage-without-quorum",
+    firstFailure ? `${firstFailure.text}\n${shortfall}` : shortfall,
+    {
+      cause: firstFailure,
+      step: firstFailure?.step,
+    },
+  );
 }
 
 /** @returns the entry that says it was done */

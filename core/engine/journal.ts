@@ -33,6 +33,8 @@ export type Entry = {
   | { readonly event: "intent"; readonly step: string }
   | { readonly event: "done"; readonly step: string; readonly result?: JsonObject; readonly found: string }
   | { readonly event: "failed"; readonly step: string; readonly reason: string }
+  /** The step's host was unreachable, and its stage reached its quorum without that host. */
+  | { readonly event: "deferred"; readonly step: string; readonly reason: string }
   /**
    * Somebody has undone a step that had to last. The run starts over, and what it left on the hosts no longer counts.
    */
@@ -80,6 +82,8 @@ export interface Run {
   readonly begunSteps: readonly Step[];
   /** Results of the steps that are done and not undone, since the run last started over. */
   readonly results: ReadonlyMap<string, JsonObject>;
+  /** Ids of the steps that the run has passed without completing them, because their hosts were unreachable. */
+  readonly deferred: ReadonlySet<string>;
   /** The last result of each step, also of steps that were undone since. */
   readonly found: ReadonlyMap<string, JsonObject>;
   /** The run has started over: what looks done on the hosts may be left from before. */
@@ -155,6 +159,7 @@ function readRun(entries: readonly Entry[], describe?: Describe): Run | undefine
   const begun = new Map<string, Step>();
   const results = new Map<string, JsonObject>();
   const found = new Map<string, JsonObject>();
+  const deferred = new Set<string>();
   let outcome: Outcome | undefined;
   let restarted = false;
   let isUndoing = false;
@@ -173,7 +178,9 @@ function readRun(entries: readonly Entry[], describe?: Describe): Run | undefine
       begun.delete(entry.step);
       if (step) begun.set(entry.step, step);
       results.delete(entry.step);
+      deferred.delete(entry.step);
     }
+    if (entry.event === "deferred") deferred.add(entry.step);
     if (entry.event === "done") {
       results.set(entry.step, entry.result ?? {});
       found.set(entry.step, entry.result ?? {});
@@ -183,6 +190,7 @@ function readRun(entries: readonly Entry[], describe?: Describe): Run | undefine
       outcome = undefined;
       restarted = true;
       results.clear();
+      deferred.clear();
     }
     if (entry.event === "undone") {
       begun.delete(entry.step);
@@ -200,6 +208,7 @@ function readRun(entries: readonly Entry[], describe?: Describe): Run | undefine
     outcome,
     begunSteps: [...begun.values()],
     results,
+    deferred,
     found,
     restarted,
     isUndoing,

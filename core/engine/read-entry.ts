@@ -56,6 +56,8 @@ const route = z.object({
   forwards: flag,
 });
 
+const quorum = z.object({ hosts: z.array(name), needs: z.int().min(0) });
+
 const planWith = (steps: z.ZodType<StoredStep>) =>
   z.object({
     title: z.string(),
@@ -64,7 +66,9 @@ const planWith = (steps: z.ZodType<StoredStep>) =>
     choices: z.string().optional(),
     places: z.record(z.string(), z.string()).optional(),
     found: z.record(z.string(), z.string()).optional(),
-    stages: z.array(z.object({ phase: z.enum(PHASE_NAMES), steps: z.array(steps) })),
+    stages: z.array(
+      z.object({ phase: z.enum(PHASE_NAMES), steps: z.array(steps), quorum: quorum.optional() }),
+    ),
   });
 
 const place = z.object({ run: name, seq: z.int().min(0), at: z.iso.datetime() });
@@ -87,7 +91,7 @@ const entry = z
       result: object.optional(),
       found: z.string(),
     }),
-    place.extend({ event: z.literal("failed"), step: z.string(), reason: z.string() }),
+    place.extend({ event: z.enum(["failed", "deferred"]), step: z.string(), reason: z.string() }),
     place.extend({ event: z.enum(["rewound", "kept"]), because: z.string() }),
     place.extend({ event: z.literal("end"), outcome: z.enum(["done", "taken back"]) }),
     place.extend({ event: z.literal("owned"), what: z.string(), by: z.array(line) }),

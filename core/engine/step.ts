@@ -96,7 +96,22 @@ export type Texts = Pick<Step, "role" | "description" | "undo" | "brief" | "veri
 export interface Stage {
   readonly phase: Phase;
   readonly steps: readonly Step[];
+  /** Lets the stage succeed without some of its hosts. By default, every step must succeed. */
+  readonly quorum?: StageQuorum;
 }
+
+/**
+ * A stage succeeds if at least `needs` of `hosts` have completed all their steps in it. The steps of unreachable hosts
+ * are then journaled as deferred, for a later run to complete. Any other failure still fails the stage.
+ */
+export interface StageQuorum {
+  /** The hosts that count. Steps on other hosts, such as observers, may be deferred too. */
+  readonly hosts: readonly string[];
+  readonly needs: number;
+}
+
+/** The quorum of a stage that the rest of the run does not depend on: any of its steps may be deferred. */
+export const BEST_EFFORT: StageQuorum = { hosts: [], needs: 0 };
 
 export interface Plan {
   /** One line: `move 3.4.14 zk-old1..3 to 3.7.1 zk-new1..3`. */
@@ -124,8 +139,6 @@ export interface Observation<Result = JsonObject> {
   readonly found: string;
   /** The file that it is about, as `host:path`, if the step has found that file on the host. */
   readonly where?: string;
-  /** The host cannot be reached. We assume that it is still as the run left it. */
-  readonly outOfReach?: true;
   /** What `apply` would have returned, read from the host. For a step that was already done. */
   readonly result?: Result;
 }
@@ -160,6 +173,11 @@ export interface Handler<Runtime> {
    * @default never
    */
   canSkipUndo?(context: HandlerContext<Runtime>, failure: Error): Promise<boolean>;
+  /**
+   * Whether a run may be resumed although this lasting step cannot be observed again, because its host is unreachable.
+   * @default never
+   */
+  canResumeWithoutHost?(context: HandlerContext<Runtime>): Promise<boolean>;
 }
 
 export type Handlers<Runtime> = Readonly<Record<string, Handler<Runtime>>>;

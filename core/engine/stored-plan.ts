@@ -30,7 +30,7 @@ export function toStored(plan: Plan): StoredPlan {
     undo,
     ...step
   }: Step) => (undo === undefined ? step : { ...step, hasUndo: true as const });
-  return { ...plan, stages: plan.stages.map(({ phase, steps }) => ({ phase, steps: steps.map(store) })) };
+  return { ...plan, stages: plan.stages.map((stage) => ({ ...stage, steps: stage.steps.map(store) })) };
 }
 
 /** For a text from a journal. In a terminal, a control character could hide what follows. */
@@ -48,6 +48,6 @@ export function fromStored(plan: StoredPlan, describe?: Describe): Plan {
   return {
     ...plan,
     title: printable(plan.title),
-    stages: plan.stages.map(({ phase, steps }) => ({ phase, steps: steps.map(read) })),
+    stages: plan.stages.map((stage) => ({ ...stage, steps: stage.steps.map(read) })),
   };
 }

@@ -18,7 +18,7 @@ export function timelineOf(run: Run): Span[] {
   );
   const spans = new Map<Phase, { from: string; to: string }>();
   for (const entry of run.entries) {
-    if (entry.event !== "intent" && entry.event !== "done" && entry.event !== "failed") continue;
+    if (!("step" in entry) || entry.event === "undoing" || entry.event === "undone") continue;
     const phase = phaseOf.get(entry.step);
     if (!phase) continue;
     const span = spans.get(phase);

@@ -14,6 +14,11 @@ import { disableSource } from "./finalize/disable-source";
 import { markFinalized } from "./finalize/mark-finalized";
 import { resumeExpiry } from "../zookeeper/service/expiry";
 import { forwardingHandlers } from "../zookeeper/forwarding/steps";
+import { openPort } from "../zookeeper/live/open-port";
+import { tellClients } from "../zookeeper/live/tell-clients";
+import { start } from "../zookeeper/service/start";
+import { stop } from "../zookeeper/service/stop";
+import { cleanStaging } from "../zookeeper/snapshot/clean-staging";
 import { tryLogin } from "../zookeeper/security/try-login";
 
 type Handlers = Readonly<Record<string, DefinedHandler>>;
@@ -31,7 +36,11 @@ const ALLOWED: Readonly<Record<Operation["kind"], Handlers>> = {
     ...handlersOf([tryLogin]),
   },
   repoint: { ...consumerHandlers, ...handlersOf([stayedFenced]) },
-  maintenance: { ...forwardingHandlers, ...handlersOf([resumeExpiry]) },
+  // Includes the steps that a move may defer.
+  maintenance: {
+    ...forwardingHandlers,
+    ...handlersOf([resumeExpiry, start, stop, openPort, tellClients, cleanStaging]),
+  },
   finalize: { ...forwardingHandlers, ...handlersOf([joined, disableSource, cleanSource, markFinalized]) },
   install: OF_INSTALLATION,
   remove: OF_INSTALLATION,

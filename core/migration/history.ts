@@ -6,7 +6,7 @@ import type { LastDone, Worked } from "../consumers/driver";
 import { isPastReturn } from "../engine/execute";
 import type { Run } from "../engine/journal";
 import type { ActiveSide, Move, Operation, Repointing } from "../engine/operation";
-import type { Phase, Plan, Step } from "../engine/step";
+import type { Phase, Plan, Stage, Step } from "../engine/step";
 import { FORMAT } from "../engine/stored-plan";
 import { closePort } from "../zookeeper/live/close-port";
 import { start } from "../zookeeper/service/start";
@@ -40,6 +40,11 @@ export interface History {
   /** Whether the consumer is still fenced: it was not repointed after the last finished move, in either direction. */
   readonly awaitsRepointing: (consumer: string) => boolean;
   readonly finalized: boolean;
+  /**
+   * The steps that the last finished move deferred and no later run has completed, in their original stages. Empty
+   * while another move is unfinished, because that move now decides the state of the hosts, and after finalizing.
+   */
+  readonly deferred: readonly Stage[];
   /** The consumer's last repointing. One that was undone does not count, since it changed nothing. */
   readonly lastRepointing: (consumer: string) => RunOf<Repointing> | undefined;
   /** Whether the consumer already writes on the active side, although its repointing there is not finished. */
@@ -76,6 +81,7 @@ export function readHistory(runs: readonly Run[]): History {
     moved?.format === FORMAT &&
     !moved.kept &&
     !repointedSince.some((run) => isToTarget(run) && (isDone(run) || isPastReturn(run)));
+  const finalized = runs.some((run) => run.plan.operation.kind === "finalize" && isDone(run));
   return {
     active,
     pendingMove,
@@ -91,7 +97,8 @@ export function readHistory(runs: readonly Run[]): History {
     unreleased: [...new Set(repointings.map(consumerOf))].filter(awaitsRelease),
     fencedBy,
     awaitsRepointing,
-    finalized: runs.some((run) => run.plan.operation.kind === "finalize" && isDone(run)),
+    finalized,
+    deferred: moved && !unfinished && !finalized ? findDeferred(moved, runs.filter(isSince)) : [],
     lastRepointing: (consumer) =>
       repointings.findLast((run) => consumerOf(run) === consumer && run.outcome !== "taken back"),
     isReleased: (consumer) => {
@@ -102,6 +109,15 @@ export function readHistory(runs: readonly Run[]): History {
     lastDone: (step) => lastDone(runs, step),
     runs,
   };
+}
+
+function findDeferred({ plan, deferred }: Run, laterRuns: readonly Run[]): Stage[] {
+  const maintenance = laterRuns.filter((run) => run.plan.operation.kind === "maintenance");
+  const isOutstanding = ({ id }: Step) =>
+    deferred.has(id) && !maintenance.some(({ results }) => results.has(id));
+  return plan.stages
+    .map((stage) => ({ ...stage, steps: stage.steps.filter(isOutstanding) }))
+    .filter(({ steps }) => steps.length > 0);
 }
 
 /** Whether an unfinished move was only prepared, and nobody has asked for it yet. */

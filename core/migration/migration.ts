@@ -45,6 +45,7 @@ import { planRollback, refuseNewClients } from "./plan/rollback";
 import { askedRoute, hasStoppedSource, mayFallBack } from "./route";
 import { onlyFollowingFailed } from "./fallback";
 import { forgetMigration, keepMigration } from "./session/discover";
+import { planDeferred } from "./plan/deferred";
 import { planMaintenance } from "./plan/maintenance";
 import { refuseChangedForwarding } from "./preflight/forwarding";
 
@@ -125,17 +126,25 @@ async function returnToSource(session: Session, args: MigrationArgs): Promise<vo
 }
 
 async function maintain(session: Session, args: MigrationArgs): Promise<void> {
-  const plan = await planMaintenance({
-    runtime: session.runtime,
-    args,
-    history: readHistory(await session.runs()),
-  });
+  await runIfDue(session, args, planDeferred);
+  await runIfDue(session, args, planMaintenance);
+}
+
+/** Plans work that may or may not be due, and runs it if it is. */
+export async function runIfDue(
+  session: Session,
+  args: MigrationArgs,
+  planDueWork: (context: Context) => Promise<Plan | undefined>,
+): Promise<void> {
+  const history = readHistory(await session.runs());
+  const plan = await planDueWork({ runtime: session.runtime, args, history });
   if (plan) await session.run(plan);
 }
 
 /** Carries out everything that {@link next} decides for `args`. */
 async function activate(session: Session, args: MigrationArgs): Promise<Moved> {
   const acts = next(readHistory(await session.runs()), goalOf(args));
+  if (acts.length > 0) await runIfDue(session, args, planDeferred);
   let last: Run | undefined;
   try {
     for (const act of acts) last = await carryOut(session, args, act);

@@ -8,6 +8,7 @@ import { formatRun, type Run } from "../engine/journal";
 import type { ActiveSide } from "../engine/operation";
 import { formatOperation } from "../engine/operation";
 import { describeSteps, describeUndo } from "../engine/plan-text";
+import type { Plan } from "../engine/step";
 import type { Row } from "../report/model";
 import type { RuntimeContext } from "../zookeeper/runtime";
 import type { ShownPlan } from "./reports/plan-page";
@@ -32,6 +33,7 @@ import { reviewForward } from "./plan/review";
 import { planRollback, refuseNewClients } from "./plan/rollback";
 import { isChosen } from "./route";
 import { observeServers, rowsOfStatus } from "./status";
+import { planDeferred } from "./plan/deferred";
 import { planMaintenance } from "./plan/maintenance";
 import { refuseChangedForwarding } from "./preflight/forwarding";
 
@@ -54,32 +56,53 @@ export async function previewMigration(args: MigrationArgs, caller: Caller): Pro
       ...(acts.some(({ kind }) => kind === "finalize") ? await checkFinalize(context) : []),
     ];
     if (problems.length > 0) return { problems };
-    const [first, then] = acts.filter(({ kind }) => kind !== "tidy");
-    switch (first?.kind) {
-      case undefined:
-      case "tidy": {
-        const due = await planMaintenance(context);
-        if (due) return shown([["Plan", due.title]], describeSteps(due));
-        const found = history.runs.length > 0 ? rowsOfStatus(await observeServers(context)) : [];
-        return { isSettled: true, found, takesOver: owner && formatTakesOver(owner) };
-      }
-      case "resume":
-        checkResume(first.run, args);
-        if (isStandby(first.run)) await refuseNewClients(context);
-        return shown([["Goes on", `with the ${formatRun(first.run)}`]], describeSteps(first.run.plan));
-      case "undo":
-        return undoRun(first.run, args, formatThen(then, args));
-      case "finalize": {
-        const { summary, steps } = await reviewFinalize(context);
-        return shown(summary, steps);
-      }
-      case "move": {
-        const how = await howToMove(history, first.to, () => isUnused(context));
-        if (how.kind === "undo") return undoRun(how.run, args, "nothing: nobody has used the target yet");
-        return first.to === "target" ? previewForward(context, caller) : previewRollback(context, caller);
-      }
-    }
+    const [preview, deferred] = await Promise.all([
+      previewActions(context, acts, caller),
+      planDeferred(context),
+    ]);
+    if (deferred && !("problems" in preview)) return prependDeferred(deferred, preview);
+    return "isSettled" in preview ? { ...preview, takesOver: owner && formatTakesOver(owner) } : preview;
   });
+}
+
+async function previewActions(context: Context, acts: readonly Action[], caller: Caller): Promise<Preview> {
+  const { args, history } = context;
+  const [first, then] = acts.filter(({ kind }) => kind !== "tidy");
+  switch (first?.kind) {
+    case undefined:
+    case "tidy": {
+      const due = await planMaintenance(context);
+      if (due) return shown([["Plan", due.title]], describeSteps(due));
+      const found = history.runs.length > 0 ? rowsOfStatus(await observeServers(context)) : [];
+      return { isSettled: true, found };
+    }
+    case "resume":
+      checkResume(first.run, args);
+      if (isStandby(first.run)) await refuseNewClients(context);
+      return shown([["Goes on", `with the ${formatRun(first.run)}`]], describeSteps(first.run.plan));
+    case "undo":
+      return undoRun(first.run, args, formatThen(then, args));
+    case "finalize": {
+      const { summary, steps } = await reviewFinalize(context);
+      return shown(summary, steps);
+    }
+    case "move": {
+      const how = await howToMove(history, first.to, () => isUnused(context));
+      if (how.kind === "undo") return undoRun(how.run, args, "nothing: nobody has used the target yet");
+      return first.to === "target" ? previewForward(context, caller) : previewRollback(context, caller);
+    }
+  }
+}
+
+/** Deferred steps run before everything else that `up` does. */
+function prependDeferred(deferred: Plan, preview: Exclude<Preview, { problems: unknown }>): Preview {
+  const steps = describeSteps(deferred);
+  if ("isSettled" in preview) return shown([["Plan", deferred.title]], steps);
+  return {
+    ...preview,
+    plan: { deferred: steps, ...preview.plan },
+    summary: [["First", [deferred.title, ...steps].join("\n")], ...preview.summary],
+  };
 }
 
 async function previewForward(context: Context, progress: Progress): Promise<Preview> {
@@ -136,7 +159,9 @@ function formatThen(then: Action | undefined, { active }: MigrationArgs): string
 export async function isAsWanted(args: MigrationArgs, caller: Caller): Promise<boolean> {
   return withMigrationRuntime(args, async (runtime) => {
     const { history, acts, owner } = await decide(runtime, args, caller);
-    return isSettled(acts) && owner === undefined && !(await planMaintenance({ runtime, args, history }));
+    if (!isSettled(acts) || owner !== undefined) return false;
+    const context = { runtime, args, history };
+    return !(await planDeferred(context)) && !(await planMaintenance(context));
   });
 }
 

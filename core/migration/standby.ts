@@ -25,7 +25,8 @@ import { readHistory } from "./history";
 import { howToMove, refuseOlder } from "./decide/next";
 import { isUnused } from "./decide/unused";
 import { guard, undoHarmless } from "./guard";
-import { guardedBy } from "./migration";
+import { guardedBy, runIfDue } from "./migration";
+import { planDeferred } from "./plan/deferred";
 import { planRollback } from "./plan/rollback";
 import { withMigrationSession } from "./session/open";
 import type { Caller } from "./session/progress";
@@ -48,6 +49,7 @@ export async function standBy(asked: MigrationArgs, caller: Caller): Promise<voi
     if (history.active === "source") return caller.say("the data is on the source: nothing to prepare");
     if (history.standby) refuseOlder(history.standby);
     if (history.pendingMove) throw new Refusal([halfDone(history.pendingMove.plan.operation)]);
+    await runIfDue(session, args, planDeferred);
     await prepare(session, args, history);
     caller.say("ready: the source follows, and pulumi up or pulumi destroy can roll back at any time");
     await followUntilTaken(session);

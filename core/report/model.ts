@@ -19,7 +19,7 @@ export interface NamedInterval extends Interval {
 }
 
 /** How a step ended. */
-export type StepState = "done" | "failed" | "undone" | "not finished" | "not begun";
+export type StepState = "done" | "failed" | "deferred" | "undone" | "not finished" | "not begun";
 
 export interface ReportedStep {
   readonly phase: Phase;
@@ -162,7 +162,8 @@ function lastOf(run: Run, id: string): Pick<ReportedStep, "state" | "found" | "t
       last = { state: "not finished" };
     }
     if (entry.event === "done") last = { state: "done", found: entry.found, took };
-    if (entry.event === "failed") last = { state: "failed", found: entry.reason, took };
+    if (entry.event === "failed" || entry.event === "deferred")
+      last = { state: entry.event, found: entry.reason, took };
     if (entry.event === "undone") last = { ...last, state: "undone" };
   }
   return last;

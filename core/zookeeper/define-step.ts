@@ -110,6 +110,7 @@ export interface StepDefinition<Params, Result, Subject> {
   apply(context: StepContext<Params> & Subject): Promise<NoInfer<Result> | void>;
   undo?(context: StepContext<Params> & Subject): Promise<void>;
   canSkipUndo?(context: StepContext<Params> & Subject, failure: Error): Promise<boolean>;
+  canResumeWithoutHost?(context: StepContext<Params> & Subject): Promise<boolean>;
 }
 
 /** What a planner decides. The rest of a step follows from its kind. */
@@ -148,7 +149,7 @@ export function stepDefiner<Names extends z.ZodRawShape, Subject extends object>
   return <Params extends Storable<Params>, Result extends Storable<Result> = JsonObject>(
     definition: StepDefinition<Params, Result, Subject>,
   ): DefinedStep<Params, Result, Subject> => {
-    const { kind, id, role, observe, apply, undo, canSkipUndo } = definition;
+    const { kind, id, role, observe, apply, undo, canSkipUndo, canResumeWithoutHost } = definition;
     const all = z.strictObject({ ...scope.names.shape, ...definition.params.shape });
     const read = (step: Stored, args: Arguments) => {
       const stored = parse(all, step.params, `the params of ${JSON.stringify(step.id)}`);
@@ -182,6 +183,8 @@ export function stepDefiner<Names extends z.ZodRawShape, Subject extends object>
         apply: async (context) => apply(contextOf(context)),
         undo: undo && (async (context) => undo(contextOf(context))),
         canSkipUndo: canSkipUndo && (async (context, failure) => canSkipUndo(contextOf(context), failure)),
+        canResumeWithoutHost:
+          canResumeWithoutHost && (async (context) => canResumeWithoutHost(contextOf(context))),
       },
       step(subject, { params, host = scope.host?.(subject) ?? "ops", ...flags }) {
         return {

@@ -10,13 +10,14 @@ import { migration as zkDataMigration } from "../../core/resources/migration";
 import type { MigrationArgs } from "../../core/migration/args";
 import { isAsWanted, previewMigration } from "../../core/migration/preview";
 import { formatStatus, WRITES_GO_ON } from "../../core/migration/session/status";
+import { observeStatus } from "../../core/migration/status";
 import { serviceCommand } from "../../core/zookeeper/ensemble-of";
 import { backUpData } from "../../core/zookeeper/snapshot/back-up-data";
 import { undoGuard } from "../../core/zookeeper/snapshot/undo-guard";
-import { BRIDGE_ADDRESS, connectString, ZK_DATA_LOG_DIR } from "../lab/layout";
+import { connectString, ZK_DATA_LOG_DIR } from "../lab/layout";
 import { modeOf, untilQuorum } from "../lab/old-zookeeper";
 import { until } from "../lab/wait";
-import { betweenSteps, cutOffFromOperator, diesAt, fileToRemove, reconnectToOperator } from "./direct/faults";
+import { betweenSteps, cutOffFromOperator, diesAt, reconnectToOperator } from "./direct/faults";
 import { after } from "./direct/places";
 import { OLD_SERVER, Scene, tell, type OnStep, type Told } from "./direct/scene";
 import { readTree, withZooKeeper, write } from "./direct/tree";
@@ -194,50 +195,46 @@ test("somebody starts a new server in an undo: once it is stopped, the same comm
   expect((await follow(back)).said).toContain("zk-new1  restore version-2");
 });
 
-describe("a new host is out of reach at a live cutover: after the command and a reboot, its server serves clients", () => {
+describe("a target host is unreachable at a live cutover: once it is back, the next up lets its server serve clients", () => {
   const NAME = "zk-new3";
   const live = (active = "target") => args({ strategy: "live", active });
 
-  /** @returns the file that the advice removes */
-  async function moveWith(fault: () => Promise<unknown>): Promise<string> {
+  async function migrateWith(fault: () => Promise<unknown>): Promise<void> {
     const up = (onStep: OnStep) => scene.up(live(), onStep);
     const told = await betweenSteps(up, after("zk.switchOver"), fault);
-    await reconnectToOperator(scene, NAME);
 
     expect(told.failed).toBe("");
-    const file = fileToRemove(told, NAME) ?? "";
-    expect(file).not.toBe("");
-    return file;
+    expect(told.said).toContain(`${NAME}  deferred "let clients in`);
   }
 
-  async function rejoin(file: string, parent: string): Promise<void> {
-    const host = scene.lab.host(NAME);
-    const alone = connectString([host.spec]);
-    await scene.on(NAME, 'rm -f "$1"', file);
-    await host.kill();
-    await host.start();
-    await scene.on(NAME, newServer("start"));
+  async function completeDeferredSteps(parent: string): Promise<void> {
+    const alone = connectString([scene.lab.host(NAME).spec]);
+    expect(JSON.stringify((await observeStatus(live())).findings)).toContain("deferred");
+    expect(await isAsWanted(live(), SILENT)).toBe(false);
+
+    expect(await scene.up(live())).toMatchObject({ failed: "" });
+
     await untilQuorum(scene.newEnsemble);
     acknowledged.push(...(await write(alone, parent, 5)));
     await follow(live(), alone);
+    expect(await observeStatus(live())).toMatchObject({ level: "ok" });
   }
 
   test("if only its answers are lost", async () => {
-    const file = await moveWith(() => cutOffFromOperator(scene, NAME));
+    await migrateWith(() => cutOffFromOperator(scene, NAME));
+    await reconnectToOperator(scene, NAME);
+    await scene.on(NAME, "flock --wait 60 /var/lib/pulumi-zookeeper/lock true");
 
-    await rejoin(file, "/unanswered");
+    await completeDeferredSteps("/unanswered");
     await follow(live("source"));
   });
 
-  test("if no command reaches it", async () => {
-    const deaf = `nft "table ip deaf { chain in { type filter hook input priority 0; ip saddr $1 drop; }; }"`;
-    const file = await moveWith(async () => {
-      await cutOffFromOperator(scene, NAME);
-      await scene.on(NAME, deaf, BRIDGE_ADDRESS);
-    });
+  test("if it has lost power", async () => {
+    const host = scene.lab.host(NAME);
+    await migrateWith(() => host.kill());
+    await host.start();
 
-    expect(await scene.on(NAME, 'readlink "$1"', file)).toContain("is-closed");
-    await rejoin(file, "/unreached");
+    await completeDeferredSteps("/unreached");
   });
 });
 

@@ -4,7 +4,7 @@
  */
 import type { Problem } from "../../engine/errors";
 import { describeSteps } from "../../engine/plan-text";
-import type { Plan, Stage } from "../../engine/step";
+import { BEST_EFFORT, type Plan, type Stage } from "../../engine/step";
 import { joinedStep } from "../../zookeeper/service/joined";
 import { ensembleOf } from "../../zookeeper/ensemble-of";
 import { formatWrites, writesSinceLeft } from "../preflight/left-behind";
@@ -69,8 +69,13 @@ export function planFinalize(args: MigrationArgs, history?: History): Plan {
   const first = target.servers[0];
   const stages: Stage[] = [
     { phase: "clean up", steps: first ? [joinedStep(target, first, 60_000)] : [] },
-    { phase: "clean up", steps: args.forwardClientPort ? source.servers.map(removeForwardingStep) : [] },
-    { phase: "clean up", steps: first && isStopped ? [disableSourceStep(source, first)] : [] },
+    // The fence has already disabled the source, and a host that was retired since must not keep the migration open.
+    {
+      phase: "clean up",
+      steps: args.forwardClientPort ? source.servers.map(removeForwardingStep) : [],
+      quorum: BEST_EFFORT,
+    },
+    { phase: "clean up", steps: isStopped ? source.servers.map(disableSourceStep) : [], quorum: BEST_EFFORT },
     {
       phase: "clean up",
       steps: args.cleanUpSource ? source.servers.map(cleanSourceStep) : [],

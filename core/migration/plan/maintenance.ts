@@ -3,11 +3,12 @@
  * Nothing is resumed here: the hosts say what is due.
  */
 import { ifReachable } from "../../engine/errors";
-import { stagesOf, type Plan, type Step } from "../../engine/step";
+import { BEST_EFFORT, stagesOf, type Plan, type Step } from "../../engine/step";
 import { knowsContainers, namesIn, type Server } from "../../zookeeper/ensemble";
 import { forwardingOf } from "../../zookeeper/forwarding/rules";
 import { forwardStep, keepForwardingStep, removeForwardingStep } from "../../zookeeper/forwarding/steps";
 import { resumeExpiry, resumeExpiryStep, serversWith } from "../../zookeeper/service/expiry";
+import { findReachable } from "../../transports/reachable";
 import { earlierMove } from "../../zookeeper/snapshot/earlier-move";
 import type { Context } from "../context";
 import { isForwarding } from "../preflight/forwarding";
@@ -19,7 +20,10 @@ export async function planMaintenance(context: Context): Promise<Plan | undefine
   const { active, isSettledOn, awaitsRepointing } = history;
   if (!isSettledOn(active) || args.consumers.some(({ name }) => awaitsRepointing(name))) return undefined;
   const [forwarding, restart] = await Promise.all([forwardingSteps(context), restartSteps(context)]);
-  const stages = stagesOf("clean up", ...forwarding, restart);
+  const stages = [
+    ...stagesOf("clean up", ...forwarding).map((stage) => ({ ...stage, quorum: BEST_EFFORT })),
+    ...stagesOf("clean up", restart),
+  ];
   return stages.length > 0
     ? { title: "maintenance after the move", operation: { kind: "maintenance" }, stages }
     : undefined;
@@ -50,9 +54,13 @@ async function restartSteps({ runtime, history }: Context): Promise<Step[]> {
   const source = earlierMove(lastMoveTo("target"))?.traits ?? {};
   if (!move || routeOfRun(move)?.strategy !== "live" || !knowsContainers(source)) return [];
   const earlier = runs.slice(runs.indexOf(move)).findLast(({ plan }) => resumeExpiry.isIn(plan));
-  if (earlier?.outcome === "done") return [];
   const ensemble = runtime.ensemble(active);
-  const begun = earlier && resumeExpiry.paramsIn(earlier.plan)?.servers;
-  const servers = begun ?? namesIn({ servers: await serversWith(ensemble, "suspended") });
-  return servers.length > 0 ? [resumeExpiryStep(ensemble, servers)] : [];
+  // An interrupted restart may have left a server stopped, and a stopped server no longer shows its flag.
+  const interrupted = earlier && !earlier.outcome ? (resumeExpiry.paramsIn(earlier.plan)?.servers ?? []) : [];
+  const [reachable, suspended] = await Promise.all([
+    findReachable(ensemble.only(interrupted).servers.map(({ host }) => host)),
+    serversWith(ensemble, "suspended"),
+  ]);
+  const due = ensemble.servers.filter((server) => reachable.has(server.name) || suspended.includes(server));
+  return due.length > 0 ? [resumeExpiryStep(ensemble, namesIn({ servers: due }))] : [];
 }

@@ -167,6 +167,7 @@ function Run({ run }: { run: ReportedRun }) {
 const TONES: Readonly<Record<StepState, string>> = {
   done: "soft",
   failed: "bad",
+  deferred: "warn",
   undone: "warn",
   "not finished": "bad",
   "not begun": "soft",

@@ -1,6 +1,6 @@
 /** The steps that try, begin, keep, stop and remove the forwarding of a client port (`rules.ts`). */
 import { z } from "zod";
-import { ifReachable, Refusal } from "../../engine/errors";
+import { Refusal } from "../../engine/errors";
 import type { Observation, Step } from "../../engine/step";
 import { defineMoveStep, defineServerStep, handlersOf, runsOnce, type FromTo } from "../define-step";
 import { formatServers, type Server } from "../ensemble";
@@ -49,10 +49,7 @@ const forward = defineMoveStep({
       .join(" and ")} to ${partnerOf(move, hostName).name} (firewall)`,
   }),
   observe: runsOnce("forwarded", "not forwarded yet"),
-  async apply(context) {
-    // Clients try the other addresses. A later run catches up on it.
-    await ifReachable(beginForwarding(forwardingFrom(context, context.step.host)));
-  },
+  apply: (context) => beginForwarding(forwardingFrom(context, context.step.host)),
 });
 
 export function keepForwardingStep(server: Server): Step {
@@ -66,8 +63,7 @@ const keep = defineServerStep({
   describe: () => ({
     action: "keep forwarding after a reload of the firewall, and with systemd after a reboot",
   }),
-  // It has none if it was out of reach a moment ago.
-  observe: ({ server }) => isIn(server, ["kept", "left", "none"]),
+  observe: ({ server }) => observeForwarding(server, "kept"),
   apply: ({ server }) => keepForwarding(server.endpoint),
 });
 
@@ -82,9 +78,7 @@ const stop = defineServerStep({
   params,
   describe: ({ server }) => ({ action: `stop forwarding port ${server.ensemble.clientPort}` }),
   observe: runsOnce("not forwarded", "perhaps forwarded"),
-  async apply({ server }) {
-    await ifReachable(stopForwarding(server.endpoint));
-  },
+  apply: ({ server }) => stopForwarding(server.endpoint),
 });
 
 export function removeForwardingStep(server: Server): Step {
@@ -96,15 +90,13 @@ const remove = defineServerStep({
   role: "cleanup",
   params,
   describe: ({ server }) => ({ action: `remove the forwarding of port ${server.ensemble.clientPort}` }),
-  observe: ({ server }) => isIn(server, ["none"]),
+  observe: ({ server }) => observeForwarding(server, "none"),
   apply: ({ server }) => removeForwarding(server.endpoint),
 });
 
-async function isIn({ endpoint }: Server, wanted: readonly ForwardingState[]): Promise<Observation<never>> {
-  const state = await ifReachable(forwardingOf(endpoint));
-  return state
-    ? { done: wanted.includes(state), found: `forwarding: ${state}` }
-    : { done: true, found: "out of reach" };
+async function observeForwarding({ endpoint }: Server, wanted: ForwardingState): Promise<Observation<never>> {
+  const state = await forwardingOf(endpoint);
+  return { done: state === wanted, found: `forwarding: ${state}` };
 }
 
 export const forwardingHandlers = handlersOf([trial, forward, keep, stop, remove]);

@@ -7,13 +7,14 @@
  */
 import { defineProblem } from "../../engine/errors";
 import { ifReachable, Refusal } from "../../engine/errors";
+import { findReachable } from "../../transports/reachable";
 import { runs } from "../status";
 import type { Ensemble, Server } from "../ensemble";
 
 /** @throws Refusal if a server still runs on a host that we cannot reach */
 export async function findGone({ servers }: Ensemble): Promise<readonly Server[]> {
-  const answers = await Promise.all(servers.map(({ host }) => ifReachable(host.script("true"))));
-  const gone = servers.filter((_, index) => answers[index] === undefined);
+  const reachable = await findReachable(servers.map(({ host }) => host));
+  const gone = servers.filter(({ name }) => !reachable.has(name));
   const others = servers.filter((server) => !gone.includes(server));
   const problems = await Promise.all(
     gone.map(async (server) => {

@@ -1,9 +1,8 @@
 /** Opens a client port that `close-port.ts` has closed. */
 import { z } from "zod";
-import { ifReachable } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { defineServerStep, isAhead, NOT_YET } from "../define-step";
-import { noLogIn, startsOnlyWhileClosed, unmarkClosed } from "../disable";
+import { startsOnlyWhileClosed, unmarkClosed } from "../disable";
 import type { Server } from "../ensemble";
 import type { MoveArgs } from "../snapshot/move";
 import { observationOf, isPortClosed, letIn, ruleOf } from "./port-rule";
@@ -35,24 +34,15 @@ export const openPort = defineServerStep({
       : `let clients in on port ${formatPorts(server.ensemble)}`,
   }),
   async observe(context) {
-    const { server, params, say } = context;
+    const { server, params } = context;
     const { host, endpoint, folders } = server;
     if (isAhead(context)) return NOT_YET;
     const isLinked = !params.silent && startsOnlyWhileClosed(host, folders.log);
-    const closed = await ifReachable(Promise.all([isPortClosed(endpoint), isLinked]));
-    if (closed) return observationOf(closed.includes(true), false);
-    // The other servers serve without this host, and no later run comes back to it. If only its answer was lost, it has
-    // opened the port.
-    if (!params.silent) {
-      say(
-        "out of reach, so its server may still be closed to clients. " +
-          `Once the host is back, run "rm -f ${noLogIn(folders.log)}" there, reboot it, and start the server.`,
-      );
-    }
-    return { done: true, found: "out of reach" };
+    const closed = await Promise.all([isPortClosed(endpoint), isLinked]);
+    return observationOf(closed.includes(true), false);
   },
   async apply({ server, params: { silent } }) {
     const opened = letIn(server.host, ruleOf(server, silent));
-    await ifReachable(Promise.all([opened, !silent && unmarkClosed(server.endpoint, server.folders.log)]));
+    await Promise.all([opened, !silent && unmarkClosed(server.endpoint, server.folders.log)]);
   },
 });

@@ -3,7 +3,6 @@
  * client could try a host that still gives no answer, and its kernel tries again only after a second.
  */
 import { z } from "zod";
-import { ifReachable } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { defineServerStep, runsOnce } from "../define-step";
 import type { Server } from "../ensemble";
@@ -21,6 +20,6 @@ export const tellClients = defineServerStep({
   observe: runsOnce("told", "not told yet"),
   async apply({ server }) {
     // The server was killed. Its connections may still be there while the kernel frees its memory.
-    await ifReachable(endConnections(server, "connected"));
+    await endConnections(server, "connected");
   },
 });

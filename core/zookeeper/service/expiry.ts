@@ -113,10 +113,8 @@ export const resumeExpiry = defineEnsembleStep({
   }),
   async observe({ ensemble, params }) {
     const { servers } = ensemble.only(params.servers);
-    const each = await Promise.all(
-      servers.map((server) => ifReachable(expiryOf(server).then((one) => one ?? "stopped"))),
-    );
-    const due = servers.filter((_, at) => each[at] === "suspended" || each[at] === "stopped");
+    const expiries = await Promise.all(servers.map(expiryOf));
+    const due = servers.filter((_, index) => expiries[index] !== "normal");
     return {
       done: due.length === 0,
       found: due.length === 0 ? "restarted" : `${formatServers({ servers: due })} not restarted`,
@@ -124,7 +122,7 @@ export const resumeExpiry = defineEnsembleStep({
   },
   async apply({ ensemble, params, say }) {
     // A run that was killed may have left one stopped.
-    await Promise.all(ensemble.only(params.servers).servers.map((server) => ifReachable(server.start())));
+    await Promise.all(ensemble.only(params.servers).servers.map((server) => server.start()));
     await restartFor(ensemble, "normal", say);
   },
 });

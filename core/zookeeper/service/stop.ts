@@ -3,7 +3,7 @@
  * its files were copied would be lost.
  */
 import { z } from "zod";
-import { HostUnreachable, ifReachable, MigrationError } from "../../engine/errors";
+import { HostUnreachable, MigrationError } from "../../engine/errors";
 import type { Observation, Step } from "../../engine/step";
 import type { ContextOf } from "../define-step";
 import { defineServerStep, isAhead, nameParam, NOT_YET, stepIdParam, zxidParam } from "../define-step";
@@ -100,22 +100,22 @@ export const stop = defineServerStep({
   },
   // One server may be missing if the others serve. Its host may be gone for good.
   canSkipUndo: (context) => servesWithQuorum(ensembleIn(context)),
+  // An unreachable server may have restarted, but it cannot accept writes while the others deny it a quorum.
+  async canResumeWithoutHost(context) {
+    const { mayBeLostAfter } = context.params;
+    return mayBeLostAfter !== undefined && context.has(mayBeLostAfter) && isQuorumDown(ensembleIn(context));
+  },
 });
 
 async function stayedStopped(context: Context): Promise<Observation<never>> {
-  const { server, has, applied, say } = context;
-  const { kill, disable, mayBeLostAfter } = context.params;
+  const { server, applied, say } = context;
+  const { kill, disable } = context.params;
   if (kill && isAhead(context)) return NOT_YET;
-  const observed = server.observeStopped(kill ? PATIENCE_MS.cutover : PATIENCE_MS.step);
   const [now, isDisabled] = await Promise.all([
-    ifReachable(observed),
-    disable && ifReachable(server.isDisabled()),
+    server.observeStopped(kill ? PATIENCE_MS.cutover : PATIENCE_MS.step),
+    disable && server.isDisabled(),
   ]);
-  // For servers that nobody can see, it is enough that they cannot serve by themselves.
-  const mayBeLost = mayBeLostAfter !== undefined && has(mayBeLostAfter);
-  if (!now && mayBeLost && (await isQuorumDown(ensembleIn(context))))
-    return { done: true, found: "out of reach, and the others are down", outOfReach: true };
-  if (!now?.done || !disable || isDisabled) return observed;
+  if (!now.done || !disable || isDisabled) return now;
   if (!applied) return { done: false, found: "stopped, but free to start: it may have run since" };
   // For example because its disk cannot be written. That must not keep anybody from rolling back.
   say("stopped, but it could not be kept from starting again: make sure that nobody starts it");

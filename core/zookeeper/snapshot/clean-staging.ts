@@ -1,6 +1,5 @@
 /** Removes the staged files once every server is verified. */
 import { z } from "zod";
-import { ifReachable } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { defineMoveStep } from "../define-step";
 import { exists } from "../exists";
@@ -18,10 +17,7 @@ export const cleanStaging = defineMoveStep({
   describe: () => ({ action: "remove what was staged" }),
   async observe(context) {
     const { host, folder } = stagingOf(context);
-    const isThere = await ifReachable(exists(host, folder));
-    // In a rollback, this host may be gone for good. That does no harm, because everything is verified by now.
-    if (isThere === undefined)
-      return { done: true, found: "out of reach; the next one that stages there empties it" };
+    const isThere = await exists(host, folder);
     return { done: !isThere, found: isThere ? "staged files" : "nothing staged" };
   },
   async apply(context) {

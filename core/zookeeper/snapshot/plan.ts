@@ -19,8 +19,8 @@
  * Pure: facts come from `observe.ts`, steps are run by `engine/execute.ts`.
  */
 import { moveTo } from "../../engine/operation";
-import type { Plan, Stage, Step } from "../../engine/step";
-import { type Ensemble, type Server, formatServers } from "../ensemble";
+import { BEST_EFFORT, type Plan, type Stage, type StageQuorum, type Step } from "../../engine/step";
+import { type Ensemble, type Server, formatServers, namesIn } from "../ensemble";
 import { closePortStep, holdClientsStep } from "../live/close-port";
 import { cutoverStep } from "../live/cutover";
 import { followStep, stillFollowsStep } from "../live/follow-step";
@@ -105,8 +105,9 @@ function tailStages(move: MoveArgs, facts: MoveFacts): Stage[] {
     { phase: "copy", steps: [tailStep(move, facts)] },
     ...startStages(move, facts),
     { phase: "start", steps: fromKeepsServing ? [noWritesSinceStep(move, facts)] : [] },
-    { phase: "start", steps: stopForwardingSteps(move, facts) },
-    { phase: "clean up", steps: [cleanStagingStep(move, facts)] },
+    { phase: "start", steps: stopForwardingSteps(move, facts), quorum: requireQuorum(move.to, facts) },
+    { phase: "clean up", steps: [cleanStagingStep(move, facts)], quorum: BEST_EFFORT },
+    fenceUnreachableStage(move, facts),
   ];
 }
 
@@ -142,21 +143,37 @@ function liveStages(move: MoveArgs, facts: MoveFacts): Stage[] {
         // With other clients, this stage is the point of no return.
         ...(othersReconnect ? [] : [undoGuardStep(move, facts)]),
       ],
+      quorum: requireQuorum(to, facts),
     },
     {
       phase: "switch",
-      steps: [
-        ...redirections.flatMap(({ hosts }) => hosts.map((host) => redirectStep(host, move))),
-        ...forwarding.map((server) => forwardStep(move, server)),
-      ],
+      steps: redirections.flatMap(({ hosts }) => hosts.map((host) => redirectStep(host, move))),
     },
-    { phase: "switch", steps: held.map(releaseClientsStep) },
-    {
-      phase: "switch",
-      steps: [...held.map(tellClientsStep), ...redirections.flatMap(({ settle }) => settle)],
-    },
-    { phase: "clean up", steps: forwarding.map(keepForwardingStep) },
+    // Clients skip an old host that does not forward or answer, and try their next address.
+    { phase: "switch", steps: forwarding.map((server) => forwardStep(move, server)), quorum: BEST_EFFORT },
+    { phase: "switch", steps: held.map(releaseClientsStep), quorum: BEST_EFFORT },
+    { phase: "switch", steps: held.map(tellClientsStep), quorum: BEST_EFFORT },
+    { phase: "switch", steps: redirections.flatMap(({ settle }) => settle) },
+    { phase: "clean up", steps: forwarding.map(keepForwardingStep), quorum: BEST_EFFORT },
+    fenceUnreachableStage(move, facts),
   ];
+}
+
+/** A majority of the destination's voters. Servers that were unreachable during planning have no steps, and no vote. */
+function requireQuorum(to: Ensemble, { reachableTo }: ReachableHosts): StageQuorum {
+  return { hosts: namesIn(to.only(reachableTo).voters), needs: to.quorum };
+}
+
+/**
+ * A rollback is planned without unreachable servers of the abandoned ensemble. Trying them after the pause either
+ * disables them or records that as deferred work, so that they are not left running when their hosts return.
+ */
+function fenceUnreachableStage({ from, route }: MoveArgs, { reachableFrom }: ReachableHosts): Stage {
+  const unreachable = from.servers.filter(({ name }) => !reachableFrom.includes(name));
+  const steps = route.fromKeepsServing
+    ? []
+    : unreachable.map((server) => fenceStep(from, server, { note: "no answer" }));
+  return { phase: "clean up", steps, quorum: BEST_EFFORT };
 }
 
 /** An earlier move may have left the hosts of `to` forwarding. The rest is removed once nobody waits. */
@@ -222,7 +239,8 @@ export function planOwnFiles(move: MoveArgs, hosts: ReachableHosts): Plan {
       },
       { phase: "start", steps: started.servers.map(start) },
       ...joinStages(started),
-      { phase: "start", steps: stopForwardingSteps(move, hosts) },
+      { phase: "start", steps: stopForwardingSteps(move, hosts), quorum: requireQuorum(to, hosts) },
+      fenceUnreachableStage(move, hosts),
     ],
   );
 }

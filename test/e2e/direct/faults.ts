@@ -82,13 +82,6 @@ export const cutOffFromOperator = (scene: Scene, name: string) =>
 export const reconnectToOperator = (scene: Scene, name: string) =>
   scene.on(name, 'ip route del blackhole "$1/32"', BRIDGE_ADDRESS);
 
-/** The file that a live move says to remove on a host that was out of reach at the cutover. */
-export function fileToRemove({ said }: Told, name: string): string | undefined {
-  return new RegExp(`^${name} .* run "rm -f (\\S+)" there, reboot it, and start the server`, "m").exec(
-    said,
-  )?.[1];
-}
-
 /** While `act` runs, the host's firewall tools refuse every command. */
 export async function withoutFirewall<T>(host: LabHost, act: () => Promise<T>): Promise<T> {
   const tools = ["/usr/local/sbin/nft", "/usr/local/sbin/iptables"];

@@ -4,13 +4,12 @@
  * command succeeds, with every znode.
  */
 import type { ActiveSide } from "../../../core/engine/operation";
-import { serviceCommand } from "../../../core/zookeeper/ensemble-of";
 import { fourLetterWord, untilQuorum } from "../../lab/old-zookeeper";
 import { until } from "../../lab/wait";
-import { cutOffFromOperator, expectSaid, fileToRemove, reconnectToOperator } from "../direct/faults";
+import { cutOffFromOperator, expectSaid, reconnectToOperator } from "../direct/faults";
 import { after, FOLLOWER_STOPPED, LAST_WRITES, LEADER_STOPPED, type Place } from "../direct/places";
-import type { SceneStrategy, Told } from "../direct/scene";
-import { useFaultScene, type FaultScene } from "./scene";
+import type { SceneStrategy } from "../direct/scene";
+import { useFaultScene } from "./scene";
 
 /** The host, where the move goes, and the place at which the fault happens. The directions take turns. */
 type Loss = [string, ActiveSide, Place];
@@ -42,7 +41,6 @@ export function testLostHosts(strategy: SceneStrategy): void {
     const told = await scene.moveWhile(to, place, () => host.kill());
     await host.start();
     expectSaid(told, name);
-    await openAsTold(scene, told, name);
     // An old server starts when its host boots, unless a move has stopped it. The move itself starts a new one.
     if (host.spec.role === "old-zookeeper" && to === "target") {
       await until(`${name}: its server runs`, () =>
@@ -73,21 +71,8 @@ export function testLostHosts(strategy: SceneStrategy): void {
     await reconnectToOperator(scene, name);
     expectSaid(told, name);
     await scene.untilUnlocked();
-    await openAsTold(scene, told, name);
     await scene.thenAgain(to);
     // The lost server must be back in service, too.
     if (!strategy) await untilQuorum(to === "target" ? scene.newEnsemble : scene.lab.oldEnsemble);
   });
-}
-
-/** A live move ends without a server that is out of reach at the cutover. It says how to open that server later. */
-async function openAsTold(scene: FaultScene, told: Told, name: string): Promise<void> {
-  const file = fileToRemove(told, name);
-  if (file === undefined) return;
-  const host = scene.lab.host(name);
-  await scene.on(name, 'rm -f "$1"', file);
-  await host.kill();
-  await host.start();
-  // An old server starts when its host boots.
-  if (host.spec.role === "new-zookeeper") await scene.on(name, serviceCommand(scene.target(), "start"));
 }

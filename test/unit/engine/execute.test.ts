@@ -142,11 +142,12 @@ describe("going on after a kill", () => {
     runtime.values.delete("stop");
     runtime.notes.length = 0;
     const set = handlers["set"]!;
-    const observe: typeof set.observe = async (context) => {
-      const observation = await set.observe(context);
-      return context.step.host === "zk2" ? { ...observation, outOfReach: true } : observation;
+    runtime.unreachable.add("zk2");
+    const again = {
+      ...another(runtime, store),
+      handlers: { set: { ...set, canResumeWithoutHost: async () => true } },
     };
-    const again = { ...another(runtime, store), handlers: { set: { ...set, observe } } };
+    await expect(execute(another(runtime, store))).rejects.toThrow("zk2: no route");
     await expect(execute(again)).rejects.toThrow(
       'zk1: "set stop" is no longer in effect: nothing. The run would have to start over, but cannot reach zk2. ' +
         "Bring the host back and run the same command again. Or run pulumi up with the other side active: that keeps " +

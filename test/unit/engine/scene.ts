@@ -2,6 +2,7 @@
  * Settings and a journal in memory, for tests of only the loop. They replace the hosts, but cannot show a host that
  * answers late or wrongly.
  */
+import { HostUnreachable } from "../../../core/engine/errors";
 import type { Execution } from "../../../core/engine/execution";
 import type { Entry, JournalStore, Run } from "../../../core/engine/journal";
 import { Journal, runsOf } from "../../../core/engine/journal";
@@ -38,6 +39,17 @@ export class Settings {
   /** Steps whose apply, or undo, fails. */
   readonly failing = new Set<string>();
 
+  readonly unreachable = new Set<string>();
+
+  reach(host: string): void {
+    if (this.unreachable.has(host))
+      throw new HostUnreachable(host, {
+        code: "ssh-unreachable",
+        reason: "no route",
+        fix: "Check the host.",
+      });
+  }
+
   note(what: "observe" | "apply" | "undo", step: string): void {
     this.notes.push(`${what} ${step}`);
     if (this.failing.has(`${what} ${step}`)) throw new Error(`${what} ${step} failed`);
@@ -50,7 +62,8 @@ export class Settings {
 
 export const handlers: Handlers<Settings> = {
   set: {
-    async observe({ step: { id }, runtime, applied }) {
+    async observe({ step: { id, host }, runtime, applied }) {
+      runtime.reach(host);
       runtime.note("observe", id);
       const value = runtime.values.get(id);
       return {
@@ -94,6 +107,7 @@ export function runWith(told: Partial<Run> = {}): Run {
     entries: [],
     begunSteps: [],
     results: new Map(),
+    deferred: new Set(),
     found: new Map(),
     restarted: false,
     isUndoing: false,

@@ -35,7 +35,10 @@ test("it undoes a standby, and disables the old servers unless the move has left
   const kinds = (after = history) => stepsOf(planFinalize(args, after)).map(({ kind }) => kind);
   expect(kinds()).toContain("zk.disableSource");
   expect(kinds(moved(migration({ fence: "consumersOnly" })))).not.toContain("zk.disableSource");
-  expect(stepsOf(planFinalize(args)).filter(({ host }) => OLD.includes(host))).toEqual([]);
+  const onSource = planFinalize(args).stages.filter(({ steps }) =>
+    steps.some(({ host }) => OLD.includes(host)),
+  );
+  expect(onSource.map(({ quorum }) => quorum?.needs)).toEqual([0]);
 });
 
 test("cleanUpSource is refused where the source serves others, also if the arguments no longer say so", async () => {

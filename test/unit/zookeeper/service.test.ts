@@ -115,9 +115,9 @@ test.each<[string, boolean, readonly State[], boolean]>([
   const { runtime } = ensembleOf(modes);
   runtime.host("zk1").down = "no route";
   const step = stopOf(runtime, { mayBeLostAfter: "tail" });
-  const looked = stop.handler.observe({ ...contextOf(step, runtime), has: (id) => brought && id === "tail" });
-  if (holds) expect(await looked).toMatchObject({ done: true });
-  else await expect(looked).rejects.toThrow("zk1: no route");
+  const context = { ...contextOf(step, runtime), has: (id: string) => brought && id === "tail" };
+  await expect(stop.handler.observe(context)).rejects.toThrow("zk1: no route");
+  expect(await stop.handler.canResumeWithoutHost?.(context)).toBe(holds);
 });
 
 describe("a server that is left", () => {

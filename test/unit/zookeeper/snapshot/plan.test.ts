@@ -65,7 +65,7 @@ test("live: the target runs and follows before the fence, closed to clients, and
   ).toMatchSnapshot();
 });
 
-test("back: the same with the sides changed; hosts that are gone are neither stopped nor waited for", () => {
+test("back: the same with the sides changed; hosts that are gone are tried only after the pause", () => {
   expect(lines(describeSteps(back()))).toMatchSnapshot();
 });
 
@@ -88,7 +88,9 @@ test.each([
 ])(
   "%s: nothing of the origin is stopped before it is staged, nothing started before all is distributed",
   (_, one) => {
-    const ids = one.stages.flatMap(({ steps }) => steps.map(({ id }) => id));
+    const ids = one.stages.flatMap(({ steps, quorum }) =>
+      quorum?.needs === 0 ? [] : steps.map(({ id }) => id),
+    );
     const origin = new Set(
       one.operation.kind === "move" && one.operation.to === "target" ? source.servers : target.servers,
     );

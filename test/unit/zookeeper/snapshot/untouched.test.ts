@@ -29,6 +29,7 @@ function followedTo(zxid: bigint): Run {
       owner: "",
       begun: "",
       entries: [],
+      deferred: new Set(),
       outcome: "done",
       begunSteps: [step],
     },

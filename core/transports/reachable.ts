@@ -1,0 +1,9 @@
+/** Finds out which hosts accept commands right now. */
+import { ifReachable } from "../engine/errors";
+import type { Host } from "./contract";
+
+/** @returns the names of the hosts that ran a trivial command, in the given order */
+export async function findReachable(hosts: readonly Host[]): Promise<ReadonlySet<string>> {
+  const answers = await Promise.all(hosts.map((host) => ifReachable(host.script("true"))));
+  return new Set(hosts.filter((_, index) => answers[index]).map(({ name }) => name));
+}

@@ -1,0 +1,80 @@
+/** Stages with a quorum: which failures are deferred, and what the journal says afterwards. */
+import { execute } from "../../../core/engine/execute";
+import { BEST_EFFORT, type Plan, type StageQuorum } from "../../../core/engine/step";
+import { another, begin, MemoryStore, planOf, Settings, step } from "./scene";
+
+const HOSTS = ["zk1", "zk2", "zk3"];
+const MAJORITY: StageQuorum = { hosts: HOSTS, needs: 2 };
+
+function buildPlan(...stages: readonly [verb: string, quorum?: StageQuorum, hosts?: string[]][]): Plan {
+  return {
+    ...planOf(),
+    stages: stages.map(([verb, quorum, hosts = HOSTS]) => ({
+      phase: "switch",
+      steps: hosts.map((host) => step(`${verb} ${host}`, { host })),
+      quorum,
+    })),
+  };
+}
+
+async function prepareRun(plan: Plan, unreachable: readonly string[]) {
+  const [runtime, store] = [new Settings(), new MemoryStore()];
+  for (const host of unreachable) runtime.unreachable.add(host);
+  return { runtime, store, execution: await begin(plan, runtime, store) };
+}
+
+test("a step on an unreachable host is deferred, never done, if the stage reaches its quorum", async () => {
+  const { store, execution } = await prepareRun(buildPlan(["open", MAJORITY]), ["zk3"]);
+
+  await execute(execution);
+
+  const run = store.runs[0]!;
+  expect(run.outcome).toBe("done");
+  expect([...run.results.keys()]).toEqual(["open zk1", "open zk2"]);
+  expect([...run.deferred]).toEqual(["open zk3"]);
+  expect(execution.said).toContain('zk3  deferred "set open zk3": no route');
+});
+
+test("a stage that misses its quorum fails, names the hosts, and defers nothing", async () => {
+  const { store, execution } = await prepareRun(buildPlan(["open", MAJORITY]), ["zk2", "zk3"]);
+
+  await expect(execute(execution)).rejects.toThrow(
+    /zk2, zk3: unreachable, so the step succeeded on 1 of 3 hosts; expected at least 2.*stage-without-quorum/,
+  );
+
+  expect(store.runs[0]).toMatchObject({ outcome: undefined, deferred: new Set() });
+});
+
+test("a stage without a quorum needs every host", async () => {
+  const { execution } = await prepareRun(buildPlan(["stop"]), ["zk3"]);
+  await expect(execute(execution)).rejects.toThrow("zk3: no route");
+});
+
+test("a failure on a reachable host is never deferred", async () => {
+  const { runtime, execution } = await prepareRun(buildPlan(["open", BEST_EFFORT]), ["zk1"]);
+  runtime.failing.add("apply open zk3");
+  await expect(execute(execution)).rejects.toThrow("apply open zk3 failed");
+});
+
+test("a host outside the quorum, such as an observer, does not make up for a missing voter", async () => {
+  const { execution } = await prepareRun(buildPlan(["open", MAJORITY, [...HOSTS, "observer"]]), [
+    "zk2",
+    "zk3",
+  ]);
+  await expect(execute(execution)).rejects.toThrow("stage-without-quorum");
+});
+
+test("a host's later steps are deferred too, even in a resumed run, so that they keep their order", async () => {
+  const plan = buildPlan(["forward", BEST_EFFORT], ["check", undefined, ["zk1"]], ["keep", BEST_EFFORT]);
+  const { runtime, store, execution } = await prepareRun(plan, ["zk3"]);
+  runtime.failing.add("apply check zk1");
+  await expect(execute(execution)).rejects.toThrow("apply check zk1 failed");
+  runtime.failing.clear();
+  runtime.unreachable.clear();
+  runtime.notes.length = 0;
+
+  await execute(another(runtime, store));
+
+  expect(runtime.only("apply")).toEqual(["check zk1", "keep zk1", "keep zk2"]);
+  expect([...store.runs[0]!.deferred]).toEqual(["forward zk3", "keep zk3"]);
+});
