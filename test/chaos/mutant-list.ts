@@ -31,6 +31,20 @@ export const MUTANTS: readonly Mutant[] = [
     caughtBy: "test/unit/zookeeper/compare-security.test.ts",
   },
   {
+    name: "Pegasus's envs are read only after an OK on standard output",
+    file: "core/consumers/pegasus/read/envs.ts",
+    text: 'body.replace(/^OK$/gm, "").split(/^(?=\\{)/m)',
+    instead: "body.split(/^OK$/m).slice(1)",
+    caughtBy: "test/unit/pegasus/shell.test.ts",
+  },
+  {
+    name: "Pegasus's tables are not recorded again after a meta has come back",
+    file: "core/consumers/pegasus/steps/record-tables-again.ts",
+    text: "root === undefined || !hasMetaRunSinceFence(context)",
+    instead: "root === undefined || root.length > 0",
+    caughtBy: "test/contract/pegasus-metadata.test.ts",
+  },
+  {
     name: "the packaged Java class has a broken header",
     file: "core/zookeeper/security/quorum-login-class.ts",
     text: '"yv66vg',

@@ -4,16 +4,7 @@
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import {
-  closeSync,
-  existsSync,
-  mkdtempSync,
-  openSync,
-  readFileSync,
-  readdirSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { request } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -136,20 +127,6 @@ export class PegasusCluster {
     const code = once(child, "close").then(([exit]) => exit as number);
     const [stdout, stderr] = await Promise.all([text(child.stdout), text(child.stderr)]);
     return { code: await code, stdout, stderr };
-  }
-
-  /** Like {@link shell}, but both streams go to one file, in the order in which they were written. */
-  async shellMerged(command: string): Promise<ShellRun> {
-    const path = join(this.folder, "merged.out");
-    const file = openSync(path, "w");
-    const child = spawn(process.execPath, this.shellArgs("HEAD"), {
-      cwd: this.folder,
-      stdio: ["pipe", file, file],
-    });
-    child.stdin?.end(`${command}\n`);
-    const [code] = (await once(child, "close")) as [number];
-    closeSync(file);
-    return { code, stdout: readFileSync(path, "utf8"), stderr: "" };
   }
 
   file(name: string, content?: string): string {

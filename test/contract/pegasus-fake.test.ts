@@ -3,11 +3,17 @@
  * shape.
  *
  * The shape is the lines, tables, columns, keys and status. Addresses, times, counts and versions are masked, and the
- * space between columns is reduced. For the failures, see pegasus-stand-in-failures.test.ts.
+ * space between columns is reduced. For the failures, see pegasus-fake-failures.test.ts.
  */
 import { readClusterInfo } from "../../core/consumers/pegasus/read/cluster-info";
-import { readShell } from "../../core/consumers/pegasus/read/shell";
-import { recordedReply, recordedRun, recordedText } from "../unit/pegasus/recorded";
+import { readShell, type ShellRun } from "../../core/consumers/pegasus/read/shell";
+import {
+  recordedNames,
+  recordedReply,
+  recordedStreams,
+  recordedText,
+  separatedRun,
+} from "../unit/pegasus/recorded";
 import { PegasusCluster, get, until } from "./pegasus-cluster";
 import { type Scene, openScene } from "./pegasus-scene";
 
@@ -57,33 +63,41 @@ describe("the shape of every answer", () => {
     same("shell_server_info_meta.txt", "server_info -t meta-server"),
     same("shell_server_info_replica.txt", "server_info -t replica-server"),
   ])("%s", async (name, command) => {
-    const real = recordedRun(name);
-    const ours = await scene.cluster.shellMerged(command);
-    expect(shape(ours.stdout)).toEqual(shape(real.stdout));
-    expect(ours.code).toBe(real.code);
+    const real = separatedRun(name);
+    expect(shapeRun(await scene.cluster.shell(command))).toEqual(shapeRun(real));
     const output = / -o (\S+)/.exec(command)?.[1];
     expect(shape(output === undefined ? "" : scene.cluster.file(output))).toEqual(shape(real.written));
   });
 
-  test("shell_get_app_envs_j*.txt: the same bytes", async () => {
-    const answer = ({ stdout }: { stdout: string }) => stdout.slice(stdout.indexOf("\nOK\n"));
-    const { cluster } = scene;
-    await cluster.shell(
-      "use t1\nset_app_envs replica.slow_query_threshold 50 replica.deny_client_request reconfig*write",
+  describe("with a table that has envs", () => {
+    // The recordings' t2 has envs, and their t1 has none.
+    const renameTables = (command: string) =>
+      command.replace("use t1", "use temp").replace("use t2", "use t1");
+    const ENVS = "replica.slow_query_threshold 88 replica.deny_client_request reconfig*write";
+    beforeAll(() => scene.cluster.shell(`use t1\nset_app_envs ${ENVS}`));
+    afterAll(() =>
+      scene.cluster.shell("use t1\ndel_app_envs replica.slow_query_threshold replica.deny_client_request"),
     );
-    const some = await cluster.shell("use t1\nget_app_envs -j");
-    await cluster.shell("use t1\ndel_app_envs replica.slow_query_threshold replica.deny_client_request");
-    const none = await cluster.shell("use t1\nget_app_envs -j");
-    expect(answer(some)).toBe(answer(recordedRun("shell_get_app_envs_j.txt")));
-    expect(answer(none)).toBe(answer(recordedRun("shell_get_app_envs_j_none.txt")));
+
+    test.each(recordedNames("shell_").filter((name) => name.includes("two_streams")))(
+      "%s: the same bytes on each stream",
+      async (name) => {
+        const real = recordedStreams(name);
+        const ours = await scene.cluster.shell(renameTables(real.command));
+        const withoutPreamble = ({ code, stdout, stderr }: ShellRun) => ({
+          code,
+          stdout: stdout.replace(/^[^]*The cluster meta list is: .*\n/, ""),
+          stderr: shape(stderr),
+        });
+        expect(withoutPreamble(ours)).toEqual(withoutPreamble(real));
+      },
+    );
   });
 
   test("shell_unknown_command.txt: the shell aborts in its help, which is longer there", async () => {
-    const real = recordedRun("shell_unknown_command.txt");
-    const ours = await scene.cluster.shellMerged("clusterinfo");
-    expect(ours.code).toBe(real.code);
-    const ends = (text: string) => [...shape(text).slice(0, 14), ...shape(text).slice(-2)];
-    expect(ends(ours.stdout)).toEqual(ends(real.stdout));
+    const withoutHelp = (run: ShellRun) => ({ ...shapeRun(run), stdout: shape(run.stdout).slice(0, 12) });
+    const ours = await scene.cluster.shell("clusterinfo");
+    expect(withoutHelp(ours)).toEqual(withoutHelp(separatedRun("shell_unknown_command.txt")));
   });
 
   test.each([
@@ -153,6 +167,11 @@ describe("the shape of every answer", () => {
     }
   });
 });
+
+/** The streams are compared one by one, because the product reads answers from standard output only. */
+function shapeRun({ code, stdout, stderr }: ShellRun) {
+  return { code, stdout: shape(stdout), stderr: shape(stderr) };
+}
 
 /** The lines, without what differs between clusters. */
 function shape(text: string): readonly string[] {

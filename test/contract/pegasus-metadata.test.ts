@@ -7,7 +7,7 @@ import { observeMetadata, RECOVERING } from "../../core/consumers/pegasus/metada
 import { readApps } from "../../core/consumers/pegasus/read/apps";
 import { getAppEnvs } from "../../core/consumers/pegasus/read/envs";
 import { findUnhealthy } from "../../core/consumers/pegasus/read/judge";
-import { saveSettings } from "../../core/consumers/pegasus/table-settings";
+import { loadSettings, saveSettings } from "../../core/consumers/pegasus/table-settings";
 import { callLeader } from "../lab/pegasus/server/protocol";
 import { recordedText } from "../unit/pegasus/recorded";
 import { FakeRuntime } from "../unit/runtime";
@@ -248,4 +248,39 @@ test("it was lost before: with acceptLost, tables get the envs of the last move,
   const tables = (await observeMetadata(ensemble(), { root: joined, lock: joined }))?.tables;
   expect(tables).toMatchObject([{ name: "t1", envs: { of: "then" } }, { envs: { of: "its creation" } }]);
   expect(said.join("\n")).toMatch(/those of the last move.*no saved envs of table t2/s);
+});
+
+describe("recording the tables again after a copy", () => {
+  /** @param stopped the result of the step that made sure that the meta is down */
+  async function recordAgain(stopped: JsonObject) {
+    await savedBefore(true);
+    await putTables(joined, { envs: { of: "now" }, max_replica_count: 2 }, DROPPED);
+    const params = { metas: [{ name: "meta", port: 34601, names: [] }], root: joined };
+    const context = {
+      ...stepIn(runtime, "pg.recordAgain", { params, target: connectString() }),
+      result: () => stopped,
+    };
+    const { done } = await handlers["pg.recordAgain"]!.observe(context);
+    const result = await handlers["pg.recordAgain"]!.apply(context);
+    return { done, result, saved: await loadSettings(runtime, PLACE) };
+  }
+
+  test("a meta has run since the fence: its tables and envs become the expectation", async () => {
+    const { done, result, saved } = await recordAgain({ ranOn: [connectString()], settled: true });
+    expect(done).toBe(false);
+    expect(saved).toMatchObject({ isCurrent: true, tables: [{ envs: { of: "now" } }, { isDropped: true }] });
+    // The result goes into the journal, which must not hold envs.
+    expect(result).toEqual({
+      tables: [
+        { id: 1, name: "t1", status: "AVAILABLE", partitions: 1, replicas: 2 },
+        { id: 2, name: "t2", status: "DROPPED", partitions: 1, replicas: 3 },
+      ],
+    });
+  });
+
+  test("no meta has run: the first record stays", async () => {
+    const { done, result, saved } = await recordAgain({});
+    expect([done, result]).toEqual([true, {}]);
+    expect(saved).toMatchObject({ tables: [{ envs: { of: "then" } }] });
+  });
 });

@@ -131,6 +131,18 @@ test("the primary is started after the last copy: no file of it is edited, and t
   await expectOn("target");
 });
 
+test("an env that is changed on a meta that has come back is kept, and the same command finishes", async () => {
+  for (const active of ["source", "target"] as const) {
+    expect((await pegasus.scene.up(to(active), diesAt(after("pg.down")))).failed).toContain("dies here");
+    await untilOneLeads("the kill");
+    await pegasus.shell(`use t1\nset_app_envs business.info ${active}`);
+    before = { ...before, tables: (await pegasus.observe()).tables };
+
+    expect(await pegasus.scene.up(to(active))).toMatchObject({ failed: "" });
+    await expectOn(active);
+  }
+});
+
 test("a meta that its host has started again writes and ends: the same command copies what it wrote", async () => {
   expect(await pegasus.scene.up(to("source"))).toMatchObject({ failed: "" });
   expect(await pegasus.scene.forward(to("target"))).toMatchObject({ failed: "" });

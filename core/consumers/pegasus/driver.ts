@@ -20,6 +20,7 @@ import { copyAgain } from "./steps/copy-again";
 import { editConfig, configFiles, trialWrite } from "./steps/edit-config";
 import { ensureMetaIsDown } from "./steps/ensure-meta-is-down";
 import { recordCluster, recordId } from "./steps/record-cluster";
+import { recordTablesAgain } from "./steps/record-tables-again";
 import { recoverMetadata } from "./steps/recover-metadata";
 import { restoreLevel } from "./steps/restore-level";
 import { restoreTableSettings } from "./steps/restore-settings";
@@ -45,6 +46,7 @@ export const pegasus = {
     unlockBackups,
     ensureMetaIsDown,
     copyAgain,
+    recordTablesAgain,
     saveTableSettings,
     clearRoot,
     editConfig,

@@ -50,13 +50,14 @@ const appSchema = z.looseObject({
   status: z.string(),
   app_name: z.string(),
   partition_count: z.number(),
+  max_replica_count: z.number(),
   envs: envsSchema,
   atomic_idempotent: z.number().optional(),
 });
 
 /** The other fields of a table. They never change, replicas store them, or they go with what is named as lost. */
 const OTHER_FIELDS = [
-  ...["app_type", "app_id", "is_stateful", "create_second", "max_replica_count", "init_partition_count"],
+  ...["app_type", "app_id", "is_stateful", "create_second", "init_partition_count"],
   ...["expire_second", "drop_second", "duplicating", "is_bulk_loading"],
 ];
 
@@ -167,7 +168,8 @@ async function readBelow(client: ZooKeeperClient, { id, path, app }: TableZnode)
   };
 }
 
-function settingsIn({ id, app }: TableZnode): TableSettings[] {
+/** @returns nothing if the znode does not hold a table */
+export function settingsIn({ id, app }: TableZnode): TableSettings[] {
   if (!app) return [];
   const atomicIdempotent = app.atomic_idempotent === undefined ? undefined : app.atomic_idempotent !== 0;
   return [{ id, isDropped: isDropped(app), envs: app.envs, name: app.app_name, atomicIdempotent }];

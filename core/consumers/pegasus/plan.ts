@@ -29,6 +29,7 @@ import { editConfigSteps, endRecoverySteps, trialWrite } from "./steps/edit-conf
 import { ensureMetaIsDownStep } from "./steps/ensure-meta-is-down";
 import { verifyHealthyStep } from "./steps/verify-healthy";
 import { recordClusterStep } from "./steps/record-cluster";
+import { recordTablesAgainStep } from "./steps/record-tables-again";
 import { recoverMetadataStep } from "./steps/recover-metadata";
 import { restoreLevelStep } from "./steps/restore-level";
 import { restoreTableSettingsStep } from "./steps/restore-settings";
@@ -111,9 +112,11 @@ export function planRepoint(pegasus: Pegasus): Stage[] {
  */
 function cutoverSteps(pegasus: Pegasus, primary: MetaFacts): Step[][] {
   const edits = editConfigSteps(pegasus, { recover: false });
-  if (!mayBeOutdated(pegasus)) return [edits];
+  // Shares a stage with the first edits, because every further stage uses up some of the replica servers' lease.
+  const record = pegasus.consumer.method === "copy" ? [recordTablesAgainStep(pegasus)] : [];
+  if (!mayBeOutdated(pegasus)) return [[...record, ...edits]];
   return [
-    edits.filter(({ host }) => host !== primary.name),
+    [...record, ...edits.filter(({ host }) => host !== primary.name)],
     pegasus.facts.metas.map((meta) =>
       stayedDownStep(pegasus, meta, { edited: meta !== primary, comesBack: meta === primary }),
     ),

@@ -10,7 +10,7 @@ import type { RuntimeContext } from "../../zookeeper/runtime";
 import { namesEnsemble, type JoinedEnsemble } from "./joined-ensemble";
 import { observeLoaded } from "./loaded";
 import { observeCluster } from "./observe";
-import type { App } from "./read/apps";
+import type { App, TableLayout } from "./read/apps";
 import {
   findChangedApps,
   findClusterDifferences,
@@ -58,20 +58,33 @@ export type ClusterVerification = {
   readonly partitionsFullyHealthy: number;
 };
 
-/**
- * If everything is right, the result of the finding is what was compared. Otherwise the finding says what is wrong.
- * @param options `workedSince`: whether a meta was started after the cluster was recorded, so that there may be new
- * tables
- */
+/** If `done`, the result is what was compared. Otherwise `found` says what is wrong. */
+export type ClusterObservation = Observation<ClusterVerification> & {
+  /** Set if waiting cannot remove the difference: somebody has to change a table or restart a meta server. */
+  readonly isPermanent?: boolean;
+};
+
+/** What happened between the first record of the cluster and the verification. */
+export interface SinceRecord {
+  /** Whether a meta was started after the cluster was recorded, so that there may be new tables. */
+  readonly workedSince: boolean;
+  /** The tables as that meta left them, if they were recorded again. */
+  readonly recordedAgain?: readonly TableLayout[];
+}
+
+const MAX_DIFFERENCES_SHOWN = 5;
+
+/** Observes the cluster once. @throws MigrationError if nothing was recorded to compare with */
 export async function verifyCluster(
   runtime: RuntimeContext,
   expected: Expected,
-  { workedSince }: { readonly workedSince: boolean },
-): Promise<Observation<ClusterVerification>> {
-  const wrong = await metasWrong(runtime, expected);
-  if (wrong.length > 0) return { done: false, found: wrong.join("; ") };
+  { workedSince, recordedAgain = [] }: SinceRecord,
+): Promise<ClusterObservation> {
+  const { stopped, misconfigured } = await observeMetaProcesses(runtime, expected);
+  if (misconfigured.length > 0) return toPermanentFailure(misconfigured);
+  if (stopped.length > 0) return toFailure(stopped);
   const cluster = await observeCluster(runtime, expected.shell, []);
-  if (typeof cluster === "string") return { done: false, found: cluster };
+  if (typeof cluster === "string") return toFailure([cluster]);
   // The leading meta reports the list in its own file, and each file may name the servers in its own way.
   const namesThem = await Promise.all(
     expected.metas.map(({ name }) =>
@@ -84,33 +97,42 @@ export async function verifyCluster(
       "pegasus-nothing-to-compare",
       "nothing was recorded before the metas stopped, so nothing can be compared",
     );
+  const wrongEnsemble = [
+    ...(cluster.info.zookeeperRoot === before.root
+      ? []
+      : [`zookeeper_root is ${cluster.info.zookeeperRoot}, expected ${before.root}`]),
+    ...(namesThem.includes(true) ? [] : [`zookeeper_hosts is ${cluster.info.zookeeperHosts}`]),
+  ];
+  if (wrongEnsemble.length > 0) return toPermanentFailure(wrongEnsemble);
+  // Pegasus keeps the znode of a dropped table. So a table that only the first record has was lost, and stays expected.
+  const tables = new Map([...before.apps, ...recordedAgain].map((table) => [table.id, table]));
   // A recovery brings dropped tables back. The user has accepted that.
-  const returned = new Set(
-    expected.mayReturn ? before.apps.filter((app) => app.status === "DROPPED").map((app) => app.id) : [],
-  );
-  const known = new Set(before.apps.map((app) => app.id));
-  const apps = cluster.apps.filter(
-    (app) => !returned.has(app.id) && ((before.older !== true && !workedSince) || known.has(app.id)),
-  );
+  const hasReturned = ({ id }: App) => expected.mayReturn && tables.get(id)?.status === "DROPPED";
+  const allowsNewTables = before.older === true || workedSince;
+  const apps = cluster.apps.filter((app) => !hasReturned(app) && (!allowsNewTables || tables.has(app.id)));
   const settings = expected.mayChange === true ? undefined : await loadSettings(runtime, expected);
   const saved = settings?.isCurrent ? settings.tables : undefined;
   // A recovery restores the names that the tables had when the metas stopped, which was after the record.
   const names = new Map(saved?.map(({ id, name }) => [id, name]));
-  const recorded = before.apps.map((app) => ({ ...app, name: names.get(app.id) ?? app.name }));
+  const recorded = [...tables.values()].map((table) => ({
+    ...table,
+    name: names.get(table.id) ?? table.name,
+  }));
+  const changedTables = expected.mayChange === true ? [] : findChangedApps(recorded, apps);
+  // A meta that has just started lists its tables as CREATING or DROPPING for a moment (Pegasus:
+  // `server_state::sync_apps_from_remote_storage`).
+  const hasLoadedTables = apps.every(({ status }) => status === "AVAILABLE" || status === "DROPPED");
+  if (hasLoadedTables && changedTables.length > 0) return toPermanentFailure(changedTables);
   const live = cluster.apps.filter((app) => app.status !== "DROPPED" && !isCanary(app));
-  const found = [
-    ...findClusterDifferences(cluster.info, {
-      zookeeperRoot: before.root,
-      level: levelFor(before, cluster.info.level),
-    }),
-    ...(namesThem.includes(true) ? [] : [`zookeeper_hosts is ${cluster.info.zookeeperHosts}`]),
+  const pending = [
+    ...findClusterDifferences(cluster.info, { level: levelFor(before, cluster.info.level) }),
     ...(expected.mayLackNodes ? [] : findMissingNodes(aliveIn(before.nodes), cluster.nodes)),
-    ...(expected.mayChange === true ? [] : findChangedApps(recorded, apps)),
+    ...changedTables,
     ...findUnhealthy(live),
   ];
-  if (found.length > 0) return { done: false, found: found.slice(0, 5).join("; ") };
-  const changed = saved ? await checkSettings(runtime, expected, { saved, apps: live }) : [];
-  if (changed.length > 0) return { done: false, found: changed.join("; ") };
+  if (pending.length > 0) return toFailure(pending);
+  const settingsFailure = saved && (await compareSettings(runtime, expected, { saved, apps: live }));
+  if (settingsFailure) return settingsFailure;
   const skipped =
     expected.mayChange === true ? "acceptLost is set" : "no meta could be asked for them before";
   const verification = {
@@ -131,29 +153,46 @@ function levelFor({ level, freezed }: ClusterRecord, inForce: MetaLevel): MetaLe
   return freezed && inForce === "freezed" ? inForce : level;
 }
 
-async function metasWrong(runtime: RuntimeContext, expected: Expected): Promise<string[]> {
-  const answers = await Promise.all(
+function toFailure(differences: readonly string[]): ClusterObservation {
+  return { done: false, found: differences.slice(0, MAX_DIFFERENCES_SHOWN).join("; ") };
+}
+
+function toPermanentFailure(differences: readonly string[]): ClusterObservation {
+  return { ...toFailure(differences), isPermanent: true };
+}
+
+/** A supervisor may still start a stopped meta. A running one never reads its configuration again. */
+async function observeMetaProcesses(runtime: RuntimeContext, expected: Expected) {
+  const metas = await Promise.all(
     expected.metas.map(async ({ name, port }) => {
       const host = runtime.host(name);
       const loaded = await observeLoaded(host, { ...expected, port });
-      if (!loaded) return [`${name} does not run`];
+      if (!loaded) return { stopped: `${name} does not run` };
       if (!(await namesEnsemble(loaded.hostsList, expected, { runtime, host })))
-        return [`${name} runs with hosts_list ${loaded.hostsList}`];
-      return loaded.recover ? [`${name} runs with recover_from_replica_server = true`] : [];
+        return { misconfigured: `${name} runs with hosts_list ${loaded.hostsList}` };
+      return loaded.recover ? { misconfigured: `${name} runs with recover_from_replica_server = true` } : {};
     }),
   );
-  return answers.flat();
+  return {
+    stopped: metas.flatMap((meta) => meta.stopped ?? []),
+    misconfigured: metas.flatMap((meta) => meta.misconfigured ?? []),
+  };
 }
 
-/** `ls` says only how many envs a table has, so the leading meta is asked for their values. */
-async function checkSettings(
+/**
+ * `ls` says only how many envs a table has, so the leading meta is asked for their values.
+ * @returns undefined if they are as saved
+ */
+async function compareSettings(
   runtime: RuntimeContext,
   expected: Expected,
   { saved, apps }: { readonly saved: readonly TableSettings[]; readonly apps: readonly App[] },
-): Promise<string[]> {
-  const now = await observeSettings(runtime, expected.shell, apps);
-  if (typeof now === "string") return [now];
-  const changed = findChangedSettings(saved, now).slice(0, 5);
-  if (changed.length === 0) return [];
-  return [...changed, `the values of before are in ${settingsPath(runtime, expected)} on each meta's host`];
+): Promise<ClusterObservation | undefined> {
+  const current = await observeSettings(runtime, expected.shell, apps);
+  if (typeof current === "string") return toFailure([current]);
+  const changed = findChangedSettings(saved, current);
+  if (changed.length === 0) return undefined;
+  const failure = toPermanentFailure(changed);
+  const path = settingsPath(runtime, expected);
+  return { ...failure, found: `${failure.found}; the previous values are in ${path} on each meta's host` };
 }

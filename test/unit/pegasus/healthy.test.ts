@@ -1,9 +1,11 @@
-/** The health check of a freezed cluster. A cluster is freezed while too few replica servers are ALIVE. */
+/** The verification after a repointing. A cluster is freezed while too few replica servers are ALIVE. */
+import { readApps } from "../../../core/consumers/pegasus/read/apps";
+import { saveSettings } from "../../../core/consumers/pegasus/table-settings";
 import type { JsonObject } from "../../../core/engine/step";
 import { FakeRuntime } from "../runtime";
-import { recordedCluster } from "./recorded";
+import { recordedCluster, recordedRun } from "./recorded";
 import { runMeta } from "./running-meta";
-import { handlers, stepIn } from "./scene";
+import { handlers, RECORD, stepIn } from "./scene";
 
 const SERVERS = "127.0.7.100:22181";
 
@@ -77,3 +79,78 @@ test.each([
     expect(observation).toMatchObject({ done: skipBadNodes, found: expect.stringContaining(found) });
   },
 );
+
+describe("tables that differ from the record", () => {
+  const CLUSTER = recordedCluster("shell_cluster_info.txt", "shell_nodes_d.txt");
+  const TABLES = readApps(recordedRun("shell_ls_d_o.txt").written).map(
+    ({ id, name, status, partitions, replicas }) => ({ id, name, status, partitions, replicas }),
+  );
+  const GONE = { id: 9, name: "orders", status: "AVAILABLE", partitions: 4, replicas: 3 };
+
+  interface Situation {
+    /** The tables of the first record. */
+    readonly apps?: JsonObject[];
+    /** The tables of the second record, if a meta has run since the fence. */
+    readonly recordedAgain?: JsonObject[];
+    /** What the shell prints the first time. After that, it prints the healthy cluster. */
+    readonly firstAnswer?: string;
+    readonly hostsList?: string;
+  }
+
+  /** Waits at most the default of 300 s, so a test that expects a failure times out unless it comes at once. */
+  function prepare({ apps = TABLES, recordedAgain, firstAnswer = CLUSTER, hostsList = SERVERS }: Situation) {
+    const runtime = new FakeRuntime(["pg-meta1"]);
+    const answers = [firstAnswer];
+    runtime.host("pg-meta1").answer = (text) =>
+      text.includes("cluster_info") ? (answers.pop() ?? CLUSTER) : "";
+    runMeta(runtime.host("pg-meta1"), hostsList);
+    const metas = [{ name: "pg-meta1", port: 34601, names: ["pg-meta1:34601"] }];
+    const record = { ...RECORD, root: "/pegasus/onebox", apps };
+    const results = new Map<string, JsonObject>(
+      recordedAgain && [
+        ["meta pg-meta1 is down", { ranOn: [SERVERS] }],
+        ["record tables of pegasus again", { tables: recordedAgain }],
+      ],
+    );
+    const context = {
+      ...stepIn(runtime, "pg.healthy", { params: { metas, record }, target: SERVERS }),
+      has: (id: string) => results.has(id),
+      result: (id: string) => results.get(id) ?? {},
+    };
+    return { runtime, metas, verify: () => handlers["pg.healthy"]!.apply(context) };
+  }
+
+  test.each<[string, Situation]>([
+    ["table orders (9) is gone", { apps: [...TABLES, GONE] }],
+    ["table t1 (3) is new", { apps: TABLES.slice(0, 2) }],
+    ["replica count was 5, is 3", { apps: TABLES.map((table) => ({ ...table, replicas: 5 })) }],
+    ["runs with hosts_list 192.0.2.9:2181", { hostsList: "192.0.2.9:2181" }],
+    ["zookeeper_root is /other", { firstAnswer: CLUSTER.replace(": /pegasus/onebox", ": /other") }],
+  ])("reported at once: %s", async (difference, situation) => {
+    await expect(prepare(situation).verify()).rejects.toThrow(difference);
+  });
+
+  test("a changed env is reported at once", async () => {
+    const { runtime, metas, verify } = prepare({});
+    const tables = [{ id: 3, isDropped: false, envs: { default_ttl: "60" } }];
+    await saveSettings(runtime, { consumer: "pegasus", metas }, { isCurrent: true, tables });
+    await expect(verify()).rejects.toThrow(/waiting would not change that: .*the env default_ttl is gone/);
+  });
+
+  test("a table that the meta is still loading is waited for", async () => {
+    const firstAnswer = CLUSTER.replace(/^(3 +)AVAILABLE/m, "$1CREATING ");
+    expect(firstAnswer).not.toBe(CLUSTER);
+    expect(await prepare({ firstAnswer }).verify()).toMatchObject({ tables: 3 });
+  });
+
+  test("what a meta changed before it was stopped again is expected", async () => {
+    const apps = [...TABLES.map((table) => ({ ...table, replicas: 5 })), GONE];
+    const recordedAgain = [...TABLES, { ...GONE, status: "DROPPED" }];
+    expect(await prepare({ apps, recordedAgain }).verify()).toMatchObject({ tables: 3 });
+  });
+
+  test("a table that has vanished from the metadata is not excused by the second record", async () => {
+    const { verify } = prepare({ apps: [...TABLES, GONE], recordedAgain: TABLES });
+    await expect(verify()).rejects.toThrow("table orders (9) is gone");
+  });
+});

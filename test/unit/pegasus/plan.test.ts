@@ -77,7 +77,7 @@ test("copy: blind while every meta runs, then they stop; the primary stops last 
   expect(ids(planRepoint(moveBy("copy", factsOf("copy"))))).toEqual([
     "meta m1 is down, meta m2 is down",
     "copy again pegasus",
-    "edit m1:/config.ini",
+    "record tables of pegasus again, edit m1:/config.ini",
     "meta m1 stayed down during its edit, meta m2 stayed down until its edit",
     "edit m2:/config.ini",
     "meta m2 stayed down during its edit",

@@ -28,6 +28,38 @@ export function recordedRun(name: string): ShellRun & { readonly written: string
   return { stdout, stderr: "", code: Number(code), written };
 }
 
+/**
+ * Lines of the merged recordings that the real shell writes to standard error. Source: Pegasus's `src/shell/commands/`
+ * (`use_app_as_current`, `recover`, `SHELL_PRINTLN_ERROR`), getopt(3), and the C++ runtime.
+ */
+const STDERR_LINES = new RegExp(
+  [
+    "^OK\\n",
+    "^\\u001b\\[1m.*\\n\\u001b\\[0m",
+    "^(?:should specify|open file|parse \\S+ at file|\\w+: invalid option|terminate called| +what\\(\\):) .*\\n",
+    // The logger writes its two warnings to both streams, to standard error first.
+    "(?<![^])W.*\\nW.*\\n",
+  ].join("|"),
+  "gm",
+);
+
+/** Like {@link recordedRun}, but with standard output and standard error apart, as a host returns them. */
+export function separatedRun(name: string): ReturnType<typeof recordedRun> {
+  const run = recordedRun(name);
+  const stderr = (run.stdout.match(STDERR_LINES) ?? []).join("");
+  return { ...run, stdout: run.stdout.replace(STDERR_LINES, ""), stderr };
+}
+
+/** A `*_two_streams.txt` recording, which has the streams apart, and the commands that were sent. */
+export function recordedStreams(name: string): ShellRun & { readonly command: string } {
+  const match = /^((?:# stdin: .*\n)+)# stdout\n([^]*)# stderr\n([^]*)# exit status: (\d+)\n$/.exec(
+    recordedText(name),
+  );
+  if (match === null) throw new Error(`${name} is not a recording of two streams`);
+  const [, stdin = "", stdout = "", stderr = "", code = ""] = match;
+  return { command: stdin.replace(/^# stdin: /gm, "").trimEnd(), stdout, stderr, code: Number(code) };
+}
+
 /** A reply as `curl -si` showed it. */
 export function recordedReply(name: string): HttpReply {
   const match = /^# curl .*\nHTTP\/1\.1 (\d+) .*\n([\s\S]*?)\n\n([\s\S]*?)\n?# exit status: 0\n$/.exec(

@@ -10,9 +10,9 @@ import { getAppEnvs } from "../../../core/consumers/pegasus/read/envs";
 import { readGetMetaLevel, readSetMetaLevel } from "../../../core/consumers/pegasus/read/meta-level";
 import { readNodes } from "../../../core/consumers/pegasus/read/nodes";
 import { readRecover } from "../../../core/consumers/pegasus/read/recover";
-import { readShell, type Reader } from "../../../core/consumers/pegasus/read/shell";
+import { readShell, type Reader, type ShellRun } from "../../../core/consumers/pegasus/read/shell";
 import { readServerInfo, readShellVersion } from "./read-versions";
-import { recordedNames, recordedRun } from "./recorded";
+import { recordedNames, recordedRun, recordedStreams, separatedRun } from "./recorded";
 
 const steady: ClusterInfo = {
   metaServers: ["pg-meta1:34601", "pg-meta2:34602"],
@@ -231,7 +231,39 @@ test.each(Object.entries(envs))("%s is read", (name, value) => {
   expect(readShell(recordedRun(name), getAppEnvs(["t"]).read)).toHaveProperty("value", [value]);
 });
 
+const DENIES_WRITES = {
+  "replica.deny_client_request": "reconfig*write",
+  "replica.slow_query_threshold": "88",
+};
+const twoStreams: Record<string, [Reader<unknown>, object]> = {
+  "shell_get_app_envs_j_two_streams.txt": [getAppEnvs(["t2", "t1"]).read, { value: [DENIES_WRITES, {}] }],
+  "shell_get_app_envs_j_no_table_two_streams.txt": [
+    getAppEnvs(["nosuch"]).read,
+    { failure: { kind: "server-error", code: "ERR_OBJECT_NOT_FOUND" } },
+  ],
+  "shell_level_and_env_two_streams.txt": [
+    String,
+    { value: "current meta level is fl_steady\nset app envs succeed" },
+  ],
+};
+
+test.each(Object.entries(twoStreams))("%s is read", (name, [read, answer]) => {
+  expect(readShell(recordedStreams(name), read)).toMatchObject(answer);
+});
+
+test.each([answers, written, failures, envs].flatMap(Object.keys))(
+  "%s means the same whether or not the streams are merged",
+  (name) => {
+    const summarize = (run: ShellRun) =>
+      [...readers, getAppEnvs(["t"]).read].map((read) => {
+        const answer = readShell<unknown>(run, read);
+        return answer.ok ? answer.value : answer.failure.kind;
+      });
+    expect(summarize(separatedRun(name))).toEqual(summarize(recordedRun(name)));
+  },
+);
+
 test("no recording of the shell is left unread", () => {
-  const known = [answers, written, failures, envs].flatMap(Object.keys);
+  const known = [answers, written, failures, envs, twoStreams].flatMap(Object.keys);
   expect([...recordedNames("shell_")].sort()).toEqual(known.sort());
 });

@@ -66,7 +66,7 @@ test("450 tables with envs take three runs of the shell, and a table without env
   const runtime = runtimeWith((script) => {
     runs++;
     const answers = [...script.matchAll(/use (t\d+)/g)].map(
-      ([, name]) => `OK\n{"app_envs": {"of": "${name}"}}\n`,
+      ([, name]) => `{"app_envs": {"of": "${name}"}}\n`,
     );
     return PREAMBLE + answers.join("") + END;
   });

@@ -3,6 +3,7 @@
  *
  * Without `-d`, Pegasus does not list the tables' health. `health` is then undefined, never "healthy".
  */
+import { z } from "zod";
 import { UnreadableAnswer } from "./answer";
 import { count, flag, optionalText, text } from "./fields";
 import type { Row } from "./sections";
@@ -28,6 +29,16 @@ export interface App {
   /** Only with `-d`, and only of available tables. */
   readonly health?: AppHealth;
 }
+
+/** The properties of a table that the verification compares, named as in {@link App}. */
+export const tableLayoutSchema = z.object({
+  id: z.number(),
+  name: z.string(),
+  status: z.string(),
+  partitions: z.number(),
+  replicas: z.number(),
+});
+export type TableLayout = z.infer<typeof tableLayoutSchema>;
 
 /** The number of partitions in each state. */
 export interface AppHealth {

@@ -16,7 +16,9 @@ export function getAppEnvs(tables: readonly string[]) {
   return {
     command: tables.map((name) => `use ${name}\nget_app_envs -j`).join("\n"),
     read(body: string): Envs[] {
-      const answers = body.split(/^OK$/m).slice(1);
+      // `use` prints OK on standard error, so the body has that line only if the user's command merges the streams. Each
+      // answer starts with a brace in the first column: nested objects are indented, and line breaks in values escaped.
+      const answers = body.replace(/^OK$/gm, "").split(/^(?=\{)/m);
       const envs = answers.flatMap((text) => parseJson(answerSchema, text) ?? []).map((one) => one.app_envs);
       if (envs.length === tables.length) return envs;
       throw new UnreadableAnswer(`the envs of ${tables.length} tables as JSON`, `those of ${envs.length}`);

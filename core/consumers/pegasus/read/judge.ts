@@ -5,7 +5,7 @@
  *
  * Pure. The plan decides what to do about a finding.
  */
-import type { App } from "./apps";
+import type { App, TableLayout } from "./apps";
 import type { ClusterInfo } from "./cluster-info";
 import type { MetaLevel } from "./meta-level";
 import type { ReplicaServer } from "./nodes";
@@ -36,8 +36,11 @@ export function isCanary({ name }: Pick<App, "name">): boolean {
 }
 
 /** Lists missing, new and changed tables (name, status, partitions, replicas). Ignores dropped tables and canaries. */
-export function findChangedApps(before: readonly App[], after: readonly App[]): readonly string[] {
-  const kept = (apps: readonly App[]) =>
+export function findChangedApps(
+  before: readonly TableLayout[],
+  after: readonly TableLayout[],
+): readonly string[] {
+  const kept = (apps: readonly TableLayout[]) =>
     new Map(apps.filter((app) => app.status !== "DROPPED" && !isCanary(app)).map((app) => [app.id, app]));
   const was = kept(before);
   const is = kept(after);
@@ -136,7 +139,7 @@ export function judgeRecovery(recovery: Recovery): RecoveryVerdict {
   }
 }
 
-function differences(old: App, app: App): readonly string[] {
+function differences(old: TableLayout, app: TableLayout): readonly string[] {
   const name = `table ${app.name} (${app.id})`;
   const compare = (what: string, was: string | number, is: string | number) =>
     was === is ? [] : [`${name}: ${what} was ${was}, is ${is}`];

@@ -3,12 +3,12 @@
  * resume, since everything can still be compared until then.
  */
 import { MigrationError } from "../../../engine/errors";
-import type { Observation, Step } from "../../../engine/step";
+import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import { joinedEnsemble } from "../joined-ensemble";
 import type { Pegasus } from "../observe";
-import { verifyCluster, type Expected, type ClusterVerification } from "../verify";
-import { downId, ensureMetaIsDown } from "./ensure-meta-is-down";
+import { verifyCluster, type Expected, type ClusterObservation } from "../verify";
+import { hasMetaRunSinceFence, recordTablesAgain, recordTablesAgainId } from "./record-tables-again";
 import { leasesId, waitForLeases } from "./wait-for-leases";
 import { definePegasusStep, metasOf, recordedOf, recordedParams, shellOf, type Context } from "./define";
 
@@ -57,18 +57,22 @@ export const verifyHealthy = definePegasusStep({
   async apply(context) {
     const { consumer, say } = context;
     let last = "";
-    const { done, found, result } = await waitFor(
+    const { found, result, isPermanent } = await waitFor(
       async () => {
         const observation = await verifyTree(context);
         if (!observation.done && observation.found !== last) say((last = observation.found));
-        return observation;
+        // Writers are paused, so a difference that will not go away ends the wait too.
+        return { ...observation, done: observation.done || observation.isPermanent === true };
       },
       { timeoutMs: consumer.healthTimeoutSeconds * 1000, everyMs: 1000 },
     );
-    if (!done || !result) {
+    if (!result) {
+      const summary = isPermanent
+        ? "the cluster differs from what was expected, and waiting would not change that"
+        : `not healthy ${consumer.healthTimeoutSeconds} s after the metas started`;
       throw new MigrationError(
         "pegasus-not-verified",
-        `not healthy ${consumer.healthTimeoutSeconds} s after the metas started: ${found}. ` +
+        `${summary}: ${found}. ` +
           `Check the metas' logs, and \`ls -d\`, \`nodes -d\`, \`ddd_diagnose\`.${formatMayChange(expectedOf(context))}`,
       );
     }
@@ -78,13 +82,11 @@ export const verifyHealthy = definePegasusStep({
   },
 });
 
-function verifyTree(context: Context<typeof recordedParams>): Promise<Observation<ClusterVerification>> {
-  const { runtime, result } = context;
-  const args = expectedOf(context);
-  const workedSince = args.metas.some(
-    ({ name }) => result(ensureMetaIsDown, downId(name)).ranOn !== undefined,
-  );
-  return verifyCluster(runtime, args, { workedSince });
+function verifyTree(context: Context<typeof recordedParams>): Promise<ClusterObservation> {
+  return verifyCluster(context.runtime, expectedOf(context), {
+    workedSince: hasMetaRunSinceFence(context),
+    recordedAgain: context.resultIfAny(recordTablesAgain, recordTablesAgainId(context.consumer.name))?.tables,
+  });
 }
 
 /** How long clients had to wait until the leases had run out, and how long after that until they were served again. */

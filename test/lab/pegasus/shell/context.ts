@@ -45,15 +45,19 @@ export function ask<K extends keyof Calls>(
   return context.picks.ask(context.metas, name, body, timeoutMs);
 }
 
-/** The cluster as the leader sees it. If that fails, prints the error in the words of the command. */
+/**
+ * The cluster as the leader sees it. If that fails, prints the error in the words of the command.
+ * @param printError most commands of the real shell report a server's error on standard output
+ */
 export async function view(
   context: ShellContext,
   task: string,
   check: (code: ErrorCode) => string,
+  printError = out,
 ): Promise<ClusterView | undefined> {
   const reply = await ask(context, "view", { task });
   if (reply.err === "ERR_OK" && reply.view !== undefined) return reply.view;
-  err(`${check(reply.err)}\n`);
+  printError(`${check(reply.err)}\n`);
   return undefined;
 }
 

@@ -30,7 +30,7 @@ export async function getAppEnvsCommand(context: ShellContext, words: readonly s
   if (!options.ok) return check(options.problem);
   if (context.currentApp === undefined) return noAppInUse();
   const failed = (code: string) => `get app env failed with err = ${code}`;
-  const found = await view(context, "RPC_CM_LIST_APPS", failed);
+  const found = await view(context, "RPC_CM_LIST_APPS", failed, err);
   if (found === undefined) return "done";
   const app = found.apps.find(
     ({ app_name, status }) => app_name === context.currentApp && status === "AVAILABLE",
@@ -98,7 +98,7 @@ export async function appCommand(context: ShellContext, words: readonly string[]
     (candidate) => candidate.app_name === name && candidate.status === "AVAILABLE",
   );
   if (table === undefined) {
-    err(`${formatFailed("ERR_OBJECT_NOT_FOUND")}\n`);
+    out(`${formatFailed("ERR_OBJECT_NOT_FOUND")}\n`);
     return "done";
   }
   const detailed = options.flags.has("detailed");
@@ -132,6 +132,7 @@ export async function dddDiagnoseCommand(context: ShellContext, words: readonly 
     context,
     "RPC_CM_DDD_DIAGNOSE",
     (code) => `ERROR: DDD diagnose failed with err = ${code}`,
+    err,
   );
   if (found === undefined) return "done";
   const alive = new Set(found.nodes.filter((node) => node.alive).map(({ name }) => name));

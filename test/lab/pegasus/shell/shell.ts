@@ -2,8 +2,8 @@
  * The stand-in's interactive shell. It reads one command per line from standard input, and answers them one after the
  * other. At the end, its exit code is 0, even if commands failed.
  *
- * It has two habits of the real shell, because programs that read its output must cope with them. It prints four
- * warnings on stderr each time. If a command is unknown, it aborts (134) in the middle of the help.
+ * It has two habits of the real shell, because programs that read its output must cope with them. It prints two
+ * warnings on each stream each time. If a command is unknown, it aborts (134) in the middle of the help.
  */
 import { createInterface } from "node:readline";
 import { GIT_COMMIT, versionOf } from "../server/config";
@@ -91,7 +91,9 @@ const COMMANDS: Readonly<Record<string, Command>> = {
 };
 
 export async function runShell(context: ShellContext, input: NodeJS.ReadableStream): Promise<void> {
-  for (const line of warnings()) err(line);
+  const warnings = formatWarnings();
+  err(warnings);
+  out(warnings);
   out(`Pegasus Shell ${versionOf(context.release)}\n`);
   out('Type "help" for more information.\nType "Ctrl-D" or "Ctrl-C" to exit the shell.\n\n');
   out("log_dir is not set, use './pegasus_shell.data/log' instead\nThe config file is: config.ini\n");
@@ -125,10 +127,12 @@ function usageOf(name: string, { usage }: Command): string {
   return usage.map((line, index) => `\t${(index === 0 ? name : "").padEnd(27)}${line}\n`).join("");
 }
 
-function warnings(): readonly string[] {
+function formatWarnings(): string {
   const calls = ["RPC_CM_QUERY_PARTITION_CONFIG_BY_INDEX", "RPC_CM_QUERY_PARTITION_CONFIG_BY_INDEX_ACK"];
-  return [...calls, ...calls].map(
-    (call) =>
-      `${logHead("W")} : overwrite default thread pool for task ${call} from THREAD_POOL_META_SERVER to THREAD_POOL_DEFAULT\n`,
-  );
+  return calls
+    .map(
+      (call) =>
+        `${logHead("W")} : overwrite default thread pool for task ${call} from THREAD_POOL_META_SERVER to THREAD_POOL_DEFAULT\n`,
+    )
+    .join("");
 }

@@ -20,7 +20,7 @@ export async function setMetaLevelCommand(context: ShellContext, words: readonly
   }
   const reply = await ask(context, "control-meta", { level });
   if (reply.err === "ERR_OK") out(`control meta level ok, the old level is fl_${reply.oldLevel}\n`);
-  else err(`control meta level got error ${reply.err}\n`);
+  else out(`control meta level got error ${reply.err}\n`);
   return "done";
 }
 
@@ -39,13 +39,13 @@ export async function createCommand(context: ShellContext, words: readonly strin
   const reply = await ask(context, "create-app", { name, partitions, replicas, envs });
   if (reply.err !== "ERR_OK") {
     err(`${reply.err}: create app ${name} failed: [create] received server error\n`);
-    err(`create app "${name}" failed, error = ${reply.err}\n`);
+    out(`create app "${name}" failed, error = ${reply.err}\n`);
     return "done";
   }
   out(`create app ${name} succeed, waiting for app ready\n`);
   const failure = await waitUntilReady(context, name, partitions, replicas);
   if (failure === undefined) out(`create app "${name}" succeed\n`);
-  else err(`create app "${name}" failed, error = ${failure}\n`);
+  else out(`create app "${name}" failed, error = ${failure}\n`);
   return "done";
 }
 
@@ -65,7 +65,11 @@ export async function dropCommand(context: ShellContext, words: readonly string[
 export async function useCommand(context: ShellContext, words: readonly string[]): Promise<Outcome> {
   const [name] = words;
   if (name !== undefined) context.currentApp = name;
-  out(name === undefined ? `The current app is: ${context.currentApp ?? ""}\n` : "OK\n");
+  if (context.currentApp === undefined) {
+    err("Current app not specified.\n");
+    return "usage";
+  }
+  err(name === undefined ? `Current app: ${context.currentApp}\n` : "OK\n");
   return "done";
 }
 

@@ -1,0 +1,73 @@
+/**
+ * Records the tables again if a meta server has run since the fence, for example because its host restarted it while this
+ * program was dead. Changes that it accepted are legitimate, so the verification must not compare with the first record.
+ *
+ * Every meta is stopped and the copy is up to date, so the tables are read from the metadata that the metas will load.
+ * This is only for the method `copy`: a recovery has `save-settings.ts`.
+ */
+import { z } from "zod";
+import type { Step } from "../../../engine/step";
+import { znodesOf } from "../check";
+import { readTables, settingsIn, withEnsemble, type TableZnode } from "../metadata";
+import type { Pegasus } from "../observe";
+import { tableLayoutSchema, type TableLayout } from "../read/apps";
+import { saveSettings } from "../table-settings";
+import { clusterOf, clusterParams, definePegasusStep, metasOf, settingsOf, type Context } from "./define";
+import { downId, ensureMetaIsDown } from "./ensure-meta-is-down";
+
+export function recordTablesAgainStep(pegasus: Pegasus): Step {
+  const { consumer, facts } = pegasus;
+  return recordTablesAgain.step(pegasus, {
+    id: recordTablesAgainId(consumer.name),
+    host: facts.shell.on,
+    params: { ...clusterOf(pegasus), root: znodesOf(consumer, facts)?.root },
+  });
+}
+
+export function recordTablesAgainId(consumer: string): string {
+  return `record tables of ${consumer} again`;
+}
+
+export const recordTablesAgain = definePegasusStep({
+  kind: "pg.recordAgain",
+  role: "prepare",
+  params: clusterParams.extend({
+    /** The znode of the metadata, including the chroot. If it is unknown, the first record stays in force. */
+    root: z.string().startsWith("/").optional(),
+  }),
+  result: z.object({
+    /** Includes dropped tables. Absent if the first record is still current. */
+    tables: z.array(tableLayoutSchema).optional(),
+  }),
+  describe: () => ({ action: "record the tables again, if a meta has run since the fence" }),
+  async observe(context) {
+    if (context.applied) return { done: true, found: "recorded" };
+    return hasMetaRunSinceFence(context)
+      ? { done: false, found: "a meta has run since the tables were recorded" }
+      : { done: true, found: "no meta has run since the tables were recorded", result: {} };
+  },
+  async apply(context) {
+    const { root } = context.params;
+    // A run that has started over applies every step without observing it first.
+    if (root === undefined || !hasMetaRunSinceFence(context)) return {};
+    const znodes = await withEnsemble(context.to, (client) => readTables(client, root));
+    const settings = { isCurrent: true, tables: znodes.flatMap(settingsIn) };
+    await saveSettings(context.runtime, settingsOf(context), settings);
+    return { tables: znodes.flatMap(toTableLayout) };
+  },
+});
+
+/** Whether this run found that a meta server had been started after the fence stopped it. */
+export function hasMetaRunSinceFence(context: Context): boolean {
+  return metasOf(context).some(
+    ({ name }) => context.result(ensureMetaIsDown, downId(name)).ranOn !== undefined,
+  );
+}
+
+function toTableLayout({ id, app }: TableZnode): TableLayout[] {
+  if (!app) return [];
+  const status = app.status.replace("app_status::AS_", "");
+  return [
+    { id, name: app.app_name, status, partitions: app.partition_count, replicas: app.max_replica_count },
+  ];
+}
