@@ -10,7 +10,7 @@ import { MigrationError } from "../../core/engine/errors";
 import type { Assets } from "./assets";
 import { removeInventory } from "./inventory";
 import { removeStackConfig } from "./stack-config";
-import { CLASS_DATA, layersDir, stateDir, type Scenario } from "./layout";
+import { CLASS_DATA, layersDir, STATE_ENTRIES, stateDir, statePath, type Scenario } from "./layout";
 import { namespaces, processesIn, removeNetwork } from "./network";
 import { startTime } from "./processes";
 import { must } from "./shell";
@@ -25,7 +25,7 @@ export interface LabRecord {
   readonly ready: boolean;
 }
 
-const recordFile = () => join(stateDir(), "lab.json");
+const recordFile = () => statePath("lab.json");
 
 export function refuseWithoutRoot(): void {
   if (process.platform !== "linux") {
@@ -42,8 +42,15 @@ export function refuseWithoutRoot(): void {
   }
 }
 
+/** @returns undefined if there is no record, or if a crash or a full disk has cut it off */
 export function readRecord(): LabRecord | undefined {
-  return existsSync(recordFile()) ? (JSON.parse(readFileSync(recordFile(), "utf8")) as LabRecord) : undefined;
+  if (!existsSync(recordFile())) return undefined;
+  try {
+    return JSON.parse(readFileSync(recordFile(), "utf8")) as LabRecord;
+  } catch (error) {
+    if (error instanceof SyntaxError) return undefined;
+    throw error;
+  }
 }
 
 /** @param flag `wx` to fail if there is a record already */
@@ -71,7 +78,7 @@ export async function takeGround(record: LabRecord, replace: boolean): Promise<b
       `A lab ${state}. One at a time for each PULUMI_ZOOKEEPER_LAB: npm run lab -- down, or up --replace.`,
     );
   }
-  const cleared = found !== undefined || (await namespaces()).length > 0;
+  const cleared = STATE_ENTRIES.map(statePath).some(existsSync) || (await namespaces()).length > 0;
   if (cleared) await clearGround();
   mkdirSync(stateDir(), { recursive: true, mode: 0o700 });
   if (inMemory()) await must(["mount", "-t", "tmpfs", "-o", "size=50%,mode=700", DISKS, stateDir()]);
@@ -83,7 +90,7 @@ export async function takeGround(record: LabRecord, replace: boolean): Promise<b
   return cleared;
 }
 
-/** Removes everything of the lab from the machine: processes, namespaces, links, mounts, disks, inventory. */
+/** Removes everything of the lab from the machine: processes, namespaces, links, mounts, disks, keys, inventory. */
 export async function clearGround(): Promise<void> {
   removeInventory();
   removeStackConfig();
@@ -103,9 +110,7 @@ export async function clearGround(): Promise<void> {
   await removeCgroups();
   await unmount(LAYERS, layersDir());
   await unmount(DISKS, stateDir());
-  for (const part of ["hosts", "saved", "keys", "layers", "lab.json"]) {
-    rmSync(join(stateDir(), part), { recursive: true, force: true });
-  }
+  for (const entry of STATE_ENTRIES) rmSync(statePath(entry), { recursive: true, force: true });
   try {
     rmdirSync(stateDir());
   } catch {

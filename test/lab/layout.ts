@@ -161,11 +161,19 @@ export function stateDir(): string {
   return join(parent, String(LAB_NUMBER));
 }
 
-export const hostDir = (name: string) => join(stateDir(), "hosts", name);
+/**
+ * Everything that a lab creates in {@link stateDir}, in the order in which it is removed. The record comes last, so that
+ * an interrupted removal is still recognised as a lab.
+ */
+export const STATE_ENTRIES = ["hosts", "saved", "keys", "security", "layers", "lab.json"] as const;
+/** Use this for every path in {@link stateDir}, so that nothing is created that `lab down` does not remove. */
+export const statePath = (entry: (typeof STATE_ENTRIES)[number]) => join(stateDir(), entry);
+
+export const hostDir = (name: string) => join(statePath("hosts"), name);
 /** This is a tmpfs. An overlay refuses a lower layer that is inside another one, and `/` is one of the lower layers. */
-export const layersDir = () => join(stateDir(), "layers");
-export const keysDir = () => join(stateDir(), "keys");
-export const savedDir = (name: string) => join(stateDir(), "saved", name);
+export const layersDir = () => statePath("layers");
+export const keysDir = () => statePath("keys");
+export const savedDir = (name: string) => join(statePath("saved"), name);
 export const checkout = () => join(__dirname, "../..");
 /** `.lab/inventory.json`, and `.lab/1/inventory.json` for lab 1. */
 export const inventoryFile = () =>

@@ -10,7 +10,7 @@ import { randomBytes } from "node:crypto";
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Disk } from "./disk";
-import { checkout, stateDir, withRole, type HostSpec } from "./layout";
+import { checkout, statePath, withRole, type HostSpec } from "./layout";
 import { must } from "./shell";
 
 export const SECURITIES = ["digest", "kerberos", "tls"] as const;
@@ -41,7 +41,7 @@ export const FILES: Readonly<Record<SecurityKind, Readonly<Record<string, string
 };
 
 export async function makeSecurity(kind: SecurityKind, hosts: readonly HostSpec[]): Promise<Security> {
-  const folder = join(stateDir(), "security");
+  const folder = statePath("security");
   mkdirSync(folder, { recursive: true, mode: 0o700 });
   const security = { kind, folder, password: `lab-${randomBytes(6).toString("hex")}` };
   const servers = hosts.filter(({ role }) => role.endsWith("zookeeper"));
