@@ -1,157 +1,167 @@
 /**
- * A fake of two ensembles of three, as plain data: what is on each disk, what runs, and which ports are closed. A copy of
- * it is what a kill at that moment leaves behind. It notes every broken invariant, whenever something has changed.
+ * A fake of two ensembles of three servers and one consumer's host, as plain data. A copy of it is what a kill of the
+ * operator's process leaves behind. `zookeeper.ts` makes the servers act, and `clients.ts` their clients.
  */
 import type { ActiveSide } from "../../../core/engine/operation";
+import { NO_LOG } from "../../../core/zookeeper/files/file-name";
+import { ensemble, existing } from "../zookeeper/samples";
+import type { Tree, Txn } from "./data-files";
+import { Disk } from "./disk";
 
 export const SIDES = ["source", "target"] as const;
-export const SERVERS = {
-  source: ["zk-old1", "zk-old2", "zk-old3"],
-  target: ["zk-new1", "zk-new2", "zk-new3"],
+export const QUORUM = 2;
+export const QUORUM_PORT = 2888;
+
+const { dataDir, dataLogDir, clientPort, logDir } = ensemble();
+
+export const LAYOUTS = {
+  source: { version: "3.4.14", clientPort: 2181, dataDir: existing.dataDir, dataLogDir: existing.dataDir },
+  target: { version: "3.7.1", clientPort, dataDir, dataLogDir },
 } as const;
-const QUORUM = 2;
 
-export interface Write {
-  /** Unique across both ensembles, unlike a zxid. */
-  readonly id: number;
-  readonly zxid: number;
-  readonly relayed?: boolean;
-}
-
-/** A `version-2`. */
-export interface Folder {
-  writes: readonly Write[];
-  /** The zxid of its snapshot. The later writes are its log. */
-  snapshot?: number;
-  /** The file that disables the server. A link does so only while the port is not marked as closed. */
-  noLog?: "file" | "link";
-  /** Whether its server has acknowledged a write with it. */
-  served?: boolean;
-}
+/** Where a server of the target reports what it has loaded. */
+export const SERVER_LOG = `${logDir}/zookeeper.log`;
 
 export interface Machine {
   readonly name: string;
-  readonly side: ActiveSide;
-  data: Folder;
-  /** The folders `version-2.aside-…`, by name. */
-  readonly backups: Record<string, Folder>;
-  hasMyid: boolean;
-  runs: boolean;
-  portClosed: boolean;
-  markedClosed: boolean;
+  readonly address: string;
+  readonly disk: Disk;
   journal: string;
+  /** `cut off`: only the operator cannot reach it. `powered off`: nobody can. */
+  outage?: "cut off" | "powered off";
+}
+
+export interface ServerMachine extends Machine {
+  readonly side: ActiveSide;
+  process?: ServerProcess;
+  /** Our firewall rule on the client port, which rejects clients or silently drops their packets. */
+  portRule?: "reject" | "drop";
+  /** Whether the transaction log takes no more writes. The server goes on in memory. */
+  isDiskStalled?: boolean;
+  forwarding?: Forwarding;
+}
+
+export interface ServerProcess {
+  readonly tree: Tree;
+  /** The transactions since {@link historyBase}, which a leader can send to a learner without a snapshot. */
+  readonly history: readonly Txn[];
+  readonly historyBase: bigint;
+  /** The epoch of the leader that it has synced with. Absent while it looks for a leader. */
+  readonly epoch?: bigint;
+  /** The path of the log that it appends to. */
+  readonly openLog?: string;
+  /** What a stalled disk has not taken yet. */
+  readonly unlogged: readonly Txn[];
+}
+
+/** What `core/zookeeper/forwarding/rules.ts` leaves on a host. */
+export interface Forwarding {
+  /** From the file `on`, which outlives a reboot. Absent once the forwarding was stopped. */
+  readonly to?: { readonly address: string; readonly port: number };
+  /** Whether the NAT rule is in the kernel. */
+  readonly hasRule: boolean;
+  readonly hasKeeper: boolean;
+}
+
+export interface ConsumerMachine extends Machine {
+  process?: ConsumerProcess;
+  areWritersPaused: boolean;
+}
+
+export interface ConsumerProcess {
+  /** `address:port` of each server, as the configuration file had them at the start. */
+  readonly servers: readonly string[];
+  readonly session?: bigint;
+  readonly connection?: Connection;
+}
+
+export interface Connection {
+  readonly localPort: number;
+  /** The `address:port` that the client has dialled. */
+  readonly dialled: string;
+  /** The name of the server that it has reached. */
+  readonly server: string;
+  /** The client's address as that server sees it, after masquerading. */
+  readonly seenAs: string;
 }
 
 export interface Cluster {
-  readonly machines: readonly Machine[];
+  readonly servers: readonly ServerMachine[];
+  readonly consumer: ConsumerMachine;
   readonly leaders: Partial<Record<ActiveSide, string>>;
-  /** Ids of the writes that a client was told have succeeded. */
-  readonly acknowledged: number[];
-  /** What the staging folder holds. */
-  staged?: readonly Write[];
-  /** How many folders have served. */
-  served: number;
-  readonly broken: string[];
+  /** How many writes a client was told have succeeded. */
+  acknowledged: number;
+  /** The source of unique session ids and local ports. */
+  nextId: number;
+  /** Every invariant that was broken at some moment. */
+  readonly violations: Set<string>;
+  /** Called after each transaction and each election. They belong to the operator's connections, so a copy has none. */
+  readonly watchers: Set<() => void>;
 }
 
-/** The source serves. The target is installed, empty and stopped. */
-export function newCluster(): Cluster {
-  const machines = SIDES.flatMap((side) =>
-    SERVERS[side].map((name): Machine => ({
-      name,
-      side,
-      data: { writes: [], snapshot: side === "source" ? 0 : undefined },
-      backups: {},
-      hasMyid: true,
-      runs: side === "source",
-      portClosed: false,
-      markedClosed: false,
-      journal: "",
-    })),
-  );
-  const cluster = { machines, leaders: {}, acknowledged: [], served: 0, broken: [] };
-  settle(cluster);
-  write(cluster, "source");
-  return cluster;
-}
-
-export const machinesOf = ({ machines }: Cluster, side: ActiveSide) =>
-  machines.filter((one) => one.side === side);
-export const runningOf = (cluster: Cluster, side: ActiveSide) =>
-  machinesOf(cluster, side).filter(({ runs }) => runs);
-export const zxidOf = ({ writes }: Pick<Folder, "writes">) => writes.at(-1)?.zxid ?? 0;
-export const hasData = ({ data }: Machine) => data.snapshot !== undefined;
-export const hasLog = (data: Folder) => zxidOf(data) > (data.snapshot ?? 0);
-
-export function isDisabled({ data, hasMyid, markedClosed }: Machine): boolean {
-  return !hasMyid || data.noLog === "file" || (data.noLog === "link" && !markedClosed);
-}
-
-/** Whether a client can write there. */
-export function isOpen(cluster: Cluster, side: ActiveSide): boolean {
-  return cluster.leaders[side] !== undefined && runningOf(cluster, side).some((one) => !one.portClosed);
-}
-
-/** The one with the latest files. */
-export function mostAdvanced(machines: readonly Machine[]): Machine {
-  return machines.reduce((best, one) => (zxidOf(one.data) > zxidOf(best.data) ? one : best));
-}
-
-/** A client tries to write on that side. */
-export function write(cluster: Cluster, side: ActiveSide): void {
-  if (!isOpen(cluster, side)) return;
-  const id = cluster.acknowledged.length;
-  cluster.acknowledged.push(id);
-  for (const { data } of runningOf(cluster, side)) {
-    data.writes = [...data.writes, { id, zxid: zxidOf(data) + 1 }];
-    if (!data.served) cluster.served++;
-    data.served = true;
-  }
-}
-
-/** Call this after each change. Elects leaders, syncs their followers, and checks what must hold at any time. */
-export function settle(cluster: Cluster): void {
-  for (const side of SIDES) {
-    const running = runningOf(cluster, side);
-    const sitting = running.find(({ name }) => name === cluster.leaders[side]);
-    const leader = running.length < QUORUM ? undefined : (sitting ?? mostAdvanced(running));
-    cluster.leaders[side] = leader?.name;
-    if (leader) for (const { data } of running) data.writes = leader.data.writes;
-  }
-  const folders = cluster.machines.flatMap(({ data, backups }) => [data, ...Object.values(backups)]);
-  const hasAll = (side: ActiveSide) =>
-    machinesOf(cluster, side).filter((one) => lostOn(cluster, one).length === 0).length >= QUORUM;
-  const invariants = {
-    "both ensembles are open": SIDES.every((side) => isOpen(cluster, side)),
-    "data that has served was deleted": folders.filter(({ served }) => served).length < cluster.served,
-    "no ensemble has every acknowledged write": !SIDES.some(hasAll),
-    "an open ensemble lacks an acknowledged write": SIDES.some(
-      (side) => isOpen(cluster, side) && !hasAll(side),
-    ),
+/** Hosts without any files or processes. */
+export function createHosts(): Cluster {
+  const createMachine = (name: string, address: string) => ({ name, address, disk: new Disk(), journal: "" });
+  const servers = [1, 2, 3].flatMap((id): ServerMachine[] => [
+    { ...createMachine(`zk-old${id}`, `10.0.0.1${id}`), side: "source" },
+    { ...createMachine(`zk-new${id}`, `10.0.0.2${id}`), side: "target" },
+  ]);
+  return {
+    servers: SIDES.flatMap((side) => servers.filter((server) => server.side === side)),
+    consumer: { ...createMachine("app1", "10.0.0.31"), areWritersPaused: false },
+    leaders: {},
+    acknowledged: 0,
+    nextId: 1,
+    violations: new Set(),
+    watchers: new Set(),
   };
-  for (const [what, isSo] of Object.entries(invariants))
-    if (isSo && !cluster.broken.includes(what)) cluster.broken.push(what);
 }
 
-/** The acknowledged writes that a server does not have. */
-export function lostOn({ acknowledged }: Cluster, { data }: Machine): number[] {
-  const has = new Set(data.writes.map(({ id }) => id));
-  return acknowledged.filter((id) => !has.has(id));
-}
-
-/** Shares the lists of writes, which are never changed in place. */
-export function copyOf(cluster: Cluster): Cluster {
-  const machines = cluster.machines.map((one) => ({
-    ...one,
-    data: { ...one.data },
-    backups: Object.fromEntries(Object.entries(one.backups).map(([name, data]) => [name, { ...data }])),
-  }));
-  const { leaders, acknowledged, broken } = cluster;
+export function copyCluster(cluster: Cluster): Cluster {
+  const copyMachine = <Some extends Machine>(machine: Some) => ({ ...machine, disk: machine.disk.copy() });
   return {
     ...cluster,
-    machines,
-    leaders: { ...leaders },
-    acknowledged: [...acknowledged],
-    broken: [...broken],
+    servers: cluster.servers.map(copyMachine),
+    consumer: copyMachine(cluster.consumer),
+    leaders: { ...cluster.leaders },
+    violations: new Set(cluster.violations),
+    watchers: new Set(),
   };
+}
+
+export function getMachines({ servers, consumer }: Cluster): Machine[] {
+  return [...servers, consumer];
+}
+
+export function getMembers({ servers }: Cluster, side: ActiveSide): ServerMachine[] {
+  return servers.filter((server) => server.side === side);
+}
+
+export function getLeader(cluster: Cluster, side: ActiveSide): ServerMachine | undefined {
+  return cluster.servers.find(({ name }) => name === cluster.leaders[side]);
+}
+
+/** `address:port` of each server, as a client is configured with them. */
+export function getClientAddresses(cluster: Cluster, side: ActiveSide): string[] {
+  return getMembers(cluster, side).map(({ address }) => `${address}:${LAYOUTS[side].clientPort}`);
+}
+
+export function isServer(machine: Machine): machine is ServerMachine {
+  return "side" in machine;
+}
+
+/** Whether the server is part of a quorum. Otherwise it closes every client's connection. */
+export function isServing({ process }: ServerMachine): boolean {
+  return process?.epoch !== undefined;
+}
+
+/**
+ * Whether the server would exit at its start: it has no `myid`, or a log that it cannot read (`FileTxnLog`).
+ * @param options.afterReboot /run is empty, so a link into it leads nowhere
+ */
+export function isDisabled({ disk, side }: ServerMachine, { afterReboot = false } = {}): boolean {
+  const blocker = `${LAYOUTS[side].dataLogDir}/version-2/${NO_LOG}`;
+  const entry = disk.stat(blocker);
+  const isReadable = entry?.linkTo !== undefined && !afterReboot && disk.exists(blocker);
+  return !disk.exists(`${LAYOUTS[side].dataDir}/myid`) || (entry !== undefined && !isReadable);
 }

@@ -1,134 +1,176 @@
-/**
- * A fake host of the {@link Cluster}. It knows each of our shell scripts by a piece of its text, and does to the cluster
- * what that script does to a host. Whether the scripts really do that is for the contract tests and the lab to show.
- */
-import { CommandFailed } from "../../../core/engine/errors";
-import type { RunResult } from "../../../core/transports/contract";
-import { RENAMED_MYID } from "../../../core/zookeeper/disable";
-import { NO_LOG } from "../../../core/zookeeper/files/file-name";
-import { SRVR_3_4_14 } from "../transports/fourlw-recorded";
-import { FakeHost, onHost } from "../runtime";
-import { answering } from "../zookeeper/answering";
-import { ensemble, existing } from "../zookeeper/samples";
-import { hasData, hasLog, isDisabled, settle, zxidOf, type Cluster, type Machine } from "./cluster";
-import { formatOwnAddress, formatServer } from "../sockets";
+/** A fake of the operator's SSH connection to one machine of the {@link Cluster}. */
+import { createHash } from "node:crypto";
+import { Readable, type Duplex } from "node:stream";
+import { CommandFailed, HostUnreachable } from "../../../core/engine/errors";
+import { DialFailed } from "../../../core/transports/contract";
+import type {
+  Held,
+  Host,
+  Range,
+  ReadOptions,
+  RunOptions,
+  RunResult,
+  Written,
+} from "../../../core/transports/contract";
+import { LAST_LINE } from "../../../core/transports/look";
+import { onHost } from "../runtime";
+import { formatOwnAddress } from "../sockets";
+import { collect } from "../zookeeper/files/recorded";
+import { findMachine, routeToClientPort } from "./clients";
+import { getLeader, isServer, QUORUM_PORT, type Cluster, type Machine } from "./cluster";
+import { settle } from "./invariants";
+import { NotModelled } from "./not-modelled";
+import { acceptClient, acceptLearner, createSocket } from "./protocols";
+import { findProgram, findScript, type Model } from "./scripts";
 
-const DATA_DIRS = { source: existing.dataDir, target: ensemble().dataDir };
-const CONFIG = "/etc/zoo.cfg";
+const DIAL_TIMEOUT_MS = 10_000;
 
-type Script = (machine: Machine, args: readonly string[]) => string | false | undefined;
-type Change = (machine: Machine, args: readonly string[]) => void;
+/** Ports that a held program listens on or forwards for a trial, as `address:port`, each with where it leads. */
+export type TrialPorts = Map<string, string | undefined>;
 
-/** Scripts that change the host, each with a piece of text that only it has. */
-const CHANGES: Readonly<Record<string, Change>> = {
-  'mv -f "$myid" "$renamed"'(machine) {
-    machine.hasMyid = false;
-    machine.data.noLog = "file";
-  },
-  'mv "$renamed" "$myid"'(machine, args) {
-    machine.hasMyid = true;
-    machine.data.noLog = args[4] ? "link" : undefined;
-  },
-  'await_port "$2"'(machine) {
-    if (isDisabled(machine)) throw new CommandFailed(machine.name, "start", { code: 1, output: "disabled" });
-    machine.runs = true;
-  },
-  '(eval "$2")': (machine) => (machine.runs = false),
-  'else mv "$dir/version-2" "$dir/$backup"'(machine, [, , name = ""]) {
-    if (name in machine.backups) retire(machine, name);
-    else machine.backups[name] = machine.data;
-    machine.data = { writes: [] };
-  },
-  'mv "$dir/$backup" "$dir/version-2"'(machine, [, , name = ""]) {
-    const backup = machine.backups[name];
-    if (!backup) return;
-    retire(machine, name);
-    machine.data = backup;
-    delete machine.backups[name];
-  },
-  "say_failure close": (machine) => (machine.portClosed = true),
-  "has nft && nft delete": (machine) => (machine.portClosed = false),
-  ZKLG: (machine) => (machine.markedClosed = true),
-  '[ ! -L "$2" ] || { rm'(machine, [, link]) {
-    if (link && machine.data.noLog === "link") machine.data.noLog = undefined;
-    machine.markedClosed = false;
-  },
-};
+export class ModelHost implements Host {
+  readonly name: string;
+  readonly address: string;
+  /** Aborted when the SSH connection is lost, which ends its channels. */
+  private connection = new AbortController();
+  private readonly sockets = new Set<Duplex>();
 
-/** Scripts that only look. All others print nothing: there are no sockets of clients, and no supervisors to be seen. */
-const LOOKS: Readonly<Record<string, Script>> = {
-  "! is_disabled ||": ({ hasMyid, data }) => (!hasMyid || data.noLog === "file") && "yes",
-  '[ ! -L "$1" ] || echo yes': ({ data }) => data.noLog === "link" && "yes",
-  "then echo closed": ({ portClosed }) => portClosed && "closed",
-  "|| echo backup": ({ backups }, [, , name = ""]) => name in backups && "backup",
-  "echo empty": (machine, [, , name = ""]) =>
-    name in machine.backups && !hasData(machine) ? "empty" : "no backup, or files",
-  '-printf "%s %f': ({ data }) =>
-    [
-      ...(data.snapshot === undefined ? [] : [`1 snapshot.${data.snapshot.toString(16)}`]),
-      ...(hasLog(data) ? [`1 log.${((data.snapshot ?? 0) + 1).toString(16)}`] : []),
-    ].join("\n"),
-};
-
-/** A folder that is replaced is kept only if it has a log. */
-function retire({ data, backups }: Machine, name: string): void {
-  if (hasLog(data)) backups[`${name}.${Object.keys(backups).length}`] = data;
-}
-
-export class ModelHost extends FakeHost {
   constructor(
     private readonly cluster: Cluster,
-    readonly machine: Machine,
+    private readonly machine: Machine,
+    private readonly trialPorts: TrialPorts,
   ) {
-    super(machine.name, addressOf(machine.side, machine.name.slice(-1)));
-    this.dial = async () => this.fourLetterWords();
-    this.answer = (text, args) => {
-      const find = <One>(scripts: Record<string, One>) =>
-        Object.entries(scripts).find(([piece]) => text.includes(piece))?.[1];
-      const change = find(CHANGES);
-      if (!change)
-        return (machine.runs && formatServer(text, args, CONFIG)) || find(LOOKS)?.(machine, args) || "";
-      change(machine, args);
-      settle(cluster);
-      return "";
-    };
+    this.name = machine.name;
+    this.address = machine.address;
   }
 
-  override async run([program, , path = ""]: readonly string[] = []): Promise<RunResult> {
-    if (program !== "test") throw new Error(`${program} is not modelled`);
-    const { data } = this.machine;
-    const name = path.slice(path.lastIndexOf("/") + 1);
-    const files = [data.noLog && NO_LOG, hasData(this.machine) && `snapshot.${data.snapshot?.toString(16)}`];
-    const exists = files.includes(name) || (name.startsWith("log.") && hasLog(data));
-    return { code: exists ? 0 : 1, stdout: "", stderr: "" };
+  /** Call this after the machine's outage has begun or ended. */
+  noticeOutage(): void {
+    if (!this.machine.outage) {
+      if (this.connection.signal.aborted) this.connection = new AbortController();
+      return;
+    }
+    this.connection.abort(this.createUnreachable());
+    for (const socket of this.sockets) socket.destroy();
   }
 
-  override async readFile(path: string): Promise<Buffer | undefined> {
-    const { name, side, hasMyid, markedClosed, journal } = this.machine;
-    const members = [1, 2, 3].map((id) => `server.${id}=${addressOf(side, id)}:2888:3888`);
-    if (path.endsWith("/journal.jsonl")) return Buffer.from(journal);
+  async run(argv: readonly string[], options?: RunOptions): Promise<RunResult> {
+    const { model, args } = findProgram(argv);
+    return this.execute(model, args, options);
+  }
+
+  async script(text: string, args: readonly string[] = [], options?: RunOptions): Promise<RunResult> {
+    const result = await this.execute(findScript(text), args, options);
+    return text.endsWith(LAST_LINE) ? { ...result, stdout: `${result.stdout}${LAST_LINE}\n` } : result;
+  }
+
+  command: Host["command"] = (text, args, options) => this.script(text, args, options);
+
+  async readFile(path: string): Promise<Buffer | undefined> {
+    await this.roundTrip();
+    if (path.endsWith("/journal.jsonl")) return Buffer.from(this.machine.journal);
     if (path.endsWith("/fib_trie")) return formatOwnAddress(this.address);
-    if (onHost(path) === CONFIG) return Buffer.from([`dataDir=${DATA_DIRS[side]}`, ...members].join("\n"));
-    if (path.endsWith(`/${hasMyid ? "myid" : RENAMED_MYID}`)) return Buffer.from(name.slice(-1));
-    return markedClosed && path.endsWith("-is-closed") ? Buffer.from("ZKLG") : undefined;
+    return this.machine.disk.read(onHost(path));
   }
 
-  override async append(_path: string, content: string): Promise<void> {
+  async readStream(path: string, { start = 0 }: ReadOptions = {}): Promise<Readable> {
+    const content = await this.readFile(path);
+    if (!content) throw new CommandFailed(this.name, `read ${path}`, { code: 1, output: "No such file" });
+    return Readable.from([content.subarray(start)]);
+  }
+
+  async readRange(path: string, { start, length }: Range): Promise<Buffer | undefined> {
+    return (await this.readFile(path))?.subarray(start, start + length);
+  }
+
+  async writeFile(path: string, content: string | Buffer): Promise<Written> {
+    await this.roundTrip();
+    const { disk } = this.machine;
+    if (!disk.exists(path.slice(0, path.lastIndexOf("/"))))
+      throw new CommandFailed(this.name, `write ${path}`, { code: 1, output: "No such file or directory" });
+    disk.write(path, content);
+    settle(this.cluster);
+    return { bytes: Buffer.byteLength(content), sha256: createHash("sha256").update(content).digest("hex") };
+  }
+
+  async writeStream(path: string, content: AsyncIterable<Buffer>): Promise<Written> {
+    await this.roundTrip();
+    return this.writeFile(path, await collect(content));
+  }
+
+  async append(path: string, content: string): Promise<void> {
+    if (!path.endsWith("/journal.jsonl")) throw new NotModelled(`appending to ${path}.`, "model-host.ts");
+    await this.roundTrip();
     this.machine.journal += content;
   }
 
-  private fourLetterWords() {
-    const { name, side, runs, data } = this.machine;
-    const leader = this.cluster.leaders[side];
-    if (!runs || leader === undefined) return answering(runs ? "no quorum" : "stopped");
-    const mode = leader === name ? "leader" : "follower";
-    const srvr = SRVR_3_4_14.replace("standalone", mode)
-      .replace(/Zxid: \w+/, `Zxid: 0x${zxidOf(data).toString(16)}`)
-      .replace(/version: 3.4.14/, `version: ${side === "source" ? "3.4.14" : "3.7.1"}`);
-    return answering(mode, undefined, { srvr, "srvr\n": srvr });
+  async dial(port: number, address = this.address): Promise<Duplex> {
+    await this.roundTrip();
+    const socket = this.connect(port, address);
+    if (typeof socket === "string") {
+      if (socket === "unanswered") await new Promise((resolve) => setTimeout(resolve, DIAL_TIMEOUT_MS));
+      throw new DialFailed(this.name, socket, { reason: `${address}:${port}: ${socket}`, fix: "" });
+    }
+    this.sockets.add(socket);
+    return socket;
   }
-}
 
-function addressOf(side: Machine["side"], id: number | string): string {
-  return `10.0.0.${side === "source" ? 1 : 2}${id}`;
+  async hold([, , script = "", , ...args]: readonly string[]): Promise<Held> {
+    await this.roundTrip();
+    const holdPorts = (firstLine: string, ports: readonly string[], leadsTo?: string): Held => {
+      for (const port of ports) this.trialPorts.set(`${this.address}:${port}`, leadsTo);
+      const release = async () => ports.forEach((port) => this.trialPorts.delete(`${this.address}:${port}`));
+      return { firstLine, lost: this.connection.signal, release };
+    };
+    if (script.includes("lock.owner")) return holdPorts("locked", []);
+    if (script.includes("echo cannot"))
+      return holdPorts(`listening ${args.slice(2).join(" ")}`, args.slice(2));
+    if (script.includes("then echo ready")) return holdPorts("ready", [args[0]!], args[1]);
+    throw new NotModelled(`this held program:\n${script}`, "hold in model-host.ts");
+  }
+
+  warmUp = () => this.roundTrip();
+  inTurn = () => this;
+
+  async close(): Promise<void> {
+    for (const socket of this.sockets) socket.destroy();
+    this.sockets.clear();
+  }
+
+  private connect(port: number, address: string): Duplex | "refused" | "unanswered" {
+    const { cluster, machine, trialPorts } = this;
+    const peer = findMachine(cluster, machine, address);
+    if (peer && isServer(peer) && port === QUORUM_PORT && getLeader(cluster, peer.side) === peer)
+      return acceptLearner(cluster, peer);
+    const trialPort = `${peer?.address}:${port}`;
+    if (trialPorts.has(trialPort)) {
+      const listener = findMachine(cluster, machine, trialPorts.get(trialPort) ?? address)!;
+      if (listener.outage === "powered off") return "unanswered";
+      return isServer(listener) && listener.portRule ? "refused" : createSocket(() => undefined);
+    }
+    const route = routeToClientPort(cluster, machine, address, port);
+    return "server" in route ? acceptClient(cluster, route.server) : route.failure;
+  }
+
+  private async execute(model: Model, args: readonly string[], { accept = [0] }: RunOptions = {}) {
+    await this.roundTrip();
+    try {
+      return { code: 0, stdout: model.run(this.cluster, this.machine, args), stderr: "" };
+    } catch (error) {
+      if (!(error instanceof CommandFailed) || (accept !== "any" && !accept.includes(error.exitCode)))
+        throw error;
+      return { code: error.exitCode, stdout: "", stderr: error.output };
+    } finally {
+      if (model.changesHost) settle(this.cluster);
+    }
+  }
+
+  private async roundTrip(): Promise<void> {
+    if (this.machine.outage) throw this.createUnreachable();
+  }
+
+  private createUnreachable(): HostUnreachable {
+    const problem = { code: "ssh-unreachable", reason: "no route to host", fix: "Bring it back." } as const;
+    return new HostUnreachable(this.name, problem);
+  }
 }

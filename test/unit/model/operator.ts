@@ -1,72 +1,139 @@
-/** Runs the real `moveData` on a {@link Cluster}. Import it before anything of core, since it replaces SSH. */
+/**
+ * Runs the real `pulumi up` and `status` on a {@link Cluster}, in virtual time. Only SSH and the clock are replaced, so
+ * import this file before anything of core.
+ */
+import { MigrationError } from "../../../core/engine/errors";
 import type { ActiveSide } from "../../../core/engine/operation";
-import { moveData } from "../../../core/migration/migration";
-import { handlers } from "../../../core/migration/handlers";
-import type { Since } from "../../../core/zookeeper/snapshot/changes-after";
-import { ensembleInput, existing } from "../zookeeper/samples";
-import { zxidOf, type Cluster, type Folder } from "./cluster";
-import { ModelHost } from "./model-host";
-import { fakeSteps, type Process } from "./model-steps";
+import type { MigrationArgs } from "../../../core/migration/args";
+import { moveData, repointOrRollBack } from "../../../core/migration/migration";
+import { observeStatus, type MigrationStatus } from "../../../core/migration/status";
 import { parseMigration } from "../inputs";
+import { ensembleInput, existing } from "../zookeeper/samples";
+import { CONSUMER_CONFIG } from "./clients";
+import { getMachines, type Cluster } from "./cluster";
+import { ModelHost, type TrialPorts } from "./model-host";
+import { NotModelled } from "./not-modelled";
 
-export type Strategy = "live" | "snapshot";
-
-interface Operator extends Process {
-  readonly hosts: ReadonlyMap<string, ModelHost>;
-  readonly atCrashPoint: () => void;
+export interface Setup {
+  readonly strategy: "live" | "snapshot";
+  /** Whether a generic consumer with writers is declared. */
+  readonly hasConsumer: boolean;
+  /** `forwardClientPort` */
+  readonly forwards: boolean;
 }
 
-let operator: Operator;
+export interface Command extends Setup {
+  readonly active: ActiveSide;
+  /** Called before and after each write to the journal. It may change the cluster, and begin or end outages. */
+  readonly atCrashPoint?: () => void;
+}
 
-const dataOf = ({ name }: { readonly name: string }): Folder => operator.hosts.get(name)!.machine.data;
+/** A command that has not ended after this much virtual time is stuck. */
+const COMMAND_TIMEOUT_MS = 6 * 3_600_000;
 
-jest.mock("../../../core/transports/ssh", () => ({
-  openHost: async (name: string) => operator.hosts.get(name),
-}));
+let hosts: ReadonlyMap<string, ModelHost>;
+let atCrashPoint: Command["atCrashPoint"];
+let lastProgressAt = 0;
+
+jest.mock("../../../core/transports/ssh", () => ({ openHost: async (name: string) => hosts.get(name) }));
 jest.mock("../../../core/migration/session/crash-point", () => ({
-  crashPoint: () => operator.atCrashPoint(),
-}));
-jest.mock("../../../core/migration/preflight/check-commands", () => ({ checkCommands: async () => [] }));
-jest.mock("../../../core/zookeeper/snapshot/judge-files", () => ({
-  ...jest.requireActual<object>("../../../core/zookeeper/snapshot/judge-files"),
-  judgeFiles: async (on: { name: string }) => ({ kind: "usable", lastZxid: BigInt(zxidOf(dataOf(on))) }),
-}));
-jest.mock("../../../core/zookeeper/snapshot/changes-after", () => ({
-  async changesAfter(on: { name: string }, ...rest: unknown[]) {
-    const since = rest.at(-1) as Since | undefined;
-    if (!since) return undefined;
-    const later = dataOf(on).writes.filter(({ zxid }) => zxid > Number(since.zxid));
-    return later.filter(({ relayed }) => !(relayed && since.follows)).map(({ id }) => `create /${id}`);
+  crashPoint() {
+    lastProgressAt = performance.now();
+    atCrashPoint?.();
+    for (const host of hosts.values()) host.noticeOutage();
   },
 }));
+// A pause may always last longer than was asked. Here it grows while nothing happens, so a timeout takes few polls.
+jest.mock("node:timers/promises", () => ({
+  ...jest.requireActual<object>("node:timers/promises"),
+  setTimeout: (ms: number, value: unknown, { signal }: { signal?: AbortSignal } = {}) =>
+    new Promise((resolve, reject) => {
+      const timer = setTimeout(resolve, Math.max(ms, (performance.now() - lastProgressAt) / 2), value);
+      signal?.addEventListener("abort", () => {
+        clearTimeout(timer);
+        reject(signal.reason);
+      });
+    }),
+}));
 
-for (const [kind, fake] of Object.entries(fakeSteps(() => operator))) Object.assign(handlers[kind]!, fake);
+jest.useFakeTimers({ doNotFake: ["nextTick", "setImmediate", "queueMicrotask", "hrtime"] });
 
-const argsWith = (strategy: Strategy) =>
-  parseMigration({ source: existing, target: ensembleInput(), strategy });
-const ARGS = { live: argsWith("live"), snapshot: argsWith("snapshot") };
-
-export interface Command {
-  readonly strategy: Strategy;
-  readonly active: ActiveSide;
-  /** Called before and after each write to the journal. */
-  readonly atCrashPoint: () => void;
+/**
+ * Moves the data and repoints the consumer, as the resources of one `pulumi up` do.
+ * @returns the message of the error that the user sees, if it has failed
+ */
+export async function up(cluster: Cluster, command: Command): Promise<string | undefined> {
+  const migration = { ...getArguments(command), active: command.active };
+  const caller = { say: () => undefined };
+  try {
+    await runProcess(cluster, command.atCrashPoint, async () => {
+      await moveData(migration, command.active, caller);
+      for (const consumer of migration.consumers) await repointOrRollBack({ consumer, migration }, caller);
+    });
+    return undefined;
+  } catch (error) {
+    if (error instanceof MigrationError) return error.message;
+    throw error;
+  }
 }
 
-/** What `pulumi up` does with the migration, in a process of its own. @returns why it has failed, if it has */
-export async function up(cluster: Cluster, command: Command): Promise<string | undefined> {
-  const { strategy, active, atCrashPoint } = command;
-  const hosts = cluster.machines.map((machine) => new ModelHost(cluster, machine));
-  const network = new Map(hosts.map((host) => [host.address, host]));
-  for (const host of hosts) host.network = network;
-  operator = {
-    cluster,
-    isRelaying: false,
-    atCrashPoint,
-    hosts: new Map(hosts.map((one) => [one.name, one])),
-  };
-  return moveData(ARGS[strategy], active, { say: () => undefined }).then(
-    () => undefined,
-    (error: Error) => error.message,
+export function status(cluster: Cluster, command: Command): Promise<MigrationStatus> {
+  return runProcess(cluster, undefined, () =>
+    observeStatus({ ...getArguments(command), active: command.active }),
   );
+}
+
+async function runProcess<Result>(
+  cluster: Cluster,
+  onCrashPoint: Command["atCrashPoint"],
+  work: () => Promise<Result>,
+): Promise<Result> {
+  const trialPorts: TrialPorts = new Map();
+  hosts = new Map(
+    getMachines(cluster).map((machine) => [machine.name, new ModelHost(cluster, machine, trialPorts)]),
+  );
+  atCrashPoint = onCrashPoint;
+  const deadline = (lastProgressAt = performance.now()) + COMMAND_TIMEOUT_MS;
+  let hasEnded = false;
+  const result = work().finally(() => (hasEnded = true));
+  result.catch(() => undefined);
+  for (;;) {
+    // The fakes use only promises and ticks, so after one turn of the event loop everything waits for a timer.
+    await new Promise((resolve) => setImmediate(resolve));
+    const [unknown] = NotModelled.unreported.splice(0);
+    if (unknown) throw unknown;
+    if (hasEnded) break;
+    if (jest.getTimerCount() === 0 || performance.now() > deadline) throw new Error("the command never ends");
+    jest.advanceTimersToNextTimer();
+  }
+  jest.clearAllTimers();
+  return result;
+}
+
+const CONSUMER = {
+  kind: "generic",
+  name: "app",
+  hosts: { app1: { connection: { host: "10.0.0.31" } } },
+  files: [{ path: CONSUMER_CONFIG, key: "zookeeper.connect" }],
+  restart: "app restart",
+  stop: "app stop",
+  health: "app health",
+  writers: { pause: [{ run: "app pause", on: "app1" }], resume: [{ run: "app resume", on: "app1" }] },
+};
+
+const argumentsBySetup = new Map<string, MigrationArgs>();
+
+function getArguments({ strategy, hasConsumer, forwards }: Setup): MigrationArgs {
+  const key = [strategy, hasConsumer, forwards].join();
+  const args =
+    argumentsBySetup.get(key) ??
+    parseMigration({
+      source: existing,
+      target: ensembleInput(),
+      strategy,
+      consumers: hasConsumer ? [CONSUMER] : [],
+      forwardClientPort: forwards,
+    });
+  argumentsBySetup.set(key, args);
+  return args;
 }

@@ -1,0 +1,120 @@
+/** The fake clients, and the way of their connections through the hosts' firewalls. */
+import type { ActiveSide } from "../../../core/engine/operation";
+import { OpCode } from "../../../core/zookeeper/files/txn-types";
+import { splitServer } from "../../../core/zookeeper/named-servers";
+import { RESERVED_ADDRESS } from "../../../core/zookeeper/status";
+import type { Cluster, Machine, ServerMachine } from "./cluster";
+import { isServer, isServing, LAYOUTS } from "./cluster";
+import { encodeInt, encodeSetCounter } from "./data-files";
+import { commit } from "./zookeeper";
+
+export const CONSUMER_CONFIG = "/etc/app.properties";
+export const CLIENT_TIMEOUT_MS = 30_000;
+
+export type Route =
+  | { readonly server: ServerMachine; readonly seenAs: string }
+  | { readonly failure: "refused" | "unanswered" };
+
+/** Where a connection to a client port ends. The rules are those of `port-rule.ts` and `forwarding/rules.ts`. */
+export function routeToClientPort(cluster: Cluster, from: Machine, address: string, port: number): Route {
+  const server = findMachine(cluster, from, address);
+  if (server?.outage === "powered off") return { failure: "unanswered" };
+  if (!server || !isServer(server) || port !== LAYOUTS[server.side].clientPort) return { failure: "refused" };
+  if (address !== RESERVED_ADDRESS) {
+    // NAT comes before the filter. A stopped forwarding has no destination.
+    const { forwarding, portRule } = server;
+    if (forwarding?.hasRule && forwarding.to && address !== "::1") {
+      const isLoop = isServer(from) && from.forwarding?.hasRule && from.forwarding.to?.address === address;
+      if (isLoop && forwarding.to.address === from.address) return { failure: "unanswered" };
+      return routeToClientPort(cluster, server, forwarding.to.address, forwarding.to.port);
+    }
+    if (portRule === "reject") return { failure: "refused" };
+    if (portRule === "drop" && server !== from) return { failure: "unanswered" };
+  }
+  return server.process ? { server, seenAs: from.address } : { failure: "refused" };
+}
+
+export function findMachine(cluster: Cluster, from: Machine, address: string): Machine | undefined {
+  if (address.startsWith("127.") || address === "::1" || address === from.address) return from;
+  return cluster.servers.find((server) => server.address === address);
+}
+
+/** The server that a client on the consumer's host reaches at `address:port`, if that one accepts sessions. */
+export function findServingServer(cluster: Cluster, dialled: string) {
+  const [address, port] = splitServer(dialled);
+  const route = routeToClientPort(cluster, cluster.consumer, address, Number(port));
+  return "server" in route && isServing(route.server) ? route : undefined;
+}
+
+/** A client that is not a declared consumer tries to write, at the first of these addresses that serves. */
+export function writeAsClient(cluster: Cluster, addresses: readonly string[]): void {
+  const route = addresses.map((dialled) => findServingServer(cluster, dialled)).find(Boolean);
+  if (route) incrementCounter(cluster, route.server, 1n);
+}
+
+export function writeAsConsumer(cluster: Cluster): void {
+  const { process, areWritersPaused } = cluster.consumer;
+  const server = cluster.servers.find(({ name }) => name === process?.connection?.server);
+  if (server && !areWritersPaused) incrementCounter(cluster, server, process!.session!);
+}
+
+export function startConsumer(cluster: Cluster): void {
+  stopConsumer(cluster);
+  const { consumer } = cluster;
+  consumer.process = { servers: String(consumer.disk.read(CONSUMER_CONFIG)).trim().split(/[=,]/).slice(1) };
+  reconnectConsumer(cluster);
+}
+
+export function stopConsumer(cluster: Cluster): void {
+  const { session, connection } = cluster.consumer.process ?? {};
+  const server = cluster.servers.find(({ name }) => name === connection?.server);
+  if (server) closeSession(cluster, server.side, session!);
+  cluster.consumer.process = undefined;
+}
+
+/** Keeps the consumer's connection while its server serves. Otherwise it tries each address that it knows. */
+export function reconnectConsumer(cluster: Cluster): void {
+  const { consumer } = cluster;
+  const { process } = consumer;
+  if (!process) return;
+  const { connection } = process;
+  if (connection && findServingServer(cluster, connection.dialled)?.server.name === connection.server) return;
+  consumer.process = { ...process, connection: undefined };
+  for (const dialled of process.servers) {
+    const route = findServingServer(cluster, dialled);
+    if (!route) continue;
+    const { server, seenAs } = route;
+    const isKnown = process.session !== undefined && server.process!.tree.sessions.has(process.session);
+    const session = isKnown ? process.session : openSession(cluster, server.side);
+    if (session === undefined) continue;
+    const localPort = 40_000 + cluster.nextId++;
+    consumer.process = {
+      ...process,
+      session,
+      connection: { localPort, dialled, server: server.name, seenAs },
+    };
+    return;
+  }
+}
+
+/** @returns undefined if the ensemble cannot commit */
+export function openSession(cluster: Cluster, side: ActiveSide): bigint | undefined {
+  const session = (1n << 56n) + (BigInt(cluster.nextId++) << 16n);
+  const body = encodeInt(CLIENT_TIMEOUT_MS);
+  return commit(cluster, side, { session, cxid: 0, type: OpCode.createSession, body })?.session;
+}
+
+export function closeSession(cluster: Cluster, side: ActiveSide, session: bigint): void {
+  commit(cluster, side, { session, cxid: 1, type: OpCode.closeSession, body: Buffer.alloc(0) });
+}
+
+/** An ensemble without the counter answers "no such znode". */
+function incrementCounter(cluster: Cluster, { side, process }: ServerMachine, session: bigint): void {
+  const { counter } = process!.tree;
+  if (!counter) return;
+  const request = { session, cxid: 1, type: OpCode.setData, body: encodeSetCounter(counter.version + 1) };
+  if (!commit(cluster, side, request, { isAcknowledged: true })) return;
+  if (counter.version !== cluster.acknowledged)
+    cluster.violations.add(`the ${side} accepted a write although it lacks an earlier one`);
+  cluster.acknowledged++;
+}

@@ -1,0 +1,162 @@
+/**
+ * Snapshots and transaction logs of the fake ZooKeeper, in ZooKeeper's real formats, so that the product's own readers
+ * and writers run on them.
+ *
+ * The only application data is the znode `/counter`. Every client write increments its version, so a server has all
+ * acknowledged writes exactly if that version equals their number.
+ */
+import { JuteReader, JuteWriter } from "../../../core/zookeeper/client/zkwire/jute";
+import { adler32, ADLER32_START } from "../../../core/zookeeper/files/adler32";
+import { Summariser } from "../../../core/zookeeper/files/tree-summary";
+import { OpCode } from "../../../core/zookeeper/files/txn-types";
+import { ZnodeView } from "../../../core/zookeeper/files/znode";
+import { unframed } from "../../../core/zookeeper/live/quorum-packet";
+
+export const COUNTER_PATH = "/counter";
+
+export interface Tree {
+  /** The last transaction that was applied. */
+  readonly zxid: bigint;
+  /** Absent in the tree of an ensemble that never had the data. */
+  readonly counter?: { readonly version: number; readonly mzxid: bigint };
+  /** Timeouts in milliseconds, by session id. */
+  readonly sessions: ReadonlyMap<bigint, number>;
+}
+
+export const EMPTY_TREE: Tree = { zxid: 0n, sessions: new Map() };
+
+export interface Request {
+  readonly session: bigint;
+  readonly cxid: number;
+  readonly type: number;
+  /** The transaction without its header. */
+  readonly body: Buffer;
+}
+
+export interface Txn extends Request {
+  readonly zxid: bigint;
+  /** Header and body, as a log record and a quorum packet carry them. */
+  readonly payload: Buffer;
+}
+
+const FILE_HEADER_BYTES = 16;
+const TXN_HEADER_BYTES = 32;
+const RECORD_FRAME_BYTES = 12;
+const END_OF_RECORD = Buffer.from([0x42]);
+
+export const EMPTY_LOG = encodeFileHeader("ZKLG");
+
+export function encodeInt(value: number): Buffer {
+  return unframed(new JuteWriter().int(value));
+}
+
+export function encodeSetCounter(version: number): Buffer {
+  return unframed(new JuteWriter().string(COUNTER_PATH).string("").int(version));
+}
+
+export function createTxn(request: Request, zxid: bigint): Txn {
+  const { session, cxid, type, body } = request;
+  const payload = unframed(
+    new JuteWriter().long(session).int(cxid).long(zxid).long(0n).int(type).encoded(body),
+  );
+  return { session, cxid, type, body, zxid, payload };
+}
+
+/** @throws Error if the transaction does not follow from the tree, which means that an earlier one was lost */
+export function applyTxn(tree: Tree, { zxid, type, session, body }: Txn): Tree {
+  if (type === OpCode.setData) {
+    const version = body.readInt32BE(body.length - 4);
+    if (tree.counter?.version !== version - 1)
+      throw new Error(`write ${version} was applied to a tree that has ${tree.counter?.version} writes`);
+    return { ...tree, zxid, counter: { version, mzxid: zxid } };
+  }
+  if (type === OpCode.error) return { ...tree, zxid };
+  const sessions = new Map(tree.sessions);
+  if (type === OpCode.createSession) sessions.set(session, body.readInt32BE());
+  else sessions.delete(session);
+  return { ...tree, zxid, sessions };
+}
+
+export function appendToLog(log: Buffer, { payload }: Txn): Buffer {
+  const frame = new JuteWriter().long(BigInt(adler32(ADLER32_START, payload))).int(payload.length);
+  return Buffer.concat([log, unframed(frame), payload, END_OF_RECORD]);
+}
+
+export function decodeLog(log: Buffer): Txn[] {
+  const txns: Txn[] = [];
+  for (let offset = FILE_HEADER_BYTES; offset < log.length;) {
+    const start = offset + RECORD_FRAME_BYTES;
+    const payload = log.subarray(start, start + log.readInt32BE(offset + 8));
+    txns.push({
+      session: payload.readBigInt64BE(0),
+      cxid: payload.readInt32BE(8),
+      zxid: payload.readBigInt64BE(12),
+      type: payload.readInt32BE(28),
+      body: payload.subarray(TXN_HEADER_BYTES),
+      payload,
+    });
+    offset = start + payload.length + END_OF_RECORD.length;
+  }
+  return txns;
+}
+
+/** Sessions, ACLs and znodes: the body of a snapshot, and what a leader sends to a learner without data. */
+export function encodeTree(tree: Tree): Buffer {
+  const writer = new JuteWriter();
+  writer.vector([...tree.sessions], ([id, timeoutMs]) => {
+    writer.long(id).int(timeoutMs);
+  });
+  writer.int(0);
+  for (const znode of encodeZnodes(tree)) writer.encoded(znode);
+  return unframed(writer.string("/"));
+}
+
+export function encodeSnapshot(tree: Tree): Buffer {
+  const content = Buffer.concat([encodeFileHeader("ZKSN"), encodeTree(tree)]);
+  const seal = new JuteWriter().long(BigInt(adler32(ADLER32_START, content))).string("/");
+  return Buffer.concat([content, unframed(seal)]);
+}
+
+/** @param zxid from the name of the file */
+export function decodeSnapshot(snapshot: Buffer, zxid: bigint): Tree {
+  const reader = new JuteReader(snapshot).skip(FILE_HEADER_BYTES);
+  const sessions = new Map(reader.vector(() => [reader.long(), reader.int()] as const));
+  const pathOffset = snapshot.indexOf(COUNTER_PATH, reader.position);
+  if (pathOffset === -1) return { zxid, sessions };
+  const view = new ZnodeView();
+  view.move(snapshot, pathOffset - 4);
+  const { version, mzxid } = view.stat;
+  return { zxid, sessions, counter: { version, mzxid } };
+}
+
+/** The number of znodes and the digest, as a server reports them. */
+export function summariseTree(tree: Tree): { readonly nodeCount: number; readonly digest: string } {
+  const summariser = new Summariser();
+  const view = new ZnodeView();
+  for (const znode of encodeZnodes(tree)) {
+    view.move(znode, 0);
+    summariser.onNode(view);
+  }
+  return { nodeCount: countNodes(tree), digest: summariser.result().digest };
+}
+
+/** As `srvr` counts them, with the root twice. */
+export function countNodes({ counter }: Tree): number {
+  return SYSTEM_ZNODES.length + (counter ? 2 : 1);
+}
+
+const SYSTEM_ZNODES = ["", "/zookeeper", "/zookeeper/quota"].map((path) => encodeZnode(path));
+
+function encodeZnodes({ counter }: Tree): Buffer[] {
+  return counter ? [...SYSTEM_ZNODES, encodeZnode(COUNTER_PATH, counter)] : SYSTEM_ZNODES;
+}
+
+function encodeZnode(path: string, { version, mzxid } = { version: 0, mzxid: 0n }): Buffer {
+  const openAcl = -1n;
+  const writer = new JuteWriter().string(path).string("").long(openAcl);
+  return unframed(writer.long(0n).long(mzxid).long(0n).long(0n).int(version).int(0).int(0).long(0n).long(0n));
+}
+
+function encodeFileHeader(magic: string): Buffer {
+  return unframed(new JuteWriter().encoded(Buffer.from(magic)).int(2).long(0n));
+}

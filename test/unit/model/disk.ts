@@ -1,0 +1,94 @@
+/** The file system of a fake host. Entries are immutable, so a copy of a disk is cheap. */
+
+export interface Entry {
+  /** Set for a regular file. A directory has neither this nor `linkTo`. */
+  readonly content?: Buffer;
+  readonly linkTo?: string;
+  /** Whether a client was told that a write in this log had succeeded. Such a file may be moved, but never deleted. */
+  readonly hasAcknowledged?: boolean;
+}
+
+export class Disk {
+  /** Paths of the files with acknowledged writes that were deleted or overwritten. */
+  readonly destroyed: string[] = [];
+
+  constructor(private readonly entries = new Map<string, Entry>()) {}
+
+  copy(): Disk {
+    const copy = new Disk(new Map(this.entries));
+    copy.destroyed.push(...this.destroyed);
+    return copy;
+  }
+
+  /** Does not follow links. */
+  stat(path: string): Entry | undefined {
+    return this.entries.get(path);
+  }
+
+  /** As `test -e`: false for a link that leads nowhere. */
+  exists(path: string): boolean {
+    const entry = this.entries.get(path);
+    return entry?.linkTo === undefined ? entry !== undefined : this.exists(entry.linkTo);
+  }
+
+  read(path: string): Buffer | undefined {
+    const entry = this.entries.get(path);
+    return entry?.linkTo === undefined ? entry?.content : this.read(entry.linkTo);
+  }
+
+  /** The names in a directory. */
+  list(directory: string): string[] {
+    const prefix = `${directory}/`;
+    const names: string[] = [];
+    for (const path of this.entries.keys())
+      if (path.startsWith(prefix) && !path.includes("/", prefix.length))
+        names.push(path.slice(prefix.length));
+    return names;
+  }
+
+  /** Replaces a file, and creates the directories above it. */
+  write(path: string, content: Buffer | string): void {
+    this.put(path, { content: typeof content === "string" ? Buffer.from(content) : content });
+  }
+
+  /** For a server that appends to its own log. */
+  extend(path: string, entry: Entry): void {
+    const hasAcknowledged = entry.hasAcknowledged === true || this.entries.get(path)?.hasAcknowledged;
+    this.entries.set(path, { ...entry, hasAcknowledged });
+  }
+
+  link(path: string, linkTo: string): void {
+    this.put(path, { linkTo });
+  }
+
+  makeDirectory(path: string): void {
+    if (path !== "" && !this.entries.has(path)) this.put(path, {});
+  }
+
+  /** As `mv -T`. */
+  move(from: string, to: string): void {
+    for (const [path, entry] of this.subtree(from)) {
+      this.entries.delete(path);
+      this.put(to + path.slice(from.length), entry);
+    }
+  }
+
+  /** As `rm -rf`. */
+  remove(root: string): void {
+    for (const [path, entry] of this.subtree(root)) {
+      if (entry.hasAcknowledged) this.destroyed.push(path);
+      this.entries.delete(path);
+    }
+  }
+
+  private put(path: string, entry: Entry): void {
+    this.makeDirectory(path.slice(0, path.lastIndexOf("/")));
+    if (this.entries.get(path)?.hasAcknowledged) this.destroyed.push(path);
+    this.entries.set(path, entry);
+  }
+
+  private subtree(root: string): [string, Entry][] {
+    const prefix = `${root}/`;
+    return [...this.entries].filter(([path]) => path === root || path.startsWith(prefix));
+  }
+}

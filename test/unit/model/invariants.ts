@@ -1,0 +1,96 @@
+/** What must hold in the {@link Cluster}: at every moment, after a successful command, and once nothing is left to do. */
+import { otherSide } from "../../../core/engine/advice";
+import type { ActiveSide } from "../../../core/engine/operation";
+import { findServingServer, reconnectConsumer } from "./clients";
+import type { Cluster, ServerMachine } from "./cluster";
+import { getClientAddresses, getMembers, isDisabled, isServing, LAYOUTS, QUORUM, SIDES } from "./cluster";
+import { electLeaders, loadData } from "./zookeeper";
+
+/** Call this after each change of a host. Lets servers and clients react, and records the invariants that are broken. */
+export function settle(cluster: Cluster): void {
+  electLeaders(cluster);
+  reconnectConsumer(cluster);
+  const { violations, acknowledged } = cluster;
+  const openServers = cluster.servers.filter(isOpen);
+  if (SIDES.every((side) => openServers.some((server) => server.side === side)))
+    violations.add("both ensembles accept writes");
+  for (const server of openServers)
+    if (countWrites(server) !== acknowledged) violations.add(`the ${server.side} is open, and lacks a write`);
+  const hasEveryWrite = (side: ActiveSide) =>
+    getMembers(cluster, side).filter((server) => countWrites(server) === acknowledged).length >= QUORUM;
+  if (openServers.length === 0 && !SIDES.some(hasEveryWrite))
+    violations.add("no quorum has every acknowledged write");
+  for (const { name, disk } of cluster.servers)
+    if (disk.destroyed.length > 0) violations.add(`${name}: a log with acknowledged writes was deleted`);
+}
+
+export interface Expected {
+  readonly active: ActiveSide;
+  readonly hasConsumer: boolean;
+  readonly forwards: boolean;
+}
+
+/** What is wrong after a command has reported success, although some hosts may be unreachable. */
+export function checkSuccess(cluster: Cluster, { active, hasConsumer }: Expected): string[] {
+  const { process, areWritersPaused } = cluster.consumer;
+  const reachesActive = (dialled: string) => findServingServer(cluster, dialled)?.server.side === active;
+  const consumerServer = cluster.servers.find(({ name }) => name === process?.connection?.server);
+  return [
+    ...cluster.violations,
+    ...listTrue({
+      [`no client can write on the ${active}`]:
+        !getClientAddresses(cluster, active).some(reachesActive) || !getMembers(cluster, active).some(isOpen),
+      [`the consumer does not use the ${active}`]: hasConsumer && consumerServer?.side !== active,
+      "the consumer's writers are paused": areWritersPaused,
+    }),
+  ];
+}
+
+/**
+ * What is wrong or left undone after a command has succeeded with every host reachable.
+ * @param before the cluster before the first command
+ */
+export function checkFinished(cluster: Cluster, expected: Expected, before: Cluster): string[] {
+  const { active, forwards, hasConsumer } = expected;
+  const findings = cluster.servers.flatMap((server, index) => {
+    const { name, side, process, portRule, forwarding } = server;
+    const shouldForward = forwards && side === "source" && active === "target";
+    const wrong = {
+      "keeps a firewall rule": portRule !== undefined,
+      "does not forward": shouldForward && !(forwarding?.hasRule && forwarding.hasKeeper),
+      "keeps its forwarding": !shouldForward && forwarding !== undefined,
+      ...(side === active && {
+        "does not serve": !isServing(server),
+        "could not start after a reboot": isDisabled(server, { afterReboot: true }),
+        "lacks acknowledged writes": countWrites(server) !== cluster.acknowledged,
+      }),
+      ...(side === otherSide(active) && {
+        "still runs with the data": process?.tree.counter !== undefined,
+        "is no longer disabled": isDisabled(before.servers[index]!) && !isDisabled(server),
+        "could start with old data": countWrites(server) !== undefined && !isDisabled(server),
+      }),
+    };
+    return listTrue(wrong).map((finding) => `${name} ${finding}`);
+  });
+  const configured = cluster.consumer.process?.servers.join();
+  const isRepointed = !hasConsumer || configured === getClientAddresses(cluster, active).join();
+  return [
+    ...checkSuccess(cluster, expected),
+    ...findings,
+    ...(isRepointed ? [] : ["the consumer is not repointed"]),
+  ];
+}
+
+/** Whether some client can change the data there. A rule that only drops packets lets the host's own clients in. */
+function isOpen(server: ServerMachine): boolean {
+  return isServing(server) && server.portRule !== "reject" && server.process?.tree.counter !== undefined;
+}
+
+/** The writes that the server has, or would have after a start. Undefined if it does not have the data at all. */
+export function countWrites({ process, disk, side }: ServerMachine): number | undefined {
+  return (process ?? loadData(disk, LAYOUTS[side])).tree.counter?.version;
+}
+
+function listTrue(conditions: Readonly<Record<string, boolean>>): string[] {
+  return Object.keys(conditions).filter((name) => conditions[name]);
+}

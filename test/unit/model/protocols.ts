@@ -1,0 +1,189 @@
+/** The ports of a fake server: four-letter words and sessions on the client port, and learners on the quorum port. */
+import { Duplex } from "node:stream";
+import { Code } from "../../../core/zookeeper/client/zkwire/errors";
+import { Framer } from "../../../core/zookeeper/client/zkwire/framer";
+import { JuteReader, JuteWriter } from "../../../core/zookeeper/client/zkwire/jute";
+import { OpCode } from "../../../core/zookeeper/client/zkwire/records";
+import { OpCode as TxnType } from "../../../core/zookeeper/files/txn-types";
+import { encodePacket, PacketType, unframed } from "../../../core/zookeeper/live/quorum-packet";
+import { CLIENT_TIMEOUT_MS, closeSession, openSession } from "./clients";
+import type { Cluster, ServerMachine } from "./cluster";
+import { getMembers, isServing, LAYOUTS } from "./cluster";
+import { countNodes, COUNTER_PATH, encodeInt, encodeSetCounter, encodeTree } from "./data-files";
+import type { Request, Tree } from "./data-files";
+import { NotModelled } from "./not-modelled";
+import { commit, createFailure, getReportedZxid } from "./zookeeper";
+
+const NOT_SERVING = "This ZooKeeper instance is not currently serving requests\n";
+const PING_INTERVAL_MS = 10_000;
+
+export function acceptClient(cluster: Cluster, server: ServerMachine): Duplex {
+  const framer = new Framer(1 << 20);
+  let session: bigint | undefined;
+  const socket = createSocket((chunk) => {
+    if (chunk.length === 4 || !isServing(server)) {
+      if (chunk.length === 4) socket.push(answerWord(cluster, server, String(chunk)));
+      socket.push(null);
+      return;
+    }
+    for (const packet of framer.push(chunk)) {
+      const reader = new JuteReader(packet);
+      if (session !== undefined) socket.push(answerRequest(cluster, server, session, reader));
+      else if ((session = shakeHands(cluster, server, reader)) === undefined) socket.push(null);
+      else {
+        const timeoutMs = server.process!.tree.sessions.has(session) ? CLIENT_TIMEOUT_MS : 0;
+        socket.push(new JuteWriter().int(0).int(timeoutMs).long(session).buffer(Buffer.alloc(16)).frame());
+      }
+    }
+  });
+  return socket;
+}
+
+/** Serves one observer, as `LearnerHandler` does, until the leader's epoch ends. */
+export function acceptLearner(cluster: Cluster, leader: ServerMachine): Duplex {
+  const epoch = leader.process!.epoch!;
+  let sentZxid: bigint | undefined;
+  const send = (type: number, zxid: bigint, data?: Buffer) => socket.push(encodePacket({ type, zxid, data }));
+  const inform = () => {
+    const { process } = leader;
+    if (process?.epoch !== epoch) return void socket.destroy();
+    if (sentZxid === undefined) return;
+    for (const { zxid, payload } of process.history)
+      if (zxid > sentZxid) send(PacketType.inform, zxid, payload);
+    sentZxid = process.tree.zxid;
+  };
+  const synchronise = (learnerZxid: bigint) => {
+    const process = leader.process!;
+    const lastZxid = getReportedZxid(process);
+    if (learnerZxid === 0n || learnerZxid < process.historyBase) {
+      send(PacketType.snap, lastZxid);
+      socket.push(Buffer.concat([encodeTree(process.tree), unframed(new JuteWriter().string("BenWasHere"))]));
+      return;
+    }
+    send(learnerZxid > lastZxid ? PacketType.trunc : PacketType.diff, lastZxid);
+    sentZxid = learnerZxid;
+    inform();
+    send(PacketType.newLeader, epoch << 32n);
+    send(PacketType.upToDate, -1n);
+  };
+  const socket = createSocket((chunk) => {
+    for (const reader = new JuteReader(chunk); !reader.atEnd && !socket.destroyed;) {
+      const [type, zxid, data] = [reader.int(), reader.long(), new JuteReader(reader.buffer()!)];
+      reader.vector(() => [reader.string(), reader.string()]);
+      if (type === PacketType.observerInfo) send(PacketType.leaderInfo, epoch << 32n);
+      else if (type === PacketType.ackEpoch) synchronise(zxid);
+      else if (type === PacketType.request)
+        commit(cluster, leader.side, prepareTxn(leader.process!.tree, data));
+      else if (type === PacketType.revalidate) {
+        const session = data.long();
+        send(
+          type,
+          -1n,
+          unframed(new JuteWriter().long(session).boolean(leader.process!.tree.sessions.has(session))),
+        );
+      } else if (type !== PacketType.ack && type !== PacketType.ping)
+        throw new NotModelled(`a quorum packet of type ${type}`, "acceptLearner in protocols.ts");
+    }
+  });
+  const pings = setInterval(() => send(PacketType.ping, epoch << 32n), PING_INTERVAL_MS);
+  cluster.watchers.add(inform);
+  socket.once("close", () => {
+    clearInterval(pings);
+    cluster.watchers.delete(inform);
+  });
+  return socket;
+}
+
+export function createSocket(onData: (chunk: Buffer) => void): Duplex {
+  return new Duplex({
+    read: () => undefined,
+    write(chunk: Buffer, _encoding, done) {
+      // The answer never arrives before `write` has returned.
+      queueMicrotask(() => {
+        if (!this.destroyed) onData(chunk);
+        done();
+      });
+    },
+  });
+}
+
+function answerWord(cluster: Cluster, server: ServerMachine, word: string): string {
+  const { process, side, name } = server;
+  if (!process || !isServing(server)) return NOT_SERVING;
+  const mode = cluster.leaders[side] === name ? "leader" : "follower";
+  const { connection, session } = cluster.consumer.process ?? {};
+  const clients = connection?.server === name ? [connection] : [];
+  switch (word) {
+    case "srvr":
+      return [
+        `Zookeeper version: ${LAYOUTS[side].version}-fake, built on 01/01/2026 00:00 GMT`,
+        `Connections: ${clients.length + 1}`,
+        `Zxid: 0x${getReportedZxid(process).toString(16)}`,
+        `Mode: ${mode}`,
+        `Node count: ${countNodes(process.tree)}\n`,
+      ].join("\n");
+    case "mntr": {
+      const followers = getMembers(cluster, side).filter(isServing).length - 1;
+      return `zk_server_state\t${mode}\n${mode === "leader" ? `zk_synced_followers\t${followers}\n` : ""}`;
+    }
+    case "cons":
+      return [
+        " /127.0.0.1:46770[0](queued=0,recved=1,sent=0)\n",
+        ...clients.map(
+          ({ seenAs, localPort }) =>
+            ` /${seenAs}:${localPort}[1](queued=0,recved=1,sent=1,sid=0x${session!.toString(16)},to=${CLIENT_TIMEOUT_MS})\n`,
+        ),
+      ].join("");
+    case "conf":
+      return `clientPort=${LAYOUTS[side].clientPort}\n`;
+    default:
+      throw new NotModelled(`the four-letter word ${word}`, "answerWord in protocols.ts");
+  }
+}
+
+/** @returns undefined if the server closes the connection: it is behind the client, or cannot commit */
+function shakeHands(cluster: Cluster, server: ServerMachine, request: JuteReader): bigint | undefined {
+  if (request.skip(4).long() > getReportedZxid(server.process!)) return undefined;
+  const resumed = request.skip(4).long();
+  return resumed === 0n ? openSession(cluster, server.side) : resumed;
+}
+
+function answerRequest(
+  cluster: Cluster,
+  server: ServerMachine,
+  session: bigint,
+  request: JuteReader,
+): Buffer {
+  const [cxid, type] = [request.int(), request.int()];
+  let code: number = Code.ok;
+  if (type === OpCode.closeSession) closeSession(cluster, server.side, session);
+  else if (type === OpCode.setData && request.string() !== COUNTER_PATH) {
+    code = Code.noNode;
+    commit(cluster, server.side, createFailure({ session, cxid }, encodeInt(code)));
+  } else if (type !== OpCode.ping)
+    throw new NotModelled(`a client's request of type ${type}`, "answerRequest in protocols.ts");
+  return new JuteWriter().int(cxid).long(getReportedZxid(server.process!)).int(code).frame();
+}
+
+/** Turns a request that a learner has forwarded into a transaction, as `PrepRequestProcessor` does. */
+function prepareTxn({ counter }: Tree, request: JuteReader): Request {
+  const header = { session: request.long(), cxid: request.int(), type: request.int() };
+  const fail = (code: number) => createFailure(header, encodeInt(code));
+  switch (header.type) {
+    case TxnType.createSession:
+      return { ...header, body: encodeInt(request.int()) };
+    case TxnType.closeSession:
+      return { ...header, body: Buffer.alloc(0) };
+    case TxnType.delete:
+      return fail(Code.sessionExpired);
+    case TxnType.setData: {
+      const [path, , version] = [request.string(), request.buffer(), request.int()];
+      if (path !== COUNTER_PATH || !counter) return fail(Code.noNode);
+      return version === counter.version
+        ? { ...header, body: encodeSetCounter(version + 1) }
+        : fail(Code.badVersion);
+    }
+    default:
+      throw new NotModelled(`a relayed request of type ${header.type}`, "prepareTxn in protocols.ts");
+  }
+}

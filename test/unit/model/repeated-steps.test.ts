@@ -1,0 +1,64 @@
+/** A step may be repeated after a kill or a lost answer. So applying or undoing it twice must equal doing so once. */
+import { prepareCluster, SCENARIOS, upAmidClients } from "./scenarios";
+import { otherSide } from "../../../core/engine/advice";
+import { handlers } from "../../../core/migration/handlers";
+import { copyCluster, type Cluster } from "./cluster";
+import { checkFinished } from "./invariants";
+import { TIME_LIMIT_MS } from "./sample";
+
+const ORIGINALS = Object.values(handlers).map((handler) => ({ handler, original: { ...handler } }));
+
+afterEach(() => {
+  for (const { handler, original } of ORIGINALS) Object.assign(handler, original);
+});
+
+/** @returns the ids of the steps that were repeated so far */
+function repeatEvery(method: "apply" | "undo"): string[] {
+  const repeated: string[] = [];
+  for (const { handler, original } of ORIGINALS) {
+    const once = original[method];
+    if (!once) continue;
+    const twice: typeof original.apply = async (context) => {
+      await once(context);
+      repeated.push(context.step.id);
+      return once(context);
+    };
+    Object.assign(handler, { [method]: twice });
+  }
+  return repeated;
+}
+
+describe.each(SCENARIOS)("$title", (scenario) => {
+  test(
+    "succeeds if every step is applied twice",
+    async () => {
+      const before = await prepareCluster(scenario);
+      const cluster = copyCluster(before);
+      const repeated = repeatEvery("apply");
+      const failure = await upAmidClients(cluster, scenario, { active: scenario.to });
+      expect(failure ?? checkFinished(cluster, { ...scenario, active: scenario.to }, before)).toEqual([]);
+      expect(repeated).toEqual(expect.arrayContaining(["stage", "hand over", "tail"]));
+    },
+    TIME_LIMIT_MS,
+  );
+
+  test(
+    "is undone after the last write was copied, if every step is undone twice",
+    async () => {
+      const before = await prepareCluster(scenario);
+      const cluster = copyCluster(before);
+      let killed: Cluster | undefined;
+      const atCrashPoint = () => {
+        const sinceStart = cluster.servers[0]!.journal.slice(before.servers[0]!.journal.length);
+        if (!sinceStart.includes('"event":"done","step":"tail"')) killed = copyCluster(cluster);
+      };
+      await upAmidClients(cluster, scenario, { active: scenario.to, atCrashPoint });
+      const repeated = repeatEvery("undo");
+      const active = otherSide(scenario.to);
+      const failure = await upAmidClients(killed!, scenario, { active });
+      expect(failure ?? checkFinished(killed!, { ...scenario, active }, before)).toEqual([]);
+      expect(repeated).toContain("stage");
+    },
+    TIME_LIMIT_MS,
+  );
+});

@@ -1,0 +1,24 @@
+/**
+ * Chooses the cases that a model test runs. A case takes a few tenths of a second, and all of them take about half an
+ * hour. So the unit tier runs a fixed sample, and `npm run test:model` runs every case.
+ */
+
+/** `all`, or by how much the sample is to be multiplied. */
+const SIZE = process.env["PULUMI_ZOOKEEPER_MODEL_CASES"] ?? "1";
+
+/** For a busy machine. A command that never ends is noticed in virtual time. */
+export const TIME_LIMIT_MS = SIZE === "1" ? 300_000 : 3_600_000;
+
+const GOLDEN_RATIO = (Math.sqrt(5) - 1) / 2;
+
+/** The same `size` cases each time, spread over the list without a period that could match that of its variants. */
+export function sampleCases<Case>(cases: readonly Case[], size: number): readonly Case[] {
+  const wanted = SIZE === "all" ? Infinity : size * Number(SIZE);
+  if (wanted >= cases.length) return cases;
+  const positions = Array.from(
+    { length: wanted },
+    (_, index) => (((index + 1) * GOLDEN_RATIO) % 1) * cases.length,
+  );
+  const chosen = new Set(positions.map(Math.floor));
+  return cases.filter((_, index) => chosen.has(index));
+}

@@ -1,0 +1,129 @@
+/** The situations that the model tests start from, and what everybody but the operator does meanwhile. */
+import { up, type Command, type Setup } from "./operator";
+import { otherSide } from "../../../core/engine/advice";
+import type { ActiveSide } from "../../../core/engine/operation";
+import { CONSUMER_CONFIG, startConsumer, writeAsClient, writeAsConsumer } from "./clients";
+import type { Cluster } from "./cluster";
+import {
+  createHosts,
+  getClientAddresses,
+  getMembers,
+  isDisabled,
+  LAYOUTS,
+  QUORUM_PORT,
+  SIDES,
+} from "./cluster";
+import { EMPTY_TREE } from "./data-files";
+import { countWrites, settle } from "./invariants";
+import { SERVER_CONFIG } from "./scripts";
+import { startServer, writeSnapshot } from "./zookeeper";
+
+export interface Scenario extends Setup {
+  readonly title: string;
+  /** The side that the explored command makes active. */
+  readonly to: ActiveSide;
+  /**
+   * - `configured`: an undeclared client knows only the ensemble that served at the beginning.
+   * - `eager`: undeclared clients write wherever they can, and a supervisor starts every server that has the data and is not disabled.
+   */
+  readonly surroundings: "configured" | "eager";
+}
+
+const SETUPS: Readonly<Record<string, Omit<Scenario, "title" | "to">>> = {
+  live: { strategy: "live", hasConsumer: false, forwards: false, surroundings: "eager" },
+  "live, with a consumer": {
+    strategy: "live",
+    hasConsumer: true,
+    forwards: false,
+    surroundings: "configured",
+  },
+  "live, with forwarding and a consumer": {
+    strategy: "live",
+    hasConsumer: true,
+    forwards: true,
+    surroundings: "eager",
+  },
+  snapshot: { strategy: "snapshot", hasConsumer: false, forwards: false, surroundings: "eager" },
+  "snapshot, with a consumer": {
+    strategy: "snapshot",
+    hasConsumer: true,
+    forwards: false,
+    surroundings: "configured",
+  },
+};
+
+export const SCENARIOS: readonly Scenario[] = Object.entries(SETUPS).flatMap(([title, setup]) => [
+  { ...setup, title: `migration (${title})`, to: "target" },
+  { ...setup, title: `rollback (${title})`, to: "source" },
+]);
+
+/** The cluster before the scenario's command. For a rollback, clients have written on the target since the migration. */
+export async function prepareCluster(scenario: Scenario): Promise<Cluster> {
+  const cluster = createCluster(scenario);
+  if (scenario.to === "source") {
+    const failure = await up(cluster, { ...scenario, active: "target" });
+    if (failure) throw new Error(`the migration before the rollback has failed: ${failure}`);
+  }
+  actAround(cluster, scenario);
+  return cluster;
+}
+
+/** `pulumi up` in the scenario's surroundings, which act at every crash point. */
+export function upAmidClients(
+  cluster: Cluster,
+  scenario: Scenario,
+  { active, atCrashPoint }: Pick<Command, "active" | "atCrashPoint">,
+): Promise<string | undefined> {
+  return up(cluster, {
+    ...scenario,
+    active,
+    atCrashPoint() {
+      actAround(cluster, scenario);
+      atCrashPoint?.();
+    },
+  });
+}
+
+function actAround(cluster: Cluster, { surroundings, to }: Scenario): void {
+  if (surroundings === "eager") {
+    const stopped = cluster.servers.filter(({ process }) => !process);
+    for (const server of stopped)
+      if (!isDisabled(server) && countWrites(server) !== undefined) startServer(server);
+    if (stopped.some(({ process }) => process)) settle(cluster);
+  }
+  for (const side of surroundings === "eager" ? SIDES : [otherSide(to)])
+    writeAsClient(cluster, getClientAddresses(cluster, side));
+  writeAsConsumer(cluster);
+}
+
+/** The source serves the data. The target is installed, and runs empty. */
+function createCluster({ hasConsumer }: Setup): Cluster {
+  const cluster = createHosts();
+  for (const server of cluster.servers) {
+    const { disk, side, name } = server;
+    const { dataDir, dataLogDir, clientPort } = LAYOUTS[side];
+    const members = getMembers(cluster, side).map(
+      ({ address }, index) => `server.${index + 1}=${address}:${QUORUM_PORT}:3888`,
+    );
+    const settings = [
+      `dataDir=${dataDir}`,
+      `dataLogDir=${dataLogDir}`,
+      `clientPort=${clientPort}`,
+      ...members,
+    ];
+    disk.write(SERVER_CONFIG, settings.join("\n"));
+    disk.write(`${dataDir}/myid`, name.slice(-1));
+    disk.makeDirectory(`${dataLogDir}/version-2`);
+    if (side === "source")
+      writeSnapshot(disk, dataDir, { ...EMPTY_TREE, counter: { version: 0, mzxid: 0n } });
+    startServer(server);
+  }
+  settle(cluster);
+  cluster.consumer.disk.write(
+    CONSUMER_CONFIG,
+    `zookeeper.connect=${getClientAddresses(cluster, "source").join()}\n`,
+  );
+  if (hasConsumer) startConsumer(cluster);
+  writeAsClient(cluster, getClientAddresses(cluster, "source"));
+  return cluster;
+}

@@ -1,0 +1,339 @@
+/**
+ * What each of the product's shell scripts does to a fake host, and what it prints. Whether the scripts really do that
+ * is for the contract tests and the lab to show.
+ *
+ * An entry mirrors its script statement by statement, and must not be more forgiving.
+ */
+import { posix } from "node:path";
+import { CommandFailed } from "../../../core/engine/errors";
+import { NO_LOG } from "../../../core/zookeeper/files/file-name";
+import { endOf } from "../sockets";
+import { startConsumer, stopConsumer } from "./clients";
+import type { Cluster, Machine, ServerMachine } from "./cluster";
+import { isServer, LAYOUTS, QUORUM_PORT } from "./cluster";
+import { EMPTY_LOG } from "./data-files";
+import type { Disk } from "./disk";
+import { NotModelled } from "./not-modelled";
+import { loadData, startServer, writeSnapshot } from "./zookeeper";
+
+export const SERVER_PID = 7;
+export const SERVER_CONFIG = "/etc/zoo.cfg";
+const CONSUMER_PID = 8;
+
+interface Context {
+  readonly cluster: Cluster;
+  readonly machine: Machine;
+  /** The same machine, for scripts that only run on the host of a ZooKeeper server. */
+  readonly server: ServerMachine;
+  readonly disk: Disk;
+}
+
+/** Gets "$1", "$2", …. @returns the lines that the script prints. Anything but strings is ignored. */
+type Script = (context: Context, ...args: string[]) => unknown;
+
+/** The user's commands for the consumer, by their whole text. */
+export const CONSUMER_COMMANDS = {
+  "app restart": ({ cluster }) => startConsumer(cluster),
+  "app stop": ({ cluster }) => stopConsumer(cluster),
+  "app health"({ cluster, machine }) {
+    if (!cluster.consumer.process?.connection) throw createFailure(machine, "no connection to ZooKeeper");
+  },
+  "app pause": ({ cluster }) => (cluster.consumer.areWritersPaused = true),
+  "app resume": ({ cluster }) => (cluster.consumer.areWritersPaused = false),
+} satisfies Record<string, Script>;
+
+/** Scripts that change a host. The key is a piece of text that no other script has. */
+const CHANGES: Readonly<Record<string, Script>> = {
+  // zookeeper/disable.ts
+  'mv -f "$myid" "$renamed"'({ disk }, myid, renamed, log) {
+    disk.move(myid, renamed);
+    disk.write(log, "This ZooKeeper was stopped");
+  },
+  'mv "$renamed" "$myid"'({ disk }, myid, renamed, log, _kind, linkTo = "") {
+    if (linkTo) disk.link(log, linkTo);
+    else disk.remove(log);
+    if (disk.exists(myid)) disk.remove(renamed);
+    else disk.move(renamed, myid);
+  },
+  "printf 'ZKLG": ({ disk }, mark) => disk.write(mark, EMPTY_LOG),
+  '[ ! -L "$2" ] || { rm'({ disk }, mark, link) {
+    if (disk.stat(link)?.linkTo) disk.remove(link);
+    disk.remove(mark);
+  },
+
+  // zookeeper/service/
+  'await_port "$2"'({ server }) {
+    startServer(server);
+    if (!server.process) throw createFailure(server, "FAILED TO START");
+  },
+  '(eval "$2")': ({ server }) => void (server.process = undefined),
+
+  // zookeeper/snapshot/
+  'else mv "$dir/version-2" "$dir/$backup"'({ disk }, dataDir, dataLogDir, backup) {
+    for (const folder of [dataDir, dataLogDir]) {
+      disk.makeDirectory(`${folder}/version-2`);
+      if (disk.exists(`${folder}/${backup}`)) retire(disk, folder, dataLogDir, backup);
+      else disk.move(`${folder}/version-2`, `${folder}/${backup}`);
+      disk.makeDirectory(`${folder}/version-2`);
+    }
+  },
+  'mv "$dir/$backup" "$dir/version-2"'({ disk }, dataDir, dataLogDir, backup) {
+    for (const folder of [dataDir, dataLogDir]) {
+      if (!disk.exists(`${folder}/${backup}`)) continue;
+      retire(disk, folder, dataLogDir, backup);
+      disk.move(`${folder}/${backup}`, `${folder}/version-2`);
+    }
+  },
+  'mkdir -p "$1/data/version-2"'({ disk }, staging) {
+    for (const folder of ["data", "log"]) disk.makeDirectory(`${staging}/${folder}/version-2`);
+  },
+  'truncate -s "$2" "$1"'({ disk }, ...pairs) {
+    for (let index = 0; index < pairs.length; index += 2) {
+      const [path, bytes] = [pairs[index]!, Number(pairs[index + 1])];
+      if (bytes === -1) disk.remove(path);
+      else disk.write(path, disk.read(path)!.subarray(0, bytes));
+    }
+  },
+  'ZooKeeperServerMain "$1/fold.cfg"'({ disk, machine }, staging) {
+    if (!disk.exists(staging)) throw createFailure(machine, `${staging}: No such file or directory`);
+    const { tree } = loadData(disk, { dataDir: `${staging}/data`, dataLogDir: `${staging}/log` });
+    writeSnapshot(disk, `${staging}/data`, tree);
+  },
+  'for log in "$1"/version-2/log.*'({ disk }, dataLogDir, kept) {
+    for (const name of disk.list(`${dataLogDir}/version-2`))
+      if (name.startsWith("log.") && name !== kept) disk.remove(`${dataLogDir}/version-2/${name}`);
+  },
+
+  // zookeeper/live/port-rule.ts
+  "say_failure close": ({ server }, _port, silent) => void (server.portRule = silent ? "drop" : "reject"),
+  "has nft && nft delete": ({ server }) => void (server.portRule = undefined),
+
+  // zookeeper/forwarding/rules.ts
+  'locked begin "$2" "$3"'({ server }, _port, address, pairs) {
+    const to = { address, port: Number(pairs.split(":")[1]) };
+    server.forwarding = { hasKeeper: false, ...server.forwarding, to, hasRule: true };
+  },
+  'cat; } >"$state/.keeper"'({ server }) {
+    const { forwarding } = server;
+    if (!forwarding) throw createFailure(server, "cannot create .keeper: Directory nonexistent");
+    if (forwarding.to) server.forwarding = { ...forwarding, hasRule: true, hasKeeper: true };
+  },
+  '[ ! -e "$state" ] || locked stop_sending'({ server }) {
+    server.forwarding &&= { hasRule: false, hasKeeper: false };
+  },
+  "systemctl disable --quiet --now": ({ server }) => void (server.forwarding = undefined),
+
+  // journal/
+  'mkdir -p -m 0700 "$1"': ({ disk }, folder) => disk.makeDirectory(folder),
+  'cp -p "$1" "$2.part"': ({ disk }, path, original) => disk.write(original, disk.read(path)!),
+};
+
+/** Scripts that only read, with keys as in {@link CHANGES}. */
+const QUERIES: Readonly<Record<string, Script>> = {
+  // zookeeper/disable.ts
+  "! is_disabled || echo yes"({ disk }, myid, renamed, log) {
+    return (disk.stat(log)?.content !== undefined || (disk.exists(renamed) && !disk.exists(myid))) && "yes";
+  },
+  '[ ! -L "$1" ] || echo yes': ({ disk }, path) => disk.stat(path)?.linkTo && "yes",
+
+  // zookeeper/service/
+  '! runs "$1" || echo yes': ({ server }) => server.process && "yes",
+  "echo expiry=suspended": ({ server }) => server.process && "expiry=normal",
+
+  // zookeeper/snapshot/
+  "|| echo backup": ({ disk }, dataDir, dataLogDir, backup) =>
+    [dataDir, dataLogDir].some((folder) => disk.exists(`${folder}/${backup}`)) && "backup",
+  "echo empty"({ disk }, dataDir, dataLogDir, backup) {
+    for (const folder of [dataDir, dataLogDir]) {
+      if (!disk.exists(`${folder}/${backup}`)) return `no ${folder}/${backup}`;
+      if (disk.list(`${folder}/version-2`).some((name) => name !== NO_LOG))
+        return `files in ${folder}/version-2`;
+    }
+    return "empty";
+  },
+  '-type f -printf "%s %f': ({ disk }, folder) => listFiles(disk, folder),
+  'list data "$1"': ({ disk }, dataDir, dataLogDir) => [
+    listFiles(disk, dataDir).map((line) => `data=${line}`),
+    listFiles(disk, dataLogDir).map((line) => `logs=${line}`),
+  ],
+  'find "$1/data/version-2" -type f': ({ disk }, staging) => disk.list(`${staging}/data/version-2`),
+  'if [ -s "$1/fold.pid" ]': () => undefined,
+  'until grep -q "Snapshot taken in"': () => "compacted",
+  '-name "[!.]*.*"'({ disk }, ...folders) {
+    const files = folders.flatMap((folder) => listFiles(disk, folder));
+    return String(files.filter((line) => line.includes(".") && !line.endsWith(NO_LOG)).length);
+  },
+  'grep -h "$2" "$1" | tail -n 1': ({ disk }, path, pattern) =>
+    String(disk.read(path) ?? "")
+      .split("\n")
+      .findLast((line) => new RegExp(pattern).test(line)),
+
+  // zookeeper/live/port-rule.ts
+  "then echo closed": ({ server }) => server.portRule && "closed",
+  "say_failure try": () => undefined,
+  "ss -K state": () => undefined,
+
+  // zookeeper/live/redirect-rules.ts. Only an old ClickHouse is redirected.
+  "with_either show": () => undefined,
+
+  // zookeeper/forwarding/
+  "echo state=kept"({ server: { forwarding } }) {
+    if (!forwarding?.to) return forwarding ? "state=left" : "state=none";
+    return forwarding.hasKeeper && forwarding.hasRule ? "state=kept" : "state=unkept";
+  },
+  "for set in connections addresses": () => undefined,
+  "|| echo systemd=yes": () => "systemd=yes",
+
+  // zookeeper/running-config.ts and supervisor.ts. Servers are started by zkServer.sh.
+  "on_host()": (_context, _pid, dataDir, dataLogDir) => [
+    `folder=data ${dataDir}`,
+    `folder=logs ${dataLogDir}`,
+  ],
+  "say runit": () => undefined,
+
+  // transports/sockets.ts and programs.ts
+  'pids=$(listeners "$port")': ({ machine }, ...ports) =>
+    ports
+      .filter((port) => isListening(machine, Number(port)))
+      .map((port) => [
+        `listener=${port} ${SERVER_PID}`,
+        ["java", "QuorumPeerMain", SERVER_CONFIG].map((word) => `arg=${port}/${SERVER_PID} ${word}`),
+      ]),
+  '}\nlistening "$1"': ({ machine }, port) =>
+    isListening(machine, Number(port)) && `${endOf(`0.0.0.0:${port}`)} ${endOf("0.0.0.0:1")} 1 1000`,
+  'sockets 01 "$1" "$2" "$3"': (context, ownPort, peerPort) =>
+    listSockets(context)
+      .filter(
+        ({ own, peer }) =>
+          (!ownPort || own.endsWith(`:${ownPort}`)) && (!peerPort || peer.endsWith(`:${peerPort}`)),
+      )
+      .map(({ own, peer }) => `${endOf(own)} ${endOf(peer)} 1 1000`),
+  'echo "process=$pid $user"': (context, ...ports) =>
+    listSockets(context)
+      .filter(({ peer }) => ports.some((port) => peer.endsWith(`:${port}`)))
+      .map(({ own, peer }) => [
+        `connection=${CONSUMER_PID} ${endOf(own)} ${endOf(peer)}`,
+        `process=${CONSUMER_PID} app`,
+        `arg=${CONSUMER_PID} app`,
+      ]),
+
+  // journal/. The hosts have no other migration, and every file can be replaced by a rename.
+  "/migration-*/journal.jsonl": () => undefined,
+  "env test -w": () => undefined,
+  '! is_mounted "$(readlink -f -- "$1")"': () => undefined,
+
+  // migration/preflight/. Every command of the user can run, and no agent manages a file.
+  "allowed() {": () => undefined,
+};
+
+/** Programs that the product runs without a shell, by their first words. */
+const PROGRAMS: Readonly<Record<string, Script>> = {
+  true: () => undefined,
+  "test -e"({ disk, machine }, path) {
+    if (!disk.exists(path)) throw createFailure(machine, "");
+  },
+  "rm -rf --": ({ disk }, ...paths) => paths.forEach((path) => disk.remove(path)),
+  "rm -f --": ({ disk }, ...paths) => paths.forEach((path) => disk.remove(path)),
+  "stat -c %s"({ disk, machine }, path) {
+    if (!disk.exists(path)) throw createFailure(machine, `${path}: No such file or directory`);
+    return String(disk.read(path)?.length);
+  },
+  "stat -c %u:%g": () => "1000:1000",
+  "stat -L -c %a %u:%g": () => "644 1000:1000",
+};
+
+export interface Model {
+  readonly changesHost: boolean;
+  /** @returns standard output. @throws CommandFailed */
+  run(cluster: Cluster, machine: Machine, args: readonly string[]): string;
+}
+
+const modelsByText = new Map<string, Model>();
+
+/** @throws NotModelled unless exactly one entry matches */
+export function findScript(text: string): Model {
+  const model = modelsByText.get(text) ?? matchScript(text);
+  modelsByText.set(text, model);
+  return model;
+}
+
+/** @throws NotModelled */
+export function findProgram(argv: readonly string[]): { readonly model: Model; readonly args: string[] } {
+  for (let length = 1; length <= argv.length; length++) {
+    const script = PROGRAMS[argv.slice(0, length).join(" ")];
+    if (script) return { model: toModel(script, argv[0] === "rm"), args: argv.slice(length) };
+  }
+  throw new NotModelled(`the program ${JSON.stringify(argv)}.`, "PROGRAMS in scripts.ts");
+}
+
+function matchScript(text: string): Model {
+  if (text === "true") return toModel(() => undefined, false);
+  const command = (CONSUMER_COMMANDS as Record<string, Script>)[text];
+  if (command) return toModel(command, true);
+  const keys = [...Object.keys(CHANGES), ...Object.keys(QUERIES)].filter((key) => text.includes(key));
+  const [key] = keys;
+  if (key !== undefined && keys.length === 1) return toModel(CHANGES[key] ?? QUERIES[key]!, key in CHANGES);
+  const ending = text.trim().split("\n").slice(-20).join("\n");
+  const problem =
+    keys.length === 0
+      ? "No entry matches it"
+      : `Several entries match it (${keys.join(" | ")}), so change their keys`;
+  throw new NotModelled(
+    `the script that ends like this:\n\n${ending}\n\n${problem}. An entry has the form\n` +
+      `  'text that only this script has': ({ server, disk }, firstArgument) => "what it prints",`,
+    "CHANGES in scripts.ts if it changes the host, or else to QUERIES",
+  );
+}
+
+function toModel(script: Script, changesHost: boolean): Model {
+  return {
+    changesHost,
+    run(cluster, machine, args) {
+      const output = script(
+        { cluster, machine, server: machine as ServerMachine, disk: machine.disk },
+        ...args,
+      );
+      const lines = [output].flat(3).filter((line) => typeof line === "string" && line !== "");
+      return lines.map((line) => `${line}\n`).join("");
+    },
+  };
+}
+
+function createFailure({ name }: Machine, output: string): CommandFailed {
+  return new CommandFailed(name, "a script", { code: 1, output });
+}
+
+/** Takes `version-2` away, and keeps it under a new name only if there are logs. */
+function retire(disk: Disk, folder: string, dataLogDir: string, backup: string): void {
+  let number = 1;
+  while (disk.exists(`${dataLogDir}/${backup}.${number}`)) number++;
+  const kept = `${folder}/${backup}.${number}`;
+  const hasLogs = disk
+    .list(`${dataLogDir}/version-2`)
+    .some((name) => name.startsWith("log.") && name !== NO_LOG);
+  if (hasLogs && !disk.exists(kept)) disk.move(`${folder}/version-2`, kept);
+  disk.remove(`${folder}/version-2`);
+}
+
+/** `SIZE NAME` of each regular file in `version-2`. */
+function listFiles(disk: Disk, folder: string): string[] {
+  return disk.list(`${folder}/version-2`).flatMap((name) => {
+    const content = disk.stat(posix.join(folder, "version-2", name))?.content;
+    return content ? `${content.length} ${name}` : [];
+  });
+}
+
+function isListening(machine: Machine, port: number): boolean {
+  if (!isServer(machine) || !machine.process) return false;
+  return port === LAYOUTS[machine.side].clientPort || port === QUORUM_PORT;
+}
+
+/** The established connections of a host. Only the consumer stays connected; other clients come and go. */
+function listSockets({ cluster, machine }: Context): { own: string; peer: string }[] {
+  const connection = cluster.consumer.process?.connection;
+  if (!connection) return [];
+  const { localPort, dialled, server, seenAs } = connection;
+  if (!isServer(machine)) return [{ own: `${machine.address}:${localPort}`, peer: dialled }];
+  if (machine.name !== server) return [];
+  return [{ own: `${machine.address}:${LAYOUTS[machine.side].clientPort}`, peer: `${seenAs}:${localPort}` }];
+}

@@ -1,0 +1,168 @@
+/**
+ * The behaviour of the fake ZooKeeper servers. Each has its own files, and loses what it has not logged when it is
+ * killed. Elections and syncing take no time.
+ */
+import type { ActiveSide } from "../../../core/engine/operation";
+import { parseFileName } from "../../../core/zookeeper/files/file-name";
+import { OpCode } from "../../../core/zookeeper/files/txn-types";
+import type { Cluster, ServerMachine, ServerProcess } from "./cluster";
+import { getLeader, getMembers, isDisabled, isServing, LAYOUTS, QUORUM, SERVER_LOG, SIDES } from "./cluster";
+import type { Request, Tree, Txn } from "./data-files";
+import {
+  appendToLog,
+  applyTxn,
+  createTxn,
+  decodeLog,
+  decodeSnapshot,
+  EMPTY_LOG,
+  EMPTY_TREE,
+  encodeSnapshot,
+  summariseTree,
+} from "./data-files";
+import type { Disk } from "./disk";
+
+interface Folders {
+  readonly dataDir: string;
+  readonly dataLogDir: string;
+}
+
+/** Loads the newest snapshot and replays the logs after it (`FileTxnSnapLog.restore`). */
+export function loadData(disk: Disk, { dataDir, dataLogDir }: Folders): ServerProcess {
+  const snapshot = listDataFiles(disk, dataDir, "snapshot").at(-1);
+  let tree = snapshot ? decodeSnapshot(snapshot.content, snapshot.zxid) : EMPTY_TREE;
+  const historyBase = tree.zxid;
+  const history: Txn[] = [];
+  for (const txn of listDataFiles(disk, dataLogDir, "log").flatMap(({ content }) => decodeLog(content))) {
+    if (txn.zxid <= tree.zxid) continue;
+    tree = applyTxn(tree, txn);
+    history.push(txn);
+  }
+  return { tree, history, historyBase, unlogged: [] };
+}
+
+export function writeSnapshot(disk: Disk, dataDir: string, tree: Tree): void {
+  disk.write(`${dataDir}/version-2/snapshot.${tree.zxid.toString(16)}`, encodeSnapshot(tree));
+}
+
+/** Does nothing if the server runs already, or would exit at once. Call {@link electLeaders} afterwards. */
+export function startServer(server: ServerMachine): void {
+  if (server.process || server.outage === "powered off" || isDisabled(server)) return;
+  const { disk, side } = server;
+  server.process = loadData(disk, LAYOUTS[side]);
+  const { tree } = server.process;
+  if (listDataFiles(disk, LAYOUTS[side].dataDir, "snapshot").length === 0)
+    writeSnapshot(disk, LAYOUTS[side].dataDir, tree);
+  if (side === "source") return;
+  const loaded = `highest zxid is 0x${tree.zxid.toString(16)}, digest is ${summariseTree(tree).digest}`;
+  disk.write(SERVER_LOG, `${String(disk.read(SERVER_LOG) ?? "")}Snapshot loaded in 1 ms, ${loaded}\n`);
+}
+
+/** Elects a leader where a quorum runs without one, and syncs the servers that have joined. */
+export function electLeaders(cluster: Cluster): void {
+  for (const side of SIDES) {
+    const running = getMembers(cluster, side).filter(({ process }) => process);
+    let leader = getLeader(cluster, side);
+    if (running.length < QUORUM || !leader || !isServing(leader)) {
+      for (const server of running) server.process = { ...server.process!, epoch: undefined };
+      leader = running.length < QUORUM ? undefined : elect(running);
+      cluster.leaders[side] = leader?.name;
+    }
+    if (leader) for (const server of running) if (!isServing(server)) syncWithLeader(server, leader.process!);
+  }
+  for (const notify of cluster.watchers) notify();
+}
+
+/**
+ * Proposes a transaction to the serving members of an ensemble.
+ * @param options.isAcknowledged whether a client is told that its write has succeeded
+ * @returns undefined if no quorum can log it
+ */
+export function commit(
+  cluster: Cluster,
+  side: ActiveSide,
+  request: Request,
+  { isAcknowledged = false } = {},
+): Txn | undefined {
+  const leader = getLeader(cluster, side);
+  const members = getMembers(cluster, side).filter(isServing);
+  if (!leader || members.filter(({ isDiskStalled }) => !isDiskStalled).length < QUORUM) return undefined;
+  const txn = createTxn(request, getReportedZxid(leader.process!) + 1n);
+  for (const member of members) acceptTxn(member, txn, isAcknowledged);
+  for (const notify of cluster.watchers) notify();
+  return txn;
+}
+
+export function createFailure({ session, cxid }: Pick<Request, "session" | "cxid">, code: Buffer): Request {
+  return { session, cxid, type: OpCode.error, body: code };
+}
+
+/** A new epoch begins without a transaction. */
+export function getReportedZxid({ tree, epoch = 0n }: ServerProcess): bigint {
+  return tree.zxid > epoch << 32n ? tree.zxid : epoch << 32n;
+}
+
+/** Writes what a stalled disk has held back. */
+export function flushLog(server: ServerMachine, hasAcknowledged = false): void {
+  const { disk, side, process } = server;
+  const [first] = process?.unlogged ?? [];
+  if (!process || !first || server.isDiskStalled) return;
+  const openLog = process.openLog ?? `${LAYOUTS[side].dataLogDir}/version-2/log.${first.zxid.toString(16)}`;
+  const content = process.unlogged.reduce(appendToLog, disk.read(openLog) ?? EMPTY_LOG);
+  disk.extend(openLog, { content, hasAcknowledged });
+  server.process = { ...process, openLog, unlogged: [] };
+}
+
+function acceptTxn(server: ServerMachine, txn: Txn, isAcknowledged: boolean): void {
+  const process = server.process!;
+  server.process = {
+    ...process,
+    tree: applyTxn(process.tree, txn),
+    history: [...process.history, txn],
+    unlogged: [...process.unlogged, txn],
+  };
+  flushLog(server, isAcknowledged);
+}
+
+/** The highest epoch wins, then the highest zxid, then the highest id (`FastLeaderElection.totalOrderPredicate`). */
+function elect(running: readonly ServerMachine[]): ServerMachine {
+  const rank = (server: ServerMachine) => (readEpoch(server) << 64n) + server.process!.tree.zxid;
+  const leader = running.reduce((best, server) => (rank(server) >= rank(best) ? server : best));
+  beginEpoch(leader, readEpoch(leader) + 1n);
+  return leader;
+}
+
+/** Sends the missing transactions if the leader still has them, and otherwise its whole tree (`LearnerHandler`). */
+function syncWithLeader(server: ServerMachine, leader: ServerProcess): void {
+  const { zxid } = server.process!.tree;
+  if (zxid === leader.historyBase || leader.history.some((txn) => txn.zxid === zxid)) {
+    for (const txn of leader.history) if (txn.zxid > zxid) acceptTxn(server, txn, false);
+  } else {
+    const { tree } = leader;
+    writeSnapshot(server.disk, LAYOUTS[server.side].dataDir, tree);
+    server.process = { tree, history: [], historyBase: tree.zxid, unlogged: [] };
+  }
+  beginEpoch(server, leader.epoch!);
+}
+
+function readEpoch({ disk, side, process }: ServerMachine): bigint {
+  const stored = disk.read(`${LAYOUTS[side].dataDir}/version-2/currentEpoch`);
+  return stored ? BigInt(String(stored)) : process!.tree.zxid >> 32n;
+}
+
+function beginEpoch(server: ServerMachine, epoch: bigint): void {
+  server.disk.write(`${LAYOUTS[server.side].dataDir}/version-2/currentEpoch`, String(epoch));
+  server.process = { ...server.process!, epoch };
+}
+
+/** Oldest first. */
+function listDataFiles(disk: Disk, folder: string, kind: "snapshot" | "log") {
+  return disk
+    .list(`${folder}/version-2`)
+    .flatMap((name) => {
+      const parsed = parseFileName(name);
+      return parsed?.kind === kind
+        ? { zxid: parsed.zxid, content: disk.read(`${folder}/version-2/${name}`)! }
+        : [];
+    })
+    .sort((a, b) => (a.zxid < b.zxid ? -1 : 1));
+}
