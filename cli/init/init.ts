@@ -1,6 +1,5 @@
 /** `npx pulumi-zookeeper init`: writes a stack's file from what runs on the hosts. It changes nothing on any of them. */
 import { resolve } from "node:path";
-import type { Recognized } from "../../core/consumers/driver";
 import { Refusal } from "../../core/engine/errors";
 import { closeSpares } from "../../core/migration/session/runtime";
 import { look } from "../../core/transports/look";
@@ -9,6 +8,7 @@ import { kibibytesOf } from "../../core/zookeeper/install/check-preflight";
 import { formatSupervisor } from "../../core/zookeeper/supervisor";
 import { withDefault } from "../../stacks/configuration";
 import type { Plain } from "../../stacks/connections";
+import { groupConsumers } from "./group-consumers";
 import { Machines, withHosts, type Machine } from "./machines";
 import { Operator } from "./operator";
 import { findRelease } from "./release";
@@ -73,7 +73,7 @@ async function writeStack(options: InitOptions, operator: Operator): Promise<voi
     `Target: ZooKeeper ${values.target.version} on ${names(fresh)}`,
     `Consumers: ${Object.keys(values.consumers).join(", ") || "none"}`,
     ...others,
-    `Wrote ${file.path}. Read it: the commands in it will run as root.`,
+    `Wrote ${file.path}. Read it: the commands in it will run as root, unless they begin with runuser.`,
   ])
     operator.say(line);
 }
@@ -113,16 +113,13 @@ async function heapFor(machines: readonly Machine[]): Promise<Plain> {
 
 const MEMORY = `sed -n 's/^MemTotal: *\\([0-9]*\\).*/memory=\\1/p' /proc/meminfo`;
 
-/** Processes with the same arguments are one consumer. */
 async function consumersOf({ consumers }: Source, operator: Operator): Promise<Plain> {
-  const groups = new Map<string, { recognized: Recognized; machines: Machine[] }>();
-  for (const { machine, recognized } of consumers) {
-    const { machines = [] } = groups.get(JSON.stringify(recognized)) ?? {};
-    groups.set(JSON.stringify(recognized), { recognized, machines: [...machines, machine] });
-  }
   const named: Record<string, Plain> = {};
-  for (const { recognized, machines } of groups.values()) {
-    const { hostsKey, args, questions = {} } = recognized;
+  for (const group of groupConsumers(consumers)) {
+    const [first] = group;
+    if (!first) continue;
+    const { hostsKey, args, questions = {} } = first.recognized;
+    const machines = group.map(({ machine }) => machine);
     const kind = args["kind"] as string;
     const name = kind in named ? `${kind}-${Object.keys(named).length + 1}` : kind;
     let consumer: Plain = { ...args, [hostsKey]: written(machines) };

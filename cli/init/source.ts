@@ -8,7 +8,6 @@ import { defineProblem, MigrationError, Refusal } from "../../core/engine/errors
 import { ifKnown } from "../../core/engine/fact";
 import type { Host } from "../../core/transports/contract";
 import { look } from "../../core/transports/look";
-import { quoteCommand } from "../../core/transports/quote";
 import { formatClient, observeClients, type Client } from "../../core/zookeeper/clients";
 import type { FoundExisting } from "../../core/zookeeper/complete";
 import { discoverExisting, findServer, lookedAt, type RunningServer } from "../../core/zookeeper/discover";
@@ -17,6 +16,7 @@ import { membersIn, normalId } from "../../core/zookeeper/members";
 import { isLoopback, resolveNames } from "../../core/zookeeper/named-servers";
 import { observeEnsemble } from "../../core/zookeeper/observe";
 import { hostsOf, withHosts, type Machine, type Machines } from "./machines";
+import { findProcessOwner, quoteCommandAs } from "../../core/zookeeper/process-owner";
 
 export interface Source {
   readonly machines: readonly Machine[];
@@ -83,28 +83,22 @@ async function peersOf(host: Host, { config, myid }: RunningServer) {
 
 /** zkServer.sh leaves its own folder in the class path, and the pid in `dataDir`. */
 async function scriptOf(host: Host, { process, config }: RunningServer): Promise<Commands | undefined> {
-  const bin = /(?:^|:)(\/[^:]+\/bin)\/\.\.\//m.exec(process.args.join("\n"))?.[1];
+  const bin = /(?:^|:)(\/[^:\n]+\/bin)\/\.\.\//m.exec(process.args.join("\n"))?.[1];
   if (bin === undefined || !config.path?.startsWith("/") || config.container) return undefined;
   const script = `${bin}/zkServer.sh`;
-  const [user] = (
-    await look(host, STARTED_BY, { args: [String(process.pid), script, config.folders.dataDir] })
-  )("user");
-  if (user === undefined) return undefined;
+  const found = await look(host, STARTED_BY, { args: [String(process.pid), script, config.folders.dataDir] });
+  const owner = found("script").length > 0 ? await findProcessOwner(host, process.pid) : undefined;
+  if (owner === undefined) return undefined;
   const file = posix.normalize(config.path);
   const command = (verb: string) =>
-    quoteCommand([
-      ...(user === "root" ? [] : ["runuser", "-u", user, "--"]),
-      script,
-      verb,
-      ...(file === posix.join(bin, "../conf/zoo.cfg") ? [] : [file]),
-    ]);
+    quoteCommandAs(owner, [script, verb, ...(file === posix.join(bin, "../conf/zoo.cfg") ? [] : [file])]);
   return { start: command("start"), stop: command("stop") };
 }
 
 /** $1 pid $2 zkServer.sh $3 dataDir */
 const STARTED_BY = `
 [ -x "$2" ] && [ "$(cat "$3/zookeeper_server.pid" 2>/dev/null)" = "$1" ] || exit 0
-stat -c user=%U "/proc/$1"`;
+echo script=started`;
 
 function observe(servers: readonly Machine[], clientPort: number, clients: readonly Machine[]) {
   const all = [...clients, ...servers];

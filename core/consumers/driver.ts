@@ -85,10 +85,19 @@ export type ConsumerSchema<Args> = z.ZodType<Args> & {
 export interface Recognized {
   /** The argument that has its hosts. */
   readonly hostsKey: string;
-  /** Processes with the same belong to one consumer. */
+  /** Processes are grouped into one consumer if these arguments are equal, unless `cluster` tells them apart. */
   readonly args: JsonObject;
+  readonly cluster?: ClusterIdentity;
   /** Arguments that only its owners know, each with the question for it. */
   readonly questions?: Readonly<Record<string, string>>;
+}
+
+/** What distinguishes two clusters that share an ensemble and are run with the same commands. */
+export interface ClusterIdentity {
+  /** Equal on all servers of a cluster, such as its chroot. Absent if it is unknown. */
+  readonly id?: string;
+  /** Names of what this server shares with others of its cluster, such as tables. Sharing is transitive. */
+  readonly links?: readonly string[];
 }
 
 interface Recovering {

@@ -131,6 +131,9 @@ export class UnknownHost extends Refusal {
   }
 }
 
+/** What a command printed: one text, or one text for each stream. */
+type CommandOutput = string | readonly string[];
+
 /** A program on a host ended with a code that was not expected. */
 export class CommandFailed extends MigrationError {
   readonly exitCode: number;
@@ -139,14 +142,11 @@ export class CommandFailed extends MigrationError {
   constructor(
     readonly host: string,
     readonly command: string,
-    { code, output }: { readonly code: number; readonly output: string },
+    { code, output }: { readonly code: number; readonly output: CommandOutput },
   ) {
-    super(
-      "command-failed",
-      `${host}: ${command} ended with exit code ${code}: ${lastLines(output) || "(no output)"}`,
-    );
+    super("command-failed", `${host}: ${command} ended with exit code ${code}: ${formatOutput(output)}`);
     this.exitCode = code;
-    this.output = output;
+    this.output = [output].flat().filter(Boolean).join("\n");
   }
 }
 
@@ -160,8 +160,12 @@ export function formatSome(items: readonly string[], limit: number): string {
   return items.slice(0, limit).join(", ") + more;
 }
 
-function lastLines(text: string): string {
-  return text.trim().split("\n").slice(-6).join("\n");
+const SHOWN_OUTPUT_LINES = 6;
+
+/** Returns the end of each stream for an error message, so that warnings on one cannot hide the cause on the other. */
+export function formatOutput(output: CommandOutput): string {
+  const ends = [output].flat().map((text) => text.trim().split("\n").slice(-SHOWN_OUTPUT_LINES).join("\n"));
+  return ends.filter(Boolean).join("\n") || "(no output)";
 }
 
 /** Waits for all and returns their results. If some are refused, throws one refusal with all their problems. */

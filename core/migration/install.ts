@@ -11,7 +11,6 @@ import type { Plan } from "../engine/step";
 import type { Span } from "../engine/timeline";
 import { timelineOf } from "../engine/timeline";
 import { FINALIZED_MARK } from "../journal/folder";
-import { secretsIn } from "../report/conceal";
 import type { RuntimeContext } from "../zookeeper/runtime";
 import type { EnsembleArgs, WrittenEnsemble } from "../zookeeper/args";
 import { argumentsOfInstall } from "../zookeeper/arguments";
@@ -35,9 +34,10 @@ import { isMoving, isOver, migrationsOn, namedStill } from "./session/journals";
 import { otherOwner, formatTakenOver } from "./session/owner";
 import type { Caller } from "./session/progress";
 import { readJournal, withSession } from "./session/session";
-import { withRuntime } from "./session/runtime";
+import { withQuickDial, withRuntime } from "./session/runtime";
 import { forgetEnsemble, keepEnsemble } from "./session/discover";
 import { checkSecurity } from "../zookeeper/security/check-own";
+import { collectEnsembleSecrets } from "./session/secrets";
 
 /**
  * Installs what is missing, changes what differs, and starts servers that are down, except those that must stay
@@ -46,7 +46,7 @@ import { checkSecurity } from "../zookeeper/security/check-own";
 export async function ensureEnsemble(args: EnsembleArgs, caller: Caller): Promise<readonly Span[]> {
   return withEnsembleRuntime(args, (opened) =>
     withSession(
-      { opened, journalHosts: namesOf(args.hosts), caller, concealed: secretsIn(args) },
+      { opened, journalHosts: namesOf(args.hosts), caller, concealed: collectEnsembleSecrets(args) },
       async (session) => {
         const { observed, problems, leftDown } = await observe(session.runtime, args);
         if (!observed) throw new Refusal(problems);
@@ -67,14 +67,7 @@ export async function ensureEnsemble(args: EnsembleArgs, caller: Caller): Promis
  * do not answer quickly are left out, since a rollback must work without them.
  */
 export async function isUnsettled(args: WrittenEnsemble, caller: Caller): Promise<boolean> {
-  const hosts = Object.entries(args.hosts).map(([name, host]) => {
-    const perDialTimeout = Math.min(host.connection.perDialTimeout ?? AT_ONCE_SECONDS, AT_ONCE_SECONDS);
-    return [
-      name,
-      { ...host, connection: { ...host.connection, dialErrorLimit: 1, perDialTimeout } },
-    ] as const;
-  });
-  return withRuntime({ migration: ensembleId(args), hosts: [Object.fromEntries(hosts)] }, async (runtime) => {
+  return withRuntime({ migration: ensembleId(args), hosts: [withQuickDial(args.hosts)] }, async (runtime) => {
     const entries = await readJournal(runtime, namesOf(args.hosts)).catch((error: unknown) => {
       if (error instanceof MigrationError) return [];
       throw error;
@@ -82,8 +75,6 @@ export async function isUnsettled(args: WrittenEnsemble, caller: Caller): Promis
     return leftHalfWay(runsOf(entries)) || otherOwner(entries, "ensemble", caller) !== undefined;
   });
 }
-
-const AT_ONCE_SECONDS = 5;
 
 /** Also true after a complete removal: Pulumi may have been killed before it saved that. */
 function leftHalfWay(runs: readonly Run[]): boolean {
@@ -157,7 +148,7 @@ export async function removeEnsemble(args: EnsembleArgs, caller: Caller): Promis
       return false;
     }
     return withSession(
-      { opened, journalHosts: namesOf(args.hosts), caller, concealed: secretsIn(args) },
+      { opened, journalHosts: namesOf(args.hosts), caller, concealed: collectEnsembleSecrets(args) },
       async (session) => {
         const { runtime } = session;
         const owner = await session.otherOwner("ensemble");

@@ -44,7 +44,7 @@ import { foundOf } from "./plan/review";
 import { planRollback, refuseNewClients } from "./plan/rollback";
 import { askedRoute, hasStoppedSource, mayFallBack } from "./route";
 import { onlyFollowingFailed } from "./fallback";
-import { forgetMigration, keepMigration } from "./session/discover";
+import { dropCachedDiscovery, forgetMigration, keepMigration } from "./session/discover";
 import { planDeferred } from "./plan/deferred";
 import { planMaintenance } from "./plan/maintenance";
 import { refuseChangedForwarding } from "./preflight/forwarding";
@@ -128,6 +128,7 @@ async function returnToSource(session: Session, args: MigrationArgs): Promise<vo
 async function maintain(session: Session, args: MigrationArgs): Promise<void> {
   await runIfDue(session, args, planDeferred);
   await runIfDue(session, args, planMaintenance);
+  if (args.active === "source") dropCachedDiscovery(session.runtime.migration);
 }
 
 /** Plans work that may or may not be due, and runs it if it is. */
@@ -149,6 +150,7 @@ async function activate(session: Session, args: MigrationArgs): Promise<Moved> {
   try {
     for (const act of acts) last = await carryOut(session, args, act);
   } catch (error) {
+    dropCachedDiscovery(session.runtime.migration);
     if (!(error instanceof CannotUndo)) throw error;
     // The journal now says that the move is past its point of no return. So it is finished, and rolled back by a copy.
     session.progress.say(error.message);

@@ -2,26 +2,27 @@
  * Replaces the values of all secret arguments wherever they appear, also in the output of the user's own commands. Reports
  * and plan pages use it, and `migration/session/concealed.ts` does for the journal, the progress and errors.
  */
+import { aboutOf, schemaUnder } from "../arguments/place";
 
-const SECRET_KEY = /passw(?:or)?d|passphrase|privateKey$|secret|token|superDigest/i;
 const STRUCK = "•••";
 
-/** All values in `args` with a name that means a secret, in the forms in which they may be printed. */
-export function secretsIn(args: unknown): string[] {
-  if (typeof args !== "object" || args === null) return [];
-  return Object.entries(args).flatMap(([key, value]: [string, unknown]) => {
-    // `user:password` each.
-    if (key === "digests" && Array.isArray(value))
-      return value.flatMap((one) => formsOf(String(one).replace(/^[^:]*:/, "")));
-    if (typeof value !== "string") return secretsIn(value);
-    return SECRET_KEY.test(key) ? formsOf(value) : [];
-  });
+/** Shorter texts are not concealed, because they would match all over the output. */
+const MIN_SECRET_CHARS = 4;
+
+/** Returns every text in `value` that `schema` marks as secret, in all the forms in which it may be printed. */
+export function collectSecrets(schema: unknown, value: unknown): string[] {
+  if (typeof value === "string") return aboutOf(schema).secret ? listPrintedForms(value) : [];
+  if (typeof value !== "object" || value === null) return [];
+  // Everything inside a secret list or map is secret too.
+  const schemaOf = (key: string) => (aboutOf(schema).secret ? schema : schemaUnder(schema, value, key));
+  return Object.entries(value).flatMap(([key, inner]) => collectSecrets(schemaOf(key), inner));
 }
 
-/** A private key has many lines, and an error may quote a single one. Errors quote as JSON, and `set -x` as a shell. */
-function formsOf(secret: string): string[] {
+/** An error may quote a single line of a private key. Errors quote as JSON, and `set -x` quotes as a shell does. */
+export function listPrintedForms(secret: string): string[] {
+  const lines = secret.split("\n").map((line) => line.trim());
   const quoted = [JSON.stringify(secret).slice(1, -1), secret.replaceAll("'", "'\\''")];
-  return [...new Set([secret, ...secret.split("\n"), ...quoted])].filter((part) => part.trim().length > 3);
+  return [...new Set([secret, ...lines, ...quoted])].filter((form) => form.trim().length >= MIN_SECRET_CHARS);
 }
 
 /** The same value, with all secrets replaced in all texts. */

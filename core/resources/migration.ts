@@ -17,7 +17,7 @@ import { logged } from "../migration/reports/progress-log";
 import { reported } from "../migration/reports/report";
 import { readReviewed, writeReviewed } from "../migration/reports/reviewed-strategy";
 import { previewFacts, settledFacts } from "../migration/reports/summary";
-import { conceal, secretsIn } from "../report/conceal";
+import { conceal } from "../report/conceal";
 import { formatFacts } from "../report/plan-text";
 import type { Lifecycle, Properties } from "./lifecycle";
 import {
@@ -36,6 +36,7 @@ import {
   urnOf,
 } from "./lifecycle";
 import { discoverMigration } from "../migration/session/discover";
+import { collectMigrationSecrets } from "../migration/session/secrets";
 
 export const migration: Lifecycle = {
   async check(olds, news) {
@@ -58,7 +59,7 @@ export const migration: Lifecycle = {
         const plan = isAsBefore ? olds["plan"] : partsOf({ takesOver });
         return accepted(news, { plan, planPage: olds["planPage"] });
       }
-      if ("problems" in shown) return refused(news, conceal(shown.problems, secretsIn(args)));
+      if ("problems" in shown) return refused(news, conceal(shown.problems, collectMigrationSecrets(args)));
       const { plan, summary, page } = shown;
       if (isReview(news)) caller.say(formatFacts(previewFacts(summary, page)));
       const { files = {}, ...parts } = plan as { readonly files?: Readonly<Record<string, string>> };

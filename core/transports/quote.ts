@@ -30,6 +30,9 @@ const MAX_ABBREVIATED_CHARS = 160;
 /** Shortens `argv` to one line for a message. The result must never be executed: use {@link quoteCommand} for that. */
 export function abbreviateCommand(argv: readonly string[]): string {
   const command = quoteCommand(argv);
-  const abbreviated = command.replace(/\n.*/s, "").slice(0, MAX_ABBREVIATED_CHARS);
+  const [line = ""] = command.split("\n");
+  // Cut between words: half of a password would no longer be recognized and concealed.
+  const abbreviated =
+    line.length > MAX_ABBREVIATED_CHARS ? line.slice(0, MAX_ABBREVIATED_CHARS).replace(/\S*$/, "") : line;
   return abbreviated === command ? command : `${abbreviated}…`;
 }

@@ -65,17 +65,24 @@ function choose(all: readonly RunningServer[], { clientPort, dataDir }: Hints): 
   return all.find(inFolder);
 }
 
-/** Hosts that cannot be reached are left out. */
-export async function discoverExisting(hosts: readonly Host[], hints: Hints): Promise<FoundExisting> {
+/**
+ * Hosts that cannot be reached are left out.
+ * @param earlier an earlier result, which is used only for what stopped servers cannot show
+ */
+export async function discoverExisting(
+  hosts: readonly Host[],
+  hints: Hints,
+  earlier: FoundExisting = {},
+): Promise<FoundExisting> {
   const each = await Promise.all(hosts.map((host) => ifReachable(findServer(host, hints))));
   const running = each.flatMap((one) => one ?? []);
   const [first] = running;
-  if (!first) return {};
+  if (!first) return earlier;
   const { dataDir, dataLogDir } = first.config.folders;
   // A member that is stopped shows no supervisor. If all others have the same, it has that too: `check-commands.ts` asks.
   const isShared = new Set(running.map(({ supervisor }) => JSON.stringify(supervisor))).size === 1;
   const supervisors = hosts.flatMap(({ name }, at) => {
-    const { supervisor } = each[at] ?? (isShared ? first : {});
+    const { supervisor } = each[at] ?? (isShared ? first : { supervisor: earlier.supervisors?.[name] });
     return supervisor ? [[name, supervisor] as const] : [];
   });
   return {

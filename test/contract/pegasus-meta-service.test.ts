@@ -198,8 +198,8 @@ describe("the last meta of a copy", () => {
   });
 
   test("a start that fails is reported, and the corrected command starts it", async () => {
-    await expect(startService(await stopped({ start: "exit 7" }))).rejects.toThrow(
-      'pg-meta1: "exit 7" ended with exit code 7, expected 0',
+    await expect(startService(await stopped({ start: "echo no disk >&2; exit 7" }))).rejects.toThrow(
+      'pg-meta1: "echo no disk >&2; exit 7" ended with exit code 7, expected 0. It printed: no disk',
     );
     await startService(operator());
     expect(starts()).toEqual([OLD, OLD]);

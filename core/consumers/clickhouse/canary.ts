@@ -204,7 +204,8 @@ async function expectCount(
         throw new MigrationError(
           "clickhouse-replication-broken",
           `${server.host.name}: the canary table holds ${observation.found} rows after ${TIMEOUT_MS / 1000} s, ` +
-            `expected ${expected}: replication does not work.`,
+            `expected ${expected}: it does not replicate among ${namesOf(servers)}. Check system.replication_queue there. ` +
+            "If these servers belong to separate clusters, declare one consumer for each.",
         );
       }
     }),

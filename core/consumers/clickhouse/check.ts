@@ -9,13 +9,31 @@ import type { Configuration } from "./configuration";
 import type { ClickHouseArgs } from "./args";
 import { problemsOf } from "./health";
 import { isWell, type ClickHouseFacts, type Preflight, type ReplicaServerFacts } from "./observe";
+import { elementOf } from "./loaded";
+import { checkSingleRoot } from "../single-root";
 
 export function checkClickHouse(
   move: Between<ClickHouseArgs> & { readonly facts: ClickHouseFacts },
   healthMatters: boolean,
 ): Problem[] {
   const problems = move.facts.servers.flatMap((server) => checkServer(move, server, healthMatters));
-  return healthMatters ? [...problems, ...checkUndeclared(move.facts)] : problems;
+  if (!healthMatters) return problems;
+  return [...problems, ...(isRollback(move) ? [] : checkSingleCluster(move)), ...checkUndeclared(move.facts)];
+}
+
+/** Servers with different roots cannot replicate to each other, which the canary and the rolling restart rely on. */
+function checkSingleCluster({
+  consumer,
+  facts,
+}: Between<ClickHouseArgs> & { readonly facts: ClickHouseFacts }): Problem[] {
+  const ensembles = new Set(facts.servers.flatMap(({ moving = [] }) => moving));
+  return [...ensembles].flatMap((ensemble) => {
+    const roots = facts.servers.flatMap(({ name, configuration }) => {
+      const root = configuration?.loaded?.roots.get(ensemble);
+      return root === undefined ? [] : [{ host: name, root }];
+    });
+    return checkSingleRoot(consumer.name, `<root> in <${elementOf(ensemble)}>`, roots);
+  });
 }
 
 function checkServer(

@@ -6,7 +6,7 @@
  */
 import { EditError } from "../../editors/errors";
 import { decodeText } from "../../editors/text";
-import { listEnsembles } from "../../editors/xml/list-ensembles";
+import { listEnsembles, listRoots } from "../../editors/xml/list-ensembles";
 import { Refusal } from "../../engine/errors";
 import { waitFor } from "../../engine/wait";
 import type { Node } from "./config-file";
@@ -15,6 +15,8 @@ import { ifKnown, query, type ClickHouseServer } from "./query";
 export interface Loaded {
   /** Nodes of each ensemble, by ClickHouse's name for it: {@link MAIN}, or the name of an auxiliary one. */
   readonly ensembles: ReadonlyMap<string, readonly Node[]>;
+  /** The znode below which the server works in each of these ensembles: its `<root>`, or `/`. */
+  readonly roots: ReadonlyMap<string, string>;
   /** The files that were merged. The main one is the first. */
   readonly files: readonly string[];
 }
@@ -38,9 +40,12 @@ export function ensembleOf(element: string): string | undefined {
 /** ClickHouse rewrites the file in place whenever it reloads (ConfigProcessor::savePreprocessedConfig). */
 const REWRITE_TIMEOUT_MS = 2_000;
 
-/** @throws MigrationError if the server does not answer; Refusal if the merged configuration stays unreadable */
-export async function readLoaded(server: ClickHouseServer): Promise<Loaded> {
-  const folder = `${await readDataFolder(server)}preprocessed_configs`;
+/**
+ * @param dataFolder with a trailing slash. By default the server is asked for it.
+ * @throws MigrationError if the server does not answer; Refusal if the merged configuration stays unreadable
+ */
+export async function readLoaded(server: ClickHouseServer, dataFolder?: string): Promise<Loaded> {
+  const folder = `${dataFolder ?? (await readDataFolder(server))}preprocessed_configs`;
   const { loaded } = await waitFor(
     async () => {
       const loaded = await readMerged(server, folder);
@@ -68,7 +73,9 @@ async function readMerged({ host }: ClickHouseServer, folder: string): Promise<L
       const name = ensembleOf(element);
       return name === undefined ? [] : [[name, nodes] as const];
     });
-    return { ensembles: new Map(used), files };
+    const written = listRoots(text);
+    const roots = new Map(used.map(([name]) => [name, written.get(elementOf(name)) || "/"]));
+    return { ensembles: new Map(used), roots, files };
   } catch (error) {
     if (error instanceof EditError) return unreadable(error.problem.found);
     throw error;

@@ -5,6 +5,7 @@ import { look } from "../../transports/look";
 import type { Program } from "../../transports/programs";
 import { commandsOf, supervisorOf } from "../../zookeeper/supervisor";
 import type { Recognized } from "../driver";
+import { identifyCluster } from "./identify-cluster";
 
 /** `clickhouse-server`, or `clickhouse server`. `clickhouse-keeper-client` and `clickhouse-backup` are other clients. */
 export function isClickHouse({ name, args }: Program): boolean {
@@ -25,8 +26,10 @@ export async function recognize(program: Program, host: Host): Promise<Recognize
       ? UNIT
       : service && by(INIT_SCRIPT);
   const isHttps = !program.listens.includes(8123) && program.listens.includes(8443);
+  const server = isHttps ? { port: 8443, tls: { insecureSkipVerify: true } } : { port: 8123 };
   return {
     hostsKey: "hosts",
+    cluster: await identifyCluster({ host, user: "default", ...server }, program.pid),
     args: {
       kind: "clickhouse",
       ...(commands && { restart: commands.restart, stop: commands.stop }),

@@ -15,6 +15,7 @@ import { defineGenericDriver, type Facts } from "../generic/driver";
 import { filesNamedIn } from "../generic/files";
 import { kafkaSchema, type KafkaArgs } from "./args";
 import { readBroker, readCluster, whyUnhealthy } from "./cluster";
+import { checkSingleRoot } from "../single-root";
 
 const MAIN_CLASS = "kafka.Kafka";
 
@@ -45,6 +46,9 @@ async function observeCluster({ runtime, consumer, from, to, past, operation }: 
     const brokers = await Promise.all(
       names.map((name) => readBroker(runtime.host(name), consumer.configPath)),
     );
+    const roots = brokers.map(({ chroot }, index) => ({ host: names[index] ?? "", root: chroot || "/" }));
+    const mixed = checkSingleRoot(consumer.name, "chroot in zookeeper.connect", roots);
+    if (mixed.length > 0) return { doubts: mixed };
     const cluster = await readCluster(isMoved ? to : from, brokers[0]?.chroot ?? "");
     const reasons = new Set(brokers.flatMap((broker) => whyUnhealthy(broker, cluster) ?? []));
     return {
@@ -76,11 +80,17 @@ async function recognize({ name, args, pid, user }: Program, host: Host): Promis
   const { stdout: folder } = await host.run(["readlink", `/proc/${pid}/cwd`]);
   const supervisor = ifKnown(await supervisorOf(host, pid));
   const { restart, stop } = supervisor ? commandsOf(supervisor) : {};
+  const configPath = posix.resolve(folder.trim(), file);
+  const broker = await readBroker(host, configPath).catch((error: unknown) => {
+    if (error instanceof MigrationError) return undefined;
+    throw error;
+  });
   return {
     hostsKey: "hosts",
+    cluster: { id: broker?.chroot },
     args: {
       kind: "kafka",
-      configPath: posix.resolve(folder.trim(), file),
+      configPath,
       runAs: user,
       ...(supervisor && { restart, stop }),
     },

@@ -6,7 +6,7 @@
  * as long as we keep telling it to.
  */
 import { setTimeout as pause } from "node:timers/promises";
-import { MigrationError, type Problem } from "../../engine/errors";
+import { MigrationError, type Problem, formatOutput } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import { folderOf } from "../../journal/folder";
 import type { Host } from "../../transports/contract";
@@ -137,11 +137,12 @@ async function tell(meta: MetaAtPort, word: restart.Word): Promise<string> {
 function throwFailure({ host, args }: Meta, said: string): void {
   const [what = "", ...rest] = said.split("\n");
   const details = rest.join("; ");
+  const printed = (lines: readonly string[]) => `It printed: ${formatOutput(lines.join("\n"))}`;
   const failures: Readonly<Record<string, string>> = {
     "not stopped": `still runs ${restart.STOP_SECONDS} s after "${args.stop}": ${details}`,
-    "not started": `"${args.start}" ended with exit code ${details}, expected 0. Run it there to see why.`,
-    "too slow": `"${args.start}" did not end within ${restart.START_SECONDS} s. It must leave the server in the background.`,
-    "not listening": `nobody listens on ${args.port} ${restart.START_SECONDS} s after "${args.start}". Check its log.`,
+    "not started": `"${args.start}" ended with exit code ${rest[0]}, expected 0. ${printed(rest.slice(1))}`,
+    "too slow": `"${args.start}" did not end within ${restart.START_SECONDS} s. It must leave the server in the background. ${printed(rest)}`,
+    "not listening": `nobody listens on ${args.port} ${restart.START_SECONDS} s after "${args.start}". Check its log. ${printed(rest)}`,
   };
   if (what === "waits" || what === "done") return;
   const lost = `the command that stops and starts the meta server has ended without a result (${said}). Something may have killed it. Run the same command again.`;

@@ -6,7 +6,7 @@ import { ifKnown } from "../../engine/fact";
 import type { Host } from "../../transports/contract";
 import { look } from "../../transports/look";
 import type { Program } from "../../transports/programs";
-import { quoteCommand } from "../../transports/quote";
+import { findProcessOwner, quoteCommandAs } from "../../zookeeper/process-owner";
 import { commandsOf, supervisorOf } from "../../zookeeper/supervisor";
 import type { Recognized } from "../driver";
 
@@ -25,7 +25,9 @@ export async function recognize(program: Program, host: Host): Promise<Recognize
   const metas = getIniValue(decodeText(config).text, "meta_server", "server_list")?.replaceAll(" ", "");
   const supervisor = ifKnown(await supervisorOf(host, program.pid));
   const { start, stop } = supervisor ? commandsOf(supervisor) : {};
-  const shell = script && metas && quoteCommand([posix.normalize(script), "shell", "--cluster", metas]);
+  const owner = await findProcessOwner(host, program.pid);
+  const shell =
+    owner && script && metas && quoteCommandAs(owner, [posix.normalize(script), "shell", "--cluster", metas]);
   return {
     hostsKey: "metas",
     args: {
@@ -35,6 +37,7 @@ export async function recognize(program: Program, host: Host): Promise<Recognize
       ...(shell && { shell }),
       method: "copy",
     },
+    cluster: { id: metas?.split(",").sort().join(",") },
     questions: {
       ...(!supervisor && {
         start: "the command that starts a meta server on its own host",

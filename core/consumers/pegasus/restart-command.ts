@@ -14,6 +14,7 @@
 import { quote } from "../../transports/quote";
 import { SOCKETS } from "../../transports/sockets";
 import { STOP_SERVER } from "../../zookeeper/service/stop-server";
+import { RELAY_OUTPUT } from "../../zookeeper/service/relay-output";
 
 /**
  * How long it waits without a word from us. Pulumi needs some of this between the move and the repointing. If it needs
@@ -47,6 +48,7 @@ export function commandFor(
 /** $1 folder $2 task $3 port $4 config.ini $5 start $6 stop. Descriptor 8 is the lock, which no server may inherit. */
 const RESTART = `
 ${SOCKETS}
+${RELAY_OUTPUT}
 folder=$1
 end() { printf '%s\\n' "$@" > "$folder/result"; exit 0; }
 # Hundredths of a second since the boot. Nobody sets this clock.
@@ -76,14 +78,15 @@ fi
 touch "$folder/starts"
 [ -z "$(listening "$3")" ] || end done
 [ -z "$silent" ] || { (umask 077; cat "$4" > "$folder/${CAME_BACK_WITH}"); sync "$folder/${CAME_BACK_WITH}"; }
-printf '%s' "$5" | timeout -k 3 ${START_SECONDS} sh -c 'eval "$(cat)" < /dev/null' 8>&-
+start_meta() { printf '%s' "$1" | timeout -k 3 ${START_SECONDS} sh -c 'eval "$(cat)" < /dev/null'; }
+output=$(exec 8>&-; relay_output start_meta "$5")
 code=$?
-[ $code != 124 ] || end "too slow"
-[ $code = 0 ] || end "not started" $code
+[ $code != 124 ] || end "too slow" "$output"
+[ $code = 0 ] || end "not started" $code "$output"
 clock; began=$now
 until [ -n "$(listening "$3")" ]; do
   clock
-  [ $((now - began)) -lt ${START_SECONDS * 100} ] || end "not listening"
+  [ $((now - began)) -lt ${START_SECONDS * 100} ] || end "not listening" "$output"
   sleep 0.05
 done
 end done`;

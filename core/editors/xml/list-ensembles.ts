@@ -1,5 +1,6 @@
 /** Lists every ZooKeeper ensemble in a ClickHouse configuration. One file may have several. */
 import { MalformedNode } from "../errors";
+import { readText } from "./character-data";
 import { isNode, readNode } from "./find-ensemble";
 import { children, descendants, parseXml, type Element } from "./tree";
 
@@ -17,6 +18,19 @@ export function listEnsembles(text: string): Map<string, { host: string; port: n
     found.set(path, [...(found.get(path) ?? []), ...nodes.flatMap((node) => serverOf(text, node))]);
   }
   return found;
+}
+
+/**
+ * Returns the `<root>` (ZooKeeper's chroot) of each element that has one, by the element's path, without a trailing slash.
+ * @throws `xml-malformed`
+ */
+export function listRoots(text: string): Map<string, string> {
+  return new Map(
+    [...descendants(parseXml(text))].flatMap((element) => {
+      const root = children(element).some(isNode) && children(element).find(({ name }) => name === "root");
+      return root ? [[pathOf(element), readText(text, root).replace(/\/$/, "")] as const] : [];
+    }),
+  );
 }
 
 /** Other elements are called `node` too, for example in query rules. */

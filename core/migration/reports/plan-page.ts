@@ -8,7 +8,7 @@ import type { Problem } from "../../engine/errors";
 import type { Progress } from "../../engine/progress";
 import { rowsOfPlan } from "../../engine/plan-text";
 import type { Plan } from "../../engine/step";
-import { conceal, secretsIn } from "../../report/conceal";
+import { conceal } from "../../report/conceal";
 import type { Diff, Row } from "../../report/model";
 import type { PlanReview } from "../../report/page/plan-page";
 import { planPage } from "../../report/page/plan-page";
@@ -22,6 +22,7 @@ import { acceptedBy, factsOf, onCallOf, rollbackOf } from "./report-facts";
 import { writePage } from "./report-files";
 import { pauseIn, summaryOf, warningsOf } from "./summary";
 import type { Route } from "../../engine/route";
+import { collectMigrationSecrets } from "../session/secrets";
 
 export interface PlanToShow {
   readonly args: MigrationArgs;
@@ -45,7 +46,7 @@ export interface ShownPlan {
 
 export async function writePlanPage(shown: PlanToShow, progress: Progress): Promise<ShownPlan> {
   const { args } = shown;
-  const review = conceal(await reviewOf(shown), secretsIn(args));
+  const review = conceal(await reviewOf(shown), collectMigrationSecrets(args));
   const { summary } = review;
   try {
     const page = { html: planPage(review), data: review };

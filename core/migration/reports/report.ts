@@ -9,7 +9,7 @@ import { dirname, join } from "node:path";
 import { MigrationError } from "../../engine/errors";
 import type { Progress } from "../../engine/progress";
 import type { Run } from "../../engine/journal";
-import { conceal, secretsIn } from "../../report/conceal";
+import { conceal } from "../../report/conceal";
 import { switchoversOf, moveOf } from "../../report/switchovers";
 import type { Report } from "../../report/model";
 import { reportOf } from "../../report/model";
@@ -25,6 +25,7 @@ import { acceptedBy, factsOf, onCallOf, rollbackOf } from "./report-facts";
 import { writePage } from "./report-files";
 import { outcomeFacts } from "./summary";
 import { formatFacts } from "../../report/plan-text";
+import { collectMigrationSecrets } from "../session/secrets";
 
 export interface Reporting {
   readonly args: MigrationArgs;
@@ -95,7 +96,7 @@ function makeReport(args: MigrationArgs, runs: readonly Run[], error: string | u
     ...rollbackOf(args, { ...history, forward }, offlineConsumers(args, history)),
     written: new Date().toISOString(),
   });
-  return conceal(report, secretsIn(args));
+  return conceal(report, collectMigrationSecrets(args));
 }
 
 function latestSwitchover(runs: readonly Run[]): Run[] {

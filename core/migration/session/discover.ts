@@ -1,12 +1,14 @@
 /**
  * Completes the written arguments with what the hosts show. Every operation begins here.
  *
- * It is discovered once: for an ensemble when it is installed, for a migration before its move forward. From then on
- * it is read from the hosts (`journal/discovered.ts`), so it stays the same while servers are stopped.
+ * An ensemble is discovered once, when it is installed. A migration is discovered anew for as long as the source is
+ * active. While a move is unfinished or the target is active, the source's servers may be stopped, so the values from
+ * before the move are read from the hosts (`journal/discovered.ts`).
  */
 import { z } from "zod";
 import { namesOf } from "../../arguments/hosts";
-import { gather, ifLoggedIn, Refusal } from "../../engine/errors";
+import { gather, ifLoggedIn, MigrationError, Refusal } from "../../engine/errors";
+import { runsOf } from "../../engine/journal";
 import { readDiscovered, removeDiscovered, writeDiscovered } from "../../journal/discovered";
 import type { Connections, Host, Hosts } from "../../transports/contract";
 import { look } from "../../transports/look";
@@ -20,7 +22,9 @@ import { observeSettings } from "../../zookeeper/observe-settings";
 import { inheritedOf } from "../../zookeeper/settings";
 import type { EitherEnsemble, MigrationArgs, WrittenMigration } from "../args";
 import { completeMigration, ensembleId, isManaged, migrationId } from "../args";
-import { withRuntime } from "./runtime";
+import { readHistory } from "../history";
+import { readEntries } from "./open";
+import { withQuickDial, withRuntime } from "./runtime";
 import { tryHosts } from "../preflight/try-hosts";
 
 const foundSchema = z.object({
@@ -40,9 +44,12 @@ export async function discoverMigration(written: WrittenMigration): Promise<Migr
     (await withRuntime({ migration, hosts: [source.hosts, target.hosts] }, async (runtime) => {
       const [old, fresh] = [hostsOf(runtime, source), hostsOf(runtime, target)];
       const earlier = await readDiscovered([old, fresh], migration, foundSchema);
-      if (earlier) return earlier;
+      if (earlier && !(await isBackOnSource(written))) {
+        kept.set(migration, earlier);
+        return earlier;
+      }
       const [ofSource, ofTarget] = await Promise.all([
-        isManaged(source) ? findEnsemble(runtime, source) : discoverExisting(old, source),
+        isManaged(source) ? findEnsemble(runtime, source) : discoverExisting(old, source, earlier?.source),
         findEnsemble(runtime, target),
       ]);
       return { source: ofSource, target: ofTarget };
@@ -58,6 +65,28 @@ export async function discoverMigration(written: WrittenMigration): Promise<Migr
       });
     throw error;
   }
+}
+
+/** Returns whether the journal shows the source as active, with nothing left to finish. False if it cannot be read. */
+async function isBackOnSource(written: WrittenMigration): Promise<boolean> {
+  const options = {
+    migration: migrationId(written),
+    hosts: [written.source.hosts, written.target.hosts].map(withQuickDial),
+  };
+  try {
+    const entries = await withRuntime(options, (runtime) => readEntries(runtime, written));
+    const history = readHistory(runsOf(entries));
+    return history.isSettledOn("source") && history.unreleased.length === 0;
+  } catch (error) {
+    // The operation reads the journal again, and reports the error.
+    if (error instanceof MigrationError) return false;
+    throw error;
+  }
+}
+
+/** Makes the next {@link discoverMigration} of this process consult the hosts, after a move may have been undone. */
+export function dropCachedDiscovery(migration: string): void {
+  kept.delete(migration);
 }
 
 /** Before a move forward, whose preflight checks have compared all of this with the servers. */

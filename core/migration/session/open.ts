@@ -2,9 +2,8 @@
 import { namesOf } from "../../arguments/hosts";
 import type { Entry, JournalStore } from "../../engine/journal";
 import { runsOf } from "../../engine/journal";
-import { secretsIn } from "../../report/conceal";
 import type { RuntimeContext } from "../../zookeeper/runtime";
-import type { MigrationArgs } from "../args";
+import type { MigrationArgs, WrittenMigration } from "../args";
 import { argumentsOf, digestsOf, hostMapsOf, migrationId } from "../args";
 import type { History } from "../history";
 import { readHistory } from "../history";
@@ -15,6 +14,7 @@ import { readJournal, withSession } from "./session";
 import { remembered } from "./status";
 import { withRuntime } from "./runtime";
 import { DIGESTS } from "../../zookeeper/tree";
+import { collectMigrationSecrets } from "./secrets";
 
 export function withMigrationRuntime<T>(
   args: MigrationArgs,
@@ -27,19 +27,19 @@ export function withMigrationRuntime<T>(
       hosts: hostMapsOf(args),
       args: argumentsOf(args),
       secrets,
-      concealed: secretsIn(args),
+      concealed: collectMigrationSecrets(args),
     },
     act,
   );
 }
 
 /** The servers of both sides have the journal and the lock. Those of the source come first, see `journal/quorum.ts`. */
-export function journalHostsOf(args: MigrationArgs): string[] {
+export function journalHostsOf(args: WrittenMigration): string[] {
   return [...new Set([...namesOf(args.source.hosts), ...namesOf(args.target.hosts)])];
 }
 
 /** Reads the migration's journal without the lock. */
-export function readEntries(runtime: RuntimeContext, args: MigrationArgs): Promise<readonly Entry[]> {
+export function readEntries(runtime: RuntimeContext, args: WrittenMigration): Promise<readonly Entry[]> {
   return readJournal(runtime, journalHostsOf(args), namesOf(args.source.hosts).length);
 }
 
@@ -70,6 +70,9 @@ export function withMigrationSession<T>(
   };
   const hosts = { journalHosts: journalHostsOf(args), sourceHosts: namesOf(args.source.hosts).length };
   return withMigrationRuntime(args, (opened) =>
-    withSession({ opened, ...hosts, caller, concealed: secretsIn(args), trust, watch, acceptDataLoss }, act),
+    withSession(
+      { opened, ...hosts, caller, concealed: collectMigrationSecrets(args), trust, watch, acceptDataLoss },
+      act,
+    ),
   );
 }

@@ -3,7 +3,7 @@ import { hostname, userInfo } from "node:os";
 import { CommandFailed, gather, Refusal, UnknownHost } from "../../engine/errors";
 import type { Progress } from "../../engine/progress";
 import { TURN_FILE } from "../../journal/folder";
-import { secretsIn } from "../../report/conceal";
+import { collectSecrets } from "../../report/conceal";
 import type { Host, Hosts, RunResult, UserCommand } from "../../transports/contract";
 import { runLocally } from "../../transports/local";
 import { openHost } from "../../transports/ssh";
@@ -11,6 +11,7 @@ import type { Arguments, RuntimeContext } from "../../zookeeper/runtime";
 import { argumentsOn, NO_ARGUMENTS } from "../../zookeeper/arguments";
 import { gatherHosts } from "../args";
 import { concealError } from "./concealed";
+import { hostsSchema } from "../../arguments/hosts";
 
 export { closeSpares } from "../../transports/ssh/spare";
 
@@ -57,12 +58,30 @@ export async function withRuntime<T>(
     leaves = true;
     return result;
   } catch (error) {
-    concealError(error, options.concealed ?? secretsIn(options.hosts));
+    concealError(
+      error,
+      options.concealed ?? options.hosts.flatMap((hostMap) => collectSecrets(hostsSchema, hostMap)),
+    );
     throw error;
   } finally {
     ending.abort();
     await Promise.allSettled([...byName.values()].map((host) => host.close({ leaves })));
   }
+}
+
+const QUICK_DIAL_SECONDS = 5;
+
+/** Returns the same hosts with one short connection attempt, for a query that must not wait for hosts that are down. */
+export function withQuickDial(hosts: Hosts): Hosts {
+  return Object.fromEntries(
+    Object.entries(hosts).map(([name, host]) => {
+      const perDialTimeout = Math.min(
+        host.connection.perDialTimeout ?? QUICK_DIAL_SECONDS,
+        QUICK_DIAL_SECONDS,
+      );
+      return [name, { ...host, connection: { ...host.connection, dialErrorLimit: 1, perDialTimeout } }];
+    }),
+  );
 }
 
 /** The same hosts, for the commands of one session. See {@link Host.inTurn}. */
@@ -96,9 +115,13 @@ async function runCommand(runtime: Pick<RuntimeContext, "host">, command: UserCo
 
 function judge(place: string, command: UserCommand, result: RunResult): RunResult {
   const { code, stdout, stderr } = result;
-  if (code !== 0) throw new CommandFailed(place, command.run, { code, output: `${stdout}${stderr}` });
+  if (code !== 0) throw new CommandFailed(place, command.run, { code, output: [stdout, stderr] });
   if (command.expect !== undefined && !new RegExp(command.expect).test(stdout)) {
-    const output = `printed ${JSON.stringify(stdout.slice(0, 300))}, expected /${command.expect}/`;
+    const output = [
+      `expected output that matches /${command.expect}/, found:`,
+      stdout || "(no output)",
+      stderr,
+    ];
     throw new CommandFailed(place, command.run, { code, output });
   }
   return result;

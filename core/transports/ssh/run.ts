@@ -1,7 +1,7 @@
 /**
  * Runs programs to their end and returns their output, and starts programs that run until they are released.
  */
-import { HostUnreachable } from "../../engine/errors";
+import { HostUnreachable, CommandFailed } from "../../engine/errors";
 import type { Held, RunOptions, RunResult } from "../contract";
 import { Deadline } from "../deadline";
 import { ENDS_WITHIN_SECONDS } from "../user-command";
@@ -24,12 +24,20 @@ export async function run(
 export async function runUserCommand(
   host: Starter,
   text: string,
-  { args, timeoutMs = 30_000, accept }: Omit<RunOptions, "stdin"> & { readonly args: readonly string[] },
+  {
+    args,
+    timeoutMs = 30_000,
+    accept = [0],
+  }: Omit<RunOptions, "stdin"> & { readonly args: readonly string[] },
 ): Promise<RunResult> {
   const seconds = Math.ceil(timeoutMs / 1000);
   const framed = frameUserCommand(text, { args, seconds, turn: host.turn?.args });
-  const patience = { timeoutMs: (seconds + ENDS_WITHIN_SECONDS) * 1000, accept, stdin: framed.stdin };
-  return asText(await collect(host, framed, patience));
+  const patience = { timeoutMs: (seconds + ENDS_WITHIN_SECONDS) * 1000, stdin: framed.stdin };
+  const result = asText(await collect(host, framed, { ...patience, accept: "any" }));
+  const { code, stdout, stderr } = result;
+  if (accept === "any" || accept.includes(code)) return result;
+  // Our own scripts explain a failure on standard error, but a user's command may do so on either stream.
+  throw new CommandFailed(host.connection.name, framed.said, { code, output: [stdout, stderr] });
 }
 
 function asText({ code, stdout, stderr }: Collected): RunResult {

@@ -2,7 +2,7 @@
  * Starts a server on its host, even if a dead server left its pid file there, or a supervisor starts it at the same
  * time.
  */
-import { CommandFailed, MigrationError } from "../../engine/errors";
+import { CommandFailed, formatOutput, MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import { isListening } from "../../transports/sockets";
@@ -12,6 +12,7 @@ import type { Server, StartOptions } from "../ensemble";
 import { AWAIT_PORT } from "./stop-server";
 import { requireSuspended, suspendingExpiry } from "./expiry";
 import { listFiles } from "../snapshot/judge-files";
+import { RELAY_OUTPUT } from "./relay-output";
 
 const START_TIMEOUT_MS = 60_000;
 
@@ -24,8 +25,7 @@ export async function startServer(
   await (follows ? enableWhileClosed(endpoint, ensemble) : enableServer(host, ensemble));
   if ((await observeStarted(server)).done) return;
   const own = suspendsExpiry ? suspendingExpiry(commands.start) : commands.start;
-  // A daemon must not keep our channel open. Its output goes to its own logs.
-  const start = `${FORGET_DEAD}\n${AWAIT_PORT}\nawait_port "$2"\n{\n${own}\n} >/dev/null 2>&1 </dev/null`;
+  const start = `${FORGET_DEAD}\n${AWAIT_PORT}\nawait_port "$2"\n${RELAY_OUTPUT}\nstart_server() {\n${own}\n}\nrelay_output start_server`;
   let failed: Error | undefined;
   const command = host
     .command(start, [ensemble.dataDir, String(endpoint.port)], { timeoutMs: START_TIMEOUT_MS })
@@ -41,11 +41,11 @@ export async function startServer(
   // A server opens its port first, and answers once it has loaded its data.
   const loadMs = observation.mayLoad ? await loadTimeOf(server) : 0;
   if (loadMs > 0) observation = await waitFor(look, { timeoutMs: loadMs });
-  await command;
+  const result = await command;
   if (!observation.done) {
     throw new MigrationError(
       "server-start-timeout",
-      `${host.name}: ${observation.found} ${Math.round((START_TIMEOUT_MS + loadMs) / 1000)} s after "${commands.start}". Check the server's log, and with systemd its journalctl.`,
+      `${host.name}: ${observation.found} ${Math.round((START_TIMEOUT_MS + loadMs) / 1000)} s after "${commands.start}". Check the server's log, and with systemd its journalctl. The command printed: ${formatOutput(result?.stdout ?? "")}`,
     );
   }
   if (suspendsExpiry) await requireSuspended(server);
@@ -71,7 +71,7 @@ async function unlessStarted({ name, host, endpoint, ensemble }: Server, failure
   if (await hasStarted()) return;
   throw new MigrationError(
     "server-start-failed",
-    `${host.name}: "${start}" ended with exit code ${failure.exitCode}, and no server runs. Check the server's log, or run it there by hand.`,
+    `${host.name}: "${start}" ended with exit code ${failure.exitCode}, and no server runs. Check the server's log. The command printed: ${formatOutput(failure.output)}`,
     { cause: failure },
   );
 }

@@ -191,3 +191,22 @@ test("the version is that of the running server, or else that of the installed o
   expect(await preview({ answer: upgraded })).toMatchObject({ version: "24.8.4.1" });
   expect(await preview({ running: false })).toMatchObject({ version: "25.8.2.1" });
 });
+
+test.each([
+  ["", "<root>/</root>", []],
+  ["<root>/first</root>", "<root>/first/</root>", []],
+  [
+    "",
+    "<root>/second</root>",
+    [expect.stringMatching(/2 clusters.*\(\/ on ck1 and \/second on ck2\).*one consumer for each/)],
+  ],
+])("a consumer's servers must have the same root: %j and %j", async (firstRoot, secondRoot, expected) => {
+  const runtime = new FakeRuntime(["ck1", "ck2", "zk-old1"]);
+  for (const [name, root] of Object.entries({ ck1: firstRoot, ck2: secondRoot })) {
+    const loaded = MAIN.replace("</zookeeper>", `${root}</zookeeper>`);
+    play(runtime.host(name), { loaded, sessions: { default: "10.0.0.11" } }, { [FILE]: xml(loaded) });
+  }
+  const move = moving(clickhouseArgs());
+  const facts = await observeClickHouse({ ...move, runtime, past: NEVER_MOVED, operation: "move" });
+  expect(checkClickHouse({ ...move, facts }, true).map(formatProblem)).toEqual(expected);
+});

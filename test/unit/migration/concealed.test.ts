@@ -14,7 +14,9 @@ import { logged } from "../../../core/migration/reports/progress-log";
 import { withMigrationSession } from "../../../core/migration/session/open";
 import type { UserCommand } from "../../../core/transports/contract";
 import { ensembleSchema } from "../../../core/zookeeper/args";
-import { ensembleInput } from "../zookeeper/samples";
+import { ensembleInput, existing } from "../zookeeper/samples";
+import { collectMigrationSecrets } from "../../../core/migration/session/secrets";
+import { conceal } from "../../../core/report/conceal";
 
 const withPassword = (password: string, more: object = {}) =>
   migration({ consumers: [{ ...CLICKHOUSE, query: { password }, ...more }] });
@@ -61,7 +63,7 @@ test("nor in what a command has matched, in a quoted output, in the progress, or
     session.run(plan),
   ).catch((failure: unknown) => failure);
   expect(said.join()).toContain("echo '•••'");
-  expect(inspect(error)).toContain("expected /other/");
+  expect(inspect(error)).toContain("matches /other/");
   expect([...said, (error as Error).stack, inspect((error as Error).cause)].join()).not.toContain("hunter");
   expect(journalsWith(args, "hunter")).toEqual([]);
 });
@@ -81,4 +83,47 @@ test("a run is undone from its journal, though its commands and paths have the p
 test("a secret is found in an item of jvm.flags that has two flags", () => {
   const flags = ["-Da=b -Dzookeeper.ssl.keyStore.password=hunter2"];
   expect(ensembleSchema.safeParse(ensembleInput({ jvm: { flags } })).success).toBe(false);
+});
+
+describe("the content of files", () => {
+  const JAAS =
+    'Server {\n  org.apache.zookeeper.server.auth.DigestLoginModule required\n  user_app="hunter2";\n};\n';
+  const writeLocal = () => {
+    writeFileSync(join(fake.folder, "zk-new2.jaas"), JAAS);
+    return { localPath: join(fake.folder, "{host}.jaas") };
+  };
+
+  test.each([
+    ["text", () => ({ text: JAAS })],
+    ["base64", () => ({ base64: Buffer.from(JAAS).toString("base64") })],
+    ["localPath", writeLocal],
+  ])("is concealed when it is given as %s, also if only a password is printed", (_, giveContent) => {
+    const files = { jaas: { path: "/etc/zk/jaas.conf", ...giveContent() } };
+    const secrets = collectMigrationSecrets(migration({ target: ensembleInput({ files }) }));
+    expect(conceal([JAAS, "the password is hunter2", "/etc/zk/jaas.conf"], secrets)).toEqual([
+      "•••",
+      "the password is •••",
+      "/etc/zk/jaas.conf",
+    ]);
+  });
+});
+
+test("the secrets of both ensembles, the consumers and Grafana are all collected", () => {
+  const login = (host: string, password: string) => ({ connection: { host, password } });
+  const args = migration({
+    source: { ...existing, hosts: { "zk-old1": login("10.0.0.11", "secret-1") } },
+    target: ensembleInput({ secretSettings: { "ssl.keyStore.password": "secret-2" } }),
+    consumers: [
+      { ...CLICKHOUSE, hosts: { ck1: login("10.0.0.31", "secret-3") }, query: { password: "secret-4" } },
+    ],
+    grafana: { url: "https://grafana.example.com", token: "secret-5" },
+  });
+  expect(collectMigrationSecrets(args).sort()).toEqual([1, 2, 3, 4, 5].map((number) => `secret-${number}`));
+});
+
+test("a failed command shows the end of both streams", async () => {
+  const { args, plan } = verifying("hunter22", [{ run: "echo no route to db; seq 20 >&2; exit 3" }]);
+  await expect(withMigrationSession(args, caller, (session) => session.run(plan))).rejects.toThrow(
+    /exit code 3: no route to db\n15\n/,
+  );
 });

@@ -2,7 +2,7 @@
 import { fake, migration, preview } from "./fake-migration";
 import { readArguments } from "../../../core/arguments/read";
 import { stepsOf } from "../../../core/engine/step";
-import { secretsIn } from "../../../core/report/conceal";
+import { collectMigrationSecrets } from "../../../core/migration/session/secrets";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { migrationSchema } from "../../../core/migration/schema";
 import { handlers } from "../../../core/migration/handlers";
@@ -30,7 +30,7 @@ test("tree refuses a znode whose ACL it cannot read", async () => {
 test("it is accepted with the owner's digest, which is in no plan and no problem", async () => {
   expect(await preview(tree(OWNER))).toBe("accepted");
   expect(JSON.stringify(planMoveOffline(tree(OWNER), "target"))).not.toContain("hunter2");
-  expect(secretsIn(tree(OWNER))).toContain("hunter2");
+  expect(collectMigrationSecrets(tree(OWNER))).toContain("hunter2");
   const wrong = { ...tree(), strategy: { kind: "tree", roots: ["/app"], digests: ["hunter2"] } };
   expect(JSON.stringify(readArguments(migrationSchema, wrong))).toMatch(/^(?!.*hunter2).*user:password/);
 });

@@ -1,10 +1,11 @@
 import type { ActiveSide, Operation } from "../../../core/engine/operation";
 import { moveTo, formatOperation } from "../../../core/engine/operation";
-import { conceal, secretsIn } from "../../../core/report/conceal";
+import { collectSecrets, conceal } from "../../../core/report/conceal";
 import { switchoversOf } from "../../../core/report/switchovers";
 import { reportOf } from "../../../core/report/model";
 import { reportPage } from "../../../core/report/page/report-page";
 import { context, forward, repointed, sampleRun, undone } from "./sample";
+import { hostsSchema } from "../../../core/arguments/hosts";
 
 const run = (operation: Operation, at: string) =>
   sampleRun({ title: formatOperation(operation), operation }, [], `2026-11-28T0${at}:00.000Z`);
@@ -64,13 +65,13 @@ test("a move that was undone: what failed, what was undone, and nothing proven",
 });
 
 test("secret arguments are struck out of every text, a key line by line", () => {
-  const args = {
-    hosts: {
-      a: { connection: { password: "hunter22", privateKey: "-----BEGIN\nAAAAsecretline\n-----END" } },
-    },
-    user: "root",
+  const hosts = {
+    a: { connection: { password: "hunter22", privateKey: "-----BEGIN\nAAAAsecretline\n-----END" } },
   };
-  const report = conceal(reportOf([undone], [], { ...context, error: "AAAAsecretline?" }), secretsIn(args));
+  const report = conceal(
+    reportOf([undone], [], { ...context, error: "AAAAsecretline?" }),
+    collectSecrets(hostsSchema, hosts),
+  );
   const text = JSON.stringify(report) + reportPage(report);
   expect(text).not.toMatch(/hunter22|AAAAsecretline/);
   expect(text).toContain("password ••• was refused");

@@ -50,6 +50,7 @@ test("messages show one line of it", () => {
   expect(abbreviateCommand(["ls", "-l", "/a b"])).toBe("ls -l '/a b'");
   expect(abbreviateCommand(["sh", "-c", "set -e\necho x"])).toBe("sh -c 'set -e…");
   expect(abbreviateCommand(["echo", "x".repeat(500)]).length).toBeLessThan(170);
+  expect(abbreviateCommand(["x".repeat(150), "--password=hunter2"])).not.toContain("--pass");
 });
 
 /** Lone surrogates have no UTF-8 form, so they cannot be in an argument. */

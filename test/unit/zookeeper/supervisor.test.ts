@@ -1,7 +1,7 @@
 /** Finds out what restarts a server, from real processes on this machine. `e2e/discovery` has systemd. */
 import { spawn, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
-import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ifKnown } from "../../../core/engine/fact";
@@ -32,11 +32,12 @@ async function startUnder(name: string, env: NodeJS.ProcessEnv = {}): Promise<nu
 }
 
 test("runit and supervisord, by the parent", async () => {
-  const runit = await supervisorOf(shellHost("zk1"), await startUnder("runsv"));
+  const host = shellHost("zk1", "stat() { echo owner=root; }");
+  const runit = await supervisorOf(host, await startUnder("runsv"));
   expect(commandsOf(ifKnown(runit)!).stop).toBe(`sv stop ${folder}`);
   running?.stdin?.end();
   const names = { SUPERVISOR_GROUP_NAME: "zk", SUPERVISOR_PROCESS_NAME: "server" };
-  const supervisord = await supervisorOf(shellHost("zk1"), await startUnder("supervisord", names));
+  const supervisord = await supervisorOf(host, await startUnder("supervisord", names));
   expect(commandsOf(ifKnown(supervisord)!).stop).toBe("supervisorctl stop zk:server");
 });
 
@@ -48,4 +49,61 @@ test("a name that could be taken for an option or a command is never used", asyn
   const names = { SUPERVISOR_GROUP_NAME: "zk; reboot", SUPERVISOR_PROCESS_NAME: "server" };
   const found = await supervisorOf(shellHost("zk1"), await startUnder("supervisord", names));
   expect(found.state).toBe("unknown");
+});
+
+test("the commands of a supervisor that a user runs have only that user's rights", async () => {
+  const host = shellHost("zk1", "stat() { echo owner=mallory; }");
+  const runit = await supervisorOf(host, await startUnder("runsv"));
+  expect(commandsOf(ifKnown(runit)!).start).toBe(`runuser -u mallory -- sv start ${folder}`);
+});
+
+describe("a systemd unit, with a fake /proc and a fake systemctl", () => {
+  type Process = readonly [pid: number, parent: number, program: string];
+  const SERVER_PID = 20;
+
+  /** The first process is the unit's main process. */
+  async function findStopCommand(processes: readonly Process[], cgroup = "/system.slice/app.service") {
+    for (const [pid, parent, program] of processes) {
+      const entry = join(folder, "proc", String(pid));
+      mkdirSync(entry, { recursive: true });
+      writeFileSync(join(entry, "status"), `PPid:\t${parent}\n`);
+      writeFileSync(join(entry, "cgroup"), `0::${cgroup}\n`);
+      writeFileSync(join(folder, program), "");
+      symlinkSync(join(folder, program), join(entry, "exe"));
+    }
+    const fakes = `systemctl() { printf 'MainPID=${processes[0]?.[0]}\\nRestart=no\\n'; }; docker() { echo false /db no; }`;
+    const host = shellHost("zk1", fakes);
+    const runInShell = host.answer!;
+    host.answer = (text, ...rest) =>
+      runInShell(text.replaceAll("/proc/", `${folder}/proc/`).replace("/run/systemd/system", "/"), ...rest);
+    const supervisor = await supervisorOf(host, SERVER_PID);
+    return supervisor.state === "known" ? commandsOf(supervisor.value).stop : supervisor.state;
+  }
+
+  // prettier-ignore
+  test.each<[string, Process[]]>([
+    ["only the server", [[20, 1, "java"]]],
+    ["the server and its children", [[20, 1, "java"], [21, 20, "helper"], [22, 21, "helper"]]],
+    ["a script that pipes the server's output", [[10, 1, "bash"], [20, 10, "java"], [21, 10, "tee"]]],
+    ["a watchdog that the server has forked", [[10, 1, "clickhouse"], [20, 10, "clickhouse"]]],
+  ])("counts if it holds %s", async (_, processes) => {
+    expect(await findStopCommand(processes)).toBe("systemctl stop app.service");
+  });
+
+  // prettier-ignore
+  test.each<[string, Process[]]>([
+    ["a process manager", [[10, 1, "node"], [20, 10, "java"]]],
+    ["a script that starts a second service", [[10, 1, "bash"], [20, 10, "java"], [30, 10, "java"]]],
+    ["another daemon beside its main process", [[20, 1, "java"], [30, 1, "nginx"]]],
+  ])("does not count if it holds %s", async (_, processes) => {
+    expect(await findStopCommand(processes)).toBe("absent");
+  });
+
+  test("a user's own cgroup is not taken for root's container", async () => {
+    const cgroup = `/user.slice/user-1000.slice/user@1000.service/docker-${"a".repeat(64)}.scope`;
+    mkdirSync(join(folder, "proc/20/ns"), { recursive: true });
+    symlinkSync("pid:[2]", join(folder, "proc/20/ns/pid"));
+    // prettier-ignore
+    expect(await findStopCommand([[10, 1, "systemd"], [20, 10, "java"]], cgroup)).toBe("absent");
+  });
 });

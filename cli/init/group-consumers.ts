@@ -1,0 +1,40 @@
+/** Decides which of the recognized processes form one consumer. Pure. */
+import type { Recognized } from "../../core/consumers/driver";
+
+interface RecognizedProcess {
+  readonly recognized: Recognized;
+}
+
+/**
+ * Groups processes that have the same arguments and belong to the same cluster (see {@link Recognized.cluster}).
+ * Groups and their members keep the order of `processes`.
+ */
+export function groupConsumers<Process extends RecognizedProcess>(
+  processes: readonly Process[],
+): Process[][] {
+  const keys = processes.map(({ recognized: { cluster, ...settings } }) =>
+    JSON.stringify([settings, cluster?.id]),
+  );
+  return [...new Set(keys)].flatMap((key) =>
+    splitByLinks(processes.filter((_, index) => keys[index] === key)),
+  );
+}
+
+/** Returns the connected components. A process without links gives no reason to split, so it joins the first one. */
+function splitByLinks<Process extends RecognizedProcess>(processes: readonly Process[]): Process[][] {
+  const getLinks = (process: Process) => process.recognized.cluster?.links ?? [];
+  let components: Set<string>[] = [];
+  for (const links of processes.map(getLinks)) {
+    const touched = components.filter((component) => links.some((link) => component.has(link)));
+    const merged = new Set([...links, ...touched.flatMap((component) => [...component])]);
+    components = [...components.filter((component) => !touched.includes(component)), merged];
+  }
+  const firstLinks = processes.map((process) => getLinks(process)[0]);
+  const memberships = firstLinks.map((link) => {
+    const deciding = link ?? firstLinks.find((other) => other !== undefined);
+    return components.find((component) => deciding !== undefined && component.has(deciding));
+  });
+  return [...new Set(memberships)].map((component) =>
+    processes.filter((_, index) => memberships[index] === component),
+  );
+}

@@ -1,0 +1,48 @@
+/** Finds out which cluster a ClickHouse server belongs to, for `init`, which has no password yet. */
+import { posix } from "node:path";
+import { MigrationError } from "../../engine/errors";
+import { look } from "../../transports/look";
+import { isLoopback } from "../../zookeeper/named-servers";
+import type { ClusterIdentity } from "../driver";
+import { MAIN, readLoaded } from "./loaded";
+import { query, type ClickHouseServer } from "./query";
+
+/**
+ * The cluster's id is its `<root>` in ZooKeeper. Replicas are linked by their tables, and shards by their entries in
+ * `remote_servers`. Whatever cannot be read is left out; the preview then checks the result with the user's password.
+ */
+export async function identifyCluster(server: ClickHouseServer, pid: number): Promise<ClusterIdentity> {
+  const [id, links] = await Promise.all([
+    readRoot(server, pid).catch(ignoreUnreadable),
+    readLinks(server).catch(ignoreUnreadable),
+  ]);
+  return { id, links };
+}
+
+async function readRoot(server: ClickHouseServer, pid: number): Promise<string | undefined> {
+  const [statusFile] = (await look(server.host, STATUS_FILE, { args: [String(pid)] }))("status");
+  const { roots } = await readLoaded(server, statusFile && `${posix.dirname(statusFile)}/`);
+  return roots.get(MAIN);
+}
+
+/** $1 pid. A server keeps the file `status` in its data folder open, which shows that folder without a query. */
+const STATUS_FILE = `find "/proc/$1/fd" -lname '*/status' ! -lname '/proc/*' -printf 'status=%l\\n' 2>/dev/null || :`;
+
+async function readLinks(server: ClickHouseServer): Promise<string[]> {
+  const [tables, members] = await Promise.all([
+    query(server, "SELECT DISTINCT zookeeper_path FROM system.replicas"),
+    query(server, "SELECT cluster, host_name, host_address, is_local FROM system.clusters"),
+  ]);
+  // The test clusters of the stock configuration name loopback addresses, and are the same on unrelated servers.
+  const remote = members.filter(([, , address = ""]) => !isLoopback(address));
+  const ownClusters = new Set(remote.flatMap(([cluster, , , isLocal]) => (isLocal === "1" ? [cluster] : [])));
+  return [
+    ...tables.map(([path]) => `table ${path}`),
+    ...remote.flatMap(([cluster, host]) => (ownClusters.has(cluster) ? [`host ${host}`] : [])),
+  ];
+}
+
+function ignoreUnreadable(error: unknown): undefined {
+  if (error instanceof MigrationError) return undefined;
+  throw error;
+}

@@ -1,0 +1,28 @@
+/** Refuses a consumer whose hosts belong to several clusters that merely share the ensemble. Pure. */
+import { defineProblem, type Problem } from "../engine/errors";
+
+/**
+ * @param setting what the consumer's configuration calls its root znode
+ * @param roots the root znode that each host works below
+ */
+export function checkSingleRoot(
+  consumer: string,
+  setting: string,
+  roots: readonly { readonly host: string; readonly root: string }[],
+): Problem[] {
+  const clusters = [...new Set(roots.map(({ root }) => root))].map((root) => {
+    const hosts = roots.filter((server) => server.root === root).map(({ host }) => host);
+    return `${root} on ${hosts.join(", ")}`;
+  });
+  return clusters.length > 1 ? [mixesClusters(consumer, setting, clusters)] : [];
+}
+
+const mixesClusters = defineProblem(
+  "consumer-mixes-clusters",
+  (consumer: string, setting: string, clusters: readonly string[]) => ({
+    where: `consumers.${consumer}.hosts`,
+    found: `${clusters.length} clusters, each with its own ${setting} (${clusters.join(" and ")})`,
+    expected: "the servers of one cluster",
+    fix: "Declare one consumer for each cluster.",
+  }),
+);

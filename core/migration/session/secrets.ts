@@ -1,0 +1,45 @@
+/** Collects the texts that must not appear in journals, progress, errors and reports. The schemas decide what is secret. */
+import { isUtf8 } from "node:buffer";
+import { namesOf } from "../../arguments/hosts";
+import { Refusal } from "../../engine/errors";
+import { collectSecrets, listPrintedForms } from "../../report/conceal";
+import { ensembleSchema, type WrittenEnsemble } from "../../zookeeper/args";
+import { filesOn, type GivenFile } from "../../zookeeper/security/files";
+import { commonSchema, digestsOf, isManaged, type MigrationArgs } from "../args";
+
+export function collectMigrationSecrets(args: MigrationArgs): string[] {
+  const digestPasswords = (digestsOf(args)?.split("\n") ?? []).map((digest) => digest.replace(/^[^:]*:/, ""));
+  return [
+    ...collectSecrets(commonSchema, args),
+    ...digestPasswords.flatMap(listPrintedForms),
+    ...(isManaged(args.source) ? collectFileSecrets(args.source) : []),
+    ...collectFileSecrets(args.target),
+  ];
+}
+
+export function collectEnsembleSecrets(args: WrittenEnsemble): string[] {
+  return [...collectSecrets(ensembleSchema, args), ...collectFileSecrets(args)];
+}
+
+/** The value of `password="…"` or `user_NAME="…"` in a JAAS file, which a command may print without its line. */
+const JAAS_PASSWORD = /\b(?:password|user_[^\s=]+)\s*=\s*(?:"((?:[^"\\]|\\.)*)"|([^\s;]+))/g;
+
+/** A command on a host prints one of `files` as it is stored there, whether it was given as text, Base64 or a path. */
+function collectFileSecrets({ files, hosts }: WrittenEnsemble): string[] {
+  const texts = new Set(namesOf(hosts).flatMap((host) => filesOn(files, host).flatMap(readText)));
+  return [...texts].flatMap((text) => {
+    const passwords = [...text.matchAll(JAAS_PASSWORD)].map(([, quoted, bare]) => quoted ?? bare ?? "");
+    return [text, ...passwords].flatMap(listPrintedForms);
+  });
+}
+
+/** Returns nothing for a binary file, or for a local file that is gone: a rollback must work without it. */
+function readText(file: GivenFile): string[] {
+  try {
+    const content = file.read();
+    return isUtf8(content) ? [content.toString("utf8")] : [];
+  } catch (error) {
+    if (error instanceof Refusal) return [];
+    throw error;
+  }
+}

@@ -1,0 +1,44 @@
+/** When the values that were discovered before a move are used, and when the running servers are asked again. */
+import { caller, fake, migration, NEW, OLD, runs } from "./fake-migration";
+import { moveTo } from "../../../core/engine/operation";
+import { writeDiscovered } from "../../../core/journal/discovered";
+import { migrationId } from "../../../core/migration/args";
+import { migrationSchema } from "../../../core/migration/schema";
+import { discoverMigration, dropCachedDiscovery } from "../../../core/migration/session/discover";
+import { withMigrationSession } from "../../../core/migration/session/open";
+import { ensembleInput, existing } from "../zookeeper/samples";
+
+const EARLIER_DATA_DIR = "/full-disk";
+const written = migrationSchema.parse({
+  source: { ...existing, dataDir: undefined },
+  target: ensembleInput(),
+});
+const discoverDataDir = async () => (await discoverMigration(written)).source.dataDir;
+
+beforeEach(async () => {
+  dropCachedDiscovery(migrationId(written));
+  runs(OLD, "serving", { cfg: "clientPort=2181" });
+  const hosts = OLD.map((name) => fake.runtime.host(name));
+  for (const host of hosts) host.run = async () => ({ code: 0, stdout: "", stderr: "" });
+  await writeDiscovered(hosts, migrationId(written), { source: { dataDir: EARLIER_DATA_DIR }, target: {} });
+});
+
+test("while the source is active, its servers are discovered as they run now", async () => {
+  expect(await discoverDataDir()).toBe(existing.dataDir);
+});
+
+test("the earlier values stand in for a source that is active but stopped", async () => {
+  runs(OLD, "stopped");
+  expect(await discoverDataDir()).toBe(EARLIER_DATA_DIR);
+});
+
+test("once the target is active, the earlier values count even if the source runs again", async () => {
+  const plan = { title: "move", operation: moveTo("target"), stages: [] };
+  await withMigrationSession(migration(), caller, (session) => session.run(plan));
+  expect(await discoverDataDir()).toBe(EARLIER_DATA_DIR);
+});
+
+test("the earlier values count if the journal cannot be read", async () => {
+  for (const name of [...NEW, "zk-old1"]) fake.runtime.host(name).down = "no route";
+  expect(await discoverDataDir()).toBe(EARLIER_DATA_DIR);
+});
