@@ -151,7 +151,7 @@ export interface Host {
    * Like {@link script}, but for a command of the user. The command is not in the arguments of any process, so a
    * `pkill -f` in it does not kill the shell that runs it. When its time is up, we stop the command and everything that
    * it started. The exit code is then 124.
-   * @param options.isBrief it ends within seconds, and with 0. Then it may run in the shell of {@link warmUp}.
+   * @param options.isBrief it usually ends within seconds. Then it may run in the shell of {@link warmUp}, with the same time limit.
    */
   command(
     text: string,

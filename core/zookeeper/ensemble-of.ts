@@ -37,7 +37,11 @@ type Own = Omit<Settings, "side" | "servers" | "clientPort" | "dataDir" | "dataL
 
 function ofManaged(args: EnsembleArgs): Own {
   return {
-    commandsOn: () => ({ start: serviceCommand(args, "start"), stop: serviceCommand(args, "stop") }),
+    commandsOn: () => ({
+      start: serviceCommand(args, "start"),
+      stop: serviceCommand(args, "stop"),
+      ...(args.service === "systemd" && { systemdUnit: "zookeeper.service" }),
+    }),
     version: args.version,
     membership: membershipOf(args),
     managed: {
@@ -54,11 +58,12 @@ function ofManaged(args: EnsembleArgs): Own {
 /** With ZooKeeper's defaults, until its running servers have shown otherwise. */
 function ofExisting({ start, stop, supervisors, inContainers }: ExistingArgs): Own {
   const commandsOn = (name: string): Commands => {
-    if (start !== undefined && stop !== undefined) return { start, stop };
     const supervisor = supervisors?.[name];
+    const unit = supervisor?.kind === "systemd" ? { systemdUnit: supervisor.unit } : {};
+    if (start !== undefined && stop !== undefined) return { start, stop, ...unit };
     if (!supervisor) throw new Error(`${name} has no commands, and should have been refused`);
     const own = commandsOf(supervisor);
-    return { start: start ?? own.start, stop: stop ?? own.stop };
+    return { start: start ?? own.start, stop: stop ?? own.stop, ...unit };
   };
   return { commandsOn, inContainers, juteMaxBuffer: DEFAULT_JUTE_MAX_BUFFER, extendedTypes: false };
 }

@@ -52,6 +52,8 @@ export interface Server {
 export interface Commands {
   readonly start: string;
   readonly stop: string;
+  /** The unit that `start` starts, if systemd is known to run the server. */
+  readonly systemdUnit?: string;
 }
 
 export interface StatusOptions {
@@ -75,6 +77,8 @@ export interface StopOptions {
   readonly disable?: boolean;
   /** Kills it before the stop command runs, as a power cut does. For when clients wait. @default false */
   readonly kill?: boolean;
+  /** Does not wait for the stop command once the process is gone; the next start does. For when clients wait. @default false */
+  readonly detach?: boolean;
 }
 
 /** Where followers connect to a server that leads: `server.N=address:port:…`. */

@@ -238,3 +238,10 @@ describe("what a meta has loaded", () => {
     ensemble.close();
   });
 });
+
+test("a restart waits for a stop command that acts again after the meta is gone", async () => {
+  const stop = `${service.stop}; sleep 2; ${service.stop}; touch ${folder}/ended`;
+  await restartService(operator({ stop }));
+  await until("the end of the stop command", () => existsSync(join(folder, "ended")));
+  expect(await keepStopped(operator())).toMatchObject({ done: false });
+});

@@ -3,6 +3,7 @@ import { randomBytes } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { Deadline } from "../../core/transports/deadline";
 import { sshScene } from "./ssh-scene";
 
 const scene = sshScene();
@@ -45,6 +46,30 @@ test("after a warm-up, scripts are run by one shell, and behave as before", asyn
   expect((await host.command(brief, [randomBytes(8).toString("hex")], { isBrief: true })).stdout).toBe(
     await sessionOf(),
   );
+});
+
+test("a brief command is stopped when its own time is up, and the shell goes on", async () => {
+  const host = await scene.open();
+  await host.warmUp();
+  const { stdout: session } = await host.script("ps -o sid= -p $$");
+  await expect(host.command("sleep 20", [], { isBrief: true, timeoutMs: 1000 })).rejects.toMatchObject({
+    exitCode: 124,
+  });
+  expect((await host.script("ps -o sid= -p $$")).stdout).toBe(session);
+});
+
+test("a brief command may take longer than a script if its time limit says so", async () => {
+  const host = await scene.open();
+  await host.warmUp();
+  const race = jest.spyOn(Deadline.prototype, "race");
+  // The outermost `timeout` among the command's ancestors ends the waiting shell.
+  const ancestors =
+    'pid=$$; while [ "$pid" -gt 1 ]; do ps -o args= -p $pid; pid=$(($(ps -o ppid= -p $pid))); done';
+  const { stdout } = await host.command(ancestors, [], { isBrief: true, timeoutMs: 90_000 });
+  const waitedMs = (race.mock.contexts as Deadline[]).map(({ ms }) => ms);
+  race.mockRestore();
+  expect(Math.max(...waitedMs)).toBeGreaterThan(90_000);
+  expect(Number(/^timeout (\d+) sh -c exec sh$/m.exec(stdout)?.[1])).toBeGreaterThan(90 + 25);
 });
 
 test("its scripts do not run once a later run has taken its turn", async () => {

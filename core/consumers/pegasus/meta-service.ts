@@ -82,7 +82,7 @@ export async function stopService(meta: Meta): Promise<void> {
   const { host, args } = meta;
   await tell(meta, "cancel");
   if (args.comesBack) return launch(meta, "stop and wait");
-  await stopServer({ host, port: args.port }, args.stop, { seconds: restart.STOP_SECONDS });
+  await stopServer({ host, port: args.port }, args.stop, { seconds: restart.STOP_SECONDS, detach: true });
   await host.script('rm -rf "$1"', [folderFor(meta)]);
 }
 

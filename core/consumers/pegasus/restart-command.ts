@@ -13,7 +13,7 @@
  */
 import { quote } from "../../transports/quote";
 import { SOCKETS } from "../../transports/sockets";
-import { STOP_SERVER } from "../../zookeeper/service/stop-server";
+import { AWAIT_STOP_COMMAND, STOP_SERVER } from "../../zookeeper/service/stop-server";
 import { RELAY_OUTPUT } from "../../zookeeper/service/relay-output";
 
 /**
@@ -49,6 +49,7 @@ export function commandFor(
 const RESTART = `
 ${SOCKETS}
 ${RELAY_OUTPUT}
+${AWAIT_STOP_COMMAND}
 folder=$1
 end() { printf '%s\\n' "$@" > "$folder/result"; exit 0; }
 # Hundredths of a second since the boot. Nobody sets this clock.
@@ -57,7 +58,7 @@ clock() { read -r now _ < /proc/uptime; now=\${now%.*}\${now#*.}; }
 if [ "$2" != start ]; then
   # A meta that we did not stop is not ours to start.
   [ "$2" = "stop and start" ] || [ -n "$(listening "$3")" ] || end done
-  left=$(exec 2>&1 8>&-; set -- "$3" "$6" ${STOP_SECONDS} ""; ${STOP_SERVER.trim()}
+  left=$(exec 2>&1 8>&-; set -- "$3" "$6" ${STOP_SECONDS} "" "" detach; ${STOP_SERVER.trim()}
   )
   [ -z "$left" ] || end "not stopped" "$left"
 fi
@@ -76,6 +77,7 @@ if [ "$2" = "stop and wait" ]; then
 fi
 
 touch "$folder/starts"
+await_stop_command "$3" || end "not stopped" "the command itself has not ended"
 [ -z "$(listening "$3")" ] || end done
 [ -z "$silent" ] || { (umask 077; cat "$4" > "$folder/${CAME_BACK_WITH}"); sync "$folder/${CAME_BACK_WITH}"; }
 start_meta() { printf '%s' "$1" | timeout -k 3 ${START_SECONDS} sh -c 'eval "$(cat)" < /dev/null'; }

@@ -19,7 +19,7 @@ import { hold, run, runUserCommand } from "./run";
 import { HostTurn } from "./turn";
 import { write } from "./write";
 import { RangeReader } from "./read-range";
-import { WaitingShell } from "./waiting-shell";
+import { MAX_TIMEOUT_MS, WaitingShell } from "./waiting-shell";
 import { quote } from "../quote";
 import { READS_COMMAND } from "../user-command";
 
@@ -63,9 +63,11 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
       await shell.run({ argv: ["true"], turn: writer.turn });
     },
     command: (text, args = [], { isBrief, ...runOptions } = {}) => {
-      if (!isBrief || !shell.isFree) return runUserCommand(writer, text, { ...runOptions, args });
+      const { timeoutMs = 30_000, accept } = runOptions;
+      const fitsShell = isBrief && accept === undefined && timeoutMs <= MAX_TIMEOUT_MS;
+      if (!fitsShell || !shell.isFree) return runUserCommand(writer, text, { ...runOptions, args });
       const stdin = `set -- ${args.map(quote).join(" ")}\n${text}`;
-      return shell.run({ argv: READS_COMMAND, turn: writer.turn, stdin });
+      return shell.run({ argv: READS_COMMAND, turn: writer.turn, stdin, timeoutMs });
     },
     readFile: async (path) => {
       const from = absolute(name, path);

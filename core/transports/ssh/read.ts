@@ -110,7 +110,7 @@ done
 skip=$2
 if [ -n "$4" ] && [ $length -gt "$4" ]; then skip=$(($2 + length - $4)) length=$4; fi
 echo "length=$length" >&2
-exec dd bs=256K iflag=skip_bytes,count_bytes,fullblock skip="$skip" count=$length status=none
+exec dd bs=256K iflag=skip_bytes,count_bytes,fullblock skip="$skip" count="$length" status=none
 `;
 
 function announcement(stderr: string): number | undefined {

@@ -6,11 +6,7 @@
 import { Deadline } from "../deadline";
 import { start, type Program, type Starter } from "./program";
 
-/**
- * If our network is cut, the program on the host does not notice. So it ends by itself after this time, and we start a
- * new one before then.
- */
-const LIFE_SECONDS = 60;
+/** A program gets no new request after this time, so that its last one ends within its life. */
 const USED_FOR_MS = 25_000;
 const START_MS = 15_000;
 
@@ -20,8 +16,8 @@ export type ReadAnswer<Answer> = (chunk: Buffer) => Answer | undefined;
 export class Resident {
   private program: Promise<Program> | undefined;
   private last: Promise<unknown> = Promise.resolve();
-  /** Milliseconds. At most what is left of its life. */
-  protected readonly answerMs: number = 15_000;
+  /** If our network is cut, the program on the host does not notice. So it ends by itself after this time. */
+  protected readonly lifeSeconds: number = 60;
   private startedAt = 0;
 
   /**
@@ -35,13 +31,16 @@ export class Resident {
     private readonly firstLine: string,
   ) {}
 
-  /** After a failure, it is not known how far the program got. The next request starts another one. */
-  ask<Answer>(request: Buffer, read: ReadAnswer<Answer>): Promise<Answer> {
+  /**
+   * After a failure, it is not known how far the program got. The next request starts another one.
+   * @param timeoutMs at most {@link lifeSeconds} minus 30 s
+   */
+  ask<Answer>(request: Buffer, read: ReadAnswer<Answer>, timeoutMs = 15_000): Promise<Answer> {
     const mine = this.last.then(async () => {
       if (performance.now() - this.startedAt > USED_FOR_MS) await this.end();
       try {
         const program = await (this.program ??= this.start());
-        return await exchange(program, { request, read, deadline: new Deadline(this.answerMs) });
+        return await exchange(program, { request, read, deadline: new Deadline(timeoutMs) });
       } catch (error) {
         this.program = undefined;
         throw error;
@@ -59,7 +58,7 @@ export class Resident {
 
   private async start(): Promise<Program> {
     this.startedAt = performance.now();
-    const argv = ["sh", "-c", `exec timeout ${LIFE_SECONDS} sh -c "$1"`, "sh", this.script];
+    const argv = ["sh", "-c", `exec timeout ${this.lifeSeconds} sh -c "$1"`, "sh", this.script];
     const { program } = await start(this.host, argv, () => new Deadline(START_MS));
     program.channel.write(`${this.firstLine}\n`);
     // If its connection is lost between two requests, the next one connects again.

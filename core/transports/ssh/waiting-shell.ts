@@ -16,10 +16,17 @@ interface Request {
   readonly turn?: Turn;
   /** Its standard input. @default none */
   readonly stdin?: string;
+  /** After this time, the program and its children are stopped, and the exit code is 124. At most {@link MAX_TIMEOUT_MS}. */
+  readonly timeoutMs?: number;
 }
 
+/** The longest time limit that a request may have. */
+export const MAX_TIMEOUT_MS = 120_000;
+/** How long a batch may take, in addition to the longest time limit in it. */
+const BATCH_TIMEOUT_MS = 30_000;
+
 export class WaitingShell extends Resident {
-  protected override readonly answerMs = 30_000;
+  protected override readonly lifeSeconds = 30 + (BATCH_TIMEOUT_MS + MAX_TIMEOUT_MS) / 1000;
   /** Whether it was started, and runs no script. */
   isFree = false;
   /** Scripts that are asked for at the same moment share one round trip. They run one after the other. */
@@ -48,11 +55,14 @@ export class WaitingShell extends Resident {
     await Promise.all(requests.flatMap(({ turn }) => turn?.taken() ?? []));
     const mark = newMark();
     let received = Buffer.alloc(0);
-    const parts = await this.ask(Buffer.from(requests.map((one) => textOf(one, mark)).join("")), (chunk) => {
+    const readAnswer = (chunk: Buffer) => {
       received = Buffer.concat([received, chunk]);
       const all = received.toString("utf8").split(mark);
       return all.length > 3 * requests.length ? all : undefined;
-    });
+    };
+    const text = requests.map((request) => textOf(request, mark)).join("");
+    const longestMs = Math.max(...requests.map(({ timeoutMs = 0 }) => timeoutMs));
+    const parts = await this.ask(Buffer.from(text), readAnswer, BATCH_TIMEOUT_MS + longestMs);
     this.isFree = true;
     return requests.map((_, at) => {
       const [stdout = "", exit, stderr = ""] = parts.slice(3 * at);
@@ -62,11 +72,12 @@ export class WaitingShell extends Resident {
 }
 
 /** If only a part of this text arrives, it is not a complete command. */
-function textOf({ argv, turn, stdin }: Request, mark: string): string {
+function textOf({ argv, turn, stdin, timeoutMs }: Request, mark: string): string {
   const enter = turn ? `enter() {${ENTER}}\nenter ${turn.args.map(quote).join(" ")}` : "";
   const input = stdin === undefined ? "" : `printf %s ${quote(stdin)} | `;
+  const limit = timeoutMs === undefined ? "" : `timeout -k 3 ${Math.ceil(timeoutMs / 1000)} `;
   return `{
-    said=$({ ${enter}\n${input}${argv.map(quote).join(" ")} 9>&-; exit $?; } 2>&1 >&3 3>&- </dev/null)
+    said=$({ ${enter}\n${input}${limit}${argv.map(quote).join(" ")} 9>&-; exit $?; } 2>&1 >&3 3>&- </dev/null)
     printf '${mark}%s${mark}%s${mark}' "$?" "$said"
   } 3>&1\n`;
 }

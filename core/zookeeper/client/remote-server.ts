@@ -79,9 +79,9 @@ class RemoteServer implements Server {
     return startServer(this, how);
   }
 
-  async stop({ disable, kill }: StopOptions = {}): Promise<void> {
+  async stop({ disable, kill, detach }: StopOptions = {}): Promise<void> {
     if (disable) await this.disable();
-    await stopServer(this.endpoint, this.ensemble.commandsOn(this.name).stop, { kill });
+    await stopServer(this.endpoint, this.ensemble.commandsOn(this.name).stop, { kill, detach });
   }
 
   disable(): Promise<void> {

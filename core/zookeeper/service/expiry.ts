@@ -9,10 +9,11 @@ import { z } from "zod";
 import { ifReachable, Refusal } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { look } from "../../transports/look";
+import { quote } from "../../transports/quote";
 import { defineEnsembleStep, nameParam } from "../define-step";
-import { formatServers, namesIn, type Ensemble, type Server } from "../ensemble";
+import { formatServers, namesIn, type Commands, type Ensemble, type Server } from "../ensemble";
 import { SERVERS } from "../process";
-import { isLead, runs } from "../status";
+import { isLead, isLed, runs } from "../status";
 import { awaitJoined } from "./joined";
 
 export type Expiry = "suspended" | "normal";
@@ -21,20 +22,41 @@ export type Expiry = "suspended" | "normal";
 const FLAG = "-Dznode.container.checkIntervalMs=2147483647";
 
 /**
- * Shell text that runs a start command with the flag. A JVM reads `_JAVA_OPTIONS` after its command line. A unit does not
- * get our environment, but that of systemd, which has the flag for as long as the command runs.
+ * Builds the shell text that starts a server with the given expiry. A JVM reads `_JAVA_OPTIONS` after its command line.
+ *
+ * A systemd unit does not inherit our environment, so it gets the variable from a drop-in below /run, which exists only
+ * while the start command runs. Every start first removes a drop-in that a killed shell has left behind. A unit that
+ * already has `_JAVA_OPTIONS` gets no drop-in, which would replace its value; {@link requireSuspended} then refuses it.
  */
-export function suspendingExpiry(start: string): string {
-  return `
-export _JAVA_OPTIONS="\${_JAVA_OPTIONS:+$_JAVA_OPTIONS }${FLAG}"
-if [ -d /run/systemd/system ] && ! systemctl show-environment | grep ^_JAVA_OPTIONS= | grep -qvxF -e '_JAVA_OPTIONS=${FLAG}'; then
-  trap 'systemctl unset-environment _JAVA_OPTIONS' EXIT
-  systemctl set-environment '_JAVA_OPTIONS=${FLAG}'
-fi
-(
-${start}
-)`;
+export function buildStartScript({ start, systemdUnit }: Commands, expiry: Expiry): string {
+  const isSuspended = expiry === "suspended";
+  return [
+    "(",
+    ...(systemdUnit === undefined ? [] : [`unit=${quote(systemdUnit)}`, REMOVE_DROP_IN]),
+    ...(systemdUnit !== undefined && isSuspended ? [ADD_DROP_IN] : []),
+    ...(isSuspended ? [`export _JAVA_OPTIONS="\${_JAVA_OPTIONS:+$_JAVA_OPTIONS }${FLAG}"`] : []),
+    `(\n${start}\n)`,
+    ")",
+  ].join("\n");
 }
+
+const REMOVE_DROP_IN = `
+drop_in=/run/systemd/system/\${unit:?}.d/pulumi-zookeeper-expiry.conf
+remove_drop_in() {
+  [ -e "$drop_in" ] || return 0
+  rm -f "$drop_in"
+  rmdir "\${drop_in%/*}" 2>/dev/null
+  systemctl daemon-reload
+}
+remove_drop_in`;
+
+const ADD_DROP_IN = `
+if ! { systemctl show-environment; systemctl show -p Environment "\${unit:?}"; } | grep -qw _JAVA_OPTIONS; then
+  trap remove_drop_in EXIT
+  mkdir -p "\${drop_in%/*}"
+  printf '[Service]\\nEnvironment=_JAVA_OPTIONS=%s\\n' '${FLAG}' > "$drop_in"
+  systemctl daemon-reload
+fi`;
 
 const EXPIRY = `
 ${SERVERS}
@@ -73,7 +95,12 @@ export async function serversWith({ servers }: Ensemble, expiry: Expiry): Promis
 
 const JOINED_WITHIN_MS = 600_000;
 
-/** Restarts the servers that run with the other expiry: one at a time, the leader last. So there is one election. */
+/**
+ * Restarts the servers that run with the other expiry: one at a time, the leader last, so that there is one election.
+ *
+ * An ensemble that returns to normal expiry serves clients, so its restarts end early if the next one would cost it the
+ * quorum. An ensemble that follows has no clients, and must not diverge, so it is restarted regardless.
+ */
 export async function restartFor(
   ensemble: Ensemble,
   wanted: Expiry,
@@ -86,7 +113,7 @@ export async function restartFor(
     await awaitJoined(running, JOINED_WITHIN_MS);
     const due = (await running.status()).filter(({ name }) => left.has(name));
     const next = due.find(({ answer }) => answer?.kind === "serving" && !isLead(answer.mode)) ?? due[0];
-    if (!next) break;
+    if (!next || (!follows && !(await canSpareServer(ensemble)))) break;
     say(
       `${next.name}  restart, so that it ${follows ? "keeps" : "deletes"} empty containers and expired TTL znodes`,
     );
@@ -96,6 +123,17 @@ export async function restartFor(
     left.delete(next.name);
     if (left.size === 0) await awaitJoined(running, JOINED_WITHIN_MS);
   }
+}
+
+/** Whether a quorum is left while one server restarts. With one or two voters, it is enough that all of them serve. */
+async function canSpareServer(ensemble: Ensemble): Promise<boolean> {
+  const statuses = await ensemble.status();
+  const observers = statuses.filter(({ answer }) => answer?.kind === "serving" && answer.mode === "observer");
+  const { servers: voters, quorum } = ensemble.with({ observers: namesIn({ servers: observers }) }).voters;
+  const serving = statuses.filter(
+    (status) => isLed(status) && voters.some(({ name }) => name === status.name),
+  );
+  return serving.length > quorum || serving.length === voters.length;
 }
 
 /** @param servers names of those that have the flag, or had it when an earlier run began */
@@ -111,10 +149,18 @@ export const resumeExpiry = defineEnsembleStep({
   describe: ({ params }) => ({
     action: `restart ${params.servers.join(", ")} one at a time, the leader last, so that they delete containers and TTL znodes`,
   }),
-  async observe({ ensemble, params }) {
+  async observe({ ensemble, params, applied, say }) {
     const { servers } = ensemble.only(params.servers);
     const expiries = await Promise.all(servers.map(expiryOf));
     const due = servers.filter((_, index) => expiries[index] !== "normal");
+    // Every run plans this step again for the servers that still have the flag.
+    if (applied && due.length > 0 && !expiries.includes(undefined) && !(await canSpareServer(ensemble))) {
+      const postponed = `the restart of ${formatServers({ servers: due })} is postponed, because it would cost the quorum`;
+      say(
+        `${postponed}. Until then, containers and TTL znodes may not be deleted. Bring the other servers back, and run pulumi up.`,
+      );
+      return { done: true, found: postponed };
+    }
     return {
       done: due.length === 0,
       found: due.length === 0 ? "restarted" : `${formatServers({ servers: due })} not restarted`,

@@ -9,8 +9,8 @@ import { isListening } from "../../transports/sockets";
 import { formatAnswer, runs } from "../status";
 import { enableServer, enableWhileClosed } from "../disable";
 import type { Server, StartOptions } from "../ensemble";
-import { AWAIT_PORT } from "./stop-server";
-import { requireSuspended, suspendingExpiry } from "./expiry";
+import { AWAIT_PORT, awaitStopCommand } from "./stop-server";
+import { buildStartScript, requireSuspended } from "./expiry";
 import { listFiles } from "../snapshot/judge-files";
 import { RELAY_OUTPUT } from "./relay-output";
 
@@ -22,9 +22,12 @@ export async function startServer(
 ): Promise<void> {
   const { host, endpoint, ensemble } = server;
   const commands = ensemble.commandsOn(server.name);
-  await (follows ? enableWhileClosed(endpoint, ensemble) : enableServer(host, ensemble));
+  await Promise.all([
+    follows ? enableWhileClosed(endpoint, ensemble) : enableServer(host, ensemble),
+    awaitStopCommand(endpoint),
+  ]);
   if ((await observeStarted(server)).done) return;
-  const own = suspendsExpiry ? suspendingExpiry(commands.start) : commands.start;
+  const own = buildStartScript(commands, suspendsExpiry ? "suspended" : "normal");
   const start = `${FORGET_DEAD}\n${AWAIT_PORT}\nawait_port "$2"\n${RELAY_OUTPUT}\nstart_server() {\n${own}\n}\nrelay_output start_server`;
   let failed: Error | undefined;
   const command = host

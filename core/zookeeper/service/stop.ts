@@ -73,7 +73,7 @@ export const stop = defineServerStep({
   observe: stayedStopped,
   async apply({ server, params: { disable, kill } }) {
     const [answer] = await Promise.all([server.status({ quick: true }), disable && server.disable()]);
-    await server.stop({ kill });
+    await server.stop({ kill, detach: disable });
     return answer.kind === "serving" ? { zxid: answer.zxid.toString() } : {};
   },
   async undo(context) {

@@ -66,7 +66,7 @@ const CHANGES: Readonly<Record<string, Script>> = {
     startServer(server);
     if (!server.process) throw createFailure(server, "FAILED TO START");
   },
-  '(eval "$2")': ({ server }) => void (server.process = undefined),
+  "kill -KILL $pids": ({ server }) => void (server.process = undefined),
 
   // zookeeper/snapshot/
   'else mv "$dir/version-2" "$dir/$backup"'({ disk }, dataDir, dataLogDir, backup) {
@@ -138,6 +138,8 @@ const QUERIES: Readonly<Record<string, Script>> = {
 
   // zookeeper/service/
   '! runs "$1" || echo yes': ({ server }) => server.process && "yes",
+  // The stop command of a fake server ends at once.
+  'await_stop_command "$1" || echo running': () => undefined,
   "echo expiry=suspended": ({ server }) => server.process && "expiry=normal",
 
   // zookeeper/snapshot/

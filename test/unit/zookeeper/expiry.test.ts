@@ -1,0 +1,155 @@
+/** Suspending the expiry of containers and TTL znodes at a start, and the restarts that resume it. */
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { ensembleOf } from "../../../core/zookeeper/ensemble-of";
+import {
+  buildStartScript,
+  restartFor,
+  resumeExpiry,
+  resumeExpiryStep,
+  type Expiry,
+} from "../../../core/zookeeper/service/expiry";
+import { start, startStep } from "../../../core/zookeeper/service/start";
+import { contextOf, fakeEnsemble, FakeRuntime } from "../runtime";
+import { shellHost } from "../shell";
+import { answering, type State } from "./answering";
+import { ensemble as managedArgs } from "./samples";
+
+const FLAG = "-Dznode.container.checkIntervalMs=2147483647";
+
+describe("the start script, in a real shell with a fake systemctl", () => {
+  const commands = { start: "systemctl start zk.service", stop: "", systemdUnit: "zk.service" };
+  let units: string;
+  beforeEach(() => (units = mkdtempSync(join(tmpdir(), "units-"))));
+  afterEach(() => rmSync(units, { recursive: true }));
+
+  /** @returns the calls of systemctl, and the drop-ins that it had loaded when the unit was started */
+  async function runStart(expiry: Expiry, { unitEnvironment = "", exitCode = 0 } = {}) {
+    const systemctl = `systemctl() {
+      echo "$1" >> ${units}/calls
+      case $1 in
+        daemon-reload) cat ${units}/zk.service.d/* > ${units}/loaded 2>/dev/null || true ;;
+        show) echo "Environment=${unitEnvironment}" ;;
+        start) cat ${units}/loaded 2>/dev/null; return ${exitCode} ;;
+      esac
+    }`;
+    const script = buildStartScript(commands, expiry).replaceAll("/run/systemd/system", units);
+    const { stdout: startedWith } = await shellHost("zk1", systemctl).script(script);
+    return { startedWith, calls: readFileSync(join(units, "calls"), "utf8") };
+  }
+
+  test("gives the flag to the server's unit alone, and only for that start", async () => {
+    const { startedWith, calls } = await runStart("suspended");
+    expect(startedWith).toBe(`[Service]\nEnvironment=_JAVA_OPTIONS=${FLAG}\n`);
+    expect(calls).not.toContain("set-environment");
+    expect(readFileSync(join(units, "loaded"), "utf8")).toBe("");
+  });
+
+  test("removes the drop-in and keeps the exit code if the start fails", async () => {
+    await expect(runStart("suspended", { exitCode: 5 })).rejects.toThrow("exit code 5");
+    expect(existsSync(join(units, "zk.service.d"))).toBe(false);
+  });
+
+  test("removes a drop-in that a killed shell has left before a normal start", async () => {
+    mkdirSync(join(units, "zk.service.d"));
+    for (const file of ["zk.service.d/pulumi-zookeeper-expiry.conf", "loaded"])
+      writeFileSync(join(units, file), FLAG);
+    expect((await runStart("normal")).startedWith).toBe("");
+  });
+
+  test("does not replace the unit's own _JAVA_OPTIONS", async () => {
+    expect((await runStart("suspended", { unitEnvironment: "_JAVA_OPTIONS=-Xmx8g" })).startedWith).toBe("");
+  });
+
+  test("passes the flag to a start command that is not a unit", async () => {
+    const script = buildStartScript({ start: "printenv _JAVA_OPTIONS", stop: "" }, "suspended");
+    expect((await shellHost("zk1").script(script)).stdout).toContain(FLAG);
+  });
+});
+
+test("the unit is known for an installed ensemble, and for a discovered one with commands of its own", () => {
+  const supervisors = { zk1: { kind: "systemd", unit: "zk.service", restarts: true } } as const;
+  expect(fakeEnsemble("source", ["zk1"], { supervisors }).commandsOn("zk1").systemdUnit).toBe("zk.service");
+  expect(ensembleOf("target", managedArgs({ service: "systemd" })).commandsOn("zk-new1").systemdUnit).toBe(
+    "zookeeper.service",
+  );
+});
+
+/** Fake servers zk1, zk2, … that keep their role across a restart. Those that run have `expiry`. */
+function setUp(states: readonly State[], expiry: Expiry) {
+  const names = states.map((_, index) => `zk${index + 1}`);
+  const runtime = new FakeRuntime(names).having({ ensemble: (side) => fakeEnsemble(side, names) });
+  const expiries = new Map<string, Expiry>();
+  const restarted: string[] = [];
+  for (const [index, state] of states.entries()) {
+    const host = runtime.host(names[index]!);
+    if (state !== "stopped") expiries.set(host.name, expiry);
+    host.dial = async () =>
+      answering(!expiries.has(host.name) ? "stopped" : state === "stopped" ? "no quorum" : state);
+    host.answer = (text) => {
+      if (text.includes("kill -KILL")) {
+        expiries.delete(host.name);
+        restarted.push(host.name);
+      }
+      if (text.includes("zkServer.sh start"))
+        expiries.set(host.name, text.includes(FLAG) ? "suspended" : "normal");
+      return text.includes("echo expiry=") && expiries.has(host.name)
+        ? `expiry=${expiries.get(host.name)}\n`
+        : "";
+    };
+  }
+  return { runtime, ensemble: runtime.ensemble("target"), expiries, restarted };
+}
+
+test.each<[string, Expiry, boolean, true | undefined]>([
+  ["follows a tree with containers", "suspended", true, true],
+  ["follows a tree without containers", "normal", true, undefined],
+  ["does not follow", "normal", false, true],
+])("a server that %s is started with %s expiry", async (_, expected, follows, hasExpiring) => {
+  const { runtime, ensemble, expiries } = setUp(["stopped"], "normal");
+  const sums = { znodes: 5, digest: "1", aclDigest: "1", dataBytes: 0, sessions: 0, ephemerals: 0 };
+  const distributed = { ...sums, name: "snapshot.1", sha256: "", zxid: "1", hasExpiring };
+  const context = contextOf(startStep(ensemble, { name: "zk1" }, { follows }), runtime);
+  await start.handler.apply({ ...context, has: (id) => id === "hand over", result: () => distributed });
+  expect(expiries.get("zk1")).toBe(expected);
+});
+
+test.each<[readonly State[], readonly string[]]>([
+  [
+    ["leader", "follower", "follower"],
+    ["zk2", "zk3", "zk1"],
+  ],
+  [
+    ["leader", "follower", "follower", "follower", "stopped"],
+    ["zk2", "zk3", "zk4", "zk1"],
+  ],
+  [
+    ["leader", "follower"],
+    ["zk2", "zk1"],
+  ],
+  [["leader", "follower", "stopped"], []],
+  [["leader", "follower", "stopped", "observer", "observer"], []],
+])("resuming the expiry on %j restarts %j", async (states, expected) => {
+  const { ensemble, restarted } = setUp(states, "suspended");
+  await restartFor(ensemble, "normal", () => undefined);
+  expect(restarted).toEqual(expected);
+});
+
+test("an ensemble that follows is restarted even without a server to spare, since it has no clients", async () => {
+  const { ensemble, restarted } = setUp(["leader", "follower", "stopped"], "normal");
+  await restartFor(ensemble, "suspended", () => undefined);
+  expect(restarted).toEqual(["zk2", "zk1"]);
+});
+
+test("restarts that would cost the quorum are postponed with a warning, and stay due", async () => {
+  const { runtime, ensemble } = setUp(["leader", "follower", "stopped"], "suspended");
+  const say = jest.fn();
+  const context = { ...contextOf(resumeExpiryStep(ensemble, ["zk1", "zk2"]), runtime), say };
+  await resumeExpiry.handler.apply(context);
+  expect(await resumeExpiry.handler.observe({ ...context, applied: true })).toMatchObject({ done: true });
+  expect(say.mock.calls).toEqual([
+    [expect.stringMatching(/restart of zk1, zk2 is postponed.*run pulumi up/)],
+  ]);
+  expect(await resumeExpiry.handler.observe(context)).toMatchObject({ done: false });
+});
