@@ -46,7 +46,7 @@ export function loadFiles({ runtime, host }: OnHost, files: readonly ConfigFile[
   const read = async (path: string) => {
     const [cutOff, file] = await Promise.all([
       readCutOff({ host, migration: runtime.migration, path }),
-      host.readFile(path),
+      host.readFile(path, { checkLinks: true }),
     ]);
     return cutOff ?? file;
   };

@@ -7,6 +7,7 @@
  */
 import type { Host } from "../transports/contract";
 import { folderOf } from "./folder";
+import { SAFE_PATHS } from "../transports/safe-paths";
 
 /** A file on a host that a migration edits. */
 export interface EditedFile {
@@ -31,10 +32,11 @@ export async function writeInPlace(file: EditedFile, content: Buffer): Promise<v
 
 /** $1 content $2 file. The file is not emptied first, because its program may read it at any moment. */
 const COPY_OVER = `
+${SAFE_PATHS}
 set -e
-cat "$1" 1<> "$2"
-truncate -s "$(wc -c < "$1")" "$2"
-sync "$2"
+enter_parent "$2"
+dd if="$1" of="./$file_name" bs=256K oflag=nofollow conv=notrunc,nocreat status=none
+dd if=/dev/null of="./$file_name" bs=1 seek="$(wc -c < "$1")" oflag=nofollow conv=nocreat,fsync status=none
 rm "$1"`;
 
 /** The new content, if a write in place has stopped half way; otherwise undefined. */

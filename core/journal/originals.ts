@@ -7,6 +7,7 @@
 import { Refusal } from "../engine/errors";
 import { folderOf } from "./folder";
 import { isMountPoint, readCutOff, wholeOf, writeInPlace, type EditedFile } from "./in-place";
+import { SAFE_PATHS } from "../transports/safe-paths";
 
 /** Whether a file names at least one server of the ensemble that is joined, and of the one that is left. */
 export interface NamedSides {
@@ -40,7 +41,7 @@ export async function readOriginal(file: EditedFile): Promise<Buffer | undefined
  */
 export async function readEdited(file: EditedFile, what: string): Promise<Buffer> {
   const { host, path } = file;
-  const content = (await readCutOff(file)) ?? (await host.readFile(path));
+  const content = (await readCutOff(file)) ?? (await host.readFile(path, { checkLinks: true }));
   if (content) return content;
   const where = `${host.name}:${path}`;
   throw new Refusal([
@@ -61,7 +62,7 @@ export async function replaceContent(file: EditedFile, content: Buffer): Promise
 export async function rewrite(file: EditedFile, content: Buffer): Promise<void> {
   if (await isMountPoint(file)) return writeInPlace(file, content);
   const { host, path } = file;
-  const { stdout } = await host.run(["stat", "-L", "-c", "%a %u:%g", path]);
+  const { stdout } = await host.script(MODE_AND_OWNER, [path]);
   const [mode = "644", owner] = stdout.trim().split(" ");
   await host.writeFile(path, content, { mode: mode.padStart(4, "0"), owner });
 }
@@ -70,10 +71,21 @@ function originalOf({ migration, path }: EditedFile): string {
   return `${folderOf(migration)}/originals${path}`;
 }
 
+/** $1 file. `stat -L` could be led to a setuid program, whose mode and owner the new content would then get. */
+const MODE_AND_OWNER = `
+${SAFE_PATHS}
+enter_parent "$1"
+stat -c '%a %u:%g' "./$file_name"`;
+
+/** $1 file $2 its original $3 the content of an interrupted write. */
 const KEEP = `
+${SAFE_PATHS}
 set -e
 mkdir -p -m 0700 "$(dirname "$2")"
-cp -p "$1" "$2.part"
+enter_parent "$1"
+rm -f "$2.part"
+cp -pP "./$file_name" "$2.part"
+[ ! -L "$2.part" ] || refuse_path "$1 was replaced by a link while it was being copied"
 if [ -e "$3" ]; then cat "$3" > "$2.part"; fi
 sync "$2.part"
 mv "$2.part" "$2"`;

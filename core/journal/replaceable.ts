@@ -5,10 +5,13 @@
 import type { Problem } from "../engine/errors";
 import type { Host } from "../transports/contract";
 import { IS_MOUNTED } from "./in-place";
+import { checkLinks } from "../transports/safe-paths";
 
 const EXPECTED = "a file that can be replaced";
 
 export async function checkReplace(host: Host, path: string): Promise<Problem[]> {
+  const unsafeLinks = await checkLinks(host, [path]);
+  if (unsafeLinks.length > 0) return unsafeLinks;
   const { stdout } = await host.script(LOOK, [path]);
   return stdout.split("\n").flatMap((line) => {
     const [kind = "", ...rest] = line.split(" ");
@@ -46,7 +49,7 @@ const OBSTACLES: Readonly<Record<string, (detail: string) => Pick<Problem, "code
 };
 
 /**
- * Prints each obstacle on a line. Opening a file for appending changes nothing, and gives the kernel's reason when it
+ * Prints each obstacle on a line. Opening a file without truncating it changes nothing, and gives the kernel's reason when it
  * cannot be written. `env test` asks the kernel; the built-in `test` of some shells assumes that root may do
  * everything.
  */
@@ -61,7 +64,7 @@ locked() {
   [ -n "$flags" ] && echo "attributes $flags"
 }
 ! locked "$path" || exit 0
-refused=$( (: >> "$path") 2>&1) || { echo "file \${refused##*: }"; exit 0; }
+refused=$(dd if=/dev/null of="$path" conv=notrunc,nocreat status=none 2>&1) || { echo "file \${refused##*: }"; exit 0; }
 ! is_mounted "$path" || exit 0
 ! locked "$folder" || exit 0
 env test -w "$folder" || { echo "folder $folder"; exit 0; }

@@ -10,6 +10,7 @@ import { posix } from "node:path";
 import { textOf, Refusal, MigrationError } from "../engine/errors";
 import type { Host, RunResult } from "../transports/contract";
 import { type MonitoringFile, RULES } from "./files";
+import { makeDirectories, removePath } from "../transports/safe-paths";
 
 export interface PrometheusHost {
   /**
@@ -80,10 +81,10 @@ export async function deliverMonitoring(
   const previous: Previous[] = [];
   try {
     for (const { path, content } of wanted) {
-      const original = await host.readFile(path);
+      const original = await host.readFile(path, { checkLinks: true });
       if (original?.toString("utf8") === content) continue;
       previous.push({ path, original });
-      await host.run(["mkdir", "-p", "--", posix.dirname(path)]);
+      await makeDirectories(host, [posix.dirname(path)]);
       await host.writeFile(path, content, { mode: "0644" });
     }
     const checked = await check(host, target);
@@ -162,7 +163,7 @@ async function restore(
   try {
     for (const { path, original } of [...previous].reverse()) {
       if (original) await host.writeFile(path, original, { mode: "0644" });
-      else await host.run(["rm", "-f", "--", path]);
+      else await removePath(host, path);
     }
     if (reload) await host.run(reload, { accept: "any" });
   } catch (cause) {

@@ -8,6 +8,7 @@
  * - If the server does not answer, the file has only `zookeeper_srvr_up 0`. Old numbers would look as if it were
  *   running.
  */
+import { SAFE_PATHS } from "../transports/safe-paths";
 
 /** Folder that Debian's node exporter reads. */
 export const TEXTFILE_FOLDER = "/var/lib/prometheus/node-exporter";
@@ -21,8 +22,13 @@ export function textfileScript(): string {
 # Usage: zookeeper-srvr.sh ADDRESS PORT FOLDER
 set -eu
 address=$1 port=$2 folder=$3
-fresh=$(mktemp "$folder/.zookeeper-srvr.XXXXXX")
-trap 'rm -f "$fresh"' EXIT
+
+# Root runs this in a folder of the exporter's user, so the file is prepared where that user cannot swap it for a link.
+${SAFE_PATHS}
+scratch=.zookeeper-srvr.$$.$RANDOM fresh=metrics
+enter_dir "$folder"
+enter_scratch "$scratch"
+trap 'rm -f "$fresh"; cd -P .. && rmdir "$scratch"' EXIT
 
 answer=$(timeout 5 bash --norc -c 'exec 3<>"/dev/tcp/$0/$1" && printf srvr >&3 && cat <&3' "$address" "$port" 2>/dev/null) || true
 connections=$(sed -n 's/^Connections: \\([0-9][0-9]*\\).*/\\1/p' <<<"$answer")
@@ -41,7 +47,7 @@ else
   echo "zookeeper_srvr_up 0" >"$fresh"
 fi
 chmod 0644 "$fresh"
-mv "$fresh" "$folder/${TEXTFILE}"
+mv -fT "$fresh" "../${TEXTFILE}"
 `;
 }
 

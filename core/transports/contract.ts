@@ -158,8 +158,12 @@ export interface Host {
     args?: readonly string[],
     options?: Pick<RunOptions, "timeoutMs" | "accept"> & { readonly isBrief?: boolean },
   ): Promise<RunResult>;
-  /** The content of a file; undefined when there is no such file. Refuses files above 64 MiB. */
-  readFile(path: string): Promise<Buffer | undefined>;
+  /**
+   * The content of a file; undefined when there is no such file. Refuses files above 64 MiB.
+   * @param options.checkLinks refuses the links that {@link writeFile} refuses. Set it if the content may be written back
+   *   to that path, where the link's owner could read it.
+   */
+  readFile(path: string, options?: { readonly checkLinks?: boolean }): Promise<Buffer | undefined>;
   /** The bytes from `start` to the end of the file, as it is when the read begins. */
   readStream(path: string, options?: ReadOptions): Promise<Readable>;
   /**
@@ -167,7 +171,10 @@ export interface Host {
    * This does not wait for the run's turn.
    */
   readRange(path: string, range: Range): Promise<Buffer | undefined>;
-  /** Writes a temporary file in the same folder, syncs it and renames it. The temporary name starts with a dot. */
+  /**
+   * Writes a temporary file, syncs it and renames it. If the path is a link, its target is replaced.
+   * @throws Refusal if the path leads through another user's link to something that is not theirs (`safe-paths.ts`)
+   */
   writeFile(path: string, content: string | Buffer, options?: FileOptions): Promise<Written>;
   /** Like {@link writeFile}, but for content of any size. */
   writeStream(path: string, content: AsyncIterable<Buffer>, options?: FileOptions): Promise<Written>;

@@ -5,13 +5,18 @@
  * So a disabled server gets such a file in `version-2`, which no agent manages. The text in it says what to do. The
  * `myid` of a member is renamed as well: without it, a server exits at once, before it binds a port or loads any data.
  *
+ * Clean-up jobs delete old files named `log.*`, and some start scripts write `myid` again. So the file is dated in the
+ * future, and has a twin that is a non-empty directory, which neither `find -delete` nor `rm -f` removes.
+ *
  * A server that follows live may run only while the firewall keeps clients out, and that rule is gone after a reboot.
  * So its file is a link to an empty log in /run, which is gone then too.
  *
  * Each change is a single rename, so a kill leaves either the old state or the new one.
  */
 import type { Endpoint, Host } from "../transports/contract";
-import { NO_LOG } from "./files/file-name";
+import { NO_LOG, NO_LOG_DIR, NO_LOG_PATTERN } from "./files/file-name";
+import { SAFE_PATHS } from "../transports/safe-paths";
+import { VERSION_DIR } from "./data-directory";
 
 export interface StoppedServer {
   readonly dataDir: string;
@@ -74,7 +79,7 @@ export async function unmarkClosed({ host, port }: Endpoint<Host>, dataLogDir?: 
 
 /** The shell command that enables a server, for someone on the host. */
 export function enableByHand({ dataDir, dataLogDir, alone }: StoppedServer): string {
-  return `rm -f ${noLogIn(dataLogDir)}${alone ? "" : ` && mv ${dataDir}/${RENAMED_MYID} ${dataDir}/myid`}`;
+  return `rm -rf ${dataLogDir}/version-2/${NO_LOG_PATTERN}${alone ? "" : ` && mv ${dataDir}/${RENAMED_MYID} ${dataDir}/myid`}`;
 }
 
 /** The shell command that disables a server, for someone on the host. */
@@ -92,39 +97,69 @@ function closedMarkOf(port: number): string {
 }
 
 function argsOf({ dataDir, dataLogDir, alone }: Folders & Partial<StoppedServer>): string[] {
-  return [`${dataDir}/myid`, `${dataDir}/${RENAMED_MYID}`, noLogIn(dataLogDir), alone ? "alone" : "member"];
+  return [dataDir, dataLogDir, alone ? "alone" : "member"];
 }
 
-/** $1 myid $2 its other name $3 the log that no server can read $4 alone, or member. */
-const IS_DISABLED = `
-myid=$1 renamed=$2 log=$3 kind=$4
-has_no_log() { [ -e "$log" ] && ! [ -L "$log" ]; }
-is_disabled() { has_no_log || { [ "$kind" = member ] && [ -e "$renamed" ] && ! [ -e "$myid" ]; }; }`;
+/** For `touch -t`. File systems with 32-bit timestamps end in January 2038. */
+const FUTURE_TIMESTAMP = "203801010000";
 
-/** Same arguments. One of the two is enough: `myid` may be mounted, or the disk of the logs may be full. */
+/** $1 dataDir $2 dataLogDir $3 alone, or member. */
+const IS_DISABLED = `
+is_real() { [ -e "$1" ] && ! [ -L "$1" ]; }
+is_disabled() {
+  is_real "$logs/${NO_LOG}" || is_real "$logs/${NO_LOG_DIR}" ||
+    { [ "$kind" = member ] && [ -e "$data/${RENAMED_MYID}" ] && ! [ -e "$data/myid" ]; }
+}
+data=$1 logs=$2/version-2 kind=$3`;
+
+/** Same arguments. Any one part is enough: `myid` may be mounted, or the disk of the logs may be full. */
 const DISABLE = `
+${SAFE_PATHS}
+${VERSION_DIR}
 ${IS_DISABLED}
-logs=\${log%/*}
-[ "$kind" = alone ] || ! [ -e "$myid" ] || mv -f "$myid" "$renamed"
-[ -d "$logs" ] || { mkdir "$logs" && chown --reference="\${logs%/*}" "$logs"; }
-has_no_log || { cat > "$logs/.no-log" <<EOF && mv -f "$logs/.no-log" "$log"; }
+(
+  [ "$kind" = member ] && [ -e "$data/myid" ] || exit
+  enter_dir "$data"
+  mv -fT myid ${RENAMED_MYID}
+)
+(
+  [ -d "$logs" ] || { enter_dir "$2"; create_version_dir "$(find_server_owner "$1" "$2")"; }
+  enter_dir "$logs"
+  if is_real ${NO_LOG} && is_real ${NO_LOG_DIR}; then exit; fi
+  rm -rf .no-log
+  enter_scratch .no-log
+  mkdir twin
+  tee notice twin/README > /dev/null <<EOF
 This ZooKeeper was stopped by pulumi-zookeeper, which moves its data to another ensemble.
-It does not start while this file is here. To start it anyway, remove this file:
-$log
+It does not start while ${NO_LOG} or ${NO_LOG_DIR} is here. To start it anyway, run as root:
+rm -rf $logs/${NO_LOG_PATTERN}
 EOF
-sync "\${myid%/*}" "$logs"
+  touch -t ${FUTURE_TIMESTAMP} notice twin/README twin
+  # ZooKeeper skips an empty log, so a notice that did not fit on the disk must not count.
+  is_real ../${NO_LOG} || ! [ -s notice ] || mv -fT notice ../${NO_LOG}
+  is_real ../${NO_LOG_DIR} || { rm -f ../${NO_LOG_DIR}; mv -T twin ../${NO_LOG_DIR}; }
+  cd -P .. && rm -rf .no-log
+)
+sync "$data" "$2" "$logs"
 true`;
 
 /**
- * Same arguments, and $5: what to link to instead. If somebody, such as configuration management, has written a new
+ * Same arguments, and $4: what to link to instead. If somebody, such as configuration management, has written a new
  * `myid` meanwhile, that one stays.
  */
 const ENABLE = `
-${IS_DISABLED}
-if [ -n "$5" ]; then ln -sfn "$5" "$log" || exit 1; else rm -f "$log"; fi
-[ ! -d "\${log%/*}" ] || sync "\${log%/*}"
-if [ -e "$myid" ]; then rm -f "$renamed"
-elif [ -e "$renamed" ]; then mv "$renamed" "$myid" && sync "\${myid%/*}"; fi`;
+${SAFE_PATHS}
+if [ -n "$4" ] || [ -d "$2/version-2" ]; then
+  enter_dir "$2/version-2"
+  if [ -n "$4" ]; then
+    ln -sfT "$4" ${NO_LOG} && touch -h -t ${FUTURE_TIMESTAMP} ${NO_LOG} || exit 1
+    rm -rf ${NO_LOG_DIR}
+  else rm -rf ${NO_LOG_DIR} ${NO_LOG}; fi
+  sync .
+fi
+[ -e "$1/${RENAMED_MYID}" ] || exit 0
+enter_dir "$1"
+if [ -e myid ]; then rm -f ${RENAMED_MYID}; else mv -T ${RENAMED_MYID} myid && sync .; fi`;
 
 /** $1 the mark. It is a log without records: "ZKLG" · int 2 · long 0. */
 const MARK_CLOSED = `
@@ -134,6 +169,7 @@ mkdir -p "\${1%/*}"
 
 /** $1 the mark $2 the link to it, or nothing. */
 const UNMARK_CLOSED = `
+${SAFE_PATHS}
 set -e
-[ ! -L "$2" ] || { rm "$2"; sync "\${2%/*}"; }
+[ ! -L "$2" ] || { remove_path "$2"; sync "\${2%/*}"; }
 rm -f "$1"`;

@@ -1,6 +1,7 @@
 /** A real standalone server does not start while it is kept down. The journeys test the servers of ensembles. */
+import { execFileSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
-import { NO_LOG } from "../../core/zookeeper/files/file-name";
+import { NO_LOG_DIR } from "../../core/zookeeper/files/file-name";
 import { disableServer, enableServer } from "../../core/zookeeper/disable";
 import { shellHost } from "../unit/shell";
 import { startZooKeeper, type Version } from "./zookeeper";
@@ -22,10 +23,22 @@ test.each<Version>(["3.4.14", "3.7.1"])("%s, alone: kept down, and free again", 
     mkdirSync(`${dataDir}/version-2`);
     await disableServer(host, { dataDir, dataLogDir: dataDir, alone: true });
   };
-  expect(await startAfter(version, kept)).toMatch(new RegExp(`did not start:.*${NO_LOG}`, "s"));
+  expect(await startAfter(version, kept)).toMatch(new RegExp(`did not start:.*${NO_LOG_DIR}`, "s"));
   const freed = async (dataDir: string) => {
     await kept(dataDir);
     await enableServer(host, { dataDir, dataLogDir: dataDir });
   };
   expect(await startAfter(version, freed)).toBe("started");
 });
+
+test.each<Version>(["3.4.14", "3.7.1"])(
+  "%s stays down after a job has deleted all old logs and snapshots",
+  async (version) => {
+    const cleanedUp = async (dataDir: string) => {
+      await disableServer(host, { dataDir, dataLogDir: dataDir, alone: true });
+      const job = `touch -d '8 days ago' ./*; find . \\( -name 'log*' -o -name 'snap*' \\) -mtime +7 -delete; true`;
+      execFileSync("sh", ["-c", job], { cwd: `${dataDir}/version-2`, stdio: "ignore" });
+    };
+    expect(await startAfter(version, cleanedUp)).toMatch(new RegExp(`did not start:.*${NO_LOG_DIR}`, "s"));
+  },
+);

@@ -242,7 +242,7 @@ describe("a source that was left stays down", () => {
   });
 
   test("if somebody enables it all the same, the preview says so, and its advice works", async () => {
-    await onEach(old(), `rm ${ZK_DATA_LOG_DIR}/version-2/log.7fffffffffffffff; ${OLD_SERVER} start`);
+    await onEach(old(), `rm -r ${ZK_DATA_LOG_DIR}/version-2/log.7ffffffffffffff[ef]; ${OLD_SERVER} start`);
     await untilQuorum(old());
     const refusal = await preview(args());
     expect(refusal).toMatch(/found the old ensemble serving again.*No client has written there yet/);
@@ -272,7 +272,7 @@ describe("a source that was left stays down", () => {
     expect((await scene.up(cleaning)).failed).toMatch(/cleanUpSource: .*create \/stray/);
 
     await expectDown(old());
-    expect(await onEach(old(), `grep -l /stray ${ZK_DATA_LOG_DIR}/version-2/log.* | wc -l`)).toEqual([
+    expect(await onEach(old(), `grep -sl /stray ${ZK_DATA_LOG_DIR}/version-2/log.* | wc -l`)).toEqual([
       "1",
       "1",
       "1",
@@ -291,7 +291,10 @@ describe("a source that was left stays down", () => {
     await agentRuns();
     await expectDown(old());
     expect(
-      await onEach(old(), `find ${ZK_DATA_DIR} ${ZK_DATA_LOG_DIR} -path '*version-2*' -type f | wc -l`),
+      await onEach(
+        old(),
+        `find ${ZK_DATA_DIR} ${ZK_DATA_LOG_DIR} -path '*version-2*' -type f ! -name README | wc -l`,
+      ),
     ).toEqual(["1", "1", "1"]);
     expect(await Promise.all(scene.newEnsemble.map(modeOf))).toContain("leader");
     await insert(1, 2);

@@ -2,7 +2,7 @@
  * Closes the rollback: verifies that the target is active and whole, makes sure that the old servers stay down, removes
  * their data if the user asked for it, and marks the hosts of the target.
  */
-import type { Problem } from "../../engine/errors";
+import { ifReachable, type Problem } from "../../engine/errors";
 import { describeSteps } from "../../engine/plan-text";
 import { BEST_EFFORT, type Plan, type Stage } from "../../engine/step";
 import { joinedStep } from "../../zookeeper/service/joined";
@@ -12,7 +12,7 @@ import type { Context } from "../context";
 import type { History } from "../history";
 import type { MigrationArgs } from "../args";
 import { askedRoute, hasStoppedSource } from "../route";
-import { cleanSourceStep } from "./clean-source";
+import { cleanSourceStep, listSourceData } from "./clean-source";
 import { disableSourceStep } from "./disable-source";
 import { markFinalizedStep } from "./mark-finalized";
 import type { Row } from "../../report/model";
@@ -26,6 +26,7 @@ export async function reviewFinalize(context: Context): Promise<{ summary: Row[]
   return {
     summary: [
       ["Closes", "the rollback, for good: destroy then removes the resources and touches no host"],
+      ...(await describeDeletions(context)),
       ...(earlier.length > 0 ? [["Warning", warning] as const] : []),
     ],
     steps: describeSteps(
@@ -33,6 +34,18 @@ export async function reviewFinalize(context: Context): Promise<{ summary: Row[]
       "-- from here on there is no rollback --",
     ),
   };
+}
+
+/** One row for each old host, with the directories that `cleanUpSource` deletes there. */
+async function describeDeletions({ runtime, args }: Context): Promise<Row[]> {
+  if (!args.cleanUpSource) return [];
+  return Promise.all(
+    runtime.ensemble("source").servers.map(async (server): Promise<Row> => {
+      const paths = await ifReachable(listSourceData(server));
+      const listed = paths ? paths.join(", ") || "nothing" : "unknown, because the host cannot be reached";
+      return ["Deletes", `${server.name}: ${listed}`];
+    }),
+  );
 }
 
 export async function checkFinalize(context: Context): Promise<Problem[]> {
@@ -56,7 +69,7 @@ async function checkCleanUp(context: Context): Promise<Problem[]> {
       where: "cleanUpSource",
       found: `true, and ${found.join(", and ")}`,
       expected: "a source that has nothing but what the target got",
-      fix: "Remove cleanUpSource and run pulumi up. Delete the old data by hand, once you know that nobody needs it.",
+      fix: "Remove cleanUpSource and run pulumi up. Keep the old data until its servers are stopped for good and nobody needs these writes.",
     },
   ];
 }

@@ -69,10 +69,10 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
       const stdin = `set -- ${args.map(quote).join(" ")}\n${text}`;
       return shell.run({ argv: READS_COMMAND, turn: writer.turn, stdin, timeoutMs });
     },
-    readFile: async (path) => {
+    readFile: async (path, readOptions = {}) => {
       const from = absolute(name, path);
       await writer.turn?.taken();
-      return readFile(reader, from, stallMs);
+      return readFile(reader, from, { ...readOptions, stallMs });
     },
     readStream: async (path, readOptions = {}) => {
       const from = absolute(name, path);

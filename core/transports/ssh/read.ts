@@ -12,20 +12,29 @@ import { Deadline } from "../deadline";
 import { frame } from "./frame";
 import { start, type Program, type Starter } from "./program";
 import { collect } from "./run";
+import { SAFE_PATHS, UNSAFE_LINK_EXIT_CODE, unsafeLink } from "../safe-paths";
 
 const MIB = 1024 * 1024;
 const LIMIT = 64 * MIB;
 
 /** {@link Host.readFile}. */
-export async function readFile(host: Starter, path: string, stallMs: number): Promise<Buffer | undefined> {
+export async function readFile(
+  host: Starter,
+  path: string,
+  { stallMs, checkLinks = false }: { readonly stallMs: number; readonly checkLinks?: boolean },
+): Promise<Buffer | undefined> {
   // We ask for one byte more than allowed, to notice a file that is too large. LC_ALL is set because we check the
   // message below.
-  const argv = ["env", "LC_ALL=C", "head", "-c", String(LIMIT + 1), "--", path];
+  const reader = checkLinks
+    ? ["sh", "-c", READ_CHECKING_LINKS, "read", String(LIMIT + 1), path]
+    : ["head", "-c", String(LIMIT + 1), "--", path];
+  const argv = ["env", "LC_ALL=C", ...reader];
   const { code, stdout, stderr, failure } = await collect(host, frame(argv, host.turn?.args), {
     timeoutMs: stallMs,
     accept: "any",
     limit: LIMIT + 1,
   });
+  if (code === UNSAFE_LINK_EXIT_CODE) throw new Refusal([unsafeLink(host.connection.name, stderr)]);
   if (code === 1 && /: No such file or directory\s*$/.test(stderr)) return undefined;
   if (code !== 0) throw failure(code);
   if (stdout.length <= LIMIT) return stdout;
@@ -35,6 +44,12 @@ export async function readFile(host: Starter, path: string, stallMs: number): Pr
     { code: "file-too-large", where, found: "a file above 64 MiB", expected: "a configuration file", fix },
   ]);
 }
+
+/** $1 the most bytes to print $2 path. */
+const READ_CHECKING_LINKS = `
+${SAFE_PATHS}
+enter_parent "$2"
+exec dd if="./$file_name" bs=256K iflag=nofollow,count_bytes,fullblock count="$1" status=none`;
 
 /**
  * {@link Host.readStream}. Resolves when the host has opened the file, so it rejects for a missing file.

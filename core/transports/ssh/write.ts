@@ -1,8 +1,8 @@
 /**
  * Replaces a whole file. At any time, the file has either the old content or all of the new content.
  *
- * Order: write to a temporary file in the same directory, set owner and mode, sync, compute the checksum on the host.
- * If the checksum matches what we sent, rename the file and sync the directory.
+ * Order: write to a temporary file in a private subdirectory (see `safe-paths.ts`), set owner and mode, sync, compute the
+ * checksum on the host. If the checksum matches what we sent, rename the file and sync the directory.
  *
  * The checksum is sent after the content. If the connection is lost, the script on the host only sees the end of its
  * input. Then the last bytes are not the right checksum, and it removes the temporary file.
@@ -18,34 +18,35 @@ import type { FileOptions, Written } from "../contract";
 import { Deadline } from "../deadline";
 import { ENTER } from "./frame";
 import { start, type Program, type Starter } from "./program";
+import { SAFE_PATHS, UNSAFE_LINK_EXIT_CODE, unsafeLink } from "../safe-paths";
 
 /** $1 path, $2 suffix, $3 mode, $4 owner. If the run has a turn: $5 its file, $6 its owner. Prints the checksum. */
 const RECEIVE = `
 enter() {${ENTER}}
+${SAFE_PATHS}
 set -eu
 umask 077
-path=$1
-if [ -L "$path" ]; then path=$(readlink -f -- "$path"); fi
-if [ -d "$path" ]; then echo "$path is a directory" >&2; exit 21; fi
-dir=\${path%/*}/
-tmp=$dir.\${path##*/}$2
+enter_parent "$1"
+if [ -d "./$file_name" ]; then echo "$1 is a directory" >&2; exit 21; fi
+scratch=.$file_name$2
 trap '' PIPE
 trap 'exit 1' HUP INT TERM
-trap '[ $? = 0 ] || rm -f -- "$tmp"' EXIT
-cat > "$tmp"
-sent=$(tail -c 64 "$tmp")
-truncate -s -64 "$tmp"
-if [ -n "$4" ]; then chown -- "$4" "$tmp"; fi
-chmod -- "$3" "$tmp"
-sync "$tmp"
-dd if="$tmp" iflag=nocache count=0 2>/dev/null || :
-sum=$(sha256sum < "$tmp")
+enter_scratch "$scratch"
+trap 'rm -f content; cd -P .. && rmdir "./$scratch"' EXIT
+cat > content
+sent=$(tail -c 64 content)
+truncate -s -64 content
+if [ -n "$4" ]; then chown -- "$4" content; fi
+chmod -- "$3" content
+sync content
+dd if=content iflag=nocache count=0 2>/dev/null || :
+sum=$(sha256sum < content)
 sum=\${sum%% *}
 printf '%s\\n' "$sum"
 [ "$sent" = "$sum" ] || exit 22
 [ $# = 4 ] || enter "$5" "$6"
-mv -f -- "$tmp" "$path"
-sync "$dir"
+mv -fT content "../$file_name"
+sync ..
 `;
 
 export interface WriteOptions extends FileOptions {
@@ -74,7 +75,7 @@ export async function write(
     const deadline = new Deadline(stallMs);
     const code = await deadline.race(program.ended, () => program.late(deadline));
     if (code === 22) throw damaged(`${host.connection.name}:${path}`, written, printed.trim());
-    if (code !== 0) throw program.failure(code);
+    if (code !== 0) throw explainFailure(program, code);
     return written;
   } catch (error) {
     // The script then removes its temporary file.
@@ -98,7 +99,7 @@ async function pump(
     over = error;
     pending?.(error);
   };
-  program.ended.then((code) => stop(program.failure(code)), stop);
+  program.ended.then((code) => stop(explainFailure(program, code)), stop);
   const stalled = setTimeout(() => {
     if (pending) stop(program.late(new Deadline(stallMs)));
     else stalled.refresh();
@@ -122,6 +123,11 @@ async function pump(
     clearTimeout(stalled);
   }
   return { bytes, sha256: hash.digest("hex") };
+}
+
+function explainFailure(program: Program, code: number): Error {
+  const failure = program.failure(code);
+  return code === UNSAFE_LINK_EXIT_CODE ? new Refusal([unsafeLink(failure.host, program.stderr())]) : failure;
 }
 
 function damaged(where: string, { bytes, sha256 }: Written, found: string): Refusal {

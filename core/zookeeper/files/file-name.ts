@@ -19,6 +19,10 @@ const GRAMMAR = /^(snapshot|log)\.([0-9a-f]{1,16})(?:\.(gz|snappy))?$/;
 /** No ensemble ever reaches this zxid. A file with this name is not a log, and keeps a server from starting. */
 const LARGEST_ZXID = (1n << 63n) - 1n;
 export const NO_LOG = `log.${LARGEST_ZXID.toString(16)}`;
+/** A directory with the same effect as {@link NO_LOG}. It survives jobs that delete log files. */
+export const NO_LOG_DIR = `log.${(LARGEST_ZXID - 1n).toString(16)}`;
+/** Shell pattern that matches {@link NO_LOG} and {@link NO_LOG_DIR}. */
+export const NO_LOG_PATTERN = `${NO_LOG.slice(0, -1)}[ef]`;
 
 /** @returns undefined for every name that no server writes: temporary files, backups, currentEpoch, … */
 export function parseFileName(name: string): FileName | undefined {
@@ -26,7 +30,7 @@ export function parseFileName(name: string): FileName | undefined {
   if (!match) return undefined;
   const [, kind, digits, ending] = match;
   const zxid = BigInt(`0x${digits}`);
-  if (zxid >= LARGEST_ZXID) return undefined;
+  if (zxid >= LARGEST_ZXID - 1n) return undefined;
   if (kind === "log" && ending !== undefined) return undefined;
   return {
     name,

@@ -7,6 +7,7 @@ import type { EnsembleArgs } from "../args";
 import { nameParam } from "../define-step";
 import { defineInstallStep } from "./define";
 import { openAmong, type ServerState } from "./observe";
+import { makeDirectories, SAFE_PATHS } from "../../transports/safe-paths";
 
 const params = z.object({
   /** Those that are missing or different on the host, without their folders. */
@@ -42,7 +43,7 @@ export const configure = defineInstallStep({
     const files = filesOf(installed, host.name, which);
     await host.script(FOLDERS, [runAs, dataDir, dataLogDir, logDir]);
     const parents = files.flatMap(({ path, secret }) => (secret ? posix.dirname(path) : []));
-    if (parents.length > 0) await host.run(["mkdir", "-p", ...parents]);
+    if (parents.length > 0) await makeDirectories(host, parents);
     await Promise.all(
       files.map((file) =>
         host.writeFile(file.path, Buffer.from(file.content, encodingOf(file)), {
@@ -67,10 +68,11 @@ function nameOf({ path, secret }: ConfigFile): string {
 
 /** $1 user; then the folders that belong to it. */
 const FOLDERS = `
+${SAFE_PATHS}
 set -e
 user=$1; shift
 for dir in "$@"; do
-  mkdir -p "$dir"
-  chown "$user:" "$dir"
-  chmod 0750 "$dir"
+  enter_dir "$dir" create
+  chown "$user:" .
+  chmod 0750 .
 done`;

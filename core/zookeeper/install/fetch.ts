@@ -8,6 +8,7 @@ import { localPath } from "../../transports/local-path";
 import { homeOf, type EnsembleArgs } from "../args";
 import { defineInstallStep } from "./define";
 import { archiveOf, isUnpacked } from "./release";
+import { makeDirectories, removePath, SAFE_PATHS } from "../../transports/safe-paths";
 
 const FETCH_TIMEOUT_MS = 600_000;
 
@@ -18,6 +19,17 @@ download() {
   elif command -v wget >/dev/null; then wget -nv -T 15 -t 4 -O "$2" -- "$1"
   else echo "neither curl nor wget is installed: give distribution.path instead of url" >&2; return 1; fi
 }`;
+
+/** $1 URL $2 file. curl and wget follow a link at their output, so they write into a private directory. */
+const DOWNLOAD_ARCHIVE = `
+${SAFE_PATHS}
+${DOWNLOAD}
+enter_parent "$2"
+scratch=$file_name.part
+rm -rf "./$scratch"
+enter_scratch "$scratch"
+trap 'cd -P .. && rm -rf "./$scratch"' EXIT
+download "$1" archive && mv -fT archive "../$file_name"`;
 
 export function fetchStep(installed: EnsembleArgs, name: string): Step {
   return fetchRelease.step({ installed }, { id: `fetch ${name}`, host: name, params: {} });
@@ -39,13 +51,13 @@ export const fetchRelease = defineInstallStep({
   async apply({ host, installed }) {
     const { url, path = "", sha512 } = installed.distribution;
     const archive = archiveOf(installed);
-    await host.run(["mkdir", "-p", installed.installDir]);
+    await makeDirectories(host, [installed.installDir]);
     if (url !== undefined)
-      await host.script(`${DOWNLOAD}\ndownload "$@"`, [url, archive], { timeoutMs: FETCH_TIMEOUT_MS });
+      await host.script(DOWNLOAD_ARCHIVE, [url, archive], { timeoutMs: FETCH_TIMEOUT_MS });
     else await host.writeStream(archive, createReadStream(localPath(path)), { mode: "0600" });
     const observation = await archiveIs(host, installed);
     if (observation.done) return;
-    await host.run(["rm", "-f", archive]);
+    await removePath(host, archive);
     throw new Refusal([
       {
         code: "release-checksum-differs",

@@ -64,7 +64,7 @@ export async function openAmong(host: Host, files: readonly ConfigFile[]): Promi
   return args.length === 0 ? [] : (await look(host, OPEN, { args }))("open");
 }
 
-const OPEN = `for path; do [ ! -e "$path" ] || find "$path" -perm /077 -printf 'open=%p\\n'; done`;
+const OPEN = `for path; do [ ! -e "$path" ] || find -H "$path" -perm /077 -printf 'open=%p\\n'; done`;
 
 function modeOf(answer: SrvrAnswer): ServerState["mode"] {
   if (answer.kind === "notServing") return "no quorum";

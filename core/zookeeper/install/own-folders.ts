@@ -4,6 +4,7 @@
  */
 import { posix } from "node:path";
 import { STATE_FOLDER } from "../../journal/folder";
+import { BACKUP_NAME_REGEX } from "../data-directory";
 
 export const FOLDER_ARGUMENTS = ["dataDir", "dataLogDir", "logDir"] as const;
 export type FolderArgument = (typeof FOLDER_ARGUMENTS)[number];
@@ -11,11 +12,34 @@ export type FolderArgument = (typeof FOLDER_ARGUMENTS)[number];
 /** With our own: data that is backed up or staged, a renamed `myid`, and a file whose write was cut off. */
 const DATA = ["version-2*", "myid*", "zookeeper_server.pid", ".pulumi-zookeeper-*", ".*.pulumi-zookeeper-*"];
 
-/** What ZooKeeper, its JVM and we make in each folder, as patterns for a shell. See `config-files.ts` for the logs. */
+/** Shell patterns for what a folder may hold when the ensemble takes it over. They also match an operator's copies. */
 export const OWN_NAMES: Readonly<Record<FolderArgument, readonly string[]>> = {
   dataDir: DATA,
   dataLogDir: DATA,
   logDir: ["zookeeper*.log*", "zookeeper*.out", "gc.log*", "java_pid*.hprof"],
+};
+
+const REMOVED_DATA = [
+  "version-2",
+  BACKUP_NAME_REGEX,
+  "myid([.]stopped(-by-pulumi-zookeeper[.][a-z-]+)?)?",
+  "zookeeper_server[.]pid",
+  "([.][^/]*)?[.]pulumi-zookeeper-[^/]*",
+];
+
+/**
+ * Extended regular expressions for exactly what ZooKeeper, its JVM and we create in each folder. `removeData` deletes only
+ * these, so `version-2.bak` and `zookeeper.log.tar.gz` stay. See `config-files.ts` for the logs.
+ */
+export const REMOVED_NAMES: Readonly<Record<FolderArgument, readonly string[]>> = {
+  dataDir: REMOVED_DATA,
+  dataLogDir: REMOVED_DATA,
+  logDir: [
+    "zookeeper(_audit)?[.]log([.][0-9]+)?",
+    "zookeeper(-[^/]*-server-[^/]+)?[.]out",
+    "gc[.]log([.][0-9]+([.]current)?)?",
+    "java_pid[0-9]+[.]hprof",
+  ],
 };
 
 /** Folders that many programs share, by the Filesystem Hierarchy Standard. A folder inside them is fine. */

@@ -8,7 +8,7 @@ import { listenersOnPorts, type Listener } from "../../transports/sockets";
 import type { Server } from "../ensemble";
 import type { EnsembleArgs } from "../args";
 import { homeOf } from "../args";
-import { NO_LOG } from "../files/file-name";
+import { NO_LOG_PATTERN } from "../files/file-name";
 import { checkFolders } from "./check-folders";
 import { lookAtJava, type JavaFacts } from "./java";
 import { firstAndRest, look, type Found } from "../../transports/look";
@@ -52,7 +52,7 @@ export interface SeenHost extends JavaFacts {
 /** What is looked up separately, once we know that the host can be reached. */
 type SeenLater = keyof JavaFacts | "listeners" | "otherServer" | "folders";
 
-/** {@link NO_LOG} does not count as older data. We wrote it as root, and remove it before the server starts. */
+/** The files that disable a server are not older data. We wrote them as root, and remove them before the server starts. */
 const LOOK = `
 home=$1 data=$2 user=$3; shift 3
 date +%s%3N | sed 's/^/clock=/'
@@ -72,8 +72,8 @@ done
 for dir in "$2" "$3"; do
   [ -d "$dir/version-2" ] || continue
   other=$dir/version-2
-  ! id -u "$user" >/dev/null 2>&1 || other=$(find "$dir/version-2" ! -user "$user" ! -name ${NO_LOG} | head -n 1)
-  [ -z "$other" ] || echo "foreign=$(stat -c %U "$other") $other"
+  ! id -u "$user" >/dev/null 2>&1 || other=$(find -H "$dir/version-2" -name '${NO_LOG_PATTERN}' -prune -o ! -user "$user" -print | head -n 1)
+  [ -z "$other" ] || echo "foreign=$(stat -L -c %U "$other") $other"
 done
 for dir in "$@"; do
   at=$dir

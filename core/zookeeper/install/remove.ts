@@ -5,19 +5,20 @@ import type { Host } from "../../transports/contract";
 import { homeOf, type EnsembleArgs } from "../args";
 import { UNIT_PATH } from "../config-files";
 import { defineInstallStep } from "./define";
-import { FOLDER_ARGUMENTS, OWN_NAMES } from "./own-folders";
+import { FOLDER_ARGUMENTS, REMOVED_NAMES } from "./own-folders";
 import { filesOn } from "../security/files";
 import { foreignAmong } from "../security/check-own";
+import { SAFE_PATHS } from "../../transports/safe-paths";
 
 interface Removed {
   /** Removed with everything in them. */
   readonly paths: readonly string[];
-  /** Only what has these names is removed from each, and then the folder if it is empty. */
+  /** Only what matches these expressions is removed from each, and then the folder if it is empty. */
   readonly folders: readonly { readonly path: string; readonly names: readonly string[] }[];
 }
 
 function removedOf(installed: EnsembleArgs, name: string): Removed {
-  const folders = FOLDER_ARGUMENTS.map((one) => ({ path: installed[one], names: OWN_NAMES[one] }));
+  const folders = FOLDER_ARGUMENTS.map((one) => ({ path: installed[one], names: REMOVED_NAMES[one] }));
   return {
     paths: [
       homeOf(installed),
@@ -55,7 +56,7 @@ export const remove = defineInstallStep({
     await host.script(REMOVE, await pathsOf(host, { paths, folders }), { timeoutMs: 120_000 });
     // One may lie in another, so the longest comes first.
     const emptied = folders.map(({ path }) => path).sort((a, b) => b.length - a.length);
-    if (emptied.length > 0) await host.script('rmdir -- "$@" 2>/dev/null; true', emptied);
+    if (emptied.length > 0) await host.script(REMOVE_IF_EMPTY, emptied);
     if (unit) await host.script("systemctl daemon-reload");
   },
 });
@@ -73,10 +74,10 @@ async function pathsOf(host: Host, { paths, folders }: Removed): Promise<string[
   return [...new Set([...paths, ...found.filter((path) => path !== "")])];
 }
 
-/** Pairs of a folder and a pattern. The folder may be a link. */
+/** Pairs of a folder and an extended regular expression for names. The folder may be a link. */
 const MATCHING = `
 while [ $# -gt 0 ]; do
-  [ ! -d "$1" ] || find -H "$1" -mindepth 1 -maxdepth 1 -name "$2" -print0 || exit 1
+  [ ! -d "$1" ] || find -H "$1" -mindepth 1 -maxdepth 1 -regextype posix-extended -regex ".*/($2)" -print0 || exit 1
   shift 2
 done`;
 
@@ -91,7 +92,15 @@ done`;
 
 /** rm empties a mount point, and then fails with "Device or resource busy". That is no error here. */
 const REMOVE = `
+${SAFE_PATHS}
 ${HOLDS_FILES}
 for path in "$@"; do
-  rm -rf -- "$path" || ! holds_files "$path" || exit 1
+  remove_path "$path" || ! holds_files "$path" || exit 1
 done`;
+
+const REMOVE_IF_EMPTY = `
+${SAFE_PATHS}
+for path in "$@"; do
+  (enter_dir "$(dirname "$path")"; rmdir "./$(basename "$path")") 2>/dev/null
+done
+true`;

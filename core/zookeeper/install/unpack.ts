@@ -7,6 +7,7 @@ import type { Step } from "../../engine/step";
 import { homeOf, type EnsembleArgs } from "../args";
 import { defineInstallStep } from "./define";
 import { archiveOf, isUnpacked } from "./release";
+import { SAFE_PATHS } from "../../transports/safe-paths";
 
 export function unpackStep(installed: EnsembleArgs, name: string): Step {
   return unpack.step({ installed }, { id: `unpack ${name}`, host: name, params: {} });
@@ -30,17 +31,22 @@ export const unpack = defineInstallStep({
 
 /** $1 archive $2 home $3 version $4 user, who is created if missing $5 run. */
 const UNPACK = `
+${SAFE_PATHS}
 set -e
-archive=$1 home=$2 version=$3 user=$4 fresh="$(dirname "$2")/.unpack-$5"
+archive=$1 home=$2 version=$3 user=$4 scratch=.unpack-$5
 id -u "$user" >/dev/null 2>&1 || useradd --system --home-dir "$(dirname "$home")" --shell /usr/sbin/nologin "$user"
-rm -rf "$fresh" && mkdir -p "$fresh"
-tar -xzf "$archive" -C "$fresh" --strip-components=1
-if ! [ -e "$fresh/lib/zookeeper-$version.jar" ]; then
+enter_dir "$(dirname "$home")"
+rm -rf "$scratch"
+enter_scratch "$scratch"
+trap 'cd -P .. && rm -rf "$scratch"' EXIT
+mkdir release
+tar -xzf "$archive" -C release --strip-components=1
+if ! [ -e "release/lib/zookeeper-$version.jar" ]; then
   echo "the archive holds no lib/zookeeper-$version.jar: it is not a binary release of ZooKeeper $version" >&2
-  rm -rf "$fresh"; exit 1
+  exit 1
 fi
-chown -R "$user:" "$fresh"
-sync -f "$fresh"
-rm -rf "$home"
-mv "$fresh" "$home"
-rm -f "$archive"`;
+chown -hR "$user:" release
+sync -f release
+remove_path "$home"
+mv -T release "../\${home##*/}"
+remove_path "$archive"`;

@@ -128,7 +128,7 @@ tool -list -rfc -keystore "$folder/store" -storetype "$1" -storepass:env STORE_P
 const EXPORT = `${OPEN}
 said=$(tool -importkeystore -noprompt -srckeystore "$folder/store" -srcstoretype "$1" -srcstorepass:env STORE_PASSWORD \\
   -destkeystore "$folder/out" -deststoretype PKCS12 -deststorepass ${IN_TRANSIT} -destkeypass ${IN_TRANSIT}) || { echo "$said"; exit 1; }
-base64 "$folder/out"`;
+runuser -u "$user" -- base64 "$folder/out"`;
 
 /** By a hash of all that keytool gets. It takes a second to start, and clients may be waiting. */
 const printed = new Map<string, string>();

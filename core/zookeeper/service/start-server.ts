@@ -13,6 +13,7 @@ import { AWAIT_PORT, awaitStopCommand } from "./stop-server";
 import { buildStartScript, requireSuspended } from "./expiry";
 import { listFiles } from "../snapshot/judge-files";
 import { RELAY_OUTPUT } from "./relay-output";
+import { SAFE_PATHS } from "../../transports/safe-paths";
 
 const START_TIMEOUT_MS = 60_000;
 
@@ -89,8 +90,9 @@ const RUNS = `runs() {
  * for the server ("already running", exit code 1). $1 dataDir.
  */
 const FORGET_DEAD = `
+${SAFE_PATHS}
 ${RUNS}
-[ ! -s "$1/zookeeper_server.pid" ] || runs "$1" || rm -f "$1/zookeeper_server.pid"`;
+[ ! -s "$1/zookeeper_server.pid" ] || runs "$1" || remove_path "$1/zookeeper_server.pid"`;
 
 export async function observeStarted(server: Server): Promise<Observation<never>> {
   const answer = await server.status();

@@ -3,8 +3,10 @@
  * space. A folder that is replaced is deleted only if it has no transaction log: then no server has taken a write in it.
  */
 import type { Host } from "../../transports/contract";
-import { NO_LOG } from "../files/file-name";
+import { NO_LOG_PATTERN } from "../files/file-name";
 import type { Folders } from "./judge-files";
+import { SAFE_PATHS } from "../../transports/safe-paths";
+import { BACKUP_PREFIX, VERSION_DIR } from "../data-directory";
 
 export interface Backup extends Folders {
   /** The run that makes it. The folders are called `version-2.aside-RUN`. */
@@ -33,7 +35,7 @@ export async function observeBackup(host: Host, backup: Backup): Promise<string>
 }
 
 function argsOf({ dataDir, dataLogDir, run }: Backup): string[] {
-  return [dataDir, dataLogDir, `version-2.aside-${run}`];
+  return [dataDir, dataLogDir, `${BACKUP_PREFIX}${run}`];
 }
 
 /** In all scripts: $1 dataDir $2 dataLogDir $3 the name of the backup. */
@@ -44,13 +46,13 @@ for dir in "$1" "$2"; do
   [ -d "$dir/$3" ] || { echo "no $dir/$3"; exit 0; }
   [ -d "$dir/version-2" ] || { echo "no $dir/version-2"; exit 0; }
   # shellcheck disable=SC2010,SC2143 # any name counts, and none is used
-  [ -z "$(ls -A "$dir/version-2" | grep -vxF ${NO_LOG})" ] || { echo "files in $dir/version-2"; exit 0; }
+  [ -z "$(ls -A "$dir/version-2" | grep -vx '${NO_LOG_PATTERN}')" ] || { echo "files in $dir/version-2"; exit 0; }
 done
 echo empty`;
 
 /**
- * `retire DIR` takes version-2 away. It is kept as `version-2.aside-RUN.N` if there are logs. dataLogDir always comes
- * last, so a run that is killed in between finds the same logs and the same number.
+ * `retire` takes version-2 away from the working directory. It is kept as `version-2.aside-RUN.N` if there are logs.
+ * dataLogDir always comes last, so a run that is killed in between finds the same logs and the same number.
  */
 const RETIRE = `
 logs=$2 backup=$3
@@ -58,31 +60,36 @@ retire() {
   n=1
   while [ -e "$logs/$backup.$n" ]; do n=$((n + 1)); done
   # shellcheck disable=SC2010 # no name is used
-  if [ -d "$1/version-2" ] && ! [ -e "$1/$backup.$n" ] &&
-    ls "$logs/version-2" 2>/dev/null | grep -vxF ${NO_LOG} | grep -q '^log\\.'; then
-    mv "$1/version-2" "$1/$backup.$n"
+  if [ -d version-2 ] && ! [ -e "$backup.$n" ] &&
+    ls "$logs/version-2" 2>/dev/null | grep -vx '${NO_LOG_PATTERN}' | grep -q '^log\\.'; then
+    mv -T version-2 "$backup.$n"
   fi
-  rm -rf "$1/version-2"
+  rm -rf version-2
 }`;
 
 const BACK_UP = `
+${SAFE_PATHS}
+${VERSION_DIR}
+owner=$(find_server_owner "$1" "$2")
 set -e
 ${RETIRE}
-create() { mkdir -p "$1/version-2"; chown --reference="$1" "$1/version-2"; chmod 0750 "$1/version-2"; }
 for dir in "$1" "$2"; do
+  enter_dir "$dir" create
   # A server that was never started has none yet.
-  [ -d "$dir/version-2" ] || create "$dir"
-  if [ -e "$dir/$backup" ]; then retire "$dir"; else mv "$dir/version-2" "$dir/$backup"; fi
-  create "$dir"
-  sync "$dir"
+  [ -d version-2 ] || create_version_dir "\${owner:-0:0}"
+  if [ -e "$backup" ]; then retire; else mv -T version-2 "$backup"; fi
+  create_version_dir "\${owner:-0:0}"
+  sync .
 done`;
 
 const RESTORE = `
+${SAFE_PATHS}
 set -e
 ${RETIRE}
 for dir in "$1" "$2"; do
   [ -d "$dir/$backup" ] || continue
-  retire "$dir"
-  mv "$dir/$backup" "$dir/version-2"
-  sync "$dir"
+  enter_dir "$dir"
+  retire
+  mv -T "$backup" version-2
+  sync .
 done`;

@@ -9,7 +9,7 @@ import { Refusal } from "../../engine/errors";
 import type { Host } from "../../transports/contract";
 import { chainLogs, type Chain, type LogFacts } from "../files/chain-logs";
 import { reachesServer } from "../files/choose-set";
-import { NO_LOG, parseFileName, showZxid } from "../files/file-name";
+import { NO_LOG_PATTERN, parseFileName, showZxid } from "../files/file-name";
 import { unread, walkLog } from "../files/log";
 import { TailWriter, type WrittenTail, type TailOptions } from "../files/tail-writer";
 import { zxidIn } from "../files/txn";
@@ -17,6 +17,7 @@ import type { CopiedSet } from "./copy-set";
 import { type Folders, listFiles, logsFrom } from "./judge-files";
 import { checkTail, type ServerLimits } from "./unfit";
 import { writeToEach } from "./write-to-each";
+import { SAFE_PATHS } from "../../transports/safe-paths";
 
 export interface TailSource {
   readonly from: Host;
@@ -52,9 +53,7 @@ export async function bringTail(
     const unfit = checkTail(target.hosts.map(({ name }) => name).join(","), target.limits, writer.result());
     if (unfit.length > 0) throw new Refusal(unfit);
   })();
-  await Promise.all(
-    target.hosts.map((host) => host.script(REMOVE_EARLIER_TAIL, [target.dataLogDir, NO_LOG])),
-  );
+  await Promise.all(target.hosts.map((host) => host.script(REMOVE_EARLIER_TAIL, [target.dataLogDir])));
   // A log is named after its first transaction. We know it once the first bytes arrive.
   const first = await bytes.next();
   const log = first.done ? undefined : `log.${writer.firstZxid?.toString(16)}`;
@@ -67,12 +66,14 @@ export async function bringTail(
 }
 
 /**
- * $1 dataLogDir $2 the file that disables the server, which must stay until the move starts it. The folder was emptied
+ * $1 dataLogDir. The entries that disable the server must stay until the move starts it. The folder was emptied
  * for this run, so any other log is the tail of an interrupted attempt. That tail may begin at another zxid.
  */
 const REMOVE_EARLIER_TAIL = `
-for log in "$1"/version-2/log.*; do
-  [ "\${log##*/}" = "$2" ] || rm -f "$log" || exit 1
+${SAFE_PATHS}
+enter_dir "$1/version-2"
+for log in log.*; do
+  case $log in ${NO_LOG_PATTERN}) ;; *) rm -f "$log" || exit 1 ;; esac
 done`;
 
 async function* copyTail(

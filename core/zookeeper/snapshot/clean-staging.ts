@@ -4,6 +4,7 @@ import type { Step } from "../../engine/step";
 import { defineMoveStep } from "../define-step";
 import { exists } from "../exists";
 import { stagingOf, type MoveArgs, type MoveFacts } from "./move";
+import { removePath } from "../../transports/safe-paths";
 
 export function cleanStagingStep(move: MoveArgs, { compactOn }: MoveFacts): Step {
   return cleanStaging.step(move, { host: compactOn, params: {} });
@@ -22,6 +23,6 @@ export const cleanStaging = defineMoveStep({
   },
   async apply(context) {
     const { host, folder } = stagingOf(context);
-    await host.run(["rm", "-rf", "--", folder]);
+    await removePath(host, folder);
   },
 });

@@ -135,4 +135,4 @@ async function isDistributed({ servers, dataDir, dataLogDir }: Ensemble): Promis
  * $1 $2 folders. Counts snapshots and logs, whatever their names. The epoch files do not count, because their names
  * have no dot.
  */
-const COUNT_FILES = `find "$1/version-2" "$2/version-2" -type f -name "[!.]*.*" ! -name ${NO_LOG} | wc -l`;
+const COUNT_FILES = `find -H "$1/version-2" "$2/version-2" -maxdepth 1 -type f -name "[!.]*.*" ! -name ${NO_LOG} | wc -l`;

@@ -69,7 +69,7 @@ export async function listFiles(
 ): Promise<{ snapshots: NamedFile[]; logs: NamedFile[] }> {
   const list = async (dir: string, kind: "snapshot" | "log"): Promise<NamedFile[]> => {
     const { stdout } = await host.script(
-      '[ ! -d "$1/version-2" ] || find "$1/version-2" -maxdepth 1 -type f -printf "%s %f\\n"',
+      '[ ! -d "$1/version-2" ] || find -H "$1/version-2" -maxdepth 1 -type f -printf "%s %f\\n"',
       [dir],
     );
     return stdout

@@ -12,6 +12,7 @@ import { MigrationError } from "../../engine/errors";
 import type { Host } from "../../transports/contract";
 import { freePort } from "../../transports/sockets";
 import { parseFileName, showZxid } from "../files/file-name";
+import { SAFE_PATHS } from "../../transports/safe-paths";
 
 export interface OfflineStart {
   /** Where the set was staged. */
@@ -34,17 +35,17 @@ const COMPACT_TIMEOUT_MS = 900_000;
 /** @returns the name of the snapshot, see {@link compactedPath} */
 export async function compactOffline(host: Host, options: OfflineStart): Promise<string> {
   const port = await freePort(host, 20_000 + (process.pid % 20_000));
-  await host.script(START_OFFLINE, argumentsOf(options, port), { timeoutMs: 30_000 });
+  // The folder belongs to the server's user from here on, so only that user writes to it.
+  const asUser = ["runuser", "-u", options.runAs, "--"];
+  await host.script(GIVE_TO_USER, [options.folder, options.runAs]);
+  await host.run([...asUser, "sh", "-c", START_OFFLINE, "sh", ...argumentsOf(options, port)]);
   const { stdout: state } = await host.script(AWAIT_SNAPSHOT, [options.folder], {
     timeoutMs: COMPACT_TIMEOUT_MS,
   });
   await host.script(END_OFFLINE, [options.folder]);
   const name = await compactedSnapshot(host, options.folder, options.lastZxid);
   if (state.startsWith("compacted") && name) return name;
-  const log = await host.script(
-    'grep -E "ERROR|Exception|Error" "$1/fold.log" | head -n 5; tail -n 3 "$1/fold.log"',
-    [options.folder],
-  );
+  const log = await host.run([...asUser, "sh", "-c", SHOW_ERRORS, "sh", options.folder]);
   throw new MigrationError(
     "compaction-failed",
     `${host.name}: the offline start did not compact the files up to zxid ${showZxid(options.lastZxid)}: ${log.stdout.trim()}`,
@@ -73,7 +74,6 @@ function argumentsOf(options: OfflineStart, port: number): string[] {
   return [
     options.folder,
     options.home,
-    options.runAs,
     options.maxHeap,
     String(options.juteMaxBuffer),
     String(options.trustEmpty),
@@ -100,43 +100,53 @@ cat > "$folder/logback.xml" <<EOF
 EOF`;
 
 /**
- * $1 folder $2 home $3 user $4 heap $5 jute.maxbuffer $6 trust an empty start $7 port $8 settings. The log shows when
+ * $1 folder $2 home $3 heap $4 jute.maxbuffer $5 trust an empty start $6 port $7 settings. The log shows when
  * the snapshot is written. With the C1 compiler alone, such a short run takes a third less time. Digests are off: if a
  * JVM with another charset wrote the logs, the digests in them would not match, and nobody reads them here. The jars
  * are sorted by name. With `-cp "lib/*"`, their order would depend on the file system.
  */
 const START_OFFLINE = `
 set -e
-folder=$1 home=$2 user=$3
-chown -R "$user:" "$folder"
+folder=$1 home=$2
+cd "$folder"
 cat > "$folder/fold.cfg" <<EOF
 tickTime=3000
-clientPort=$7
+clientPort=$6
 clientPortAddress=127.90.0.1
 dataDir=$folder/data
 dataLogDir=$folder/log
 admin.enableServer=false
 digest.enabled=false
-$8
+$7
 EOF
 ${LOG_TO_CONSOLE}
 rm -f "$folder/fold.log" "$folder/fold.ended"
-( runuser -u "$user" -- sh -c 'echo $$ > "$1/fold.pid"; echo 1000 > /proc/$$/oom_score_adj
+( sh -c 'echo $$ > "$1/fold.pid"; echo 1000 > /proc/$$/oom_score_adj
   jars=$(printf %s: "$0"/lib/*.jar)
   exec nice -n 19 java -Xmx"$2" -XX:+UseParallelGC -XX:TieredStopAtLevel=1 -Xshare:auto \\
   -Djute.maxbuffer="$3" -Dzookeeper.snapshot.trust.empty="$4" -Dzookeeper.jmx.log4j.disable=true \\
   -Dlog4j.configuration="file:$1/log4j.properties" -Dlogback.configurationFile="$1/logback.xml" -cp "\${jars%:}" \\
   org.apache.zookeeper.server.ZooKeeperServerMain "$1/fold.cfg"' \\
-  "$home" "$folder" "$4" "$5" "$6" > "$folder/fold.log" 2>&1 < /dev/null || true; : > "$folder/fold.ended"
+  "$home" "$folder" "$3" "$4" "$5" > "$folder/fold.log" 2>&1 < /dev/null || true; : > "$folder/fold.ended"
 ) > /dev/null 2>&1 < /dev/null &`;
+
+/** $1 folder $2 user. On a second attempt the folder is the user's already, and root must not walk it. */
+const GIVE_TO_USER = `
+${SAFE_PATHS}
+enter_dir "$1"
+[ "$(stat -c %u .)" != 0 ] || chown -hR "$2:" .`;
+
+/** $1 folder. */
+const SHOW_ERRORS = 'grep -E "ERROR|Exception|Error" "$1/fold.log" | head -n 5; tail -n 3 "$1/fold.log"';
 
 /** Ends our server if it still runs, and waits until it is gone. $1 folder. */
 export const END_OFFLINE = `
+${SAFE_PATHS}
 if [ -s "$1/fold.pid" ]; then
   pid=$(cat "$1/fold.pid")
   tr '\\0' '\\n' < "/proc/$pid/cmdline" 2>/dev/null | grep -qx "$1/fold.cfg" && kill -9 "$pid"
   while [ -d "/proc/$pid" ] && grep -q fold.cfg "/proc/$pid/cmdline"; do sleep 0.02; done
-  rm -f "$1/fold.pid"
+  remove_path "$1/fold.pid"
 fi
 true`;
 

@@ -1,4 +1,4 @@
-/** Writes one stream to all servers at the same time, and reads it only once. The file gets the owner of its folder. */
+/** Writes one stream to all servers at the same time, and reads it only once. The file gets the owner of `version-2`. */
 import type { Host } from "../../transports/contract";
 import { tee } from "./tee";
 
@@ -16,7 +16,7 @@ export async function writeToEach(
   await tee(
     bytes,
     hosts.map((host) => async (content: AsyncIterable<Buffer>) => {
-      const owner = (await host.run(["stat", "-c", "%u:%g", folder])).stdout.trim();
+      const owner = (await host.run(["stat", "-L", "-c", "%u:%g", `${folder}/version-2`])).stdout.trim();
       const written = await host.writeStream(`${folder}/version-2/${name}`, content, { mode: "0640", owner });
       sums.add(written.sha256);
     }),

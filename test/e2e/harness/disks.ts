@@ -9,6 +9,7 @@ import { hostDir, ZK_DATA_LOG_DIR, type HostSpec } from "../../lab/layout";
 import type { Lab } from "../../lab/lab";
 import { capture } from "../../lab/shell";
 import { until } from "../../lab/wait";
+import { parseFileName } from "../../../core/zookeeper/files/file-name";
 
 /** Folders to which a host logs by itself, and to which its sshd logs every login. */
 const LOGS = ["/var/log", "/alidata1/log"];
@@ -85,7 +86,7 @@ export async function findOn(lab: Lab, which: string): Promise<string[]> {
 export async function transactionsOn(host: string): Promise<Omit<Txn, "body">[]> {
   const folder = join(hostDir(host), "upper", ZK_DATA_LOG_DIR, "version-2");
   const firstZxid = (log: string) => Number.parseInt(log.slice("log.".length), 16);
-  const logs = readdirSync(folder).filter((name) => name.startsWith("log."));
+  const logs = readdirSync(folder).filter((name) => parseFileName(name)?.kind === "log");
   const found: Omit<Txn, "body">[] = [];
   for (const log of logs.sort((a, b) => firstZxid(a) - firstZxid(b))) {
     const file = join(folder, log);

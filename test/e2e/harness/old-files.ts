@@ -2,7 +2,7 @@
  * Reads the old ensemble's files with a ZooKeeper of the same version: a standalone server that runs on a copy of one
  * server's folders and answers over the wire. This uses neither the product's file reader nor the stopped ensemble.
  */
-import { NO_LOG } from "../../../core/zookeeper/files/file-name";
+import { NO_LOG_PATTERN } from "../../../core/zookeeper/files/file-name";
 import { ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../../lab/layout";
 import { fourLetterWord } from "../../lab/old-zookeeper";
 import type { LabHost } from "../../lab/host";
@@ -38,7 +38,7 @@ const START = `set -e
 rm -rf ${FOLDER}; mkdir -p ${FOLDER}/data ${FOLDER}/log
 cp -a ${ZK_DATA_DIR}/version-2 ${FOLDER}/data/
 cp -a ${ZK_DATA_LOG_DIR}/version-2 ${FOLDER}/log/
-rm -f ${FOLDER}/log/version-2/${NO_LOG}
+rm -rf ${FOLDER}/log/version-2/${NO_LOG_PATTERN}
 printf '%s\\n' tickTime=2000 dataDir=${FOLDER}/data dataLogDir=${FOLDER}/log clientPort=${PORT} >${FOLDER}/zoo.cfg
 cd ${FOLDER}
 setsid java -Xmx512m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp "$1/*:$1/lib/*" \\

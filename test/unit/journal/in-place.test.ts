@@ -5,15 +5,15 @@ import { FakeRuntime } from "../runtime";
 
 const PATH = "/etc/clickhouse-server/metrika.xml";
 
-/** @param mounted whether the file is a mount point; `cat` copies as it does on a host */
+/** @param mounted whether the file is a mount point; `dd` copies as it does on a host */
 function hostWith(content: string, mounted: boolean) {
   const runtime = new FakeRuntime(["ck1"]);
   const host = runtime.host("ck1");
   host.files.set(PATH, Buffer.from(content));
-  host.run = async () => ({ code: 0, stdout: "644 0:0\n", stderr: "" });
   host.answer = (text, [from = "", to = ""]) => {
     if (text.includes("mountinfo")) return mounted ? `${PATH}\n` : "";
-    if (text.includes("cat ")) {
+    if (text.includes("%a %u:%g")) return "644 0:0\n";
+    if (text.includes("dd if=")) {
       host.files.set(to, host.files.get(from) ?? Buffer.alloc(0));
       host.files.delete(from);
     }

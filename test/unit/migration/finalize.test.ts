@@ -1,6 +1,6 @@
 /** What finalizing does to the old servers, on fake hosts and real folders. */
 import { dataFolder, fake, migration, moved, OLD, onShell } from "./fake-migration";
-import { readdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { moveTo } from "../../../core/engine/operation";
 import { stepsOf } from "../../../core/engine/step";
@@ -9,9 +9,9 @@ import { readHistory } from "../../../core/migration/history";
 import { next } from "../../../core/migration/decide/next";
 import { goalOf } from "../../../core/migration/decide/goal";
 import { cleanSourceStep } from "../../../core/migration/finalize/clean-source";
-import { checkFinalize, planFinalize } from "../../../core/migration/finalize/finalize";
+import { checkFinalize, planFinalize, reviewFinalize } from "../../../core/migration/finalize/finalize";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
-import { NO_LOG } from "../../../core/zookeeper/files/file-name";
+import { NO_LOG, NO_LOG_DIR } from "../../../core/zookeeper/files/file-name";
 import { isDisabled, disableServer } from "../../../core/zookeeper/disable";
 import { ensembleOf } from "../../../core/zookeeper/ensemble-of";
 import { runWith } from "../engine/scene";
@@ -46,6 +46,7 @@ test("cleanUpSource is refused where the source serves others, also if the argum
   const history = moved(migration({ fence: "consumersOnly" }));
   const [problem] = await checkFinalize({ runtime: fake.runtime, args: migration(CLEANING), history });
   expect(problem?.found).toContain("left running for other clients");
+  expect(problem?.fix).toContain("Keep the old data");
 });
 
 test("cleanUpSource is refused where the source has taken writes, whatever is accepted", async () => {
@@ -79,10 +80,35 @@ describe("with forwardClientPort", () => {
 test("cleanUpSource follows a dataDir that is a link", async () => {
   const [dataDir, link] = [dataFolder(), join(fake.folder, "link")];
   symlinkSync(dataDir, link);
+  writeFileSync(join(dataDir, "version-2", "snapshot.1"), "");
   const { handler, context } = cleaning(link);
   expect(await handler.observe(context)).toMatchObject({ done: false });
   await handler.apply(context);
   expect(readdirSync(dataDir)).toEqual(["myid"]);
+});
+
+test("cleanUpSource deletes what the preview lists, and leaves the operator's own backups", async () => {
+  const dataDir = dataFolder();
+  const aside = "version-2.aside-20260102T030405678Z-a1b2c3";
+  const ours = ["version-2", aside, `${aside}.1`];
+  const theirDirs = ["version-2.bak", `${aside}.copy`];
+  const theirFiles = ["version-2.before-the-move.tar.gz", `${aside}.tar.gz`];
+  for (const name of [...ours, ...theirDirs]) mkdirSync(join(dataDir, name, "content"), { recursive: true });
+  for (const name of theirFiles) writeFileSync(join(dataDir, name), "");
+  const { handler, context } = cleaning(dataDir);
+  fake.runtime.host("zk-old3").down = "retired";
+
+  const args = migration(CLEANING);
+  const { summary } = await reviewFinalize({ runtime: fake.runtime, args, history: moved(args) });
+  expect(summary.filter(([label]) => label === "Deletes").map(([, text]) => text)).toEqual([
+    `zk-old1: ${ours.map((name) => join(dataDir, name)).join(", ")}`,
+    "zk-old2: nothing",
+    "zk-old3: unknown, because the host cannot be reached",
+  ]);
+
+  await handler.apply(context);
+  expect(readdirSync(dataDir).sort()).toEqual(["myid", ...theirDirs, ...theirFiles].sort());
+  expect(await handler.observe(context)).toMatchObject({ done: true });
 });
 
 test("a standalone server still cannot start after cleanUpSource", async () => {
@@ -93,7 +119,7 @@ test("a standalone server still cannot start after cleanUpSource", async () => {
   await disableServer(host, server);
   await handler.apply(context);
   expect(await isDisabled(host, server)).toBe(true);
-  expect(readdirSync(join(dataDir, "version-2"))).toEqual([NO_LOG]);
+  expect(readdirSync(join(dataDir, "version-2"))).toEqual([NO_LOG_DIR, NO_LOG]);
   expect(await handler.observe(context)).toMatchObject({ done: true });
 });
 

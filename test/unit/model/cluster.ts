@@ -3,7 +3,7 @@
  * operator's process leaves behind. `zookeeper.ts` makes the servers act, and `clients.ts` their clients.
  */
 import type { ActiveSide } from "../../../core/engine/operation";
-import { NO_LOG } from "../../../core/zookeeper/files/file-name";
+import { NO_LOG, NO_LOG_DIR } from "../../../core/zookeeper/files/file-name";
 import { ensemble, existing } from "../zookeeper/samples";
 import type { Tree, Txn } from "./data-files";
 import { Disk } from "./disk";
@@ -161,6 +161,7 @@ export function isServing({ process }: ServerMachine): boolean {
  */
 export function isDisabled({ disk, side }: ServerMachine, { afterReboot = false } = {}): boolean {
   const blocker = `${LAYOUTS[side].dataLogDir}/version-2/${NO_LOG}`;
+  if (disk.exists(`${LAYOUTS[side].dataLogDir}/version-2/${NO_LOG_DIR}`)) return true;
   const entry = disk.stat(blocker);
   const isReadable = entry?.linkTo !== undefined && !afterReboot && disk.exists(blocker);
   return !disk.exists(`${LAYOUTS[side].dataDir}/myid`) || (entry !== undefined && !isReadable);

@@ -6,7 +6,7 @@
  */
 import { posix } from "node:path";
 import { CommandFailed } from "../../../core/engine/errors";
-import { NO_LOG } from "../../../core/zookeeper/files/file-name";
+import { NO_LOG, NO_LOG_DIR } from "../../../core/zookeeper/files/file-name";
 import { endOf } from "../sockets";
 import { startConsumer, stopConsumer } from "./clients";
 import type { Cluster, Machine, ServerMachine } from "./cluster";
@@ -15,10 +15,12 @@ import { EMPTY_LOG } from "./data-files";
 import type { Disk } from "./disk";
 import { NotModelled } from "./not-modelled";
 import { loadData, startServer, writeSnapshot } from "./zookeeper";
+import { RENAMED_MYID } from "../../../core/zookeeper/disable";
 
 export const SERVER_PID = 7;
 export const SERVER_CONFIG = "/etc/zoo.cfg";
 const CONSUMER_PID = 8;
+const FENCE_NAMES = [NO_LOG, NO_LOG_DIR];
 
 interface Context {
   readonly cluster: Cluster;
@@ -45,18 +47,21 @@ export const CONSUMER_COMMANDS = {
 /** Scripts that change a host. The key is a piece of text that no other script has. */
 const CHANGES: Readonly<Record<string, Script>> = {
   // zookeeper/disable.ts
-  'mv -f "$myid" "$renamed"'({ disk }, myid, renamed, log) {
-    disk.move(myid, renamed);
-    disk.write(log, "This ZooKeeper was stopped");
+  "mv -fT myid"({ disk }, dataDir, dataLogDir) {
+    disk.move(`${dataDir}/myid`, `${dataDir}/${RENAMED_MYID}`);
+    for (const notice of [NO_LOG, `${NO_LOG_DIR}/README`])
+      disk.write(`${dataLogDir}/version-2/${notice}`, "This ZooKeeper was stopped");
   },
-  'mv "$renamed" "$myid"'({ disk }, myid, renamed, log, _kind, linkTo = "") {
-    if (linkTo) disk.link(log, linkTo);
-    else disk.remove(log);
+  "ln -sfT"({ disk }, dataDir, dataLogDir, _kind, linkTo = "") {
+    const [myid, renamed] = [`${dataDir}/myid`, `${dataDir}/${RENAMED_MYID}`];
+    if (linkTo) disk.link(`${dataLogDir}/version-2/${NO_LOG}`, linkTo);
+    else disk.remove(`${dataLogDir}/version-2/${NO_LOG}`);
+    disk.remove(`${dataLogDir}/version-2/${NO_LOG_DIR}`);
     if (disk.exists(myid)) disk.remove(renamed);
     else disk.move(renamed, myid);
   },
   "printf 'ZKLG": ({ disk }, mark) => disk.write(mark, EMPTY_LOG),
-  '[ ! -L "$2" ] || { rm'({ disk }, mark, link) {
+  '[ ! -L "$2" ] || { remove_path'({ disk }, mark, link) {
     if (disk.stat(link)?.linkTo) disk.remove(link);
     disk.remove(mark);
   },
@@ -69,7 +74,7 @@ const CHANGES: Readonly<Record<string, Script>> = {
   "kill -KILL $pids": ({ server }) => void (server.process = undefined),
 
   // zookeeper/snapshot/
-  'else mv "$dir/version-2" "$dir/$backup"'({ disk }, dataDir, dataLogDir, backup) {
+  'else mv -T version-2 "$backup"'({ disk }, dataDir, dataLogDir, backup) {
     for (const folder of [dataDir, dataLogDir]) {
       disk.makeDirectory(`${folder}/version-2`);
       if (disk.exists(`${folder}/${backup}`)) retire(disk, folder, dataLogDir, backup);
@@ -77,17 +82,17 @@ const CHANGES: Readonly<Record<string, Script>> = {
       disk.makeDirectory(`${folder}/version-2`);
     }
   },
-  'mv "$dir/$backup" "$dir/version-2"'({ disk }, dataDir, dataLogDir, backup) {
+  'mv -T "$backup" version-2'({ disk }, dataDir, dataLogDir, backup) {
     for (const folder of [dataDir, dataLogDir]) {
       if (!disk.exists(`${folder}/${backup}`)) continue;
       retire(disk, folder, dataLogDir, backup);
       disk.move(`${folder}/${backup}`, `${folder}/version-2`);
     }
   },
-  'mkdir -p "$1/data/version-2"'({ disk }, staging) {
+  'enter_dir "$1/data/version-2" create'({ disk }, staging) {
     for (const folder of ["data", "log"]) disk.makeDirectory(`${staging}/${folder}/version-2`);
   },
-  'truncate -s "$2" "$1"'({ disk }, ...pairs) {
+  'bs=1 seek="$2"'({ disk }, ...pairs) {
     for (let index = 0; index < pairs.length; index += 2) {
       const [path, bytes] = [pairs[index]!, Number(pairs[index + 1])];
       if (bytes === -1) disk.remove(path);
@@ -99,9 +104,10 @@ const CHANGES: Readonly<Record<string, Script>> = {
     const { tree } = loadData(disk, { dataDir: `${staging}/data`, dataLogDir: `${staging}/log` });
     writeSnapshot(disk, `${staging}/data`, tree);
   },
-  'for log in "$1"/version-2/log.*'({ disk }, dataLogDir, kept) {
+  "for log in log.*"({ disk }, dataLogDir) {
     for (const name of disk.list(`${dataLogDir}/version-2`))
-      if (name.startsWith("log.") && name !== kept) disk.remove(`${dataLogDir}/version-2/${name}`);
+      if (name.startsWith("log.") && !FENCE_NAMES.includes(name))
+        disk.remove(`${dataLogDir}/version-2/${name}`);
   },
 
   // zookeeper/live/port-rule.ts
@@ -123,16 +129,21 @@ const CHANGES: Readonly<Record<string, Script>> = {
   },
   "systemctl disable --quiet --now": ({ server }) => void (server.forwarding = undefined),
 
+  // transports/safe-paths.ts
+  '\nremove_path "$1"': ({ disk }, path) => disk.remove(path),
+
   // journal/
   'mkdir -p -m 0700 "$1"': ({ disk }, folder) => disk.makeDirectory(folder),
-  'cp -p "$1" "$2.part"': ({ disk }, path, original) => disk.write(original, disk.read(path)!),
+  "cp -pP": ({ disk }, path, original) => disk.write(original, disk.read(path)!),
 };
 
 /** Scripts that only read, with keys as in {@link CHANGES}. */
 const QUERIES: Readonly<Record<string, Script>> = {
   // zookeeper/disable.ts
-  "! is_disabled || echo yes"({ disk }, myid, renamed, log) {
-    return (disk.stat(log)?.content !== undefined || (disk.exists(renamed) && !disk.exists(myid))) && "yes";
+  "! is_disabled || echo yes"({ disk }, dataDir, dataLogDir) {
+    const entries = FENCE_NAMES.map((name) => disk.stat(`${dataLogDir}/version-2/${name}`));
+    const isRenamed = disk.exists(`${dataDir}/${RENAMED_MYID}`) && !disk.exists(`${dataDir}/myid`);
+    return (entries.some((entry) => entry && !entry.linkTo) || isRenamed) && "yes";
   },
   '[ ! -L "$1" ] || echo yes': ({ disk }, path) => disk.stat(path)?.linkTo && "yes",
 
@@ -148,7 +159,7 @@ const QUERIES: Readonly<Record<string, Script>> = {
   "echo empty"({ disk }, dataDir, dataLogDir, backup) {
     for (const folder of [dataDir, dataLogDir]) {
       if (!disk.exists(`${folder}/${backup}`)) return `no ${folder}/${backup}`;
-      if (disk.list(`${folder}/version-2`).some((name) => name !== NO_LOG))
+      if (disk.list(`${folder}/version-2`).some((name) => !FENCE_NAMES.includes(name)))
         return `files in ${folder}/version-2`;
     }
     return "empty";
@@ -160,6 +171,7 @@ const QUERIES: Readonly<Record<string, Script>> = {
   ],
   'find "$1/data/version-2" -type f': ({ disk }, staging) => disk.list(`${staging}/data/version-2`),
   'if [ -s "$1/fold.pid" ]': () => undefined,
+  'chown -hR "$2:" .': () => undefined,
   'until grep -q "Snapshot taken in"': () => "compacted",
   '-name "[!.]*.*"'({ disk }, ...folders) {
     const files = folders.flatMap((folder) => listFiles(disk, folder));
@@ -222,6 +234,8 @@ const QUERIES: Readonly<Record<string, Script>> = {
   // journal/. The hosts have no other migration, and every file can be replaced by a rename.
   "/migration-*/journal.jsonl": () => undefined,
   "env test -w": () => undefined,
+  "printf 'unsafe=": () => undefined,
+  "stat -c '%a %u:%g'": () => "644 1000:1000",
   '! is_mounted "$(readlink -f -- "$1")"': () => undefined,
 
   // migration/preflight/. Every command of the user can run, and no agent manages a file.
@@ -234,14 +248,12 @@ const PROGRAMS: Readonly<Record<string, Script>> = {
   "test -e"({ disk, machine }, path) {
     if (!disk.exists(path)) throw createFailure(machine, "");
   },
-  "rm -rf --": ({ disk }, ...paths) => paths.forEach((path) => disk.remove(path)),
   "rm -f --": ({ disk }, ...paths) => paths.forEach((path) => disk.remove(path)),
   "stat -c %s"({ disk, machine }, path) {
     if (!disk.exists(path)) throw createFailure(machine, `${path}: No such file or directory`);
     return String(disk.read(path)?.length);
   },
-  "stat -c %u:%g": () => "1000:1000",
-  "stat -L -c %a %u:%g": () => "644 1000:1000",
+  "stat -L -c %u:%g": () => "1000:1000",
 };
 
 export interface Model {
@@ -261,6 +273,8 @@ export function findScript(text: string): Model {
 
 /** @throws NotModelled */
 export function findProgram(argv: readonly string[]): { readonly model: Model; readonly args: string[] } {
+  // runuser -u USER -- sh -c SCRIPT sh ARGUMENTS
+  if (argv[0] === "runuser") return { model: findScript(argv[6]!), args: argv.slice(8) };
   for (let length = 1; length <= argv.length; length++) {
     const script = PROGRAMS[argv.slice(0, length).join(" ")];
     if (script) return { model: toModel(script, argv[0] === "rm"), args: argv.slice(length) };
@@ -312,7 +326,7 @@ function retire(disk: Disk, folder: string, dataLogDir: string, backup: string):
   const kept = `${folder}/${backup}.${number}`;
   const hasLogs = disk
     .list(`${dataLogDir}/version-2`)
-    .some((name) => name.startsWith("log.") && name !== NO_LOG);
+    .some((name) => name.startsWith("log.") && !FENCE_NAMES.includes(name));
   if (hasLogs && !disk.exists(kept)) disk.move(`${folder}/version-2`, kept);
   disk.remove(`${folder}/version-2`);
 }

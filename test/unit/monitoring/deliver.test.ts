@@ -18,13 +18,7 @@ const CHECK = `promtool check config ${CONFIG}`;
 test("writes what differs, checks before it reloads, and says what changed", async () => {
   const host = new HostOfAMap({ [CONFIG]: "c", [RULES]: "old rules", [TARGETS]: "new targets" });
   expect(await deliverMonitoring(host.access(), FILES)).toEqual({ changed: [RULES] });
-  expect(host.log).toEqual([
-    CHECK,
-    "mkdir -p -- /etc/prometheus/zookeeper/rules",
-    `write ${RULES}`,
-    CHECK,
-    RELOAD,
-  ]);
+  expect(host.log).toEqual([CHECK, "mkdir /etc/prometheus/zookeeper/rules", `write ${RULES}`, CHECK, RELOAD]);
 });
 
 test("what is for the ZooKeeper hosts, and a prometheus.yml that nobody reads, are not delivered", async () => {
@@ -93,7 +87,7 @@ test("when the rollback fails too, both causes and the paths are said", async ()
     { [CONFIG]: "c" },
     {
       [CHECK]: [OK, { code: 1, stdout: "", stderr: "FAILED: parse error" }],
-      [`rm -f -- ${TARGETS}`]: [{ code: 1, stdout: "", stderr: "read-only file system" }],
+      [`rm ${TARGETS}`]: [{ code: 1, stdout: "", stderr: "read-only file system" }],
     },
   );
   const left = deliverMonitoring(host.access(), FILES);
@@ -125,7 +119,8 @@ class HostOfAMap {
         this.files.set(path, content.toString());
         return Promise.resolve({ bytes: content.length, sha256: "" });
       },
-      script: unused,
+      script: (text, [path = ""] = []) =>
+        this.run([text.endsWith('remove_path "$1"') ? "rm" : "mkdir", path], [0]),
       command: unused,
       readStream: unused,
       readRange: unused,

@@ -1,9 +1,24 @@
 /** What keeps a stopped server from starting, on real folders. The journeys test that ZooKeeper does not start then. */
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { spawnSync } from "node:child_process";
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { NO_LOG, parseFileName } from "../../../core/zookeeper/files/file-name";
-import { isDisabled, disableServer, enableServer, enableByHand } from "../../../core/zookeeper/disable";
+import { NO_LOG, NO_LOG_DIR, parseFileName } from "../../../core/zookeeper/files/file-name";
+import {
+  isDisabled,
+  disableServer,
+  enableServer,
+  enableByHand,
+  enableWhileClosed,
+} from "../../../core/zookeeper/disable";
 import { shellHost } from "../shell";
 
 const host = shellHost("zk1");
@@ -26,7 +41,12 @@ test("a member's myid is renamed, says what to do, and comes back as it was", as
   await disableServer(host, folders);
   await disableServer(host, folders);
   expect(await isDisabled(host, folders)).toBe(true);
-  expect(names()).toEqual(["myid.stopped-by-pulumi-zookeeper.rename-to-myid-to-start", "version-2", NO_LOG]);
+  expect(names()).toEqual([
+    "myid.stopped-by-pulumi-zookeeper.rename-to-myid-to-start",
+    "version-2",
+    NO_LOG_DIR,
+    NO_LOG,
+  ]);
   await enableServer(host, folders);
   await enableServer(host, folders);
   expect(await isDisabled(host, folders)).toBe(false);
@@ -39,17 +59,19 @@ test.each([
   [
     "has a myid that cannot be renamed",
     false,
-    shellHost("zk1", 'mv() { [ "$2" != "$myid" ] && command mv "$@"; }'),
+    shellHost("zk1", 'mv() { [ "$2" != myid ] && command mv "$@"; }'),
   ],
 ])("a server that %s gets a log that is none, with the way out in it", async (_, alone, on) => {
   const server = { ...folders, alone };
   expect(await isDisabled(on, server)).toBe(false);
   await disableServer(on, server);
   expect(await isDisabled(on, server)).toBe(true);
-  const [log = ""] = readdirSync(join(folders.dataLogDir, "version-2"));
-  const path = join(folders.dataLogDir, "version-2", log);
-  expect(readFileSync(path, "utf8")).toContain(`To start it anyway, remove this file:\n${path}\n`);
-  expect(parseFileName(log)).toBeUndefined();
+  const logs = join(folders.dataLogDir, "version-2");
+  for (const notice of [NO_LOG, `${NO_LOG_DIR}/README`])
+    expect(readFileSync(join(logs, notice), "utf8")).toContain(
+      `${enableByHand({ ...server, alone: true })}\n`,
+    );
+  expect(readdirSync(logs).map(parseFileName)).toEqual([undefined, undefined]);
   await enableServer(on, folders);
   expect(names()).toEqual(["myid", "version-2"]);
 });
@@ -75,4 +97,41 @@ test("a myid that somebody has written since is kept, and does not enable the se
   await enableServer(host, folders);
   expect(names()).toEqual(["myid", "version-2"]);
   expect(readFileSync(myid, "utf8")).toBe("3\n");
+});
+
+test("the notice is not written through a link", async () => {
+  const victim = join(folders.dataDir, "../shadow");
+  writeFileSync(victim, "root's own");
+  symlinkSync(victim, join(folders.dataLogDir, "version-2/.no-log"));
+  await disableServer(host, folders);
+  expect(readFileSync(victim, "utf8")).toBe("root's own");
+});
+
+function runJob(command: string): void {
+  spawnSync("sh", ["-c", command], { cwd: join(folders.dataLogDir, "version-2") });
+}
+
+/** `-newermt` stands in for `-mtime`, as it would select a year from now. */
+const REMOVE_WHAT_IS_OLD_NEXT_YEAR = "find . -mindepth 1 ! -newermt '+1 year' -exec rm -rf {} +";
+
+test.each([
+  REMOVE_WHAT_IS_OLD_NEXT_YEAR,
+  "touch -d '8 days ago' *; find . -name 'log*' -mtime +7 -delete",
+  "find . -type f -delete",
+  "rm -f log.* snapshot.*",
+])("a server stays disabled after the clean-up job %s", async (job) => {
+  const server = { ...folders, alone: true };
+  await disableServer(host, server);
+  runJob(job);
+  expect(await isDisabled(host, server)).toBe(true);
+  await disableServer(host, server);
+  expect(names()).toEqual(["myid", "version-2", NO_LOG_DIR, NO_LOG]);
+});
+
+test("a server that replicates keeps only the link into /run, and that does not age either", async () => {
+  await disableServer(host, folders);
+  await enableWhileClosed({ host, port: 2181 }, folders);
+  runJob(REMOVE_WHAT_IS_OLD_NEXT_YEAR);
+  expect(await isDisabled(host, folders)).toBe(false);
+  expect(names()).toEqual(["myid", "version-2", NO_LOG]);
 });

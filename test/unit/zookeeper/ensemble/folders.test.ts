@@ -15,11 +15,12 @@ import { readArgs } from "../../../../core/resources/lifecycle";
 import { ensembleSchema } from "../../../../core/zookeeper/args";
 import { checkFolders } from "../../../../core/zookeeper/install/check-folders";
 import { planRemoval } from "../../../../core/zookeeper/install/plan-removal";
-import { remove } from "../../../../core/zookeeper/install/remove";
+import { remove, removeStep } from "../../../../core/zookeeper/install/remove";
 import { ensembleOf } from "../../../../core/zookeeper/ensemble-of";
 import { shellHost } from "../../shell";
 import { contextOf, FakeRuntime } from "../../runtime";
 import { ensemble, ensembleInput } from "../samples";
+import { RENAMED_MYID } from "../../../../core/zookeeper/disable";
 
 const HOME = "opt/apache-zookeeper-3.7.1-bin";
 let top: string;
@@ -137,4 +138,21 @@ test("removeData removes what ZooKeeper and we have made, and a folder only if n
     (path) => !path.startsWith("data"),
   );
   expect(left.sort()).toEqual(["disk", "disk/mysql", "disk/mysql/version-2", "logs", "logs/syslog", "opt"]);
+});
+
+test("removeData leaves the operator's copies of ZooKeeper's files", async () => {
+  const copies = [
+    "data/myid.orig",
+    "data/version-2.tar.gz",
+    "logs/zookeeper.log.incident",
+    "txn/version-2.bak/log.1",
+  ];
+  files(...OURS, `data/${RENAMED_MYID}`, ...copies);
+  const args = { ...at(), removeData: true };
+  const step = removeStep(args, "zk-new1");
+  const runtime = new FakeRuntime([]).having({ installed: () => args });
+  runtime.hosts.set(step.host, shellHost(step.host));
+  await remove.handler.apply(contextOf(step, runtime));
+  const left = readdirSync(top, { recursive: true, encoding: "utf8" });
+  expect(left.sort()).toEqual([...copies, "data", "logs", "txn", "txn/version-2.bak"].sort());
 });

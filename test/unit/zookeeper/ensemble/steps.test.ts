@@ -17,6 +17,7 @@ afterAll(() => rmSync(scene, { recursive: true }));
 /** Touches nothing outside the scene. It can empty what is below `mounted`, but not remove it. */
 const RM = `#!/bin/sh
 for path; do
+  case "$path" in -*) continue ;; /*) ;; *) path=$PWD/\${path#./} ;; esac
   case "$path" in
     */.unpack-*) /bin/rm -rf -- "$path" ;;
     ${scene}/mounted*) find "$path" -mindepth 1 -delete; echo "$path: Device or resource busy" >&2; failed=1 ;;

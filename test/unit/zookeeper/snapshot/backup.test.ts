@@ -1,10 +1,11 @@
 /** Backing up and restoring `version-2`, on real folders. */
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { NO_LOG } from "../../../../core/zookeeper/files/file-name";
+import { disableServer } from "../../../../core/zookeeper/disable";
 import { backUp, hasBackup, observeBackup, restore } from "../../../../core/zookeeper/snapshot/backup";
 import { shellHost } from "../../shell";
+import { listFiles } from "../../../../core/zookeeper/snapshot/judge-files";
 
 const host = shellHost("zk1");
 let root: string;
@@ -29,7 +30,7 @@ describe.each(["data", "logs"])("with the logs in %s", (logs) => {
   test("what was there comes back, and a copy that no server has written to is deleted", async () => {
     put("snapshot.1", "log.1");
     await backUp(host, backup());
-    put(NO_LOG);
+    await disableServer(host, { ...backup(), alone: true });
     expect([await observeBackup(host, backup()), await hasBackup(host, backup())]).toEqual(["empty", true]);
     put("snapshot.2");
     await restore(host, backup());
@@ -52,4 +53,12 @@ describe.each(["data", "logs"])("with the logs in %s", (logs) => {
       "version-2.aside-r.2/snapshot.3",
     ]);
   });
+});
+
+test("the files of a version-2 that is a link are listed", async () => {
+  mkdirSync(join(root, "disk"));
+  writeFileSync(join(root, "disk/log.1"), "");
+  symlinkSync(join(root, "disk"), join(root, "version-2"));
+  const { logs } = await listFiles(host, { dataDir: root, dataLogDir: root });
+  expect(logs).toEqual([{ name: "log.1", bytes: 0 }]);
 });

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { disableServer, isDisabled } from "../../../../core/zookeeper/disable";
-import { NO_LOG } from "../../../../core/zookeeper/files/file-name";
+import { NO_LOG, NO_LOG_DIR } from "../../../../core/zookeeper/files/file-name";
 import { judgeLog } from "../../../../core/zookeeper/files/log";
 import { bringTail, type TailSource } from "../../../../core/zookeeper/snapshot/bring-tail";
 import { shellHost } from "../../shell";
@@ -128,7 +128,7 @@ test("a server stays disabled if its tail cannot be read, and loses the tail of 
     );
     await refuses(bringing, /connection lost/);
     expect(await isDisabled(host, server)).toBe(true);
-    expect(readdirSync(join(dataDir, "version-2"))).toEqual([NO_LOG]);
+    expect(readdirSync(join(dataDir, "version-2"))).toEqual([NO_LOG_DIR, NO_LOG]);
   } finally {
     rmSync(dataDir, { recursive: true });
   }

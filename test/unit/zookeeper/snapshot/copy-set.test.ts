@@ -12,7 +12,7 @@ async function staged(version: Version, names: readonly string[]) {
   const on = new Disk("zk-new1");
   const staging = { from: new Disk("zk-old1", files), folders, on, folder: "/staging" };
   const { settings } = await copySet(staging, { where: "zk-new1", limits });
-  const ends = on.scripts.find(({ text }) => text.includes("truncate"))?.args ?? [];
+  const ends = on.scripts.find(({ text }) => text.includes("seek="))?.args ?? [];
   return { settings, files: on.files, endOf: (path: string) => Number(ends[ends.indexOf(path) + 1]) };
 }
 

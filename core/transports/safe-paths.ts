@@ -1,0 +1,118 @@
+/**
+ * Lets root change files below directories that another user controls, such as ZooKeeper's or a consumer's.
+ *
+ * That user can replace any name there with a symbolic link at any moment, so a script must not hand a full path to a
+ * program that writes. It enters the directory with {@link SAFE_PATHS}, which pins it as the working directory, and then
+ * uses only plain names and operations that do not follow a link: `mkdir`, `rm`, `mv -T`, `chown -h`, `dd oflag=nofollow`.
+ *
+ * Dropping to the directory's owner instead would not do for most files. A root-owned configuration file in a service's
+ * directory must keep its owner, a server that root runs may sit in a tarball that another uid owns, and the uid of a
+ * container has no account on the host. A program that is started in such a directory does run as its user.
+ */
+import { defineProblem, type Problem } from "../engine/errors";
+import type { Host } from "./contract";
+import { look } from "./look";
+
+/** Exit code of a script that refused to follow a link. Its last line on standard error describes the link. */
+export const UNSAFE_LINK_EXIT_CODE = 23;
+
+/**
+ * Shell functions. Each exits the script if it fails, so call it in a subshell to tolerate that.
+ *
+ * - `enter_dir PATH [create]` changes to a directory, optionally creating what is missing.
+ * - `enter_parent PATH` changes to the directory that holds a file, and sets `file_name`. If the file is a link, both
+ *   describe its target. The file need not exist.
+ * - `enter_scratch NAME` creates and enters a subdirectory that nobody else can access. Build a file there, and then move
+ *   it to `../`.
+ * - `remove_path PATH` is `rm -rf`. It keeps the working directory.
+ *
+ * A link is followed only if it belongs to root, to the login, or to the owner of its target, like systemd's `CHASE_SAFE`.
+ * `cd -P` sets `PWD` from getcwd(3), which exposes a directory that was swapped for a link after it was tested.
+ */
+export const SAFE_PATHS = `
+refuse_path() { printf '%s\\n' "$1" >&2; exit "\${2:-1}"; }
+enter_child() {
+  set -- "\${PWD%/}/$1" "$1"
+  cd -P "./$2" 2>/dev/null || { env LC_ALL=C ls -d -- "$1/." >/dev/null; exit 1; }
+  [ "$PWD" = "$1" ] || refuse_path "$1 was replaced while it was being entered"
+}
+read_link() {
+  links_read=$((links_read + 1))
+  [ "$links_read" -le 40 ] || refuse_path "\${PWD%/}/$1: too many levels of symbolic links"
+  link_stat=$(stat -c '%u %i %z' "./$1") && link_target=$(readlink "./$1") || exit 1
+  [ "$link_stat" = "$(stat -c '%u %i %z' "./$1")" ] || refuse_path "\${PWD%/}/$1 was replaced while it was being read"
+}
+check_link() {
+  [ "$2" = 0 ] || [ "$2" = "$(id -u)" ] || [ "$2" = "$(stat -c %u "./$3" 2>/dev/null || stat -c %u .)" ] ||
+    refuse_path "$1 is a link of uid $2 to \${PWD%/}\${3:+/$3}, which that user does not own" ${UNSAFE_LINK_EXIT_CODE}
+}
+walk_dirs() {
+  case $1 in /*) cd / || exit 1 ;; esac
+  set -- "$1/" "\${2-}"
+  while [ -n "$1" ]; do
+    set -- "\${1#*/}" "$2" "\${1%%/*}"
+    case $3 in "" | .) continue ;; ..) cd -P .. || exit 1; continue ;; esac
+    if [ -L "./$3" ]; then
+      read_link "$3"
+      set -- "$1" "$2" "\${PWD%/}/$3" "\${link_stat%% *}"
+      walk_dirs "$link_target"
+      check_link "$3" "$4" ""
+    else
+      [ -z "$2" ] || [ -e "./$3" ] || mkdir "./$3" || [ -d "./$3" ] || exit 1
+      enter_child "$3"
+    fi
+  done
+}
+walk_to_file() {
+  case $1 in */*) walk_dirs "\${1%/*}/" ;; esac
+  file_name=\${1##*/}
+  [ $# = 1 ] || check_link "$2" "$3" "$file_name"
+  [ -L "./$file_name" ] || return 0
+  read_link "$file_name"
+  walk_to_file "$link_target" "\${PWD%/}/$file_name" "\${link_stat%% *}"
+}
+enter_dir() { links_read=0; walk_dirs "$1" "\${2-}"; }
+enter_parent() { links_read=0; walk_to_file "$1"; }
+# shellcheck disable=SC3067 # dash, bash and BusyBox have test -O
+enter_scratch() {
+  mkdir -m 0700 "./$1" || exit 1
+  enter_child "$1"
+  case $(stat -c %a .) in *700) [ ! -O . ] || return 0 ;; esac
+  refuse_path "$PWD is not private, although it was just created"
+}
+remove_path() (
+  [ -e "$1" ] || [ -L "$1" ] || exit 0
+  enter_dir "\${1%/*}/"
+  rm -rf "./\${1##*/}"
+)`;
+
+/** Like `mkdir -p`. */
+export async function makeDirectories(host: Host, paths: readonly string[]): Promise<void> {
+  await host.script(`${SAFE_PATHS}\nfor path; do enter_dir "$path" create; done`, paths);
+}
+
+/** Like `rm -rf`. A path that is itself a link is unlinked. */
+export async function removePath(host: Host, path: string): Promise<void> {
+  await host.script(`${SAFE_PATHS}\nremove_path "$1"`, [path]);
+}
+
+/** Reports the links on the way to these files or directories that {@link SAFE_PATHS} would refuse to follow. */
+export async function checkLinks(host: Host, paths: readonly string[]): Promise<Problem[]> {
+  const found = await look(host, FIND_UNSAFE_LINKS, { args: paths });
+  return [...new Set(found("unsafe"))].map((description) => unsafeLink(host.name, description));
+}
+
+const FIND_UNSAFE_LINKS = `
+${SAFE_PATHS}
+for path; do
+  reason=$(enter_parent "$path" 2>&1)
+  [ $? != ${UNSAFE_LINK_EXIT_CODE} ] || printf 'unsafe=%s\\n' "$reason"
+done`;
+
+/** @param stderr of a script that ended with {@link UNSAFE_LINK_EXIT_CODE} */
+export const unsafeLink = defineProblem("link-not-trusted", (host: string, stderr: string) => ({
+  where: host,
+  found: `that ${stderr.trim().split("\n").at(-1)}`,
+  expected: "a link that belongs to root or to the owner of its target, because root writes through it",
+  fix: "If the link is intended, give it to root with `chown -h root LINK`. Otherwise find out who created it.",
+}));

@@ -1,0 +1,275 @@
+/** What root does, through a real sshd, in directories where a service's user has planted links. */
+import { execFileSync } from "node:child_process";
+import {
+  chmodSync,
+  chownSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
+import { join, relative } from "node:path";
+import { Readable } from "node:stream";
+import { loadFiles, type ConfigFile } from "../../core/consumers/config-files";
+import { STATE_FOLDER } from "../../core/journal/folder";
+import { keepOriginal, readEdited, rewrite } from "../../core/journal/originals";
+import { checkReplace } from "../../core/journal/replaceable";
+import { cleanSourceStep, cleanSource } from "../../core/migration/finalize/clean-source";
+import { deliverMonitoring } from "../../core/monitoring/deliver";
+import type { Host } from "../../core/transports/contract";
+import { makeDirectories, removePath, SAFE_PATHS } from "../../core/transports/safe-paths";
+import {
+  disableServer,
+  enableServer,
+  enableWhileClosed,
+  isDisabled,
+  RENAMED_MYID,
+} from "../../core/zookeeper/disable";
+import { NO_LOG, NO_LOG_DIR } from "../../core/zookeeper/files/file-name";
+import { configure } from "../../core/zookeeper/install/configure";
+import { backUp } from "../../core/zookeeper/snapshot/backup";
+import { compactOffline } from "../../core/zookeeper/snapshot/offline-start";
+import { writeToEach } from "../../core/zookeeper/snapshot/write-to-each";
+import { contextOf, fakeEnsemble, FakeRuntime } from "../unit/runtime";
+import { shellHost } from "../unit/shell";
+import { ensemble } from "../unit/zookeeper/samples";
+import { makeServiceDir, plantLink, SERVICE_UID } from "./service-user";
+import { sshScene } from "./ssh-scene";
+
+const scene = sshScene();
+const SECRET = "root's own";
+
+let host: Host;
+/** Root's directory, which holds the next two. */
+let top: string;
+/** A directory of the service's user. */
+let home: string;
+/** A directory of root's, and a file in it. */
+let etc: string;
+let shadow: string;
+
+beforeEach(() => {
+  host = scene.zk1;
+  top = mkdtempSync(scene.path("case-"));
+  chmodSync(top, 0o755);
+  home = makeServiceDir(join(top, "home"));
+  etc = join(top, "etc");
+  shadow = join(etc, "shadow");
+  mkdirSync(etc);
+  writeFileSync(shadow, SECRET, { mode: 0o600 });
+});
+
+function expectRootsFilesUntouched(): void {
+  expect(readdirSync(etc)).toEqual(["shadow"]);
+  expect(readFileSync(shadow, "utf8")).toBe(SECRET);
+  expect([statSync(etc).uid, statSync(shadow).uid]).toEqual([0, 0]);
+}
+
+const UNTRUSTED = /is a link of uid 65534 to \S+, which that user does not own/;
+
+describe("writing a file", () => {
+  test.each<[string, () => string]>([
+    ["the file", () => plantLink(join(home, "zoo.cfg"), shadow)],
+    ["a file that does not exist yet", () => plantLink(join(home, "zoo.cfg"), "../etc/new")],
+    ["a directory on the way", () => join(plantLink(join(home, "conf"), etc), "shadow")],
+    ["a second link", () => plantLink(join(home, "zoo.cfg"), plantLink(join(home, "next"), shadow))],
+    [
+      "the target of root's link",
+      () => (symlinkSync(plantLink(join(home, "next"), shadow), join(top, "a")), join(top, "a")),
+    ],
+  ])("is refused if %s is a user's link to something of root's", async (_, plant) => {
+    await expect(host.writeFile(plant(), "new", { owner: "nobody:" })).rejects.toMatchObject({
+      code: "link-not-trusted",
+      message: expect.stringMatching(UNTRUSTED),
+    });
+    expectRootsFilesUntouched();
+  });
+
+  test("follows root's links, and a user's links to what that user owns", async () => {
+    const release = makeServiceDir(join(top, "a release"));
+    symlinkSync("../etc/shadow", join(release, "zoo.cfg"));
+    await host.writeFile(join(plantLink(join(home, "current"), release), "zoo.cfg"), "new");
+    expect(readFileSync(shadow, "utf8")).toBe("new");
+    expect(readdirSync(etc)).toEqual(["shadow"]);
+  });
+
+  test("a loop of links is an error", async () => {
+    await expect(host.writeFile(plantLink(join(home, "a"), "a"), "")).rejects.toThrow("too many levels");
+  });
+});
+
+test("a directory that is swapped for a link just before it is entered is noticed", async () => {
+  makeServiceDir(join(home, "conf"));
+  const swap = `cd() { [ "$2" != ./conf ] || { rmdir conf; ln -s ${etc} conf; }; command cd "$@"; }`;
+  const racing = shellHost("zk1", swap).script(`${SAFE_PATHS}\nenter_dir "$1"; : > new`, [`${home}/conf`]);
+  await expect(racing).rejects.toThrow("was replaced");
+  expectRootsFilesUntouched();
+});
+
+test("nothing is created or removed behind a user's link", async () => {
+  const link = plantLink(join(home, "conf"), etc);
+  await expect(makeDirectories(host, [`${link}/new`])).rejects.toThrow(UNTRUSTED);
+  await expect(removePath(host, `${link}/shadow`)).rejects.toThrow(UNTRUSTED);
+  await removePath(host, link);
+  expect(readdirSync(home)).toEqual([]);
+  expectRootsFilesUntouched();
+});
+
+describe("a consumer's configuration file", () => {
+  test("that is a user's link to root's file is refused before it is read, kept or replaced", async () => {
+    const path = plantLink(join(home, "metrika.xml"), shadow);
+    // Keeps the originals out of this machine's state directory.
+    const file = { host, path, migration: relative(STATE_FOLDER, top) };
+    const [problem] = await checkReplace(host, path);
+    expect(problem).toMatchObject({
+      code: "link-not-trusted",
+      fix: expect.stringContaining("chown -h root"),
+    });
+    const runtime = new FakeRuntime([]);
+    await expect(loadFiles({ runtime, host }, [{ path } as ConfigFile])).rejects.toThrow(UNTRUSTED);
+    await expect(readEdited(file, "a file")).rejects.toThrow(UNTRUSTED);
+    await expect(keepOriginal(file)).rejects.toThrow(UNTRUSTED);
+    await expect(rewrite(file, Buffer.from("new"))).rejects.toThrow(UNTRUSTED);
+    expectRootsFilesUntouched();
+
+    execFileSync("chown", ["-h", "root", path]);
+    expect(await checkReplace(host, path)).toEqual([]);
+    expect(String(await readEdited(file, "a file"))).toBe(SECRET);
+  });
+
+  test("that root owns in a user's directory keeps its owner and mode", async () => {
+    const path = join(home, "metrika.xml");
+    writeFileSync(path, "old", { mode: 0o640 });
+    await rewrite({ host, path, migration: "migration-1" }, Buffer.from("new"));
+    expect(readFileSync(path, "utf8")).toBe("new");
+    expect(statSync(path)).toMatchObject({ uid: 0, mode: 0o100640 });
+  });
+
+  test.each(["missing", "missing/metrika.xml"])("is undefined if it is %s", async (name) => {
+    expect(await host.readFile(join(home, name), { checkLinks: true })).toBeUndefined();
+  });
+});
+
+test("monitoring files are not delivered through a link of Prometheus's user", async () => {
+  const directory = plantLink(join(home, "zookeeper"), etc);
+  const prometheus = { directory, config: join(home, "prometheus.yml"), promtool: "true", reload: ["true"] };
+  await expect(deliverMonitoring(host, [{ path: "shadow", content: "new" }], prometheus)).rejects.toThrow(
+    UNTRUSTED,
+  );
+  expectRootsFilesUntouched();
+});
+
+describe("a data directory", () => {
+  const folders = () => ({ dataDir: home, dataLogDir: home, alone: false });
+
+  test.each([
+    ["version-2/.no-log", "file"],
+    ["version-2/.no-log", "directory"],
+    [`version-2/${NO_LOG}`, "directory"],
+    [`version-2/${NO_LOG_DIR}`, "directory"],
+    [RENAMED_MYID, "directory"],
+  ])("is disabled and enabled although %s is a link to root's %s", async (name, kind) => {
+    makeServiceDir(join(home, "version-2"));
+    writeFileSync(join(home, "myid"), "1");
+    plantLink(join(home, name), kind === "file" ? shadow : etc);
+    await disableServer(host, folders());
+    expectRootsFilesUntouched();
+    expect(await isDisabled(host, folders())).toBe(true);
+    await enableServer(host, folders());
+    expectRootsFilesUntouched();
+    expect(await isDisabled(host, folders())).toBe(false);
+  });
+
+  test("whose version-2 is a link to root's directory is neither filled nor emptied", async () => {
+    plantLink(join(home, "version-2"), etc);
+    await disableServer(host, folders());
+    await expect(enableWhileClosed({ host, port: 1 }, folders())).rejects.toThrow(UNTRUSTED);
+    const snapshot = writeToEach(
+      [host],
+      { folder: home, name: "snapshot.1" },
+      Readable.from([Buffer.from("x")]),
+    );
+    await expect(snapshot).rejects.toThrow(UNTRUSTED);
+
+    const source = fakeEnsemble("source", ["zk1"], { dataDir: home, dataLogDir: home });
+    const runtime = new FakeRuntime([]).having({ ensemble: () => source });
+    runtime.hosts.set("zk1", shellHost("zk1"));
+    const cleaning = cleanSource.handler.apply(contextOf(cleanSourceStep(source.server("zk1")), runtime));
+    await expect(cleaning).rejects.toThrow(UNTRUSTED);
+    expectRootsFilesUntouched();
+  });
+
+  test("is not moved into root's directory by a link with the name of its backup", async () => {
+    makeServiceDir(join(home, "version-2"));
+    writeFileSync(join(home, "version-2/log.1"), "");
+    plantLink(join(home, "version-2.aside-r"), etc);
+    await backUp(host, { ...folders(), run: "r" });
+    expectRootsFilesUntouched();
+  });
+
+  test("that the server's user has replaced by a link is not given to that user", async () => {
+    const logDir = plantLink(join(home, "logs"), etc);
+    const installed = ensemble({ runAs: "nobody", dataDir: home, dataLogDir: home, logDir });
+    const runtime = new FakeRuntime([]).having({ installed: () => installed });
+    runtime.hosts.set("zk-new1", shellHost("zk-new1"));
+    const step = configure.step(
+      { installed },
+      { id: "configure", host: "zk-new1", params: { files: [], javaMajor: 17 } },
+    );
+    await expect(configure.handler.apply(contextOf(step, runtime))).rejects.toThrow(UNTRUSTED);
+    expectRootsFilesUntouched();
+  });
+
+  test("root does not write the files of the offline server", async () => {
+    plantLink(join(home, "fold.cfg"), shadow);
+    const limits = { maxHeap: "32m", juteMaxBuffer: 1, trustEmpty: true, settings: [], lastZxid: 0n };
+    await expect(
+      compactOffline(host, { folder: home, home: top, runAs: "nobody", ...limits }),
+    ).rejects.toThrow("Permission denied");
+    expectRootsFilesUntouched();
+  });
+});
+
+describe("restored files belong to the server's user", () => {
+  function writeServerLog(dataDir: string): void {
+    writeFileSync(join(dataDir, "version-2/log.1"), "");
+    chownSync(join(dataDir, "version-2/log.1"), SERVICE_UID, SERVICE_UID);
+  }
+
+  test.each<[string, (dataDir: string) => void]>([
+    ["is root's link to another disk", (dataDir) => symlinkSync(home, dataDir)],
+    [
+      "is root's, and only version-2 is the server's",
+      (dataDir) => makeServiceDir(join(dataDir, "version-2")),
+    ],
+    [
+      "and version-2 are root's, and open to everybody",
+      (dataDir) => {
+        mkdirSync(join(dataDir, "version-2"), { recursive: true });
+        chmodSync(join(dataDir, "version-2"), 0o777);
+        writeServerLog(dataDir);
+      },
+    ],
+    [
+      "is another user's",
+      (dataDir) => {
+        makeServiceDir(join(dataDir, "version-2"));
+        chownSync(dataDir, 1, 1);
+        writeServerLog(dataDir);
+      },
+    ],
+  ])("if dataDir %s", async (_, layOut) => {
+    const dataDir = join(top, "data");
+    layOut(dataDir);
+    // The second time is a run that starts over.
+    for (let attempt = 0; attempt < 2; attempt++) {
+      await backUp(host, { dataDir, dataLogDir: dataDir, run: "r" });
+      await writeToEach([host], { folder: dataDir, name: "snapshot.1" }, Readable.from([Buffer.from("x")]));
+      const owners = ["version-2", "version-2/snapshot.1"].map((name) => statSync(join(dataDir, name)).uid);
+      expect(owners).toEqual([SERVICE_UID, SERVICE_UID]);
+    }
+  });
+});

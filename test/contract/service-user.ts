@@ -1,0 +1,19 @@
+/** Real files of other users, for tests of what root does in their directories. */
+import { chownSync, lchownSync, mkdirSync, symlinkSync } from "node:fs";
+
+/** The uid and gid of `nobody`, who stands in for a service's user. */
+export const SERVICE_UID = 65534;
+
+/** Creates a directory, with any missing parents, and gives the directory itself to the service's user. */
+export function makeServiceDir(path: string): string {
+  mkdirSync(path, { recursive: true });
+  chownSync(path, SERVICE_UID, SERVICE_UID);
+  return path;
+}
+
+/** Creates a symbolic link as if the service's user had. */
+export function plantLink(path: string, target: string): string {
+  symlinkSync(target, path);
+  lchownSync(path, SERVICE_UID, SERVICE_UID);
+  return path;
+}
