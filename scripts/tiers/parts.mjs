@@ -31,7 +31,14 @@ const QUICK = {
 };
 const TEST_JOURNEYS = ["up-and-destroy"];
 /** A fixed list. Imports cannot choose the files for a change, because each file imports all of core. */
-const CI_JOURNEYS = ["forward-back-forward", "live", "pegasus-pulumi", "chaos", "refusals"];
+const CI_JOURNEYS = [
+  "forward-back-forward",
+  "live",
+  "pegasus-pulumi",
+  "chaos",
+  "init-forwarding",
+  "refusals",
+];
 /** Only an order. A file that is missing here runs before these. */
 const BY_LENGTH = [
   "other-languages",

@@ -1,0 +1,76 @@
+/**
+ * The shortest path of a new user: `init`, one setting, `pulumi up`, and `pulumi destroy`. A client that knows only the old
+ * addresses, and that nobody reconfigures, keeps its session throughout. Each test begins where the one before has ended.
+ */
+import { traces } from "../lab/forwarding";
+import { BRIDGE_ADDRESS } from "../lab/layout";
+import { initOptionsOf } from "../lab/stack-config";
+import { until } from "../lab/wait";
+import { openZooKeeper, type ZooKeeperSession } from "../lab/zookeeper-session";
+import { withZooKeeper } from "./direct/tree";
+import { ended } from "./harness/expect";
+import { useStage } from "./harness/stage";
+
+const LOCK = "/lock";
+
+const stage = useStage({ scenario: "zookeeper", znodes: 50 });
+
+let client: ZooKeeperSession;
+beforeAll(async () => {
+  client = await openZooKeeper(stage.lab.inventory.old);
+  await client.create(LOCK, "held", "ephemeral");
+});
+// Jest runs afterAll hooks in the order of their definition, so the lab is already gone. Closing needs no server.
+afterAll(() => client?.close());
+
+test("init finds the ensemble, and recommends forwarding for the client that it cannot identify", async () => {
+  stage.pulumi.configure({ reports: undefined });
+  const { code, stdout, stderr } = await stage.cli(
+    "init",
+    ...initOptionsOf(stage.lab.inventory),
+    "--accept-host-keys",
+  );
+
+  expect({ code, stderr }).toMatchObject({ code: 0 });
+  expect(stdout).toMatch(new RegExp(`Set options.forwardClientPort: true.*\\n- ${BRIDGE_ADDRESS}`));
+});
+
+test("after pulumi up, the client's session writes to the target through the old addresses", async () => {
+  const settings = [`reports=${stage.pulumi.reports}`, "options.forwardClientPort=true"];
+  ended(
+    await stage.pulumi.run([
+      "config",
+      "set-all",
+      "--path",
+      ...settings.flatMap((pair) => ["--plaintext", pair]),
+    ]),
+  );
+
+  expect(ended(await stage.pulumi.up())).toMatch(/DONE +the target is active/);
+
+  await expectSessionOn("new", "/written-while-forwarded");
+  expect(await stage.cli("status")).toMatchObject({
+    code: 0,
+    stdout: expect.stringMatching(new RegExp(`Forwarded +${BRIDGE_ADDRESS} through`)),
+  });
+});
+
+test("after pulumi destroy, the same session is back on the source with its writes, and no forwarding is left", async () => {
+  ended(await stage.pulumi.destroy());
+
+  await expectSessionOn("old", "/written-after-rollback");
+  expect(await client.get("/written-while-forwarded")).toMatchObject({ ephemeral: true });
+  expect(await traces(stage.lab)).toEqual([]);
+});
+
+/** Writes `path` with the client, and reads it and the lock from that ensemble with a separate session. */
+async function expectSessionOn(side: "old" | "new", path: string): Promise<void> {
+  // The C client never replaces an expired session, so a successful request proves that it still has the first one.
+  await until("the client has reconnected", () => client.get(LOCK).then(() => undefined, String));
+  await client.create(path, "", "ephemeral");
+  await withZooKeeper(stage.lab.inventory[side], async (reader) => {
+    await reader.sync("/");
+    expect(await reader.get(LOCK)).toEqual({ data: Buffer.from("held"), ephemeral: true });
+    expect(await reader.get(path)).toMatchObject({ ephemeral: true });
+  });
+}
