@@ -132,7 +132,8 @@ test("the primary is started after the last copy: no file of it is edited, and t
 });
 
 test("an env that is changed on a meta that has come back is kept, and the same command finishes", async () => {
-  for (const active of ["source", "target"] as const) {
+  expect(await pegasus.scene.up(to("source"))).toMatchObject({ failed: "" });
+  for (const active of ["target", "source"] as const) {
     expect((await pegasus.scene.up(to(active), diesAt(after("pg.down")))).failed).toContain("dies here");
     await untilOneLeads("the kill");
     await pegasus.shell(`use t1\nset_app_envs business.info ${active}`);
