@@ -2,6 +2,7 @@
  * Sets up what tests need, and runs them. The exit code is 0 only if all passed.
  *
  * - `test.mjs [--check|--ci|--release] [--keep-logs]`: a tier of tiers/parts.mjs. By default, that of `npm test`.
+ * - `test.mjs --release [--fresh] [--rerun PART,…] [--assume-unaffected]`: resumes the last run; see tiers/ledger.mjs.
  * - `test.mjs unit|contract… [options of Jest]`: Unit tests use all cores. Contract tests run two files at a time: they
  *   often wait, but some have short deadlines.
  * - `test.mjs journeys NAME… [options of Jest]`: these end-to-end files, long or not, on the lab `PULUMI_ZOOKEEPER_LAB`.
@@ -9,10 +10,12 @@
  */
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
+import { parseArgs } from "node:util";
 import { allJourneys, disksInMemory, findJourney } from "./journeys.mjs";
 import { asProgram, setUp, setUpLabOnly } from "./setup.mjs";
 import { CHECKOUT, withPulumi } from "./setup/paths.mjs";
 import { SetupStop } from "./setup/steps.mjs";
+import { Ledger } from "./tiers/ledger.mjs";
 import { partsOf, partsOfProjects } from "./tiers/parts.mjs";
 import { runParts } from "./tiers/schedule.mjs";
 
@@ -21,7 +24,12 @@ const WITHOUT_LAB = {
   contract: { prepare: setUpLabOnly, options: ["--maxWorkers=2", "--verbose"] },
 };
 const ON_LABS = ["journeys", "long"];
-const TIER_OPTIONS = ["--release", "--ci", "--check"];
+const TIER_OPTIONS = ["release", "ci", "check"];
+const RESUME_OPTIONS = {
+  fresh: { type: "boolean" },
+  rerun: { type: "string", multiple: true },
+  "assume-unaffected": { type: "boolean" },
+};
 const KEEP_LOGS = "--keep-logs";
 /** CI cuts a run off after 90 minutes. Ending before that leaves time to say what was not done. */
 const CI_MINUTES = 85;
@@ -39,17 +47,40 @@ await asProgram(async () => {
 });
 
 async function runTier(args) {
-  const known = [...TIER_OPTIONS, KEEP_LOGS];
-  const unknown = args.find((arg) => !known.includes(arg));
-  if (unknown !== undefined) {
-    const expected = [...Object.keys(WITHOUT_LAB), ...ON_LABS, ...known].join(", ");
+  const values = parseTierOptions(args);
+  const tier = TIER_OPTIONS.find((name) => values[name]) ?? "test";
+  const resumeOption = Object.keys(RESUME_OPTIONS).find((name) => values[name]);
+  if (resumeOption && tier !== "release")
+    throw new SetupStop(`found --${resumeOption} without --release; only the release tier is resumed.`);
+  const parts = partsOf(tier);
+  const resume = {
+    fresh: values.fresh,
+    rerun: values.rerun?.flatMap((names) => names.split(",")),
+    assumeUnaffected: values["assume-unaffected"],
+  };
+  const options = {
+    keepLogs: values["keep-logs"] === true,
+    minutes: tier === "ci" ? CI_MINUTES : undefined,
+    ledger: tier === "release" ? new Ledger(CHECKOUT, parts, resume) : undefined,
+  };
+  if (!(await runParts(parts, options))) process.exitCode = 1;
+}
+
+function parseTierOptions(args) {
+  const flags = [...TIER_OPTIONS, "keep-logs"].map((name) => [name, { type: "boolean" }]);
+  const options = { ...Object.fromEntries(flags), ...RESUME_OPTIONS };
+  try {
+    return parseArgs({ args, options }).values;
+  } catch (error) {
+    const expected = [
+      ...Object.keys(WITHOUT_LAB),
+      ...ON_LABS,
+      ...Object.keys(options).map((name) => `--${name}`),
+    ];
     throw new SetupStop(
-      `found "${unknown}"; expected one of ${expected}. For one end-to-end test: npm run test:journeys -- NAME`,
+      `${error.message}; expected one of ${expected.join(", ")}. For one end-to-end test: npm run test:journeys -- NAME`,
     );
   }
-  const tier = TIER_OPTIONS.find((option) => args.includes(option))?.slice(2) ?? "test";
-  const options = { keepLogs: args.includes(KEEP_LOGS), minutes: tier === "ci" ? CI_MINUTES : undefined };
-  if (!(await runParts(partsOf(tier), options))) process.exitCode = 1;
 }
 
 async function runJourneys(projects, args) {

@@ -8,6 +8,8 @@
  * @property {string} [tier] the first tier that has it
  * @property {"quick" | "alone" | "lab" | "beside" | "set-up"} runs see schedule.mjs
  * @property {boolean} [usesPulumi]
+ * @property {boolean} [prepares] later parts need what it leaves on the machine, so a resumed run never skips it
+ * @property {string[]} [reads] prefixes of the paths that it tests or reads itself; see {@link classifyChanges}
  */
 import { allJourneys, findJourney } from "../journeys.mjs";
 
@@ -95,7 +97,12 @@ const BY_LENGTH = [
 
 /** In full, `chaos` and `versions` take hours. So a release tries a sample of each. */
 const SAMPLES = [
-  { name: "mutants", command: "npm run mutants -- --lab", minutes: 60 },
+  {
+    name: "mutants",
+    command: "npm run mutants -- --lab",
+    minutes: 60,
+    reads: ["test/unit/", "test/contract/", "test/chaos/"],
+  },
   { name: "crash-points", command: "npm run chaos -- --lanes 1 --no-relays --points 8", minutes: 30 },
   {
     name: "crash-points-18.16",
@@ -132,7 +139,29 @@ export function partsOfProjects(projects) {
   return [SET_UP, ...journeyParts(allJourneys().filter(({ project }) => projects.includes(project)))];
 }
 
-const SET_UP = { name: "set-up", command: "nice npm run setup", minutes: 40, runs: "set-up" };
+/**
+ * Whether changed files affect a part. Imports cannot tell, because every end-to-end file imports all of core. So any file
+ * may affect any part, except for the few that nothing imports.
+ *
+ * @param {Part} part
+ * @param {string[]} files relative to the checkout
+ * @returns {"none" | "possible" | "certain"}
+ */
+export function classifyChanges({ reads = [] }, files) {
+  if (files.some((file) => reads.some((prefix) => file.startsWith(prefix)))) return "certain";
+  return files.every((file) => STANDALONE_FILES.some((pattern) => pattern.test(file))) ? "none" : "possible";
+}
+
+/** These affect only the parts that name them in `reads`. SECURITY.md is left out: a test runs its sudoers list. */
+const STANDALONE_FILES = [
+  /^test\/.*\.test\.ts(\.snap)?$/,
+  /^docs\/.*\.md$/,
+  /^(README|CHANGELOG|CONTRIBUTING|ARCHITECTURE)\.md$/,
+  /^\.github\//,
+];
+const EVERY_FILE = [""];
+
+const SET_UP = { name: "set-up", command: "nice npm run setup", minutes: 40, runs: "set-up", prepares: true };
 
 const ADDED_BY = {
   check: () =>
@@ -141,23 +170,25 @@ const ADDED_BY = {
       command: `npm run ${script}`,
       minutes: 15,
       runs: "quick",
+      reads: EVERY_FILE,
+      prepares: name === "build",
     })),
   test: () => [
     SET_UP,
-    { name: "contract", command: "npm run test:contract", minutes: 15, runs: "alone" },
+    { name: "contract", command: "npm run test:contract", minutes: 15, runs: "alone", reads: EVERY_FILE },
     ...TEST_JOURNEYS.map(findJourney).map(journeyPart),
   ],
   ci: () => [
-    { name: "shellcheck", command: "npm run shellcheck", minutes: 15, runs: "quick" },
+    { name: "shellcheck", command: "npm run shellcheck", minutes: 15, runs: "quick", reads: EVERY_FILE },
     ...CI_JOURNEYS.map(findJourney).map(journeyPart),
   ],
   release: () => [
-    { name: "actionlint", command: "npm run actionlint", minutes: 15, runs: "beside" },
+    { name: "actionlint", command: "npm run actionlint", minutes: 15, runs: "beside", reads: [".github/"] },
     ...SAMPLES.map((part) => ({ ...part, runs: "lab" })),
     ...journeyParts(allJourneys().filter(({ name }) => ![...TEST_JOURNEYS, ...CI_JOURNEYS].includes(name))),
     { name: "demo", command: "npm run demo", minutes: 20, runs: "lab", usesPulumi: true },
-    { name: "fuzz", command: "npm run fuzz", minutes: 60, runs: "beside" },
-    { name: "fresh-clone", command: IN_FRESH_CLONE, minutes: 15, runs: "beside" },
+    { name: "fuzz", command: "npm run fuzz", minutes: 60, runs: "beside", reads: ["test/unit/fuzz/"] },
+    { name: "fresh-clone", command: IN_FRESH_CLONE, minutes: 15, runs: "beside", reads: EVERY_FILE },
   ],
 };
 
@@ -166,6 +197,13 @@ function journeyParts(journeys) {
   return journeys.toSorted((one, other) => rank(one) - rank(other)).map(journeyPart);
 }
 
-function journeyPart({ name, usesPulumi }) {
-  return { name, command: `npm run test:journeys -- ${name}`, minutes: 40, runs: "lab", usesPulumi };
+function journeyPart({ name, file, usesPulumi }) {
+  return {
+    name,
+    command: `npm run test:journeys -- ${name}`,
+    minutes: 40,
+    runs: "lab",
+    usesPulumi,
+    reads: [file],
+  };
 }

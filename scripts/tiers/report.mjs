@@ -1,6 +1,6 @@
 /**
  * Prints each result as it comes, and the time at which each tier was through. The end repeats what failed and why, and
- * its last line is `N passed, N failed`.
+ * its last line is `N passed, N failed`. With a ledger, the end lists every part with its commit, also those of earlier runs.
  */
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -23,11 +23,30 @@ export class Report {
   #parts;
   #keepLogs;
 
-  /** @param {import("./parts.mjs").Part[]} parts */
-  constructor(parts, keepLogs) {
+  #ledger;
+
+  /**
+   * @param {import("./parts.mjs").Part[]} parts
+   * @param {{ keepLogs: boolean, ledger?: import("./ledger.mjs").Ledger }} options
+   */
+  constructor(parts, { keepLogs, ledger }) {
     this.#parts = parts;
     this.#keepLogs = keepLogs;
+    this.#ledger = ledger;
     console.log(`${parts.length} parts. Their logs are in ${this.#folder}`);
+    for (const part of parts) {
+      const earlier = ledger?.findReusable(part);
+      if (earlier) this.#results.set(part, earlier);
+    }
+    if (this.#results.size > 0)
+      console.log(
+        `Resuming: ${this.#results.size} have passed before, and are skipped. --fresh runs them all.`,
+      );
+    this.#noteFinishedTiers();
+  }
+
+  hasResult(part) {
+    return this.#results.has(part);
   }
 
   logOf({ name }) {
@@ -37,9 +56,15 @@ export class Report {
   /** @param {{ ms: number, fault?: string }} result */
   add(part, result) {
     this.#results.set(part, result);
+    this.#ledger?.record(part, result);
     console.log(this.#lineOf(part));
     if (result.fault) console.log(this.#reasonOf(part));
     else if (!this.#keepLogs) rmSync(this.logOf(part));
+    this.#noteFinishedTiers();
+    this.#onResult();
+  }
+
+  #noteFinishedTiers() {
     for (const [tier, command] of Object.entries(TIERS)) {
       const own = this.#parts.filter((one) => one.tier === tier);
       if (!own.every((one) => this.#results.has(one))) break;
@@ -47,7 +72,6 @@ export class Report {
       this.#through.set(tier, `== through after ${clock(Date.now() - this.#began)}: ${command}`);
       console.log(this.#through.get(tier));
     }
-    this.#onResult();
   }
 
   /** Whether a part that runs in this way has failed. */
@@ -73,21 +97,25 @@ export class Report {
     const failed = this.#parts.filter((part) => this.#results.get(part)?.fault);
     const left = this.#parts.filter((part) => !this.#results.has(part));
     console.log("");
+    const passed = this.#parts.filter((part) => !failed.includes(part) && !left.includes(part));
+    if (this.#ledger) for (const part of passed) console.log(this.#lineOf(part));
     for (const part of failed) console.log(`${this.#lineOf(part)}\n${this.#reasonOf(part)}`);
     for (const line of this.#through.values()) console.log(line);
     if (left.length > 0)
       console.log(`No result, since ${stoppedBecause}: ${left.map(({ name }) => name).join(", ")}`);
     if (this.#parts.some((part) => existsSync(this.logOf(part)))) console.log(`Logs: ${this.#folder}`);
     else rmSync(this.#folder, { recursive: true });
+    if (this.#ledger) console.log(this.#ledger.summarize(passed));
     // A run that was cut short must not read as if all were well.
     const failures = failed.length || left.length;
-    console.log(`${this.#results.size - failed.length} passed, ${failures} failed`);
+    console.log(`${passed.length} passed, ${failures} failed`);
     return failures === 0;
   }
 
   #lineOf(part) {
     const { ms, fault } = this.#results.get(part);
-    return `${fault ? "FAILED" : "passed"}  ${part.name.padEnd(30)} ${clock(ms)}   ${part.command}`;
+    const origin = this.#ledger ? `${this.#ledger.describe(part)}   ` : "";
+    return `${fault ? "FAILED" : "passed"}  ${part.name.padEnd(30)} ${clock(ms)}   ${origin}${part.command}`;
   }
 
   #reasonOf(part) {

@@ -1,6 +1,6 @@
 /**
  * Runs the command of a part, with its output in a log. Each part is a process group, so that all of it can be ended
- * when its time is up, or after ^C.
+ * when its time is up, after ^C, or when this process is killed.
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -15,15 +15,17 @@ export class Runner {
   /** Why no more parts begin. Undefined while they do. */
   stoppedBecause;
   #report;
+  #ledger;
   /** For each part that runs, a function that ends it. */
   #running = new Set();
 
   /**
    * @param {import("./report.mjs").Report} report
-   * @param {number} [minutes] limits all parts together
+   * @param {{ minutes?: number, ledger?: import("./ledger.mjs").Ledger }} options `minutes` limits all parts together
    */
-  constructor(report, minutes) {
+  constructor(report, { minutes, ledger }) {
     this.#report = report;
+    this.#ledger = ledger;
     for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"])
       process.once(signal, () => this.stop(`got ${signal}`));
     if (minutes) setTimeout(() => this.stop(`${minutes} minutes are over`), minutes * MINUTE_MS).unref();
@@ -65,21 +67,30 @@ export class Runner {
     // A part that was ended could not take its lab down.
     if (ended && lab !== undefined) await once(start("npm run lab -- down", log, env), "exit");
     if (ended?.stopped) return appendFileSync(log, `\nstopped: ${this.stoppedBecause}\n`);
+    // The part has tested a mixture of two states, so its result belongs to no commit.
+    if (this.#ledger?.hasCheckoutChanged()) return this.stop("the checkout was changed during the run");
     const fault =
       ended?.fault ?? (code === 0 ? undefined : signal ? `ended by ${signal}` : `exit code ${code}`);
     this.#report.add(part, { ms: Date.now() - began, fault });
   }
 }
 
+/**
+ * Ends the part's process group once descriptor 3 is closed, which the kernel does even if this process gets SIGKILL.
+ * Otherwise the part would go on using the lab that a resumed run needs.
+ */
+const END_WITH_PARENT = "( { read -r _ <&3; kill -s TERM 0; } & ); exec 3<&-";
+
 function start(command, log, env) {
   const output = openSync(log, "a");
-  const child = spawn(command, {
+  const child = spawn(`${END_WITH_PARENT}\n${command}`, {
     shell: true,
     cwd: CHECKOUT,
     env,
     detached: true,
-    stdio: ["ignore", output, output],
+    stdio: ["ignore", output, output, "pipe"],
   });
+  child.once("exit", () => child.stdio[3].destroy());
   closeSync(output);
   return child;
 }

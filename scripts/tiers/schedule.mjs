@@ -15,13 +15,14 @@ import { Runner } from "./runner.mjs";
 
 /**
  * @param {import("./parts.mjs").Part[]} parts
- * @param {{ keepLogs: boolean, minutes?: number }} options `minutes` limits the whole run; by default nothing does
+ * @param {{ keepLogs: boolean, minutes?: number, ledger?: import("./ledger.mjs").Ledger }} options `minutes` limits the
+ * whole run; by default nothing does. With a `ledger`, results are recorded, and parts whose results hold are skipped.
  * @returns {Promise<boolean>} whether all of them passed
  */
-export async function runParts(parts, { keepLogs, minutes }) {
-  const report = new Report(parts, keepLogs);
-  const runner = new Runner(report, minutes);
-  const that = (runs) => parts.filter((part) => part.runs === runs);
+export async function runParts(parts, { keepLogs, minutes, ledger }) {
+  const report = new Report(parts, { keepLogs, ledger });
+  const runner = new Runner(report, { minutes, ledger });
+  const that = (runs) => parts.filter((part) => part.runs === runs && !report.hasResult(part));
   const setUp = Promise.all(that("set-up").map((part) => runner.run(part)));
   const inTurn = async (waiting) => {
     while (waiting.length > 0) await runner.run(waiting.shift());
