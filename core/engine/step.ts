@@ -151,6 +151,8 @@ export interface HandlerContext<Runtime> {
   readonly run: string;
   /** Whether this process has just applied the step. True in the look after `apply`. */
   readonly applied: boolean;
+  /** Limits how long a check waits for its condition. @default the step's own timeout */
+  readonly maxWaitMs?: number;
   /** The result of an earlier step of this run. Throws when it has none. */
   result(stepId: string): JsonObject;
   /** Whether that step has a result. */

@@ -38,6 +38,7 @@ import { withQuickDial, withRuntime } from "./session/runtime";
 import { forgetEnsemble, keepEnsemble } from "./session/discover";
 import { checkSecurity } from "../zookeeper/security/check-own";
 import { collectEnsembleSecrets } from "./session/secrets";
+import { previewChecks } from "./session/preview-checks";
 
 /**
  * Installs what is missing, changes what differs, and starts servers that are down, except those that must stay
@@ -86,6 +87,8 @@ export interface EnsembleReview {
   /** Absent when the change is refused. */
   readonly plan?: Plan;
   readonly problems: readonly Problem[];
+  /** The checks of the plan that the preview cannot run. */
+  readonly leftToUp?: readonly string[];
   /** Unified diffs of the files that will be written, by host and path; secrets masked. */
   readonly diffs: Readonly<Record<string, readonly string[]>>;
 }
@@ -99,7 +102,9 @@ export async function reviewEnsemble(args: EnsembleArgs): Promise<EnsembleReview
     const shut = isNew ? (await tryPorts(runtime.ensemble("target"), args)).problems : [];
     if (shut.length > 0) return { problems: shut, diffs: {} };
     const plan = planEnsemble(args, observed, leftDown !== undefined);
-    return { plan, problems, diffs: diffsOf(args, observed) };
+    const checks = await previewChecks(runtime, plan);
+    if (checks.problems.length > 0) return { problems: checks.problems, diffs: {} };
+    return { plan, problems, diffs: diffsOf(args, observed), leftToUp: checks.leftToUp };
   });
 }
 

@@ -5,7 +5,6 @@
  * delete differ only in the side that they want, and in who releases the consumers at the end.
  */
 import { namesOf } from "../arguments/hosts";
-import { Refusal } from "../engine/errors";
 import { CannotUndo, UndoFailed } from "../engine/undo";
 import { show } from "../engine/progress";
 import type { Run } from "../engine/journal";
@@ -18,10 +17,10 @@ import { formatTimeline, timelineOf } from "../engine/timeline";
 import type { RuntimeContext } from "../zookeeper/runtime";
 import { observeEnsemble } from "../zookeeper/observe";
 import { checkQuorumServes } from "../zookeeper/snapshot/observe";
+import { checkBeforeFinalize, checkBeforeResume, checkMigration } from "./checks";
 import { mayHaveWritten } from "./consumers";
 import type { Repointed } from "./repoint/repoint";
 import { repointConsumer, StaysFenced, wantedOf } from "./repoint/repoint";
-import { refuseAnother } from "./session/journals";
 import { withMigrationSession } from "./session/open";
 import { formatTakenOver } from "./session/owner";
 import type { Caller } from "./session/progress";
@@ -29,25 +28,23 @@ import type { Session } from "./session/session";
 import type { Context } from "./context";
 import { withChoices } from "./decide/choices";
 import type { History, RunOf } from "./history";
-import { isStandby, readHistory } from "./history";
+import { readHistory } from "./history";
 import type { Action } from "./decide/next";
 import { howToMove, next } from "./decide/next";
-import { checkResume } from "./decide/check-run";
 import { isUnused } from "./decide/unused";
 import { goalOf } from "./decide/goal";
 import type { MigrationArgs, RepointArgs } from "./args";
-import { checkFinalize, planFinalize } from "./finalize/finalize";
+import { planFinalize } from "./finalize/finalize";
 import type { Guarded } from "./guard";
 import { guard, notRolledBack, rolledBack, undoHarmless } from "./guard";
 import { chooseForward, observeForward, planForward } from "./plan/forward";
 import { foundOf } from "./plan/review";
-import { planRollback, refuseNewClients } from "./plan/rollback";
+import { planRollback } from "./plan/rollback";
 import { askedRoute, hasStoppedSource, mayFallBack } from "./route";
 import { onlyFollowingFailed } from "./fallback";
 import { dropCachedDiscovery, forgetMigration, keepMigration } from "./session/discover";
 import { planDeferred } from "./plan/deferred";
 import { planMaintenance } from "./plan/maintenance";
-import { refuseChangedForwarding } from "./preflight/forwarding";
 
 export interface Moved {
   readonly active: ActiveSide;
@@ -61,8 +58,7 @@ export interface Moved {
 export async function moveData(args: MigrationArgs, to: ActiveSide, caller: Caller): Promise<Moved> {
   return withMigrationSession(args, caller, async (session) => {
     const history = readHistory(await session.runs());
-    await refuseAnother(session.runtime, args, history);
-    refuseChangedForwarding(args, history);
+    await checkMigration({ runtime: session.runtime, args, history });
     await session.own("migration");
     const moved = await activate(session, { ...args, active: to });
     // Consumers that wait are repointed first.
@@ -167,8 +163,7 @@ async function carryOut(session: Session, args: MigrationArgs, act: Action): Pro
   switch (act.kind) {
     case "resume":
       // Before the guard, which would take the refusal for a step that has failed.
-      checkResume(act.run, args);
-      if (isStandby(act.run)) await refuseNewClients({ runtime: session.runtime, args });
+      await checkBeforeResume({ runtime: session.runtime, args }, act.run);
       return guard(session, guardedBy(args, act.run.plan.operation.to), () => session.resume(act.run));
     case "undo":
     case "tidy":
@@ -184,8 +179,7 @@ async function carryOut(session: Session, args: MigrationArgs, act: Action): Pro
 
 async function finalize(session: Session, args: MigrationArgs): Promise<Run> {
   const history = readHistory(await session.runs());
-  const problems = await checkFinalize({ runtime: session.runtime, args, history });
-  if (problems.length > 0) throw new Refusal(problems);
+  await checkBeforeFinalize({ runtime: session.runtime, args, history });
   return session.run(planFinalize(args, history));
 }
 

@@ -2,8 +2,7 @@
  * What a preview shows of a migration: the same acts that `up` will carry out, with details of the first one. If a
  * half-done move has to be undone first, we cannot know yet what follows. That is planned afterwards.
  */
-import type { Problem } from "../engine/errors";
-import type { Progress } from "../engine/progress";
+import { formatProblem, type Problem } from "../engine/errors";
 import { formatRun, type Run } from "../engine/journal";
 import type { ActiveSide } from "../engine/operation";
 import { formatOperation } from "../engine/operation";
@@ -13,29 +12,36 @@ import type { Row } from "../report/model";
 import type { RuntimeContext } from "../zookeeper/runtime";
 import type { ShownPlan } from "./reports/plan-page";
 import { writePlanPage } from "./reports/plan-page";
-import { refuseAnother } from "./session/journals";
 import { historyOf, readEntries, readMigration, withMigrationRuntime } from "./session/open";
 import { otherOwner, formatTakesOver } from "./session/owner";
 import type { Caller } from "./session/progress";
 import { tryHosts } from "./preflight/try-hosts";
 import { checkSourceStopped } from "./preflight/source-stopped";
+import { checkBeforeFinalize, checkBeforeResume, checkMigration } from "./checks";
+import { reviewEnsemble } from "./install";
+import {
+  formatLeftToUp,
+  previewChecks,
+  type CheckOptions,
+  type CheckResults,
+} from "./session/preview-checks";
 import type { Context } from "./context";
-import { isStandby } from "./history";
 import type { Action } from "./decide/next";
 import { howToMove, isSettled, next } from "./decide/next";
-import { checkResume, checkUndo } from "./decide/check-run";
+import { checkUndo } from "./decide/check-run";
 import { isUnused } from "./decide/unused";
 import { goalOf } from "./decide/goal";
 import type { MigrationArgs } from "./args";
-import { checkFinalize, reviewFinalize } from "./finalize/finalize";
+import { planFinalize, reviewFinalize } from "./finalize/finalize";
 import { checkForward, chooseForward, observeForward, planForward } from "./plan/forward";
 import { reviewForward } from "./plan/review";
-import { planRollback, refuseNewClients } from "./plan/rollback";
+import { planRollback } from "./plan/rollback";
 import { isChosen } from "./route";
 import { observeServers, rowsOfStatus } from "./status";
 import { planDeferred } from "./plan/deferred";
 import { planMaintenance } from "./plan/maintenance";
-import { refuseChangedForwarding } from "./preflight/forwarding";
+import { conceal } from "../report/conceal";
+import { collectMigrationSecrets } from "./session/secrets";
 
 export type Preview =
   /** `chosen`: the name of the strategy that `auto` has chosen for a move forward. */
@@ -44,18 +50,26 @@ export type Preview =
   /** Everything is as wanted. If `takesOver` is set, only the resource that manages it changes. */
   | { readonly isSettled: true; readonly found: readonly Row[]; readonly takesOver?: string };
 
+interface PreviewOptions {
+  /** False if `up` follows at once, which runs the plan's check steps itself. @default true */
+  readonly runsCheckSteps?: boolean;
+}
+
+type PreviewContext = Context & PreviewOptions;
+
 /** @throws Refusal if the migration is refused before anything is planned */
-export async function previewMigration(args: MigrationArgs, caller: Caller): Promise<Preview> {
+export async function previewMigration(
+  args: MigrationArgs,
+  caller: Caller,
+  options: PreviewOptions = {},
+): Promise<Preview> {
   return withMigrationRuntime(args, async (runtime) => {
     const { history, acts, owner } = await decide(runtime, args, caller);
-    await refuseAnother(runtime, args, history);
-    refuseChangedForwarding(args, history);
-    const context = { runtime, args, history };
-    const problems = [
-      ...(args.active === "target" ? await checkSourceStopped(context) : []),
-      ...(acts.some(({ kind }) => kind === "finalize") ? await checkFinalize(context) : []),
-    ];
+    const context = { runtime, args, history, ...options };
+    await checkMigration(context);
+    const problems = args.active === "target" ? await checkSourceStopped(context) : [];
     if (problems.length > 0) return { problems };
+    if (acts.some(({ kind }) => kind === "finalize")) await checkBeforeFinalize(context);
     const [preview, deferred] = await Promise.all([
       previewActions(context, acts, caller),
       planDeferred(context),
@@ -65,7 +79,11 @@ export async function previewMigration(args: MigrationArgs, caller: Caller): Pro
   });
 }
 
-async function previewActions(context: Context, acts: readonly Action[], caller: Caller): Promise<Preview> {
+async function previewActions(
+  context: PreviewContext,
+  acts: readonly Action[],
+  caller: Caller,
+): Promise<Preview> {
   const { args, history } = context;
   const [first, then] = acts.filter(({ kind }) => kind !== "tidy");
   switch (first?.kind) {
@@ -77,14 +95,15 @@ async function previewActions(context: Context, acts: readonly Action[], caller:
       return { isSettled: true, found };
     }
     case "resume":
-      checkResume(first.run, args);
-      if (isStandby(first.run)) await refuseNewClients(context);
-      return shown([["Goes on", `with the ${formatRun(first.run)}`]], describeSteps(first.run.plan));
+      await checkBeforeResume(context, first.run);
+      return previewResumption(context, first.run);
     case "undo":
       return undoRun(first.run, args, formatThen(then, args));
     case "finalize": {
+      const { problems, leftToUp } = await runCheckSteps(context, planFinalize(args, history));
+      if (problems.length > 0) return { problems };
       const { summary, steps } = await reviewFinalize(context);
-      return shown(summary, steps);
+      return shown(summary, steps, formatLeftToUp(leftToUp));
     }
     case "move": {
       const how = await howToMove(history, first.to, () => isUnused(context));
@@ -105,34 +124,61 @@ function prependDeferred(deferred: Plan, preview: Exclude<Preview, { problems: u
   };
 }
 
-async function previewForward(context: Context, progress: Progress): Promise<Preview> {
+async function previewForward(context: PreviewContext, progress: Caller): Promise<Preview> {
   const { runtime, args } = context;
   await tryHosts(runtime);
   const facts = await observeForward(context, { isPreview: true });
   const { route, instead } = await chooseForward(context, facts);
   const { consumers } = facts;
-  const problems = checkForward(args, facts, route);
-  if (problems.length > 0) {
+  const refuse = async (problems: readonly Problem[]) => {
     await writePlanPage({ args, route, problems, consumers }, progress);
     return { problems };
-  }
+  };
+  const planningProblems = checkForward(args, facts, route);
+  if (planningProblems.length > 0) return refuse(planningProblems);
   const plan = planForward(args, facts, route);
   const { review, brief } = await reviewForward({ runtime, args, route, instead }, facts, plan);
+  const isInstallPending = async () => (await reviewEnsemble(args.target)).plan?.stages.length !== 0;
+  const { problems, leftToUp } = await runCheckSteps(context, plan, { isInstallPending });
+  if (problems.length > 0) return refuse(problems);
   const chosen = isChosen(args) ? route.strategy : undefined;
   return {
     plan: review,
     chosen,
-    ...(await writePlanPage({ args, route, plan, review, brief, consumers }, progress)),
+    ...(await writePlanPage({ args, route, plan, review, brief, consumers, leftToUp }, progress)),
   };
 }
 
-async function previewRollback(context: Context, progress: Progress): Promise<Preview> {
+async function previewRollback(context: PreviewContext, progress: Caller): Promise<Preview> {
   const { args } = context;
   const { plan, route, consumers } = await planRollback(context);
+  const { problems, leftToUp } = await runCheckSteps(context, plan);
+  if (problems.length > 0) return { problems };
   return {
     plan: { moves: plan.title, steps: describeSteps(plan) },
-    ...(await writePlanPage({ args, route, plan, consumers }, progress)),
+    ...(await writePlanPage({ args, route, plan, consumers, leftToUp }, progress)),
   };
+}
+
+/** A failing check is only a warning here. A refusal would block `up`, which must run to undo the move and plan it anew. */
+async function previewResumption(context: PreviewContext, run: Run): Promise<Preview> {
+  const { problems, leftToUp } = await runCheckSteps(context, run.plan, { earlier: run });
+  const warnings = problems.map((problem): Row => [
+    "Warning",
+    `pulumi up is expected to fail at a check: ${formatProblem(problem)}`,
+  ]);
+  return shown([["Goes on", `with the ${formatRun(run)}`]], describeSteps(run.plan), [
+    ...conceal(warnings, collectMigrationSecrets(context.args)),
+    ...formatLeftToUp(leftToUp),
+  ]);
+}
+
+async function runCheckSteps(
+  { runtime, runsCheckSteps = true }: PreviewContext,
+  plan: Plan,
+  options?: CheckOptions,
+): Promise<CheckResults> {
+  return runsCheckSteps ? previewChecks(runtime, plan, options) : { problems: [], leftToUp: [] };
 }
 
 function undoRun(read: Run, args: MigrationArgs, then: string): Preview {
@@ -141,11 +187,14 @@ function undoRun(read: Run, args: MigrationArgs, then: string): Preview {
   return shown(summary, describeUndo(run));
 }
 
-/** Shows what needs no page of its own: a few steps that were reviewed before. */
-function shown(summary: readonly Row[], steps: readonly string[]): Preview {
+/**
+ * Shows what needs no page of its own: a few steps that were reviewed before.
+ * @param notes rows that are not part of the plan which `up` compares with the reviewed one
+ */
+function shown(summary: readonly Row[], steps: readonly string[], notes: readonly Row[] = []): Preview {
   return {
     plan: { ...Object.fromEntries(summary), steps },
-    summary: [...summary, ["Steps", steps.join("\n")]],
+    summary: [...summary, ...notes, ["Steps", steps.join("\n")]],
   };
 }
 

@@ -53,7 +53,8 @@ export const ensemble: Lifecycle = {
     }
     if (!review.plan) return accepted(news, { unsettled: same || undefined });
     const { plan, diffs } = review;
-    if (isReview(news)) callerOf(urnOf(news)).say(formatFacts(installFacts(args, plan, diffs)));
+    if (isReview(news))
+      callerOf(urnOf(news)).say(formatFacts(installFacts(args, plan, diffs, review.leftToUp)));
     const parts = partsOf({ installs: plan.title, steps: describeSteps(plan), ...diffs });
     return accepted(news, { plan: parts, unsettled: same || undefined });
   },

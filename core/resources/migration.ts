@@ -50,7 +50,9 @@ export const migration: Lifecycle = {
     try {
       const args = await discoverMigration(read.args);
       const caller = callerOf(urnOf(news), urnOf(olds));
-      const shown = await previewMigration(isReview(news) ? args : await asReviewed(args), caller);
+      const shown = isReview(news)
+        ? await previewMigration(args, caller)
+        : await previewMigration(await asReviewed(args), caller, { runsCheckSteps: false });
       if ("plan" in shown && shown.chosen) await writeReviewed(args, shown.chosen);
       if ("isSettled" in shown) {
         const { takesOver, found } = shown;

@@ -93,6 +93,18 @@ interface Scope<Names extends z.ZodRawShape, Subject> {
   checkHost?(subject: Subject, host: string): void;
 }
 
+/** How the preview treats a step that checks something before the write pause. */
+export interface PreviewCheck {
+  /** What is checked, as a noun phrase. The preview lists it under "Left to up" if it does not run the step. */
+  readonly name: string;
+  /**
+   * - `always`: the step changes nothing that lasts or that clients notice, and needs no earlier step.
+   * - `unlessHostsChange`: the same, but its outcome depends on the installation or on earlier steps.
+   * - `never`: the step writes something, or needs what earlier steps produce.
+   */
+  readonly runs: "always" | "unlessHostsChange" | "never";
+}
+
 /** See {@link Handler} for when each is called. */
 export interface StepDefinition<Params, Result, Subject> {
   /** Its name in plans and journals: `zk.tail`. */
@@ -100,6 +112,8 @@ export interface StepDefinition<Params, Result, Subject> {
   /** The id of its step. Only for a kind that a plan has at most once. */
   readonly id?: string;
   readonly role: Role;
+  /** Required for a check that a plan has before the write pause. */
+  readonly preview?: PreviewCheck;
   /** Names, and facts that were found when planning. Never a command, a path, a port, an address or a secret. */
   readonly params: z.ZodObject & z.ZodType<Params>;
   /** What `apply` returns, for later steps, the report and the rollback. */
@@ -124,6 +138,7 @@ type Planning<Params> = Omit<Step, "id" | "kind" | "host" | "params" | keyof Tex
 type Stored = Pick<Step, "id" | "host" | "params">;
 
 export interface DefinedHandler extends Handler<RuntimeContext> {
+  readonly preview?: PreviewCheck;
   /** @throws MigrationError if the params do not fit the kind, or name what the arguments do not have */
   describe(step: Stored, args: Arguments): Texts;
   /** Whether a step of this kind could have returned that. */
@@ -177,6 +192,7 @@ export function stepDefiner<Names extends z.ZodRawShape, Subject extends object>
       kind,
       id,
       handler: {
+        preview: definition.preview,
         describe: (step, args) => textsOf(read(step, args), step.host),
         isResult: (result) => isEmpty(result) || !definition.result?.safeParse(result).error,
         observe: async (context) => observe(contextOf(context)),

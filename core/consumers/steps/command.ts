@@ -46,6 +46,7 @@ const defineCommandStep = stepDefiner({
 export const userCommand = defineCommandStep({
   kind: "user.command",
   role: "verify",
+  preview: { name: "your verify commands", runs: "never" },
   params: z.object({ list: z.enum(LISTS), index: z.int().min(0) }),
   result: z.object({ exitCode: z.int(), expected: z.string().optional(), matched: z.string().optional() }),
   describe(step) {

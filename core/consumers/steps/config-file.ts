@@ -84,6 +84,7 @@ export function defineTrialWriteStep<Args extends ConsumerArgs>(kind: string, fi
   return consumerStepDefiner(files.schema)({
     kind,
     role: "check",
+    preview: { name: "a trial write of the consumers' files", runs: "never" },
     params: z.object({}),
     describe: ({ consumer, shown = files.formatFiles(consumer) }) => ({
       action: `write ${shown} as it is: whether it can be replaced`,

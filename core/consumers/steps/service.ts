@@ -117,6 +117,7 @@ export function defineServiceSteps<Args extends ServiceArgs>(
   const healthy = define({
     kind: `${prefix}.healthy`,
     role: "verify",
+    preview: { name: "the consumer's health", runs: "always" },
     params: z.object({ beforeMove: z.literal(true).optional() }),
     describe: ({ consumer }) => ({
       action: `until it is healthy (${health.describe(consumer)})`,
@@ -126,14 +127,14 @@ export function defineServiceSteps<Args extends ServiceArgs>(
     // Once is enough: a second look may fail by chance.
     observe: async ({ applied }) => (applied ? { done: true, found: "healthy" } : NOT_YET),
     async apply(context) {
-      const { consumer, params, from, to } = context;
-      const seconds = consumer.healthTimeoutSeconds;
+      const { consumer, params, from, to, maxWaitMs = Infinity } = context;
+      const seconds = Math.min(consumer.healthTimeoutSeconds, maxWaitMs / 1000);
       const tryOnce = () => orNotYet(() => health.observe(context, params.beforeMove ? from : to));
       const { done, found } = await waitFor(tryOnce, { timeoutMs: seconds * 1000, everyMs: 500 });
       if (done) return;
       throw new MigrationError(
         "service-unhealthy",
-        `"${health.describe(consumer)}" did not succeed within ${seconds} s. Look at the service's log, or raise healthTimeoutSeconds. The last try: ${found}`,
+        `"${health.describe(consumer)}" did not succeed within ${seconds} s. Look at the service's log${seconds < consumer.healthTimeoutSeconds ? "" : ", or raise healthTimeoutSeconds"}. The last try: ${found}`,
       );
     },
   });

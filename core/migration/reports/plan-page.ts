@@ -34,6 +34,8 @@ export interface PlanToShow {
   readonly brief?: Brief;
   readonly problems?: readonly Problem[];
   readonly consumers: readonly ConsumerState[];
+  /** The checks before the pause that the preview has not run. */
+  readonly leftToUp?: readonly string[];
 }
 
 export interface ShownPlan {
@@ -65,6 +67,7 @@ async function reviewOf({
   brief,
   problems,
   consumers,
+  leftToUp,
 }: PlanToShow): Promise<PlanReview> {
   const install = args.active === "target" ? await reviewEnsemble(args.target) : undefined;
   const moves = consumers.map((one) => moveOf(args, one, route));
@@ -81,7 +84,7 @@ async function reviewOf({
   return {
     migration: migrationId(args),
     title: plan?.title ?? `move to the ${args.active}`,
-    summary: plan ? summaryOf({ args, route, plan, review, brief, consumers }, chapters) : [],
+    summary: plan ? summaryOf({ args, route, plan, review, brief, consumers, leftToUp }, chapters) : [],
     facts: [...factsOf(args, route), ...foundIn(review), ...moves.flatMap(foundAt)],
     refused: [...(problems ?? []), ...(install?.problems ?? [])],
     accepted: acceptedBy(args, route),

@@ -21,6 +21,7 @@ import type { MigrationArgs } from "../args";
 import type { Brief, Review } from "../plan/review";
 import { mayFallBack } from "../route";
 import type { Route } from "../../engine/route";
+import { formatLeftToUp } from "../session/preview-checks";
 
 export interface Reviewed {
   readonly args: MigrationArgs;
@@ -30,6 +31,7 @@ export interface Reviewed {
   /** For a move forward: what was found on the hosts. */
   readonly review?: Review;
   readonly brief?: Brief;
+  readonly leftToUp?: readonly string[];
 }
 
 /**
@@ -66,6 +68,7 @@ export function summaryOf(reviewed: Reviewed, chapters: readonly Chapter[]): Row
     ],
     ["Restarts", join(repointings.map(({ stages }) => restartsIn(stages)))],
     ["Checks", join([...new Set(repointings.flatMap(({ one, stages }) => checksOf(args, one, stages)))])],
+    ...formatLeftToUp(reviewed.leftToUp),
     ...warnings.map((warning): Row => ["Warning", warning]),
     rollbackRow(active),
   ];
@@ -193,6 +196,7 @@ export function installFacts(
   args: EnsembleArgs,
   { stages }: Pick<Plan, "stages">,
   diffs: Readonly<Record<string, readonly string[]>>,
+  leftToUp?: readonly string[],
 ): Row[] {
   return [
     [
@@ -200,6 +204,7 @@ export function installFacts(
       `ZooKeeper ${args.version} on ${namesOf(args.hosts).join(", ")}`,
     ],
     ...changesIn(diffs).map(([where, lines]) => ["Edit", `${where}\n${lines.join("\n")}`] as const),
+    ...formatLeftToUp(leftToUp),
     ...warningsOf(args).map((warning) => ["Warning", warning] as const),
   ];
 }

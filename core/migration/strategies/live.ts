@@ -29,7 +29,7 @@ import { moveOf } from "../consumers";
 import { hasExpiring, type TreeSummary } from "../../zookeeper/files/tree-summary";
 import type { ConsumerState } from "../../consumers/driver";
 import { checkAddressAcls } from "../../zookeeper/forwarding/check-forwarding";
-import { tryForwarding, warnOfReboot } from "../../zookeeper/forwarding/try-forwarding";
+import { warnOfReboot } from "../../zookeeper/forwarding/try-forwarding";
 
 export const live: Strategy = {
   ...snapshot,
@@ -38,7 +38,7 @@ export const live: Strategy = {
     const { args } = context;
     const problems = [
       ...(await checkHosts(context, facts)),
-      ...(route.forwards ? await tryForwarded(context, facts) : []),
+      ...(route.forwards ? await checkForwardedAcls(context, facts) : []),
     ];
     if (problems.length > 0) throw new Refusal(problems);
     const review = await reviewTree(context, facts);
@@ -64,13 +64,12 @@ export const live: Strategy = {
   },
 };
 
-async function tryForwarded({ runtime }: Pick<Context, "runtime">, facts: ForwardFacts): Promise<Problem[]> {
-  const { source: from, target: to } = facts;
+async function checkForwardedAcls(
+  { runtime }: Pick<Context, "runtime">,
+  facts: ForwardFacts,
+): Promise<Problem[]> {
   const tree = await describeNewest(runtime, facts);
-  return [
-    ...(tree ? checkAddressAcls(formatServers(from), tree) : []),
-    ...(await tryForwarding({ from, to })),
-  ];
+  return tree ? checkAddressAcls(formatServers(facts.source), tree) : [];
 }
 
 function warningsOf(

@@ -25,6 +25,7 @@ const trial = defineMoveStep({
   kind: "zk.tryForwarding",
   id: "try forwarding",
   role: "check",
+  preview: { name: "a trial of the forwarding", runs: "always" },
   params,
   describe: ({ from }) => ({ action: `try the forwarding from ${formatServers(from)}, on a spare port` }),
   observe: runsOnce("it works", "not tried yet"),

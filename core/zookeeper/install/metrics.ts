@@ -17,6 +17,7 @@ export function metricsStep(installed: EnsembleArgs, name: string): Step {
 export const metrics = defineInstallStep({
   kind: "zk.metrics",
   role: "check",
+  preview: { name: "the metrics endpoint", runs: "unlessHostsChange" },
   params: z.object({}),
   describe: ({ installed }) => ({ action: `metrics answer on port ${portOf(installed)}` }),
   observe: ({ host, installed }) => metricsAnswer(host, portOf(installed)),

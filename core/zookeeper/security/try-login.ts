@@ -38,6 +38,7 @@ const SPARE_PORT = 21820;
 export const tryLogin = defineInstallStep({
   kind: "zk.tryLogin",
   role: "check",
+  preview: { name: "a client's login", runs: "unlessHostsChange" },
   params: z.object({}),
   describe: () => ({
     action: "try a client's login, at an empty server with the same settings on a spare port",

@@ -20,12 +20,14 @@ export function joinedStep(ensemble: Ensemble, via: Pick<Server, "name">, timeou
 export const joined = defineEnsembleStep({
   kind: "zk.joined",
   role: "check",
+  preview: { name: "whether the servers form a quorum", runs: "unlessHostsChange" },
   params: z.object({ servers: z.array(nameParam), timeoutMs: z.number() }),
   describe: ({ params }) => ({
     action: `wait for one leader and ${params.servers.length - 1} synced followers`,
   }),
   observe: ({ ensemble, params }) => haveJoined(ensemble.only(params.servers)),
-  apply: ({ ensemble, params: { servers, timeoutMs } }) => awaitJoined(ensemble.only(servers), timeoutMs),
+  apply: ({ ensemble, params: { servers, timeoutMs }, maxWaitMs = Infinity }) =>
+    awaitJoined(ensemble.only(servers), Math.min(timeoutMs, maxWaitMs)),
 });
 
 /** @throws MigrationError if they have not joined in that time */

@@ -19,6 +19,7 @@ export const compact = defineMoveStep({
   kind: "zk.fold",
   id: "fold",
   role: "copy",
+  preview: { name: "loading the copied data", runs: "never" },
   params: z.object({ juteMaxBuffer: z.number() }),
   /** The snapshot, in the staging folder. */
   result: z.object({ name: fileNameParam }),

@@ -24,6 +24,7 @@ export const expectedTree = defineServerStep({
   kind: "zk.expectedTree",
   id: "expected tree",
   role: "check",
+  preview: { name: "verifying the copied data", runs: "never" },
   params: z.object({}),
   result: expectedSums,
   describe: () => ({ action: "compute from the files what each server must hold" }),

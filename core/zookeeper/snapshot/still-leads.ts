@@ -42,6 +42,7 @@ const PATIENCE_MS = 10_000;
 export const stillLeads = defineServerStep({
   kind: "zk.leads",
   role: "check",
+  preview: { name: "whether the leader has changed", runs: "always" },
   params,
   describe: () => ({ action: "make sure that it still leads" }),
   async observe(context) {

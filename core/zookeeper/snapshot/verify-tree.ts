@@ -37,6 +37,7 @@ export const verifyTree = defineEnsembleStep({
   kind: "zk.prove",
   id: "prove",
   role: "verify",
+  preview: { name: "verifying the copied data", runs: "never" },
   params,
   /** What was compared, for the report. */
   result: expectedSums.extend({

@@ -18,6 +18,7 @@ export function verifyCopyStep({ excluded, ...part }: TreePart): Step {
 export const verifyCopy = defineTreeStep({
   kind: "tree.prove",
   id: "prove the copy",
+  preview: { name: "verifying the copied data", runs: "never" },
   role: "verify",
   params: treeParams,
   result: z.object({ znodes: z.number(), bytes: z.number() }),

@@ -4,11 +4,13 @@ import { blockServer } from "../../../core/consumers/clickhouse/steps/block-serv
 import { consumerSchema } from "../../../core/consumers/drivers";
 import type { Operation } from "../../../core/engine/operation";
 import { stepsOf, type Phase } from "../../../core/engine/step";
-import { isAllowed } from "../../../core/migration/handlers";
+import { isAllowed, handlers } from "../../../core/migration/handlers";
 import { planOperationOffline } from "../../../core/migration/plan/offline";
 import { sessionIds, sessionIdsOnUndo } from "../../../core/zookeeper/service/session-ids";
 import { ensembleInput, existing } from "../zookeeper/samples";
 import { parseMigration } from "../inputs";
+import { tryReload } from "../../../core/consumers/clickhouse/steps/try-reload";
+import { tryLogin } from "../../../core/zookeeper/security/try-login";
 
 const ROWS = readFileSync("docs/cutover.md", "utf8")
   .split("\n")
@@ -93,4 +95,18 @@ test("handlers.ts allows every step for the operation that plans it", () => {
     stepsOf(plan).flatMap(({ kind }) => (isAllowed(operation, kind) ? [] : `${kind} in ${operation.kind}`)),
   );
   expect(refused).toEqual([]);
+});
+
+test("every check before the pause says whether the preview runs it", () => {
+  const moves = PLANS.filter(({ operation }) => operation.kind === "move");
+  const beforePause = moves.flatMap(({ stages }) => {
+    const pause = stages.findIndex(({ phase }) => phase === "fence");
+    return stepsOf({ stages: pause === -1 ? stages : stages.slice(0, pause) });
+  });
+  const checks = beforePause.filter(
+    ({ role, guardsUndo }) => (role === "check" || role === "verify") && !guardsUndo,
+  );
+  // An offline plan has these only for some versions and settings.
+  const kinds = new Set([...checks, tryReload, tryLogin].map(({ kind }) => kind));
+  expect([...kinds].filter((kind) => !handlers[kind]?.preview)).toEqual([]);
 });

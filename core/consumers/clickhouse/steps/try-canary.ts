@@ -19,6 +19,7 @@ export function tryCanarySteps(subject: Subject, servers: readonly ReplicaServer
 export const tryCanary = defineClickHouseStep({
   kind: "ck.canary",
   role: "verify",
+  preview: { name: "ClickHouse's canary table", runs: "never" },
   /** The auxiliary ensemble to use, if the main one does not move. */
   params: z.object({
     ensemble: z

@@ -24,6 +24,7 @@ export function tryEditStep(subject: Subject, server: ReplicaServerFacts, when: 
 export const tryEdit = defineClickHouseStep({
   kind: "ck.tryEdit",
   role: "check",
+  preview: { name: "a trial write of the consumers' files", runs: "never" },
   params: z.object({}),
   describe: ({ consumer, shown = formatFiles(consumer) }) => ({
     action: `write ${shown} as it is: whether it can be replaced`,

@@ -25,6 +25,7 @@ export function tryReloadStep(subject: Subject, { name }: ReplicaServerFacts, wh
 export const tryReload = defineClickHouseStep({
   kind: "ck.tryReload",
   role: "check",
+  preview: { name: "SYSTEM RELOAD CONFIG", runs: "never" },
   params: z.object({}),
   describe: () => ({ action: "reload the configuration as it is: whether every file loads" }),
   async observe(context): Promise<Observation> {

@@ -24,6 +24,7 @@ export function checkNoMetaThereSteps(pegasus: Pegasus): Step[] {
 export const checkNoMetaThere = definePegasusStep({
   kind: "pg.notThere",
   role: "check",
+  preview: { name: "whether a meta server uses the destination", runs: "always" },
   params: clusterParams.extend(overwritingParams.shape),
   describe: ({ to }) => ({
     action: `make sure that no meta works on ${to.connectString}, which is copied over`,

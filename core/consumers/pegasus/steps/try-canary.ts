@@ -14,6 +14,7 @@ export function tryCanarySteps(pegasus: Pegasus, id: string): Step[] {
 export const tryCanary = definePegasusStep({
   kind: "pg.canary",
   role: "verify",
+  preview: { name: "Pegasus's canary table", runs: "never" },
   params: clusterParams,
   describe: () => ({
     action: "canary: create a table, every partition fully healthy, set_app_envs, drop it",

@@ -1,0 +1,129 @@
+/**
+ * Runs the check steps of a plan in a preview, and names those that only `up` can run.
+ *
+ * The plan is the only list of these checks, and the preview calls the same handlers as `up`, so the two cannot drift
+ * apart. Each kind of step declares whether it is safe to run: see {@link PreviewCheck}.
+ */
+import { defineProblem, HostUnreachable, MigrationError, type Problem } from "../../engine/errors";
+import type { Run } from "../../engine/journal";
+import type { HandlerContext, Plan, Stage, Step } from "../../engine/step";
+import type { Row } from "../../report/model";
+import type { PreviewCheck } from "../../zookeeper/define-step";
+import type { RuntimeContext } from "../../zookeeper/runtime";
+import { handlers } from "../handlers";
+
+/** A preview reports a condition that `up` would wait minutes for after this long. */
+const MAX_PREVIEW_WAIT_MS = 10_000;
+
+export interface CheckResults {
+  readonly problems: readonly Problem[];
+  /** The names of the checks that were not run, each once. */
+  readonly leftToUp: readonly string[];
+}
+
+export interface CheckOptions {
+  /** The unfinished run of this plan that `up` would resume. Its completed checks are not repeated. */
+  readonly earlier?: Pick<Run, "results" | "begunSteps">;
+  /** Whether another resource changes the hosts before this plan runs. Asked only if it matters. @default false */
+  readonly isInstallPending?: () => Promise<boolean>;
+}
+
+/** Changes nothing on the hosts. Once a run has paused writes, no check is run, so that resuming it is not delayed. */
+export async function previewChecks(
+  runtime: RuntimeContext,
+  plan: Pick<Plan, "stages">,
+  { earlier, isInstallPending = async () => false }: CheckOptions = {},
+): Promise<CheckResults> {
+  const problems: Problem[] = [];
+  const leftToUp = new Set<string>();
+  let pendingInstall: Promise<boolean> | undefined;
+  for (const { stage, checks, followsChanges } of listChecks(plan, earlier)) {
+    const runOrSkip = async ({ step, name, runs }: PlannedCheck) => {
+      const canRun =
+        runs === "always" ||
+        (runs === "unlessHostsChange" && !followsChanges && !(await (pendingInstall ??= isInstallPending())));
+      return canRun ? { problems: await runCheck(runtime, step, stage) } : { skipped: name };
+    };
+    for (const outcome of await Promise.all(checks.map(runOrSkip))) {
+      if (outcome.problems) problems.push(...outcome.problems);
+      else leftToUp.add(outcome.skipped);
+    }
+  }
+  return { problems, leftToUp: [...leftToUp] };
+}
+
+/** Returns the summary's row about the checks that were not run, if there are any. */
+export function formatLeftToUp(leftToUp: readonly string[] = []): Row[] {
+  return leftToUp.length > 0 ? [["Left to up", leftToUp.join("; ")]] : [];
+}
+
+interface PlannedCheck extends PreviewCheck {
+  readonly step: Step;
+}
+
+/** Returns, by stage, the checks that `up` still has to run before the pause: all of them, if the plan has none. */
+function listChecks({ stages }: Pick<Plan, "stages">, earlier: CheckOptions["earlier"]) {
+  const fenceStages = stages.filter(({ phase }) => phase === "fence");
+  const begun = new Set(earlier?.begunSteps.map(({ id }) => id));
+  if (fenceStages.some(({ steps }) => steps.some(({ id }) => begun.has(id)))) return [];
+  const lastFenceIndex = stages.findLastIndex(({ phase }) => phase === "fence");
+  const candidates = lastFenceIndex === -1 ? stages : stages.slice(0, lastFenceIndex + 1);
+  // A resumed run repeats the steps that start something.
+  const isAhead = (step: Step) => !earlier?.results.has(step.id) || step.startsAgain === true;
+  return candidates.map((stage, index) => ({
+    stage,
+    checks: stage.steps.filter(isAhead).flatMap((step) => toPlannedCheck(step, stage)),
+    followsChanges: candidates
+      .slice(0, index)
+      .some(({ steps }) => steps.some((step) => isAhead(step) && !isCheck(step))),
+  }));
+}
+
+function toPlannedCheck(step: Step, { phase }: Stage): PlannedCheck[] {
+  // A check that declares nothing may change a host, so it is only listed.
+  const fallback =
+    isCheck(step) && !step.guardsUndo ? ({ name: step.description, runs: "never" } as const) : undefined;
+  const check = handlers[step.kind]?.preview ?? fallback;
+  // Checks inside the pause are not "before the pause", but one that can run at any time is worth running early.
+  return check && (phase !== "fence" || check.runs === "always") ? [{ step, ...check }] : [];
+}
+
+function isCheck({ role }: Step): boolean {
+  return role === "check" || role === "verify";
+}
+
+/** Observes, applies and observes again, as the engine does, but without a journal. */
+async function runCheck(runtime: RuntimeContext, step: Step, stage: Stage): Promise<readonly Problem[]> {
+  const handler = handlers[step.kind];
+  if (!handler) throw new Error(`no handler for steps of kind "${step.kind}"`);
+  const context: HandlerContext<RuntimeContext> = {
+    step,
+    runtime,
+    run: "preview",
+    applied: false,
+    maxWaitMs: MAX_PREVIEW_WAIT_MS,
+    has: () => false,
+    result(stepId) {
+      throw new Error(`"${step.id}" needs the result of "${stepId}", so a preview cannot run it`);
+    },
+    say: () => undefined,
+  };
+  try {
+    if ((await handler.observe(context)).done) return [];
+    await handler.apply(context);
+    const { done, found } = await handler.observe({ ...context, applied: true });
+    return done ? [] : [checkFailed(step, found)];
+  } catch (error) {
+    if (!(error instanceof MigrationError)) throw error;
+    // `up` decides whether the stage reaches its quorum without that host.
+    if (error instanceof HostUnreachable && stage.quorum) return [];
+    return error.problems.length > 0 ? error.problems : [checkFailed(step, error.message)];
+  }
+}
+
+const checkFailed = defineProblem("check-step-failed", ({ host, description }: Step, reason: string) => ({
+  where: host,
+  found: `that the step "${description}" fails: ${reason}`,
+  expected: "it to pass, because pulumi up would stop there",
+  fix: "Fix the cause, and run the preview again.",
+}));

@@ -1,0 +1,123 @@
+/** The preview runs the checks that `up` runs before the pause, or lists them. The hosts are fakes. */
+import { caller, fake, migration, moved, NEW, OLD, preview, runs } from "./fake-migration";
+import { readFileSync } from "node:fs";
+import { CommandFailed } from "../../../core/engine/errors";
+import { stepsOf, type Plan } from "../../../core/engine/step";
+import { argumentsOf } from "../../../core/migration/args";
+import { planFinalize } from "../../../core/migration/finalize/finalize";
+import { planMoveOffline } from "../../../core/migration/plan/offline";
+import { previewMigration } from "../../../core/migration/preview";
+import { previewChecks } from "../../../core/migration/session/preview-checks";
+import { formatSockets } from "../sockets";
+import { answering } from "../zookeeper/answering";
+import { hosts } from "../zookeeper/samples";
+
+const APP = {
+  kind: "generic",
+  name: "app",
+  hosts: hosts(["ck1"], "10.0.0.31"),
+  files: [{ path: "/etc/app.properties", key: "zk" }],
+  restart: "app restart",
+  stop: "app stop",
+  health: "app health",
+  healthTimeoutSeconds: 0.01,
+};
+
+/** @returns the arguments, and the user's commands that were run */
+function declareApp({ isHealthy }: { isHealthy: boolean }) {
+  const host = fake.runtime.host("ck1");
+  const commands: string[] = [];
+  host.files.set("/etc/app.properties", Buffer.from("zk=10.0.0.11:2181\n"));
+  host.run = async () => ({ code: 0, stdout: "644 0:0\n", stderr: "" });
+  host.answer = (text) => formatSockets(text, { peers: ["10.0.0.11:2181"] }) ?? "";
+  host.writeFile = () => Promise.reject(new Error("a preview must not write"));
+  host.command = async (command) => {
+    commands.push(command);
+    if (!isHealthy) throw new CommandFailed("ck1", command, { code: 7, output: "connection refused" });
+    return { code: 0, stdout: "", stderr: "" };
+  };
+  const verify = { app: [{ run: "place an order", on: "ck1" }] };
+  return { args: migration({ consumers: [APP], verify, strategy: "snapshot" }), commands };
+}
+
+/** Lets every wait time out after a few polls. */
+async function withFastClock<Result>(act: () => Promise<Result>): Promise<Result> {
+  let seconds = 0;
+  const clock = jest.spyOn(performance, "now").mockImplementation(() => (seconds += 5) * 1000);
+  return act().finally(() => clock.mockRestore());
+}
+
+test("a consumer whose health command fails is refused, with the command's output", async () => {
+  expect(await preview(declareApp({ isHealthy: false }).args)).toMatch(/app health.*connection refused/);
+});
+
+test("checks that write something are not run, but listed", async () => {
+  const { args, commands } = declareApp({ isHealthy: true });
+  const shown = await previewMigration(args, caller);
+  expect(commands).toEqual(["app health"]);
+  expect(shown).toMatchObject({
+    summary: expect.arrayContaining([
+      ["Left to up", "a trial write of the consumers' files; your verify commands; loading the copied data"],
+    ]),
+  });
+});
+
+test("the target's quorum is checked unless the ensemble is still to be installed", async () => {
+  const args = migration({ strategy: { kind: "tree", roots: ["/app"] } });
+  const check = (isInstallPending: boolean) =>
+    previewChecks(fake.runtime.having(argumentsOf(args)), planMoveOffline(args, "target"), {
+      isInstallPending: async () => isInstallPending,
+    });
+  expect(await check(true)).toEqual({
+    problems: [],
+    leftToUp: expect.arrayContaining([expect.stringContaining("quorum")]),
+  });
+  expect((await withFastClock(() => check(false))).problems).toMatchObject([
+    { found: expect.stringContaining("zk-new1 refused") },
+  ]);
+});
+
+test("finalizing needs a target that serves", async () => {
+  const args = migration();
+  const check = () => previewChecks(fake.runtime, planFinalize(args, moved(args)));
+  expect((await withFastClock(check)).problems).toMatchObject([{ code: "check-step-failed" }]);
+  runs(NEW, "serving");
+  expect(await check()).toEqual({ problems: [], leftToUp: [] });
+});
+
+describe("an unfinished run whose leader has changed", () => {
+  function checkAfter(selectDone: (stage: Plan["stages"][number]) => boolean) {
+    fake.runtime.host(OLD[0]!).dial = async () => answering("follower");
+    fake.runtime.host(OLD[1]!).dial = async () => answering("leader");
+    const plan = planMoveOffline(migration({ strategy: "snapshot" }), "target");
+    const begunSteps = stepsOf({ stages: plan.stages.filter(selectDone) });
+    const results = new Map(begunSteps.map(({ id }) => [id, {}]));
+    return previewChecks(fake.runtime, plan, { earlier: { begunSteps, results } });
+  }
+
+  test("is checked from where it stopped", async () => {
+    expect(await checkAfter(({ phase }) => phase === "prepare" || phase === "fold")).toEqual({
+      problems: [expect.objectContaining({ code: "leader-changed" })],
+      leftToUp: [],
+    });
+  });
+
+  test("is not checked once writes are paused", async () => {
+    const isStop = ({ kind }: { kind: string }) => kind === "zk.stop";
+    expect(await checkAfter(({ steps }) => steps.some(isStop))).toEqual({ problems: [], leftToUp: [] });
+  });
+});
+
+test("up calls no check of its own: the preview calls each of them too", () => {
+  const listCheckCalls = (file: string) => {
+    const source = readFileSync(`core/migration/${file}`, "utf8");
+    const imported = source.match(/^import \{[^}]*\}/gm)?.join() ?? "";
+    const names = imported.match(/\b(check|refuse|try|plan)[A-Z]\w*/g) ?? [];
+    return names.filter((name) => new RegExp(`\\b${name}\\(`).test(source.replace(/^import [^;]*;/gm, "")));
+  };
+  const inPreview = listCheckCalls("preview.ts");
+  const inUp = listCheckCalls("migration.ts");
+  expect(inUp).toContain("checkMigration");
+  // This one decides how an undo that has failed goes on, and refuses nothing.
+  expect(inUp.filter((name) => !inPreview.includes(name))).toEqual(["checkQuorumServes"]);
+});
