@@ -41,6 +41,15 @@ export function writesResumedAt(run: Run): string | undefined {
   );
 }
 
+/**
+ * Whether a consumer went on working through the old addresses after that move. This holds for every consumer that the move
+ * did not fence, including one that was declared later. Its writes paused only for the cutover.
+ */
+export function isForwardedBy({ plan }: Pick<Run, "plan">, consumer: string): boolean {
+  const fence = plan.stages.flatMap(({ phase, steps }) => (phase === "fence" ? steps : []));
+  return plan.route?.forwards === true && !fence.some(({ params }) => params["consumer"] === consumer);
+}
+
 /** `prepare 3.1 s, fence 1.4 s, copy 0.6 s`. */
 export function formatTimeline(spans: readonly Span[]): string {
   return spans.map((span) => `${span.phase} ${span.seconds.toFixed(1)} s`).join(", ");

@@ -55,11 +55,11 @@ export async function guard(
         true,
       );
     });
-    const { awaitsRepointing } = readHistory(await session.runs());
+    const { awaitsRepointing, isReleased } = readHistory(await session.runs());
     const undone = {
       cause: error,
       leftOvers,
-      fenced: consumers.filter(awaitsRepointing),
+      fenced: consumers.filter((name) => awaitsRepointing(name) && !isReleased(name)),
       hadFenced: hasFenced(failed),
     };
     throw to === "source" ? new RollbackRefused(undone) : moveUndone(undone);

@@ -8,6 +8,7 @@ import type { Run } from "../engine/journal";
 import type { ActiveSide, Move, Operation, Repointing } from "../engine/operation";
 import type { Phase, Plan, Stage, Step } from "../engine/step";
 import { FORMAT } from "../engine/stored-plan";
+import { isForwardedBy } from "../engine/timeline";
 import { closePort } from "../zookeeper/live/close-port";
 import { start } from "../zookeeper/service/start";
 import { backUpData } from "../zookeeper/snapshot/back-up-data";
@@ -47,7 +48,10 @@ export interface History {
   readonly deferred: readonly Stage[];
   /** The consumer's last repointing. One that was undone does not count, since it changed nothing. */
   readonly lastRepointing: (consumer: string) => RunOf<Repointing> | undefined;
-  /** Whether the consumer already writes on the active side, although its repointing there is not finished. */
+  /**
+   * Whether the consumer already writes on the active side, although its repointing there is not finished: its writers were
+   * resumed, or it is forwarded.
+   */
   readonly isReleased: (consumer: string) => boolean;
   /** The last finished move to that side. */
   readonly lastMoveTo: (side: ActiveSide) => RunOf<Move> | undefined;
@@ -103,7 +107,10 @@ export function readHistory(runs: readonly Run[]): History {
       repointings.findLast((run) => consumerOf(run) === consumer && run.outcome !== "taken back"),
     isReleased: (consumer) => {
       const last = repointedSince.findLast((run) => consumerOf(run) === consumer);
-      return last?.outcome === undefined && last?.plan.operation.to === active && hasReleased(last);
+      const repointing = last?.outcome === undefined && last?.plan.operation.to === active ? last : undefined;
+      if (repointing && hasReleased(repointing)) return true;
+      const isStoppedForRestart = repointing?.begunSteps.some(({ role }) => role === "fence") ?? false;
+      return moved !== undefined && isForwardedBy(moved, consumer) && !isStoppedForRestart;
     },
     lastMoveTo: (side) => moves.findLast((run) => isDone(run) && run.plan.operation.to === side),
     lastDone: (step) => lastDone(runs, step),

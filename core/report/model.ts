@@ -11,7 +11,7 @@ import { personOf, type Entry, type Run } from "../engine/journal";
 import { formatOperation } from "../engine/operation";
 import type { Json, JsonObject, Phase } from "../engine/step";
 import { stepsOf } from "../engine/step";
-import { timelineOf, writesResumedAt } from "../engine/timeline";
+import { isForwardedBy, timelineOf, writesResumedAt } from "../engine/timeline";
 import { moveOf } from "./switchovers";
 
 export interface NamedInterval extends Interval {
@@ -207,10 +207,25 @@ function pauseOf(switchover: readonly Run[]): Interval | undefined {
   const fences = switchover.flatMap((run) => timelineOf(run).filter(({ phase }) => phase === "fence"));
   const [first] = fences.map(({ from }) => from).sort();
   if (first === undefined) return undefined;
-  const ends = switchover.flatMap((run) =>
-    run.outcome === "done" ? (writesResumedAt(run) ?? []) : run.entries.map(({ at }) => at),
-  );
+  const ends = switchover
+    .filter((run) => mayEndPause(run, switchover))
+    .flatMap((run) =>
+      run.outcome === "done" ? (writesResumedAt(run) ?? []) : run.entries.map(({ at }) => at),
+    );
   return spanning([first, ...ends.filter((at) => at >= first)]);
+}
+
+/** Nobody waits for the repointing of a consumer that is forwarded, or for a later repair of its files. */
+function mayEndPause(run: Run, switchover: readonly Run[]): boolean {
+  const { operation } = run.plan;
+  if (operation.kind !== "repoint") return true;
+  const isRepair = switchover
+    .slice(0, switchover.indexOf(run))
+    .some(
+      ({ plan: { operation: earlier }, outcome }) =>
+        outcome === "done" && earlier.kind === "repoint" && earlier.consumer === operation.consumer,
+    );
+  return !isRepair && !isForwardedBy(moveOf(switchover), operation.consumer);
 }
 
 function formatResult(result: JsonObject): Record<string, string> {

@@ -73,7 +73,7 @@ export const RESOURCES: readonly Resource[] = [
     outputs: {
       rollbackPlan: { text: "what destroy would do", shape: text },
       writePauseSeconds: {
-        text: "the seconds from the fence until the last writer was resumed",
+        text: "the seconds from the fence until the last writer was resumed, or until the end of the cutover for a consumer that was forwarded",
         shape: { kind: "number", isWhole: false },
         isOptional: true,
       },

@@ -12,7 +12,7 @@ import { formatOperation } from "../../engine/operation";
 import { describeSteps } from "../../engine/plan-text";
 import { isClosing, type Plan } from "../../engine/step";
 import type { Span } from "../../engine/timeline";
-import { formatTimeline, timelineOf, writesResumedAt } from "../../engine/timeline";
+import { formatTimeline, isForwardedBy, timelineOf, writesResumedAt } from "../../engine/timeline";
 import type { Row } from "../../report/model";
 import type { RuntimeContext } from "../../zookeeper/runtime";
 import { hasSameChoices } from "../decide/choices";
@@ -32,7 +32,10 @@ import { planRepoint } from "./plan-consumer";
 
 export interface Repointed {
   readonly timeline: readonly Span[];
-  /** Seconds from the fence of the move until the last writer resumed, by the operator's clock. */
+  /**
+   * Seconds from the fence of the move until the last writer resumed, by the operator's clock. For a consumer
+   * that was forwarded, that is the end of the cutover.
+   */
   readonly writePauseSeconds?: number;
 }
 
@@ -111,7 +114,7 @@ export async function repointConsumer(session: Session, wanted: Wanted): Promise
         ? await session.resume(act.run)
         : await session.run((await planRepoint(runtime, wanted, history)).plan);
     const timeline = timelineOf(run);
-    const pause = pauseOf(history, run);
+    const pause = findWritePause(history, consumer.name, run);
     show(progress, formatTimeline(timeline));
     if (pause) {
       const { until, seconds } = pause;
@@ -189,11 +192,18 @@ const OPEN: Readonly<Record<ActiveSide, string>> = {
     "Continue rolling back: fix the cause and run the same command again. To cancel it: set active: target and run pulumi up.",
 };
 
-function pauseOf(history: History, repointing: Run): { until: Date; seconds: number } | undefined {
-  const move = history.runs.findLast(({ plan }) => plan.operation.kind === "move");
+/** From the fence of the last move until the consumer could write again. */
+export function findWritePause(
+  { runs }: History,
+  consumer: string,
+  repointing: Run,
+): { until: Date; seconds: number } | undefined {
+  // A rollback that is only prepared, or one that was undone, has not paused this consumer.
+  const move = runs.findLast(({ plan, outcome }) => plan.operation.kind === "move" && outcome === "done");
   const fence = move && timelineOf(move).find((span) => span.phase === "fence");
-  const end = writesResumedAt(repointing);
-  if (!fence || end === undefined) return undefined;
+  if (!fence) return undefined;
+  const end = writesResumedAt(isForwardedBy(move, consumer) ? move : repointing);
+  if (end === undefined) return undefined;
   const until = new Date(end);
   return { until, seconds: (until.getTime() - Date.parse(fence.from)) / 1000 };
 }

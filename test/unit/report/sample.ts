@@ -24,7 +24,7 @@ interface Planned extends Partial<Step> {
 
 /** @param ends `failed` if its last step fails, `undone` if all steps are undone after that */
 export function sampleRun(
-  plan: Pick<Plan, "title" | "operation" | "found">,
+  plan: Pick<Plan, "title" | "operation" | "found" | "route">,
   planned: readonly Planned[],
   begun: string,
   ends: "done" | "failed" | "taken back" = "done",

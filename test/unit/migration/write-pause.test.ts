@@ -1,0 +1,77 @@
+/** Which consumers count as paused after a move, and for how long: in the last line, the outputs and the report. */
+import type { Run } from "../../../core/engine/journal";
+import { moveTo } from "../../../core/engine/operation";
+import type { Route } from "../../../core/engine/route";
+import { readHistory } from "../../../core/migration/history";
+import { findWritePause } from "../../../core/migration/repoint/repoint";
+import { formatWrites, WRITES_GO_ON } from "../../../core/migration/session/status";
+import { reportOf } from "../../../core/report/model";
+import { context, sampleRun } from "../report/sample";
+
+const LIVE: Route = { to: "target", strategy: "live", fromKeepsServing: false, toServesOthers: false };
+
+/** The cutover takes 1.1 s. The move pauses the writers of `paused`, and does nothing to any other consumer. */
+function buildMove(route: Route): Run {
+  return sampleRun(
+    { title: "move", operation: moveTo("target"), route },
+    [
+      { phase: "fence", host: "ops", description: "pause", takes: 0.1, params: { consumer: "paused" } },
+      { phase: "switch", host: "zk-new1", description: "cut over", takes: 1 },
+      { phase: "clean up", host: "zk-old1", description: "keep forwarding", takes: 3 },
+    ],
+    "2026-11-28T01:00:00.000Z",
+  );
+}
+
+interface RepointingOptions {
+  readonly minute?: number;
+  readonly ends?: "done" | "failed";
+  readonly role?: "restart" | "fence";
+}
+
+function buildRepointing(
+  consumer: string,
+  { minute = 2, ends = "done", role = "restart" }: RepointingOptions = {},
+): Run {
+  return sampleRun(
+    { title: "repoint", operation: { kind: "repoint", consumer, to: "target" } },
+    [{ phase: "repoint", host: "app1", description: role, role, takes: 30 }],
+    `2026-11-28T01:0${minute}:00.000Z`,
+    ends,
+  );
+}
+
+const FORWARDED_MOVE = buildMove({ ...LIVE, forwards: true });
+
+test.each([
+  ["that is forwarded has the pause of the cutover", FORWARDED_MOVE, "late", 1.1],
+  ["whose writers were paused waits for its repointing, despite forwarding", FORWARDED_MOVE, "paused", 150],
+  ["waits for its repointing without forwarding", buildMove(LIVE), "late", 150],
+])("a consumer %s", (_, move, consumer, seconds) => {
+  const repointing = buildRepointing(consumer);
+  expect(findWritePause(readHistory([move]), consumer, repointing)?.seconds).toBe(seconds);
+  expect(reportOf([move, repointing], [], context).writePause?.seconds).toBe(seconds);
+});
+
+test("a later repair of a consumer's files does not lengthen the reported pause", () => {
+  const runs = [FORWARDED_MOVE, buildRepointing("paused"), buildRepointing("paused", { minute: 9 })];
+  expect(reportOf(runs, [], context).writePause?.seconds).toBe(150);
+});
+
+describe("the last line", () => {
+  const formatLastLine = (consumers: string[], ...repointings: Run[]) =>
+    formatWrites(readHistory([FORWARDED_MOVE, ...repointings]), { consumers, active: "target" });
+
+  test("says that writes go on if one forwarded consumer has failed while another waits", () => {
+    expect(formatLastLine(["a", "b"], buildRepointing("a", { ends: "failed" }))).toBe(WRITES_GO_ON);
+  });
+
+  test("names only the consumer whose writers were paused", () => {
+    expect(formatLastLine(["late", "paused"])).toContain("the target, and paused is not repointed");
+  });
+
+  test("names a forwarded consumer that its failed repointing has stopped", () => {
+    const stopped = buildRepointing("late", { ends: "failed", role: "fence" });
+    expect(formatLastLine(["late"], stopped)).toContain("WRITES ARE PAUSED");
+  });
+});
