@@ -3,17 +3,17 @@ import { createHash } from "node:crypto";
 import { z } from "zod";
 import { formatList } from "../arguments/describe";
 import { secretText } from "../arguments/fields";
-import { userCommandSchema } from "../arguments/hosts";
+import { namesOf, userCommandSchema } from "../arguments/hosts";
 import { isMap } from "../arguments/place";
 import type { Problem } from "../engine/errors";
 import { MigrationError } from "../engine/errors";
 import type { Hosts } from "../transports/contract";
 import type { EnsembleArgs, ExistingArgs, WrittenEnsemble, WrittenExisting } from "../zookeeper/args";
 import { connectStringOf, ensembleSchema, existingEnsembleSchema } from "../zookeeper/args";
-import type { Arguments } from "../zookeeper/runtime";
+import type { Arguments, ConsumerHost } from "../zookeeper/runtime";
 import { ensembleOf } from "../zookeeper/ensemble-of";
 import type { Consumer } from "../consumers/drivers";
-import { consumerSchema, declaredBy } from "../consumers/drivers";
+import { consumerSchema, declaredBy, driverOf } from "../consumers/drivers";
 import type { FoundEnsemble, FoundExisting } from "../zookeeper/complete";
 import { completeEnsemble, completeExisting } from "../zookeeper/complete";
 import type { ActiveSide } from "../engine/operation";
@@ -234,8 +234,21 @@ export function argumentsOf(args: MigrationArgs): Arguments {
         `consumers: found none with the name ${name}. Add it again, and run the same command.`,
       );
     },
+    consumerHosts: () => listConsumerHosts(args),
     verifyCommands: (consumer) => (Object.hasOwn(args.verify, consumer) && args.verify[consumer]) || [],
   };
+}
+
+export function listConsumerHosts({ consumers }: Pick<MigrationArgs, "consumers">): ConsumerHost[] {
+  return consumers.flatMap((consumer) => {
+    const driver = driverOf(consumer);
+    return namesOf(declaredBy(consumer).hosts).map((host) => ({
+      consumer: consumer.name,
+      host,
+      keepsSession: driver.keepsSession?.(consumer) ?? false,
+      selectOwn: (programs) => driver.selectOwn(programs, consumer),
+    }));
+  });
 }
 
 /** The hosts of both sides and of every consumer. */

@@ -3,6 +3,7 @@ import { StepFailed } from "../engine/execute";
 import { closePort } from "../zookeeper/live/close-port";
 import { followOrigin } from "../zookeeper/live/follow-step";
 import { keepSessions } from "../zookeeper/live/kept-sessions";
+import { restoreTimeouts } from "../zookeeper/live/timeout-steps";
 import { start } from "../zookeeper/service/start";
 import { isRefusal, RollbackRefused } from "./guard";
 
@@ -14,4 +15,6 @@ export function onlyFollowingFailed(error: unknown): boolean {
 }
 
 /** A start is refused if the server would delete containers and TTL znodes while it follows. */
-const ONLY_TO_FOLLOW = [closePort, keepSessions, followOrigin, start].map(({ kind }) => kind);
+const ONLY_TO_FOLLOW = [closePort, keepSessions, followOrigin, restoreTimeouts, start].map(
+  ({ kind }) => kind,
+);

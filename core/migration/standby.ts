@@ -31,6 +31,7 @@ import { planRollback } from "./plan/rollback";
 import { withMigrationSession } from "./session/open";
 import type { Caller } from "./session/progress";
 import type { Session } from "./session/session";
+import { restoreTimeouts } from "../zookeeper/live/timeout-steps";
 import { serversWith } from "../zookeeper/service/expiry";
 
 /** Writes are paused from there on. */
@@ -70,7 +71,9 @@ async function prepare(session: Session, args: MigrationArgs, history: History):
   const { plan, route } = await planRollback({ runtime, args, history });
   if (route.strategy !== "live") throw new Refusal([CANNOT_FOLLOW]);
   const operation: Move = { ...moveTo("source"), standby: true };
-  await guard(session, guarded, () => session.run(withChoices({ ...plan, operation }, args), WAITS));
+  // Sessions need their extended timeouts for as long as the standby lasts, so only the cutover restores them.
+  const stages = plan.stages.filter((stage) => !restoreTimeouts.isIn({ stages: [stage] }));
+  await guard(session, guarded, () => session.run(withChoices({ ...plan, operation, stages }, args), WAITS));
 }
 
 /** @throws MigrationError when another run takes over, or when the source cannot follow any longer */

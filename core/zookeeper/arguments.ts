@@ -10,6 +10,7 @@ export const NO_ARGUMENTS: Arguments = {
   installed: none,
   treeRoots: none,
   consumer: none,
+  consumerHosts: () => [],
   verifyCommands: none,
 };
 

@@ -7,8 +7,8 @@
 import { ifReachable } from "../engine/errors";
 import { ABSENT, attempt, ifKnown, known, unknown, type Fact } from "../engine/fact";
 import type { Host } from "../transports/contract";
-import { programsConnectedTo, type Program } from "../transports/programs";
 import { connectionsOf, type TcpConnection } from "../transports/sockets";
+import { identifyConnections, scanHosts, type HostScan, type Identity } from "./client-processes";
 import type { Ensemble, Server } from "./ensemble";
 import { isLoopback } from "./named-servers";
 import type { EnsembleFacts, SeenServer } from "./observe";
@@ -16,17 +16,24 @@ import { formatAnswer, RESERVED_ADDRESS } from "./status";
 import { allPortsOf, clientPortsIn } from "./client-ports";
 
 /** One connection. `own` is the server's end. */
-export interface Client extends Pick<TcpConnection, "own" | "peer"> {
+export interface Client extends Pick<TcpConnection, "own" | "peer">, Identity {
   /** Short name of the server. */
   readonly server: string;
-  /** Its process, if that runs on one of the hosts that were asked. */
-  readonly program?: Program & { readonly host: string };
 }
 
 export interface Clients {
   readonly named: readonly Client[];
-  /** For each server that runs: how many more connections it counts. Absent if the count agrees. */
+  /**
+   * For each server that runs: how many more connections it counts. Absent if the count agrees. Unknown for a host whose
+   * processes could not be listed.
+   */
   readonly unnamed: ReadonlyMap<string, Fact<number>>;
+}
+
+/** The result of {@link observeClients}. */
+interface ObservedClients extends Clients {
+  /** Names of the hosts that did not answer when their processes were to be listed. */
+  readonly unreachable: readonly string[];
 }
 
 /** @param hosts where the clients' processes are looked for, beside the ensemble's own hosts */
@@ -34,7 +41,7 @@ export async function observeClients(
   ensemble: Ensemble,
   facts: EnsembleFacts,
   hosts: readonly Host[] = [],
-): Promise<Clients> {
+): Promise<ObservedClients> {
   const running = facts.servers.flatMap(({ server, seen }) =>
     seen?.process.state === "known" ? [{ server: ensemble.server(server.name), seen }] : [],
   );
@@ -45,15 +52,42 @@ export async function observeClients(
     }),
   );
   const connected = each.flatMap(({ counted }) => ifKnown(counted)?.named ?? []);
-  const asked = new Map(
-    [...running.map(({ server }) => server.host), ...hosts].map((one) => [one.name, one]),
-  );
-  const [named, blind] = await withPrograms(connected, [...asked.values()]);
+  const scanned = connected.length > 0 ? [...running.map(({ server }) => server.host), ...hosts] : [];
+  const scans = await scanHosts(scanned, [...new Set(connected.map(({ own }) => own.port))]);
+  const identified = identifyConnections(connected, scans);
+  const closed = await Promise.all(running.map(({ server, seen }) => findClosed(server, seen, identified)));
+  const isClosed = new Set(closed.flat());
+  const named = identified.filter((client) => !isClosed.has(client));
   const unnamed = each.map(({ name, counted }): [string, Fact<number>] => [
     name,
     counted.state === "known" ? counted.value.unnamed : counted,
   ]);
-  return { named, unnamed: new Map([...unnamed, ...blind]) };
+  return {
+    named,
+    unnamed: new Map([...unnamed, ...scans.flatMap((scan) => describeFailedScan(scan, named))]),
+    unreachable: scans.flatMap(({ host, programs }) => (programs ? [] : host)),
+  };
+}
+
+/**
+ * A connection that closed before its host was scanned has no process there. It must not be reported as an unidentified
+ * client, so the server's sockets are listed again if there is one.
+ */
+async function findClosed(server: Server, seen: SeenServer, clients: readonly Client[]): Promise<Client[]> {
+  const unidentified = clients.filter(
+    (client) => client.server === server.name && client.origin !== undefined && !client.program,
+  );
+  const open = unidentified.length > 0 ? await ifReachable(listConnections(server, seen)) : undefined;
+  return open ? unidentified.filter((client) => !open.has(toConnectionKey(client))) : [];
+}
+
+function describeFailedScan(
+  { host, programs }: HostScan,
+  clients: readonly Client[],
+): [string, Fact<never>][] {
+  if (programs) return programs.state === "unknown" ? [[host, programs]] : [];
+  const isConnected = clients.some(({ origin, program }) => origin === host && !program);
+  return isConnected ? [[host, unknown("connections from this host, which does not answer over SSH")]] : [];
 }
 
 /** The ports on which the server takes clients. */
@@ -70,16 +104,10 @@ async function countClients(
   server: Server,
   seen: SeenServer,
 ): Promise<Fact<{ readonly named: Client[]; readonly unnamed: Fact<number> }>> {
-  const ports = clientPortsOf(server, seen);
-  const sockets = async () => {
-    const pid = ifKnown(seen.process)?.pid;
-    const lists = await Promise.all(ports.map((own) => connectionsOf(server.host, { own }, pid)));
-    return new Map(lists.flat().map((one) => [`${one.own.port} ${one.peer.address} ${one.peer.port}`, one]));
-  };
-  let before = await sockets();
+  let before = await listConnections(server, seen);
   for (let tries = 1; ; tries++) {
     const answer = await server.status();
-    const after = await sockets();
+    const after = await listConnections(server, seen);
     const named = [...after].flatMap(([key, { own, peer }]) =>
       // Only we connect to the reserved address.
       before.has(key) && own.address !== RESERVED_ADDRESS ? [{ server: server.name, own, peer }] : [],
@@ -97,43 +125,16 @@ async function countClients(
   }
 }
 
-/**
- * NAT changes a client's address, and seldom its port. So a connection is known by the ports at both its ends.
- * @returns also the hosts that answer, and whose processes cannot be seen
- */
-async function withPrograms(
-  clients: readonly Client[],
-  hosts: readonly Host[],
-): Promise<[Client[], [string, Fact<never>][]]> {
-  if (clients.length === 0) return [[], []];
-  const ports = [...new Set(clients.map(({ own }) => own.port))];
-  const found = await Promise.all(
-    hosts.map(async (host) => ({
-      host,
-      programs: await ifReachable(attempt("its processes", programsConnectedTo(host, ports).then(known))),
-    })),
+async function listConnections(server: Server, seen: SeenServer): Promise<Map<string, TcpConnection>> {
+  const pid = ifKnown(seen.process)?.pid;
+  const lists = await Promise.all(
+    clientPortsOf(server, seen).map((own) => connectionsOf(server.host, { own }, pid)),
   );
-  const ends = found.flatMap(({ host, programs }) =>
-    (ifKnown(programs) ?? []).flatMap((program) =>
-      program.connections.map((ends) => ({
-        ...ends,
-        at: host.address,
-        program: { ...program, host: host.name },
-      })),
-    ),
-  );
-  const named = clients.map((client) => {
-    const { own, peer, server } = client;
-    const samePorts = ends.filter((one) => one.own.port === peer.port && one.peer.port === own.port);
-    const found = isLoopback(peer.address)
-      ? samePorts.find(({ program }) => program.host === server)
-      : samePorts.find((one) => one.own.address === peer.address || one.at === peer.address);
-    return { ...client, program: found?.program };
-  });
-  return [
-    named,
-    found.flatMap(({ host, programs }) => (programs?.state === "unknown" ? [[host.name, programs]] : [])),
-  ];
+  return new Map(lists.flat().map((connection) => [toConnectionKey(connection), connection]));
+}
+
+function toConnectionKey({ own, peer }: Pick<TcpConnection, "own" | "peer">): string {
+  return `${own.port} ${peer.address} ${peer.port}`;
 }
 
 /** `192.0.2.7`, or `kafka.Kafka of the user kafka on zk1`. It stays the same when the client connects again. */

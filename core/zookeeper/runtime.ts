@@ -1,8 +1,19 @@
 /** The current arguments, as steps see them. A step's params only name things, and these find them. */
 import type { ActiveSide } from "../engine/operation";
 import type { Connections, UserCommand } from "../transports/contract";
+import type { Program } from "../transports/programs";
 import type { EnsembleArgs } from "./args";
 import type { Ensemble } from "./ensemble";
+
+/** One host of one consumer. */
+export interface ConsumerHost {
+  readonly consumer: string;
+  readonly host: string;
+  /** Whether the consumer keeps working in its session through a forwarded port, until it is restarted. */
+  readonly keepsSession: boolean;
+  /** Picks the consumer's own processes from those of the host that are connected to the ensemble. */
+  readonly selectOwn: (programs: readonly Program[]) => readonly Program[];
+}
 
 export interface Arguments {
   /** An ensemble that is installed or removed counts as the target. */
@@ -13,6 +24,8 @@ export interface Arguments {
   treeRoots(): readonly string[];
   /** All arguments of that consumer. Its driver knows their type. @throws MigrationError if there is none of that name */
   consumer(name: string): { readonly kind: string; readonly name: string };
+  /** Every host of every consumer. */
+  consumerHosts(): readonly ConsumerHost[];
   /** The user's own checks of that consumer. */
   verifyCommands(consumer: string): readonly UserCommand[];
 }

@@ -17,6 +17,13 @@ const MODEL_TESTS = "test/unit/model/kills.test.ts";
 
 export const MUTANTS: readonly Mutant[] = [
   {
+    name: "kept and ended sessions are swapped",
+    file: "core/zookeeper/live/kept-sessions.ts",
+    text: "named.has(session) !== keepsOthers",
+    instead: "named.has(session) === keepsOthers",
+    caughtBy: "test/unit/zookeeper/live/kept-sessions.test.ts",
+  },
+  {
     name: "finalizing ignores forwarded clients",
     file: "core/migration/finalize/finalize.ts",
     text: "checkNobodyForwarded((await forwardedClients(context)) ?? [])",

@@ -146,6 +146,7 @@ export class FakeRuntime implements RuntimeContext {
   installed: Arguments["installed"] = () => this.args.installed();
   treeRoots: Arguments["treeRoots"] = () => this.args.treeRoots();
   consumer: Arguments["consumer"] = (name) => this.args.consumer(name);
+  consumerHosts: Arguments["consumerHosts"] = () => this.args.consumerHosts();
   verifyCommands: Arguments["verifyCommands"] = (name) => this.args.verifyCommands(name);
   command = () => Promise.reject(new Error("not in this test"));
   secret = () => undefined;

@@ -8,6 +8,7 @@ import { namesOf } from "../../arguments/hosts";
 import { defineProblem, MigrationError, type Problem } from "../../engine/errors";
 import { isShared, movesAll } from "../../engine/route";
 import { stagesOf, type Step } from "../../engine/step";
+import { findSessionsClosedOnRestart } from "../../zookeeper/live/kept-sessions";
 import { checkFile, loadFiles, type ConfigFile } from "../config-files";
 import type { ConsumerContext, ConsumerDriver, ConsumerMove, ConsumerSchema, HostContext } from "../driver";
 import { mayJoin } from "../driver";
@@ -112,13 +113,15 @@ export function defineGenericDriver<Args extends ProgramArgs, Schema>(
       // A program that can reload may also watch its files.
       const loads = consumer.reload === undefined ? "atStart" : "unknown";
       const flags = loads === "atStart" ? {} : ({ pointOfNoReturn: true } as const);
+      const { past } = move;
+      const oldSessions = goesOn(move) && past?.fencedBy ? findSessionsClosedOnRestart(past.lastDone) : [];
       const repoint = stagesOf(
         "repoint",
         route.fromKeepsServing ? onEach(move, service.stayedStopped) : [],
         hosts.map((host) =>
           edit.step(move, { id: `edit ${consumer.name} ${host}`, host, params: { loads }, ...flags }),
         ),
-        ...service.rolling(move, groups, { mayReload: mayRun }),
+        ...service.rolling(move, groups, { mayReload: mayRun, oldSessions }),
       );
       return [...stagesOf("release", goesOn(move) ? onEach(move, service.stillHealthy) : []), ...repoint];
     },

@@ -14,6 +14,8 @@ import { consumerStepDefiner, type ConsumerStepContext } from "../define-step";
 import type { Between, ConsumerArgs, ConsumerSchema, HostContext } from "../driver";
 import { isAhead, NOT_YET } from "../../zookeeper/define-step";
 import type { Ensemble } from "../../zookeeper/ensemble";
+import type { ConsumerSession } from "../../zookeeper/live/kept-sessions";
+import { closeOldSessions, oldSessionsParam } from "./old-sessions";
 
 /** Each command runs on the service's own host. */
 export interface ServiceArgs extends ConsumerArgs {
@@ -30,9 +32,18 @@ export interface ServiceArgs extends ConsumerArgs {
 export const SERVICE_TIMEOUT_MS = 120_000;
 const RELOAD_TIMEOUT_MS = 10_000;
 const RECONNECT_MS = 10_000;
+/** How long the old process may outlive its restart command. */
+const EXIT_TIMEOUT_MS = 10_000;
 const DISCONNECT_TIMEOUT_MS = 30_000;
 
 type Context = ConsumerStepContext<ServiceArgs>;
+
+interface RestartOptions {
+  /** Whether `reload` is tried first. @default false */
+  readonly mayReload?: boolean;
+  /** Sessions of any consumer and host. Each is closed once its process has exited. @default none */
+  readonly oldSessions?: readonly ConsumerSession[];
+}
 
 /** How a kind of consumer tells that it works. */
 export interface Health<Args> {
@@ -86,7 +97,7 @@ export function defineServiceSteps<Args extends ServiceArgs>(
   const restart = define({
     kind: `${prefix}.restart`,
     role: "restart",
-    params: z.object({ mayReload: z.boolean() }),
+    params: z.object({ mayReload: z.boolean(), oldSessions: oldSessionsParam.optional() }),
     describe({ consumer: { restart: command, reload }, to, params }) {
       const brief = `${params.mayReload && reload ? `reload (${reload}), or else ` : ""}restart (${command})`;
       return { action: `${brief}, connected to the ${to.side} only`, brief };
@@ -97,14 +108,22 @@ export function defineServiceSteps<Args extends ServiceArgs>(
       return waitFor(() => connectionsOfService(context), { timeoutMs: context.applied ? RECONNECT_MS : 0 });
     },
     async apply(context) {
-      const { consumer, params, to, say } = context;
+      const { host, consumer, params, to, say } = context;
       const { reload, healthTimeoutSeconds } = consumer;
+      const closeSessions = (exitTimeoutMs: number) =>
+        closeOldSessions(params.oldSessions ?? [], {
+          host,
+          ensemble: context.runtime.ensemble(to.side),
+          exitTimeoutMs,
+          log: say,
+        });
       if (params.mayReload && reload !== undefined) {
         const reloaded = await orNotYet(() => reconnect(context, reload, RELOAD_TIMEOUT_MS), CommandFailed);
-        if (reloaded.done) return;
+        if (reloaded.done) return closeSessions(0);
         say(`after the reload: ${reloaded.found}; it is restarted`);
       }
       const { done, found } = await reconnect(context, consumer.restart, healthTimeoutSeconds * 1000);
+      await closeSessions(EXIT_TIMEOUT_MS);
       if (done) return;
       throw new MigrationError(
         "service-not-reconnected",
@@ -148,13 +167,22 @@ export function defineServiceSteps<Args extends ServiceArgs>(
     params: {},
   });
   const untilHealthy: On = (subject, host) => healthy.step(subject, on("healthy", subject, host));
-  const restartOn = (subject: Between<Args>, host: string, mayReload: boolean) =>
-    restart.step(subject, {
+  const restartOn = (
+    subject: Between<Args>,
+    host: string,
+    { mayReload = false, oldSessions = [] }: RestartOptions,
+  ) => {
+    const own = oldSessions.filter((old) => old.host === host && old.consumer === subject.consumer.name);
+    return restart.step(subject, {
       ...on("restart", subject, host),
-      params: { mayReload },
+      params: {
+        mayReload,
+        oldSessions: own.length > 0 ? own.map(({ session, pid }) => ({ session, pid })) : undefined,
+      },
       pointOfNoReturn: true,
       startsAgain: true,
     });
+  };
   return {
     kinds: [stop, stayedStopped, restart, healthy],
     healthyBefore: ((subject, host) =>
@@ -170,9 +198,9 @@ export function defineServiceSteps<Args extends ServiceArgs>(
         holdsUntil: idOf("restart", subject, host),
       })) satisfies On,
     /** Restarts one group of hosts after the other, each until it is healthy. @returns the steps of each stage */
-    rolling: (subject: Between<Args>, groups: readonly (readonly string[])[], { mayReload = false } = {}) =>
+    rolling: (subject: Between<Args>, groups: readonly (readonly string[])[], options: RestartOptions = {}) =>
       groups.flatMap((hosts) => [
-        hosts.map((host) => restartOn(subject, host, mayReload)),
+        hosts.map((host) => restartOn(subject, host, options)),
         hosts.map((host) => untilHealthy(subject, host)),
       ]),
   };

@@ -1,6 +1,5 @@
 /** Tells the consumers' connections from those of other clients, and refuses to cut those off. */
 import type { ConsumerArgs } from "../../consumers/driver";
-import { driverOf, type Consumer } from "../../consumers/drivers";
 import { isSecure } from "../../consumers/secure";
 import { ifReachable, type Problem } from "../../engine/errors";
 import type { ActiveSide } from "../../engine/operation";
@@ -12,9 +11,9 @@ import {
   type Clients,
 } from "../../zookeeper/clients";
 import type { Ensemble } from "../../zookeeper/ensemble";
-import { isLoopback } from "../../zookeeper/named-servers";
 import { connectsFrom, type EnsembleFacts } from "../../zookeeper/observe";
-import type { MigrationArgs } from "../args";
+import { selectConsumerClients } from "../../zookeeper/client-processes";
+import { listConsumerHosts, type MigrationArgs } from "../args";
 import { clientsOf, hostsOfConsumers } from "../consumers";
 import type { Context } from "../context";
 import { addressesOf } from "../../zookeeper/forwarding/clients";
@@ -24,13 +23,11 @@ import { allPortsOf, type ClientPorts } from "../../zookeeper/client-ports";
 export interface SortedClients extends Clients {
   /** Every address from which consumers or their writers may be connected. */
   readonly addresses: readonly string[];
-  /** The same without consumers that go on working through a forwarded port. */
-  readonly notForwarded: readonly string[];
   /** Names of the consumers' hosts that are connected. */
   readonly consumerHosts: readonly string[];
   /** Each with its consumers: those on one host cannot always be told apart. */
   readonly ofConsumers: readonly (Client & { readonly consumers: readonly ConsumerArgs[] })[];
-  /** Neither a consumer's nor a writer's, and not forwarded by an old host. */
+  /** Neither a consumer's nor a writer's, and not forwarded by an old host. Includes those without a known process. */
   readonly foreign: readonly Client[];
 }
 
@@ -42,40 +39,47 @@ export async function sortClients(
   const { runtime } = context;
   const { consumers } = context.args;
   // If a host is declared by a name, or reaches the ensemble over another network, it is seen at another address.
-  const observePlace = async (consumer: Consumer, { name, address }: { name: string; address: string }) => {
+  const observeAddresses = async ({ name, address }: { name: string; address: string }) => {
     const seen = await ifReachable(
       Promise.all(allPortsOf(ensemble).map((port) => connectsFrom(runtime.host(name), port))),
     );
-    return { consumer, name, addresses: [address, ...(seen ?? []).flat()] };
+    return [address, ...(seen ?? []).flat()];
   };
-  const [clients, places, forwarders] = await Promise.all([
-    observeClients(ensemble, facts, hostsOfConsumers(context)),
-    Promise.all(consumers.flatMap((one) => clientsOf(one).map((host) => observePlace(one, host)))),
-    ensemble.mayForward && ensemble.side === "target" ? addressesOfSource(runtime) : [],
+  const isForwardedTo = ensemble.mayForward && ensemble.side === "target";
+  const forwardingHosts = isForwardedTo ? runtime.ensemble("source").servers.map(({ host }) => host) : [];
+  const [{ unreachable, ...clients }, addresses, forwarders = []] = await Promise.all([
+    observeClients(ensemble, facts, [...hostsOfConsumers(context), ...forwardingHosts]),
+    Promise.all(consumers.flatMap(clientsOf).map(observeAddresses)),
+    isForwardedTo ? addressesOfSource(runtime) : undefined,
   ]);
-  const isSame = (a: string, b: string) => runtime.host(a).address === runtime.host(b).address;
-  const owned = places.map(({ consumer, name, addresses }) => {
-    const there = clients.named.filter(({ program, peer: { address }, server }) => {
-      if (program) return isSame(program.host, name);
-      return isLoopback(address) ? isSame(server, name) : addresses.includes(address);
-    });
-    return { consumer, name, own: ownAmong(there, consumer) };
-  });
+  const owned = listConsumerHosts(context.args).map((place) => ({
+    ...place,
+    own: selectConsumerClients(runtime, place, clients.named),
+  }));
   const writers = consumers.flatMap((one: ConsumerArgs) => one.writers?.addresses ?? []);
-  const known = new Set(owned.flatMap(({ own }) => own));
+  const known = new Set<Client>(owned.flatMap(({ own }) => own));
+  // A process on an old host that has dialled the new server itself does not depend on the forwarding.
+  const isForwarded = ({ own, peer, dialled }: Client) =>
+    forwarders.includes(peer.address) && dialled !== own.address;
+  // These are reported in `unnamed` instead, so that a consumer's dead host does not block a rollback.
+  const isFromLostConsumerHost = ({ origin, program }: Client) =>
+    !program && owned.some(({ host }) => host === origin && unreachable.includes(host));
   return {
     ...clients,
-    addresses: [...new Set([...writers, ...places.flatMap(({ addresses }) => addresses)])],
-    notForwarded: places.flatMap(({ consumer, addresses }) =>
-      driverOf(consumer).keepsSession?.(consumer) ? [] : addresses,
-    ),
-    consumerHosts: [...new Set(owned.flatMap(({ name, own }) => (own.length > 0 ? name : [])))],
+    addresses: [...new Set([...writers, ...addresses.flat()])],
+    consumerHosts: [...new Set(owned.flatMap(({ host, own }) => (own.length > 0 ? host : [])))],
     ofConsumers: [...known].map((client) => ({
       ...client,
-      consumers: owned.flatMap(({ consumer, own }) => (own.includes(client) ? consumer : [])),
+      consumers: consumers.filter(({ name }) =>
+        owned.some(({ consumer, own }) => consumer === name && own.some((its) => its === client)),
+      ),
     })),
     foreign: clients.named.filter(
-      (one) => !known.has(one) && ![...writers, ...forwarders].includes(one.peer.address),
+      (client) =>
+        !known.has(client) &&
+        !writers.includes(client.peer.address) &&
+        !isForwarded(client) &&
+        !isFromLostConsumerHost(client),
     ),
   };
 }
@@ -85,13 +89,6 @@ async function addressesOfSource({ ensemble }: Context["runtime"]): Promise<stri
   return (
     await Promise.all(move.from.servers.map((one) => addressesOf(one, partnerOf(move, one.name))))
   ).flat();
-}
-
-/** A connection without a process has ended since, or comes through NAT from a container of that host. */
-function ownAmong(clients: readonly Client[], consumer: Consumer): Client[] {
-  const programs = clients.flatMap(({ program }) => program ?? []);
-  const own = driverOf(consumer).selectOwn(programs, consumer);
-  return clients.filter(({ program }) => !program || own.includes(program));
 }
 
 type Others = Pick<SortedClients, "foreign" | "unnamed">;
@@ -148,7 +145,7 @@ export function checkCutOff(
 export function checkWriters({ consumers }: MigrationArgs, { ofConsumers }: SortedClients): Problem[] {
   return consumers.flatMap(({ name, writers }: ConsumerArgs) =>
     (writers?.addresses ?? [])
-      .filter((address) => ofConsumers.some(({ peer, program }) => program && peer.address === address))
+      .filter((address) => ofConsumers.some(({ peer }) => peer.address === address))
       .map((address) => ({
         code: "writer-address-of-consumer",
         where: `consumers.${name}.writers.addresses`,
@@ -168,8 +165,7 @@ export function checkSecure(
   if (!tls) return [];
   return [true, false].flatMap((isOnTls) => {
     const unclaimed = ofConsumers.filter(
-      ({ own, program, consumers }) =>
-        program &&
+      ({ own, consumers }) =>
         (own.port === tls.securePort) === isOnTls &&
         consumers.every((one) => isSecure(one, source) !== isOnTls),
     );

@@ -12,7 +12,7 @@ import {
 } from "../../zookeeper/forwarding/check-forwarding";
 import { formatForwarded, observeForwarded, type ForwardedClient } from "../../zookeeper/forwarding/clients";
 import { formatEndingSessions } from "../../zookeeper/live/kept-sessions";
-import type { MigrationArgs } from "../args";
+import { listConsumerHosts, type MigrationArgs } from "../args";
 import type { Context } from "../context";
 import type { History } from "../history";
 import { forwardRoute, routeOfRun } from "../route";
@@ -32,7 +32,8 @@ export async function checkForwarding(
       ? [cannotForward(name, "a host of both ensembles")]
       : []),
   ]);
-  const silent = clients.notForwarded.length > 0 ? await formatEndingSessions(source) : [];
+  const endsSessions = listConsumerHosts(args).some(({ keepsSession }) => !keepsSession);
+  const silent = endsSessions ? await formatEndingSessions(source) : [];
   return [
     ...ofServers,
     ...checkPortsForwarded({ from: source, to: target }, clients.named),

@@ -14,6 +14,7 @@ import { stepsOf } from "../../engine/step";
 import { WRITES_PAUSE, type Row, type Report } from "../../report/model";
 import type { PlanReview } from "../../report/page/plan-page";
 import type { EnsembleArgs } from "../../zookeeper/args";
+import { keepSessions, warnOfDeadSessions } from "../../zookeeper/live/kept-sessions";
 import { warnOfVersion } from "../../zookeeper/vulnerabilities";
 import { describeConsumer, moveOf } from "../consumers";
 import { repointStages } from "../plan/consumer-stages";
@@ -50,7 +51,11 @@ export function summaryOf(reviewed: Reviewed, chapters: readonly Chapter[]): Row
   const { args, route, plan, consumers, review, brief } = reviewed;
   const { active } = args;
   const repointings = consumers.map((one) => ({ one, stages: repointStages(args, one, route) }));
-  const warnings = [...(review?.warnings ?? []), ...(mayFallBack(args, route) ? [MAY_FALL_BACK] : [])];
+  const warnings = [
+    ...(review?.warnings ?? []),
+    ...(mayFallBack(args, route) ? [MAY_FALL_BACK] : []),
+    ...(keepSessions.paramsIn(plan)?.lingers ? [warnOfDeadSessions("the cutover")] : []),
+  ];
   const facts: Row[] = [
     review ? ["Move", review.moves] : ["Plan", plan.title],
     ["Data", review?.size ?? ""],

@@ -15,7 +15,11 @@ import {
   whyCannotFollow,
 } from "../../zookeeper/live/check-live";
 import { checkReservedAddress } from "../../zookeeper/live/check-reserved-address";
-import { formatEndingSessions } from "../../zookeeper/live/kept-sessions";
+import {
+  formatEndingSessions,
+  keepsDeadSessions,
+  warnOfDeadSessions,
+} from "../../zookeeper/live/kept-sessions";
 import { checkFirewalls } from "../../zookeeper/live/port-rule";
 import { isManaged, type MigrationArgs } from "../args";
 import type { Context } from "../context";
@@ -73,7 +77,7 @@ async function checkForwardedAcls(
 }
 
 function warningsOf(
-  { source: written }: MigrationArgs,
+  { source: written, acceptForeignClients, forwardClientPort }: MigrationArgs,
   source: Ensemble,
   tree: TreeSummary | undefined,
 ): string[] {
@@ -83,9 +87,11 @@ function warningsOf(
   const why =
     whyCannotFollow(source) ??
     (other && `under ${other.kind}, the old servers would delete containers while they follow`);
+  const rollbackKeepsSessions = !why && (acceptForeignClients || forwardClientPort);
   return [
     ...(isExpiring ? [RESTARTS] : []),
     ...(why ? [`a rollback is by snapshot, with a longer pause, and ends all sessions: ${why}`] : []),
+    ...(rollbackKeepsSessions && keepsDeadSessions(source) ? [warnOfDeadSessions("a rollback")] : []),
   ];
 }
 

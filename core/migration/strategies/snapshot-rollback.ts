@@ -4,6 +4,7 @@
  * If nothing on the target can be read any more, the source can go on with its own files, as they were at the fence.
  * Everything written since is then lost. So the user must accept this, and we first say since when.
  */
+import type { ConsumerArgs } from "../../consumers/driver";
 import type { Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import type { Ensemble } from "../../zookeeper/ensemble";
@@ -73,7 +74,6 @@ export async function observeSnapshotRollback(context: Context, ensembles: Ensem
 
 export function moveArgsOf(move: DataMove): MoveArgs {
   const { route, from, to, args, consumerFence, redirections, clients } = move;
-  const addresses = route.forwards ? clients?.notForwarded : clients?.addresses;
   return {
     route,
     from,
@@ -81,7 +81,8 @@ export function moveArgsOf(move: DataMove): MoveArgs {
     consumerFence: [...consumerFence.check, ...consumerFence.stop],
     redirections,
     acceptDataLoss: args.acceptDataLoss,
-    consumersAt: args.acceptForeignClients || args.forwardClientPort ? [...(addresses ?? [])] : undefined,
+    consumersAt: args.acceptForeignClients || args.forwardClientPort ? (clients?.addresses ?? []) : undefined,
+    writersAt: args.consumers.flatMap(({ writers }: ConsumerArgs) => writers?.addresses ?? []),
   };
 }
 

@@ -21,8 +21,8 @@ export interface RefitOptions {
   readonly asPersistent?: ReadonlySet<ZnodeKind>;
   /** The new content of /zookeeper/config, if that znode exists. @default its old content */
   readonly membership?: string;
-  /** The shortest timeout that a session may have in the new snapshot, in milliseconds. @default no minimum */
-  readonly sessionMs?: number;
+  /** Changes the timeout of each session, in milliseconds. @default they stay the same */
+  readonly mapSessionTimeout?: (timeoutMs: number) => number;
 }
 
 /** The result of rewriting a snapshot. */
@@ -69,7 +69,7 @@ export class RefitWriter implements SnapshotVisitor {
     this.summary.onSession();
     const session = Buffer.alloc(12);
     session.writeBigInt64BE(id);
-    session.writeInt32BE(Math.max(timeoutMs, this.options.sessionMs ?? 0), 8);
+    session.writeInt32BE(this.options.mapSessionTimeout?.(timeoutMs) ?? timeoutMs, 8);
     this.kept.push(session);
   }
 

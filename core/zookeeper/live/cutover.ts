@@ -3,7 +3,7 @@
  * snapshot, and returns the same.
  *
  * Consumers are restarted after it. Their old sessions are ended, so that no consumer waits for its own ephemerals.
- * Other clients keep theirs (`kept-sessions.ts`).
+ * Other clients keep theirs (`kept-sessions.ts`), with their own timeouts (`timeouts.ts`).
  */
 import { Refusal } from "../../engine/errors";
 import type { Step } from "../../engine/step";
@@ -14,7 +14,7 @@ import { fencedLogsParams, toFencedLogsParams, withFencedLogsCheck } from "../sn
 import type { MoveArgs, MoveFacts } from "../snapshot/move";
 import { fencedByParam, fenceIds, reachedBefore, tail, tailResult } from "../snapshot/tail";
 import { keptIn } from "./kept-sessions";
-import { endRelay, ensureRelay, relayParams } from "./running";
+import { ensureRelay, relayParams, retireRelay } from "./running";
 import { showZxid } from "../files/file-name";
 
 export function cutoverStep(move: MoveArgs, facts: MoveFacts): Step {
@@ -58,7 +58,7 @@ export const cutover = defineMoveStep({
       say(
         `session ${showZxid(id)} is ended: its Kafka broker registered while following, and registers again`,
       );
-    await endRelay(runtime);
+    await retireRelay(runtime, relay);
     return { lastZxid: lastZxid.toString(), zxid: ended.zxid.toString(), end };
   },
 });

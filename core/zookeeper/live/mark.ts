@@ -53,6 +53,9 @@ export function isForeign(header: Header): boolean {
 /** More requests than any session has sent. */
 const MILESTONE = 2 ** 31 - 1;
 
+/** The cxid with which the cutover restores a session's timeout. From then on, that session may expire. */
+export const RESTORED_AT_CUTOVER = MILESTONE - 2;
+
 /** A request that must fail, because its session does not exist. */
 export interface Failing {
   readonly session: bigint;
@@ -105,13 +108,18 @@ export class Trail {
   position: bigint | undefined;
   /** Transactions that did not come from the relay. */
   readonly foreign: Buffer[] = [];
+  /** An interrupted cutover has left these sessions with their own timeouts, after the last relayed transaction. */
+  private readonly mayExpire = new Set<bigint>();
 
   add(payload: Buffer): void {
     const header = headerOf(payload);
     if (isMilestone(header)) {
       if (this.position === undefined || header.clientId > this.position) this.position = header.clientId;
+    } else if (header.type === OpCode.createSession && header.cxid === RESTORED_AT_CUTOVER) {
+      this.mayExpire.add(header.clientId);
     } else if (isForeign(header)) {
-      this.foreign.push(payload);
+      if (header.type !== OpCode.closeSession || !this.mayExpire.has(header.clientId))
+        this.foreign.push(payload);
     } else if (this.position !== undefined && isRelayed(header) && header.type !== OpCode.error) {
       this.position = zxidOf(header.cxid, this.position);
     }

@@ -28,6 +28,8 @@ export interface ObserverOptions {
    * anyone who sends a request.
    */
   readonly onReady?: (observer: Observer) => void;
+  /** Called after we have answered a ping. The leader pings all its learners together, twice a tick. */
+  readonly onPing?: () => void;
   /** Called with the leader's answers to our own packets. */
   readonly onAnswer?: (packet: QuorumPacket) => void;
 }
@@ -167,6 +169,7 @@ export class Observer {
         return undefined;
       case PacketType.ping:
         this.touch(zxid);
+        this.options.onPing?.();
         return undefined;
       default:
         this.options.onAnswer?.(packet);

@@ -5,6 +5,7 @@
  * The relay keeps no state of its own. If it is killed, at any moment, the next one continues from what the new
  * ensemble's log says.
  */
+import { setTimeout as pause } from "node:timers/promises";
 import type { Server } from "../ensemble";
 import { counterOf, epochOf } from "../files/zxid-order";
 import type { LogPosition } from "../snapshot/walk-logs";
@@ -42,6 +43,8 @@ export interface Finished {
   /** Where its leader's log ends. */
   readonly end: LogPosition | undefined;
 }
+
+const RELEASE_TIMEOUT_MS = 2_000;
 
 export class Relay {
   private readonly end = new AbortController();
@@ -102,9 +105,31 @@ export class Relay {
     return { lastZxid: this.submission.position, end: this.committed.position };
   }
 
-  /** Ends old sessions. Their clients begin new ones on the new ensemble, and would wait for their old ephemerals. */
+  /** See {@link Submission.restoreTimeouts}. @returns false if that has not finished within `timeoutMs` */
+  restoreTimeouts(isKept: (session: bigint) => boolean, timeoutMs: number): Promise<boolean> {
+    return finishesWithin(timeoutMs, this.submission.restoreTimeouts(isKept));
+  }
+
+  /**
+   * Ends old sessions. Their clients begin new ones on the new ensemble, and would wait for their old ephemerals. The
+   * sessions that are kept stay alive until {@link releaseSessions} or {@link stop}.
+   */
   endSessions(isKept: (session: bigint) => boolean): Promise<Ended> {
     return this.submission.endSessions(isKept);
+  }
+
+  /** See {@link Submission.openSessions}. */
+  get openSessions(): bigint[] {
+    return this.submission.openSessions;
+  }
+
+  /**
+   * Stops the relay once clients can use their sessions. It never fails: if the leader does not get our last touch, a
+   * session without a client lasts two more minutes at most.
+   */
+  async releaseSessions(): Promise<void> {
+    await Promise.allSettled([finishesWithin(RELEASE_TIMEOUT_MS, this.submission.releaseSessions())]);
+    await this.stop();
   }
 
   /** Stops the relay. Another one can continue at any time. */
@@ -128,6 +153,16 @@ export class Relay {
     this.isSuspending = true;
     await this.options.suspendExpiry?.();
     this.isSuspending = false;
+  }
+}
+
+/** @throws what `work` throws in that time */
+async function finishesWithin(timeoutMs: number, work: Promise<void>): Promise<boolean> {
+  const finished = new AbortController();
+  try {
+    return await Promise.race([work.then(() => true), pause(timeoutMs, false, { signal: finished.signal })]);
+  } finally {
+    finished.abort();
   }
 }
 

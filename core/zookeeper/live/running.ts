@@ -25,6 +25,8 @@ export const relayParams = z.object({
 });
 
 const relays = new WeakMap<AbortSignal, Relay>();
+/** Relays that are past their cutover, and only keep sessions alive. No later step may mistake one for a running relay. */
+const holders = new WeakMap<AbortSignal, Relay>();
 
 /** The relay that already runs, if it has not failed. */
 export function runningRelay({ ending }: Pick<RuntimeContext, "ending">): Relay | undefined {
@@ -39,6 +41,7 @@ export async function ensureRelay(context: ContextOf<typeof relayParams, FromTo>
   const { runtime, params, result, from, to, say } = context;
   const running = runningRelay(runtime);
   if (running) return running;
+  await endRelay(runtime);
   const { lastZxid, last } = result(stage);
   const relay = await Relay.start({
     from: from.servers,
@@ -55,8 +58,25 @@ export async function ensureRelay(context: ContextOf<typeof relayParams, FromTo>
 }
 
 export async function endRelay(runtime: RuntimeContext): Promise<void> {
-  await runningRelay(runtime)?.stop();
+  for (const registry of [relays, holders]) {
+    await registry.get(runtime.ending)?.stop();
+    registry.delete(runtime.ending);
+  }
+}
+
+/** Ends the relay after the cutover. If sessions were kept, it keeps them alive until {@link releaseSessions}. */
+export async function retireRelay(runtime: RuntimeContext, relay: Relay): Promise<void> {
   relays.delete(runtime.ending);
+  holders.set(runtime.ending, relay);
+  if (relay.openSessions.length === 0) await relay.stop();
+}
+
+/** @returns the sessions that survived the cutover, or undefined if this process has not run it */
+export async function releaseSessions({ ending }: RuntimeContext): Promise<bigint[] | undefined> {
+  const relay = holders.get(ending);
+  holders.delete(ending);
+  await relay?.releaseSessions();
+  return relay?.openSessions;
 }
 
 /**

@@ -9,18 +9,26 @@
  */
 import { changesOf, type Txn } from "../files/txn";
 import { OpCode } from "../files/txn-types";
-import { SESSION_MS, WHERE } from "./transaction";
+import { decodeOwnTimeout, extendTimeout, SESSION_MS } from "./timeouts";
+import { WHERE } from "./transaction";
 
-/** The timeout of a session that is to be ended, in milliseconds. */
-export const DOOMED_MS = SESSION_MS + 1;
+/** The timeout of a session that is to be ended, in milliseconds. It encodes an own timeout of 0, which no client has. */
+export const DOOMED_MS = extendTimeout(0, SESSION_MS);
 
 export class Sessions {
-  readonly open = new Set<bigint>();
+  /** The open sessions, with their stored timeouts in milliseconds. */
+  readonly open = new Map<bigint, number>();
   readonly doomed = new Set<bigint>();
 
   add(id: bigint, timeoutMs: number): void {
-    this.open.add(id);
+    this.open.set(id, timeoutMs);
     if (timeoutMs === DOOMED_MS) this.doomed.add(id);
+  }
+
+  /** The client's own timeout in milliseconds. Undefined unless the session is open and its stored timeout is extended. */
+  findTimeoutToRestore(id: bigint): number | undefined {
+    const storedMs = this.open.get(id);
+    return storedMs === undefined || this.doomed.has(id) ? undefined : decodeOwnTimeout(storedMs);
   }
 
   /** Takes note of a transaction that the new ensemble has committed. */

@@ -26,6 +26,7 @@ import {
   markOf,
   milestoneAt,
   OWN_SESSION,
+  RESTORED_AT_CUTOVER,
   type Failing,
   type Header,
 } from "./mark";
@@ -33,7 +34,8 @@ import type { Observer } from "./observer";
 import type { Peer } from "./peers";
 import { encodePacket, PacketType, unframed, type QuorumPacket } from "./quorum-packet";
 import { requestOf } from "./request";
-import { inTermsOf, isFailed, SESSION_MS } from "./transaction";
+import { SESSION_MS } from "./timeouts";
+import { inTermsOf, isFailed } from "./transaction";
 import { DOOMED_MS, registersBroker, type Sessions } from "./sessions";
 
 /** Where the new ensemble stands when the relay begins or continues. */
@@ -68,6 +70,11 @@ const MAX_PENDING_BYTES = 16 * 1024 * 1024;
 const SESSION_MOVED = -118;
 /** Requests between two milestones. A log has 100 000 by default. */
 const MILESTONE_EVERY = 20_000;
+/**
+ * From 3.5 on, a follower that commits a createSession touches that session with the new timeout in its answer to the next
+ * ping (`LearnerSessionTracker.commitSession`), or to the one after if it lags. Our answer to a third ping comes later.
+ */
+const PINGS_TO_OUTLAST_FOLLOWERS = 3;
 
 export class Submission {
   /** By {@link toRequestKey}, in order. */
@@ -84,7 +91,14 @@ export class Submission {
   private sinceMilestone = 0;
   /** How long each touch keeps a session alive. 3.4 cannot make that shorter again. */
   private keptMs: number;
-  private wake: () => void = () => {};
+  /**
+   * `holding`: the cutover is done, and clients are about to use their sessions. We must not take any over, and only keep
+   * them alive. `released`: our touches carry the clients' own timeouts.
+   */
+  private state: "relaying" | "holding" | "released" = "relaying";
+  /** The pings that we have answered, and the leader's answers to our revalidations of {@link OWN_SESSION}. */
+  private readonly counts = { pings: 0, receipts: 0 };
+  private readonly waiting: (() => void)[] = [];
   private failure: { readonly error: unknown } | undefined;
   /** The new ensemble's own last transaction. */
   zxid: bigint;
@@ -113,13 +127,19 @@ export class Submission {
     const options: FollowOptions = {
       after: this.status.zxid,
       signal,
-      sessions: () => [...this.sessions.open].map((id) => [id, this.keptMs] as const),
+      sessions: () =>
+        [...this.sessions.open].map(([id, storedMs]) => [
+          id,
+          this.state === "released" ? storedMs : this.keptMs,
+        ]),
+      onPing: () => this.count("pings"),
       onAnswer: (packet) => this.answered(packet),
       onReady: (observer) => this.joined(observer),
       onLost: () => (this.connection = this.joining = undefined),
     };
     try {
       for await (const transactions of follow(this.peers, options)) {
+        if (this.state !== "relaying") continue;
         for (const payload of transactions) this.committed(payload);
         const last = transactions.at(-1);
         if (last) this.zxid = zxidIn(last);
@@ -162,18 +182,53 @@ export class Submission {
     send();
   }
 
-  /** Ends every open session that is not kept or cannot be, and its ephemerals. */
+  /**
+   * Restores the stored timeouts of the sessions that are kept, while relaying continues. Resolves once the relay's own
+   * touches determine their deadlines again.
+   */
+  async restoreTimeouts(isKept: (session: bigint) => boolean): Promise<void> {
+    if ((await this.storeOwnTimeouts([...this.sessions.open.keys()].filter(isKept), 0)) === 0) return;
+    const enough = this.counts.pings + PINGS_TO_OUTLAST_FOLLOWERS;
+    while (this.counts.pings < enough) await this.change();
+  }
+
+  /**
+   * Ends every open session that is not kept or cannot be, and its ephemerals. The others get their own timeouts back, and
+   * are kept alive until {@link releaseSessions}. Nothing can be submitted afterwards.
+   */
   async endSessions(isKept: (session: bigint) => boolean): Promise<Ended> {
     await this.settled();
     const time = BigInt(new Date().getTime());
     const { open, doomed } = this.sessions;
-    const over = [...open].filter((id) => !isKept(id) || doomed.has(id) || id === OWN_SESSION);
+    const over = [...open.keys()].filter((id) => !isKept(id) || doomed.has(id) || id === OWN_SESSION);
     const sessions = over.filter((id) => id !== OWN_SESSION);
     // The old ensemble never logged these transactions, so they carry the mark of the current position. With a later
     // zxid, a resumed cutover would search the old ensemble's log for a transaction that does not exist.
     await this.submit(over.map((clientId) => endOfSession({ clientId, zxid: this.handed, time })));
+    await this.storeOwnTimeouts([...open.keys()].filter(isKept), RESTORED_AT_CUTOVER);
     await this.settled();
+    this.state = "holding";
+    this.connection?.touch();
     return { sessions: sessions.length, brokers: sessions.filter(isKept), zxid: this.zxid };
+  }
+
+  /** The sessions that are open on the new ensemble. After {@link endSessions}: those that survived the cutover. */
+  get openSessions(): bigint[] {
+    return [...this.sessions.open.keys()];
+  }
+
+  /**
+   * Touches every session one last time, with its own timeout, so that a client that never reconnects loses its session as
+   * it would after an election. Resolves when the leader has read that.
+   */
+  async releaseSessions(): Promise<void> {
+    this.state = "released";
+    while (!this.connection) await this.change();
+    const before = this.counts.receipts;
+    this.connection.touch();
+    // The leader reads our packets in order, and answers this one without a transaction, since that session is closed.
+    this.connection.send(revalidation(OWN_SESSION, SESSION_MS));
+    while (this.counts.receipts === before) await this.change();
   }
 
   /** Resolves once the new ensemble holds everything that was submitted. @throws what {@link run} throws */
@@ -181,13 +236,38 @@ export class Submission {
     while (this.pending.size > 0) await this.change();
   }
 
-  /**
-   * Call this when the relay ends soon. From then on, the session of a dead client ends as soon as it would after an
-   * election.
-   */
+  /** Call this when the cutover has begun. If the run is interrupted from then on, sessions wait only for minutes. */
   expectClients(): void {
     this.keptMs = SESSION_MS;
     this.connection?.touch();
+  }
+
+  /**
+   * Opens each of these sessions again with its own timeout, unless it has that already.
+   * @returns how many had an extended timeout
+   */
+  private async storeOwnTimeouts(ids: readonly bigint[], cxid: number): Promise<number> {
+    const findDue = () => {
+      // A createSession that follows the session's end would bring it back.
+      const pending = [...this.pending.values()].map(({ txn }) => txn);
+      const ending = new Set(
+        pending.flatMap((txn) =>
+          txn.type === OpCode.closeSession || registersBroker(txn) ? txn.clientId : [],
+        ),
+      );
+      return ids.flatMap((id) => {
+        const timeoutMs = ending.has(id) ? undefined : this.sessions.findTimeoutToRestore(id);
+        return timeoutMs === undefined ? [] : sessionPacket(id, timeoutMs, cxid);
+      });
+    };
+    const { length } = findDue();
+    let sentOver: Observer | undefined;
+    for (let due = findDue(); due.length > 0; due = findDue()) {
+      if (this.connection !== sentOver) this.connection?.send(Buffer.concat(due));
+      sentOver = this.connection;
+      await this.change();
+    }
+    return length;
   }
 
   private hasRoom(): boolean {
@@ -197,11 +277,24 @@ export class Submission {
 
   /** Waits for anything to come back. */
   private async change(): Promise<void> {
-    if (!this.failure) await new Promise<void>((resolve) => (this.wake = resolve));
+    if (!this.failure) await new Promise<void>((resolve) => this.waiting.push(resolve));
     if (this.failure) throw this.failure.error;
   }
 
+  private wake(): void {
+    for (const resolve of this.waiting.splice(0)) resolve();
+  }
+
+  private count(event: keyof typeof this.counts): void {
+    this.counts[event]++;
+    this.wake();
+  }
+
   private joined(observer: Observer): void {
+    if (this.state !== "relaying") {
+      this.connection = observer;
+      return this.wake();
+    }
     this.joining = { observer, barrier: barrier() };
     observer.send(failingPacket(this.joining.barrier));
   }
@@ -209,7 +302,8 @@ export class Submission {
   private answered({ type, data }: QuorumPacket): void {
     if (type !== PacketType.revalidate || data.readUInt8(8) !== 0) return;
     const session = data.readBigInt64BE(0);
-    if (this.sessions.open.has(session)) throw expired(session);
+    if (session === OWN_SESSION) this.count("receipts");
+    else if (this.sessions.open.has(session)) throw expired(session);
   }
 
   private committed(payload: Buffer): void {
@@ -235,7 +329,7 @@ export class Submission {
     if (joining && isSame(header, joining.barrier)) {
       const { observer } = joining;
       this.sessions.open.delete(OWN_SESSION);
-      for (const id of this.sessions.open) observer.send(revalidation(id, this.keptMs));
+      for (const id of this.sessions.open.keys()) observer.send(revalidation(id, this.keptMs));
       observer.send(sessionPacket(OWN_SESSION, SESSION_MS));
       joining.milestone = milestoneAt(this.position);
       observer.send(failingPacket(joining.milestone));
@@ -275,11 +369,8 @@ function packetFor(txn: Txn): Buffer {
 }
 
 /** Opens a session. If it is open, this sets its timeout, and takes it over. */
-function sessionPacket(clientId: bigint, timeoutMs: number): Buffer {
-  return request(
-    { clientId, cxid: 0, type: OpCode.createSession },
-    unframed(new JuteWriter().int(timeoutMs)),
-  );
+function sessionPacket(clientId: bigint, timeoutMs: number, cxid = 0): Buffer {
+  return request({ clientId, cxid, type: OpCode.createSession }, unframed(new JuteWriter().int(timeoutMs)));
 }
 
 /** A request that always fails, because its session does not exist. */

@@ -11,6 +11,7 @@ import { partsOf, readBody, skipAcls, txnOf, type Txn } from "../files/txn";
 import { collectTypes, OpCode, UNKNOWN_TO_34 } from "../files/txn-types";
 import { TXN_HEADER_BYTES } from "../files/log-end";
 import { OWN_SESSION } from "./mark";
+import { extendTimeout, SESSION_MS } from "./timeouts";
 
 /** Where errors say that an unreadable transaction comes from. */
 export const WHERE = "the leader's transactions";
@@ -21,18 +22,6 @@ export const WHERE = "the leader's transactions";
  */
 const NEVER_RELAYED: ReadonlySet<number> = new Set([OpCode.create2, OpCode.deleteContainer, OpCode.reconfig]);
 
-/**
- * How long a session on the new side lives at least without a sign of life, in milliseconds. An election there, a
- * restart of the relay, or a link that is cut for a minute takes longer than clients' timeouts.
- */
-export const SESSION_MS = 120_000;
-
-/**
- * The same for sessions in the snapshot that the new ensemble begins with. Nobody keeps them alive until its servers
- * have found each other and their tree was compared. That takes minutes with millions of znodes, or on a busy machine.
- */
-export const FIRST_SESSION_MS = 600_000;
-
 /** @param knowsContainers whether the servers that follow run 3.5 or later */
 export function inTermsOf(knowsContainers: boolean, payload: Buffer): Txn {
   const txn = txnOf(inOlderTerms(WHERE, payload, knowsContainers ? NEVER_RELAYED : UNKNOWN_TO_34));
@@ -40,7 +29,7 @@ export function inTermsOf(knowsContainers: boolean, payload: Buffer): Txn {
   return {
     ...txn,
     clientId: txn.clientId === 0n ? OWN_SESSION : txn.clientId,
-    body: txn.type === OpCode.createSession ? atLeast(SESSION_MS, body) : body,
+    body: txn.type === OpCode.createSession ? extendTimeoutIn(body) : body,
   };
 }
 
@@ -57,10 +46,10 @@ export function isFailed({ type, body }: Pick<Txn, "type" | "body">): boolean {
   return type === OpCode.multi && partsOf(WHERE, body).some((part) => part.type === OpCode.error);
 }
 
-function atLeast(ms: number, timeout: Buffer): Buffer {
-  const raised = Buffer.alloc(4);
-  raised.writeInt32BE(Math.max(ms, timeout.readInt32BE()));
-  return raised;
+function extendTimeoutIn(createSession: Buffer): Buffer {
+  const extended = Buffer.alloc(4);
+  extended.writeInt32BE(extendTimeout(createSession.readInt32BE(), SESSION_MS));
+  return extended;
 }
 
 function withoutDigest(type: number, body: Buffer): Buffer {

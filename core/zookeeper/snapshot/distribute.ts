@@ -17,7 +17,7 @@ import { NO_LOG } from "../files/file-name";
 import { refitSnapshot } from "../files/refit-snapshot";
 import { epochOf } from "../files/zxid-order";
 import { hasExpiring } from "../files/tree-summary";
-import { FIRST_SESSION_MS } from "../live/transaction";
+import { extendTimeout, FIRST_SESSION_MS } from "../live/timeouts";
 import { compact } from "./compact";
 import { follows, hostsOf, stagingOf, type MoveArgs, type MoveFacts } from "./move";
 import { compactedPath } from "./offline-start";
@@ -76,7 +76,7 @@ export const distribute = defineMoveStep({
     const refit = refitSnapshot(path, metered(bytes as AsyncIterable<Buffer>, file, say), {
       asPersistent: limits.acceptDataLoss ? kindsDeletedBy(limits) : undefined,
       membership: to.side === "target" ? to.membership : params.membership,
-      sessionMs: params.follows ? FIRST_SESSION_MS : undefined,
+      mapSessionTimeout: params.follows ? (ms) => extendTimeout(ms, FIRST_SESSION_MS) : undefined,
     });
     const zxid = BigInt(result(stage).lastZxid);
     const name = `snapshot.${zxid.toString(16)}`;

@@ -7,6 +7,7 @@ import { openPort } from "../live/open-port";
 import { redirect } from "../live/redirect";
 import { cutover } from "../live/cutover";
 import { tellClients } from "../live/tell-clients";
+import { handOverSessions, restoreTimeouts } from "../live/timeout-steps";
 import { cleanStaging } from "./clean-staging";
 import { writersGone } from "./writers-gone";
 import { expectedTree } from "./expected-tree";
@@ -34,7 +35,9 @@ export const snapshotHandlers = handlersOf([
   closePort,
   keepSessions,
   followOrigin,
+  restoreTimeouts,
   cutover,
+  handOverSessions,
   openPort,
   undoGuard,
   tellClients,

@@ -18,6 +18,8 @@ export interface MoveArgs extends FromTo {
    * sessions of these other clients continue.
    */
   readonly consumersAt?: readonly string[];
+  /** The addresses that were declared to have only the consumers' writers. @default none */
+  readonly writersAt?: readonly string[];
 }
 
 /** Names of servers. */

@@ -28,6 +28,7 @@ import { keepSessionsStep } from "../live/kept-sessions";
 import { openPortStep, releaseClientsStep } from "../live/open-port";
 import { redirectStep } from "../live/redirect";
 import { tellClientsStep } from "../live/tell-clients";
+import { handOverSessionsStep, restoreTimeoutsStep } from "../live/timeout-steps";
 import { joinedStep } from "../service/joined";
 import { sessionIdsOnUndoSteps, sessionIdsSteps } from "../service/session-ids";
 import { startStep } from "../service/start";
@@ -154,7 +155,14 @@ function liveStages(move: MoveArgs, facts: MoveFacts): Stage[] {
     { phase: "switch", steps: held.map(releaseClientsStep), quorum: BEST_EFFORT },
     { phase: "switch", steps: held.map(tellClientsStep), quorum: BEST_EFFORT },
     { phase: "switch", steps: redirections.flatMap(({ settle }) => settle) },
-    { phase: "clean up", steps: forwarding.map(keepForwardingStep), quorum: BEST_EFFORT },
+    {
+      phase: "clean up",
+      steps: [
+        ...forwarding.map(keepForwardingStep),
+        ...(othersReconnect ? [handOverSessionsStep(move)] : []),
+      ],
+      quorum: BEST_EFFORT,
+    },
     fenceUnreachableStage(move, facts),
   ];
 }
@@ -194,6 +202,8 @@ function followStages(move: MoveArgs, facts: MoveFacts): Stage[] {
       ],
     },
     { phase: "follow", steps: [followStep(move, facts)] },
+    { phase: "follow", steps: move.consumersAt ? [keepSessionsStep(move, facts, "before the pause")] : [] },
+    { phase: "follow", steps: move.consumersAt ? [restoreTimeoutsStep(move)] : [] },
   ];
 }
 

@@ -81,7 +81,6 @@ test("so is a run with steps and values that only the hosts could tell", () => {
   const { from, to } = sidesOf(args, "source");
   const clients = {
     addresses: ["fe80::1"],
-    notForwarded: [],
     consumerHosts: [],
     foreign: [],
     ofConsumers: [],

@@ -61,7 +61,8 @@ export function writeAsConsumer(cluster: Cluster): void {
 export function startConsumer(cluster: Cluster): void {
   stopConsumer(cluster);
   const { consumer } = cluster;
-  consumer.process = { servers: String(consumer.disk.read(CONSUMER_CONFIG)).trim().split(/[=,]/).slice(1) };
+  const servers = String(consumer.disk.read(CONSUMER_CONFIG)).trim().split(/[=,]/).slice(1);
+  consumer.process = { pid: 1_000 + cluster.nextId++, servers };
   reconnectConsumer(cluster);
 }
 

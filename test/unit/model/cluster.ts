@@ -69,6 +69,7 @@ export interface ConsumerMachine extends Machine {
 }
 
 export interface ConsumerProcess {
+  readonly pid: number;
   /** `address:port` of each server, as the configuration file had them at the start. */
   readonly servers: readonly string[];
   readonly session?: bigint;

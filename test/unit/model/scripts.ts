@@ -19,7 +19,6 @@ import { RENAMED_MYID } from "../../../core/zookeeper/disable";
 
 export const SERVER_PID = 7;
 export const SERVER_CONFIG = "/etc/zoo.cfg";
-const CONSUMER_PID = 8;
 const FENCE_NAMES = [NO_LOG, NO_LOG_DIR];
 
 interface Context {
@@ -222,14 +221,19 @@ const QUERIES: Readonly<Record<string, Script>> = {
           (!ownPort || own.endsWith(`:${ownPort}`)) && (!peerPort || peer.endsWith(`:${peerPort}`)),
       )
       .map(({ own, peer }) => `${endOf(own)} ${endOf(peer)} 1 1000`),
-  'echo "process=$pid $user"': (context, ...ports) =>
-    listSockets(context)
+  'echo "process=$pid $user"': (context, ...ports) => {
+    const pid = context.cluster.consumer.process?.pid;
+    return listSockets(context)
       .filter(({ peer }) => ports.some((port) => peer.endsWith(`:${port}`)))
       .map(({ own, peer }) => [
-        `connection=${CONSUMER_PID} ${endOf(own)} ${endOf(peer)}`,
-        `process=${CONSUMER_PID} app`,
-        `arg=${CONSUMER_PID} app`,
-      ]),
+        `connection=${pid} ${endOf(own)} ${endOf(peer)}`,
+        `process=${pid} app`,
+        `arg=${pid} app`,
+      ]);
+  },
+
+  // consumers/steps/old-sessions.ts
+  "echo exited": ({ cluster }, pid) => (String(cluster.consumer.process?.pid) === pid ? "runs" : "exited"),
 
   // journal/. The hosts have no other migration, and every file can be replaced by a rename.
   "/migration-*/journal.jsonl": () => undefined,

@@ -50,10 +50,8 @@ it("keeps its sessions for as long as it is told to", async () => {
   };
   const bytes = () => inChunks(recorded("3.7.1", "snapshot.51"));
   const [before = 0] = await timeoutsIn(bytes());
-  for (const sessionMs of [before - 1, before + 1]) {
-    const kept = await timeoutsIn(refitSnapshot("s", bytes(), { sessionMs }).bytes);
-    expect(kept).toEqual([Math.max(before, sessionMs)]);
-  }
+  const doubled = refitSnapshot("s", bytes(), { mapSessionTimeout: (timeoutMs) => 2 * timeoutMs });
+  expect(await timeoutsIn(doubled.bytes)).toEqual([2 * before]);
 });
 
 it("of a 3.4.14 snapshot, refitted twice, is the same", async () => {

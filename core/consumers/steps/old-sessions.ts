@@ -1,0 +1,89 @@
+/**
+ * Closes the sessions that a restarted process has left behind on ZooKeeper 3.4.
+ *
+ * Such a server keeps a session that came through a live move for up to ten minutes (`zookeeper/live/timeouts.ts`). Many
+ * programs do not close their session on SIGTERM, so the new process would wait that long for the old one's locks.
+ */
+import { z } from "zod";
+import { MigrationError } from "../../engine/errors";
+import { waitFor } from "../../engine/wait";
+import type { Host } from "../../transports/contract";
+import { SOCKETS } from "../../transports/sockets";
+import { SessionExpired } from "../../zookeeper/client/zkwire/errors";
+import { zxidParam } from "../../zookeeper/define-step";
+import type { Ensemble } from "../../zookeeper/ensemble";
+import { showZxid } from "../../zookeeper/files/file-name";
+
+/** Sessions in decimal, each with the process that held it before the cutover. */
+export const oldSessionsParam = z.array(z.object({ session: zxidParam, pid: z.int().positive() })).readonly();
+
+type OldSessions = z.output<typeof oldSessionsParam>;
+
+interface CloseOptions {
+  /** Where the processes ran. */
+  readonly host: Host;
+  readonly ensemble: Ensemble;
+  /** How long to wait for a process to exit. The session of one that still runs is left open. */
+  readonly exitTimeoutMs: number;
+  readonly log: (line: string) => void;
+}
+
+/** Safe to repeat. @throws MigrationError if no server of the ensemble accepts a connection */
+export async function closeOldSessions(sessions: OldSessions, options: CloseOptions): Promise<void> {
+  const { host, ensemble, exitTimeoutMs, log } = options;
+  await Promise.all(
+    sessions.map(async ({ session, pid }) => {
+      const name = showZxid(BigInt.asUintN(64, BigInt(session)));
+      const observeExit = async () => ({ done: await hasExited(host, pid), found: `pid ${pid}` });
+      if (!(await waitFor(observeExit, { timeoutMs: exitTimeoutMs })).done)
+        log(`session ${name} is left open, because its process ${pid} still runs`);
+      else if (await closeSession(ensemble, BigInt(session))) log(`closed the old session ${name}`);
+    }),
+  );
+}
+
+async function hasExited(host: Host, pid: number): Promise<boolean> {
+  const { stdout } = await host.script(HAS_EXITED, [String(pid)]);
+  return stdout.trim() === "exited";
+}
+
+const HAS_EXITED = `
+${SOCKETS}
+if is_ending "$1"; then echo exited; else echo runs; fi`;
+
+/** Resumes the session as its client would, and closes it. @returns false if it had already ended */
+async function closeSession({ servers }: Ensemble, sessionId: bigint): Promise<boolean> {
+  const resume = { sessionId, password: computeSessionPassword(sessionId) };
+  let failure: unknown;
+  for (const server of servers) {
+    try {
+      await (await server.connect({ resume })).close();
+      return true;
+    } catch (error) {
+      if (error instanceof SessionExpired) return false;
+      if (!(error instanceof MigrationError)) throw error;
+      failure = error;
+    }
+  }
+  throw failure;
+}
+
+/** `ZooKeeperServer.superSecret`, which is the same in every installation. */
+const SERVER_SECRET = 0xb3415c00n;
+/** The constants of `java.util.Random`. */
+const MULTIPLIER = 0x5deece66dn;
+const INCREMENT = 0xbn;
+
+/**
+ * The first 16 bytes of `new Random(sessionId ^ superSecret)`.
+ * @see org.apache.zookeeper.server.ZooKeeperServer#generatePasswd
+ */
+function computeSessionPassword(sessionId: bigint): Buffer {
+  const password = Buffer.alloc(16);
+  let seed = sessionId ^ SERVER_SECRET ^ MULTIPLIER;
+  for (let offset = 0; offset < password.length; offset += 4) {
+    seed = BigInt.asUintN(48, seed * MULTIPLIER + INCREMENT);
+    password.writeUInt32LE(Number(seed >> 16n), offset);
+  }
+  return password;
+}

@@ -1,0 +1,154 @@
+/** What becomes of sessions after a cutover, on real servers: their timeouts, and closing those that 3.4 keeps. */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { setTimeout as pause } from "node:timers/promises";
+import { gte } from "semver";
+import { closeOldSessions } from "../../core/consumers/steps/old-sessions";
+import type { ConnectOptions, ZooKeeperClient } from "../../core/zookeeper/client/zkwire";
+import { Relay, type RelayOptions } from "../../core/zookeeper/live/relay";
+import { until } from "../lab/wait";
+import { sshScene } from "./ssh-scene";
+import { Ensemble, seed } from "./zookeeper-ensemble";
+
+/** Long enough for a busy machine. An extended timeout is at least two minutes. */
+const OWN_TIMEOUT_MS = 6_000;
+/** Longer than a session lasts without a touch, with its rounding to the next tick. */
+const PAST_TIMEOUT_MS = OWN_TIMEOUT_MS + 3_000;
+const EXPIRY_TIMEOUT_MS = 45_000;
+
+const scene = sshScene();
+const ensembles: Ensemble[] = [];
+const relays: Relay[] = [];
+const clients: ZooKeeperClient[] = [];
+
+jest.setTimeout(240_000);
+
+afterEach(async () => {
+  for (const { session } of clients.splice(0)) session.abandon();
+  await Promise.all(relays.splice(0).map((relay) => relay.stop()));
+  await Promise.all(ensembles.splice(0).map((ensemble) => ensemble.remove()));
+});
+
+async function connect(ensemble: Ensemble, options: ConnectOptions = {}): Promise<ZooKeeperClient> {
+  const { server } = await ensemble.leader();
+  const client = await server.connect({ sessionTimeoutMs: OWN_TIMEOUT_MS, ...options });
+  clients.push(client);
+  return client;
+}
+
+async function holdLock(ensemble: Ensemble, path: string): Promise<ZooKeeperClient> {
+  const client = await connect(ensemble);
+  await client.create(path, null, { mode: "ephemeral" });
+  return client;
+}
+
+function resume(ensemble: Ensemble, { session: { sessionId, password } }: ZooKeeperClient) {
+  return connect(ensemble, { resume: { sessionId, password } });
+}
+
+async function listLocks(ensemble: Ensemble): Promise<string[]> {
+  const client = await connect(ensemble);
+  const { children } = await client.getChildren("/").finally(() => client.close());
+  return children.filter((name) => name !== "zookeeper").sort();
+}
+
+function untilLocksAre(ensemble: Ensemble, expected: readonly string[]): Promise<void> {
+  const observe = async () => {
+    const locks = await listLocks(ensemble);
+    return locks.join() === expected.join() ? undefined : `they are ${locks.join(", ")}`;
+  };
+  return until(`the locks are [${expected.join(", ")}]`, observe, EXPIRY_TIMEOUT_MS);
+}
+
+async function startRelay(options: RelayOptions): Promise<Relay> {
+  const relay = await Relay.start(options);
+  relays.push(relay);
+  return relay;
+}
+
+/** Lets a new ensemble follow. `seeded` holds its lock in the snapshot, and `relayed` opens its session afterwards. */
+async function follow(fromVersion: string, toVersion: string) {
+  const from = await Ensemble.lay({ version: fromVersion, host: scene.zk1 });
+  const to = await Ensemble.lay({ version: toVersion, host: scene.zk1 });
+  ensembles.push(from, to);
+  await from.start();
+  const seeded = await holdLock(from, "/seeded");
+  const knowsContainers = gte(toVersion, "3.5.0");
+  const zxid = await seed(from, to, knowsContainers ? to : from, knowsContainers);
+  await to.start();
+  const options = {
+    from: from.servers.map(({ server }) => server),
+    to: to.servers,
+    seed: zxid,
+    knowsContainers,
+  };
+  const relay = await startRelay(options);
+  const relayed = await holdLock(from, "/relayed");
+  return { from, to, options, relay, seeded, relayed };
+}
+
+async function cutOver(relay: Relay, stoppedLeader: Awaited<ReturnType<Ensemble["leader"]>>): Promise<void> {
+  await relay.finish(stoppedLeader.server);
+  await relay.endSessions(() => true);
+}
+
+async function killLeader(ensemble: Ensemble): Promise<void> {
+  const leader = await ensemble.leader();
+  await ensemble.end(leader);
+  await ensemble.start(ensemble.servers.filter((server) => server !== leader));
+}
+
+test("on 3.7, sessions wait for their clients until they are handed over, and then have their own timeouts", async () => {
+  const { from, to, relay, seeded, relayed } = await follow("3.4.14", "3.7.1");
+  await holdLock(from, "/never-reconnects");
+  await cutOver(relay, await from.stopInOrder());
+  await pause(PAST_TIMEOUT_MS);
+  const resumed = await Promise.all([seeded, relayed].map((client) => resume(to, client)));
+  await relay.releaseSessions();
+  // The relay has not taken the sessions back: their clients can write.
+  await Promise.all(resumed.map((client) => client.setData("/seeded", null)));
+  await untilLocksAre(to, ["relayed", "seeded"]);
+
+  // The clients die together with the leader.
+  await killLeader(to);
+  await untilLocksAre(to, []);
+});
+
+test("a cutover that is killed keeps the sessions whose timeouts were restored before it, and can be repeated", async () => {
+  const { from, to, options, relay, seeded } = await follow("3.7.1", "3.7.1");
+  expect(await relay.restoreTimeouts((session) => session === seeded.session.sessionId, 60_000)).toBe(true);
+  const stoppedLeader = await from.stopInOrder();
+  await cutOver(relay, stoppedLeader);
+  await relay.stop();
+  await pause(PAST_TIMEOUT_MS);
+
+  // The other session may have expired by now. That must not count as a write of somebody else.
+  const next = await startRelay(options);
+  await cutOver(next, stoppedLeader);
+  expect(next.openSessions).toContain(seeded.session.sessionId);
+  await next.releaseSessions();
+  await untilLocksAre(to, []);
+});
+
+test("3.4 keeps a dead client's session until it is closed, or until an election", async () => {
+  const { from, to, relay, seeded } = await follow("3.7.1", "3.4.14");
+  await cutOver(relay, await from.stopInOrder());
+  await relay.releaseSessions();
+  await pause(PAST_TIMEOUT_MS);
+  expect(await listLocks(to)).toEqual(["relayed", "seeded"]);
+
+  const holder = spawn("sleep", ["600"]);
+  const sessions = [{ session: String(seeded.session.sessionId), pid: holder.pid! }];
+  const { ensemble } = (await to.leader()).server;
+  const close = () =>
+    closeOldSessions(sessions, { host: scene.zk1, ensemble, exitTimeoutMs: 0, log: () => {} });
+  await close().finally(() => holder.kill());
+  expect(await listLocks(to)).toEqual(["relayed", "seeded"]);
+  if (holder.signalCode === null) await once(holder, "exit");
+  await close();
+  expect(await listLocks(to)).toEqual(["relayed"]);
+  await close();
+
+  await killLeader(to);
+  await untilLocksAre(to, []);
+});

@@ -1,0 +1,115 @@
+/** How the preflight tells the consumers' connections from those of other clients. */
+import { CLICKHOUSE, fake, migration, NEW, OLD, runs } from "./fake-migration";
+import type { ActiveSide } from "../../../core/engine/operation";
+import { argumentsOf } from "../../../core/migration/args";
+import { checkForeign, sortClients } from "../../../core/migration/preflight/clients";
+import { formatClient } from "../../../core/zookeeper/clients";
+import { observeEnsemble } from "../../../core/zookeeper/observe";
+import { FakeHost } from "../runtime";
+import { endOf, formatOwnAddress } from "../sockets";
+import { formatProcesses, type FakeProcess } from "../zookeeper/client-sockets";
+
+const CLICKHOUSE_PROCESS: FakeProcess = {
+  pid: 70,
+  command: "/usr/bin/clickhouse-server",
+  sockets: [["10.0.0.31:40001", "10.0.0.11:2181"]],
+};
+
+/** @param listPeers called whenever the server's sockets are read */
+function setConnections(server: string, own: string, listPeers: () => readonly string[]): void {
+  const host = fake.runtime.host(server);
+  const { answer } = host;
+  host.answer = (script, args, stdin) =>
+    args[0] === "2181" && script.includes('sockets 01 "$1"')
+      ? listPeers()
+          .map((peer) => `${endOf(own)} ${endOf(peer)} 1 0\n`)
+          .join("")
+      : (answer?.(script, args, stdin) ?? "");
+}
+
+function setProcesses(name: string, ...processes: FakeProcess[]): void {
+  const host = fake.runtime.host(name);
+  const { answer } = host;
+  host.answer = (script, args, stdin) =>
+    formatProcesses(script, args, processes) ?? answer?.(script, args, stdin) ?? "";
+}
+
+async function sort(options: object, side: ActiveSide = "source") {
+  const args = migration(options);
+  const runtime = fake.runtime.having(argumentsOf(args));
+  const ensemble = runtime.ensemble(side);
+  const clients = await sortClients({ runtime, args }, ensemble, await observeEnsemble(ensemble));
+  return {
+    ofConsumers: clients.ofConsumers.map(({ peer }) => peer.port),
+    foreign: clients.foreign.map(formatClient),
+    refusals: checkForeign(args, clients, side).map(({ code }) => code),
+  };
+}
+
+beforeEach(() => fake.runtime.host("ck1").files.set("/proc/net/fib_trie", formatOwnAddress("10.0.0.31")));
+
+test("a connection from a consumer's host without a known process is foreign, and is refused", async () => {
+  setConnections("zk-old1", "10.0.0.11:2181", () => ["10.0.0.31:40001", "10.0.0.31:40002"]);
+  setProcesses("ck1", CLICKHOUSE_PROCESS);
+  expect(await sort({ consumers: [CLICKHOUSE] })).toEqual({
+    ofConsumers: [40001],
+    foreign: ["10.0.0.31"],
+    refusals: ["foreign-clients"],
+  });
+});
+
+test("a connection that closes before its host's processes are listed is not reported", async () => {
+  const { scripts } = fake.runtime.host("ck1");
+  const isListed = () => scripts.some(({ text }) => formatProcesses(text, [], []) !== undefined);
+  setConnections("zk-old1", "10.0.0.11:2181", () => [
+    "10.0.0.31:40001",
+    ...(isListed() ? [] : ["10.0.0.31:40002"]),
+  ]);
+  setProcesses("ck1", CLICKHOUSE_PROCESS);
+  expect(await sort({ consumers: [CLICKHOUSE] })).toEqual({
+    ofConsumers: [40001],
+    foreign: [],
+    refusals: [],
+  });
+});
+
+test("a consumer in a container is recognised behind the NAT of a host that is declared by its name", async () => {
+  setConnections("zk-old1", "10.0.0.11:2181", () => ["10.0.0.31:40001"]);
+  setProcesses("ck1", { ...CLICKHOUSE_PROCESS, sockets: [["172.17.0.2:40001", "10.0.0.11:2181"]] });
+  expect(await sort({ consumers: [CLICKHOUSE] })).toEqual({
+    ofConsumers: [40001],
+    foreign: [],
+    refusals: [],
+  });
+});
+
+test.each([
+  ["source", "zk-old1", "10.0.0.11:2181", ["clients-unknown"]],
+  ["target", "zk-new1", "10.0.0.21:2181", []],
+] as const)(
+  "a connection to the %s from a consumer's unreachable host is nobody's, and blocks only a move forward",
+  async (side, server, own, refusals) => {
+    runs(NEW, "serving");
+    fake.runtime.hosts.set("ck1", Object.assign(new FakeHost("ck1", "10.0.0.31"), { down: "no route" }));
+    setConnections(server, own, () => ["10.0.0.31:40001"]);
+    expect(await sort({ consumers: [CLICKHOUSE] }, side)).toEqual({ ofConsumers: [], foreign: [], refusals });
+  },
+);
+
+describe("after a move", () => {
+  beforeEach(() => {
+    runs(OLD, "stopped");
+    runs(NEW, "serving");
+  });
+
+  test("a client on an old host is foreign if it dials the target, and not if it is forwarded", async () => {
+    setConnections("zk-new1", "10.0.0.21:2181", () => [1, 2, 3].map((port) => `10.0.0.11:4000${port}`));
+    setProcesses(
+      "zk-old1",
+      { pid: 70, command: "direct", sockets: [["10.0.0.11:40001", "10.0.0.21:2181"]] },
+      { pid: 80, command: "forwarded", sockets: [["10.0.0.11:40002", "10.0.0.11:2181"]] },
+    );
+    const { foreign } = await sort({ forwardClientPort: true }, "target");
+    expect(foreign).toEqual(["direct of the user app on zk-old1"]);
+  });
+});
