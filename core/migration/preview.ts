@@ -2,7 +2,7 @@
  * What a preview shows of a migration: the same acts that `up` will carry out, with details of the first one. If a
  * half-done move has to be undone first, we cannot know yet what follows. That is planned afterwards.
  */
-import { formatProblem, type Problem } from "../engine/errors";
+import { formatProblem, Refusal, type Problem } from "../engine/errors";
 import { formatRun, type Run } from "../engine/journal";
 import type { ActiveSide } from "../engine/operation";
 import { formatOperation } from "../engine/operation";
@@ -137,9 +137,13 @@ async function previewForward(context: PreviewContext, progress: Caller): Promis
   const planningProblems = checkForward(args, facts, route);
   if (planningProblems.length > 0) return refuse(planningProblems);
   const plan = planForward(args, facts, route);
-  const { review, brief } = await reviewForward({ runtime, args, route, instead }, facts, plan);
   const isInstallPending = async () => (await reviewEnsemble(args.target)).plan?.stages.length !== 0;
   const { problems, leftToUp } = await runCheckSteps(context, plan, { isInstallPending });
+  const { review, brief } = await reviewForward({ runtime, args, route, instead }, facts, plan).catch(
+    (error: unknown) => {
+      throw error instanceof Refusal ? new Refusal([...error.problems, ...problems]) : error;
+    },
+  );
   if (problems.length > 0) return refuse(problems);
   const chosen = isChosen(args) ? route.strategy : undefined;
   return {
