@@ -50,7 +50,7 @@ export function checkConfigsKnown({ servers }: EnsembleFacts): Problem[] {
       found,
       expected:
         "the configuration that the server runs on: its folders and members are checked, and it may be started again",
-      fix: "Put that configuration back. Or restart the server, with its file as the argument after the main class.",
+      fix: "Put that configuration back. Or, if its data is safe on a disk of the host, restart the server with its file as the argument after the main class.",
     };
   });
 }

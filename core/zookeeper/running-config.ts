@@ -21,6 +21,8 @@ export interface RunningConfig {
   readonly properties: ReadonlyMap<string, string>;
   /** As the host sees them. */
   readonly folders: { readonly dataDir: string; readonly dataLogDir: string };
+  /** The folders that exist only in the process's mount namespace. `folders` has them as the process sees them. */
+  readonly hiddenFolders?: readonly ("dataDir" | "dataLogDir")[];
   /** Set if it has a network of its own. */
   readonly container?: Container;
 }
@@ -53,13 +55,16 @@ async function readConfig(host: Host, server: Listener): Promise<Fact<RunningCon
   const dataLogDir = entries.get("dataLogDir") ?? dataDir;
   const found = await look(host, AS_SEEN, { args: [String(server.pid), dataDir, dataLogDir] });
   const seen = new Map(found("folder").map(firstAndRest));
-  const [onHost, logsOnHost] = [seen.get("data"), seen.get("logs")];
+  const hiddenFolders = (["dataDir", "dataLogDir"] as const).filter((key) => found("hidden").includes(key));
+  const onHost = hiddenFolders.includes("dataDir") ? dataDir : seen.get("data");
+  const logsOnHost = hiddenFolders.includes("dataLogDir") ? dataLogDir : seen.get("logs");
   if (onHost === undefined || logsOnHost === undefined) {
     const folder = onHost === undefined ? dataDir : dataLogDir;
     return unknown(`a server (pid ${server.pid}) whose ${folder} is no folder of the host, nor a volume`);
   }
   const [log] = found("stray");
-  if (log) return unknown(`a server that writes ${log}, while ${path} has its logs in ${dataLogDir}`);
+  if (log && !hiddenFolders.includes("dataLogDir"))
+    return unknown(`a server that writes ${log}, while ${path} has its logs in ${dataLogDir}`);
   // The JVM reads these variables before its arguments, and the last of them after.
   const ofJvm = propertiesIn([...found("before"), ...server.args, ...found("after")]);
   const subnets = found("subnet").map(readSubnet);
@@ -68,6 +73,7 @@ async function readConfig(host: Host, server: Listener): Promise<Fact<RunningCon
     entries: new Map([...ofJvm.entries, ...entries]),
     properties: ofJvm.properties,
     folders: { dataDir: trimSlash(onHost), dataLogDir: trimSlash(logsOnHost) },
+    ...(hiddenFolders.length > 0 && { hiddenFolders }),
     ...(found("network").length > 0 && { container: { subnets, sharesRun: found("run").length > 0 } }),
   });
 }
@@ -167,8 +173,8 @@ function readSubnet(line: string): string {
 }
 
 /**
- * $1 pid $2 dataDir $3 dataLogDir, as the process has them. Prints each folder as the host sees it, and each open log in
- * another folder.
+ * $1 pid $2 dataDir $3 dataLogDir, as the process has them. Prints each folder as the host sees it, or that only the
+ * process sees it, and each open log in another folder.
  *
  * A volume is a mount of the process that shows a part of a file system of the host (proc(5), mountinfo). The root of a
  * container does not count: the host sees it only while the container runs.
@@ -191,6 +197,9 @@ on_host() {
 data=$(on_host "$2") logs=$(on_host "$3")
 [ -z "$data" ] || printf 'folder=data %s\\n' "$data"
 [ -z "$logs" ] || printf 'folder=logs %s\\n' "$logs"
+exists_for_process() { case $1 in /*) [ -d "/proc/$pid/root$1" ] ;; *) [ -d "/proc/$pid/cwd/$1" ] ;; esac; }
+[ -n "$data" ] || ! exists_for_process "$2" || echo hidden=dataDir
+[ -n "$logs" ] || ! exists_for_process "$3" || echo hidden=dataLogDir
 find "/proc/$pid/fd" -lname '*/version-2/log.*' -printf '%l\\n' 2>/dev/null | while read -r log; do
   [ "/proc/$pid/root\${log%/*}" -ef "$logs/version-2" ] || printf 'stray=%s\\n' "$log"
 done

@@ -60,6 +60,8 @@ const SWITCHES = {
   allowSaslFailedClients: offByDefault,
   "digest.enabled": onByDefault,
   skipACL: onlyIfExactly("yes"),
+  // Leader
+  leaderServes: (text: string | undefined) => text !== "no",
   // AuthenticationHelper, DigestAuthenticationProvider, SaslServerCallbackHandler
   sessionRequireClientSASLAuth: offByDefault,
   "enforce.auth.enabled": offByDefault,

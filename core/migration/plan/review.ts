@@ -20,6 +20,7 @@ import type { DataReview } from "../strategies/strategy";
 import type { Route } from "../../engine/route";
 import { movesAll } from "../../engine/route";
 import type { Ensemble } from "../../zookeeper/ensemble";
+import { warnOfScheduledJobs } from "../preflight/scheduled-jobs";
 
 export interface Review extends Omit<DataReview, "pauseParts" | "preparation"> {
   readonly moves: string;
@@ -87,6 +88,7 @@ export async function reviewForward(
       ...(source.servers.length === 1 && target.servers.length > 1 ? [NEEDS_TARGET] : []),
       ...warnOfSharedSource(args, route),
       ...(await warnOfManaged(context.runtime, facts, !route.fromKeepsServing)),
+      ...(movesAll(route) ? await warnOfScheduledJobs(source) : []),
     ],
     files: checksumsOf(consumers.flatMap(({ files = [] }) => files)),
     steps: describeSteps(plan),

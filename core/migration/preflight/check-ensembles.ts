@@ -14,12 +14,16 @@ import { checkReplaced } from "./left-behind";
 import { movesAll } from "../../engine/route";
 import { checkAddresses } from "../../zookeeper/check-addresses";
 import { sortClients } from "./clients";
+import { checkDataDirectories } from "./data-directories";
 
 export async function checkBeforeMove(context: Context, ensembles: Ensembles): Promise<Problem[]> {
   const { runtime, args, history } = context;
   const source = runtime.ensemble("source");
   const target = runtime.ensemble("target");
-  const replaces = movesAll(askedRoute(args, "target"));
+  const route = askedRoute(args, "target");
+  const replaces = movesAll(route);
+  const ofDirectories =
+    replaces || !route.fromKeepsServing ? await checkDataDirectories(source, ensembles.source) : [];
   const isOurs = holdsOurCopy(history, ensembles.target);
   const problems = await Promise.all([
     checkVisible(source, ensembles.source),
@@ -35,7 +39,7 @@ export async function checkBeforeMove(context: Context, ensembles: Ensembles): P
     replaces && !isOurs ? checkNoZnodes(target, ensembles.target) : [],
     replaces && isOurs ? checkReplaced(context, "target") : [],
   ]);
-  return [...checkConfigsKnown(ensembles.source), ...problems.flat()];
+  return [...checkConfigsKnown(ensembles.source), ...ofDirectories, ...problems.flat()];
 }
 
 /** A whole rollback must work on broken ensembles. So it is only refused for a server that it would leave running. */

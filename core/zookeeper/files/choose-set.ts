@@ -186,7 +186,8 @@ function badNames(listing: Listing): readonly Problem[] {
         fix,
       });
     } else if (seen.has(name)) {
-      const fix = "Find out which one the server writes to (dataDir, dataLogDir) and move the other away.";
+      const fix =
+        "Leave both in place while the server runs, and check that dataDir and dataLogDir are the ones in its configuration.";
       problems.push({
         code: "data-file-found-twice",
         where,

@@ -4,6 +4,9 @@ import type { Listener } from "../../transports/sockets";
 import type { EnsembleArgs } from "../args";
 import { foldersInHome, homeOf } from "../args";
 import { isOurs, portsOf, type HostFacts, type SeenHost } from "./preflight";
+import { settingsOf } from "../config-files";
+import { MAIN_CLASS } from "../process";
+import { isEnabled } from "../setting-values";
 
 /** Room for the release, some snapshots and logs. With less, the installation would only fail later. */
 const NEEDED_KIB = 1024 * 1024;
@@ -15,7 +18,11 @@ export function checkPreflight(args: EnsembleArgs, facts: readonly HostFacts[]):
   const hosts = facts.flatMap(({ name, seen, unreachable }) =>
     seen ? checkHost(args, name, seen) : [unreachableHost(name, unreachable ?? "no answer")],
   );
-  return [...foldersInHome(args).map((argument) => checkFolder(args, argument)), ...hosts];
+  return [
+    ...foldersInHome(args).map((argument) => checkFolder(args, argument)),
+    ...(isEnabled(settingsOf(args), "leaderServes") ? [] : [targetLeaderHidden()]),
+    ...hosts,
+  ];
 }
 
 const checkFolder = defineProblem(
@@ -49,6 +56,9 @@ function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] 
     });
     return problems;
   }
+  // The other checks would advise changes to the files, unit and ports of a server that others depend on.
+  const occupied = seen.otherVersion === undefined ? checkOtherServers(args, name, seen) : [];
+  if (occupied.length > 0) return occupied;
   if (seen.missingTools.length > 0) {
     check({
       code: "install-tools-missing",
@@ -70,7 +80,7 @@ function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] 
       code: "unit-name-taken",
       found: `another zookeeper.service, ${seen.otherUnit}`,
       expected: "no unit of that name, since ours would replace it",
-      fix: "Remove that unit or its package, or set service: zkServer.",
+      fix: "Set service: zkServer, or use another host. Only if no server runs from that unit, it may be disabled and renamed instead.",
     });
   }
   if (seen.javaError !== undefined) {
@@ -118,34 +128,24 @@ function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] 
       code: "old-data-owner-differs",
       found: `older data that belongs to ${owner}`,
       expected: `${args.runAs}, as whom the server runs and reads it`,
-      fix: `Remove it if nobody needs it; or run \`chown -R ${args.runAs}: ${path.replace(/(\/version-2)\/.*/, "$1")}\`.`,
+      fix: `Choose other folders. Or, if no other server uses this data, run \`chown -R ${args.runAs}: ${path.replace(/(\/version-2)\/.*/, "$1")}\`.`,
       where: `${name}:${path}`,
     });
   }
   // A folder that is named inside the release, or that another version has, is refused for that reason already.
   if (foldersInHome(args).length === 0 && seen.otherVersion === undefined)
     problems.push(...(seen.folders ?? []));
-  const { otherServer } = seen;
-  if (otherServer && seen.otherVersion === undefined) {
-    const { pid, znodes } = otherServer;
-    check({
-      code: "host-serves-another-ensemble",
-      found: `another ZooKeeper on port ${args.clientPort} (pid ${pid}${znodes === undefined ? "" : `, ${znodes} znodes`})`,
-      expected: "a host for the new ensemble",
-      fix:
-        "This host serves ZooKeeper with data: are the sides swapped? Then exchange source and target. " +
-        "Leave that server running: others may work with it.",
-    });
-  }
   // If another version is installed, its own server may be the one that listens.
   for (const [argument, port] of seen.otherVersion === undefined ? portsOf(args) : []) {
     const listener = seen.listeners.get(port);
-    if (listener && listener.pid !== otherServer?.pid && !isOurs(args, listener)) {
+    if (listener && !isOurs(args, listener)) {
       check({
         code: "port-taken",
         found: `port ${port} taken by ${formatListener(listener)}`,
         expected: `${argument} free`,
-        fix: `Stop that process or choose another ${argument}.`,
+        fix: listener.args.some((arg) => MAIN_CLASS.test(arg))
+          ? `Choose another ${argument}. That process is a ZooKeeper server, so leave it running.`
+          : `Stop that process or choose another ${argument}.`,
       });
     }
   }
@@ -178,6 +178,44 @@ function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] 
   }
   return problems;
 }
+
+function checkOtherServers(
+  args: EnsembleArgs,
+  name: string,
+  { otherServer, dataUsers = [] }: SeenHost,
+): Problem[] {
+  const pids = dataUsers.filter((pid) => pid !== otherServer?.pid);
+  return [
+    ...(otherServer ? [hostServesAnother(name, args.clientPort, otherServer)] : []),
+    ...pids.map((pid) => dataInUse(name, pid)),
+  ];
+}
+
+const hostServesAnother = defineProblem(
+  "host-serves-another-ensemble",
+  (name: string, port: number, { pid, znodes }: NonNullable<SeenHost["otherServer"]>) => ({
+    where: name,
+    found: `another ZooKeeper on port ${port} (pid ${pid}${znodes === undefined ? "" : `, ${znodes} znodes`})`,
+    expected: "a host for the new ensemble",
+    fix:
+      "This host serves ZooKeeper with data: are the sides swapped? Then exchange source and target. " +
+      "Leave that server running: others may work with it.",
+  }),
+);
+
+const dataInUse = defineProblem("data-directory-in-use", (name: string, pid: number) => ({
+  where: name,
+  found: `a running ZooKeeper (pid ${pid}) that keeps its data in dataDir or dataLogDir`,
+  expected: "directories that no other server uses, because an existing ensemble cannot be adopted",
+  fix: "Leave that server and its files as they are. Choose other directories or hosts, and migrate the data to them.",
+}));
+
+const targetLeaderHidden = defineProblem("leader-serves-unsupported", () => ({
+  where: "zooCfg",
+  found: "leaderServes=no, with which the leader reports neither its role nor its last zxid",
+  expected: "leaderServes=yes, which is ZooKeeper's default",
+  fix: "Leave that setting out of zooCfg and jvm.flags.",
+}));
 
 /** `5120m` → 5242880 */
 export function kibibytesOf(heap: string): number {

@@ -15,6 +15,9 @@ import { firstAndRest, look, type Found } from "../../transports/look";
 import { allPortsOf } from "../client-ports";
 import { clientPortsOf } from "../ensemble-of";
 import { OBSTACLES, readObstacles } from "./obstacles";
+import { ifKnown } from "../../engine/fact";
+import { allServersOn } from "../process";
+import { readRunningConfig } from "../running-config";
 
 export interface HostFacts {
   readonly name: string;
@@ -45,12 +48,14 @@ export interface SeenHost extends JavaFacts {
   readonly foreignFiles: ReadonlyMap<string, string>;
   /** Reasons not to give the folders to the servers' user, or why a server could not use them. */
   readonly folders?: readonly Problem[];
+  /** Pids of running ZooKeeper servers, other than ours, that keep their data in dataDir or dataLogDir. */
+  readonly dataUsers?: readonly number[];
   /** Another ZooKeeper that listens on our client port, and how many znodes it serves. */
   readonly otherServer?: { readonly pid: number; readonly znodes?: number };
 }
 
 /** What is looked up separately, once we know that the host can be reached. */
-type SeenLater = keyof JavaFacts | "listeners" | "otherServer" | "folders";
+type SeenLater = keyof JavaFacts | "listeners" | "otherServer" | "dataUsers" | "folders";
 
 /** The files that disable a server are not older data. We wrote them as root, and remove them before the server starts. */
 const LOOK = `
@@ -71,6 +76,7 @@ done
   sed -n 's|.*/apache-zookeeper-\\(.*\\)-bin/conf/zoo.cfg$|other=\\1|p'
 for dir in "$2" "$3"; do
   [ -d "$dir/version-2" ] || continue
+  echo data=yes
   other=$dir/version-2
   ! id -u "$user" >/dev/null 2>&1 || other=$(find -H "$dir/version-2" -name '${NO_LOG_PATTERN}' -prune -o ! -user "$user" -print | head -n 1)
   [ -z "$other" ] || echo "foreign=$(stat -L -c %U "$other") $other"
@@ -97,16 +103,24 @@ async function observeHost(runtime: RuntimeContext, args: EnsembleArgs, name: st
     const given = [homeOf(args), args.dataDir, args.runAs, ...folders];
     const found = await look(host, LOOK, { args: given, timeoutMs: 20_000 });
     const seen = readLook(found, asked.getTime(), new Date().getTime());
-    const [listeners, java, unfit] = await Promise.all([
+    const [listeners, java, unfit, dataUsers] = await Promise.all([
       // Without root, we may not see which process uses a port. That problem comes first.
       seen.isRoot ? portsTaken(host, args) : new Map<number, Listener>(),
       lookAtJava(host, args),
       seen.isRoot ? checkFolders(host, args) : [],
+      seen.isRoot && found("data").length > 0 ? findDataUsers(host, args) : [],
     ]);
     const otherServer = await observeOther(server, args, listeners.get(server.endpoint.port));
     return {
       name,
-      seen: { ...seen, ...java, listeners, otherServer, folders: [...unfit, ...readObstacles(name, found)] },
+      seen: {
+        ...seen,
+        ...java,
+        listeners,
+        otherServer,
+        dataUsers,
+        folders: [...unfit, ...readObstacles(name, found)],
+      },
     };
   } catch (error) {
     if (error instanceof HostUnreachable || error instanceof Refusal || error instanceof CommandFailed) {
@@ -125,6 +139,24 @@ async function portsTaken(host: Host, args: EnsembleArgs): Promise<Map<number, L
   // If several processes share a port, the first one counts.
   return new Map(taken.reverse().map((listener) => [listener.port, listener]));
 }
+
+/** Finds other servers in our data directories, whatever their ports, and also through links and volumes. */
+async function findDataUsers(host: Host, args: EnsembleArgs): Promise<number[]> {
+  const others = (await allServersOn(host)).filter((process) => !isOurs(args, process));
+  const pids = others.map(async (process) => {
+    const folders = ifKnown(await readRunningConfig(host, process))?.folders;
+    if (!folders) return [];
+    const directories = [args.dataDir, args.dataLogDir, folders.dataDir, folders.dataLogDir];
+    return (await look(host, SHARES_DATA, { args: directories }))("shared").length > 0 ? [process.pid] : [];
+  });
+  return (await Promise.all(pids)).flat();
+}
+
+/** $1 $2 our data directories $3 $4 those of another server. */
+const SHARES_DATA = `
+for ours in "$1" "$2"; do
+  for theirs in "$3" "$4"; do [ ! "$ours/version-2" -ef "$theirs/version-2" ] || echo shared=yes; done
+done`;
 
 async function observeOther(
   server: Server,

@@ -9,10 +9,11 @@ import { defineProblem, type Problem } from "../../engine/errors";
 import { ifKnown } from "../../engine/fact";
 import { type Ensemble, type Member, quorumOf } from "../ensemble";
 import { showZxid } from "../files/file-name";
-import type { EnsembleFacts, ServerFacts } from "../observe";
+import { entriesOf, type EnsembleFacts, type ServerFacts } from "../observe";
 import { trimSlash } from "../running-config";
 import { judgeFiles, type Folders } from "./judge-files";
 import type { Donor } from "./move";
+import { isEnabled } from "../setting-values";
 
 export interface DonorChoice {
   readonly chosen?: Donor;
@@ -25,8 +26,8 @@ export interface DonorChoice {
  * leader for up to syncLimit ticks (ZooKeeper's `Leader.lead`), but can no longer acknowledge anything.
  */
 export function chooseServing(facts: EnsembleFacts): DonorChoice {
-  const unreachable = checkUnreachable(facts);
-  if (unreachable.length > 0) return { problems: unreachable };
+  const problems = [...checkUnreachable(facts), ...checkLeaderServes(facts)];
+  if (problems.length > 0) return { problems };
   const leader = leaderWithQuorum(facts);
   if (leader) return { chosen: leading(leader), problems: [] };
   return { problems: checkQuorumServes(facts) };
@@ -35,6 +36,8 @@ export function chooseServing(facts: EnsembleFacts): DonorChoice {
 /** For an ensemble that keeps serving. Nothing is stopped or staged on its hosts, so a quorum is enough. */
 export function checkQuorumServes(facts: EnsembleFacts): Problem[] {
   if (leaderWithQuorum(facts)) return [];
+  const hiddenLeader = checkLeaderServes(facts);
+  if (hiddenLeader.length > 0) return [...checkUnreachable(facts), ...hiddenLeader];
   return [
     ...checkUnreachable(facts),
     {
@@ -43,6 +46,29 @@ export function checkQuorumServes(facts: EnsembleFacts): Problem[] {
       found: `${facts.leader ? "no quorum" : "no single leader"}: ${facts.servers.map(formatMode).join(", ")}`,
       expected: "one leader and its followers",
       fix: "Fix that ensemble first. A move would not fix it.",
+    },
+  ];
+}
+
+/**
+ * With `leaderServes=no`, a leader answers `srvr` like a server without a quorum (`Leader.lead` never hands it to the
+ * connection factory), so neither its role nor its zxid can be read. Followers count too: an undo may elect one of them.
+ */
+function checkLeaderServes({ servers }: EnsembleFacts): Problem[] {
+  const names = servers
+    .filter(({ server, seen }) => !server.observer && !isEnabled(entriesOf(seen), "leaderServes"))
+    .map(({ server }) => server.name);
+  // A standalone server ignores the setting.
+  if (names.length === 0 || servers.length === 1) return [];
+  return [
+    {
+      code: "leader-does-not-serve",
+      where: names.join(", "),
+      found: "leaderServes=no, with which the leader reports neither its role nor its last zxid",
+      expected: "leaderServes=yes, which is ZooKeeper's default",
+      fix:
+        "Set leaderServes=yes in zoo.cfg, or drop -Dzookeeper.leaderServes=no. Then restart these servers one at a time, " +
+        'and last the one that answers srvr with "not currently serving requests". Clients keep their sessions.',
     },
   ];
 }

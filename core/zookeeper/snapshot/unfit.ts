@@ -108,6 +108,6 @@ function checkDeleted(
       expected: "only kinds that these servers keep: they would delete them as they start",
       fix:
         (limits.containers ? "Set extendedTypesEnabled=true there, or " : "") +
-        "remove the znodes, or accept that they become persistent and are never deleted automatically: acceptDataLoss: true, then pulumi up.",
+        "stop the applications that own these znodes and let them clean up, or accept that they become persistent and are never deleted automatically: acceptDataLoss: true, then pulumi up.",
     }));
 }

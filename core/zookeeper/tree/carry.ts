@@ -91,7 +91,7 @@ export function refuseTakenName(parent: string, children: readonly string[]): vo
     where: childPath(parent, CHILD),
     found: "a znode of this name",
     expected: "the name to be free: the copy creates and deletes it to carry sequence counters",
-    fix: "Delete it on both sides, and run it again.",
+    fix: "Check that no application uses it. Delete it on both sides if none does, and run the same command again.",
   });
 }
 

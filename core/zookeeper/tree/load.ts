@@ -165,7 +165,7 @@ async function presentRoots(writer: TreeWriter, roots: readonly string[]): Promi
       where: `${writer.namespace.name}: ${at(writer.namespace, root)}`,
       found: `a znode with ${stat.numChildren} children`,
       expected: top ? "no children but /zookeeper" : "nothing there",
-      fix: "Back up what is there with a dump of its own, remove it, and load again.",
+      fix: "Load the dump into an ensemble that does not have these znodes. They may be in use, so nothing was changed.",
     };
   });
   if (problems.length > 0) throw new Refusal(problems);

@@ -170,3 +170,73 @@ describe("the target", () => {
     expect(await preview(migration())).toMatch(/did not put there: \/\w+.*kind: tree/);
   });
 });
+
+describe("leaderServes=no", () => {
+  test.each(["live", "snapshot"])(
+    "is named with the restart that it needs, for strategy %s",
+    async (strategy) => {
+      runs(OLD, "serving", { cfg: "leaderServes=no" });
+      answers("zk-old1", "no quorum");
+      const refusal = await preview(migration({ strategy }));
+      expect(refusal).toMatch(/Set leaderServes=yes.*restart these servers one at a time/);
+      expect(refusal).not.toContain("Fix that ensemble first");
+    },
+  );
+
+  test("is refused on a follower too, which could be elected during the move", async () => {
+    edit(["zk-old3"], (text) => `${text}\nleaderServes=no`);
+    expect(await preview(migration())).toContain("leader-does-not-serve");
+  });
+});
+
+describe("a data directory", () => {
+  const VOLUME = `/var/lib/docker/volumes/${"a1".repeat(32)}/_data`;
+
+  /** @param lines what the host prints about the directory and about the server's unit */
+  function previewWithDataIn(dataDir: string, ...lines: string[]): Promise<string> {
+    edit(OLD, (text) => text.replace(existing.dataDir, dataDir));
+    for (const name of OLD) {
+      fake.runtime.host(name).files.set(`${dataDir}/myid`, Buffer.from(name.slice(-1)));
+      prints(name, (text) => {
+        if (text.includes("on_host()"))
+          return [`folder=data ${dataDir}`, `folder=logs ${dataDir}`, ...lines].join("\n");
+        return /RuntimeDirectory|say runit|unsafe=/.test(text) ? lines.join("\n") : undefined;
+      });
+    }
+    return preview(migration({ source: { ...existing, dataDir } }));
+  }
+
+  test.each([
+    ["PrivateTmp", "/tmp/systemd-private-1f-zookeeper.service-x/tmp/zookeeper", []],
+    ["own mount namespace", "/data", ["hidden=dataDir"]],
+    ["RuntimeDirectory", "/run/zk/data", ["RuntimeDirectory=other zk", "RuntimeDirectoryPreserve=restart"]],
+    ["RuntimeDirectory", "/var/run/zk", ["dataDir=/run/zk", "RuntimeDirectory=zk"]],
+    ["user's runtime directory", "/run/user/1000/zk", []],
+    ["RemoveIPC", "/dev/shm/zk", ["RemoveIPC=yes"]],
+    ["anonymous volume", VOLUME, []],
+    ["ExecStopPost", "/data", ["ExecStopPost={ path=/bin/sh ; argv[]=/bin/sh -c rm -rf /data/* ; pid=0 }"]],
+  ])("that does not outlive the server is refused: %s, %s", async (reason, dataDir, lines) => {
+    const refusal = await previewWithDataIn(dataDir, ...lines);
+    expect(refusal).toContain(reason);
+    expect(refusal).toContain(`cp -a /proc/7/root${dataDir}/. NEW_DIR`);
+  });
+
+  test.each([
+    ["/run/zk", ["RuntimeDirectory=zk", "RuntimeDirectoryPreserve=yes"]],
+    ["/run/zk-data", ["RuntimeDirectory=zk"]],
+    ["/var/lib/private/zk", ["RemoveIPC=yes", "RuntimeDirectory="]],
+    [VOLUME, ["kind=docker", "unit=zk", "restarts=no"]],
+    ["/data", ["ExecStartPre={ path=/bin/rm ; argv[]=/bin/rm -f /data/zookeeper_server.pid ; pid=0 }"]],
+  ])("that outlives it is accepted: %s", async (dataDir, lines) => {
+    expect(await previewWithDataIn(dataDir, ...lines)).toBe("accepted");
+  });
+
+  test("that disappears is the only problem shown, because others advise a restart", async () => {
+    runs(OLD, "serving", { cfg: "leaderServes=no" });
+    expect(await previewWithDataIn("/run/user/1000/zk")).not.toContain("leaderServes");
+  });
+
+  test("behind a link that root would not follow is refused before the pause", async () => {
+    expect(await previewWithDataIn("/data", "unsafe=/data is a link")).toContain("link-not-trusted");
+  });
+});

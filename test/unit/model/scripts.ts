@@ -244,6 +244,8 @@ const QUERIES: Readonly<Record<string, Script>> = {
 
   // migration/preflight/. Every command of the user can run, and no agent manages a file.
   "allowed() {": () => undefined,
+  "-p RuntimeDirectoryPreserve": () => undefined,
+  "print_job() {": () => undefined,
 };
 
 /** Programs that the product runs without a shell, by their first words. */

@@ -130,6 +130,31 @@ test("source and target are swapped: nobody is told to stop the server that has 
   ]);
 });
 
+describe("a running ensemble that was installed by hand is not adopted", () => {
+  const ITS_FILES = {
+    foreignFiles: new Map([["/data/version-2", "zk"]]),
+    otherUnit: "/etc/init.d/zookeeper",
+  };
+
+  test.each<[string, Partial<SeenHost>]>([
+    ["host-serves-another-ensemble", { otherServer: { pid: 9 }, dataUsers: [9] }],
+    ["data-directory-in-use", { dataUsers: [9] }],
+  ])("and %s is the only problem, so nobody is told to change its files", (code, change) => {
+    const seen = { ...GOOD, ...ITS_FILES, ...change };
+    const found = checkPreflight(ensemble({ service: "systemd" }), [{ name: "zk1", seen }]);
+    expect(found.map((problem) => problem.code)).toEqual([code]);
+  });
+
+  test("nor is anybody told to remove data whose server was not recognised", () => {
+    expect(problems(ITS_FILES).join()).not.toMatch(/remove|delete/i);
+  });
+});
+
+test("a new ensemble may not have leaderServes=no", () => {
+  const found = checkPreflight(ensemble({ zooCfg: { leaderServes: "no" } }), []);
+  expect(found).toMatchObject([{ code: "leader-serves-unsupported" }]);
+});
+
 test("a version-2 that belongs to somebody else, and flags that this machine's Java does not know", async () => {
   const dataDir = mkdtempSync(join(tmpdir(), "pulumi-zookeeper-preflight-"));
   mkdirSync(join(dataDir, "version-2"));

@@ -1,0 +1,122 @@
+/**
+ * Checks that the source's data directories are still usable once its servers are stopped. The cutover reads the end of
+ * the log from a dead server, and an undo restarts that server on the same files.
+ */
+import { posix } from "node:path";
+import { defineProblem, ifReachable, Refusal, type Problem } from "../../engine/errors";
+import { ifKnown } from "../../engine/fact";
+import type { Host } from "../../transports/contract";
+import { look, type Found } from "../../transports/look";
+import { checkLinks } from "../../transports/safe-paths";
+import type { Ensemble } from "../../zookeeper/ensemble";
+import { isIn } from "../../zookeeper/install/own-folders";
+import type { EnsembleFacts, SeenServer } from "../../zookeeper/observe";
+import { pathSeenBy } from "../../zookeeper/running-config";
+
+/**
+ * Reports links in the data directories that root would not follow. Unreachable hosts and unknown configurations are
+ * refused by other checks.
+ *
+ * @throws Refusal if a directory disappears with its server. It is thrown alone, because other problems advise a restart,
+ *   which would destroy the data.
+ */
+export async function checkDataDirectories(ensemble: Ensemble, facts: EnsembleFacts): Promise<Problem[]> {
+  const checkEach = async (check: (host: Host, seen: SeenServer) => Promise<Problem[]>) => {
+    const problems = facts.servers.map(
+      async ({ server, seen }) => (seen && (await check(ensemble.server(server.name).host, seen))) ?? [],
+    );
+    return (await Promise.all(problems)).flat();
+  };
+  const transient = await checkEach(checkOutlivesServer);
+  if (transient.length > 0) throw new Refusal(transient);
+  const versionDirs = [ensemble.dataDir, ensemble.dataLogDir].map((directory) => `${directory}/version-2`);
+  return checkEach(async (host) => (await ifReachable(checkLinks(host, versionDirs))) ?? []);
+}
+
+async function checkOutlivesServer(host: Host, seen: SeenServer): Promise<Problem[]> {
+  const [pid, config] = [ifKnown(seen.process)?.pid, ifKnown(seen.config)];
+  if (pid === undefined || !config) return [];
+  const { folders, entries, hiddenFolders = [] } = config;
+  const unit = await look(host, READ_UNIT, { args: [String(pid), folders.dataDir, folders.dataLogDir] });
+  const supervisor = ifKnown(seen.supervisor)?.kind;
+  const keepsContainer = supervisor === "docker" || supervisor === "podman";
+  return (["dataDir", "dataLogDir"] as const).flatMap((setting) => {
+    const configured = entries.get(setting);
+    if (configured === undefined) return [];
+    const paths = [folders[setting], ...unit(setting)];
+    const reason = hiddenFolders.includes(setting)
+      ? "exists only in the server's own mount namespace (a container's layer, or a private tmpfs or mount)"
+      : paths.map((path) => explainRemoval(path, unit, keepsContainer)).find(Boolean);
+    return reason ? [transientDirectory({ host: host.name, pid, setting, configured }, reason)] : [];
+  });
+}
+
+/**
+ * @param path on the host
+ * @param keepsContainer whether the server's container is stopped and started again, rather than replaced
+ * @returns why the directory is deleted when the server stops, or undefined if nothing shows that it is
+ * @see systemd.exec(5)
+ */
+function explainRemoval(path: string, unit: Found, keepsContainer: boolean): string | undefined {
+  if (path.includes("/systemd-private-"))
+    return "is in the unit's private /tmp (PrivateTmp or DynamicUser), which systemd deletes when the server stops";
+  const runtimeDirs = unit("RuntimeDirectory").flatMap((names) => names.match(/\S+/g) ?? []);
+  if (
+    !unit("RuntimeDirectoryPreserve").includes("yes") &&
+    runtimeDirs.some((name) => isIn(`/run/${name}`, path))
+  )
+    return "is in the unit's RuntimeDirectory, which systemd deletes when the server stops";
+  if (isIn("/run/user", path))
+    return "is in a user's runtime directory, which systemd deletes when that user's last session ends";
+  if (isIn("/dev/shm", path) && unit("RemoveIPC").includes("yes"))
+    return "is in /dev/shm, where systemd deletes the server's files when it stops (RemoveIPC or DynamicUser)";
+  if (!keepsContainer && /\/volumes\/[0-9a-f]{64}\/_data(\/|$)/.test(path))
+    return "is an anonymous volume of a container that is removed when it stops";
+  if (path.includes("/kubernetes.io~empty-dir/"))
+    return "is an emptyDir volume, which is deleted with its pod";
+  const hook = UNIT_HOOKS.find((name) => unit(name).some((command) => removesDirectory(command, path)));
+  return hook && `is deleted by the unit's ${hook} command`;
+}
+
+const UNIT_HOOKS = ["ExecStartPre", "ExecStop", "ExecStopPost"];
+
+/** Whether a command runs `rm` on the data directory, on a directory above it, or on its `version-2`. */
+function removesDirectory(command: string, path: string): boolean {
+  const operands = [...command.matchAll(/\brm\s([^;&|]*)/g)].flatMap(([, words = ""]) =>
+    words.split(/[\s'"]+/),
+  );
+  return operands.some(
+    (operand) =>
+      operand.startsWith("/") && isIn(operand.replace(/\/\*$/, "/"), posix.join(path, "version-2")),
+  );
+}
+
+/** $1 pid $2 dataDir $3 dataLogDir. Prints the real paths of both, and properties of the systemd service that holds the process. */
+const READ_UNIT = `
+printf 'dataDir=%s\\ndataLogDir=%s\\n' "$(readlink -m "$2")" "$(readlink -m "$3")"
+unit=$(sed -n 's|.*/\\([^/]*\\.service\\)\\(/.*\\)\\{0,1\\}$|\\1|p' "/proc/$1/cgroup" | head -n 1)
+[ -n "$unit" ] && [ -d /run/systemd/system ] || exit 0
+systemctl show -p RuntimeDirectory -p RuntimeDirectoryPreserve -p RemoveIPC -p ExecStartPre -p ExecStop -p ExecStopPost -- "$unit"`;
+
+interface ServerDirectory {
+  readonly host: string;
+  readonly pid: number;
+  readonly setting: "dataDir" | "dataLogDir";
+  /** The path as the server's process sees it. */
+  readonly configured: string;
+}
+
+const transientDirectory = defineProblem(
+  "data-directory-transient",
+  ({ host, pid, setting, configured }: ServerDirectory, reason: string) => ({
+    where: host,
+    found: `that ${setting} ${configured} ${reason}`,
+    expected:
+      "a directory of the host that outlives the server, because the move stops it and reads its files",
+    fix:
+      "Do not stop or restart this server yet: that may destroy its data. If it is the only server, first stop its clients. " +
+      `Copy the data while it runs, with \`cp -a ${pathSeenBy(pid, configured)}/. NEW_DIR\`. Then set ${setting} to NEW_DIR ` +
+      "(with DynamicUser, its StateDirectory; in a container, mount NEW_DIR as a volume), and restart it. " +
+      "Do one server at a time, and wait until each has rejoined.",
+  }),
+);
