@@ -25,7 +25,7 @@ const LAYERS = [
 const MIGRATION = [
   "reports/",
   "repoint/",
-  "(install|removed-data)\\.ts$",
+  "(install|lost-data|removed-data)\\.ts$",
   "session/",
   "decide/",
   "handlers\\.ts$",

@@ -72,7 +72,7 @@ export class ZooKeeperMigration extends pulumi.ComponentResource {
     this.ensemble = new ZooKeeperEnsemble(
       `${name}-ensemble`,
       { startsWithData, inheritFrom: placeOf(move.source), ...target },
-      { parent: this },
+      { parent: this, activeSide: move.active },
     );
     this.migration = new ZkDataMigration(
       `${name}-data`,

@@ -47,6 +47,7 @@ config:
     dataLogDir: /opt/zookeeper/log
     start: /opt/zookeeper/bin/zkServer.sh start # needed unless a unit, a supervisor or a container runs the servers
     stop: /opt/zookeeper/bin/zkServer.sh stop
+    acceptEmptyMajority: false # `true`: an undo or a rollback starts the servers although most have lost their data
 
   # The new ensemble, which is installed for you.
   pulumi-zookeeper:target:
@@ -84,6 +85,7 @@ config:
     service: systemd # if all hosts run it; or else `zkServer`, with which nothing starts ZooKeeper after a reboot
     startsWithData: false # `true`: the servers stay stopped until the migration brings their data; so with `strategy: live`
     removeData: false # `true`: `pulumi destroy` also removes the new ensemble's data
+    acceptEmptyMajority: false # `true`: start the servers although most have lost their data; see docs/runbook.md
 
   # The programs that use ZooKeeper. Choose a name for each. See docs/move-clickhouse.md.
   pulumi-zookeeper:consumers:

@@ -305,6 +305,10 @@ export interface Ensemble {
    * @default false
    */
   readonly removeData?: boolean;
+  /**
+   * Whether the servers may be started although a majority of them has lost its data.
+   */
+  readonly acceptEmptyMajority?: boolean;
 }
 
 export interface ExistingEnsemble {
@@ -332,6 +336,10 @@ export interface ExistingEnsemble {
    * The command that stops a server on its own host (that of its unit or container if it is left out). Example: `/opt/zookeeper/bin/zkServer.sh stop`.
    */
   readonly stop?: string;
+  /**
+   * Whether the servers may be started although a majority of them has lost its data.
+   */
+  readonly acceptEmptyMajority?: boolean;
 }
 
 export interface MigrationStrategyTree {

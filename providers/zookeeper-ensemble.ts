@@ -10,6 +10,11 @@ import { thinProvider } from "./thin-provider";
 /** What to install, and on which hosts. */
 export type ZooKeeperEnsembleArgs = Arguments<Ensemble>;
 
+interface ZooKeeperEnsembleOptions extends pulumi.CustomResourceOptions {
+  /** `active` of the migration to this ensemble. With `source`, a repair that is refused does not block the rollback. */
+  readonly activeSide?: pulumi.Input<"source" | "target" | undefined>;
+}
+
 export interface EnsembleServer {
   readonly id: number;
   readonly address: string;
@@ -43,13 +48,17 @@ export class ZooKeeperEnsemble extends OwnResource {
   /** The arguments. A migration needs them, and they are known already in the first preview. */
   readonly args: ZooKeeperEnsembleArgs;
 
-  constructor(name: string, args: ZooKeeperEnsembleArgs, options?: pulumi.CustomResourceOptions) {
+  constructor(
+    name: string,
+    args: ZooKeeperEnsembleArgs,
+    { activeSide, ...options }: ZooKeeperEnsembleOptions = {},
+  ) {
     const outputs = ["connectString", "servers", "plan", "rollbackPlan", "timeline", "drift"];
-    const resource = { name, type: "ZooKeeperEnsemble", parent: options?.parent, outputs };
+    const resource = { name, type: "ZooKeeperEnsemble", parent: options.parent, outputs };
     super(
       thinProvider("ensemble"),
       name,
-      propertiesOf(ensembleSchema, args, resource),
+      { ...propertiesOf(ensembleSchema, args, resource), activeSide },
       options,
       moduleOf(resource.type),
       resource.type,

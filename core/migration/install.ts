@@ -28,6 +28,7 @@ import { namesIn, type Ensemble } from "../zookeeper/ensemble";
 import { countByClient, formatConnections, observeClients } from "../zookeeper/clients";
 import { tryPorts } from "../zookeeper/install/try-ports";
 import { ensembleId } from "./args";
+import { findLostData, NO_LOST_DATA, type KnownInstallation } from "./lost-data";
 import { checkRemovedData } from "./removed-data";
 import type { FoundMigration } from "./session/journals";
 import { isMoving, isOver, migrationsOn, namedStill } from "./session/journals";
@@ -44,12 +45,16 @@ import { previewChecks } from "./session/preview-checks";
  * Installs what is missing, changes what differs, and starts servers that are down, except those that must stay
  * stopped.
  */
-export async function ensureEnsemble(args: EnsembleArgs, caller: Caller): Promise<readonly Span[]> {
+export async function ensureEnsemble(
+  args: EnsembleArgs,
+  caller: Caller,
+  known: KnownInstallation = {},
+): Promise<readonly Span[]> {
   return withEnsembleRuntime(args, (opened) =>
     withSession(
       { opened, journalHosts: namesOf(args.hosts), caller, concealed: collectEnsembleSecrets(args) },
       async (session) => {
-        const { observed, problems, leftDown } = await observe(session.runtime, args);
+        const { observed, problems, leftDown } = await observe(session.runtime, args, known);
         if (!observed) throw new Refusal(problems);
         await session.own("ensemble");
         const plan = planEnsemble(args, observed, leftDown !== undefined);
@@ -91,12 +96,17 @@ export interface EnsembleReview {
   readonly leftToUp?: readonly string[];
   /** Unified diffs of the files that will be written, by host and path; secrets masked. */
   readonly diffs: Readonly<Record<string, readonly string[]>>;
+  /** The members that have lost their data, one line each. */
+  readonly lostData?: readonly string[];
 }
 
 /** The plan, or the reasons why it cannot be carried out. Changes nothing. */
-export async function reviewEnsemble(args: EnsembleArgs): Promise<EnsembleReview> {
+export async function reviewEnsemble(
+  args: EnsembleArgs,
+  known: KnownInstallation = {},
+): Promise<EnsembleReview> {
   return withEnsembleRuntime(args, async (runtime) => {
-    const { observed, problems, leftDown } = await observe(runtime, args);
+    const { observed, problems, leftDown, lostData } = await observe(runtime, args, known);
     if (!observed) return { problems, diffs: {} };
     const isNew = observed.servers.some(({ unpacked }) => !unpacked);
     const shut = isNew ? (await tryPorts(runtime.ensemble("target"), args)).problems : [];
@@ -104,7 +114,7 @@ export async function reviewEnsemble(args: EnsembleArgs): Promise<EnsembleReview
     const plan = planEnsemble(args, observed, leftDown !== undefined);
     const checks = await previewChecks(runtime, plan);
     if (checks.problems.length > 0) return { problems: checks.problems, diffs: {} };
-    return { plan, problems, diffs: diffsOf(args, observed), leftToUp: checks.leftToUp };
+    return { plan, problems, diffs: diffsOf(args, observed), lostData, leftToUp: checks.leftToUp };
   });
 }
 
@@ -127,7 +137,7 @@ function formatSecret(exists: boolean): string[] {
 }
 
 /** How the hosts differ from the arguments, in words. */
-export async function readDrift(args: EnsembleArgs): Promise<string[]> {
+export async function readDrift(args: EnsembleArgs, known: KnownInstallation = {}): Promise<string[]> {
   return withEnsembleRuntime(args, async (runtime) => {
     const facts = await preflight(runtime, args);
     const unreachable = facts.flatMap((one) => (one.seen ? [] : [`${one.name}: ${one.unreachable}`]));
@@ -136,7 +146,9 @@ export async function readDrift(args: EnsembleArgs): Promise<string[]> {
       observeServers(runtime, args, reached),
       whyLeftDown(runtime, args),
     ]);
-    return [...unreachable, ...driftOf(args, observed, leftDown !== undefined)];
+    const members = observed.servers.map(({ data }) => data);
+    const { findings } = leftDown ? NO_LOST_DATA : await findLostData(runtime, members, known);
+    return [...unreachable, ...driftOf(args, observed, leftDown !== undefined), ...findings];
   });
 }
 
@@ -228,11 +240,13 @@ async function isFinalized(runtime: RuntimeContext, args: EnsembleArgs): Promise
 async function observe(
   runtime: RuntimeContext,
   args: EnsembleArgs,
+  known: KnownInstallation,
 ): Promise<{
   observed?: EnsembleObserved;
   problems: readonly Problem[];
   /** Why servers that are down must stay stopped. Undefined if they are started. */
   leftDown?: string;
+  lostData?: readonly string[];
 }> {
   const facts = await preflight(runtime, args);
   const without = facts.flatMap(({ name, seen }) => (seen?.unpacked === false ? runtime.host(name) : []));
@@ -244,7 +258,10 @@ async function observe(
     observeServers(runtime, args, facts),
     whyLeftDown(runtime, args),
   ]);
-  return { observed, problems, leftDown };
+  const members = observed.servers.map(({ data }) => data);
+  const lost = leftDown ? NO_LOST_DATA : await findLostData(runtime, members, known);
+  if (lost.problems.length > 0) return { problems: lost.problems };
+  return { observed, problems, leftDown, lostData: lost.findings };
 }
 
 async function whyLeftDown(runtime: RuntimeContext, args: EnsembleArgs): Promise<string | undefined> {

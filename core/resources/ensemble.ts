@@ -6,9 +6,9 @@ import { describeSteps } from "../engine/plan-text";
 import { readStored } from "../arguments/read";
 import { ensembleId } from "../migration/args";
 import { ensureEnsemble, isUnsettled, readDrift, removeEnsemble, reviewEnsemble } from "../migration/install";
+import type { KnownInstallation } from "../migration/lost-data";
 import { installFacts } from "../migration/reports/summary";
 import { formatFacts } from "../report/plan-text";
-import type { Caller } from "../migration/session/progress";
 import { callerOf } from "../migration/session/progress";
 import type { EnsembleArgs } from "../zookeeper/args";
 import { addressOf, ensembleSchema, serverIds } from "../zookeeper/args";
@@ -46,31 +46,29 @@ export const ensemble: Lifecycle = {
     // If the first installation has failed, all arguments may still be corrected.
     const fixed = old && olds["neverRan"] !== true ? checkFixed(await discoverEnsemble(old), args) : [];
     if (fixed.length > 0) return refused(news, fixed);
-    const review = await reviewEnsemble(args);
+    const review = await reviewEnsemble(args, readInstallation(olds));
     if (review.problems.length > 0) {
       // A rollback must be possible with a broken ensemble.
       return same ? accepted(news, { plan: olds["plan"] }) : refused(news, review.problems);
     }
     if (!review.plan) return accepted(news, { unsettled: same || undefined });
     const { plan, diffs } = review;
-    if (isReview(news))
-      callerOf(urnOf(news)).say(formatFacts(installFacts(args, plan, diffs, review.leftToUp)));
+    if (isReview(news)) callerOf(urnOf(news)).say(formatFacts(installFacts(args, plan, review)));
     const parts = partsOf({ installs: plan.title, steps: describeSteps(plan), ...diffs });
     return accepted(news, { plan: parts, unsettled: same || undefined });
   },
 
   async diff(_id, olds, news) {
     const same = areSame(argumentsOf(olds), argumentsOf(news));
-    const drift = olds["drift"];
-    const drifted = Array.isArray(drift) && drift.length > 0;
-    return { changes: !same || drifted || olds["incomplete"] === true || news["unsettled"] === true };
+    const repairs = same && hasDrifted(olds) && (await reviewRepair(olds, news));
+    return { changes: !same || repairs || olds["incomplete"] === true || news["unsettled"] === true };
   },
 
   async create(inputs) {
     const args = await argsOf(inputs);
     const id = ensembleId(args);
     try {
-      return { id, outs: await ensure(args, inputs, callerOf(urnOf(inputs))) };
+      return { id, outs: await ensure(args, inputs) };
     } catch (error) {
       // After a refusal nothing was changed, so the resource does not exist.
       throw error instanceof Refusal
@@ -83,14 +81,16 @@ export const ensemble: Lifecycle = {
     const { neverRan } = olds;
     try {
       if (neverRan === true) await removeFailed(olds, await argsOf(news));
-      return { outs: await ensure(await argsOf(news), news, callerOf(urnOf(news), urnOf(olds))) };
+      return {
+        outs: await ensure(await argsOf(news), news, olds),
+      };
     } catch (error) {
       throw error instanceof Refusal ? plainError(error) : initError(error, id, { ...news, neverRan });
     }
   },
 
   async read(id, props) {
-    const drift = await readDrift(await argsOf(props));
+    const drift = await readDrift(await argsOf(props), readInstallation(props));
     logDrift(props, drift);
     return { id, props: { ...props, drift } };
   },
@@ -109,6 +109,32 @@ function argsOf(properties: Properties): Promise<EnsembleArgs> {
   return discoverEnsemble(readArgs(ensembleSchema, properties)).catch(rethrowPlain);
 }
 
+function readInstallation(olds: Properties): KnownInstallation {
+  return { wasInstalled: Object.keys(olds).length > 0 && olds["neverRan"] !== true };
+}
+
+function hasDrifted({ drift }: Properties): boolean {
+  return Array.isArray(drift) && drift.length > 0;
+}
+
+/**
+ * Only `diff` sees the drift that a refresh has found, so the preview of a repair is made here and not in `check`.
+ * @returns false if the repair is impossible and a rollback is asked for, which must work with a broken ensemble
+ * @throws Refusal if the repair is impossible otherwise
+ */
+async function reviewRepair(olds: Properties, news: Properties): Promise<boolean> {
+  const args = await argsOf(news);
+  const review = await reviewEnsemble(args, readInstallation(olds)).catch(rethrowPlain);
+  const { plan, problems } = review;
+  const { say } = callerOf(urnOf(news));
+  if (plan) say(formatFacts(installFacts(args, plan, review)));
+  else if (news["activeSide"] !== "source") throw plainError(new Refusal(problems));
+  else
+    for (const { where, found } of problems)
+      say(`not repaired, since the source is to be active: ${where}: ${found}`);
+  return plan !== undefined;
+}
+
 function rethrowPlain(error: unknown): never {
   throw plainError(error);
 }
@@ -119,8 +145,8 @@ async function removeFailed(olds: Properties, wanted: EnsembleArgs): Promise<voi
   if (checkFixed(failed, wanted).length > 0) await removeEnsemble(failed, callerOf(urnOf(olds)));
 }
 
-async function ensure(args: EnsembleArgs, inputs: Properties, caller: Caller): Promise<Properties> {
-  const timeline = await ensureEnsemble(args, caller);
+async function ensure(args: EnsembleArgs, inputs: Properties, olds: Properties = {}): Promise<Properties> {
+  const timeline = await ensureEnsemble(args, callerOf(urnOf(inputs), urnOf(olds)), readInstallation(olds));
   const ids = serverIds(args);
   const { connectString, clientPort } = ensembleOf("target", args);
   return outputs({

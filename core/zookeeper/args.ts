@@ -45,6 +45,11 @@ const foundPort = port
   .optional()
   .describe("the port that clients dial (that of the running servers if it is left out)");
 
+const acceptEmptyMajority = z
+  .boolean()
+  .optional()
+  .describe("whether the servers may be started although a majority of them has lost its data");
+
 export const ensembleSchema = z
   .strictObject({
     hosts: hostsSchema,
@@ -199,6 +204,7 @@ export const ensembleSchema = z
       .default(false)
       .describe("whether the servers are first started by the migration that brings their data"),
     removeData: z.boolean().default(false).describe("whether removing the ensemble removes its data"),
+    acceptEmptyMajority,
   })
   .superRefine((args, context) => {
     const unsafe = isNewInput() ? [...secretsIn(args), ...systemFoldersIn(args)] : [];
@@ -245,6 +251,7 @@ export const existingEnsembleSchema = z
         "the command that stops a server on its own host (that of its unit or container if it is left out)",
       )
       .meta({ examples: ["/opt/zookeeper/bin/zkServer.sh stop"] }),
+    acceptEmptyMajority,
   })
   .describe("the ensemble that has the data");
 
@@ -260,7 +267,7 @@ export interface ExistingArgs extends WrittenExisting, Pick<ClientPorts, "tls"> 
   /** Whether servers run in containers that have a network of their own. */
   readonly inContainers?: boolean;
   /** The arguments that were found, and not written. */
-  readonly discovered?: readonly Exclude<keyof WrittenExisting, "hosts">[];
+  readonly discovered?: readonly Exclude<keyof WrittenExisting, "hosts" | "acceptEmptyMajority">[];
 }
 
 /** The id of every server: as given, or 1, 2, 3 … in the natural order of the host names. */

@@ -23,8 +23,9 @@ export function ensembleOf(
   const servers = namesOf(hosts).map((name) => ({ name, address: addressOf(hosts, name) }));
   const own = "distribution" in args ? ofManaged(args) : ofExisting(args);
   const { clientPort, tls } = "distribution" in args ? clientPortsOf(args) : args;
+  const consent = args.acceptEmptyMajority ? { acceptsEmptyMajority: true as const } : {};
   return new Ensemble(
-    { side, servers, clientPort, ...(tls && { tls }), dataDir, dataLogDir, ...own },
+    { side, servers, clientPort, ...(tls && { tls }), dataDir, dataLogDir, ...consent, ...own },
     makeServer,
   );
 }

@@ -150,6 +150,8 @@ export class Ensemble implements EnsembleTraits, ClientPorts {
   declare readonly inContainers?: boolean;
   /** Whether its hosts may forward its client port to the other ensemble. Then we dial it at the reserved address. */
   declare readonly mayForward?: true;
+  /** The argument `acceptEmptyMajority`, see `service/member-data.ts`. */
+  declare readonly acceptsEmptyMajority?: true;
   declare readonly version?: string;
   declare readonly juteMaxBuffer: number;
   declare readonly extendedTypes: boolean;

@@ -1,8 +1,9 @@
 /** An ensemble in service: changed server by server while a client keeps writing, and repaired after manual edits. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { modeOf } from "../lab/old-zookeeper";
-import { jvmFlagsOf, type HostSpec } from "../lab/layout";
+import { jvmFlagsOf, ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec } from "../lab/layout";
 import { until } from "../lab/wait";
+import { withZooKeeper } from "./direct/tree";
 import { ended, only, refused } from "./harness/expect";
 import { SessionWriter } from "../lab/load/session-writer";
 import { useStage } from "./harness/stage";
@@ -49,6 +50,23 @@ test("a hand-edited zoo.cfg and a dead server are shown by refresh, and fixed by
     delete hosts["zk-new3"];
   });
   expect(refused(await stage.pulumi.preview(ENSEMBLE))).toContain("zk-new4=");
+});
+
+test("two wiped members are started only with consent, and get the data of the third", async () => {
+  await withZooKeeper(stage.lab.inventory.new, (client) => client.create("/kept", ""));
+  for (const { name } of stage.new)
+    await stage.lab.host(name).exec(["pkill", "-KILL", "-f", "QuorumPeerMain"]);
+  for (const { name } of stage.new.slice(0, 2))
+    await stage.lab.host(name).exec(["sh", "-c", `rm -rf ${ZK_DATA_DIR}/* ${ZK_DATA_LOG_DIR}/*`]);
+
+  const preview = refused(await stage.pulumi.preview(["--refresh", ...ENSEMBLE]));
+  expect(preview).toContain("a majority without data (zk-new1 has no data, zk-new2 has no data)");
+  stage.configure((config) => Object.assign(config.target as object, { acceptEmptyMajority: true }));
+  ended(await stage.pulumi.up(ENSEMBLE));
+
+  expect(await withZooKeeper(stage.lab.inventory.new, (client) => client.children("/"))).toContain("kept");
+  stage.configure();
+  ended(await stage.pulumi.up(ENSEMBLE));
 });
 
 test("a change with which no server joins costs the first of them alone, however often; put back, it goes on", async () => {

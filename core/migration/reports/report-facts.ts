@@ -39,6 +39,11 @@ export function acceptedBy(args: MigrationArgs, route: Route): string[] {
   const careless = namesOf(hosts).filter((name) => hosts[name]?.connection.insecureIgnoreHostKey);
   return [
     ...(args.acceptDataLoss ? ["acceptDataLoss: a move that would lose something may go on"] : []),
+    ...(["source", "target"] as const)
+      .filter((side) => args[side].acceptEmptyMajority)
+      .map(
+        (side) => `${side}.acceptEmptyMajority: its servers are started even if most have lost their data`,
+      ),
     ...(args.acceptForeignClients
       ? [
           "acceptForeignClients: clients that are not consumers are cut off" +

@@ -19,6 +19,7 @@ import { warnOfVersion } from "../../zookeeper/vulnerabilities";
 import { describeConsumer, moveOf } from "../consumers";
 import { repointStages } from "../plan/consumer-stages";
 import type { MigrationArgs } from "../args";
+import type { EnsembleReview } from "../install";
 import type { Brief, Review } from "../plan/review";
 import { mayFallBack } from "../route";
 import type { Route } from "../../engine/route";
@@ -200,14 +201,14 @@ function rollbackFrom(active: ActiveSide): string {
 export function installFacts(
   args: EnsembleArgs,
   { stages }: Pick<Plan, "stages">,
-  diffs: Readonly<Record<string, readonly string[]>>,
-  leftToUp?: readonly string[],
+  { diffs, leftToUp, lostData = [] }: Pick<EnsembleReview, "diffs" | "leftToUp" | "lostData">,
 ): Row[] {
   return [
     [
       stages.length === 0 ? "Keep" : "Install",
       `ZooKeeper ${args.version} on ${namesOf(args.hosts).join(", ")}`,
     ],
+    ...lostData.map((finding) => ["Data", finding] as const),
     ...changesIn(diffs).map(([where, lines]) => ["Edit", `${where}\n${lines.join("\n")}`] as const),
     ...formatLeftToUp(leftToUp),
     ...warningsOf(args).map((warning) => ["Warning", warning] as const),
@@ -228,8 +229,15 @@ function changesIn(diffs: Readonly<Record<string, readonly string[]>>): [string,
   return [...changes.values()].map(({ hosts, path, lines }) => [`${hosts.join(", ")} ${path}`, lines]);
 }
 
-export function warningsOf({ version, service }: EnsembleArgs): string[] {
-  return [warnOfVersion(version) ?? [], service === "systemd" ? [] : NO_REBOOT].flat();
+export function warningsOf({ version, service, acceptEmptyMajority }: EnsembleArgs): string[] {
+  return [
+    warnOfVersion(version) ?? [],
+    service === "systemd" ? [] : NO_REBOOT,
+    acceptEmptyMajority ? EMPTY_MAJORITY_ACCEPTED : [],
+  ].flat();
 }
+
+const EMPTY_MAJORITY_ACCEPTED =
+  "acceptEmptyMajority is set: servers are started even if acknowledged writes are lost. Remove it after the repair";
 
 const NO_REBOOT = "without systemd, nothing starts the new servers after a reboot";

@@ -9,6 +9,7 @@ import type { Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import type { Ensemble } from "../../zookeeper/ensemble";
 import { hasProcess, type EnsembleFacts } from "../../zookeeper/observe";
+import { checkEmptyMajority, toMemberData } from "../../zookeeper/service/member-data";
 import { distribute } from "../../zookeeper/snapshot/distribute";
 import type { MoveArgs } from "../../zookeeper/snapshot/move";
 import type { DonorChoice } from "../../zookeeper/snapshot/observe";
@@ -42,9 +43,16 @@ export async function observeSnapshotRollback(context: Context, ensembles: Ensem
     runningTo: ensembles.source.servers.filter(hasProcess).map(({ server }) => server.name),
   };
   const clients = await sortClients(context, target, ensembles.target);
+  const members = ensembles.source.servers.flatMap(({ server, seen }) =>
+    seen ? [toMemberData(server.name, seen)] : [],
+  );
+  const fenceZxid = lastCopied(history, "source")?.zxid;
   return {
     problems: [
       ...formatWhatIsLost(choice, args, forward),
+      ...(choice.chosen
+        ? []
+        : checkEmptyMajority(source, members, fenceZxid === undefined ? undefined : BigInt(fenceZxid))),
       ...checkQuorum(source, hosts.reachableTo),
       ...(await checkSourceClients(context, source, ensembles.source)),
       ...(await checkReplaced(context, "source")),
@@ -60,12 +68,12 @@ export async function observeSnapshotRollback(context: Context, ensembles: Ensem
     plan(move) {
       const { chosen } = choice;
       const wanted = moveArgsOf({ ...move, clients });
-      if (!chosen) return planOwnFiles(wanted, hosts);
+      if (!chosen) return planOwnFiles(wanted, hosts, members);
       return planMove(wanted, {
         ...chosen,
         ...hosts,
         compactOn: chosen.donor,
-        toUnchangedSince: acceptDataLoss ? undefined : lastCopied(history, "source")?.zxid,
+        toUnchangedSince: acceptDataLoss ? undefined : fenceZxid,
         membership: distribute.resultIn(forward)?.membershipBefore,
       });
     },

@@ -4,6 +4,8 @@ import type { SrvrAnswer } from "../status";
 import { configFiles, encodingOf, SECRET_MODE, type ConfigFile } from "../config-files";
 import type { EnsembleArgs } from "../args";
 import { RENAMED_MYID } from "../disable";
+import { toMemberData, type MemberData } from "../service/member-data";
+import { listFiles } from "../snapshot/judge-files";
 import type { HostFacts } from "./preflight";
 import type { Host } from "../../transports/contract";
 import { look } from "../../transports/look";
@@ -17,6 +19,7 @@ export interface ServerState {
   readonly mode: "down" | "no quorum" | "no answer" | "leader" | "follower" | "standalone";
   /** Content of each configuration file that exists. One with secrets counts only if it is closed to others. */
   readonly files: ReadonlyMap<string, string>;
+  readonly data: MemberData;
 }
 
 export interface EnsembleObserved {
@@ -40,6 +43,8 @@ async function observeServer(
   const javaMajor = seen?.java?.major ?? 0;
   const host = runtime.host(name);
   const wanted = configFiles(args, name, javaMajor);
+  // Listed before the servers are asked, so that a server that serves is never behind its own files.
+  const dataFiles = await listFiles(host, args);
   const [answer, open, ...contents] = await Promise.all([
     runtime.ensemble("target").server(name).status(),
     openAmong(host, wanted),
@@ -55,7 +60,14 @@ async function observeServer(
   const myid = `${args.dataDir}/myid`;
   const renamed = files.has(myid) ? undefined : await host.readFile(`${args.dataDir}/${RENAMED_MYID}`);
   if (renamed && mode === "down") files.set(myid, renamed.toString("utf8"));
-  return { name, javaMajor, unpacked: seen?.unpacked ?? false, mode, files };
+  return {
+    name,
+    javaMajor,
+    unpacked: seen?.unpacked ?? false,
+    mode,
+    files,
+    data: toMemberData(name, { ...dataFiles, answer }),
+  };
 }
 
 /** The paths of those with secrets that others may read. */

@@ -1,9 +1,10 @@
 /**
  * Plans the installation of an ensemble, and every later change of it.
  *
- * Servers that are down, or run without a quorum, are prepared side by side and started together. Then we wait for all
- * servers. If one cannot join, for example because of an argument that an earlier run applied to it alone, the change
- * stops there while the others still serve.
+ * Servers that are down, or run without a quorum, are prepared side by side. Those with data are started together, and
+ * the others then join one at a time (`service/member-data.ts`). Then we wait for all servers. If one cannot join, for
+ * example because of an argument that an earlier run applied to it alone, the change stops there while the others still
+ * serve.
  *
  * After that, we change the servers that serve, one at a time: followers first, the leader last. Each one must be
  * synced before we touch the next, so there is always a quorum. A server that is already as it should be is left alone.
@@ -17,7 +18,9 @@ import { configFiles } from "../config-files";
 import type { EnsembleArgs } from "../args";
 import { homeOf } from "../args";
 import { joinedStep } from "../service/joined";
+import { orderMembers, type StartOrder } from "../service/member-data";
 import { startStep } from "../service/start";
+import { findPrematureVoters, planJoins } from "../service/start-order";
 import { stopStep } from "../service/stop";
 import type { Ensemble, Server } from "../ensemble";
 import { ensembleOf } from "../ensemble-of";
@@ -32,7 +35,12 @@ export function planEnsemble(args: EnsembleArgs, observed: EnsembleObserved, lea
   const ensemble = ensembleOf("target", args);
   const { metrics } = args;
   const left = leaveDown ? observed.servers.filter(({ mode }) => mode === "down") : [];
-  const wrong = observed.servers.filter((state) => state.mode === "down" || differs(args, state));
+  const members = observed.servers.filter((state) => !left.includes(state)).map(({ data }) => data);
+  const order = orderMembers(members);
+  const premature = findPrematureVoters(order);
+  const wrong = observed.servers.filter(
+    (state) => state.mode === "down" || differs(args, state) || premature.includes(state.data),
+  );
   const idle = wrong.filter((state) => !serves(state));
   const serving = wrong
     .filter(serves)
@@ -41,13 +49,21 @@ export function planEnsemble(args: EnsembleArgs, observed: EnsembleObserved, lea
   // If some servers are left down, we do not wait for all to join.
   const wait = (step: Step): Stage => ({ phase: "start", steps: left.length > 0 ? [] : [step] });
   const started = idle.filter((state) => !left.includes(state));
+  const joining = started.filter(({ data }) => order.later.includes(data));
   const stages: Stage[] = [
-    ...prepare(args, ensemble, idle),
-    { phase: "start", steps: startSteps(ensemble, started) },
+    ...prepare(args, idle, joining),
+    {
+      phase: "start",
+      steps: startSteps(
+        ensemble,
+        started.filter((state) => !joining.includes(state)),
+      ),
+    },
+    ...planJoining(args, { ensemble, observed, order, joining }),
     ...(driftOf(args, observed).length === 0 ? [] : [wait(joined)]),
     { phase: "start", steps: metrics ? started.map(({ name }) => metricsStep(args, name)) : [] },
     ...serving.flatMap((state) => [
-      ...prepare(args, ensemble, [state]),
+      ...prepare(args, [state]),
       { phase: "start", steps: startSteps(ensemble, [state]) } as const,
       wait({ ...joined, id: `joined after ${state.name}`, host: state.name }),
     ]),
@@ -83,11 +99,52 @@ function differs(args: EnsembleArgs, state: ServerState): boolean {
   return !state.unpacked || differing(args, state).length > 0;
 }
 
-/** Installs and configures the servers side by side. Afterwards none of them runs. */
-function prepare(args: EnsembleArgs, ensemble: Ensemble, states: readonly ServerState[]): Stage[] {
+interface Joining {
+  readonly ensemble: Ensemble;
+  readonly observed: EnsembleObserved;
+  readonly order: StartOrder;
+  /** The servers without data that are to be started. */
+  readonly joining: readonly ServerState[];
+}
+
+/**
+ * Each server is configured only when its turn has come. With its `myid` and an enabled unit, systemd or a reboot could
+ * start it at any moment, also after this run was interrupted.
+ */
+function planJoining(args: EnsembleArgs, { ensemble, observed, order, joining }: Joining): Stage[] {
+  if (joining.length === 0) return [];
+  const later = order.later.filter((member) => joining.some(({ data }) => data === member));
+  const first = [...order.first, ...order.later.filter((member) => !later.includes(member))];
+  // A server that is still loading its data takes no part in an election. The start step waits until it answers.
+  const loading = observed.servers.filter(({ mode }) => mode === "no answer");
+  const planStart = (name: string): Stage[] => {
+    const states = joining.filter((state) => state.name === name);
+    return [
+      configureStage(args, states),
+      { phase: "start", steps: [startStep(ensemble, { name }, { withoutData: true })] },
+    ];
+  };
+  return [
+    {
+      phase: "start",
+      steps: startSteps(ensemble, loading).map((step) => ({ ...step, id: `await ${step.host}` })),
+    },
+    ...planJoins(ensemble, { first, later }, { planStart, timeoutMs: joinTimeoutMs(args) }),
+  ];
+}
+
+/**
+ * Installs and configures the servers side by side. Afterwards none of them runs.
+ * @param configuredLater those that are only installed
+ */
+function prepare(
+  args: EnsembleArgs,
+  states: readonly ServerState[],
+  configuredLater: readonly ServerState[] = [],
+): Stage[] {
+  const ensemble = ensembleOf("target", args);
   const toUnpack = states.filter((state) => !state.unpacked);
   const toStop = states.filter(({ mode }) => mode !== "down");
-  const toConfigure = states.filter((state) => differing(args, state).length > 0);
   return [
     { phase: "install", steps: toUnpack.map((state) => fetchStep(args, state.name)) },
     { phase: "install", steps: toUnpack.map((state) => unpackStep(args, state.name)) },
@@ -95,11 +152,19 @@ function prepare(args: EnsembleArgs, ensemble: Ensemble, states: readonly Server
       phase: "install",
       steps: toStop.map((state) => stopStep(ensemble, ensemble.server(state.name), { note: state.mode })),
     },
-    {
-      phase: "install",
-      steps: toConfigure.map((state) => configureStep(args, state, differing(args, state))),
-    },
+    configureStage(
+      args,
+      states.filter((state) => !configuredLater.includes(state)),
+    ),
   ];
+}
+
+function configureStage(args: EnsembleArgs, states: readonly ServerState[]): Stage {
+  const toConfigure = states.filter((state) => differing(args, state).length > 0);
+  return {
+    phase: "install",
+    steps: toConfigure.map((state) => configureStep(args, state, differing(args, state))),
+  };
 }
 
 function startSteps(ensemble: Ensemble, states: readonly ServerState[]): Step[] {

@@ -15,6 +15,7 @@ import { formatServers, namesIn, type Commands, type Ensemble, type Server } fro
 import { SERVERS } from "../process";
 import { isLead, isLed, runs } from "../status";
 import { awaitJoined } from "./joined";
+import { restartMember } from "./start-order";
 
 export type Expiry = "suspended" | "normal";
 
@@ -168,7 +169,8 @@ export const resumeExpiry = defineEnsembleStep({
   },
   async apply({ ensemble, params, say }) {
     // A run that was killed may have left one stopped.
-    await Promise.all(ensemble.only(params.servers).servers.map((server) => server.start()));
+    const { servers } = ensemble.only(params.servers);
+    await Promise.all(servers.map((server) => restartMember(server, { findPeers: () => ensemble })));
     await restartFor(ensemble, "normal", say);
   },
 });

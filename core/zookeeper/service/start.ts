@@ -11,6 +11,8 @@ const params = z.object({
   follows: z.boolean().optional(),
   /** Whether it starts without the other ensemble's data. */
   ownFiles: z.boolean().optional(),
+  /** Whether it has lost its data, and gets it from the members that run. */
+  withoutData: z.boolean().optional(),
   /** Whether it runs for other clients, too. Then an undo leaves it running. */
   servesOthers: z.boolean().optional(),
 });
@@ -28,8 +30,12 @@ export const start = defineServerStep({
   kind: "zk.start",
   role: "restart",
   params,
-  describe: ({ params: { ownFiles, servesOthers } }) => ({
-    action: ownFiles ? "start on its own files" : "start",
+  describe: ({ params: { ownFiles, withoutData, servesOthers } }) => ({
+    action: ownFiles
+      ? "start on its own files"
+      : withoutData
+        ? "start without data, and sync from the others"
+        : "start",
     undo: servesOthers ? undefined : "stop",
   }),
   observe: ({ server }) => observeStarted(server),

@@ -3,14 +3,16 @@
  * its files were copied would be lost.
  */
 import { z } from "zod";
-import { HostUnreachable, MigrationError } from "../../engine/errors";
+import { HostUnreachable, ifReachable, MigrationError } from "../../engine/errors";
 import type { Observation, Step } from "../../engine/step";
 import type { ContextOf } from "../define-step";
 import { defineServerStep, isAhead, nameParam, NOT_YET, stepIdParam, zxidParam } from "../define-step";
 import { enableByHand } from "../disable";
-import { observersIn, type Server, type Ensemble } from "../ensemble";
+import { namesIn, observersIn, type Server, type Ensemble } from "../ensemble";
 import { hasBackup } from "../snapshot/backup";
+import { stage } from "../snapshot/stage";
 import { isQuorumDown, servesWithQuorum, waitForLeader } from "./quorum";
+import { restartMember } from "./start-order";
 import { PATIENCE_MS } from "./stopped";
 
 const params = z.object({
@@ -86,7 +88,11 @@ export const stop = defineServerStep({
           "undo-start-before-restore",
           `${server.name}: not started, because its own version-2 is not restored yet.`,
         );
-      await server.start();
+      const staged = context.resultIfAny(stage)?.lastZxid;
+      await restartMember(server, {
+        findPeers: () => findRestartablePeers(context),
+        expectedZxid: disable && staged !== undefined ? BigInt(staged) : undefined,
+      });
     } catch (error) {
       if (!disable || !(error instanceof HostUnreachable)) throw error;
       const byHand = `${enableByHand({ dataDir, dataLogDir, alone: servers.length === 1 })} && ${commandsOn(server.name).start}`;
@@ -120,6 +126,19 @@ async function stayedStopped(context: Context): Promise<Observation<never>> {
   // For example because its disk cannot be written. That must not keep anybody from rolling back.
   say("stopped, but it could not be kept from starting again: make sure that nobody starts it");
   return now;
+}
+
+/** A server whose folders still hold the run's copy must not be started as a peer. */
+async function findRestartablePeers(context: Context): Promise<Ensemble> {
+  const ensemble = ensembleIn(context);
+  if (context.params.disable) return ensemble;
+  const backup = { dataDir: ensemble.dataDir, dataLogDir: ensemble.dataLogDir, run: context.run };
+  const holdsCopy = await Promise.all(
+    ensemble.servers.map(({ host }) => ifReachable(hasBackup(host, backup))),
+  );
+  return ensemble.only(
+    namesIn(ensemble).filter((name, index) => name === context.server.name || holdsCopy[index] === false),
+  );
 }
 
 function ensembleIn({ server, params: { observers } }: Context) {

@@ -30,8 +30,10 @@ import { redirectStep } from "../live/redirect";
 import { tellClientsStep } from "../live/tell-clients";
 import { handOverSessionsStep, restoreTimeoutsStep } from "../live/timeout-steps";
 import { joinedStep } from "../service/joined";
+import { orderMembers, type MemberData } from "../service/member-data";
 import { sessionIdsOnUndoSteps, sessionIdsSteps } from "../service/session-ids";
 import { startStep } from "../service/start";
+import { findPrematureVoters, JOIN_TIMEOUT_MS, planJoins } from "../service/start-order";
 import { fenceStep, stopStep } from "../service/stop";
 import { backUpDataStep } from "./back-up-data";
 import { cleanStagingStep } from "./clean-staging";
@@ -227,17 +229,21 @@ function startStages(move: MoveArgs, facts: MoveFacts): Stage[] {
 /** @param started only those servers that were started */
 function joinStages(started: Ensemble, isFollowing?: boolean): Stage[] {
   return [
-    { phase: "start", steps: [joinedStep(started, started.servers[0] as Server, 120_000)] },
+    { phase: "start", steps: [joinedStep(started, started.servers[0] as Server, JOIN_TIMEOUT_MS)] },
     { phase: "start", steps: sessionIdsSteps(started, isFollowing) },
   ];
 }
 
-/** Lets `to` continue with its own files. Everything written on `from` is lost. */
-export function planOwnFiles(move: MoveArgs, hosts: ReachableHosts): Plan {
+/**
+ * Lets `to` continue with its own files. Everything written on `from` is lost.
+ * @param members the data of each reachable server of `to`
+ */
+export function planOwnFiles(move: MoveArgs, hosts: ReachableHosts, members: readonly MemberData[]): Plan {
   const { from, to } = move;
   const started = to.only(hosts.reachableTo);
-  const start = (server: Server) =>
-    startStep(to, server, { ownFiles: true, servesOthers: servesOthers(move, hosts, server) });
+  const order = orderMembers(members);
+  const start = (name: string, how: { readonly ownFiles: true } | { readonly withoutData: true }) =>
+    startStep(to, { name }, { ...how, servesOthers: servesOthers(move, hosts, to.server(name)) });
   return planOf(
     move,
     `let ${formatServers(to)} continue with their own files; what ${formatServers(from)} took is lost`,
@@ -247,7 +253,15 @@ export function planOwnFiles(move: MoveArgs, hosts: ReachableHosts): Plan {
         phase: "fence",
         steps: from.only(hosts.reachableFrom).servers.map((server) => fenceStep(from, server)),
       },
-      { phase: "start", steps: started.servers.map(start) },
+      {
+        phase: "start",
+        steps: findPrematureVoters(order).map((member) => stopStep(to, member, { note: "no quorum" })),
+      },
+      { phase: "start", steps: order.first.map(({ name }) => start(name, { ownFiles: true })) },
+      ...planJoins(to, order, {
+        planStart: (name) => [{ phase: "start", steps: [start(name, { withoutData: true })] }],
+        timeoutMs: JOIN_TIMEOUT_MS,
+      }),
       ...joinStages(started),
       { phase: "start", steps: stopForwardingSteps(move, hosts), quorum: requireQuorum(to, hosts) },
       fenceUnreachableStage(move, hosts),

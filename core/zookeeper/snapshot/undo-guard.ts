@@ -13,6 +13,7 @@ import { CannotUndo } from "../../engine/undo";
 import { defineEnsembleStep, type ContextOf } from "../define-step";
 import { observersIn, type Ensemble, type Server, formatServers } from "../ensemble";
 import { waitForLeader } from "../service/quorum";
+import { restartMember } from "../service/start-order";
 import { changesAfter } from "./changes-after";
 import { changesInEnsemble, formatChanges } from "./ensemble-changes";
 import type { MoveArgs, MoveFacts } from "./move";
@@ -81,7 +82,9 @@ async function startAgain(context: Context): Promise<string[]> {
     if (!(error instanceof MigrationError)) throw error;
     failures.push(error.text);
   };
-  await Promise.all(started.servers.map((server) => server.start().catch(note)));
+  await Promise.all(
+    started.servers.map((server) => restartMember(server, { findPeers: () => started }).catch(note)),
+  );
   await waitForLeader(whole).catch(note);
   return failures;
 }

@@ -268,6 +268,8 @@ export const CHOICES: readonly string[] = [
   // A store that does not open with them is refused: `secured-traps.long.test.ts`.
   "target.secretSettings",
   ...under("target", "metrics metrics.exportJvmInfo jvm.initialHeap startsWithData removeData"),
+  "source.acceptEmptyMajority",
+  "target.acceptEmptyMajority",
   ...under("target.log4j", "level maxFileSize maxBackupIndex"),
   ...under("consumers.clickhouse", "kind name fence canary query.insecureSkipVerify"),
   ...under(

@@ -56,7 +56,13 @@ test("a change to running servers is shown once for all hosts that it is the sam
     {
       stages: [{ phase: "install", steps: [] }],
     },
-    { "zk1:/opt/zoo.cfg": change, "zk2:/opt/zoo.cfg": change, "zk2:/data/myid": ["@@ -0,0 +1 @@", "+2"] },
+    {
+      diffs: {
+        "zk1:/opt/zoo.cfg": change,
+        "zk2:/opt/zoo.cfg": change,
+        "zk2:/data/myid": ["@@ -0,0 +1 @@", "+2"],
+      },
+    },
   );
   expect(facts).toEqual([
     ["Install", "ZooKeeper 3.8.6 on zk-new1, zk-new2, zk-new3"],

@@ -24,6 +24,8 @@ export interface Setup {
 
 export interface Command extends Setup {
   readonly active: ActiveSide;
+  /** Changes the arguments of this command. */
+  readonly configure?: (args: MigrationArgs) => MigrationArgs;
   /** Called before and after each write to the journal. It may change the cluster, and begin or end outages. */
   readonly atCrashPoint?: () => void;
 }
@@ -63,7 +65,8 @@ jest.useFakeTimers({ doNotFake: ["nextTick", "setImmediate", "queueMicrotask", "
  * @returns the message of the error that the user sees, if it has failed
  */
 export async function up(cluster: Cluster, command: Command): Promise<string | undefined> {
-  const migration = { ...getArguments(command), active: command.active };
+  const { configure = (args) => args } = command;
+  const migration = configure({ ...getArguments(command), active: command.active });
   const caller = { say: () => undefined };
   try {
     await runProcess(cluster, command.atCrashPoint, async () => {

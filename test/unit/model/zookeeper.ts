@@ -133,8 +133,10 @@ function elect(running: readonly ServerMachine[]): ServerMachine {
 
 /** Sends the missing transactions if the leader still has them, and otherwise its whole tree (`LearnerHandler`). */
 function syncWithLeader(server: ServerMachine, leader: ServerProcess): void {
-  const { zxid } = server.process!.tree;
-  if (zxid === leader.historyBase || leader.history.some((txn) => txn.zxid === zxid)) {
+  const { zxid, counter } = server.process!.tree;
+  // The source's first snapshot has the counter at zxid 0, so no transaction would create it on an empty server.
+  const lacksCounter = counter === undefined && leader.tree.counter !== undefined;
+  if (!lacksCounter && (zxid === leader.historyBase || leader.history.some((txn) => txn.zxid === zxid))) {
     for (const txn of leader.history) if (txn.zxid > zxid) acceptTxn(server, txn, false);
   } else {
     const { tree } = leader;

@@ -4,7 +4,7 @@ import { configFiles } from "../../../../core/zookeeper/config-files";
 import type { EnsembleInput } from "../../inputs";
 import type { ServerState } from "../../../../core/zookeeper/install/observe";
 import { driftOf, planEnsemble } from "../../../../core/zookeeper/install/plan";
-import { ensemble } from "../samples";
+import { ensemble, hosts } from "../samples";
 
 const empty = (name: string): ServerState => ({
   name,
@@ -12,12 +12,23 @@ const empty = (name: string): ServerState => ({
   unpacked: false,
   mode: "down",
   files: new Map(),
+  data: { name, hasLog: false, isRunning: false },
 });
 
 /** A server that was installed with `input`. */
 function installed(name: string, mode: ServerState["mode"], input: Partial<EnsembleInput> = {}): ServerState {
   const files = configFiles(ensemble(input), name, 17).map(({ path, content }) => [path, content] as const);
-  return { name, javaMajor: 17, unpacked: true, mode, files: new Map(files) };
+  const servingZxid = mode === "leader" || mode === "follower" ? 0x200000009n : undefined;
+  const isRunning = servingZxid !== undefined || mode === "no quorum";
+  const data = { name, hasLog: true, fileZxid: 0x200000001n, servingZxid, isRunning };
+  return { name, javaMajor: 17, unpacked: true, mode, files: new Map(files), data };
+}
+
+/** An installed server whose data folders were emptied, `myid` included. @param snapshot the zxid of one that is left */
+function wiped(name: string, mode: ServerState["mode"] = "down", snapshot?: bigint): ServerState {
+  const state = installed(name, mode);
+  const files = new Map([...state.files].filter(([path]) => mode !== "down" || !path.endsWith("/myid")));
+  return { ...state, files, data: { ...state.data, hasLog: false, fileZxid: snapshot } };
 }
 
 const three = (make: (name: string) => ServerState) => ({
@@ -104,15 +115,16 @@ test("what is down comes first: it cannot be stopped, and the quorum needs it", 
     servers: [installed("zk-new1", "leader"), installed("zk-new2", "follower"), empty("zk-new3")],
   };
   const plan = planEnsemble(ensemble({ tickTime: 3000 }), observed);
-  expect(plan.stages.map((stage) => stage.steps[0]!.id).slice(0, 6)).toEqual([
+  expect(plan.stages.map((stage) => stage.steps[0]!.id).slice(0, 7)).toEqual([
     "fetch zk-new3",
     "unpack zk-new3",
+    "joined zk-new1 zk-new2",
     "configure zk-new3",
     "start zk-new3",
     "joined zk-new1 zk-new2 zk-new3",
     "metrics zk-new3",
   ]);
-  expect(plan.stages[6]!.steps[0]!.id).toBe("stop zk-new2");
+  expect(plan.stages[7]!.steps[0]!.id).toBe("stop zk-new2");
   expect(driftOf(ensemble(), observed)).toContain("zk-new3: not running");
 });
 
@@ -135,6 +147,73 @@ test("all that are down are started before anybody waits for them: one alone fin
     "joined zk-new1 zk-new2 zk-new3",
     "metrics zk-new1, metrics zk-new2, metrics zk-new3",
   ]);
+});
+
+describe("members that have lost their data", () => {
+  const isStart = (stage: string) => !stage.startsWith("metrics");
+
+  test("join one at a time after the member with data, and get their myid only when it is their turn", () => {
+    const stages = stagesOf({}, [wiped("zk-new1"), wiped("zk-new2"), installed("zk-new3", "down")]);
+    expect(stages.filter(isStart)).toEqual([
+      "start zk-new3",
+      "configure zk-new1",
+      "start zk-new1",
+      "joined zk-new3 zk-new1",
+      "configure zk-new2",
+      "start zk-new2",
+      "joined zk-new1 zk-new2 zk-new3",
+    ]);
+  });
+
+  test("are stopped if they run without a leader, so that they cannot elect an outdated member", () => {
+    const stages = stagesOf({}, [
+      wiped("zk-new1", "no quorum", 0n),
+      installed("zk-new2", "down"),
+      installed("zk-new3", "down"),
+    ]);
+    expect(stages.filter(isStart)).toEqual([
+      "stop zk-new1",
+      "start zk-new2, start zk-new3",
+      "joined zk-new2 zk-new3",
+      "start zk-new1",
+      "joined zk-new1 zk-new2 zk-new3",
+    ]);
+  });
+
+  test("wait for a member that is still loading its data", () => {
+    const stages = stagesOf({}, [wiped("zk-new1"), wiped("zk-new2"), installed("zk-new3", "no answer")]);
+    expect(stages.slice(0, 3)).toEqual(["await zk-new3", "configure zk-new1", "start zk-new1"]);
+  });
+
+  test("follow the member with the newest snapshot if no log is left", () => {
+    const stages = stagesOf({}, [
+      wiped("zk-new1"),
+      wiped("zk-new2", "down", 0x100000005n),
+      wiped("zk-new3", "down", 0x200000005n),
+    ]);
+    expect(stages.filter((stage) => stage.startsWith("start"))).toEqual([
+      "start zk-new3",
+      "start zk-new2",
+      "start zk-new1",
+    ]);
+  });
+
+  test("of five are not waited for before they can be a quorum", () => {
+    const names = ["zk1", "zk2", "zk3", "zk4", "zk5"];
+    const input = { hosts: hosts(names, "10.0.0.21") };
+    const servers = names.map((name) => ({
+      ...installed(name, "down", input),
+      ...(name !== "zk5" && { data: empty(name).data }),
+    }));
+    const ids = planEnsemble(ensemble(input), { servers }).stages.map(({ steps }) => steps[0]!.id);
+    expect(ids.slice(0, 5)).toEqual([
+      "start zk5",
+      "start zk1",
+      "start zk2",
+      "joined zk5 zk1 zk2",
+      "start zk3",
+    ]);
+  });
 });
 
 /** With this setting a server runs, but finds no other server that speaks TLS too. */

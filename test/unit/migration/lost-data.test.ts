@@ -1,0 +1,118 @@
+/** Before servers are started, an ensemble that has lost its data is told from one that never had any. */
+import { Journal, type JournalStore } from "../../../core/engine/journal";
+import type { Plan } from "../../../core/engine/step";
+import { RemoteJournal } from "../../../core/journal/remote-journal";
+import { findLostData } from "../../../core/migration/lost-data";
+import { argumentsOfInstall } from "../../../core/zookeeper/arguments";
+import type { MemberData } from "../../../core/zookeeper/service/member-data";
+import { startStep } from "../../../core/zookeeper/service/start";
+import type { EnsembleInput } from "../inputs";
+import { FakeRuntime } from "../runtime";
+import { ensemble } from "../zookeeper/samples";
+
+const NAMES = ["zk-new1", "zk-new2", "zk-new3"];
+const STOPPED = { hasLog: false, isRunning: false };
+const DATA = {
+  none: STOPPED,
+  unused: { ...STOPPED, fileZxid: 0n },
+  snapshot: { ...STOPPED, fileZxid: 0x200000007n },
+  full: { ...STOPPED, hasLog: true, fileZxid: 0x200000001n },
+  "serves an empty tree": {
+    hasLog: true,
+    isRunning: true,
+    fileZxid: 0x100000001n,
+    servingZxid: 0x100000004n,
+  },
+} satisfies Record<string, Omit<MemberData, "name">>;
+
+type Event = "started" | "interrupted" | "prepared" | "removed";
+
+interface Situation {
+  readonly journal?: readonly Event[];
+  readonly wasInstalled?: boolean;
+  readonly input?: Partial<EnsembleInput>;
+}
+
+async function inspect(
+  members: readonly (keyof typeof DATA)[],
+  { journal = [], wasInstalled, input }: Situation = {},
+) {
+  const runtime = new FakeRuntime(NAMES).having(argumentsOfInstall(ensemble(input)));
+  const store = new RemoteJournal(runtime.migration, [...runtime.hosts.values()]);
+  for (const [number, event] of journal.entries()) await record(runtime, store, event, number);
+  const data = members.map((kind, index) => ({ name: NAMES[index]!, ...DATA[kind] }));
+  const { findings, problems } = await findLostData(runtime, data, { wasInstalled });
+  return { findings, codes: problems.map(({ code }) => code) };
+}
+
+async function record(
+  runtime: FakeRuntime,
+  store: JournalStore,
+  event: Event,
+  number: number,
+): Promise<void> {
+  const target = runtime.ensemble("target");
+  const steps =
+    event === "started" || event === "interrupted"
+      ? target.servers.map((server) => startStep(target, server))
+      : [];
+  const plan: Plan = {
+    title: event,
+    operation: { kind: event === "removed" ? "remove" : "install" },
+    stages: [{ phase: "start", steps }],
+  };
+  const journal = await Journal.begin(
+    store,
+    { run: `run-${number}`, owner: "test", plan, number },
+    () => new Date(),
+  );
+  await journal.write(event === "interrupted" ? [] : [{ event: "end", outcome: "done" }]);
+}
+
+test.each<[string, Parameters<typeof inspect>]>([
+  ["a first installation", [["none", "none", "none"]]],
+  ["a first installation that was interrupted", [["unused", "none", "none"], { journal: ["interrupted"] }]],
+  [
+    "servers that were installed and never started",
+    [["none", "none", "none"], { journal: ["prepared"], wasInstalled: true }],
+  ],
+  [
+    "an installation after a removal with its data",
+    [["none", "none", "none"], { journal: ["started", "removed"] }],
+  ],
+  [
+    "an ensemble that no client has used",
+    [["unused", "unused", "unused"], { journal: ["started"], wasInstalled: true }],
+  ],
+  ["members that all have their data", [["full", "full", "full"]]],
+])("nothing is reported for %s", async (_, given) => {
+  expect(await inspect(...given)).toEqual({ findings: [], codes: [] });
+});
+
+test("one member without data is named, and needs no consent", async () => {
+  expect(await inspect(["full", "none", "full"])).toEqual({ findings: ["zk-new2: has no data"], codes: [] });
+});
+
+test.each<[string, Parameters<typeof inspect>]>([
+  ["two wiped members", [["none", "none", "full"]]],
+  ["two members without their logs", [["snapshot", "snapshot", "full"]]],
+  ["a wiped member and an unreachable one", [["none", "full"]]],
+  ["all members wiped", [["none", "none", "none"], { journal: ["started"] }]],
+  [
+    "all members wiped, after an interrupted repair",
+    [["unused", "none", "none"], { journal: ["started", "interrupted"] }],
+  ],
+  ["all hosts rebuilt", [["none", "none", "none"], { wasInstalled: true }]],
+])("consent is needed for %s", async (_, [members, situation]) => {
+  expect((await inspect(members, situation)).codes).toEqual(["empty-majority"]);
+  const accepted = await inspect(members, { ...situation, input: { acceptEmptyMajority: true } });
+  expect(accepted).toEqual({
+    findings: expect.arrayContaining([expect.stringMatching(/^zk-new1: has /)]),
+    codes: [],
+  });
+});
+
+test("the member with the data is not started into a quorum that has formed without it", async () => {
+  const { codes } = await inspect(["serves an empty tree", "serves an empty tree", "full"]);
+  expect(codes).toEqual(["member-ahead-of-leader"]);
+});

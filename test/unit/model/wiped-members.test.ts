@@ -1,0 +1,107 @@
+/** Servers of the source lose their data while they are fenced. Starting them again must never elect an empty leader. */
+import { up, type Command } from "./operator";
+import { prepareCluster, SCENARIOS } from "./scenarios";
+import type { MigrationArgs } from "../../../core/migration/args";
+import {
+  copyCluster,
+  getLeader,
+  getMembers,
+  isServing,
+  LAYOUTS,
+  type Cluster,
+  type ServerMachine,
+} from "./cluster";
+import { countWrites } from "./invariants";
+import { TIME_LIMIT_MS } from "./sample";
+
+jest.setTimeout(TIME_LIMIT_MS);
+
+const SNAPSHOT = SCENARIOS.find(
+  ({ strategy, hasConsumer, to }) => strategy === "snapshot" && !hasConsumer && to === "target",
+)!;
+
+function wipe(server: ServerMachine): void {
+  const { dataDir, dataLogDir } = LAYOUTS[server.side];
+  for (const folder of [dataDir, dataLogDir]) {
+    server.disk.remove(`${folder}/version-2`);
+    server.disk.makeDirectory(`${folder}/version-2`);
+  }
+  server.process = undefined;
+}
+
+const listWrites = (cluster: Cluster) =>
+  getMembers(cluster, "source").map((server) => (isServing(server) ? countWrites(server) : "not serving"));
+
+const withConsent = (args: MigrationArgs): MigrationArgs => ({
+  ...args,
+  source: { ...args.source, acceptEmptyMajority: true },
+});
+
+describe("an undo", () => {
+  const undo: Command = { ...SNAPSHOT, active: "source" };
+  let fenced: Cluster;
+  /** The server that was stopped last, and so is started first. */
+  let leader: string;
+
+  beforeAll(async () => {
+    const cluster = await prepareCluster(SNAPSHOT);
+    leader = getLeader(cluster, "source")!.name;
+    const atCrashPoint = () => {
+      if (getMembers(cluster, "source").every(({ process }) => !process)) fenced ??= copyCluster(cluster);
+    };
+    await up(cluster, { ...SNAPSHOT, active: "target", atCrashPoint });
+  });
+
+  /** @param survivors how many of the followers keep their data. The leader never does. */
+  function wipeAllBut(survivors: number): Cluster {
+    const cluster = copyCluster(fenced);
+    const members = getMembers(cluster, "source");
+    const kept = members.filter(({ name }) => name !== leader).slice(2 - survivors);
+    for (const server of members) if (!kept.includes(server)) wipe(server);
+    return cluster;
+  }
+
+  test("lets one empty member join the others", async () => {
+    const cluster = wipeAllBut(2);
+    expect(await up(cluster, undo)).toBeUndefined();
+    expect(listWrites(cluster)).toEqual(Array(3).fill(cluster.acknowledged));
+  });
+
+  test("starts an empty majority only with consent, and then with the data of the last member", async () => {
+    const cluster = wipeAllBut(1);
+    expect(await up(cluster, undo)).toMatch(/set source.acceptEmptyMajority: true.*\[empty-majority\]/);
+    expect(listWrites(cluster)).toEqual(Array(3).fill("not serving"));
+    expect(await up(cluster, { ...undo, configure: withConsent })).toBeUndefined();
+    expect(listWrites(cluster)).toEqual(Array(3).fill(cluster.acknowledged));
+  });
+
+  test("starts nothing if every member is empty", async () => {
+    const cluster = wipeAllBut(0);
+    expect(await up(cluster, undo)).toContain("may be an EMPTY tree. [empty-majority]");
+    expect(getMembers(cluster, "source").filter(({ process }) => process)).toEqual([]);
+  });
+
+  test("does not count on the data of an unreachable member", async () => {
+    const cluster = wipeAllBut(2);
+    const lost = getMembers(cluster, "source").find(({ name }) => name !== leader)!;
+    lost.outage = "powered off";
+    expect(await up(cluster, undo)).toContain(`${leader} has no data, ${lost.name} could not be checked`);
+    expect(listWrites(cluster)).toEqual(Array(3).fill("not serving"));
+  });
+});
+
+test("a rollback to the source's own files starts an empty majority only with consent, after the member with data", async () => {
+  const cluster = await prepareCluster(SNAPSHOT);
+  const writesAtFence = cluster.acknowledged;
+  expect(await up(cluster, { ...SNAPSHOT, active: "target" })).toBeUndefined();
+  for (const server of [...getMembers(cluster, "target"), ...getMembers(cluster, "source").slice(0, 2)])
+    wipe(server);
+  const acceptLoss = (args: MigrationArgs) => ({ ...args, acceptDataLoss: true });
+  const rollback: Command = { ...SNAPSHOT, active: "source", configure: acceptLoss };
+
+  expect(await up(cluster, rollback)).toContain("zk-old1 has no data, zk-old2 has no data");
+  expect(
+    await up(cluster, { ...rollback, configure: (args) => withConsent(acceptLoss(args)) }),
+  ).toBeUndefined();
+  expect(listWrites(cluster)).toEqual(Array(3).fill(writesAtFence));
+});
