@@ -26,6 +26,7 @@ const MIGRATION = [
   "reports/",
   "repoint/",
   "(install|lost-data|removed-data)\\.ts$",
+  "verification\\.ts$",
   "session/",
   "decide/",
   "handlers\\.ts$",
@@ -42,7 +43,7 @@ const PRODUCTS = "^core/(zookeeper|consumers|monitoring)/";
  * people write paths of their own machine.
  */
 const PROTOCOLS =
-  "^core/transports/(http|sockets|programs|look|listen|deadline|dial-within|quote|local-path)";
+  "^core/transports/(http|sockets|programs|look|listen|deadline|dial-within|quote|local-path|reachable)";
 
 module.exports = {
   forbidden: [

@@ -1,7 +1,8 @@
 /** `npx pulumi-zookeeper status` */
 import { MigrationError } from "../core/engine/errors";
 import { closeSpares } from "../core/migration/session/runtime";
-import { observeStatus, rowsOfStatus, type Level, type MigrationStatus } from "../core/migration/status";
+import { observeStatus, rowsOfStatus, type MigrationStatus } from "../core/migration/status";
+import type { Level } from "../core/zookeeper/verify-serving";
 import { formatFacts } from "../core/report/plan-text";
 import { migrationOfStack } from "./stack-state";
 

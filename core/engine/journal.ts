@@ -40,7 +40,8 @@ export type Entry = {
    */
   | { readonly event: "rewound"; readonly because: string }
   | { readonly event: "undoing"; readonly step: string }
-  | { readonly event: "undone"; readonly step: string }
+  /** `lossAccepted`: the step is a guard that objected, and was overridden by `acceptDataLoss`. */
+  | { readonly event: "undone"; readonly step: string; readonly lossAccepted?: true }
   /** The undo that had just begun would have lost data. The run is as it was before, and cannot be undone any more. */
   | { readonly event: "kept"; readonly because: string }
   | { readonly event: "end"; readonly outcome: Outcome }
@@ -216,7 +217,7 @@ function readRun(entries: readonly Entry[], describe?: Describe): Run | undefine
   };
 }
 
-/** Only a guard begins an undo that is given up, so no other entry stands between its `undoing` and `kept`. */
+/** Only guards begin an undo that is given up, so nothing but their `undoing` entries directly precedes `kept`. */
 function withoutUndosGivenUp(entries: readonly Entry[]): Entry[] {
   const valid: Entry[] = [];
   for (const entry of entries) {

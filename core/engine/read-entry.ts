@@ -84,7 +84,8 @@ const beginOfLaterFormat = place.extend({ event: z.literal("begin"), format: z.i
 const entry = z
   .discriminatedUnion("event", [
     begin.extend({ format: z.literal(FORMAT), plan: planWith(step) }),
-    place.extend({ event: z.enum(["intent", "undoing", "undone"]), step: z.string() }),
+    place.extend({ event: z.enum(["intent", "undoing"]), step: z.string() }),
+    place.extend({ event: z.literal("undone"), step: z.string(), lossAccepted: flag }),
     place.extend({
       event: z.literal("done"),
       step: z.string(),

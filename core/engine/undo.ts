@@ -2,7 +2,7 @@
 import { HostUnreachable, MigrationError } from "./errors";
 import type { Execution } from "./execution";
 import { asError, contextOf, handlerOf, secondsSince } from "./execution";
-import type { Run } from "./journal";
+import type { Event, Run } from "./journal";
 import { emit } from "./progress";
 import type { Stage, Step } from "./step";
 
@@ -55,21 +55,25 @@ export async function passGuards<Runtime>(
   execution: Omit<Execution<Runtime>, "plan">,
 ): Promise<void> {
   const { journal, progress } = execution;
+  // Journaled only once every guard has passed, because a later guard may still cancel the undo.
+  const passed: Event[] = [];
   for (const step of run.begunSteps.filter(({ guardsUndo, undo }) => guardsUndo && undo !== undefined)) {
     const began = performance.now();
     await journal.write([{ event: "undoing", step: step.id }]);
     try {
       await handlerOf(execution, step).undo?.(contextOf(execution, step, run.found));
       emit(progress, { step, state: "undone", plan: run.plan, seconds: secondsSince(began) });
+      passed.push({ event: "undone", step: step.id });
     } catch (error) {
       if (!execution.acceptDataLoss || !(error instanceof MigrationError)) {
         if (error instanceof CannotUndo) await journal.write([{ event: "kept", because: error.message }]);
         throw error;
       }
       progress.say(`${step.host}  going on, since acceptDataLoss is set, in spite of this: ${error.message}`);
+      passed.push({ event: "undone", step: step.id, lossAccepted: true });
     }
-    await journal.write([{ event: "undone", step: step.id }]);
   }
+  await journal.write(passed);
 }
 
 interface Failure {

@@ -18,19 +18,20 @@ import type { Run } from "../engine/journal";
 import type { ActiveSide } from "../engine/operation";
 import type { Session } from "./session/session";
 import { hasFenced, readHistory } from "./history";
+import type { MigrationArgs } from "./args";
+import { requireVerified } from "./verification";
 
 export interface Guarded {
+  readonly args: MigrationArgs;
   readonly to: ActiveSide;
   /** Hosts that serve nobody while `to` is not active. If undoing fails there, it does no harm. */
   readonly destinationHosts: ReadonlySet<string>;
-  /** Names of the consumers. */
-  readonly consumers: readonly string[];
 }
 
 /** Carries out a move. */
 export async function guard(
   session: Session,
-  { to, destinationHosts, consumers }: Guarded,
+  { args, to, destinationHosts }: Guarded,
   act: () => Promise<Run>,
 ): Promise<Run> {
   try {
@@ -55,11 +56,14 @@ export async function guard(
         true,
       );
     });
+    await requireVerified(session, args, error);
     const { awaitsRepointing, isReleased } = readHistory(await session.runs());
     const undone = {
       cause: error,
       leftOvers,
-      fenced: consumers.filter((name) => awaitsRepointing(name) && !isReleased(name)),
+      fenced: args.consumers
+        .map(({ name }) => name)
+        .filter((name) => awaitsRepointing(name) && !isReleased(name)),
       hadFenced: hasFenced(failed),
     };
     throw to === "source" ? new RollbackRefused(undone) : moveUndone(undone);

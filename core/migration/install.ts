@@ -37,6 +37,8 @@ import type { Caller } from "./session/progress";
 import { readJournal, withSession } from "./session/session";
 import { withQuickDial, withRuntime } from "./session/runtime";
 import { forgetEnsemble, keepEnsemble } from "./session/discover";
+import { highestZxid } from "../zookeeper/status";
+import { requireServing } from "./verification";
 import { checkSecurity } from "../zookeeper/security/check-own";
 import { collectEnsembleSecrets } from "./session/secrets";
 import { previewChecks } from "./session/preview-checks";
@@ -62,7 +64,10 @@ export async function ensureEnsemble(
         if (leftDown && down.length > 0) caller.say(`left stopped: ${down.join(", ")}; ${leftDown}`);
         if (plan.stages.length === 0 && !leftHalfWay(await session.runs())) return [];
         await keepEnsemble(session.runtime, args);
-        return timelineOf(await session.run(plan));
+        const zxidBefore = highestZxid(await session.runtime.ensemble("target").status({ quick: true }));
+        const run = await session.run(plan);
+        if (!leftDown) await requireServing(session, zxidBefore);
+        return timelineOf(run);
       },
     ),
   );

@@ -41,6 +41,7 @@ import { chooseForward, observeForward, planForward } from "./plan/forward";
 import { foundOf } from "./plan/review";
 import { planRollback } from "./plan/rollback";
 import { askedRoute, hasStoppedSource, mayFallBack } from "./route";
+import { requireVerified } from "./verification";
 import { onlyFollowingFailed } from "./fallback";
 import { dropCachedDiscovery, forgetMigration, keepMigration } from "./session/discover";
 import { planDeferred } from "./plan/deferred";
@@ -63,6 +64,7 @@ export async function moveData(args: MigrationArgs, to: ActiveSide, caller: Call
     const moved = await activate(session, { ...args, active: to });
     // Consumers that wait are repointed first.
     if (moved.timeline.length === 0 || args.consumers.length === 0) await maintain(session, args);
+    await requireVerified(session, args);
     return moved;
   });
 }
@@ -107,6 +109,10 @@ export async function repointOrRollBack(args: RepointArgs, caller: Caller): Prom
       throw rolledBack(error);
     });
     await maintain(session, migration);
+    // The next consumer may still be fenced, so only the last repointing verifies.
+    const { awaitsRepointing } = readHistory(await session.runs());
+    if (!migration.consumers.some(({ name }) => awaitsRepointing(name)))
+      await requireVerified(session, migration);
     return repointed;
   });
 }
@@ -119,6 +125,7 @@ async function returnToSource(session: Session, args: MigrationArgs): Promise<vo
     await repointConsumer(session, { consumer, migration: args, to: "source" });
   }
   await maintain(session, args);
+  await requireVerified(session, args);
 }
 
 async function maintain(session: Session, args: MigrationArgs): Promise<void> {
@@ -242,11 +249,7 @@ async function planThere(context: Context): Promise<Plan> {
 }
 
 export function guardedBy(args: MigrationArgs, to: ActiveSide): Guarded {
-  return {
-    to,
-    destinationHosts: hostsOfSide(args, to),
-    consumers: args.consumers.map(({ name }) => name),
-  };
+  return { args, to, destinationHosts: hostsOfSide(args, to) };
 }
 
 function hostsOfSide(args: MigrationArgs, side: ActiveSide): ReadonlySet<string> {

@@ -16,7 +16,7 @@ import { historyOf, readEntries, readMigration, withMigrationRuntime } from "./s
 import { otherOwner, formatTakesOver } from "./session/owner";
 import type { Caller } from "./session/progress";
 import { tryHosts } from "./preflight/try-hosts";
-import { checkSourceStopped } from "./preflight/source-stopped";
+import { checkSourceStopped } from "./preflight/abandoned-side";
 import { checkBeforeFinalize, checkBeforeResume, checkMigration } from "./checks";
 import { reviewEnsemble } from "./install";
 import {

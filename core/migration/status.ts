@@ -1,14 +1,12 @@
-/** Looks again, after a move: who serves, whether the source has come back, whether a consumer's file has drifted. */
-import { formatProblem, ifReachable } from "../engine/errors";
+/** `npx pulumi-zookeeper status`: the verification of the ensembles, plus the state of the forwarding and the consumers. */
+import { ifReachable } from "../engine/errors";
 import { formatOperation, type ActiveSide } from "../engine/operation";
 import type { Row } from "../report/model";
-import type { Ensemble, ServerStatus } from "../zookeeper/ensemble";
-import { formatAnswer, isLead } from "../zookeeper/status";
+import { LEVELS, type Finding, type Level } from "../zookeeper/verify-serving";
 import type { MigrationArgs } from "./args";
 import type { Context } from "./context";
-import { checkSourceStopped } from "./preflight/source-stopped";
 import { readDrift } from "./repoint/consumer-drift";
-import { askedRoute, hasStoppedSource } from "./route";
+import { verifyMigration, type Verification } from "./verification";
 import { historyOf, readMigration, withMigrationRuntime } from "./session/open";
 import { formatWrites, WRITES_GO_ON } from "./session/status";
 import type { History } from "./history";
@@ -19,23 +17,13 @@ import { formatForwarded, type ForwardedClient } from "../zookeeper/forwarding/c
 import { forwardingOf } from "../zookeeper/forwarding/rules";
 import { forwardedClients, isForwarding } from "./preflight/forwarding";
 
-/** Those of monitoring plugins, the worst last. */
-const LEVELS = ["ok", "unknown", "warning", "critical"] as const;
-export type Level = (typeof LEVELS)[number];
-
-export interface Finding {
-  readonly level: Exclude<Level, "ok">;
-  readonly text: string;
-}
-
 /** `npx pulumi-zookeeper status --json` prints this. */
 export interface MigrationStatus {
   /** The worst of the findings. */
   readonly level: Level;
   readonly active: ActiveSide;
   readonly finalized: boolean;
-  /** By side and name: `leader`, `follower`, `stopped`, `unreachable`, …. The source is left out once it is finalized. */
-  readonly servers: Partial<Record<ActiveSide, Readonly<Record<string, string>>>>;
+  readonly servers: Verification["servers"];
   /** Who comes through the old addresses, or did in the last week. Absent unless the old hosts forward. */
   readonly forwarded?: readonly ForwardedClient[];
   readonly findings: readonly Finding[];
@@ -48,16 +36,8 @@ export function observeStatus(args: MigrationArgs): Promise<MigrationStatus> {
   return withMigrationRuntime(args, async (runtime) => {
     const history = await (args.finalized ? readFinalized(runtime, args) : readMigration(runtime, args));
     const context = { runtime, args, history };
-    const [ofServers, returned, ofConsumers] = await Promise.all([
-      observeServers(context),
-      checkSourceStopped(context),
-      observeConsumers(context),
-    ]);
-    const findings = [
-      ...returned.map((problem): Finding => ({ level: "critical", text: formatProblem(problem) })),
-      ...ofConsumers,
-      ...ofServers.findings,
-    ];
+    const [ofServers, ofConsumers] = await Promise.all([observeServers(context), observeConsumers(context)]);
+    const findings = [...ofConsumers, ...ofServers.findings];
     const level = LEVELS.findLast((one) => findings.some((finding) => finding.level === one)) ?? "ok";
     return {
       level,
@@ -76,28 +56,12 @@ async function readFinalized(runtime: RuntimeContext, args: MigrationArgs): Prom
 }
 
 export async function observeServers(context: Context): Promise<OfServers> {
-  const { runtime, args, history } = context;
-  const sides = history.finalized ? (["target"] as const) : (["source", "target"] as const);
-  const isLeftStopped =
-    hasStoppedSource(history) && !askedRoute(args, "target").fromKeepsServing && !history.standby;
-  const each = await Promise.all(
-    sides.map(async (side) => {
-      const ensemble = runtime.ensemble(side);
-      const all = await ensemble.status();
-      const checks =
-        side === history.active
-          ? checkServing(all, ensemble)
-          : side === "source" && isLeftStopped
-            ? checkStopped(all)
-            : [];
-      return { side, modes: Object.fromEntries(all.map((one) => [one.name, modeOf(one)])), checks };
-    }),
-  );
-  return {
-    servers: Object.fromEntries(each.map(({ side, modes }) => [side, modes])),
-    forwarded: await forwardedClients(context),
-    findings: [...each.flatMap(({ checks }) => checks), ...(await checkForwards(context))],
-  };
+  const [{ servers, findings }, forwarded, unforwarded] = await Promise.all([
+    verifyMigration(context),
+    forwardedClients(context),
+    checkForwards(context),
+  ]);
+  return { servers, forwarded, findings: [...findings, ...unforwarded] };
 }
 
 async function checkForwards({ runtime, history }: Context): Promise<Finding[]> {
@@ -115,32 +79,6 @@ async function checkForwards({ runtime, history }: Context): Promise<Finding[]> 
         ]
       : [],
   );
-}
-
-function modeOf({ answer }: ServerStatus): string {
-  if (!answer) return "unreachable";
-  if (answer.kind === "serving") return answer.mode;
-  return { refused: "stopped", notServing: "no quorum" }[answer.kind as string] ?? formatAnswer(answer);
-}
-
-function checkServing(all: readonly ServerStatus[], { side, quorum }: Ensemble): Finding[] {
-  const serving = all.flatMap(({ answer }) => (answer?.kind === "serving" ? answer : []));
-  // Only the servers that we cannot reach may serve then, and they would have to be a quorum.
-  const isServed = serving.length > 0 || all.filter(({ answer }) => !answer).length >= quorum;
-  const leaders = serving.filter(({ mode }) => isLead(mode)).length;
-  if (!isServed || leaders > 1)
-    return [{ level: "critical", text: `the ${side} is active, and has ${leaders} leaders` }];
-  return all.flatMap((one) => (one.answer?.kind === "serving" ? [] : notAsExpected(one, "it should serve")));
-}
-
-function checkStopped(all: readonly ServerStatus[]): Finding[] {
-  return all.flatMap((one) =>
-    one.answer?.kind === "refused" ? [] : notAsExpected(one, "it should be stopped"),
-  );
-}
-
-function notAsExpected(one: ServerStatus, expected: string): Finding {
-  return { level: one.answer ? "warning" : "unknown", text: `${one.name}: ${modeOf(one)}; ${expected}` };
 }
 
 async function observeConsumers({ runtime, args, history }: Context): Promise<Finding[]> {

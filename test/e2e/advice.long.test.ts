@@ -14,11 +14,11 @@ import { observeStatus } from "../../core/migration/status";
 import { serviceCommand } from "../../core/zookeeper/ensemble-of";
 import { backUpData } from "../../core/zookeeper/snapshot/back-up-data";
 import { undoGuard } from "../../core/zookeeper/snapshot/undo-guard";
-import { connectString, ZK_DATA_LOG_DIR } from "../lab/layout";
+import { connectString, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../lab/layout";
 import { modeOf, untilQuorum } from "../lab/old-zookeeper";
 import { until } from "../lab/wait";
 import { betweenSteps, cutOffFromOperator, diesAt, reconnectToOperator } from "./direct/faults";
-import { after } from "./direct/places";
+import { after, LEADER_STOPPED } from "./direct/places";
 import { OLD_SERVER, Scene, tell, type OnStep, type Told } from "./direct/scene";
 import { readTree, withZooKeeper, write } from "./direct/tree";
 
@@ -193,6 +193,48 @@ test("somebody starts a new server in an undo: once it is stopped, the same comm
   await scene.on("zk-new1", newServer("stop"));
   await untilSays("zk-new1", "ECONNREFUSED");
   expect((await follow(back)).said).toContain("zk-new1  restore version-2");
+});
+
+test("the source loses its files when it stops: it is not restarted empty, and once they are restored the same command works", async () => {
+  const live = (active = "target") => args({ strategy: "live", active });
+  const { oldEnsemble, inventory } = scene.lab;
+  const onOldHosts = (script: string) =>
+    Promise.all(
+      oldEnsemble.map(({ name }) =>
+        scene.on(name, `for dir; do ${script}; done`, ZK_DATA_DIR, ZK_DATA_LOG_DIR),
+      ),
+    );
+  acknowledged.push(...(await write(inventory.old, "/vanishing", 5)));
+
+  const { failed } = await betweenSteps(
+    (onStep) => scene.up(live(), onStep),
+    LEADER_STOPPED,
+    () => onOldHosts('mv "$dir/version-2" "$dir/lost" && mkdir "$dir/version-2"'),
+  );
+
+  expect(failed).toMatch(/The source has lost data.*most recent copy is in .* on zk-new1, zk-new2, zk-new3/s);
+  expect(failed).not.toContain("serves again");
+  for (const { name } of oldEnsemble) await untilSays(name, "ECONNREFUSED");
+  await onOldHosts('rmdir "$dir/version-2" && mv "$dir/lost" "$dir/version-2"');
+  await follow(live());
+  await follow(live("source"));
+});
+
+test("a firewall keeps clients from the target: up fails and status is critical, until the port is open", async () => {
+  const live = (active = "target") => args({ strategy: "live", active });
+  const onNewHosts = (script: string) =>
+    Promise.all(scene.newEnsemble.map(({ name }) => scene.on(name, script)));
+  const rule = "iifname != lo tcp dport 2181 reject with tcp reset";
+  await onNewHosts(`nft "table ip other { chain in { type filter hook input priority 0; ${rule}; }; }"`);
+
+  const { failed } = await scene.up(live());
+
+  expect(failed).toMatch(/0 of 3 voters open to clients.*outcome-not-verified/s);
+  expect(formatStatus()).toContain("WRITES ARE PAUSED");
+  expect(await observeStatus(live())).toMatchObject({ level: "critical" });
+  await onNewHosts("nft delete table ip other");
+  await follow(live());
+  await follow(live("source"));
 });
 
 describe("a target host is unreachable at a live cutover: once it is back, the next up lets its server serve clients", () => {

@@ -20,6 +20,8 @@ interface Asked {
 
 interface KnownJournal extends Asked {
   entries: readonly Entry[];
+  /** The side that should accept writes, if the last verification found that it does not. */
+  outage?: ActiveSide;
 }
 
 /** By migration. */
@@ -45,10 +47,18 @@ export function remembered(
   };
 }
 
+/** Keeps the last line from saying that writes go on when only the journal suggests so. */
+export function recordOutage(migration: string, side: ActiveSide | undefined): void {
+  const known = journals.get(migration);
+  if (known) known.outage = side;
+}
+
 /** For all migrations that this process has worked on; undefined when there are none. */
 export function formatStatus(): string | undefined {
-  const standing = [...journals.values()].map(({ entries, ...asked }) =>
-    formatWrites(readHistory(runsOf(entries)), asked),
+  const standing = [...journals.values()].map(({ entries, outage, ...asked }) =>
+    outage
+      ? `WRITES ARE PAUSED: the ${outage} does not accept writes from clients.`
+      : formatWrites(readHistory(runsOf(entries)), asked),
   );
   const paused = standing.filter((one) => one !== WRITES_GO_ON);
   return standing.length === 0 ? undefined : paused.join("\n") || WRITES_GO_ON;

@@ -9,6 +9,7 @@ import { cutover } from "../live/cutover";
 import { tellClients } from "../live/tell-clients";
 import { handOverSessions, restoreTimeouts } from "../live/timeout-steps";
 import { cleanStaging } from "./clean-staging";
+import { dataGuard } from "./data-guard";
 import { writersGone } from "./writers-gone";
 import { expectedTree } from "./expected-tree";
 import { compact } from "./compact";
@@ -39,6 +40,7 @@ export const snapshotHandlers = handlersOf([
   cutover,
   handOverSessions,
   openPort,
+  dataGuard,
   undoGuard,
   tellClients,
   redirect,

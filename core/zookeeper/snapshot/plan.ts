@@ -38,6 +38,7 @@ import { fenceStep, stopStep } from "../service/stop";
 import { backUpDataStep } from "./back-up-data";
 import { cleanStagingStep } from "./clean-staging";
 import { compactStep } from "./compact";
+import { dataGuardStep } from "./data-guard";
 import { distributeStep } from "./distribute";
 import { expectedTreeStep } from "./expected-tree";
 import { type MoveArgs, type MoveFacts, type ReachableHosts, follows } from "./move";
@@ -99,7 +100,10 @@ function tailStages(move: MoveArgs, facts: MoveFacts): Stage[] {
   const fence: Stage[] = fromKeepsServing
     ? [{ phase: "fence", steps: [noWritesStep(move, facts)] }]
     : [
-        { phase: "fence", steps: facts.donorLeads ? [stillLeadsStep(move, facts)] : [] },
+        {
+          phase: "fence",
+          steps: [...(facts.donorLeads ? [stillLeadsStep(move, facts)] : []), dataGuardStep(move, facts)],
+        },
         ...stopStages(move, facts),
       ];
   return [
@@ -126,7 +130,10 @@ function liveStages(move: MoveArgs, facts: MoveFacts): Stage[] {
   return [
     ...followStages(move, facts),
     ...move.consumerFence,
-    { phase: "fence", steps: [stillLeadsStep(move, facts), stillFollowsStep(move, facts)] },
+    {
+      phase: "fence",
+      steps: [stillLeadsStep(move, facts), stillFollowsStep(move, facts), dataGuardStep(move, facts)],
+    },
     // Clients that are held have no server, so this runs only after all checks.
     {
       phase: "fence",

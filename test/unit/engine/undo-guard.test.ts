@@ -58,6 +58,20 @@ test("that finds something to lose leaves the run as it was, and past its point 
   expect(isPastReturn(store.runs[0]!)).toBe(true);
 });
 
+test("that objects after another guard has passed leaves both guards as they were", async () => {
+  const twoGuards = planOf(
+    [step("first guard", { guardsUndo: true })],
+    ...plan.stages.map(({ steps }) => steps),
+  );
+  await execute({ ...(await begin(twoGuards, runtime, store)), handlers: guarded });
+  const { results } = store.runs[0]!;
+  verdict = new CannotUndo("fake-failure", "written");
+
+  await expect(undo()).rejects.toThrow("written");
+
+  expect(store.runs[0]).toMatchObject({ isUndoing: false, kept: true, results });
+});
+
 test("keeps a run from starting over, which then goes on where it was", async () => {
   runtime.failing.add("apply b");
   await expect(run()).rejects.toThrow();

@@ -24,9 +24,11 @@ beforeEach(() => {
       ...handler,
       canSkipUndo: undefined,
       observe: runsOnce("done", "not done yet"),
-      async apply({ step: { id } }) {
+      async apply({ step: { id, params } }) {
         await failing[id]?.();
         applied.push(id);
+        // The final verification asks the fake servers, so they must switch over as real ones would.
+        if (id.startsWith("open ") || (id === "prove" && !params["follows"])) serveOnlyOn(params["side"]);
         return undefined;
       },
       undo: async () => undefined,
@@ -34,6 +36,11 @@ beforeEach(() => {
   }
 });
 afterEach(() => jest.restoreAllMocks());
+
+function serveOnlyOn(side: unknown): void {
+  runs(OLD, side === "source" ? "serving" : "stopped");
+  runs(NEW, side === "target" ? "serving" : "stopped");
+}
 
 const treesDiffer = () => Promise.reject(expired(7n));
 
@@ -54,11 +61,7 @@ describe.each<ActiveSide>(["target", "source"])("to the %s", (to) => {
     ["the trees differ at the cutover", "live", "tail", treesDiffer],
   ])("%s: the same command begins with a new snapshot", async (_what, strategy, step, fail) => {
     const args = migration({ strategy });
-    if (to === "source") {
-      await moveData(args, "target", caller);
-      runs(OLD, "stopped");
-      runs(NEW, "serving");
-    }
+    if (to === "source") await moveData(args, "target", caller);
     failing = { [step]: fail };
     await expect(moveData(args, to, caller)).rejects.toThrow(
       new RegExp(`un the same command again.*the ${otherSide(to)} (still serves|serves again)`, "s"),

@@ -36,7 +36,7 @@ test("a preview of two consumers fits on a screen, and tells who waits from whic
   expect(text).toMatchInlineSnapshot(`
     "PREVIEW       can be carried out; nothing was changed
     Plan          move zk-old1, zk-old2, zk-old3 to zk-new1, zk-new2, zk-new3
-    WRITES PAUSE  from step 18 to step 39
+    WRITES PAUSE  from step 18 to step 40
     clickhouse    SELECTs fail while the replicas restart, one after the other
     stats         SELECTs fail while the replicas restart, one after the other
     Edits         ck1, ck2 the ZooKeeper configuration; ck3 the ZooKeeper configuration

@@ -120,7 +120,7 @@ test("the server that was chosen for its lead is looked at until it is stopped, 
   const forward = stages(plan());
   const at = forward.findIndex((ids) => ids.includes("zk-old2 still leads"));
   expect(forward.slice(at, at + 3)).toEqual([
-    ["zk-old2 still leads"],
+    ["zk-old2 still leads", "data guard"],
     ["stop zk-old1", "stop zk-old3"],
     ["stop zk-old2"],
   ]);

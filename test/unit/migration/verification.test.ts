@@ -1,0 +1,160 @@
+/** The verification that ends every operation, on fake hosts whose ports can answer differently to other hosts. */
+import { fake, migration, moved, NEW, OLD, runs } from "./fake-migration";
+import { stepsOf } from "../../../core/engine/step";
+import { readHistory, type History } from "../../../core/migration/history";
+import { planMoveOffline } from "../../../core/migration/plan/offline";
+import { verifyMigration } from "../../../core/migration/verification";
+import { DialFailed } from "../../../core/transports/contract";
+import { parseSrvr } from "../../../core/zookeeper/client/fourlw";
+import { RESERVED_ADDRESS } from "../../../core/zookeeper/status";
+import { runWith } from "../engine/scene";
+import { SRVR_3_4_14 } from "../transports/fourlw-recorded";
+import { answering, type State } from "../zookeeper/answering";
+
+const SERVED_ZXID = parseSrvr(SRVR_3_4_14).zxid!;
+const ADDRESSES = new Map(
+  [...OLD, ...NEW].map((name) => [`10.0.0.${OLD.includes(name) ? 1 : 2}${name.at(-1)}`, name]),
+);
+
+beforeEach(() => {
+  const network = new Map([...ADDRESSES].map(([address, name]) => [address, fake.runtime.host(name)]));
+  for (const host of fake.runtime.hosts.values()) host.network = network;
+  runs(OLD, "stopped");
+  runs(NEW, "serving");
+});
+
+async function verify(history: History = moved(migration()), change: object = {}) {
+  const { findings } = await verifyMigration({ runtime: fake.runtime, args: migration(change), history });
+  return findings.map(({ level, text }) => `${level}: ${text}`);
+}
+
+/** The server answers at the reserved address only, as it does behind the rule of a replicating server. */
+function closeToClients(name: string, state: State): void {
+  fake.runtime.host(name).dial = async (_port, address) =>
+    answering(address === RESERVED_ADDRESS ? state : "stopped");
+}
+
+function setState(name: string, state: State): void {
+  fake.runtime.host(name).dial = async () => answering(state);
+}
+
+/** Only the operator loses the host. Its server still answers other hosts. */
+function cutOff(name: string, state: State): void {
+  const host = fake.runtime.host(name);
+  host.down = "no route";
+  host.network = undefined;
+  host.dial = async (_port, address) => answering(ADDRESSES.get(address ?? "") === name ? state : "late");
+}
+
+test("finds nothing when only the target serves", async () => {
+  expect(await verify()).toEqual([]);
+});
+
+test("a target that serves only behind its firewall rule is critical", async () => {
+  for (const [index, name] of NEW.entries()) closeToClients(name, index === 0 ? "leader" : "follower");
+  expect(await verify()).toEqual([
+    expect.stringMatching(/^critical: .*1 leader, and 0 of 3 voters open to clients.*ensemble-not-serving/),
+    ...NEW.map((name) => expect.stringMatching(`^warning: ${name}: \\w+, but closed to clients`) as string),
+  ]);
+});
+
+test("one closed server is a warning that names its address", async () => {
+  closeToClients("zk-new3", "follower");
+  expect(await verify()).toEqual([
+    expect.stringMatching(/^warning: zk-new3: .* no answer at 10\.0\.0\.23:2181/),
+  ]);
+});
+
+test("followers whose leader is gone do not accept writes", async () => {
+  setState("zk-new1", "stopped");
+  expect((await verify())[0]).toMatch(/^critical: .*0 leaders, and 2 of 3 voters open/);
+});
+
+test("a server that only the operator cannot reach is observed from its peers", async () => {
+  cutOff("zk-new1", "leader");
+  expect(await verify()).toEqual([]);
+});
+
+test("unreachable servers never count as serving", async () => {
+  for (const name of NEW) cutOff(name, "late");
+  expect(await verify()).toEqual([
+    expect.stringMatching(/^critical: .*0 of 3 voters open/),
+    ...NEW.map((name) => `unknown: ${name}: unreachable; it should serve`),
+  ]);
+});
+
+test("an sshd that forbids connections to other hosts does not make a server look closed", async () => {
+  for (const [name, host] of fake.runtime.hosts) {
+    const state = name === "zk-new1" ? "leader" : NEW.includes(name) ? "follower" : "stopped";
+    host.network = undefined;
+    host.dial = async (_port, address) => {
+      if (!ADDRESSES.has(address ?? "")) return answering(state);
+      throw new DialFailed(name, "forbidden", { reason: "administratively prohibited", fix: "" });
+    };
+  }
+  expect(await verify()).toEqual([]);
+});
+
+test("a source that serves again is critical, until the migration is finalized", async () => {
+  runs(OLD, "serving");
+  expect((await verify())[0]).toMatch(/^critical: .*source-serves-again/);
+
+  for (const name of OLD)
+    fake.runtime.host(name).dial = () => Promise.reject(new Error(`${name} was contacted`));
+  expect(await verify({ ...moved(migration()), finalized: true })).toEqual([]);
+});
+
+test("a target that serves again after a rollback is critical", async () => {
+  runs(OLD, "serving");
+  const rollback = runWith({ id: "run-2", plan: planMoveOffline(migration(), "source"), outcome: "done" });
+  expect((await verify(readHistory([...moved(migration()).runs, rollback])))[0]).toMatch(
+    /^critical: .*target-serves-again/,
+  );
+});
+
+test("a target below the zxid of the cutover has lost acknowledged writes", async () => {
+  const afterCutoverAt = (zxid: bigint) =>
+    moved(migration(), new Map([["tail", { lastZxid: "1", zxid: String(zxid) }]]));
+  expect(await verify(afterCutoverAt(SERVED_ZXID))).toEqual([]);
+  expect(await verify(afterCutoverAt(SERVED_ZXID + 1n))).toEqual([
+    expect.stringMatching(/^critical: .*acknowledged-writes-missing/),
+  ]);
+});
+
+test("after an undo, the source must have reached the zxid of the fence, unless its loss was accepted", async () => {
+  runs(OLD, "serving");
+  runs(NEW, "stopped");
+  const undone = runWith({
+    plan: planMoveOffline(migration(), "target"),
+    outcome: "taken back",
+    found: new Map([["data guard", { zxid: String(SERVED_ZXID + 1n) }]]),
+  });
+  expect(await verify(readHistory([undone]))).toEqual([
+    expect.stringMatching(/^critical: .*acknowledged-writes-missing/),
+  ]);
+
+  const accepted = {
+    run: "run-1",
+    seq: 9,
+    at: "",
+    event: "undone",
+    step: "data guard",
+    lossAccepted: true,
+  } as const;
+  expect(await verify(readHistory([{ ...undone, entries: [accepted] }]))).toEqual([]);
+});
+
+test("deferred steps are reported until a later run has completed them", async () => {
+  const move = { ...moved(migration()).runs[0]!, deferred: new Set(["open zk-new3"]) };
+  expect(await verify(readHistory([move]))).toEqual([
+    "warning: zk-new3: deferred while it was unreachable: let clients in on port 2181. Once the host is back, run: pulumi up",
+  ]);
+
+  const steps = stepsOf(move.plan).filter(({ id }) => move.deferred.has(id));
+  const completion = runWith({
+    id: "run-2",
+    plan: { title: "", operation: { kind: "maintenance" }, stages: [{ phase: "clean up", steps }] },
+    results: new Map([["open zk-new3", {}]]),
+  });
+  expect(await verify(readHistory([move, completion]))).toEqual([]);
+});
