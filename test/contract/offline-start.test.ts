@@ -1,7 +1,8 @@
 /** A real server folds a staged set into one snapshot. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { createReadStream, mkdirSync, writeFileSync } from "node:fs";
+import { createReadStream, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import type { Host } from "../../core/transports/contract";
 import { drain } from "../../core/zookeeper/files/drain";
 import { unread, walkLog } from "../../core/zookeeper/files/log";
 import { FRAME_BYTES } from "../../core/zookeeper/files/log-end";
@@ -64,4 +65,24 @@ test("a log that repeats transactions gives the same tree as one that has each o
   const tree = await treeOf("once", records);
   expect(tree.znodes).toBe(70);
   expect(await treeOf("twice", [...records.slice(0, 70), ...records.slice(10)])).toEqual(tree);
+});
+
+test("a compaction that is repeated after a kill ends the server of the first attempt", async () => {
+  const folder = scene.path("interrupted");
+  mkdirSync(folder);
+  const options = { ...LIMITS, folder, home, settings: [], lastZxid: 0n };
+  const dying: Host = {
+    ...scene.zk1,
+    async script(text, ...rest) {
+      const result = await scene.zk1.script(text, ...rest);
+      if (text.includes("Snapshot taken in")) throw new Error("killed");
+      return result;
+    },
+  };
+  await expect(compactOffline(dying, options)).rejects.toThrow("killed");
+  const pid = Number(readFileSync(`${folder}/fold.pid`, "utf8"));
+  expect(await compactOffline(scene.zk1, options)).toMatch(/snapshot\.0$/);
+  const { code } = await scene.zk1.run(["grep", "-q", "fold.cfg", `/proc/${pid}/cmdline`], { accept: "any" });
+  if (code === 0) process.kill(pid, "SIGKILL");
+  expect({ firstServerRuns: code === 0 }).toEqual({ firstServerRuns: false });
 });

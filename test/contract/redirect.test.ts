@@ -84,6 +84,10 @@ describe.each([
     expect(await whoAnswers()).toBe("cut off");
     expect(await whoAnswers()).toBe("joined");
 
+    // A repeated step leaves the connection that it has redirected alone.
+    expect(await redirect.handler.apply(contextOf(redirectStep("ck1", move), runtime))).toEqual(sent);
+    expect(await whoAnswers()).toBe("joined");
+
     const both = [`${LEFT}:2181`, `${JOINED}:2181`];
     expect(await redirectedAway(runtime.host("ck1"), both)).toEqual([`${LEFT}:2181`]);
     await endRedirect(runtime.host("ck1"));

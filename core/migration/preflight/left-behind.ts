@@ -55,7 +55,10 @@ export async function writesSinceLeft(
 }
 
 /** None from the cutover on, and none in a move by snapshot: the undo of the move looks for those. */
-async function changesInCopy(server: Server, { plan, found: results }: Run): Promise<readonly string[]> {
+async function changesInCopy(
+  server: Server,
+  { plan, found: results }: Run,
+): Promise<readonly string[] | undefined> {
   const isFollowing = followOrigin.isIn(plan) && !tail.resultIn({ results });
   return isFollowing ? changesWhileFollowing(server, stage.resultIn({ results })?.lastZxid) : [];
 }

@@ -12,7 +12,7 @@ import type { TreeSummary } from "../../zookeeper/files/tree-summary";
 import { unpacked } from "../../zookeeper/files/unpack";
 import { type SeenServer, countZnodes } from "../../zookeeper/observe";
 import { targetOf, type Donor } from "../../zookeeper/snapshot/move";
-import { chooseServing, checkFolders } from "../../zookeeper/snapshot/observe";
+import { chooseServing, checkFolders, checkLeaderHasSnapshot } from "../../zookeeper/snapshot/observe";
 import { planMove } from "../../zookeeper/snapshot/plan";
 import { checkUnfit, kindsDeletedBy, limitsOf } from "../../zookeeper/snapshot/unfit";
 import type { MigrationArgs } from "../args";
@@ -51,6 +51,7 @@ export function checkSource(args: MigrationArgs, { ensemble, source }: ForwardFa
   return [
     ...chooseServing(ensemble).problems,
     ...checkFolders(ensemble, source),
+    ...checkLeaderHasSnapshot(ensemble),
     ...checkSessions(args, ensemble),
   ];
 }

@@ -14,6 +14,7 @@ import type { Problem } from "../../engine/errors";
 import type { BrokenFile } from "./broken-file";
 import { chainLogs, type ChainedLog, type LogFacts, type TornTail } from "./chain-logs";
 import { parseFileName, showZxid } from "./file-name";
+import { counterOf } from "./zxid-order";
 
 /** The verdict on a snapshot: whole or broken. */
 export type SnapshotFacts =
@@ -33,6 +34,8 @@ export interface Listing {
   /** The snapshots that were judged, from the newest back to the first whole one. */
   readonly snapshots: readonly SnapshotFacts[];
   readonly logs: readonly LogFacts[];
+  /** Whether the server was seen to have an empty tree. Then logs without a snapshot may begin in any epoch. @default false */
+  readonly isEmptyTree?: boolean;
 }
 
 export interface FileSet {
@@ -109,7 +112,7 @@ function fromNothing(listing: Listing, notes: readonly string[], atLeast: bigint
   const fix =
     "Take the files of another server of this ensemble, or restart this one so that it writes a snapshot.";
   const first = logs.find((log) => log.verdict.records > 0)?.verdict.firstZxid;
-  if (first === undefined || !FIRST_EVER.has(first)) {
+  if (first === undefined || !beginsHistory(first, listing)) {
     const found =
       first === undefined
         ? "neither snapshot nor log that can be read"
@@ -129,6 +132,14 @@ function fromNothing(listing: Listing, notes: readonly string[], atLeast: bigint
   const { logs: chained, lastZxid, torn, types } = chain;
   const set = { snapshot: undefined, logs: chained, lastZxid, trustEmpty: true, torn, types };
   return { ok: true, set: { ...set, notes: [...notes, ...chain.notes] } };
+}
+
+/** Whether logs that begin at `firstZxid` can be replayed without a snapshot. */
+export function beginsHistory(
+  firstZxid: bigint,
+  { isEmptyTree = false }: Pick<Listing, "isEmptyTree">,
+): boolean {
+  return FIRST_EVER.has(firstZxid) || (isEmptyTree && counterOf(firstZxid) === 1n);
 }
 
 /** The first zxid of a standalone server, and of an ensemble in its first epoch. */

@@ -3,7 +3,7 @@
  * the move starts it. The undo restores the folders, and refuses while they hold something that is nowhere else.
  */
 import { z } from "zod";
-import { Refusal, MigrationError } from "../../engine/errors";
+import { CommandFailed, Refusal, MigrationError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
 import { defineServerStep, zxidParam, type ContextOf } from "../define-step";
 import { enableServer, noLogIn } from "../disable";
@@ -13,7 +13,7 @@ import { servesWithQuorum } from "../service/quorum";
 import { backUp, hasBackup, observeBackup, restore, type Backup } from "./backup";
 import { changesAfter } from "./changes-after";
 import { distribute } from "./distribute";
-import { formatChanges } from "./ensemble-changes";
+import { changesInEnsemble, formatChanges } from "./ensemble-changes";
 import { follows, type MoveArgs } from "./move";
 import { namesParam } from "./params";
 import { tail } from "./tail";
@@ -22,6 +22,8 @@ import { changesWhileFollowing } from "./while-following";
 const params = z.object({
   /** Those of the other ensemble's servers that have no vote. */
   fromObservers: namesParam,
+  /** Those of its own ensemble's servers that have no vote. @default none */
+  observers: namesParam.optional(),
   /** See `Route.toServesOthers`. */
   servesOthers: z.boolean(),
   /** Set if the server ran when the move was planned. It may have taken a write since its logs were read. */
@@ -34,12 +36,19 @@ type Context = ContextOf<typeof params, { readonly server: Server }>;
 
 export function backUpDataStep(move: MoveArgs, server: Server, unchangedSince?: string): Step {
   const fromObservers = observersIn(move.from);
+  const observers = observersIn(move.to);
   const servesOthers = move.route.toServesOthers;
   return backUpData.step(
     { server },
     {
       id: `set aside ${server.name}`,
-      params: { fromObservers, servesOthers, unchangedSince, follows: follows(move) },
+      params: {
+        fromObservers,
+        servesOthers,
+        unchangedSince,
+        follows: follows(move),
+        ...(observers.length > 0 && { observers }),
+      },
     },
   );
 }
@@ -50,14 +59,18 @@ export const backUpData = defineServerStep({
   params,
   describe: () => ({ action: "back up version-2", undo: "restore version-2" }),
   async observe(context) {
-    const found = await observeBackup(context.host, backupOf(context));
+    const { host, server, applied } = context;
+    const found = await observeBackup(host, backupOf(context));
+    // The file that disabled the server went into the backup, and a kill may have come before the new one was written.
+    if (found === "empty" && !applied && !(await exists(host, noLogIn(server.folders.log))))
+      return { done: false, found: "empty, but not disabled" };
     return { done: found === "empty", found };
   },
   async apply(context) {
     const { server, host } = context;
     await refuseRunning(server);
     const startsOver = await hasBackup(host, backupOf(context));
-    refuseWrites(server, await (startsOver ? changesInCopy(context) : changesSincePlanned(context)));
+    await refuseWrites(context, startsOver ? readChangesInCopy : readChangesSincePlanned);
     await backUp(host, backupOf(context));
     await server.disable();
   },
@@ -66,7 +79,7 @@ export const backUpData = defineServerStep({
     if (await hasBackup(host, backupOf(context))) {
       await refuseRunning(server);
       await keepOnlyCopy(context);
-      refuseWrites(server, await changesInCopy(context));
+      await refuseWrites(context, readChangesInCopy);
       await restore(host, backupOf(context));
     }
     if (await staysDisabled(context)) await server.disable();
@@ -86,26 +99,58 @@ async function staysDisabled({ server, params: { servesOthers }, resultIfAny }: 
   return exists(server.host, noLogIn(server.folders.log));
 }
 
-async function changesInCopy(context: Context): Promise<readonly string[]> {
+/** Reads the writes of clients in the files that this step replaces on a server. Undefined if its logs cannot tell. */
+type ReadChanges = (context: Context, server: Server) => Promise<readonly string[] | undefined>;
+
+const readChangesInCopy: ReadChanges = async (context, server) => {
   const isFollowing = context.params.follows && !context.resultIfAny(tail);
-  return isFollowing ? changesWhileFollowing(context.server) : [];
-}
+  return isFollowing && (await hasBackup(server.host, backupOf(context)))
+    ? changesWhileFollowing(server)
+    : [];
+};
 
-async function changesSincePlanned({ server, params: { unchangedSince: zxid } }: Context) {
-  return zxid === undefined ? [] : changesAfter(server.host, server.ensemble, { zxid });
-}
+const readChangesSincePlanned: ReadChanges = async (context, { host, ensemble }) => {
+  const zxid = context.params.unchangedSince;
+  return zxid === undefined || (await hasBackup(host, backupOf(context)))
+    ? []
+    : changesAfter(host, ensemble, { zxid });
+};
 
-function refuseWrites({ name, folders }: Server, changes: readonly string[] | undefined): void {
-  if (!changes?.length) return;
+/** @throws Refusal if the server's files have writes of clients, or if too few servers can rule that out */
+async function refuseWrites(context: Context, readChanges: ReadChanges): Promise<void> {
+  const { name, folders } = context.server;
+  const changes =
+    (await readChanges(context, context.server)) ?? (await askOtherVoters(context, readChanges));
+  if (changes?.length === 0) return;
   throw new Refusal([
     {
       code: "writes-in-replaced-files",
       where: `${name}:${folders.log}/version-2`,
-      found: `writes of clients that the other ensemble does not have: ${formatChanges(changes)}`,
-      expected: "none, since these files are about to be replaced",
+      found: changes
+        ? `writes of clients that the other ensemble does not have: ${formatChanges(changes)}`
+        : "logs with a gap or damage, and too few other servers whose logs can tell whether clients have written",
+      expected: "no writes of clients, since these files are about to be replaced",
       fix: "They stay as they are. Run pulumi preview: it says how to go on.",
     },
   ]);
+}
+
+/**
+ * Decides for a server whose own logs cannot tell. A voter that has writes of clients keeps them by refusing its own
+ * step, so only the number of voters that cannot tell matters here.
+ */
+function askOtherVoters(context: Context, readChanges: ReadChanges): ReturnType<ReadChanges> {
+  const { voters } = context.server.ensemble.with({ observers: context.params.observers });
+  const hosts = voters.servers.map(({ host }) => host);
+  return changesInEnsemble({ hosts, quorum: voters.quorum }, async ({ name }) => {
+    if (name === context.server.name) return undefined;
+    const read = () =>
+      readChanges(context, voters.server(name)).catch((error: unknown) => {
+        if (!(error instanceof CommandFailed)) throw error;
+      });
+    // That server's own step runs at the same time, and may rename its folders once while we read them.
+    return ((await read()) ?? (await read())) ? [] : undefined;
+  });
 }
 
 /** Once the tail is copied, this server has all the data. If the other side cannot serve, this may be the only copy. */

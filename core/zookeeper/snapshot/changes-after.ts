@@ -5,7 +5,7 @@ import { changesOf, type Txn } from "../files/txn";
 import { OpCode } from "../files/txn-types";
 import { counterOf, zxidOrder } from "../files/zxid-order";
 import { headerOf, isRelayed } from "../live/mark";
-import { listFiles, type Folders } from "./judge-files";
+import { listFiles, type Folders, type NamedFile } from "./judge-files";
 import { walkLogs, type LogPosition } from "./walk-logs";
 
 /** The last transaction that is safe, because the other ensemble has it too. */
@@ -31,19 +31,39 @@ export async function changesAfter(
   const safe = BigInt(since.zxid);
   const { snapshots, logs } = await listFiles(host, folders);
   const changes = new Set<string>();
+  // A follower has no log of what its leader sent it as a snapshot. A counter of 0 begins an epoch, and is no transaction.
+  const snapshotZxids = snapshots.map(toZxid).filter((zxid) => counterOf(zxid) > 0n);
+  // Autopurge deletes the oldest files. If the rest begins with a new epoch, the zxids alone do not show that.
+  let isStartMissing =
+    snapshots.length > 0 &&
+    snapshots.every((file) => toZxid(file) > safe) &&
+    logs.length > 0 &&
+    logs.every((file) => toZxid(file) > safe + 1n);
+  let hasGap = false;
   let last = safe;
-  let isComplete = true;
   const unread = { dataLogDir: folders.dataLogDir, logs, after: safe, end: since.end };
   const isIntact = await walkLogs(host, unread, (txn, file, payload) => {
-    if (zxidOrder(last, txn.zxid) === "gap") isComplete = false;
+    const order = zxidOrder(last, txn.zxid);
+    const skipsSnapshot =
+      order === "new-epoch" && snapshotZxids.some((zxid) => last < zxid && zxid < txn.zxid);
+    if (order === "gap" || skipsSnapshot) {
+      if (last === safe) isStartMissing = true;
+      else hasGap = true;
+    }
     if (txn.zxid > last) last = txn.zxid;
-    if (since.follows && isRelayed(headerOf(payload))) return;
+    if (since.follows && isRelayed(headerOf(payload))) {
+      // A standby outlives its first logs. They had no write of a client, or the relay would have stopped there.
+      isStartMissing = false;
+      return;
+    }
     for (const write of writesOf(file, txn)) changes.add(write);
   });
-  // A follower that was sent a snapshot has no log of what is in it. A new epoch begins without a transaction.
-  const newest = parseFileName(snapshots.at(-1)?.name ?? "")?.zxid ?? 0n;
-  if (newest > last && counterOf(newest) > 0n) isComplete = false;
-  return (isIntact && isComplete) || changes.size > 0 ? [...changes] : undefined;
+  const isComplete = isIntact && !isStartMissing && !hasGap && snapshotZxids.every((zxid) => zxid <= last);
+  return isComplete || changes.size > 0 ? [...changes] : undefined;
+}
+
+function toZxid({ name }: NamedFile): bigint {
+  return parseFileName(name)?.zxid ?? 0n;
 }
 
 function writesOf(file: string, txn: Txn): string[] {

@@ -42,7 +42,9 @@ export async function checkNoZnodes(target: Ensemble, { servers }: EnsembleFacts
       const hasFiles = seen.snapshots.length + seen.logs.length > 0;
       const paths = hasFiles ? await ifReachable(readTopZnodes(target.server(server.name).host, target)) : [];
       const more = seen.answer.kind === "serving" ? seen.answer.nodeCount - OWN_ZNODES : 0;
-      return paths && { server, paths, more };
+      // A server that serves has counted its znodes, even if its files are damaged.
+      const isKnown = paths !== undefined || seen.answer.kind === "serving";
+      return isKnown ? { server, paths: paths ?? [], more } : undefined;
     }),
   );
   const known = read.flatMap((one) => one ?? []);
@@ -65,13 +67,16 @@ export async function checkNoZnodes(target: Ensemble, { servers }: EnsembleFacts
 
 const unknownData = defineProblem("target-data-unknown", (target: Ensemble, reached: number) => ({
   where: formatServers(target),
-  found: `${reached} of ${target.servers.length} hosts reachable, too few to tell whether the target has data`,
+  found: `${reached} of ${target.servers.length} hosts reachable with readable files, too few to tell whether the target has data`,
   expected: EXPECTED,
-  fix: "Bring the hosts back, and run the same command again.",
+  fix: "Bring the hosts back, or start their servers, and run the same command again.",
 }));
 
-/** The children of the root, except /zookeeper. Of a broken file, the part before the break counts. */
-async function readTopZnodes(host: Host, folders: Folders): Promise<string[]> {
+/**
+ * Reads the children of the root, except /zookeeper. Of a broken file, the part before the break counts.
+ * @returns undefined if none was found, but a broken file may hide some
+ */
+async function readTopZnodes(host: Host, folders: Folders): Promise<string[] | undefined> {
   /** Each with the session that owns it, or 0. */
   const owners = new Map<string, bigint>();
   const isTop = (path: string) => path.lastIndexOf("/") === 0 && path !== "/zookeeper";
@@ -82,22 +87,28 @@ async function readTopZnodes(host: Host, folders: Folders): Promise<string[]> {
   };
   const { snapshots, logs } = await listFiles(host, folders);
   let from = 0n;
+  let hasBase = snapshots.length === 0;
   for (const { name } of snapshots.toReversed()) {
     const bytes = await host.readStream(`${folders.dataDir}/version-2/${name}`);
     const { complete } = await judgeSnapshot(name, unpacked(name, bytes as AsyncIterable<Buffer>), visitor);
     if (!complete) continue;
     from = parseFileName(name)?.zxid ?? 0n;
+    hasBase = true;
     break;
   }
-  await walkLogs(host, { dataLogDir: folders.dataLogDir, logs, after: from }, (txn, file) => {
-    if (txn.type === OpCode.closeSession)
-      for (const [path, owner] of owners) if (owner === txn.clientId) owners.delete(path);
-    for (const change of changesOf(file, txn).filter(({ path }) => isTop(path))) {
-      if (change.kind === "create") owners.set(change.path, change.ephemeralOwner);
-      if (change.kind === "delete") owners.delete(change.path);
-    }
-  });
-  return [...owners.keys()];
+  const isIntact = await walkLogs(
+    host,
+    { dataLogDir: folders.dataLogDir, logs, after: from },
+    (txn, file) => {
+      if (txn.type === OpCode.closeSession)
+        for (const [path, owner] of owners) if (owner === txn.clientId) owners.delete(path);
+      for (const change of changesOf(file, txn).filter(({ path }) => isTop(path))) {
+        if (change.kind === "create") owners.set(change.path, change.ephemeralOwner);
+        if (change.kind === "delete") owners.delete(change.path);
+      }
+    },
+  );
+  return owners.size > 0 || (hasBase && isIntact) ? [...owners.keys()] : undefined;
 }
 
 const LISTED = 10;

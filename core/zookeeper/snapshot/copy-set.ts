@@ -23,6 +23,8 @@ export interface Staging {
   /** The host that compacts, and its staging folder. */
   readonly on: Host;
   readonly folder: string;
+  /** See `Listing.isEmptyTree`. @default false */
+  readonly isEmptyTree?: boolean;
   /** Gets lines of progress. @default nobody */
   readonly say?: (line: string) => void;
 }
@@ -45,7 +47,7 @@ export async function copySet(
   to: { readonly where: string; readonly limits: ServerLimits },
 ): Promise<CopiedSet> {
   const listing = await copyJudged(staging);
-  const set = requireSet(listing);
+  const set = requireSet({ ...listing, isEmptyTree: staging.isEmptyTree });
   const unfit = listing.tree ? checkUnfit(to.where, to.limits, listing.tree) : [];
   if (unfit.length > 0) throw new Refusal(unfit);
   await leaveTheSet(staging, set, listing);

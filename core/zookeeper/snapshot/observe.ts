@@ -8,12 +8,14 @@
 import { defineProblem, type Problem } from "../../engine/errors";
 import { ifKnown } from "../../engine/fact";
 import { type Ensemble, type Member, quorumOf } from "../ensemble";
-import { showZxid } from "../files/file-name";
+import { beginsHistory } from "../files/choose-set";
+import { parseFileName, showZxid } from "../files/file-name";
 import { entriesOf, type EnsembleFacts, type ServerFacts } from "../observe";
 import { trimSlash } from "../running-config";
 import { judgeFiles, type Folders } from "./judge-files";
 import type { Donor } from "./move";
 import { isEnabled } from "../setting-values";
+import { isEmptyTree } from "./unwritten";
 
 export interface DonorChoice {
   readonly chosen?: Donor;
@@ -154,6 +156,30 @@ const checkUnusable = defineProblem(
     fix: leader
       ? `The ensemble serves, so nothing has to be lost. Restart ZooKeeper on ${leader.name}: the next leader writes a new snapshot. Then run the same command again.`
       : "Start a host whose disk is intact.",
+  }),
+);
+
+/** Predicts from the names of the leader's files that staging would find logs, but no snapshot to replay them on. */
+export function checkLeaderHasSnapshot(facts: EnsembleFacts): Problem[] {
+  const leader = leaderWithQuorum(facts);
+  if (leader?.seen?.answer.kind !== "serving") return [];
+  const { snapshots, logs, answer } = leader.seen;
+  if (snapshots.some(({ name }) => parseFileName(name))) return [];
+  const [first] = logs
+    .flatMap(({ name }) => parseFileName(name)?.zxid ?? [])
+    .sort((a, b) => (a < b ? -1 : 1));
+  if (first === undefined || beginsHistory(first, { isEmptyTree: isEmptyTree(answer) })) return [];
+  return [leaderWithoutSnapshot(leader.server.name, first)];
+}
+
+const leaderWithoutSnapshot = defineProblem(
+  "leader-without-snapshot",
+  (leader: string, firstZxid: bigint) => ({
+    where: leader,
+    found: `no snapshot, and transaction logs that begin at ${showZxid(firstZxid)}`,
+    expected:
+      "a snapshot, or logs from 0x1 or 0x100000001 on, which prove that no earlier transaction is missing",
+    fix: `Restart ZooKeeper on ${leader}, so that it writes a snapshot or another server leads, and run the same command again.`,
   }),
 );
 

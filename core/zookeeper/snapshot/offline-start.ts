@@ -34,6 +34,8 @@ const COMPACT_TIMEOUT_MS = 900_000;
 
 /** @returns the name of the snapshot, see {@link compactedPath} */
 export async function compactOffline(host: Host, options: OfflineStart): Promise<string> {
+  // An interrupted run may have left its server running on the same files.
+  await host.script(END_OFFLINE, [options.folder]);
   const port = await freePort(host, 20_000 + (process.pid % 20_000));
   // The folder belongs to the server's user from here on, so only that user writes to it.
   const asUser = ["runuser", "-u", options.runAs, "--"];

@@ -10,6 +10,7 @@ import { copySet, removeStaged, TTL_SETTINGS } from "./copy-set";
 import { stagingOf, type MoveArgs, type MoveFacts } from "./move";
 import { fileNameParam, limitsParam, namesParam } from "./params";
 import { limitsOf } from "./unfit";
+import { ensureEmptyTreeIsLogged } from "./unwritten";
 
 export const traitsParam = z.object({
   version: versionParam.optional(),
@@ -56,7 +57,9 @@ export const stage = defineMoveStep({
   async apply(context) {
     const { from, params, say } = context;
     const { host: on, folder } = stagingOf(context);
-    const staging = { from: from.server(params.donor).host, folders: from, on, folder, say };
+    const donor = from.server(params.donor);
+    const isEmptyTree = await ensureEmptyTreeIsLogged(donor);
+    const staging = { from: donor.host, folders: from, on, folder, isEmptyTree, say };
     const { set, last, settings } = await copySet(staging, {
       where: params.servers.join(","),
       limits: params.limits,

@@ -7,11 +7,17 @@ import { parseFileName } from "../files/file-name";
 import { changesAfter } from "./changes-after";
 import { listFiles } from "./judge-files";
 
-/** @param seed the zxid that it began with, in decimal. @default that of its oldest snapshot */
-export async function changesWhileFollowing(server: Server, seed?: string): Promise<readonly string[]> {
-  const zxid = seed ?? (await seedOf(server));
-  if (zxid === undefined) return [];
-  return (await changesAfter(server.host, server.ensemble, { zxid, follows: true })) ?? [];
+/**
+ * @param seed the zxid that the server began with, in decimal. @default that of its oldest snapshot
+ * @returns as {@link changesAfter}: undefined if its logs cannot tell
+ */
+export async function changesWhileFollowing(
+  server: Server,
+  seed?: string,
+): Promise<readonly string[] | undefined> {
+  // A server that has no snapshot may still have been started, on an empty tree.
+  const zxid = seed ?? (await seedOf(server)) ?? "0";
+  return changesAfter(server.host, server.ensemble, { zxid, follows: true });
 }
 
 async function seedOf({ host, ensemble }: Server): Promise<string | undefined> {

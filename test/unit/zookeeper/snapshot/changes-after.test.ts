@@ -25,6 +25,16 @@ test.each<[string, Record<string, Buffer>, string[] | undefined]>([
   ["a snapshot of a new epoch", { "log.1": logOf(1n, 2n), "snapshot.100000000": empty }, []],
   ["a gap", { "log.1": logOf(1n, 2n), "log.9": logOf(9n) }, undefined],
   ["a snapshot that no log leads to", { "log.1": logOf(1n, 2n), "snapshot.9": empty }, undefined],
+  [
+    "a snapshot in place of the end of an epoch",
+    { "log.1": logOf(1n, 2n, 3n), "snapshot.9": empty, "log.100000001": logOf(EPOCH + 1n) },
+    undefined,
+  ],
+  [
+    "purged files before a new epoch",
+    { "snapshot.100000000": empty, "log.100000001": logOf(EPOCH + 1n) },
+    undefined,
+  ],
   ["a corrupt log", { "log.1": Buffer.from("this is not a transaction log") }, undefined],
 ])("%s", async (_, files, expected) => {
   expect(await after(2n, files)).toEqual(expected);

@@ -1,5 +1,6 @@
 /** The wait until nobody writes to an ensemble that keeps serving. Only a server that serves can show that. */
 import { noWrites } from "../../../../core/zookeeper/snapshot/no-writes";
+import { noWritesSince } from "../../../../core/zookeeper/snapshot/no-writes-since";
 import { parseSrvr } from "../../../../core/zookeeper/client/fourlw";
 import { SRVR_3_4_14 } from "../../transports/fourlw-recorded";
 import { contextOf, fakeEnsemble, FakeRuntime } from "../../runtime";
@@ -26,4 +27,19 @@ test.each<[State, string]>([
   ["stopped", "nobody listens"],
 ])("%s: that does not count as a zxid that stands still", async (state, found) => {
   await expect(waitWith(0, state)).rejects.toThrow(`zk1: the server does not serve (${found})`);
+});
+
+test("both checks of a source that keeps serving pass again when they are repeated", async () => {
+  const runtime = new FakeRuntime(["zk1"]).having({ ensemble: (side) => fakeEnsemble(side, ["zk1"]) });
+  runtime.host("zk1").dial = async () => answering("leader");
+  const subject = { server: runtime.ensemble("source").server("zk1") };
+  const waiting = contextOf(noWrites.step(subject, { params: { unchangedMs: 0, timeoutMs: 0 } }), runtime);
+  const result = await noWrites.handler.apply(waiting);
+  expect(await noWrites.handler.apply(waiting)).toEqual(result);
+  const checking = {
+    ...contextOf(noWritesSince.step(subject, { params: {} }), runtime),
+    result: () => result!,
+  };
+  await noWritesSince.handler.apply(checking);
+  await expect(noWritesSince.handler.apply(checking)).resolves.toBeUndefined();
 });

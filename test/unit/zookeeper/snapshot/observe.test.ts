@@ -6,6 +6,7 @@ import {
   chooseAnyhow,
   chooseServing,
   checkFolders,
+  checkLeaderHasSnapshot,
   checkQuorumServes,
 } from "../../../../core/zookeeper/snapshot/observe";
 import { FakeRuntime } from "../../runtime";
@@ -128,3 +129,23 @@ test("folders that are not the running server's; a slash at the end is no differ
   expect(said(checkFolders(at({ dataDir: "/data" }), source))).toHaveLength(2);
   expect(checkFolders(facts(), source)).toEqual([]);
 });
+
+test.each<[string[], string[], number, string[]]>([
+  [[], [], 4, []],
+  [[], ["log.200000001"], 4, []],
+  [[], ["log.100000001", "log.200000001"], 9, []],
+  [["snapshot.100000005"], ["log.200000001"], 9, []],
+  [[], ["log.200000001"], 9, ["leader-without-snapshot"]],
+])(
+  "a leader with the snapshots %j, the logs %j and %d znodes has the problems %j",
+  (snapshots, logs, nodeCount, codes) => {
+    const toFiles = (names: string[]) => names.map((name) => ({ name, bytes: 1 }));
+    const leader = serving(source, "zk-old2", "leader", {
+      answer: { kind: "serving", mode: "leader", version: "3.4.14", zxid: 0x200000005n, nodeCount },
+      snapshots: toFiles(snapshots),
+      logs: toFiles(logs),
+    });
+    const problems = checkLeaderHasSnapshot(facts({ servers: facts().servers.with(1, leader) }));
+    expect(problems.map(({ code }) => code)).toEqual(codes);
+  },
+);

@@ -1,0 +1,32 @@
+/** Staging a real 3.4.14 that no client has used, which has neither a snapshot nor a log. */
+import { mkdtempSync, readdirSync } from "node:fs";
+import { stage } from "../../core/zookeeper/snapshot/stage";
+import { limitsOf } from "../../core/zookeeper/snapshot/unfit";
+import { contextOf, fakeEnsemble, FakeRuntime, type FakeHost } from "../unit/runtime";
+import { sshScene } from "./ssh-scene";
+import { startZooKeeper } from "./zookeeper";
+
+const scene = sshScene();
+
+test("its empty tree is staged, also when the step is repeated", async () => {
+  const zookeeper = await startZooKeeper("3.4.14");
+  try {
+    const name = "127.0.0.1";
+    const dataDir = `${zookeeper.directory}/data`;
+    expect(readdirSync(`${dataDir}/version-2`)).toEqual([]);
+    const from = fakeEnsemble("source", [name], { clientPort: zookeeper.port, dataDir, dataLogDir: dataDir });
+    const to = fakeEnsemble("target", [name], { dataDir: mkdtempSync(scene.path("target-")) });
+    const runtime = new FakeRuntime([]).having({ ensemble: (side) => (side === "source" ? from : to) });
+    runtime.hosts.set(name, scene.zk1 as FakeHost);
+    const fromTraits = { juteMaxBuffer: from.juteMaxBuffer, extendedTypes: false };
+    const params = { donor: name, servers: [name], limits: limitsOf(to, false), fromTraits };
+    const context = contextOf(stage.step({ from, to }, { params }), runtime);
+
+    const staged = await stage.handler.apply(context);
+
+    expect(staged).toMatchObject({ lastZxid: "2", trustEmpty: true });
+    expect(await stage.handler.apply(context)).toEqual(staged);
+  } finally {
+    await zookeeper.stop();
+  }
+});
