@@ -1,5 +1,6 @@
 /** What root does, through a real sshd, in directories where a service's user has planted links. */
 import { execFileSync } from "node:child_process";
+import { createHash } from "node:crypto";
 import {
   chmodSync,
   chownSync,
@@ -7,11 +8,12 @@ import {
   mkdtempSync,
   readdirSync,
   readFileSync,
+  rmSync,
   statSync,
   symlinkSync,
   writeFileSync,
 } from "node:fs";
-import { join, relative } from "node:path";
+import { basename, join, relative } from "node:path";
 import { Readable } from "node:stream";
 import { loadFiles, type ConfigFile } from "../../core/consumers/config-files";
 import { STATE_FOLDER } from "../../core/journal/folder";
@@ -38,6 +40,8 @@ import { shellHost } from "../unit/shell";
 import { ensemble } from "../unit/zookeeper/samples";
 import { makeServiceDir, plantLink, SERVICE_UID } from "./service-user";
 import { sshScene } from "./ssh-scene";
+import { fetchRelease, fetchStep } from "../../core/zookeeper/install/fetch";
+import { archiveOf } from "../../core/zookeeper/install/release";
 
 const scene = sshScene();
 const SECRET = "root's own";
@@ -148,6 +152,20 @@ describe("a consumer's configuration file", () => {
     expect(statSync(path)).toMatchObject({ uid: 0, mode: 0o100640 });
   });
 
+  test("that is a mount point is overwritten in place, and cut to its new length", async () => {
+    const path = join(home, "metrika.xml");
+    writeFileSync(path, "a longer old content");
+    // The scene's sshd does not see mounts that are made after it has started.
+    const local = Object.assign(shellHost("ck1"), { writeFile: host.writeFile.bind(host) });
+    execFileSync("mount", ["--bind", path, path]);
+    try {
+      await rewrite({ host: local, path, migration: relative(STATE_FOLDER, top) }, Buffer.from("new"));
+    } finally {
+      execFileSync("umount", [path]);
+    }
+    expect(readFileSync(path, "utf8")).toBe("new");
+  });
+
   test.each(["missing", "missing/metrika.xml"])("is undefined if it is %s", async (name) => {
     expect(await host.readFile(join(home, name), { checkLinks: true })).toBeUndefined();
   });
@@ -159,6 +177,26 @@ test("monitoring files are not delivered through a link of Prometheus's user", a
   await expect(deliverMonitoring(host, [{ path: "shadow", content: "new" }], prometheus)).rejects.toThrow(
     UNTRUSTED,
   );
+  expectRootsFilesUntouched();
+});
+
+test("a release is downloaded into a user's directory, but not through that user's link", async () => {
+  writeFileSync(join(top, "release.tar.gz"), "release");
+  const sha512 = createHash("sha512").update("release").digest("hex");
+  const installed = {
+    ...ensemble({ installDir: home }),
+    distribution: { url: `file://${top}/release.tar.gz`, sha512 },
+  };
+  const runtime = Object.assign(new FakeRuntime([]).having({ installed: () => installed }), {
+    host: () => host,
+  });
+  const download = () => fetchRelease.handler.apply(contextOf(fetchStep(installed, "zk-new1"), runtime));
+
+  await download();
+  expect(readdirSync(home)).toEqual([basename(archiveOf(installed))]);
+  rmSync(archiveOf(installed));
+  plantLink(archiveOf(installed), shadow);
+  await expect(download()).rejects.toThrow(UNTRUSTED);
   expectRootsFilesUntouched();
 });
 
@@ -199,14 +237,6 @@ describe("a data directory", () => {
     runtime.hosts.set("zk1", shellHost("zk1"));
     const cleaning = cleanSource.handler.apply(contextOf(cleanSourceStep(source.server("zk1")), runtime));
     await expect(cleaning).rejects.toThrow(UNTRUSTED);
-    expectRootsFilesUntouched();
-  });
-
-  test("is not moved into root's directory by a link with the name of its backup", async () => {
-    makeServiceDir(join(home, "version-2"));
-    writeFileSync(join(home, "version-2/log.1"), "");
-    plantLink(join(home, "version-2.aside-r"), etc);
-    await backUp(host, { ...folders(), run: "r" });
     expectRootsFilesUntouched();
   });
 

@@ -233,7 +233,9 @@ describe("a data directory", () => {
 
   test("that disappears is the only problem shown, because others advise a restart", async () => {
     runs(OLD, "serving", { cfg: "leaderServes=no" });
-    expect(await previewWithDataIn("/run/user/1000/zk")).not.toContain("leaderServes");
+    const refusal = await previewWithDataIn("/run/user/1000/zk");
+    expect(refusal).toContain("data-directory-transient");
+    expect(refusal).not.toContain("leaderServes");
   });
 
   test("behind a link that root would not follow is refused before the pause", async () => {
