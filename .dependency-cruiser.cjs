@@ -43,7 +43,7 @@ const PRODUCTS = "^core/(zookeeper|consumers|monitoring)/";
  * people write paths of their own machine.
  */
 const PROTOCOLS =
-  "^core/transports/(http|sockets|programs|look|listen|deadline|dial-within|quote|local-path|reachable)";
+  "^core/transports/(http|sockets|programs|look|listen|deadline|dial-within|quote|local-path|reachable|safe-paths)";
 
 module.exports = {
   forbidden: [
@@ -90,7 +90,7 @@ module.exports = {
       name: "journal-sees-the-contract",
       severity: "error",
       from: { path: "^core/journal/" },
-      to: { path: "^core/transports/", pathNot: "^core/transports/contract\\.ts$" },
+      to: { path: "^core/transports/", pathNot: "^core/transports/(contract|safe-paths)\\.ts$" },
     },
     {
       name: "only-migration-makes-transports",

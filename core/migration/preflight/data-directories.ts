@@ -40,11 +40,13 @@ async function checkOutlivesServer(host: Host, seen: SeenServer): Promise<Proble
   const unit = await look(host, READ_UNIT, { args: [String(pid), folders.dataDir, folders.dataLogDir] });
   const supervisor = ifKnown(seen.supervisor)?.kind;
   const keepsContainer = supervisor === "docker" || supervisor === "podman";
-  return (["dataDir", "dataLogDir"] as const).flatMap((setting) => {
-    const configured = entries.get(setting);
-    if (configured === undefined) return [];
-    const paths = [folders[setting], ...unit(setting)];
-    const reason = hiddenFolders.includes(setting)
+  const isShared = folders.dataDir === folders.dataLogDir;
+  return (["dataDir", "dataLogDir"] as const).flatMap((key) => {
+    const configured = entries.get(key);
+    if (configured === undefined || (isShared && key === "dataLogDir")) return [];
+    const setting = isShared && entries.has("dataLogDir") ? "dataDir and dataLogDir" : key;
+    const paths = [folders[key], ...unit(key)];
+    const reason = hiddenFolders.includes(key)
       ? "exists only in the server's own mount namespace (a container's layer, or a private tmpfs or mount)"
       : paths.map((path) => explainRemoval(path, unit, keepsContainer)).find(Boolean);
     return reason ? [transientDirectory({ host: host.name, pid, setting, configured }, reason)] : [];
@@ -101,7 +103,8 @@ systemctl show -p RuntimeDirectory -p RuntimeDirectoryPreserve -p RemoveIPC -p E
 interface ServerDirectory {
   readonly host: string;
   readonly pid: number;
-  readonly setting: "dataDir" | "dataLogDir";
+  /** The keys in zoo.cfg that name the directory. */
+  readonly setting: string;
   /** The path as the server's process sees it. */
   readonly configured: string;
 }
@@ -110,7 +113,7 @@ const transientDirectory = defineProblem(
   "data-directory-transient",
   ({ host, pid, setting, configured }: ServerDirectory, reason: string) => ({
     where: host,
-    found: `that ${setting} ${configured} ${reason}`,
+    found: `that ${configured} (${setting}) ${reason}`,
     expected:
       "a directory of the host that outlives the server, because the move stops it and reads its files",
     fix:

@@ -98,7 +98,7 @@ find_unit() {
 }
 for file in etc/crontab etc/anacrontab etc/cron.*/* var/spool/cron/* var/spool/cron/*/*; do print_job "$file" "$file"; done
 for timer in etc/systemd/system/*.timer run/systemd/*/*.timer usr/local/lib/systemd/system/*.timer usr/lib/systemd/system/*.timer lib/systemd/system/*.timer; do
-  [ -f "$timer" ] && [ "$timer" = "$(find_unit "\${timer##*/}")" ] || continue
+  [ "$timer" = "$(find_unit "\${timer##*/}")" ] || continue
   service=$(sed -n 's/^Unit=//p' "$timer" | tail -n 1)
   [ -n "$service" ] || service=$(basename "$timer" .timer).service
   for file in "$(find_unit "$service")" "$(find_unit "\${service%%@*}@.service")" "etc/systemd/system/$service.d/"*.conf; do

@@ -231,6 +231,14 @@ describe("a data directory", () => {
     expect(await previewWithDataIn(dataDir, ...lines)).toBe("accepted");
   });
 
+  test("that also holds the logs is reported once for each server", async () => {
+    edit(OLD, (text) => `${text}\ndataLogDir=/run/user/1000/zk`);
+    const refusal = await previewWithDataIn("/run/user/1000/zk");
+    expect(refusal.match(/set data.*? to NEW_DIR/g)).toEqual(
+      OLD.map(() => "set dataDir and dataLogDir to NEW_DIR"),
+    );
+  });
+
   test("that disappears is the only problem shown, because others advise a restart", async () => {
     runs(OLD, "serving", { cfg: "leaderServes=no" });
     const refusal = await previewWithDataIn("/run/user/1000/zk");
