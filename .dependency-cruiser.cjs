@@ -65,6 +65,8 @@ module.exports = {
               above.filter((one) => one !== folder).map((one) => `^${one}`),
             ),
           ],
+          // `destroy` and `refresh` do not run the program, so the provider reads the stack's configuration itself.
+          pathNot: folder === "providers/" ? ["^stacks/current-settings\\.ts$"] : [],
         },
       })),
     ),

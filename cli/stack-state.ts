@@ -4,7 +4,9 @@ import type { MigrationArgs } from "../core/migration/args";
 import { migrationSchema } from "../core/migration/schema";
 import { discoverMigration } from "../core/migration/session/discover";
 import { readArgs } from "../core/resources/lifecycle";
-import { runPulumi } from "./run-pulumi";
+import { discoverFinalized } from "../core/migration/session/finalized";
+import { applyCurrentSettings } from "../stacks/current-settings";
+import { runPulumi } from "../stacks/run-pulumi";
 
 interface Resource {
   readonly type: string;
@@ -14,7 +16,11 @@ interface Resource {
 
 /** @param stack its name. @default the stack that is selected */
 export function migrationOfStack(stack: string | undefined): Promise<MigrationArgs> {
-  return discoverMigration(readArgs(migrationSchema, migrationIn(exportStack(stack))));
+  const written = readArgs(
+    migrationSchema,
+    applyCurrentSettings("migration", migrationIn(exportStack(stack))),
+  );
+  return written.finalized ? discoverFinalized(written) : discoverMigration(written);
 }
 
 function exportStack(stack: string | undefined): string {

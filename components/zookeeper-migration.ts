@@ -69,9 +69,11 @@ export class ZooKeeperMigration extends pulumi.ComponentResource {
     );
     const { target, consumers = {}, verify = {}, monitoring, ...move } = args;
     const startsWithData = pulumi.output(move.strategy).apply(targetStartsWithData);
+    // If all new hosts are rebuilt after finalizing, the old ones must not be asked for their settings again.
+    const inheritFrom = move.finalized === true ? undefined : placeOf(move.source);
     this.ensemble = new ZooKeeperEnsemble(
       `${name}-ensemble`,
-      { startsWithData, inheritFrom: placeOf(move.source), ...target },
+      { startsWithData, inheritFrom, ...target },
       { parent: this, activeSide: move.active },
     );
     this.migration = new ZkDataMigration(
@@ -129,7 +131,7 @@ function named(name: string, consumer: DeepInput<Consumer>): DeepInput<Consumer>
 }
 
 /** The source's hosts and port. The schema refuses a source that is missing. */
-function placeOf(source: ZooKeeperMigrationArgs["source"] | undefined): ZooKeeperEnsembleArgs["inheritFrom"] {
+function placeOf(source: ZooKeeperMigrationArgs["source"]): ZooKeeperEnsembleArgs["inheritFrom"] {
   const args = source instanceof ZooKeeperEnsemble ? source.args : source;
   return args && { hosts: args.hosts, clientPort: args.clientPort };
 }

@@ -716,9 +716,9 @@ export interface MigrationGrafana {
 
 export interface Migration {
   /**
-   * The ensemble that has the data.
+   * The ensemble that has the data (required until the migration is finalized).
    */
-  readonly source: ExistingEnsemble | Ensemble;
+  readonly source?: ExistingEnsemble | Ensemble;
   /**
    * The ensemble to install.
    */

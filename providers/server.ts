@@ -11,6 +11,7 @@ import { setProgressSink } from "../core/migration/session/progress";
 import { endWithEngineTold, endWithTerminalTold } from "./ending";
 import { endWithEngine } from "./engine-gone";
 import { engineAddress, engineLog } from "./engine-log";
+import { withCurrentSettings } from "./with-current-settings";
 import { terminalColumns, wrap } from "./wrap";
 import { MigrationError } from "../core/engine/errors";
 
@@ -19,10 +20,10 @@ const log = engineLog(engine);
 const columns = engine === undefined ? undefined : terminalColumns();
 setProgressSink((line) => log.write(line.passing ? line : { ...line, text: fitted(line.text) }));
 
-export const ensemble = toldWhole(ensembles.ensemble);
-export const migration = toldWhole(migrations.migration);
-export const monitoring = toldWhole(monitorings.monitoring);
-export const repoint = toldWhole(repointings.repoint);
+export const ensemble = toldWhole(withCurrentSettings("ensemble", ensembles.ensemble));
+export const migration = toldWhole(withCurrentSettings("migration", migrations.migration));
+export const monitoring = toldWhole(withCurrentSettings("monitoring", monitorings.monitoring));
+export const repoint = toldWhole(withCurrentSettings("repoint", repointings.repoint));
 
 if (engine !== undefined) {
   endWithEngine(engine, () => endWithTerminalTold(1));

@@ -9,8 +9,8 @@ import { thinProvider } from "./thin-provider";
 import { ZooKeeperEnsemble } from "./zookeeper-ensemble";
 
 export interface ZkDataMigrationArgs extends Arguments<Omit<Migration, "source" | "target" | "consumers">> {
-  /** The ensemble that has the data: an existing one, or one that Pulumi manages. */
-  readonly source: Arguments<ExistingEnsemble> | ZooKeeperEnsemble;
+  /** The ensemble that has the data: an existing one, or one that Pulumi manages. It may be left out once finalized. */
+  readonly source?: Arguments<ExistingEnsemble> | ZooKeeperEnsemble;
   readonly target: ZooKeeperEnsemble;
   /** A map by name, or a list. With a map, Pulumi hides only the secrets in it. With a list, it hides all of it. */
   readonly consumers?: readonly DeepInput<Consumer>[] | Readonly<Record<string, DeepInput<Consumer>>>;

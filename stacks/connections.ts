@@ -8,7 +8,7 @@ import { existsSync } from "node:fs";
 import { userInfo } from "node:os";
 import { isMap } from "../core/arguments/place";
 import { defineProblem, type Problem } from "../core/engine/errors";
-import { localPath } from "../core/transports/local-path";
+import { localPath, toPortablePath } from "../core/transports/local-path";
 import type { AskSsh, SshEntry } from "./openssh";
 
 export type Plain = Readonly<Record<string, unknown>>;
@@ -97,8 +97,8 @@ function loginBy({ keyFiles, agent }: SshEntry): Plain {
   const own = keyFiles.filter((file) => !/^~\/\.ssh\/id_(\w+)$/.test(file));
   const privateKeyFile = own.find((file) => existsSync(localPath(file)));
   return {
-    ...(privateKeyFile === undefined ? {} : { privateKeyFile }),
-    ...(agent === undefined ? {} : { agentSocketPath: agent }),
+    ...(privateKeyFile === undefined ? {} : { privateKeyFile: toPortablePath(privateKeyFile) }),
+    ...(agent === undefined ? {} : { agentSocketPath: toPortablePath(agent) }),
   };
 }
 

@@ -84,7 +84,14 @@ function lookUp(asked: AskedHost, includes: string): SshEntry | undefined {
     keyFiles: settings("identityfile").map((file) => expand(file, tokens)),
     agent: agent === "SSH_AUTH_SOCK" ? undefined : agent,
     ...jumpsOf(value("proxyjump"), value("proxycommand")),
-    hostKey: keyOf(found, value("hostkeyalias"), knownHosts.join(" ").split(" ").map(localPath)),
+    hostKey: keyOf(
+      found,
+      value("hostkeyalias"),
+      knownHosts
+        .join(" ")
+        .split(" ")
+        .map((file) => localPath(file)),
+    ),
   };
 }
 

@@ -1,7 +1,7 @@
 /** `npx pulumi-zookeeper init`: writes a stack's file from what runs on the hosts. It changes nothing on any of them. */
-import { resolve } from "node:path";
 import { Refusal } from "../../core/engine/errors";
 import { closeSpares } from "../../core/migration/session/runtime";
+import { toPortablePath } from "../../core/transports/local-path";
 import { look } from "../../core/transports/look";
 import { ensembleSchema } from "../../core/zookeeper/args";
 import { kibibytesOf } from "../../core/zookeeper/install/check-preflight";
@@ -14,7 +14,7 @@ import { Operator } from "./operator";
 import { findRelease } from "./release";
 import { findSource, type Source } from "./source";
 import { openStackFile, writeStackFile } from "./stack-file";
-import { runPulumi } from "../run-pulumi";
+import { runPulumi } from "../../stacks/run-pulumi";
 
 /** As `cli/pulumi-zookeeper.ts` describes them. */
 export interface InitOptions {
@@ -44,7 +44,7 @@ async function writeStack(options: InitOptions, operator: Operator): Promise<voi
   const ssh = {
     ...(user && { user }),
     ...(user && user !== "root" && { sudo: true }),
-    ...(sshKey && { privateKeyFile: resolve(sshKey) }),
+    ...(sshKey && { privateKeyFile: toPortablePath(sshKey) }),
   };
   const machines = new Machines(ssh, operator);
   const source = await findSource(options.source, machines);

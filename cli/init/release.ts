@@ -1,10 +1,11 @@
 /** The release for the new hosts, and its checksum. */
 import { createHash } from "node:crypto";
 import { createReadStream } from "node:fs";
-import { basename, resolve } from "node:path";
+import { basename } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { gt, valid } from "semver";
 import { defineProblem, Refusal, textOf } from "../../core/engine/errors";
+import { localPath, toPortablePath } from "../../core/transports/local-path";
 import { ensembleSchema } from "../../core/zookeeper/args";
 
 interface Asked {
@@ -26,12 +27,12 @@ export async function findRelease(
   const named = /\d+\.\d+\.\d+/.exec(basename(distribution ?? ""))?.[0];
   const version = release ?? named ?? (valid(running) && running && gt(running, usual) ? running : usual);
   if (distribution !== undefined) {
-    const path = resolve(distribution);
+    const path = localPath(distribution);
     const hash = createHash("sha512");
     await pipeline(createReadStream(path), hash).catch((error: unknown) => {
       throw new Refusal([withoutChecksum(path, textOf(error))]);
     });
-    return { version, distribution: { path, sha512: hash.digest("hex") } };
+    return { version, distribution: { path: toPortablePath(distribution), sha512: hash.digest("hex") } };
   }
   const url = `https://archive.apache.org/dist/zookeeper/zookeeper-${version}/apache-zookeeper-${version}-bin.tar.gz`;
   return { version, distribution: { url, sha512: await fetchChecksum(`${url}.sha512`, get) } };

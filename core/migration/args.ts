@@ -23,6 +23,13 @@ const eitherEnsemble = z
   .union([existingEnsembleSchema, ensembleSchema])
   .describe("the ensemble that has the data");
 
+/** Stands in for a `source` that is left out, which `schema.ts` allows once the migration is finalized. */
+const NO_SOURCE = { hosts: {} };
+
+export function hasSource({ source }: { readonly source?: { readonly hosts?: object } }): boolean {
+  return source?.hosts !== NO_SOURCE.hosts;
+}
+
 function listOf(value: unknown): unknown {
   if (!isMap(value)) return value;
   return Object.entries(value).map(([name, consumer]: [string, unknown]) =>
@@ -73,7 +80,9 @@ export function targetStartsWithData(written: unknown): true | undefined {
 }
 
 export const commonSchema = z.strictObject({
-  source: eitherEnsemble,
+  source: eitherEnsemble
+    .default(NO_SOURCE)
+    .describe("the ensemble that has the data (required until the migration is finalized)"),
   target: ensembleSchema,
   active: z
     .enum(["target", "source"])
@@ -154,6 +163,8 @@ export interface MigrationArgs extends WrittenMigration {
   readonly target: EnsembleArgs;
   /** No argument: the name of the strategy that `auto` has chosen in the preview. It does not choose again. */
   readonly reviewed?: string;
+  /** No argument: the {@link migrationId} of a finalized migration, whose source is no longer known. */
+  readonly id?: string;
 }
 
 /** @throws Refusal for each argument that is neither written nor found */
@@ -200,7 +211,9 @@ export function isManaged<T extends WrittenEnsemble | WrittenExisting>(
 export function migrationId({
   source,
   target,
-}: Pick<WrittenMigration | MigrationArgs, "source" | "target">): string {
+  id,
+}: Pick<WrittenMigration | MigrationArgs, "source" | "target"> & Pick<MigrationArgs, "id">): string {
+  if (id !== undefined) return id;
   const isFound = "discovered" in source && source.discovered?.includes("clientPort");
   const both = `${connectStringOf(isFound ? { hosts: source.hosts } : source)} ${connectStringOf(target)}`;
   return `migration-${createHash("sha256").update(both).digest("hex").slice(0, 12)}`;

@@ -4,11 +4,18 @@ import { problemIn } from "../arguments/problems";
 import { formatList } from "../arguments/describe";
 import { userCommandSchema } from "../arguments/hosts";
 import { consumerSchema } from "../consumers/drivers";
-import { commonSchema } from "./args";
+import { isMap } from "../arguments/place";
+import { commonSchema, hasSource } from "./args";
 import { movesAll } from "../engine/route";
 import { askedRoute } from "./route";
 
 export const migrationSchema = commonSchema
+  .refine((args) => args.finalized || hasSource(args), {
+    path: ["source"],
+    error: "the ensemble that has the data",
+    // Reported together with mistakes in the other arguments.
+    when: ({ value }) => isMap(value),
+  })
   .superRefine(({ verify, consumers }, context) => {
     const names = consumers.map(({ name }) => name);
     for (const name of Object.keys(verify).filter((one) => !names.includes(one))) {

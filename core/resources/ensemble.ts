@@ -10,7 +10,7 @@ import type { KnownInstallation } from "../migration/lost-data";
 import { installFacts } from "../migration/reports/summary";
 import { formatFacts } from "../report/plan-text";
 import { callerOf } from "../migration/session/progress";
-import type { EnsembleArgs } from "../zookeeper/args";
+import type { EnsembleArgs, WrittenEnsemble } from "../zookeeper/args";
 import { addressOf, ensembleSchema, serverIds } from "../zookeeper/args";
 import type { Lifecycle, Properties } from "./lifecycle";
 import {
@@ -30,6 +30,8 @@ import {
   urnOf,
 } from "./lifecycle";
 import { discoverEnsemble } from "../migration/session/discover";
+import { replaceOperatorSettings } from "./operator-settings";
+import { completeEnsemble } from "../zookeeper/complete";
 import { ensembleOf } from "../zookeeper/ensemble-of";
 
 export const ensemble: Lifecycle = {
@@ -38,13 +40,14 @@ export const ensemble: Lifecycle = {
     if ("answer" in read) return read.answer;
     const before = Object.keys(olds).length > 0 ? readStored(ensembleSchema, argumentsOf(olds)) : undefined;
     const old = before && "args" in before ? before.args : undefined;
-    const same = old !== undefined && areSame(old, read.args);
+    const same = old !== undefined && isSameOnHosts(olds, news);
     // After a removal that was killed, Pulumi's state is not up to date. The journal is.
     if (same && !(await isUnsettled(read.args, callerOf(urnOf(news), urnOf(olds)))))
       return accepted(news, { plan: olds["plan"] });
     const args = await discoverEnsemble(read.args).catch(rethrowPlain);
     // If the first installation has failed, all arguments may still be corrected.
-    const fixed = old && olds["neverRan"] !== true ? checkFixed(await discoverEnsemble(old), args) : [];
+    const fixed =
+      old && olds["neverRan"] !== true ? checkFixed(await completeInstalled(old, read.args), args) : [];
     if (fixed.length > 0) return refused(news, fixed);
     const review = await reviewEnsemble(args, readInstallation(olds));
     if (review.problems.length > 0) {
@@ -59,9 +62,7 @@ export const ensemble: Lifecycle = {
   },
 
   async diff(_id, olds, news) {
-    const same = areSame(argumentsOf(olds), argumentsOf(news));
-    const repairs = same && hasDrifted(olds) && (await reviewRepair(olds, news));
-    return { changes: !same || repairs || olds["incomplete"] === true || news["unsettled"] === true };
+    return { changes: (await hasWork(olds, news)) || !areSame(argumentsOf(olds), argumentsOf(news)) };
   },
 
   async create(inputs) {
@@ -80,7 +81,12 @@ export const ensemble: Lifecycle = {
   async update(id, olds, news) {
     const { neverRan } = olds;
     try {
-      if (neverRan === true) await removeFailed(olds, await argsOf(news));
+      // Only the state takes the new login. That must work with a broken ensemble, since a rollback may follow.
+      if (!areSame(argumentsOf(olds), argumentsOf(news)) && !(await hasWork(olds, news))) {
+        const { connectString, servers, rollbackPlan, timeline, drift } = olds;
+        return { outs: outputs({ ...news, connectString, servers, rollbackPlan, timeline, drift }) };
+      }
+      if (neverRan === true) await removeFailed(replaceOperatorSettings(olds, news), await argsOf(news));
       return {
         outs: await ensure(await argsOf(news), news, olds),
       };
@@ -107,6 +113,31 @@ export const ensemble: Lifecycle = {
 
 function argsOf(properties: Properties): Promise<EnsembleArgs> {
   return discoverEnsemble(readArgs(ensembleSchema, properties)).catch(rethrowPlain);
+}
+
+/** Returns whether the arguments differ at most in the operator's own settings. Other local `files` may have other content. */
+function isSameOnHosts(olds: Properties, news: Properties): boolean {
+  const [old, wanted] = [{ ...replaceOperatorSettings(olds, news), files: olds["files"] }, news].map(
+    (properties) => readStored(ensembleSchema, argumentsOf(properties)),
+  );
+  return (
+    old !== undefined &&
+    wanted !== undefined &&
+    "args" in old &&
+    "args" in wanted &&
+    areSame(old.args, wanted.args)
+  );
+}
+
+/** Returns whether an update has anything to do on the hosts. */
+async function hasWork(olds: Properties, news: Properties): Promise<boolean> {
+  if (!isSameOnHosts(olds, news) || olds["incomplete"] === true || news["unsettled"] === true) return true;
+  return hasDrifted(olds) && reviewRepair(olds, news);
+}
+
+/** Completes the stored arguments through the current login, since the stored one may be another operator's. */
+async function completeInstalled(old: WrittenEnsemble, wanted: WrittenEnsemble): Promise<EnsembleArgs> {
+  return completeEnsemble(old, await discoverEnsemble({ ...wanted, service: undefined }));
 }
 
 function readInstallation(olds: Properties): KnownInstallation {

@@ -1,11 +1,15 @@
 /** Pulumi's calls for a `ZkDataMigration`. The work is done in `migration/migration.ts`. */
-import { Refusal, MigrationError } from "../engine/errors";
+import { defineProblem, Refusal, MigrationError, type Problem } from "../engine/errors";
 import { describeSteps } from "../engine/plan-text";
 import { checkNames } from "../migration/repoint/check-consumers";
 import { offlineConsumers } from "../migration/consumers";
 import type { MigrationArgs, WrittenMigration } from "../migration/args";
-import { readArguments } from "../arguments/read";
-import { migrationId } from "../migration/args";
+import { readStored } from "../arguments/read";
+import { ensembleId, migrationId } from "../migration/args";
+import { ROLLBACK_CLOSED } from "../migration/decide/next";
+import { discoverFinalized, findFinalizedId, restoreMarks } from "../migration/session/finalized";
+import { withMigrationSession } from "../migration/session/open";
+import { requireVerified } from "../migration/verification";
 import { migrationSchema } from "../migration/schema";
 import { moveData, rollBack } from "../migration/migration";
 import { planRollbackOffline } from "../migration/plan/offline";
@@ -18,6 +22,7 @@ import { reported } from "../migration/reports/report";
 import { readReviewed, writeReviewed } from "../migration/reports/reviewed-strategy";
 import { previewFacts, settledFacts } from "../migration/reports/summary";
 import { conceal } from "../report/conceal";
+import { toPortablePath } from "../transports/local-path";
 import { formatFacts } from "../report/plan-text";
 import type { Lifecycle, Properties } from "./lifecycle";
 import {
@@ -44,10 +49,15 @@ export const migration: Lifecycle = {
     if ("answer" in read) return read.answer;
     const problems = checkNames(read.args);
     if (problems.length > 0) return refused(news, problems);
-    if (isClosed(olds, read.args)) {
-      return accepted(news, { plan: olds["plan"], planPage: olds["planPage"] });
-    }
     try {
+      if (
+        isFinalizedInState(olds, read.args) ||
+        (read.args.finalized && (await findFinalizedId(read.args)))
+      ) {
+        const reopened = checkStaysFinalized(read.args);
+        if (reopened.length > 0) return refused(news, reopened);
+        return accepted(news, { plan: olds["plan"] ?? {}, planPage: olds["planPage"] });
+      }
       const args = await discoverMigration(read.args);
       const caller = callerOf(urnOf(news), urnOf(olds));
       const shown = isReview(news)
@@ -65,7 +75,10 @@ export const migration: Lifecycle = {
       const { plan, summary, page } = shown;
       if (isReview(news)) caller.say(formatFacts(previewFacts(summary, page)));
       const { files = {}, ...parts } = plan as { readonly files?: Readonly<Record<string, string>> };
-      return accepted(news, { plan: partsOf({ ...parts, ...files }), planPage: page });
+      return accepted(news, {
+        plan: partsOf({ ...parts, ...files }),
+        planPage: page && toPortablePath(page),
+      });
     } catch (error) {
       if (error instanceof Refusal) return refused(news, error.problems);
       throw plainError(error);
@@ -87,13 +100,13 @@ export const migration: Lifecycle = {
   },
 
   async create(inputs) {
-    const args = readArgs(migrationSchema, inputs);
-    return { id: migrationId(args), outs: await move(args, inputs, callerOf(urnOf(inputs))) };
+    return ensure(readArgs(migrationSchema, inputs), inputs, callerOf(urnOf(inputs)));
   },
 
   async update(_id, olds, news) {
     const args = readArgs(migrationSchema, news);
-    return { outs: await move(args, news, callerOf(urnOf(news), urnOf(olds))) };
+    if (isFinalizedInState(olds, args)) return { outs: toFinalizedOutputs(news, olds) };
+    return { outs: (await ensure(args, news, callerOf(urnOf(news), urnOf(olds)))).outs };
   },
 
   async read(id, props) {
@@ -134,7 +147,7 @@ export const migration: Lifecycle = {
 function withStoredArguments(error: unknown): never {
   if (error instanceof MigrationError) {
     error.message +=
-      "\npulumi destroy uses the arguments of the last pulumi up. To change one, set it and active: source, " +
+      "\npulumi destroy uses the arguments of the last pulumi up, except for a stack's SSH settings. To change one, set it and active: source, " +
       "run pulumi up, and then pulumi destroy.";
   }
   throw error;
@@ -155,9 +168,9 @@ async function move(written: WrittenMigration, inputs: Properties, by: Caller): 
       ...inputs,
       activeSide: moved.active,
       timeline: moved.timeline,
-      report,
+      report: report && toPortablePath(report),
       rollbackPlan: args.finalized
-        ? ["finalized: destroy removes the resources and touches no host"]
+        ? FINALIZED_ROLLBACK_PLAN
         : describeSteps(
             planRollbackOffline(args, offlineConsumers(args, moved.history), forwardRoute(moved.history)),
           ),
@@ -173,9 +186,56 @@ async function asReviewed(args: MigrationArgs): Promise<MigrationArgs> {
   return chooses ? { ...args, reviewed: await readReviewed(args) } : args;
 }
 
-/** Whether it was already finalized with the same arguments. Nothing can change now, and the old hosts may be gone. */
-function isClosed(olds: Properties, args: WrittenMigration): boolean {
-  if (olds["plan"] === undefined || !args.finalized) return false;
-  const before = readArguments(migrationSchema, argumentsOf(olds));
-  return "args" in before && areSame(before.args, args);
+/** Returns whether Pulumi's state has this migration as finalized. With other servers as its target, it is a new one. */
+function isFinalizedInState(olds: Properties, args: WrittenMigration): boolean {
+  const before = olds["finalized"] === true ? readStored(migrationSchema, argumentsOf(olds)) : undefined;
+  return (
+    before !== undefined && "args" in before && ensembleId(before.args.target) === ensembleId(args.target)
+  );
+}
+
+/** Finalizing cannot be reversed. Without `finalized`, later commands would dial the old hosts again. */
+function checkStaysFinalized({ active, finalized }: WrittenMigration): Problem[] {
+  if (active === "source") return [ROLLBACK_CLOSED];
+  return finalized ? [] : [finalizedRemoved()];
+}
+
+const finalizedRemoved = defineProblem("finalized-removed", () => ({
+  where: "finalized",
+  found: "false, in a migration that is finalized",
+  expected: "true: finalizing closed the rollback for good",
+  fix: "Run pulumi config set finalized true. To migrate these servers again, use a new stack.",
+}));
+
+/** Moves the data or finalizes, unless the hosts show that the migration is finalized already. */
+async function ensure(
+  args: WrittenMigration,
+  inputs: Properties,
+  caller: Caller,
+): Promise<{ id: string; outs: Properties }> {
+  try {
+    const finalizedId = args.finalized ? await findFinalizedId(args) : undefined;
+    if (finalizedId !== undefined) {
+      await restoreMarks(args, finalizedId);
+      // The run that finalized it may have failed in its verification.
+      const finalized = await discoverFinalized(args);
+      await withMigrationSession(finalized, caller, (session) => requireVerified(session, finalized));
+      return { id: finalizedId, outs: toFinalizedOutputs(inputs) };
+    }
+  } catch (error) {
+    throw plainError(error);
+  }
+  return { id: migrationId(args), outs: await move(args, inputs, caller) };
+}
+
+const FINALIZED_ROLLBACK_PLAN = ["finalized: destroy removes the resources and touches no host"];
+
+function toFinalizedOutputs(inputs: Properties, { timeline = [], report }: Properties = {}): Properties {
+  return outputs({
+    ...inputs,
+    activeSide: "target",
+    timeline,
+    report,
+    rollbackPlan: FINALIZED_ROLLBACK_PLAN,
+  });
 }

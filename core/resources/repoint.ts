@@ -11,7 +11,9 @@ import { logged } from "../migration/reports/progress-log";
 import { reported } from "../migration/reports/report";
 import { formatFacts } from "../report/plan-text";
 import { reviewRepoint, statusOf, wantedOf } from "../migration/repoint/repoint";
-import type { Lifecycle, Properties } from "./lifecycle";
+import { checkWasRepointed } from "../migration/session/finalized";
+import { toPortablePath } from "../transports/local-path";
+import type { CheckResult, Lifecycle, Properties } from "./lifecycle";
 import {
   accepted,
   areSame,
@@ -41,6 +43,7 @@ export const repoint: Lifecycle = {
     const before = readArguments(repointSchema, argumentsOf(olds));
     const isSame = olds["plan"] !== undefined && "args" in before && areSame(before.args, read.args);
     try {
+      if (read.args.migration.finalized) return await checkFinalized(read.args, olds, news);
       if (isSame && !(await isDrifted(read.args))) return accepted(news, { plan: olds["plan"] });
       const { summary, steps, diffs } = await reviewRepoint(await discover(read.args));
       if (isReview(news) && summary.length > 0) callerOf(urnOf(news)).say(formatFacts(summary));
@@ -72,8 +75,8 @@ export const repoint: Lifecycle = {
     return { id, outs: await carryOut(id, inputs) };
   },
 
-  async update(id, _olds, news) {
-    return { outs: await carryOut(id, news) };
+  async update(id, olds, news) {
+    return { outs: await carryOut(id, news, olds) };
   },
 
   async read(id, props) {
@@ -116,13 +119,28 @@ async function discover(written: Written): Promise<RepointArgs> {
 
 /** Whether the consumer's files have changed since the plan was made. */
 async function isDrifted(args: Written): Promise<boolean> {
-  if (args.migration.finalized) return false;
   return (await statusOf(await discover(args))).drift.changed.length > 0;
 }
 
-async function carryOut(id: string, inputs: Properties): Promise<Properties> {
+/** The migration refuses `finalized` until every consumer is repointed, so only a consumer that is new here is checked. */
+async function checkFinalized(
+  { migration, consumer }: Written,
+  olds: Properties,
+  news: Properties,
+): Promise<CheckResult> {
+  const problems = olds["plan"] === undefined ? await checkWasRepointed(migration, consumer.name) : [];
+  return problems.length > 0 ? refused(news, problems) : accepted(news, { plan: olds["plan"] ?? {} });
+}
+
+async function carryOut(id: string, inputs: Properties, olds: Properties = {}): Promise<Properties> {
   try {
-    const args = await discover(readArgs(repointSchema, inputs));
+    const written = readArgs(repointSchema, inputs);
+    if (written.migration.finalized) {
+      const { timeline = [], writePauseSeconds, report } = olds;
+      const rollbackPlan = "finalized: destroy touches no host";
+      return outputs({ ...inputs, timeline, writePauseSeconds, drift: [], report, rollbackPlan });
+    }
+    const args = await discover(written);
     const progress = logged(callerOf(urnOf(inputs)), args.migration.reports);
     const { value, report } = await reported({ args: wantedOf(args).migration, progress }, () =>
       repointOrRollBack(args, progress),
@@ -133,7 +151,7 @@ async function carryOut(id: string, inputs: Properties): Promise<Properties> {
       timeline,
       writePauseSeconds,
       drift: [],
-      report,
+      report: report && toPortablePath(report),
       rollbackPlan: "the migration's rollback fences the consumer, restores its configuration and resumes it",
     });
   } catch (error) {

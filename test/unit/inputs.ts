@@ -10,7 +10,7 @@ import { completeExisting } from "../../core/zookeeper/complete";
 export type EnsembleInput = z.input<typeof ensembleSchema>;
 export type ConsumerInput = z.input<typeof consumerSchema>;
 export type MigrationInput = Omit<z.input<typeof migrationSchema>, "source" | "target" | "consumers"> & {
-  readonly source: z.input<typeof existingEnsembleSchema> | EnsembleInput;
+  readonly source?: z.input<typeof existingEnsembleSchema> | EnsembleInput;
   readonly target: EnsembleInput;
   readonly consumers?: readonly ConsumerInput[] | Readonly<Record<string, ConsumerInput>>;
 };

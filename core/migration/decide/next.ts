@@ -167,7 +167,7 @@ function whyNotYet(history: History, active: ActiveSide, consumers: readonly str
   return behind.length > 0 ? `${behind.join(", ")} not repointed yet` : undefined;
 }
 
-const ROLLBACK_CLOSED: Problem = {
+export const ROLLBACK_CLOSED: Problem = {
   code: "rollback-after-finalize",
   where: "active",
   found: "source, in a migration that is finalized",

@@ -4,7 +4,8 @@
  */
 import { z } from "zod";
 import type { Step } from "../../engine/step";
-import { FINALIZED_MARK, folderOf } from "../../journal/folder";
+import { FINALIZED_MARK, makeFolder } from "../../journal/folder";
+import type { Host } from "../../transports/contract";
 import { defineServerStep } from "../../zookeeper/define-step";
 import type { Server } from "../../zookeeper/ensemble";
 
@@ -21,8 +22,10 @@ export const markFinalized = defineServerStep({
     const done = (await host.readFile(FINALIZED_MARK)) !== undefined;
     return { done, found: done ? "marked" : "not marked" };
   },
-  async apply({ runtime, host }) {
-    const mark = { migration: runtime.migration, journal: folderOf(runtime.migration) };
-    await host.writeFile(FINALIZED_MARK, `${JSON.stringify(mark)}\n`, { mode: "0600" });
-  },
+  apply: ({ runtime, host }) => writeFinalizedMark(host, runtime.migration),
 });
+
+export async function writeFinalizedMark(host: Host, migration: string): Promise<void> {
+  const mark = { migration, journal: await makeFolder(host, migration) };
+  await host.writeFile(FINALIZED_MARK, `${JSON.stringify(mark)}\n`, { mode: "0600" });
+}

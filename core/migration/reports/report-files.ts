@@ -1,7 +1,7 @@
 /** Stores reports and plan pages on the operator's machine: each as a page, and as JSON beside it. */
-import { existsSync } from "node:fs";
 import { mkdir, rename, writeFile } from "node:fs/promises";
-import { dirname, join, resolve } from "node:path";
+import { join } from "node:path";
+import { localPath } from "../../transports/local-path";
 import type { MigrationArgs } from "../args";
 
 /**
@@ -22,13 +22,9 @@ export async function writePage(
   return path;
 }
 
-/**
- * The folder is beside the program's Pulumi.yaml. The provider works in the folder of the compiled program, which every
- * build empties.
- */
+/** A relative folder is beside the program's Pulumi.yaml. */
 export function reportsFolder(reports: string, from = process.cwd()): string {
-  if (existsSync(join(from, "Pulumi.yaml"))) return resolve(from, reports);
-  return from === dirname(from) ? resolve(reports) : reportsFolder(reports, dirname(from));
+  return localPath(reports, from);
 }
 
 async function replace(path: string, content: string): Promise<void> {

@@ -49,7 +49,10 @@ export function oneLogin(
     privateKey,
     privateKeyPassword: isLocked ? privateKeyPassword : undefined,
     // The socket of the login's agent is another in each session. The client finds it in its environment.
-    agentSocketPath: connection.agentSocketPath === "SSH_AUTH_SOCK" ? undefined : connection.agentSocketPath,
+    agentSocketPath:
+      connection.agentSocketPath === "SSH_AUTH_SOCK"
+        ? undefined
+        : connection.agentSocketPath && agentOf(connection),
   };
 }
 
@@ -57,7 +60,9 @@ export function oneLogin(
 export function agentOf(connection: Connection): string | undefined {
   const { agentSocketPath } = connection;
   const isOfLogin = agentSocketPath === "SSH_AUTH_SOCK" || !namesOther(connection);
-  return isOfLogin ? process.env["SSH_AUTH_SOCK"] : agentSocketPath;
+  return isOfLogin
+    ? process.env["SSH_AUTH_SOCK"]
+    : agentSocketPath?.replace(/^~\/.*/, (path) => localPath(path));
 }
 
 function keyFilesOf(connection: Connection): readonly string[] {

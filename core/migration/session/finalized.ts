@@ -1,0 +1,97 @@
+/**
+ * A migration after it was finalized. Its old hosts may be switched off or reused, so they are never contacted again.
+ * The marks on the target's hosts say that it is finalized, also if Pulumi's state was lost.
+ */
+import { z } from "zod";
+import { namesOf } from "../../arguments/hosts";
+import { defineProblem, gather, ifReachable, Refusal, type Problem } from "../../engine/errors";
+import { FINALIZED_MARK } from "../../journal/folder";
+import type { Host } from "../../transports/contract";
+import type { RuntimeContext } from "../../zookeeper/runtime";
+import type { MigrationArgs, WrittenMigration } from "../args";
+import { hasSource, migrationId } from "../args";
+import { DEFAULT_CLIENT_PORT } from "../../zookeeper/args";
+import { writeFinalizedMark } from "../finalize/mark-finalized";
+import { discoverEnsemble } from "./discover";
+import { migrationsOn } from "./journals";
+import { withRuntime } from "./runtime";
+
+/**
+ * Asks only the target's hosts. One mark is enough: marking is the last stage of finalizing.
+ *
+ * @returns the id of the migration, or undefined if it is not finalized yet
+ * @throws Refusal if it is not finalized and `source` is left out
+ */
+export async function findFinalizedId(written: WrittenMigration): Promise<string | undefined> {
+  const marks = await withTargetRuntime(written, (_, hosts) =>
+    gather(hosts.map((host) => ifReachable(readMark(host)))),
+  );
+  const ids = marks.flatMap((mark) => mark?.id ?? []);
+  if (hasSource(written)) return ids.find((id) => id === migrationId(written));
+  if (ids.length > 0) return ids[0];
+  const unreachable = namesOf(written.target.hosts).filter((_, index) => !marks[index]);
+  throw new Refusal([sourceStillNeeded(unreachable)]);
+}
+
+/** Marks the hosts that an interrupted run has missed, or that were rebuilt since. Unreachable hosts are left as they are. */
+export async function restoreMarks(written: WrittenMigration, id: string): Promise<void> {
+  const restore = async (host: Host) => {
+    if ((await readMark(host)).id === undefined) await writeFinalizedMark(host, id);
+  };
+  await withTargetRuntime(written, (_, hosts) => gather(hosts.map((host) => ifReachable(restore(host)))));
+}
+
+/** Completes the arguments of a finalized migration. Its source has no hosts, so nothing can dial them. */
+export async function discoverFinalized(written: WrittenMigration): Promise<MigrationArgs> {
+  const [id, target] = await Promise.all([
+    findFinalizedId(written),
+    discoverEnsemble({ ...written.target, inheritFrom: undefined }),
+  ]);
+  const source = { hosts: {}, clientPort: DEFAULT_CLIENT_PORT, dataDir: "/" };
+  return { ...written, source, target, id: id ?? migrationId(written) };
+}
+
+/** Refuses a consumer that is added after finalizing, since repointing it would need the old ensemble. */
+export async function checkWasRepointed(written: WrittenMigration, consumer: string): Promise<Problem[]> {
+  const migrations = await withTargetRuntime(written, (runtime) => migrationsOn(runtime, runtime.hostNames));
+  const wasRepointed = migrations.some(({ history }) => history.workedOf(consumer).on === "target");
+  return wasRepointed ? [] : [consumerNotRepointed(consumer)];
+}
+
+function withTargetRuntime<T>(
+  { target }: WrittenMigration,
+  act: (runtime: RuntimeContext, hosts: Host[]) => Promise<T>,
+): Promise<T> {
+  return withRuntime({ migration: "", hosts: [target.hosts] }, (runtime) =>
+    act(
+      runtime,
+      namesOf(target.hosts).map((name) => runtime.host(name)),
+    ),
+  );
+}
+
+/** The id becomes part of a path, and the file is not trusted. */
+const markSchema = z.object({ migration: z.string().regex(/^migration-[0-9a-f]{12}$/) });
+
+async function readMark(host: Host): Promise<{ readonly id?: string }> {
+  const text = String((await host.readFile(FINALIZED_MARK)) ?? "");
+  try {
+    return { id: markSchema.safeParse(JSON.parse(text)).data?.migration };
+  } catch {
+    return {};
+  }
+}
+
+const sourceStillNeeded = defineProblem("source-still-needed", (unreachable: readonly string[]) => ({
+  where: "source",
+  found: `nothing, and no host of the target that shows a finalized migration${unreachable.length > 0 ? ` (${unreachable.join(", ")} cannot be reached)` : ""}`,
+  expected: "the old ensemble, until pulumi up has finalized the migration",
+  fix: "Put source back and run pulumi up. It can be removed afterwards.",
+}));
+
+const consumerNotRepointed = defineProblem("consumer-after-finalize", (consumer: string) => ({
+  where: `consumers.${consumer}`,
+  found: "a consumer that no journal on the target's reachable hosts shows as repointed, and finalized: true",
+  expected: "only consumers that were repointed before the migration was finalized",
+  fix: "If the migration is finalized, remove the consumer here and give it the new addresses yourself. Otherwise remove finalized and run pulumi up first.",
+}));

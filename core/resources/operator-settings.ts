@@ -1,0 +1,65 @@
+/**
+ * The arguments that belong to whoever runs Pulumi: SSH logins and paths on that machine. Pulumi stores them with all
+ * other inputs, but they say nothing about the hosts, and another operator's are of no use. Pure.
+ */
+import { isMap } from "../arguments/place";
+import type { Properties } from "./lifecycle";
+
+/** By the key, or by its parent's key and its own. */
+const LOCAL_PATHS = new Set(["reports", "localPath", "caFile", "distribution.path"]);
+const SECRET_LOGINS = ["privateKey", "privateKeyPassword", "password"];
+
+interface ReplaceOptions {
+  /** Set if the secrets are missing in the current settings, because they could not be decrypted. @default false */
+  readonly keepsSecrets?: boolean;
+}
+
+/**
+ * Returns `stored` with the logins and local paths of `current`, which has the same shape. A host keeps its stored login
+ * if `current` has no host of that name, or has another machine under it.
+ */
+export function replaceOperatorSettings(
+  stored: Properties,
+  current: unknown,
+  options: ReplaceOptions = {},
+): Properties {
+  const replace = (old: Properties, wanted: unknown, parentKey: string): Properties => {
+    if (!isMap(wanted)) return old;
+    if (isMap(old["connection"])) return replaceLogin(old, wanted, options);
+    return mapValues(old, (value, key) => {
+      if (isMap(value)) return replace(value, wanted[key], key);
+      const isLocalPath = LOCAL_PATHS.has(key) || LOCAL_PATHS.has(`${parentKey}.${key}`);
+      return isLocalPath ? (wanted[key] ?? value) : value;
+    });
+  };
+  return replace(stored, current, "");
+}
+
+/** Returns `stored` without the key files that `exists` denies. The SSH agent and the default keys are then tried. */
+export function dropMissingKeyFiles(stored: Properties, exists: (path: string) => boolean): Properties {
+  const { privateKeyFile, ...others } = stored;
+  const kept = typeof privateKeyFile === "string" && !exists(privateKeyFile) ? others : stored;
+  return mapValues(kept, (value) => (isMap(value) ? dropMissingKeyFiles(value, exists) : value));
+}
+
+function replaceLogin(stored: Properties, current: Properties, { keepsSecrets }: ReplaceOptions): Properties {
+  if (findAddress(stored) !== findAddress(current)) return stored;
+  return keepsSecrets
+    ? { ...current, connection: addSecrets(current["connection"], stored["connection"]) }
+    : current;
+}
+
+function addSecrets(connection: unknown, stored: unknown): unknown {
+  if (!isMap(connection) || !isMap(stored)) return connection;
+  const secrets = Object.entries(stored).filter(([key]) => SECRET_LOGINS.includes(key));
+  const proxy = addSecrets(connection["proxy"], stored["proxy"]);
+  return { ...Object.fromEntries(secrets), ...connection, ...(proxy !== undefined && { proxy }) };
+}
+
+function findAddress({ address, connection }: Properties): unknown {
+  return address ?? (isMap(connection) ? connection["host"] : undefined);
+}
+
+function mapValues(map: Properties, change: (value: unknown, key: string) => unknown): Properties {
+  return Object.fromEntries(Object.entries(map).map(([key, value]) => [key, change(value, key)]));
+}

@@ -1,0 +1,94 @@
+/**
+ * Gives `destroy`, `refresh`, `status` and `standby` the logins and local paths of the operator who runs them.
+ *
+ * These commands do not run the program, and get the inputs of the last `up`. The configuration that Pulumi hands to a
+ * dynamic provider is no help: it is stored as the inputs of the provider resource, and so is just as old
+ * (`providers.Registry.Same`). So the stack's configuration is read here.
+ */
+import { existsSync, readFileSync } from "node:fs";
+import { parse } from "yaml";
+import { isMap } from "../core/arguments/place";
+import { urnOf, type Properties } from "../core/resources/lifecycle";
+import { dropMissingKeyFiles, replaceOperatorSettings } from "../core/resources/operator-settings";
+import { localPath } from "../core/transports/local-path";
+import { readConfiguration, stackSchema } from "./configuration";
+import { runPulumi } from "./run-pulumi";
+
+export type ResourceKind = "ensemble" | "migration" | "monitoring" | "repoint";
+
+/**
+ * Returns the stored properties of a resource with the current operator's settings. A program of the user's own has no
+ * configuration that we know. There, a stored key file that does not exist gives way to the SSH agent and the default keys.
+ *
+ * @throws MigrationError if OpenSSH's configuration cannot be read
+ */
+export function applyCurrentSettings(kind: ResourceKind, stored: Properties): Properties {
+  const [, stack, project] = /^urn:pulumi:(.+?)::(.+?)::/.exec(urnOf(stored) ?? "") ?? [];
+  const config = stack && project ? readStackConfig(stack, project) : undefined;
+  const usable = dropMissingKeyFiles(stored, (path) => existsSync(localPath(path)));
+  if (!config) return usable;
+  const current = selectArguments(kind, readConfiguration(config.texts).args, stored);
+  return replaceOperatorSettings(usable, current, { keepsSecrets: config.lacksSecrets });
+}
+
+/** The part of the component's arguments that a resource gets, see `components/zookeeper-migration.ts`. */
+function selectArguments(kind: ResourceKind, args: Properties, { consumer }: Properties): unknown {
+  const target = { inheritFrom: args["source"], ...toMap(args["target"]) };
+  const migration = { ...args, target };
+  return {
+    ensemble: target,
+    migration,
+    monitoring: { ...toMap(args["monitoring"]), migration },
+    repoint: { consumer: toMap(args["consumers"])[String(toMap(consumer)["name"])], migration },
+  }[kind];
+}
+
+interface StackConfig {
+  /** By key without the project's name. Maps and lists are JSON, as Pulumi gives them to a program. */
+  readonly texts: Readonly<Record<string, string>>;
+  readonly lacksSecrets: boolean;
+}
+
+/** @returns undefined unless the configuration is that of this package's program */
+function readStackConfig(stack: string, project: string): StackConfig | undefined {
+  const file = readStackFile(stack);
+  // Decrypting needs the CLI, which fails without a terminal if the passphrase was typed at a prompt.
+  const decrypted = !file || file.lacksSecrets ? askCli(stack) : undefined;
+  const { texts: all = {}, lacksSecrets = false } = decrypted ?? file ?? {};
+  const entries = Object.entries(all).flatMap(([key, text]) => {
+    const [namespace, name] = key.includes(":") ? key.split(":") : [project, key];
+    return namespace === project && name ? [[name, text] as const] : [];
+  });
+  const texts = Object.fromEntries(entries);
+  const isOurs = "target" in texts && entries.every(([name]) => name in stackSchema.shape);
+  return isOurs ? { texts, lacksSecrets } : undefined;
+}
+
+function readStackFile(stack: string): StackConfig | undefined {
+  const path = localPath(`Pulumi.${stack}.yaml`);
+  if (!existsSync(path)) return undefined;
+  const { config, environment } = toMap(parse(readFileSync(path, "utf8")));
+  let lacksSecrets = environment !== undefined;
+  const omitSecrets = (_key: string, value: unknown) => {
+    const isSecret = isMap(value) && "secure" in value && typeof value["secure"] === "string";
+    lacksSecrets ||= isSecret;
+    return isSecret ? undefined : value;
+  };
+  const plain = toMap(JSON.parse(JSON.stringify(toMap(config), omitSecrets)));
+  const texts = Object.entries(plain).map(
+    ([key, value]) => [key, typeof value === "string" ? value : JSON.stringify(value)] as const,
+  );
+  return { texts: Object.fromEntries(texts), lacksSecrets };
+}
+
+function askCli(stack: string): StackConfig | undefined {
+  const args = ["config", "--json", "--show-secrets", "--non-interactive", "--stack", stack];
+  const { status, stdout } = runPulumi(args, { cwd: localPath(".") });
+  if (status !== 0) return undefined;
+  const entries = Object.entries(JSON.parse(stdout) as Record<string, { readonly value: string }>);
+  return { texts: Object.fromEntries(entries.map(([key, { value }]) => [key, value])), lacksSecrets: false };
+}
+
+function toMap(value: unknown): Properties {
+  return isMap(value) ? value : {};
+}

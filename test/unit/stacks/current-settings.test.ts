@@ -1,0 +1,144 @@
+/** `destroy`, `refresh` and `status` get stored properties, and take logins and local paths from the current configuration. */
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { homedir, tmpdir } from "node:os";
+import { join } from "node:path";
+import { stringify } from "yaml";
+import type { Lifecycle } from "../../../core/resources/lifecycle";
+import { localPath, toPortablePath } from "../../../core/transports/local-path";
+import { withCurrentSettings } from "../../../providers/with-current-settings";
+import { applyCurrentSettings } from "../../../stacks/current-settings";
+import { runPulumi } from "../../../stacks/run-pulumi";
+
+jest.mock("../../../stacks/run-pulumi");
+jest.mock("../../../stacks/openssh", () => ({ openSsh: () => () => undefined }));
+
+const selfUrn = "urn:pulumi:production::zk::zookeeper:index:ZooKeeperMigration::zookeeper";
+const toHosts = (name: string, host: string, login: object = {}) => ({
+  [name]: { connection: { host, ...login } },
+});
+const toArguments = (login: object, folder: string) => ({
+  source: { hosts: toHosts("old", "192.0.2.11", login) },
+  target: { hosts: toHosts("new", "192.0.2.21", login), distribution: { path: `${folder}/release` } },
+  consumers: {
+    events: {
+      name: "events",
+      kind: "clickhouse",
+      hosts: toHosts("ck", "192.0.2.31", login),
+      query: { caFile: `${folder}/ca` },
+    },
+  },
+  reports: `${folder}/reports`,
+});
+
+const STORED = toArguments({ user: "alice", privateKeyFile: "/home/alice/key" }, "/home/alice");
+const BOB = { user: "bob", privateKeyFile: "~/key" };
+const CONFIG = { ssh: BOB, ...toArguments({}, "~") };
+
+let project: string;
+
+beforeEach(() => {
+  project = mkdtempSync(join(tmpdir(), "project-"));
+  mkdirSync(join(project, "dist"));
+  writeFileSync(join(project, "Pulumi.yaml"), "name: zk\n");
+  jest.spyOn(process, "cwd").mockReturnValue(join(project, "dist"));
+  answerCli(undefined);
+});
+afterEach(() => {
+  jest.restoreAllMocks();
+  rmSync(project, { recursive: true });
+});
+
+function configure(config: object): void {
+  const entries = Object.entries(config).map(
+    ([key, value]: [string, unknown]) => [`zk:${key}`, value] as const,
+  );
+  writeFileSync(join(project, "Pulumi.production.yaml"), stringify({ config: Object.fromEntries(entries) }));
+}
+
+/** A fake of `pulumi config --json --show-secrets`. @param config undefined if it cannot decrypt */
+function answerCli(config: object | undefined): void {
+  const entries = Object.entries(config ?? {}).map(([key, value]) => [
+    `zk:${key}`,
+    { value: typeof value === "string" ? value : JSON.stringify(value) },
+  ]);
+  const stdout = JSON.stringify(Object.fromEntries(entries));
+  jest
+    .mocked(runPulumi)
+    .mockReturnValue({ status: config ? 0 : 255, stdout } as ReturnType<typeof runPulumi>);
+}
+
+test("every resource gets the current logins and local paths, and keeps its other arguments", () => {
+  configure({ ...CONFIG, active: "source" });
+  const current = toArguments(BOB, "~");
+  expect(applyCurrentSettings("migration", { ...STORED, active: "target", selfUrn })).toEqual({
+    ...current,
+    active: "target",
+    selfUrn,
+  });
+  expect(applyCurrentSettings("ensemble", { ...STORED.target, inheritFrom: STORED.source, selfUrn })).toEqual(
+    { ...current.target, inheritFrom: current.source, selfUrn },
+  );
+  expect(
+    applyCurrentSettings("repoint", { consumer: STORED.consumers.events, migration: STORED, selfUrn }),
+  ).toEqual({ consumer: current.consumers.events, migration: current, selfUrn });
+  expect(applyCurrentSettings("monitoring", { migration: STORED, selfUrn })).toEqual({
+    migration: current,
+    selfUrn,
+  });
+});
+
+test("a name that now stands for another machine does not redirect a destroy there", () => {
+  configure({ ...CONFIG, target: { hosts: toHosts("new", "192.0.2.99") } });
+  expect(applyCurrentSettings("ensemble", { ...STORED.target, selfUrn })["hosts"]).toEqual(
+    toHosts("new", "192.0.2.21", { user: "alice" }),
+  );
+});
+
+describe("a secret login", () => {
+  const stored = { hosts: toHosts("new", "192.0.2.21", { user: "alice", password: "stored" }), selfUrn };
+  const config = { ...CONFIG, ssh: { user: "bob" } };
+  beforeEach(() => configure({ ...config, sshPassword: { secure: "v1:…" } }));
+
+  test("is decrypted by the CLI, and never returned to the state by a refresh", async () => {
+    answerCli({ ...config, sshPassword: "current" });
+    const read = jest.fn<ReturnType<Lifecycle["read"]>, Parameters<Lifecycle["read"]>>(async (id, props) => ({
+      id,
+      props: { ...props, drift: [] },
+    }));
+    const { props } = await withCurrentSettings("ensemble", { read } as unknown as Lifecycle).read(
+      "id",
+      stored,
+    );
+    expect(read.mock.calls[0]?.[1]["hosts"]).toEqual(
+      toHosts("new", "192.0.2.21", { user: "bob", password: "current" }),
+    );
+    expect(props).toEqual({ ...stored, drift: [] });
+  });
+
+  test("stays the stored one if it cannot be decrypted", () => {
+    expect(applyCurrentSettings("ensemble", stored)["hosts"]).toEqual(
+      toHosts("new", "192.0.2.21", { user: "bob", password: "stored" }),
+    );
+  });
+});
+
+test("in a program of the user's own, a key file is kept only if it exists on this machine", () => {
+  configure({ ...CONFIG, theirOwnKey: "value" });
+  writeFileSync(join(project, "key"), "");
+  const kept = toHosts("new", "192.0.2.21", { privateKeyFile: "key" });
+  const stored = {
+    hosts: { ...kept, ...toHosts("other", "192.0.2.22", { privateKeyFile: "/home/alice/key" }) },
+    selfUrn,
+  };
+  expect(applyCurrentSettings("ensemble", stored)["hosts"]).toEqual({
+    ...kept,
+    ...toHosts("other", "192.0.2.22"),
+  });
+});
+
+test("paths are written so that they hold on a colleague's machine", () => {
+  const paths = [join(homedir(), ".ssh/key"), join(project, "keys/key"), "~/key", "../key", "/etc/key"];
+  const portable = paths.map(toPortablePath);
+  expect(portable).toEqual(["~/.ssh/key", "keys/key", "~/key", "../key", "/etc/key"]);
+  expect(portable.slice(0, 2).map((path) => localPath(path))).toEqual(paths.slice(0, 2));
+});
