@@ -68,7 +68,8 @@ export const dataGuard = defineMoveStep({
       "fenced-data-lost-before-cutover",
       `${loss} The most recent copy is in version-2 below ${[...new Set([to.dataDir, to.dataLogDir])].join(" and ")} on ` +
         `${formatServers(to)}: back it up. Then restore the files of the ${from.side}, and run the same command again. To ` +
-        `start the ${from.side} with what it has instead, set acceptDataLoss: true and active: ${from.side}, and run pulumi up.`,
+        `start the ${from.side} with what it has instead, set acceptDataLoss: true, ${from.side}.acceptEmptyMajority: true and ` +
+        `active: ${from.side}, and run pulumi up.`,
     );
   },
 });

@@ -32,13 +32,16 @@ function wipe(server: ServerMachine): void {
 const listWrites = (cluster: Cluster) =>
   getMembers(cluster, "source").map((server) => (isServing(server) ? countWrites(server) : "not serving"));
 
+const acceptLoss = (args: MigrationArgs): MigrationArgs => ({ ...args, acceptDataLoss: true });
+
 const withConsent = (args: MigrationArgs): MigrationArgs => ({
-  ...args,
+  ...acceptLoss(args),
   source: { ...args.source, acceptEmptyMajority: true },
 });
 
 describe("an undo", () => {
-  const undo: Command = { ...SNAPSHOT, active: "source" };
+  // Without `acceptDataLoss`, the undo does not get as far as starting servers whose majority has lost data.
+  const undo: Command = { ...SNAPSHOT, active: "source", configure: acceptLoss };
   let fenced: Cluster;
   /** The server that was stopped last, and so is started first. */
   let leader: string;
@@ -96,12 +99,9 @@ test("a rollback to the source's own files starts an empty majority only with co
   expect(await up(cluster, { ...SNAPSHOT, active: "target" })).toBeUndefined();
   for (const server of [...getMembers(cluster, "target"), ...getMembers(cluster, "source").slice(0, 2)])
     wipe(server);
-  const acceptLoss = (args: MigrationArgs) => ({ ...args, acceptDataLoss: true });
   const rollback: Command = { ...SNAPSHOT, active: "source", configure: acceptLoss };
 
   expect(await up(cluster, rollback)).toContain("zk-old1 has no data, zk-old2 has no data");
-  expect(
-    await up(cluster, { ...rollback, configure: (args) => withConsent(acceptLoss(args)) }),
-  ).toBeUndefined();
+  expect(await up(cluster, { ...rollback, configure: withConsent })).toBeUndefined();
   expect(listWrites(cluster)).toEqual(Array(3).fill(writesAtFence));
 });
