@@ -19,6 +19,7 @@ import { tellClients } from "../zookeeper/live/tell-clients";
 import { start } from "../zookeeper/service/start";
 import { stop } from "../zookeeper/service/stop";
 import { cleanStaging } from "../zookeeper/snapshot/clean-staging";
+import { checkReconnected } from "../zookeeper/live/reconnected";
 import { tryLogin } from "../zookeeper/security/try-login";
 
 type Handlers = Readonly<Record<string, DefinedHandler>>;
@@ -39,7 +40,7 @@ const ALLOWED: Readonly<Record<Operation["kind"], Handlers>> = {
   // Includes the steps that a move may defer.
   maintenance: {
     ...forwardingHandlers,
-    ...handlersOf([resumeExpiry, start, stop, openPort, tellClients, cleanStaging]),
+    ...handlersOf([resumeExpiry, start, stop, openPort, tellClients, cleanStaging, checkReconnected]),
   },
   finalize: { ...forwardingHandlers, ...handlersOf([joined, disableSource, cleanSource, markFinalized]) },
   install: OF_INSTALLATION,

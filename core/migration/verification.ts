@@ -9,9 +9,10 @@ import { isPastReturn } from "../engine/execute";
 import type { Run } from "../engine/journal";
 import type { ActiveSide } from "../engine/operation";
 import { show, type Progress } from "../engine/progress";
-import { stepsOf } from "../engine/step";
+import { stagesOf, stepsOf } from "../engine/step";
 import { observeServer } from "../zookeeper/client-access";
 import { formatServers, type ServerStatus } from "../zookeeper/ensemble";
+import { checkReconnected, checkReconnectedStep, describeReconnected } from "../zookeeper/live/reconnected";
 import { dataGuard, findFenceZxid } from "../zookeeper/snapshot/data-guard";
 import { earlierMove } from "../zookeeper/snapshot/earlier-move";
 import { tail } from "../zookeeper/snapshot/tail";
@@ -92,6 +93,31 @@ export async function requireVerified(session: Session, args: MigrationArgs, fai
   );
   recordOutage(runtime.migration, acceptsWrites ? undefined : side);
   reportFindings(progress, { side, open, findings }, failure && `${failure.message}\nThe move was undone.`);
+  if (!failure) await reportReconnectedClients(session, args, history);
+}
+
+/**
+ * Once after a cutover, names the clients that have not come back to the sessions that were kept for them. That may take
+ * some seconds, so it is left to the operation that repoints the last consumer.
+ */
+async function reportReconnectedClients(
+  session: Session,
+  args: MigrationArgs,
+  history: History,
+): Promise<void> {
+  const { active, runs, finalized, awaitsRepointing } = history;
+  const move = history.isSettledOn(active) && !finalized ? history.lastMoveTo(active) : undefined;
+  if (!move || args.consumers.some(({ name }) => awaitsRepointing(name))) return;
+  if (runs.slice(runs.indexOf(move)).some((run) => checkReconnected.resultIn(run))) return;
+  const step = checkReconnectedStep(move, session.runtime.ensemble(active));
+  if (!step) return;
+  const run = await session.run({
+    title: "check that the clients have reconnected",
+    operation: { kind: "maintenance" },
+    stages: stagesOf("clean up", [step]),
+  });
+  const result = checkReconnected.resultIn(run);
+  for (const line of result ? describeReconnected(result) : []) session.progress.say(line);
 }
 
 /** The same ending for an installation, a rolling change or a repair of the target. */

@@ -120,6 +120,10 @@ export const keepSessions = defineServerStep({
     const connected = Object.fromEntries(clients.map(({ session, peer }) => [session, peer.address]));
     const found = { connected, silent, ofConsumers };
     if (ensemble.mayForward) {
+      if (silent.length > 0 && runtime.consumerHosts().length > 0 && needsAnswer)
+        log(
+          `${silent.join(", ")}: no answer to cons, so the consumers' old sessions there are left to expire`,
+        );
       const isKept = ({ consumer }: ConsumerSession) =>
         keepers.some((keeper) => keeper.consumer === consumer);
       const allBut = ofConsumers.filter((owned) => !isKept(owned)).map(({ session }) => session);
@@ -251,11 +255,12 @@ async function attributeSessions(
       program: `${name} ${user}`,
     })),
   );
-  // Consumers may be stopped by now, and another program would then be the only client on their host.
+  // In the pause, or in a run that is resumed, a consumer may be stopped. Another program would then be the only client
+  // on its host, and be taken for it.
   const known = earlier.flatMap(({ ofConsumers = [] }) => ofConsumers);
   const isKnownProgram = ({ consumer, program }: ConsumerSession) =>
     known.some((before) => before.consumer === consumer && before.program === program);
-  return isPaused ? owned.filter(isKnownProgram) : owned;
+  return params.asked === "before it follows" ? owned : owned.filter(isKnownProgram);
 }
 
 /** A consumer that is forwarded dials the ports of the other ensemble. */

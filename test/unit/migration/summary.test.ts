@@ -2,11 +2,13 @@
 import { rowsOfPlan } from "../../../core/engine/plan-text";
 import { formatFacts } from "../../../core/report/plan-text";
 import { offlineConsumers } from "../../../core/migration/consumers";
-import { repointStages } from "../../../core/migration/plan/consumer-stages";
+import { repointStages, withConsumers } from "../../../core/migration/plan/consumer-stages";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { installFacts, previewFacts, summaryOf, warningsOf } from "../../../core/migration/reports/summary";
 import { ensemble, ensembleInput, existing, hosts } from "../zookeeper/samples";
 import { askedRoute } from "../../../core/migration/route";
+import { sidesOf } from "../../../core/migration/sides";
+import { STRATEGIES } from "../../../core/migration/strategies/kinds";
 import { parseMigration } from "../inputs";
 
 const consumers = {
@@ -127,3 +129,23 @@ test.each([
 test("servers that nothing starts after a reboot are a warning", () => {
   expect(warningsOf(ensemble({ version: "3.8.6" }))).toEqual([expect.stringContaining("after a reboot")]);
 });
+
+test.each([
+  ["3.4.14", { forwardClientPort: true }, 1],
+  ["3.4.14", { acceptForeignClients: true }, 1],
+  ["3.4.14", {}, 0],
+  ["3.6.4", { forwardClientPort: true }, 0],
+])(
+  "a live rollback to %s with %j has %i warning that dead clients keep their locks",
+  (version, options, count) => {
+    const args = parseMigration({ source: existing, target: ensembleInput(), active: "source", ...options });
+    const route = askedRoute(args, "source");
+    const { from, to } = sidesOf(args, "source");
+    const move = withConsumers({ args, route, from, to: to.with({ version }) }, []);
+    const plan = STRATEGIES.live.offline(move);
+    const summary = summaryOf({ args, route, plan, consumers: [] }, []);
+    expect(summary.filter(([name, text]) => name === "Warning" && text.includes("ten minutes"))).toHaveLength(
+      count,
+    );
+  },
+);

@@ -69,7 +69,7 @@ export function startConsumer(cluster: Cluster): void {
 export function stopConsumer(cluster: Cluster): void {
   const { session, connection } = cluster.consumer.process ?? {};
   const server = cluster.servers.find(({ name }) => name === connection?.server);
-  if (server) closeSession(cluster, server.side, session!);
+  if (server && !cluster.consumer.leavesSessionOpen) closeSession(cluster, server.side, session!);
   cluster.consumer.process = undefined;
 }
 

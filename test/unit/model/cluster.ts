@@ -66,6 +66,8 @@ export interface Forwarding {
 export interface ConsumerMachine extends Machine {
   process?: ConsumerProcess;
   areWritersPaused: boolean;
+  /** Whether it exits without closing its session, as many programs do on SIGTERM. */
+  leavesSessionOpen?: boolean;
 }
 
 export interface ConsumerProcess {

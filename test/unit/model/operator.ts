@@ -28,6 +28,8 @@ export interface Command extends Setup {
   readonly configure?: (args: MigrationArgs) => MigrationArgs;
   /** Called before and after each write to the journal. It may change the cluster, and begin or end outages. */
   readonly atCrashPoint?: () => void;
+  /** Receives the lines that the user sees. */
+  readonly log?: (line: string) => void;
 }
 
 /** A command that has not ended after this much virtual time is stuck. */
@@ -67,7 +69,7 @@ jest.useFakeTimers({ doNotFake: ["nextTick", "setImmediate", "queueMicrotask", "
 export async function up(cluster: Cluster, command: Command): Promise<string | undefined> {
   const { configure = (args) => args } = command;
   const migration = configure({ ...getArguments(command), active: command.active });
-  const caller = { say: () => undefined };
+  const caller = { say: command.log ?? (() => undefined) };
   try {
     await runProcess(cluster, command.atCrashPoint, async () => {
       await moveData(migration, command.active, caller);

@@ -125,8 +125,11 @@ describe("without forwarding", () => {
     await move.ask();
     move.setCons("zk-old1", formatCons({ 2: "10.0.0.61:40002" }));
     move.setProcesses("app1", { pid: 80, command: "job", sockets: [["10.0.0.61:40002", "10.0.0.11:2181"]] });
-    await move.ask("before it stops");
-    expect(move.selectKept(1, 2)).toEqual([2]);
+    for (const asked of ["before it stops", "before the pause"] as const) {
+      move.results.delete("sessions before it stops");
+      await move.ask(asked);
+      expect(move.selectKept(1, 2)).toEqual([2]);
+    }
   });
 });
 

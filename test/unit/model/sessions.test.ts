@@ -1,0 +1,81 @@
+/** What becomes of the sessions that a forwarded migration keeps. */
+import { up } from "./operator";
+import { prepareCluster, SCENARIOS } from "./scenarios";
+import type { ActiveSide } from "../../../core/engine/operation";
+import { showZxid } from "../../../core/zookeeper/files/file-name";
+import { OpCode } from "../../../core/zookeeper/files/txn-types";
+import { CLIENT_TIMEOUT_MS, closeSession } from "./clients";
+import { getMembers, type Cluster } from "./cluster";
+import { commit } from "./zookeeper";
+
+const findScenario = (to: ActiveSide) =>
+  SCENARIOS.find((scenario) => scenario.forwards && scenario.to === to)!;
+const getSessions = (cluster: Cluster, side: ActiveSide) =>
+  getMembers(cluster, side)[0]!.process!.tree.sessions;
+
+test("a rollback to 3.4 closes the session that a restarted consumer has left open", async () => {
+  const scenario = findScenario("source");
+  const cluster = await prepareCluster(scenario);
+  cluster.consumer.leavesSessionOpen = true;
+  expect(await up(cluster, { ...scenario, active: "source" })).toBeUndefined();
+  expect([...getSessions(cluster, "source").keys()]).toEqual([cluster.consumer.process!.session]);
+});
+
+test("a session that is kept has its own timeout after the cutover", async () => {
+  const scenario = findScenario("target");
+  const cluster = await prepareCluster(scenario);
+  const { session } = cluster.consumer.process!;
+  expect(await up(cluster, { ...scenario, hasConsumer: false, active: "target" })).toBeUndefined();
+  expect(getSessions(cluster, "target").get(session!)).toBe(CLIENT_TIMEOUT_MS);
+});
+
+describe("a client that is not a consumer", () => {
+  /** @param atCutover runs once the source is stopped, before the client can reconnect */
+  async function migrate(atCutover: (cluster: Cluster) => void = () => {}) {
+    const cluster = await prepareCluster(findScenario("target"));
+    const { session } = cluster.consumer.process!;
+    let isDue = true;
+    const atCrashPoint = () => {
+      if (!isDue || !cluster.servers[0]!.journal.includes('"event":"intent","step":"open zk-new1"')) return;
+      isDue = false;
+      atCutover(cluster);
+    };
+    const runUp = async () => {
+      const lines: string[] = [];
+      const command = { ...findScenario("target"), hasConsumer: false, active: "target" } as const;
+      expect(
+        await up(cluster, { ...command, atCrashPoint, log: (line) => lines.push(line) }),
+      ).toBeUndefined();
+      return lines.filter((line) => /^(verified|warning): .*clients?\b/.test(line));
+    };
+    return { name: `10.0.0.31 (session ${showZxid(session!)})`, lines: await runUp(), runUp };
+  }
+
+  test("is counted in the last lines once it has reconnected", async () => {
+    const { lines } = await migrate();
+    expect(lines).toEqual(["verified: 1 of 1 clients whose sessions were kept have reconnected"]);
+  });
+
+  test("is named if it does not come back, and only by the first run", async () => {
+    const { name, lines, runUp } = await migrate((cluster) => (cluster.consumer.process = undefined));
+    expect(lines).toEqual([expect.stringContaining(`have not reconnected since the cutover: ${name}.`)]);
+    expect(await runUp()).toEqual([]);
+  });
+
+  test("is not missed if it has closed its session by then", async () => {
+    const { lines } = await migrate((cluster) => {
+      closeSession(cluster, "target", cluster.consumer.process!.session!);
+      cluster.consumer.process = undefined;
+    });
+    expect(lines).toEqual([expect.stringMatching(/^verified: 1 of 1/)]);
+  });
+
+  test("is named with its loss if its session has expired", async () => {
+    const { name, lines } = await migrate((cluster) => {
+      const session = cluster.consumer.process!.session!;
+      commit(cluster, "target", { session, cxid: 0, type: OpCode.closeSession, body: Buffer.alloc(0) });
+      cluster.consumer.process = undefined;
+    });
+    expect(lines).toEqual([expect.stringContaining(`their sessions and ephemerals are gone: ${name}.`)]);
+  });
+});
