@@ -7,6 +7,11 @@
  */
 import fc from "fast-check";
 import { DIRECTIONS, type Direction, type Point, type State } from "./explore";
+import { OUTAGES } from "./outage";
+
+/** What happens at a crash point: the operator's process is killed, or some hosts become unreachable for it. */
+export const FAULTS = ["kill", "unreachable"] as const;
+export type Fault = (typeof FAULTS)[number];
 
 export interface Choice {
   readonly seed: number;
@@ -15,11 +20,13 @@ export interface Choice {
   /** Which part of the chosen points to take, out of how many. @default all */
   readonly part?: number;
   readonly parts?: number;
+  /** @default "kill" */
+  readonly fault?: Fault;
 }
 
 export function choosePoints(
   counts: ReadonlyMap<string, number>,
-  { seed, atMost, part = 0, parts = 1 }: Choice,
+  { seed, atMost, part = 0, parts = 1, fault = "kill" }: Choice,
 ): Point[] {
   const all = DIRECTIONS.flatMap((direction) =>
     Array.from({ length: counts.get(direction.name) ?? 0 }, (_, index): Point => ({
@@ -35,7 +42,10 @@ export function choosePoints(
     numRuns: 1,
   });
   // Share the points by number, not by position in the list, because lanes may count a point more or less.
-  return walk(chosen.filter(({ at }) => ((at - 1) >> 2) % parts === part));
+  const mine = walk(chosen.filter(({ at }) => ((at - 1) >> 2) % parts === part));
+  if (fault === "kill") return mine;
+  // The outages take turns, so that even a small sample has each of them.
+  return mine.map((point, index) => ({ ...point, outage: OUTAGES[(index + seed) % OUTAGES.length] }));
 }
 
 /**

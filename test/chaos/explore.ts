@@ -2,20 +2,24 @@
  * The crash explorer. It runs a switchover and undoes it, again and again. Each time it kills the run with SIGKILL
  * at another crash point, gives the next command (the same again, or the opposite), and checks that nothing is lost.
  *
+ * With an outage, the run is not killed. It loses some hosts at the crash point, and gets them back once it has ended.
+ *
  * It learns the crash points from runs that are not killed. Each point begins in the state where the previous one
  * ended, so a point costs one switchover. After each point we check the whole state that the next one builds on.
  */
 import { appendFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { commandFor } from "../../core/engine/advice";
 import { STATE_FOLDER } from "../../core/journal/folder";
 import { newCrashes } from "../lab/clickhouse-log";
 import { keepEvidence } from "../lab/evidence";
 import { ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec } from "../lab/layout";
 import { Load } from "../lab/load/process";
 import { bundleMover, carryOut, type Command, type Ended } from "./command";
-import type { Observation } from "./finding";
+import { found, type Observation } from "./finding";
 import { Invariants } from "./invariants";
 import { lastEntry } from "./last-entry";
+import { cutOff, reconnect, selectHosts, type Outage } from "./outage";
 import { INTERRUPTED_CREATE } from "./resources";
 import type { Side, Subject } from "./subject";
 import { Watch } from "./watch";
@@ -44,6 +48,8 @@ export interface Point {
   /** Number of the crash point. */
   readonly at: number;
   readonly recovery: "again" | "back";
+  /** The hosts that become unreachable at this point. @default the run is killed instead */
+  readonly outage?: Outage;
 }
 
 /** Plain data, because a lane sends it to the main process. */
@@ -52,11 +58,14 @@ export interface Outcome {
   readonly direction: string;
   readonly at: number;
   readonly recovery: Point["recovery"];
+  readonly outage?: Outage;
   /** The last line of the journal when the run was killed, and whether that was before or after a write to it. */
   readonly where: string;
   readonly findings: readonly Observation[];
   readonly seconds: number;
 }
+
+type FaultReport = Pick<Outcome, "where"> & { readonly findings: Observation[] };
 
 /** The same command until it completes, or alternating with the command that undoes it. */
 export const MANNERS = ["again and again", "to and fro"] as const;
@@ -150,23 +159,66 @@ export class Explorer {
   /** @returns undefined if the run ended before it reached that point: runs differ by a few points */
   async explore(point: Point): Promise<Outcome | undefined> {
     const began = Date.now();
-    const { direction, at, recovery } = point;
+    const { direction, at, recovery, outage } = point;
     await this.beginFrom(direction.from);
-    const killed = await this.carryOut(direction.command, at);
-    if (killed.how === "well") {
+    const fault = await (outage ? this.cutOffAt(point, outage) : this.killAt(point));
+    if (!fault) {
       this.state = direction.to;
       return undefined;
     }
-    const where = `${at % 2 === 1 ? "done, not written, after" : "written, not done:"} ${lastEntry(this.subject.lab)}`;
-    const findings: Observation[] = [];
-    if (killed.how !== "killed") findings.push(stuck(`${direction.command} ${killed.how}`, killed));
+    const { where, findings } = fault;
     const next = recovery === "again" ? direction.command : direction.back;
     const ended = await this.carryOutAsTold(next);
     if (ended.how !== "well") findings.push(stuck(`then ${next} ${ended.how}`, ended));
     this.state = recovery === "again" ? direction.to : direction.from;
     if (next === "source") this.state = "source";
     await this.judge(findings);
-    return { direction: direction.name, at, recovery, where, findings, seconds: (Date.now() - began) / 1000 };
+    const seconds = (Date.now() - began) / 1000;
+    return { direction: direction.name, at, recovery, outage, where, findings, seconds };
+  }
+
+  /** @returns undefined if the run ended before it reached the point */
+  private async killAt({ direction: { command }, at }: Point): Promise<FaultReport | undefined> {
+    const ended = await this.carryOut(command, at);
+    if (ended.how === "well") return undefined;
+    const findings = ended.how === "killed" ? [] : [stuck(`${command} ${ended.how}`, ended)];
+    return { where: this.describePoint(at), findings };
+  }
+
+  /**
+   * The command may fail or succeed without the hosts, but it must end. If it succeeds, clients must be able to write.
+   * @returns undefined if the run ended well before it reached the point
+   */
+  private async cutOffAt(
+    { direction: { command }, at }: Point,
+    outage: Outage,
+  ): Promise<FaultReport | undefined> {
+    const hosts = selectHosts(this.subject.lab, outage, at);
+    let place: string | undefined;
+    const ended = await this.carryOut(command, at, async () => {
+      place = this.describePoint(at);
+      await Promise.all(hosts.map(cutOff));
+    });
+    if (place === undefined) {
+      if (ended.how === "well") return undefined;
+      return { where: "before the outage", findings: [stuck(`${command} ${ended.how}`, ended)] };
+    }
+    const findings = ended.how === "well" ? await found("stuck", () => this.load.untilWriting()) : [];
+    if (ended.how !== "well" && ended.how !== "failed")
+      findings.push(stuck(`${command} ${ended.how}`, ended));
+    await Promise.all(hosts.map(reconnect));
+    // After a destroy, no command is left that would complete its deferred steps. Its warning names this one.
+    if (command === "destroy" && ended.how === "well" && ended.output.includes(commandFor("source")))
+      await this.carryOut("source", 0);
+    const names = hosts.map(({ name }) => name).join(", ");
+    return {
+      where: `${place}; ${names} cut off; the command ${ended.how === "well" ? "succeeded" : ended.how}`,
+      findings,
+    };
+  }
+
+  private describePoint(at: number): string {
+    return `${at % 2 === 1 ? "done, not written, after" : "written, not done:"} ${lastEntry(this.subject.lab)}`;
   }
 
   /**
@@ -237,9 +289,13 @@ export class Explorer {
     return back.how === "well" ? this.carryOut("destroy", 0) : back;
   }
 
-  private async carryOut(command: Command, crashAt: number): Promise<Ended> {
+  private async carryOut(
+    command: Command,
+    crashAt: number,
+    insteadOfKill?: () => Promise<void>,
+  ): Promise<Ended> {
     this.watch.start();
-    const ended = await carryOut(command, this.folder, crashAt);
+    const ended = await carryOut(command, this.folder, crashAt, insteadOfKill);
     appendFileSync(
       join(this.folder, "log.txt"),
       `== ${command}, crash point ${crashAt}: ${ended.how}\n${ended.output}\n`,

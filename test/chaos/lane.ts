@@ -6,7 +6,7 @@ import { mkdirSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { bootLab } from "../lab/lab";
 import { checkout, inventoryFile } from "../lab/layout";
-import { choosePoints, gapsOf, gapsToAndFro } from "./choose";
+import { choosePoints, gapsOf, gapsToAndFro, type Fault } from "./choose";
 import { MOVER } from "./command";
 import { DIRECTIONS, Explorer, FoundUnkilled, MANNERS, type Outcome, type Relay } from "./explore";
 import { FOUND, type Observation } from "./finding";
@@ -20,6 +20,7 @@ export interface Share {
   readonly parts: number;
   readonly points?: number;
   readonly only?: string;
+  readonly fault: Fault;
   readonly seed: number;
   /** Count what was tried before, and do not try it again. */
   readonly resume: boolean;
@@ -44,7 +45,7 @@ let interrupted = false;
 process.on("SIGINT", () => (interrupted = true));
 
 async function explore(share: Share, verdict: Verdict): Promise<void> {
-  const { subject, part, parts, points, only, seed } = share;
+  const { subject, part, parts, points, only, seed, fault } = share;
   const folder = join(dirname(inventoryFile()), "chaos");
   rmSync(folder, { recursive: true, force: true });
   mkdirSync(folder, { recursive: true });
@@ -68,7 +69,7 @@ async function explore(share: Share, verdict: Verdict): Promise<void> {
     const relays = directions.flatMap((direction) => MANNERS.map((manner) => ({ direction, manner })));
     const hasFound = () => [...tried.relays, ...tried.outcomes].some(({ findings }) => findings.length > 0);
     const stops = () => interrupted || (share.bail && hasFound());
-    for (const { direction, manner } of share.relays ? mine(relays) : []) {
+    for (const { direction, manner } of share.relays && fault === "kill" ? mine(relays) : []) {
       if (stops()) break;
       if (tried.hasRelay(direction.name, manner)) continue;
       const count = counts.get(direction.name) ?? 1;
@@ -81,7 +82,7 @@ async function explore(share: Share, verdict: Verdict): Promise<void> {
       say(`relay ${direction.name}, ${manner}, killed ${relay.kills} times: ${formatFindings(relay)}`);
     }
     const all = new Map(directions.map(({ name }) => [name, counts.get(name) ?? 0]));
-    const chosen = choosePoints(all, { seed, atMost: points, part, parts });
+    const chosen = choosePoints(all, { seed, atMost: points, part, parts, fault });
     for (const [index, point] of chosen.entries()) {
       if (stops()) break;
       if (tried.has(point)) continue;
@@ -108,8 +109,9 @@ function formatFindings({ findings, seconds }: Pick<Outcome, "findings" | "secon
 }
 
 /** Does not depend on the lane, because which lab a share gets depends on how fast the others are. */
-function triedFile({ subject, part, parts }: Share): string {
-  return join(checkout(), ".lab/chaos-tried", `${subject.replace(" ", "-")}-${part + 1}-of-${parts}.jsonl`);
+function triedFile({ subject, fault, part, parts }: Share): string {
+  const file = `${subject.replace(" ", "-")}-${fault}-${part + 1}-of-${parts}.jsonl`;
+  return join(checkout(), ".lab/chaos-tried", file);
 }
 
 const share = JSON.parse(process.argv[2] ?? "") as Share;

@@ -31,7 +31,7 @@ export async function leftOvers(lab: Lab, forwarding: readonly HostSpec[] = []):
           const left = [
             ...processes.filter(({ line }) => !BELONGS.test(line)).map(formatRunning),
             ...files(host),
-            ...(await lock(host)),
+            ...(await findHeldLock(host)),
           ];
           return left.map((what) => `${name}: ${what}`);
         }),
@@ -87,7 +87,7 @@ function entriesOf(folder: string): Dirent[] {
   }
 }
 
-async function lock(host: LabHost): Promise<string[]> {
+export async function findHeldLock(host: LabHost): Promise<string[]> {
   const file = host.seenFromOutside(`${STATE_FOLDER}/lock`);
   if (!existsSync(file)) return [];
   const { code } = await capture(["flock", "-n", file, "true"]);

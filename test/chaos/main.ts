@@ -12,6 +12,7 @@ import { availableParallelism, totalmem } from "node:os";
 import { join } from "node:path";
 import { Command, InvalidArgumentError, Option } from "commander";
 import { LAB_NUMBER } from "../lab/layout";
+import { FAULTS, type Fault } from "./choose";
 import { DIRECTIONS } from "./explore";
 import { FOUND } from "./finding";
 import type { Share, Verdict } from "./lane";
@@ -20,6 +21,7 @@ import { tableOf } from "./table";
 
 interface Options {
   readonly scenario: keyof typeof SUBJECTS_OF;
+  readonly fault: Fault;
   readonly lanes: number;
   readonly points?: number;
   readonly only?: string;
@@ -99,6 +101,14 @@ void new Command("chaos")
     new Option("--scenario <name>", "what is moved; clickhouse has the default strategy")
       .choices(Object.keys(SUBJECTS_OF))
       .default("clickhouse"),
+  )
+  .addOption(
+    new Option(
+      "--fault <kind>",
+      "at each crash point: kill the command, or make ZooKeeper hosts unreachable for it",
+    )
+      .choices(FAULTS)
+      .default("kill"),
   )
   .option("--lanes <n>", "labs at a time, a core and some 4 GiB of memory each", oneOrMore, LANES)
   .option("--points <n>", "only this many crash points, chosen by the seed (default: all)", wholeNumber)

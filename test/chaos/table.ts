@@ -3,11 +3,12 @@ import Table from "cli-table3";
 import { DIRECTIONS, MANNERS, type Outcome, type Relay } from "./explore";
 import { KINDS } from "./finding";
 import type { Verdict } from "./lane";
+import { formatOutage } from "./outage";
 
 const PLAIN = { style: { head: [], border: [], compact: true } };
 
 export function tableOf(verdicts: readonly Verdict[]): string {
-  const table = new Table({ head: ["what", "killed in", "then", "kills", ...KINDS], ...PLAIN });
+  const table = new Table({ head: ["what", "fault in", "then", "faults", ...KINDS], ...PLAIN });
   for (const subject of new Set(verdicts.map((verdict) => verdict.subject))) {
     const mine = verdicts.filter((verdict) => verdict.subject === subject);
     const relays = mine.flatMap((verdict) => verdict.relays);
@@ -27,7 +28,12 @@ export function tableOf(verdicts: readonly Verdict[]): string {
       for (const recovery of ["again", "back"] as const) {
         const points = outcomes.filter((one) => one.direction === name && one.recovery === recovery);
         const then = recovery === "again" ? `the same command (${command})` : `the rollback (${back})`;
-        row(then, points.length, points);
+        const describe = ({ outage }: Outcome) =>
+          outage ? `${then}, after losing ${formatOutage(outage)}` : then;
+        for (const text of new Set(points.map(describe))) {
+          const alike = points.filter((point) => describe(point) === text);
+          row(text, alike.length, alike);
+        }
       }
     }
   }
