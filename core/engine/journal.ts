@@ -33,7 +33,7 @@ export type Entry = {
   | { readonly event: "intent"; readonly step: string }
   | { readonly event: "done"; readonly step: string; readonly result?: JsonObject; readonly found: string }
   | { readonly event: "failed"; readonly step: string; readonly reason: string }
-  /** The step's host was unreachable, and its stage reached its quorum without that host. */
+  /** The step's host was unreachable, and the run went on without it. During an undo, it is the undo that is deferred. */
   | { readonly event: "deferred"; readonly step: string; readonly reason: string }
   /**
    * Somebody has undone a step that had to last. The run starts over, and what it left on the hosts no longer counts.
@@ -85,6 +85,8 @@ export interface Run {
   readonly results: ReadonlyMap<string, JsonObject>;
   /** Ids of the steps that the run has passed without completing them, because their hosts were unreachable. */
   readonly deferred: ReadonlySet<string>;
+  /** Ids of the steps that count as undone although their hosts were unreachable. */
+  readonly deferredUndo: ReadonlySet<string>;
   /** The last result of each step, also of steps that were undone since. */
   readonly found: ReadonlyMap<string, JsonObject>;
   /** The run has started over: what looks done on the hosts may be left from before. */
@@ -161,6 +163,7 @@ function readRun(entries: readonly Entry[], describe?: Describe): Run | undefine
   const results = new Map<string, JsonObject>();
   const found = new Map<string, JsonObject>();
   const deferred = new Set<string>();
+  const deferredUndo = new Set<string>();
   let outcome: Outcome | undefined;
   let restarted = false;
   let isUndoing = false;
@@ -180,8 +183,9 @@ function readRun(entries: readonly Entry[], describe?: Describe): Run | undefine
       if (step) begun.set(entry.step, step);
       results.delete(entry.step);
       deferred.delete(entry.step);
+      deferredUndo.delete(entry.step);
     }
-    if (entry.event === "deferred") deferred.add(entry.step);
+    if (entry.event === "deferred") (isUndoing ? deferredUndo : deferred).add(entry.step);
     if (entry.event === "done") {
       results.set(entry.step, entry.result ?? {});
       found.set(entry.step, entry.result ?? {});
@@ -210,6 +214,7 @@ function readRun(entries: readonly Entry[], describe?: Describe): Run | undefine
     begunSteps: [...begun.values()],
     results,
     deferred,
+    deferredUndo,
     found,
     restarted,
     isUndoing,

@@ -90,6 +90,9 @@ async function withoutSkippable<Runtime>(
     failures.map(async (failure) => ({ ...failure, stays: await canSkipUndo(run, execution, failure) })),
   );
   const staying = judged.filter(({ stays }) => stays);
+  for (const { step, error } of staying)
+    if (error instanceof HostUnreachable)
+      execution.journal.note([{ event: "deferred", step: step.id, reason: error.reason }]);
   if (staying.length > 0)
     await execution.journal.write(staying.map(({ step }) => ({ event: "undone", step: step.id })));
   for (const { step, error } of staying)

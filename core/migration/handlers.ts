@@ -20,6 +20,7 @@ import { start } from "../zookeeper/service/start";
 import { stop } from "../zookeeper/service/stop";
 import { cleanStaging } from "../zookeeper/snapshot/clean-staging";
 import { checkReconnected } from "../zookeeper/live/reconnected";
+import { rejoin } from "../zookeeper/snapshot/rejoin";
 import { tryLogin } from "../zookeeper/security/try-login";
 
 type Handlers = Readonly<Record<string, DefinedHandler>>;
@@ -40,7 +41,7 @@ const ALLOWED: Readonly<Record<Operation["kind"], Handlers>> = {
   // Includes the steps that a move may defer.
   maintenance: {
     ...forwardingHandlers,
-    ...handlersOf([resumeExpiry, start, stop, openPort, tellClients, cleanStaging, checkReconnected]),
+    ...handlersOf([resumeExpiry, start, stop, openPort, tellClients, cleanStaging, checkReconnected, rejoin]),
   },
   finalize: { ...forwardingHandlers, ...handlersOf([joined, disableSource, cleanSource, markFinalized]) },
   install: OF_INSTALLATION,

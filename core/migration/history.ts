@@ -43,7 +43,7 @@ export interface History {
   readonly finalized: boolean;
   /**
    * The steps that the last finished move deferred and no later run has completed, in their original stages. Empty
-   * while another move is unfinished, because that move now decides the state of the hosts, and after finalizing.
+   * after finalizing.
    */
   readonly deferred: readonly Stage[];
   /** The consumer's last repointing. One that was undone does not count, since it changed nothing. */
@@ -65,7 +65,7 @@ export type RunOf<O extends Operation> = Run & { readonly plan: { readonly opera
 export function readHistory(runs: readonly Run[]): History {
   const moves = runs.filter(isMove);
   const repointings = runs.filter(isRepointing);
-  const lastMove = moves.at(-1);
+  const lastMove = findLastMove(moves);
   const unfinished = lastMove?.outcome === undefined ? lastMove : undefined;
   const standby = unfinished && isStandby(unfinished) ? unfinished : undefined;
   const pendingMove = standby ? undefined : unfinished;
@@ -102,7 +102,7 @@ export function readHistory(runs: readonly Run[]): History {
     fencedBy,
     awaitsRepointing,
     finalized,
-    deferred: moved && !unfinished && !finalized ? findDeferred(moved, runs.filter(isSince)) : [],
+    deferred: moved && !finalized ? findDeferred(moved, runs) : [],
     lastRepointing: (consumer) =>
       repointings.findLast((run) => consumerOf(run) === consumer && run.outcome !== "taken back"),
     isReleased: (consumer) => {
@@ -118,11 +118,22 @@ export function readHistory(runs: readonly Run[]): History {
   };
 }
 
-function findDeferred({ plan, deferred }: Run, laterRuns: readonly Run[]): Stage[] {
-  const maintenance = laterRuns.filter((run) => run.plan.operation.kind === "maintenance");
-  const isOutstanding = ({ id }: Step) =>
-    deferred.has(id) && !maintenance.some(({ results }) => results.has(id));
-  return plan.stages
+/** A move that was undone completely does not hide an earlier one that still has to be cleaned up on some hosts. */
+function findLastMove(moves: readonly RunOf<Move>[]): RunOf<Move> | undefined {
+  const earlier = moves.findLast(({ outcome }) => outcome !== "taken back");
+  return earlier && isUndoneButForFolders(earlier) ? earlier : moves.at(-1);
+}
+
+/** Whether a maintenance run after `run` has completed the step with that id. */
+export function isCompletedSince(runs: readonly Run[], run: Run, stepId: string): boolean {
+  return runs
+    .slice(runs.indexOf(run) + 1)
+    .some(({ plan, results }) => plan.operation.kind === "maintenance" && results.has(stepId));
+}
+
+function findDeferred(move: Run, runs: readonly Run[]): Stage[] {
+  const isOutstanding = ({ id }: Step) => move.deferred.has(id) && !isCompletedSince(runs, move, id);
+  return move.plan.stages
     .map((stage) => ({ ...stage, steps: stage.steps.filter(isOutstanding) }))
     .filter(({ steps }) => steps.length > 0);
 }

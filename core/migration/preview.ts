@@ -8,6 +8,8 @@ import type { ActiveSide } from "../engine/operation";
 import { formatOperation } from "../engine/operation";
 import { describeSteps, describeUndo } from "../engine/plan-text";
 import type { Plan } from "../engine/step";
+import { FORMAT } from "../engine/stored-plan";
+import { findReachable } from "../transports/reachable";
 import type { Row } from "../report/model";
 import type { RuntimeContext } from "../zookeeper/runtime";
 import type { ShownPlan } from "./reports/plan-page";
@@ -89,6 +91,8 @@ async function previewActions(
   switch (first?.kind) {
     case undefined:
     case "tidy": {
+      const leftOver = await findReachableLeftOver(context, acts);
+      if (leftOver) return undoRun(leftOver, args, formatThen(undefined, args));
       const due = await planMaintenance(context);
       if (due) return shown([["Plan", due.title]], describeSteps(due));
       const found = history.runs.length > 0 ? rowsOfStatus(await observeServers(context)) : [];
@@ -111,6 +115,17 @@ async function previewActions(
       return first.to === "target" ? previewForward(context, caller) : previewRollback(context, caller);
     }
   }
+}
+
+/** A move that was undone except on unreachable hosts, if one of those hosts is back. */
+async function findReachableLeftOver(
+  { runtime }: Context,
+  [first]: readonly Action[],
+): Promise<Run | undefined> {
+  if (first?.kind !== "tidy" || first.run.format !== FORMAT) return undefined;
+  const names = first.run.begunSteps.flatMap(({ host, undo }) => (undo === undefined ? [] : host));
+  const hosts = runtime.hostNames.filter((name) => names.includes(name)).map((name) => runtime.host(name));
+  return (await findReachable(hosts)).size > 0 ? first.run : undefined;
 }
 
 /** Deferred steps run before everything else that `up` does. */
@@ -214,7 +229,12 @@ export async function isAsWanted(args: MigrationArgs, caller: Caller): Promise<b
     const { history, acts, owner } = await decide(runtime, args, caller);
     if (!isSettled(acts) || owner !== undefined) return false;
     const context = { runtime, args, history };
-    return !(await planDeferred(context)) && !(await planMaintenance(context));
+    const due = await Promise.all([
+      findReachableLeftOver(context, acts),
+      planDeferred(context),
+      planMaintenance(context),
+    ]);
+    return !due.some(Boolean);
   });
 }
 

@@ -9,7 +9,7 @@ import { isPastReturn } from "../engine/execute";
 import type { Run } from "../engine/journal";
 import type { ActiveSide } from "../engine/operation";
 import { show, type Progress } from "../engine/progress";
-import { stagesOf, stepsOf } from "../engine/step";
+import { stagesOf } from "../engine/step";
 import { observeServer } from "../zookeeper/client-access";
 import { formatServers, type ServerStatus } from "../zookeeper/ensemble";
 import { checkReconnected, checkReconnectedStep, describeReconnected } from "../zookeeper/live/reconnected";
@@ -26,6 +26,7 @@ import {
 import type { MigrationArgs } from "./args";
 import type { Context } from "./context";
 import { readHistory, type History } from "./history";
+import { listDeferred } from "./plan/deferred";
 import { checkAbandonedSide, findAbandonedSide } from "./preflight/abandoned-side";
 import type { Session } from "./session/session";
 import { recordOutage } from "./session/status";
@@ -72,7 +73,7 @@ export async function verifyMigration(
         bySide[name] ? [[name, formatModes(bySide[name])]] : [],
       ),
     ),
-    findings: [...serving.findings, ...(inactive?.findings ?? []), ...describeDeferred(history)],
+    findings: [...serving.findings, ...(inactive?.findings ?? []), ...describeDeferred(context)],
   };
 }
 
@@ -190,8 +191,9 @@ function hasAcceptedLoss({ entries }: Run): boolean {
   );
 }
 
-function describeDeferred({ deferred, active }: History): Finding[] {
-  const steps = stepsOf({ stages: deferred });
+function describeDeferred(context: Context): Finding[] {
+  const { active } = context.history;
+  const steps = listDeferred(context).flat();
   const command = active === "target" ? "pulumi up" : commandFor(active);
   return [...new Set(steps.map(({ host }) => host))].map((host) => {
     const descriptions = steps.filter((step) => step.host === host).map(({ description }) => description);

@@ -105,6 +105,11 @@ const SAMPLES = [
   },
   { name: "crash-points", command: "npm run chaos -- --lanes 1 --no-relays --points 8", minutes: 30 },
   {
+    name: "unreachable-hosts",
+    command: "npm run chaos -- --fault unreachable --lanes 1 --points 8",
+    minutes: 30,
+  },
+  {
     name: "crash-points-18.16",
     command: "npm run chaos -- --scenario clickhouse-18.16 --lanes 1 --no-relays --points 4",
     minutes: 30,
@@ -187,6 +192,13 @@ const ADDED_BY = {
     ...SAMPLES.map((part) => ({ ...part, runs: "lab" })),
     ...journeyParts(allJourneys().filter(({ name }) => ![...TEST_JOURNEYS, ...CI_JOURNEYS].includes(name))),
     { name: "demo", command: "npm run demo", minutes: 20, runs: "lab", usesPulumi: true },
+    {
+      name: "model",
+      command: "npm run test:model",
+      minutes: 90,
+      runs: "beside",
+      reads: ["test/unit/model/"],
+    },
     { name: "fuzz", command: "npm run fuzz", minutes: 60, runs: "beside", reads: ["test/unit/fuzz/"] },
     { name: "fresh-clone", command: IN_FRESH_CLONE, minutes: 15, runs: "beside", reads: EVERY_FILE },
   ],

@@ -1,21 +1,30 @@
 /**
- * Plans the steps that the last move deferred because their hosts were unreachable. They run before any other
- * operation, so that a returning host is in the state that the next plan expects.
+ * Plans the work that earlier runs could not do because its hosts were unreachable. It runs before any other operation,
+ * so that a returning host is in the state that the next plan expects.
  */
 import { BEST_EFFORT, stepsOf, type Plan, type Step } from "../../engine/step";
+import { FORMAT } from "../../engine/stored-plan";
 import { findReachable } from "../../transports/reachable";
-import { openPort } from "../../zookeeper/live/open-port";
-import { startStep } from "../../zookeeper/service/start";
+import type { Ensemble } from "../../zookeeper/ensemble";
+import { closePort } from "../../zookeeper/live/close-port";
+import { openPort, releaseClientsStep } from "../../zookeeper/live/open-port";
+import { start, startStep } from "../../zookeeper/service/start";
+import { stop } from "../../zookeeper/service/stop";
+import { earlierMove } from "../../zookeeper/snapshot/earlier-move";
+import { rejoinId, rejoinStep } from "../../zookeeper/snapshot/rejoin";
 import type { Context } from "../context";
+import { isCompletedSince, type History } from "../history";
+
+type Sources = Pick<Context, "runtime" | "history">;
 
 /** @returns undefined if nothing is deferred, or if all the hosts concerned are still unreachable */
-export async function planDeferred({ runtime, history }: Context): Promise<Plan | undefined> {
-  const hosts = new Set(stepsOf({ stages: history.deferred }).map(({ host }) => host));
+export async function planDeferred(context: Sources): Promise<Plan | undefined> {
+  const { runtime, history } = context;
+  const stages = listDeferred(context);
+  const hosts = new Set(stages.flat().map(({ host }) => host));
   const reachable = await findReachable([...hosts].map((name) => runtime.host(name)));
-  const due = history.deferred
-    .map(({ steps }) => steps.filter(({ host }) => reachable.has(host)))
-    .filter((steps) => steps.length > 0);
-  if (due.length === 0) return undefined;
+  if (reachable.size === 0) return undefined;
+  const due = stages.map((steps) => steps.filter(({ host }) => reachable.has(host)));
   // A replicating server does not start after a reboot until its port was opened, so it may be down by now.
   const starts = due
     .flat()
@@ -28,6 +37,52 @@ export async function planDeferred({ runtime, history }: Context): Promise<Plan 
       .filter((steps) => steps.length > 0)
       .map((steps) => ({ phase: "clean up", steps, quorum: BEST_EFFORT })),
   };
+}
+
+/** All outstanding work, as the steps of consecutive stages. Contacts no host. */
+export function listDeferred({ runtime, history }: Sources): (readonly Step[])[] {
+  const { active, finalized, standby, isSettledOn, lastMoveTo } = history;
+  // While a move is under way, it decides the state of the hosts.
+  if (finalized || standby || !isSettledOn(active)) return [];
+  const observers = active === "source" ? earlierMove(lastMoveTo("target"))?.observers : [];
+  const ensemble = runtime.ensemble(active).with({ observers });
+  return [
+    ...history.deferred.map(({ steps }) => steps),
+    ...listDeferredUndo(ensemble, history),
+    ...listRejoins(ensemble, history),
+  ];
+}
+
+/** An undone move may have left a server of the active side fenced, or its clients held. */
+function listDeferredUndo(ensemble: Ensemble, { runs, active, lastMoveTo }: History): Step[][] {
+  const move = lastMoveTo(active);
+  const laterRuns = runs.slice(move ? runs.indexOf(move) + 1 : 0);
+  const replace = (kind: string, createStep: (name: string) => Step) => {
+    const steps = laterRuns.flatMap((run) =>
+      stepsOf(run.plan)
+        .filter(
+          (step) => run.deferredUndo.has(step.id) && step.kind === kind && step.params["side"] === active,
+        )
+        .map(({ host }) => createStep(host))
+        .filter(({ id }) => !isCompletedSince(runs, run, id)),
+    );
+    return [...new Map(steps.map((step) => [step.id, step])).values()];
+  };
+  return [
+    replace(stop.kind, (name) => startStep(ensemble, { name }, { servesOthers: true })),
+    replace(closePort.kind, (name) => releaseClientsStep(ensemble.server(name))),
+  ];
+}
+
+/** A rollback is planned without the source's unreachable hosts. They rejoin one at a time. */
+function listRejoins(ensemble: Ensemble, { runs, active, lastMoveTo }: History): Step[][] {
+  const move = lastMoveTo(active);
+  if (move?.format !== FORMAT || !start.isIn(move.plan)) return [];
+  const started = stepsOf(move.plan).flatMap(({ kind, host }) => (kind === start.kind ? host : []));
+  const leftOut = ensemble.servers.filter(
+    (server) => !started.includes(server.name) && !isCompletedSince(runs, move, rejoinId(server)),
+  );
+  return leftOut.map((server) => [rejoinStep(server, leftOut)]);
 }
 
 function opensServer({ kind, params }: Step): boolean {

@@ -21,6 +21,7 @@ import type { Context } from "../context";
 import { checkQuorum } from "../preflight/check-move";
 import { checkReplaced, lastCopied } from "../preflight/left-behind";
 import { checkCutOff, checkForeign, sortClients } from "../preflight/clients";
+import { checkStrayServers } from "../preflight/stray-servers";
 import { withFlags, withTraitsThen } from "../sides";
 import type { Ensembles } from "../preflight/facts";
 import type { DataMove, Rollback } from "./strategy";
@@ -54,6 +55,7 @@ export async function observeSnapshotRollback(context: Context, ensembles: Ensem
         ? []
         : checkEmptyMajority(source, members, fenceZxid === undefined ? undefined : BigInt(fenceZxid))),
       ...checkQuorum(source, hosts.reachableTo),
+      ...(await checkStrayServers(history, source, hosts.reachableTo)),
       ...(await checkSourceClients(context, source, ensembles.source)),
       ...(await checkReplaced(context, "source")),
       ...checkForeign(args, clients, "target"),

@@ -1,5 +1,5 @@
 /** The servers of an ensemble as the relay joins them, and which of them leads. */
-import { ifReachable } from "../../engine/errors";
+import { defineProblem, ifReachable } from "../../engine/errors";
 import type { QuorumAddress, Server } from "../ensemble";
 
 export interface Peer {
@@ -28,3 +28,13 @@ export async function leaderOf(peers: readonly Peer[]): Promise<Leader | undefin
   // A leader that was cut off says that it leads until it notices. The real one has the higher zxid.
   return leaders.sort((a, b) => (a.zxid > b.zxid ? -1 : 1))[0];
 }
+
+/** Longer than an election: two servers of 3.4.14 were seen to take 42 s when the third was dead. */
+export const LEADER_SILENCE_TIMEOUT_MS = 60_000;
+
+export const leaderSilent = defineProblem("live-leader-silent", (peers: readonly Peer[]) => ({
+  where: peers.map(({ server }) => server.name).join(", "),
+  found: `no reachable leader that committed a transaction for ${LEADER_SILENCE_TIMEOUT_MS / 1000} s`,
+  expected: "a quorum of these servers, and SSH access to the host of their leader",
+  fix: "Bring the hosts back, check the servers' logs, and run the same command again.",
+}));

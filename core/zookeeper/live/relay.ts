@@ -95,8 +95,10 @@ export class Relay {
   /**
    * Copies the rest of the leader's log, after every server of the old ensemble has been stopped, the leader last.
    * Resolves when the new ensemble has all of it.
+   * @throws Refusal if the new ensemble stops committing
    */
   async finish(leader: Server): Promise<Finished> {
+    this.submission.limitWaiting();
     this.sourceEnd.abort();
     await this.following;
     for await (const transactions of this.committed.rest(leader)) await this.submission.submit(transactions);

@@ -19,7 +19,7 @@ import { LogReader } from "./log-reader";
 import { Sessions } from "./sessions";
 import { barrier, headerOf, isSame, Trail } from "./mark";
 import { enter } from "./observer";
-import { leaderOf, type Peer } from "./peers";
+import { LEADER_SILENCE_TIMEOUT_MS, leaderOf, leaderSilent, type Peer } from "./peers";
 import { PacketType } from "./quorum-packet";
 import { failingPacket, type Status } from "./submission";
 
@@ -57,16 +57,21 @@ async function settle(peers: readonly Peer[], after: bigint, sessions: Sessions)
     signal: enough.signal,
     onReady: (observer) => observer.send(failingPacket(end)),
   });
-  for await (const transactions of joined) {
-    for (const payload of transactions) {
-      const txn = txnOf(payload);
-      sessions.update(txn);
-      if (!isSame(headerOf(payload), end)) continue;
-      enough.abort();
-      return txn.zxid;
+  const timeout = setTimeout(() => enough.abort(), LEADER_SILENCE_TIMEOUT_MS);
+  try {
+    for await (const transactions of joined) {
+      timeout.refresh();
+      for (const payload of transactions) {
+        const txn = txnOf(payload);
+        sessions.update(txn);
+        if (isSame(headerOf(payload), end)) return txn.zxid;
+      }
     }
+  } finally {
+    clearTimeout(timeout);
+    enough.abort();
   }
-  throw new Error("the barrier did not come back");
+  throw new Refusal([leaderSilent(peers)]);
 }
 
 /** Reads back to the newest log that has a milestone. If there is none, no relay was there yet. */

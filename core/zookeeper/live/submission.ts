@@ -11,6 +11,8 @@
  * 2. We take over every session. Then requests that arrive later from the lost connection fail.
  * 3. We send a milestone. It is a barrier too, and says how far we are (`mark.ts`).
  */
+import { Refusal } from "../../engine/errors";
+import { Deadline } from "../../transports/deadline";
 import { JuteWriter } from "../client/zkwire/jute";
 import type { Txn } from "../files/txn";
 import { endOfSession, txnOf, zxidIn } from "../files/txn";
@@ -31,7 +33,7 @@ import {
   type Header,
 } from "./mark";
 import type { Observer } from "./observer";
-import type { Peer } from "./peers";
+import { LEADER_SILENCE_TIMEOUT_MS, leaderSilent, type Peer } from "./peers";
 import { encodePacket, PacketType, unframed, type QuorumPacket } from "./quorum-packet";
 import { requestOf } from "./request";
 import { SESSION_MS } from "./timeouts";
@@ -89,6 +91,7 @@ export class Submission {
   private joining:
     { readonly observer: Observer; readonly barrier: Failing; milestone?: Failing } | undefined;
   private sinceMilestone = 0;
+  private isWaitingLimited = false;
   /** How long each touch keeps a session alive. 3.4 cannot make that shorter again. */
   private keptMs: number;
   /**
@@ -270,6 +273,15 @@ export class Submission {
     return length;
   }
 
+  /**
+   * Call this once writes are paused. Until then the relay outlasts any outage of the new ensemble. From now on, a wait
+   * ends with a `Refusal` if nothing is committed for a while, so that the move can be undone.
+   */
+  limitWaiting(): void {
+    this.isWaitingLimited = true;
+    this.wake();
+  }
+
   private hasRoom(): boolean {
     const { connection, pending, pendingBytes } = this;
     return connection !== undefined && pending.size < MAX_PENDING && pendingBytes < MAX_PENDING_BYTES;
@@ -277,7 +289,11 @@ export class Submission {
 
   /** Waits for anything to come back. */
   private async change(): Promise<void> {
-    if (!this.failure) await new Promise<void>((resolve) => this.waiting.push(resolve));
+    if (!this.failure) {
+      const woken = new Promise<void>((resolve) => this.waiting.push(resolve));
+      const stalled = () => new Refusal([leaderSilent(this.peers)]);
+      await (this.isWaitingLimited ? new Deadline(LEADER_SILENCE_TIMEOUT_MS).race(woken, stalled) : woken);
+    }
     if (this.failure) throw this.failure.error;
   }
 

@@ -114,7 +114,7 @@ function tailStages(move: MoveArgs, facts: MoveFacts): Stage[] {
     { phase: "start", steps: fromKeepsServing ? [noWritesSinceStep(move, facts)] : [] },
     { phase: "start", steps: stopForwardingSteps(move, facts), quorum: requireQuorum(move.to, facts) },
     { phase: "clean up", steps: [cleanStagingStep(move, facts)], quorum: BEST_EFFORT },
-    fenceUnreachableStage(move, facts),
+    ...fenceUnreachableStages(move, facts),
   ];
 }
 
@@ -164,15 +164,10 @@ function liveStages(move: MoveArgs, facts: MoveFacts): Stage[] {
     { phase: "switch", steps: held.map(releaseClientsStep), quorum: BEST_EFFORT },
     { phase: "switch", steps: held.map(tellClientsStep), quorum: BEST_EFFORT },
     { phase: "switch", steps: redirections.flatMap(({ settle }) => settle) },
-    {
-      phase: "clean up",
-      steps: [
-        ...forwarding.map(keepForwardingStep),
-        ...(othersReconnect ? [handOverSessionsStep(move)] : []),
-      ],
-      quorum: BEST_EFFORT,
-    },
-    fenceUnreachableStage(move, facts),
+    // Without a quorum, because this step acts on the relay of this process and so cannot be deferred.
+    { phase: "clean up", steps: othersReconnect ? [handOverSessionsStep(move)] : [] },
+    { phase: "clean up", steps: forwarding.map(keepForwardingStep), quorum: BEST_EFFORT },
+    ...fenceUnreachableStages(move, facts),
   ];
 }
 
@@ -183,14 +178,16 @@ function requireQuorum(to: Ensemble, { reachableTo }: ReachableHosts): StageQuor
 
 /**
  * A rollback is planned without unreachable servers of the abandoned ensemble. Trying them after the pause either
- * disables them or records that as deferred work, so that they are not left running when their hosts return.
+ * disables them or records that as deferred work, so that they are not left running when their hosts return. An
+ * earlier run may also have left a firewall rule there.
  */
-function fenceUnreachableStage({ from, route }: MoveArgs, { reachableFrom }: ReachableHosts): Stage {
+function fenceUnreachableStages({ from, route }: MoveArgs, { reachableFrom }: ReachableHosts): Stage[] {
+  if (route.fromKeepsServing) return [];
   const unreachable = from.servers.filter(({ name }) => !reachableFrom.includes(name));
-  const steps = route.fromKeepsServing
-    ? []
-    : unreachable.map((server) => fenceStep(from, server, { note: "no answer" }));
-  return { phase: "clean up", steps, quorum: BEST_EFFORT };
+  return [
+    unreachable.map((server) => fenceStep(from, server, { note: "no answer" })),
+    unreachable.map(releaseClientsStep),
+  ].map((steps) => ({ phase: "clean up", steps, quorum: BEST_EFFORT }));
 }
 
 /** An earlier move may have left the hosts of `to` forwarding. The rest is removed once nobody waits. */
@@ -271,7 +268,7 @@ export function planOwnFiles(move: MoveArgs, hosts: ReachableHosts, members: rea
       }),
       ...joinStages(started),
       { phase: "start", steps: stopForwardingSteps(move, hosts), quorum: requireQuorum(to, hosts) },
-      fenceUnreachableStage(move, hosts),
+      ...fenceUnreachableStages(move, hosts),
     ],
   );
 }

@@ -108,6 +108,7 @@ export function runWith(told: Partial<Run> = {}): Run {
     begunSteps: [],
     results: new Map(),
     deferred: new Set(),
+    deferredUndo: new Set(),
     found: new Map(),
     restarted: false,
     isUndoing: false,

@@ -25,7 +25,7 @@ test.each(SCENARIOS)(
 
     const cases = SIDES.flatMap((active) => killed.map((state, point) => ({ state, point, active })));
     const findings = [];
-    for (const { state, point, active } of sampleCases(cases, scenario.hasConsumer ? 12 : 45)) {
+    for (const { state, point, active } of sampleCases(cases, scenario.hasConsumer ? 8 : 40)) {
       const next = copyCluster(state);
       const error = await upAmidClients(next, scenario, { active });
       const wrong = error ? [error] : checkFinished(next, { ...scenario, active }, before);

@@ -3,9 +3,11 @@
  * import this file before anything of core.
  */
 import { MigrationError } from "../../../core/engine/errors";
+import type * as InOrder from "../../../core/engine/in-order";
 import type { ActiveSide } from "../../../core/engine/operation";
 import type { MigrationArgs } from "../../../core/migration/args";
 import { moveData, repointOrRollBack } from "../../../core/migration/migration";
+import { isAsWanted } from "../../../core/migration/preview";
 import { observeStatus, type MigrationStatus } from "../../../core/migration/status";
 import { parseMigration } from "../inputs";
 import { ensembleInput, existing } from "../zookeeper/samples";
@@ -33,7 +35,7 @@ export interface Command extends Setup {
 }
 
 /** A command that has not ended after this much virtual time is stuck. */
-const COMMAND_TIMEOUT_MS = 6 * 3_600_000;
+const COMMAND_TIMEOUT_MS = 3_600_000;
 
 let hosts: ReadonlyMap<string, ModelHost>;
 let atCrashPoint: Command["atCrashPoint"];
@@ -47,6 +49,19 @@ jest.mock("../../../core/migration/session/crash-point", () => ({
     for (const host of hosts.values()) host.noticeOutage();
   },
 }));
+// Each command stands for a process of its own, so one that never ends must not block the queue of the next.
+jest.mock("../../../core/engine/in-order", () => {
+  const { inOrder } = jest.requireActual<typeof InOrder>("../../../core/engine/in-order");
+  return {
+    inOrder() {
+      const queues = new WeakMap<object, ReturnType<typeof inOrder>>();
+      return (work: () => Promise<unknown>) => {
+        if (!queues.has(hosts)) queues.set(hosts, inOrder());
+        return queues.get(hosts)!(work);
+      };
+    },
+  };
+});
 // A pause may always last longer than was asked. Here it grows while nothing happens, so a timeout takes few polls.
 jest.mock("node:timers/promises", () => ({
   ...jest.requireActual<object>("node:timers/promises"),
@@ -86,6 +101,12 @@ export function status(cluster: Cluster, command: Command): Promise<MigrationSta
   return runProcess(cluster, undefined, () =>
     observeStatus({ ...getArguments(command), active: command.active }),
   );
+}
+
+/** Whether Pulumi's diff finds anything to do. If not, a real `pulumi up` does not call the resource at all. */
+export async function hasChanges(cluster: Cluster, command: Command): Promise<boolean> {
+  const migration = { ...getArguments(command), active: command.active };
+  return !(await runProcess(cluster, undefined, () => isAsWanted(migration, { say: () => undefined })));
 }
 
 async function runProcess<Result>(

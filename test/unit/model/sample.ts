@@ -1,6 +1,7 @@
 /**
- * Chooses the cases that a model test runs. A case takes a few tenths of a second, and all of them take about half an
- * hour. So the unit tier runs a fixed sample, and `npm run test:model` runs every case.
+ * Chooses the cases that a model test runs. A case takes a few tenths of a second, and there are about 30 000. So the
+ * unit tier runs a fixed sample, and `npm run test:model` a sample that is 40 times as large, which includes every kill.
+ * `PULUMI_ZOOKEEPER_MODEL_CASES=all` runs every case, in about two hours.
  */
 
 /** `all`, or by how much the sample is to be multiplied. */

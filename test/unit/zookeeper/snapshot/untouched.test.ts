@@ -30,6 +30,7 @@ function followedTo(zxid: bigint): Run {
       begun: "",
       entries: [],
       deferred: new Set(),
+      deferredUndo: new Set(),
       outcome: "done",
       begunSteps: [step],
     },

@@ -1,0 +1,52 @@
+/**
+ * Refuses to start an ensemble beside a member that an abandoned move has started and could not stop.
+ *
+ * Such a member runs on an outdated copy. If it replicated live, its epoch is far ahead, so it would win the next
+ * election (`FastLeaderElection`), and the other members would drop every later write to match it.
+ */
+import { defineProblem, type Problem } from "../../engine/errors";
+import { tryPort } from "../../zookeeper/client/try-port";
+import type { Ensemble, Server } from "../../zookeeper/ensemble";
+import { start } from "../../zookeeper/service/start";
+import type { History } from "../history";
+
+/**
+ * A host that answers none of its peers cannot vote, and a replicating server does not start after a reboot. So a host
+ * that is down for good does not prevent the move.
+ *
+ * @param reachable the names of the servers that the move can stop and refill
+ */
+export async function checkStrayServers(
+  { runs, lastMoveTo, active }: History,
+  ensemble: Ensemble,
+  reachable: readonly string[],
+): Promise<Problem[]> {
+  const move = lastMoveTo(active);
+  const leftRunning = runs
+    .slice(move ? runs.indexOf(move) + 1 : 0)
+    .filter(({ plan, outcome }) => plan.operation.kind === "move" && outcome === undefined)
+    .flatMap(({ begunSteps }) => begunSteps)
+    .flatMap(({ kind, host }) => (kind === start.kind ? host : []));
+  const peers = ensemble.only(reachable).servers;
+  const suspects = ensemble.servers.filter(
+    ({ name }) => leftRunning.includes(name) && !reachable.includes(name),
+  );
+  const areUp = await Promise.all(suspects.map((server) => mayAnswerPeers(server, peers)));
+  return suspects.filter((_, index) => areUp[index]).map(({ name }) => strayServer(name));
+}
+
+/** A refusal counts as an answer: our own firewall rule refuses the client port of a replicating server. */
+async function mayAnswerPeers({ address, endpoint }: Server, peers: readonly Server[]): Promise<boolean> {
+  const attempts = await Promise.all(
+    peers.map(({ host }) => tryPort({ host, port: endpoint.port, address })),
+  );
+  return attempts.some(({ kind }) => kind !== "unanswered" && kind !== "failed");
+}
+
+const strayServer = defineProblem("stray-server-may-lead", (where: string) => ({
+  where,
+  found:
+    "a host that is up but unreachable over SSH, where an earlier attempt has started ZooKeeper on a copy that is now outdated",
+  expected: "that server stopped, because it could win the election and discard newer writes",
+  fix: "Restore SSH access to the host, or power it off. Then run the same command again.",
+}));

@@ -1,0 +1,108 @@
+/**
+ * Lets hosts fail at each write to the journal, and keeps them failed while the command goes on.
+ *
+ * No write may be lost and never may two ensembles accept writes. A command that reports success must leave one
+ * ensemble serving. Once the hosts are back, one command must finish everything, in either direction.
+ */
+import { prepareCluster, SCENARIOS, upAmidClients, type Scenario } from "./scenarios";
+import { otherSide } from "../../../core/engine/advice";
+import type { ActiveSide } from "../../../core/engine/operation";
+import { copyCluster, type Cluster } from "./cluster";
+import { cutOff, heal, powerOff, STALLED_LEADER, type Fault } from "./faults";
+import { checkFinished, checkSuccess } from "./invariants";
+import { NotModelled } from "./not-modelled";
+import { sampleCases, TIME_LIMIT_MS } from "./sample";
+
+/** Server 3 leads at first. zk-old1 breaks ties in the journal's quorum, and zk-new1 compacts the snapshot. */
+const FAULTS: readonly Fault[] = [
+  cutOff("zk-old1"),
+  cutOff("zk-old3"),
+  cutOff("zk-old2", "zk-old3"),
+  cutOff("zk-old1", "zk-old2", "zk-old3"),
+  cutOff("zk-new1"),
+  cutOff("zk-new3"),
+  cutOff("zk-new1", "zk-new2"),
+  cutOff("zk-new1", "zk-new2", "zk-new3"),
+  cutOff("zk-old2", "zk-new2"),
+  powerOff("zk-old3"),
+  powerOff("zk-old1", "zk-old2"),
+  powerOff("zk-new1"),
+  powerOff("zk-new2", "zk-new3"),
+  STALLED_LEADER,
+];
+
+/** What the operator does after the first command. `again` is the same command, and `reverse` makes the other side active. */
+type Action = "again" | "reverse" | "heal";
+
+const RECOVERIES: readonly (readonly Action[])[] = [
+  ["heal", "again", "reverse"],
+  ["heal", "reverse"],
+  ["again", "heal", "again"],
+  ["reverse", "heal", "reverse"],
+];
+
+interface Case {
+  readonly point: number;
+  readonly fault: Fault;
+  readonly recovery: readonly Action[];
+}
+
+test.each(SCENARIOS)(
+  "$title survives hosts that fail at any point",
+  async (scenario) => {
+    const before = await prepareCluster(scenario);
+    let crashPoints = 0;
+    await upAmidClients(copyCluster(before), scenario, {
+      active: scenario.to,
+      atCrashPoint: () => crashPoints++,
+    });
+    expect(crashPoints).toBeGreaterThan(25);
+
+    const faults = scenario.hasConsumer ? [...FAULTS, cutOff("app1")] : FAULTS;
+    const cases = RECOVERIES.flatMap((recovery) =>
+      faults.flatMap((fault) =>
+        Array.from({ length: crashPoints }, (_, point) => ({ point, fault, recovery })),
+      ),
+    );
+    const findings: string[] = [];
+    for (const failure of sampleCases(cases, 10)) {
+      const finding = await tryCase(before, scenario, failure).catch((error: unknown) => {
+        if (error instanceof NotModelled) throw error;
+        return `it threw: ${(error as Error).stack}`;
+      });
+      if (finding) findings.push(`${failure.fault.title} at point ${failure.point}: ${finding}`);
+    }
+    expect(findings).toEqual([]);
+  },
+  TIME_LIMIT_MS,
+);
+
+/** @returns the actions so far and what is wrong after them, or undefined if all is well */
+async function tryCase(before: Cluster, scenario: Scenario, { point, fault, recovery }: Case) {
+  const cluster = copyCluster(before);
+  const { to } = scenario;
+  let passed = 0;
+  const atCrashPoint = () => {
+    if (passed++ === point) fault.begin(cluster, otherSide(to));
+  };
+  let isHealed = false;
+  const runUp = async (active: ActiveSide) => {
+    let failure = await upAmidClients(cluster, scenario, { active, atCrashPoint });
+    // A resumed plan names a leader that may have changed since. This refusal undoes it, and says to run the command again.
+    if (failure?.includes("[leader-changed]")) failure = await upAmidClients(cluster, scenario, { active });
+    const expected = { ...scenario, active };
+    if (failure) return [...cluster.violations, ...(isHealed ? [failure] : [])];
+    return isHealed ? checkFinished(cluster, expected, before) : checkSuccess(cluster, expected);
+  };
+  const done = ["up"];
+  let wrong = await runUp(to);
+  for (const action of recovery) {
+    if (wrong.length > 0) break;
+    done.push(action);
+    if (action === "heal") {
+      heal(cluster);
+      isHealed = true;
+    } else wrong = await runUp(action === "again" ? to : otherSide(to));
+  }
+  return wrong.length > 0 ? `after ${done.join(", ")}: ${wrong.join("; ")}` : undefined;
+}

@@ -1,0 +1,67 @@
+/** The ways in which hosts of the {@link Cluster} fail, and come back. */
+import type { ActiveSide } from "../../../core/engine/operation";
+import { startConsumer } from "./clients";
+import { getLeader, getMachines, isServer, type Cluster, type Machine } from "./cluster";
+import { settle } from "./invariants";
+import { flushLog, startServer } from "./zookeeper";
+
+export interface Fault {
+  readonly title: string;
+  /** @param from the side that the command leaves */
+  begin(cluster: Cluster, from: ActiveSide): void;
+}
+
+/** The operator loses SSH to these hosts. Their servers go on, and clients still reach them. */
+export function cutOff(...names: string[]): Fault {
+  return {
+    title: `${names.join(", ")} cut off`,
+    begin(cluster) {
+      for (const machine of selectMachines(cluster, names)) machine.outage = "cut off";
+    },
+  };
+}
+
+/** These hosts lose their processes, their firewall rules and /run. */
+export function powerOff(...names: string[]): Fault {
+  return {
+    title: `${names.join(", ")} powered off`,
+    begin(cluster) {
+      for (const machine of selectMachines(cluster, names)) {
+        machine.outage = "powered off";
+        machine.disk.remove("/run");
+        Object.assign(machine, { process: undefined, portRule: undefined });
+        if (isServer(machine) && machine.forwarding)
+          machine.forwarding = { ...machine.forwarding, hasRule: false };
+      }
+      settle(cluster);
+    },
+  };
+}
+
+/** The followers alone log and acknowledge writes. The leader loses them if it is killed. */
+export const STALLED_LEADER: Fault = {
+  title: "the leader's disk stalled",
+  begin(cluster, from) {
+    const leader = getLeader(cluster, from);
+    if (leader) leader.isDiskStalled = true;
+  },
+};
+
+/** Ends every fault. A host that boots starts its services, unless they are disabled. */
+export function heal(cluster: Cluster): void {
+  const booted = getMachines(cluster).filter(({ outage }) => outage === "powered off");
+  for (const machine of getMachines(cluster)) machine.outage = undefined;
+  for (const server of cluster.servers) {
+    server.isDiskStalled = false;
+    flushLog(server);
+    if (!booted.includes(server)) continue;
+    if (server.forwarding?.hasKeeper) server.forwarding = { ...server.forwarding, hasRule: true };
+    startServer(server);
+  }
+  if (booted.includes(cluster.consumer)) startConsumer(cluster);
+  settle(cluster);
+}
+
+function selectMachines(cluster: Cluster, names: readonly string[]): Machine[] {
+  return getMachines(cluster).filter(({ name }) => names.includes(name));
+}

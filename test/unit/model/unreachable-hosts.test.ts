@@ -1,0 +1,146 @@
+/** Particular outages, and what the user is told about them. `failing-hosts.test.ts` tries outages at every point. */
+import { hasChanges, status } from "./operator";
+import { prepareCluster, SCENARIOS, upAmidClients } from "./scenarios";
+import { otherSide } from "../../../core/engine/advice";
+import type { ActiveSide } from "../../../core/engine/operation";
+import { copyCluster } from "./cluster";
+import { cutOff, heal, powerOff, STALLED_LEADER, type Fault } from "./faults";
+import { checkFinished, checkSuccess } from "./invariants";
+import { TIME_LIMIT_MS } from "./sample";
+
+jest.setTimeout(TIME_LIMIT_MS);
+
+/** Runs the scenario's command, and begins the fault once the journal has the intent of that step. */
+async function runWithFault(title: string, stepId: string, fault: Fault) {
+  const scenario = SCENARIOS.find((candidate) => candidate.title === title)!;
+  const before = await prepareCluster(scenario);
+  const cluster = copyCluster(before);
+  const earlier = before.servers[0]!.journal.length;
+  let hasBegun = false;
+  const atCrashPoint = () => {
+    if (hasBegun || !cluster.servers[0]!.journal.includes(`"intent","step":"${stepId}"`, earlier)) return;
+    hasBegun = true;
+    fault.begin(cluster, otherSide(scenario.to));
+  };
+  const failure = await upAmidClients(cluster, scenario, { active: scenario.to, atCrashPoint });
+  expect(hasBegun).toBe(true);
+  const up = (active: ActiveSide) => upAmidClients(cluster, scenario, { active });
+  return {
+    cluster,
+    failure,
+    up,
+    status: (active: ActiveSide) => status(cluster, { ...scenario, active }),
+    checkServing: (active: ActiveSide) => checkSuccess(cluster, { ...scenario, active }),
+    /** Brings the hosts back, and expects one command to leave nothing undone. */
+    async healAndFinish(active: ActiveSide) {
+      heal(cluster);
+      expect(await hasChanges(cluster, { ...scenario, active })).toBe(true);
+      expect((await up(active)) ?? checkFinished(cluster, { ...scenario, active }, before)).toEqual([]);
+      expect(await hasChanges(cluster, { ...scenario, active })).toBe(false);
+    },
+  };
+}
+
+describe("hosts of the target are cut off when their client ports are to be opened", () => {
+  const ALL = cutOff("zk-new1", "zk-new2", "zk-new3");
+
+  test("without one of them, the others serve, and the next command opens the rest", async () => {
+    const run = await runWithFault("migration (live)", "open zk-new1", cutOff("zk-new3"));
+    expect(run.failure ?? run.checkServing("target")).toEqual([]);
+    await run.healAndFinish("target");
+  });
+
+  test("without all of them, the command does not succeed, and status is critical", async () => {
+    const run = await runWithFault("migration (live)", "open zk-new1", ALL);
+    expect(run.failure).toContain("[stage-without-quorum]");
+    heal(run.cluster);
+    expect(run.checkServing("target")).toEqual(["no client can write on the target"]);
+    expect(await run.status("target")).toMatchObject({ level: "critical" });
+  });
+
+  test("once they are back, the same command opens the ports", async () => {
+    await (await runWithFault("migration (live)", "open zk-new1", ALL)).healAndFinish("target");
+  });
+
+  test("the sessions are handed over without the host that this step is listed under", async () => {
+    const run = await runWithFault(
+      "migration (live, with forwarding and a consumer)",
+      "open zk-new1",
+      cutOff("zk-new1"),
+    );
+    expect(run.cluster.servers[0]!.journal).toContain('"done","step":"hand over sessions"');
+    await run.healAndFinish("target");
+  });
+
+  test("a rollback without that host removes its firewall rule later", async () => {
+    const run = await runWithFault("migration (live)", "open zk-new1", cutOff("zk-new3"));
+    expect((await run.up("source")) ?? run.checkServing("source")).toEqual([]);
+    await run.healAndFinish("source");
+  });
+});
+
+describe("a cutover that cannot finish is undone", () => {
+  test.each([
+    ["migration (live)", "stop zk-old3", cutOff("zk-new1", "zk-new2", "zk-new3"), "source"],
+    ["rollback (live)", "stop zk-new3", powerOff("zk-old2", "zk-old3"), "target"],
+  ] as const)("%s, when the destination's leader is lost", async (title, stepId, fault, from) => {
+    const run = await runWithFault(title, stepId, fault);
+    expect(run.failure).toContain("[live-leader-silent]");
+    expect(run.checkServing(from)).toEqual([]);
+    await run.healAndFinish(otherSide(from));
+  });
+
+  test("when the followers have acknowledged writes that the leader has not logged", async () => {
+    const run = await runWithFault("migration (snapshot)", "hand over", STALLED_LEADER);
+    expect(run.failure).toContain("[move-undone]");
+    expect(run.checkServing("source")).toEqual([]);
+  });
+});
+
+describe("work that an unreachable host has missed", () => {
+  test("a server that an undo could not start is started once its host is back", async () => {
+    const run = await runWithFault(
+      "migration (live, with forwarding and a consumer)",
+      "tail",
+      cutOff("zk-old3"),
+    );
+    expect(run.failure).toContain("[move-undone]");
+    await run.healAndFinish("source");
+  });
+
+  test("a server that a rollback has left out joins the source once its host is back", async () => {
+    const run = await runWithFault("rollback (snapshot)", "stop zk-old1", cutOff("zk-old2"));
+    expect((await run.up("source")) ?? run.checkServing("source")).toEqual([]);
+    expect((await run.status("source")).findings).toContainEqual({
+      level: "warning",
+      text: expect.stringMatching(/^zk-old2: deferred/),
+    });
+    await run.healAndFinish("source");
+    expect(await run.status("source")).toMatchObject({ level: "ok" });
+  });
+
+  test("a server that an undo has left replicating is stopped once its host is back", async () => {
+    await (await runWithFault("migration (live)", "prove", cutOff("zk-new3"))).healAndFinish("source");
+  });
+
+  test("a copy that an undo has left on the target is cleaned up, also after another attempt has failed", async () => {
+    const run = await runWithFault("migration (snapshot)", "tail", cutOff("zk-new3"));
+    expect(await run.up("target")).toContain("zk-new3");
+    await run.healAndFinish("target");
+  });
+});
+
+describe("a server of the source was left replicating by a rollback that failed", () => {
+  test("the next rollback is refused while that server may win the election", async () => {
+    const run = await runWithFault("rollback (live)", "prove", cutOff("zk-old1"));
+    expect(await run.up("source")).toContain("[stray-server-may-lead]");
+    expect(run.checkServing("target")).toEqual([]);
+    await run.healAndFinish("source");
+  });
+
+  test("the next rollback does without it if its host is down", async () => {
+    const run = await runWithFault("rollback (live)", "prove", powerOff("zk-old1"));
+    expect((await run.up("source")) ?? run.checkServing("source")).toEqual([]);
+    await run.healAndFinish("source");
+  });
+});
