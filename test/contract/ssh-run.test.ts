@@ -61,6 +61,11 @@ describe("run", () => {
     expect(error.message).toMatch(/^zk1: sh -c .* ended with exit code 3: oops \[command-failed\]$/);
   });
 
+  test("a user's command that fails is reported with both of its streams", async () => {
+    const error = await rejection(scene.zk1.command("echo the cause; echo a warning >&2; exit 3"));
+    expect(error.message).toMatch(/exit code 3: the cause\na warning/);
+  });
+
   test("accepted codes are results; a signal is 128 + its number", async () => {
     await expect(scene.zk1.script("exit 4", [], { accept: [0, 4] })).resolves.toMatchObject({ code: 4 });
     await expect(scene.zk1.script("kill -9 $$", [], { accept: "any" })).resolves.toMatchObject({ code: 137 });

@@ -1,7 +1,10 @@
 /** How Kafka is recognised, and when the next broker may be restarted. The host is a fake. */
 import { readBroker, whyUnhealthy } from "../../../core/consumers/kafka/cluster";
 import { recognizeConsumer } from "../../../core/consumers/drivers";
-import { FakeHost } from "../runtime";
+import { FakeHost, FakeRuntime } from "../runtime";
+import { kafka } from "../../../core/consumers/kafka/driver";
+import { moving, NEVER_MOVED } from "../consumer-scene";
+import { hosts } from "../zookeeper/samples";
 
 test("a broker's id is in its file, or else in its data folder", async () => {
   const host = new FakeHost("kafka1");
@@ -37,4 +40,46 @@ test("init finds the file of a broker, unless its command line overrides the con
   expect(
     await recognizeConsumer({ ...program, args: [...args, "--override", "zookeeper.connect=x"] }, host),
   ).toBeUndefined();
+});
+
+describe("brokers with different chroots", () => {
+  async function prepareBrokers() {
+    const runtime = new FakeRuntime(["kafka1", "kafka2"]);
+    for (const [name, chroot] of Object.entries({ kafka1: "/orders", kafka2: "/logs" })) {
+      const host = runtime.host(name);
+      host.run = async () => ({ code: 0, stdout: "644 0:0\n", stderr: "" });
+      await host.writeFile("/etc/k.properties", `broker.id=1\nzookeeper.connect=10.0.0.11:2181${chroot}\n`);
+    }
+    return runtime;
+  }
+
+  test("are different clusters for init", async () => {
+    const runtime = await prepareBrokers();
+    const args = ["java", "kafka.Kafka", "/etc/k.properties"];
+    const program = { pid: 7, name: "kafka.Kafka", user: "kafka", args, listens: [], connections: [] };
+    const recognized = await Promise.all(
+      runtime.hostNames.map((name) => recognizeConsumer(program, runtime.host(name))),
+    );
+    expect(recognized.map((broker) => broker?.cluster?.id)).toEqual(["/orders", "/logs"]);
+  });
+
+  test("are refused as one consumer", async () => {
+    const consumer = kafka.schema.parse({
+      kind: "kafka",
+      hosts: hosts(["kafka1", "kafka2"], "10.0.0.31"),
+      configPath: "/etc/k.properties",
+      restart: "restart",
+      stop: "stop",
+    });
+    const move = moving(consumer);
+    const facts = await kafka.observe({
+      ...move,
+      runtime: await prepareBrokers(),
+      past: NEVER_MOVED,
+      operation: "move",
+    });
+    expect(kafka.check({ ...move, facts }, true).map(({ code }) => code)).toContain(
+      "consumer-mixes-clusters",
+    );
+  });
 });
