@@ -14,7 +14,6 @@ import { stepsOf, type JsonObject, type Stage, type Step } from "../engine/step"
 import type { Host } from "../transports/contract";
 import type { RuntimeContext } from "../zookeeper/runtime";
 import type { DefinedHandler, FromTo } from "../zookeeper/define-step";
-import type { Redirection } from "../zookeeper/live/redirect";
 import type { ConfigFile, FoundFile } from "./config-files";
 import type { Writers } from "./writers";
 import type { Program } from "../transports/programs";
@@ -60,8 +59,6 @@ export interface ConsumerDriver<Args extends ConsumerArgs, Facts extends object>
   recognize?(program: Program, host: Host): Promise<Recognized | undefined>;
   /** For the reviewer. @default nothing */
   describe?(move: ConsumerMove<Args, Facts>): ConsumerDescription;
-  /** How it follows a live move without a restart. @default it cannot */
-  redirect?(move: ConsumerMove<Args, Facts>): Redirection | undefined;
   /** Whether it goes on in its session through a forwarded port, until it is restarted. @default false */
   keepsSession?(consumer: Args): boolean;
   /** Znodes that are never copied. @default none */

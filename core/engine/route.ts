@@ -32,11 +32,6 @@ export function isShared({ fromKeepsServing, toServesOthers }: Route): boolean {
   return fromKeepsServing || toServesOthers;
 }
 
-/** Whether consumers that can do so are redirected, without a restart. */
-export function allowsRedirect(route: Route): boolean {
-  return route.strategy === "live" && !isShared(route);
-}
-
 /** `live`, `tree /pegasus/onebox` */
 export function formatStrategy({ strategy, roots = [] }: Route): string {
   return [strategy, ...roots].join(" ");

@@ -184,12 +184,6 @@ export interface Handler<Runtime> {
 
 export type Handlers<Runtime> = Readonly<Record<string, Handler<Runtime>>>;
 
-/** Whether writes resume before the plan ends. This is so if servers are restarted one by one after a live move. */
-export function releasesEarly({ stages }: Pick<Plan, "stages">): boolean {
-  const release = stages.findLastIndex(({ phase }) => phase === "release");
-  return release !== -1 && stages.slice(release).some(({ phase }) => phase === "repoint");
-}
-
 /** Makes a stage of each list that has steps. The steps of one list run at the same time. */
 export function stagesOf(phase: Phase, ...lists: readonly (readonly Step[])[]): Stage[] {
   return lists.filter((steps) => steps.length > 0).map((steps) => ({ phase, steps }));

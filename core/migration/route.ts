@@ -113,7 +113,7 @@ export function checkRollbackRoute(route: Route, forward: Route | undefined): Pr
  * The route of a repointing to that side. It allows for what the move did, and for what
  * the arguments say:
  * - The side that was left serves if either says so. The user may have started it again for others.
- * - It is live if either says so, since consumers may then have been redirected. So the steps stay as they were reviewed
+ * - It is live if either says so, so that the steps stay as they were reviewed
  *   when a move falls back to a snapshot. Pulumi would refuse other steps than those of a saved plan, during the pause.
  */
 export function routeAfterMove(args: Asked, moves: Moves, to: ActiveSide): Route {

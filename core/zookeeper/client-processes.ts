@@ -29,7 +29,7 @@ type ClientProcess = Program & { readonly host: string };
 export interface Identity {
   /** Its process, if that was found on one of the scanned hosts. */
   readonly program?: ClientProcess;
-  /** The address that the process dialled. It differs from the server's if the connection is forwarded or redirected. */
+  /** The address that the process dialled. It differs from the server's if the connection is forwarded. */
   readonly dialled?: string;
   /** Name of the scanned host that has the connection's source address. */
   readonly origin?: string;

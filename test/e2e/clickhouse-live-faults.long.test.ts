@@ -1,7 +1,7 @@
 /**
  * A ClickHouse host is lost during moves with the default strategy, which is live here. Once it is back, the same command
  * succeeds, and both replicas have every row. Each test goes on where the one before has ended.
- * 25.8 reloads its configuration. 18.16 is redirected, and restarted later.
+ * 25.8 reloads its configuration. 18.16 is restarted.
  */
 import type { Arguments } from "../lab/arguments";
 import { expectRowsOf, insertRow } from "./direct/rows";

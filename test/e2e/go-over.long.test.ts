@@ -1,12 +1,12 @@
 /**
- * Strategy `live` with ClickHouse 18.16, which switches to the other ensemble without a restart, and is restarted later.
+ * Strategy `live` with ClickHouse 18.16, which cannot reload its configuration and stays read-only until it is restarted.
  * Whatever happens in between, the same command continues, you can also go the other way, and no row is lost.
  * Each test goes on where the one before has ended.
  */
 import type { MigrationArgs } from "../../core/migration/args";
 import { METRIKA_XML, untilWritable } from "../lab/clickhouse";
 import type { Arguments } from "../lab/arguments";
-import { modeOf, untilQuorum } from "../lab/old-zookeeper";
+import { modeOf } from "../lab/old-zookeeper";
 import { diesAt, withoutFirewall } from "./direct/faults";
 import { after } from "./direct/places";
 import { expectRowsOf, insertRow } from "./direct/rows";
@@ -30,47 +30,33 @@ function args(change: (args: Arguments) => void = () => undefined): MigrationArg
 let rows = 0;
 const insert = () => insertRow(scene.lab.clickhouse, "over", ++rows);
 
-/** Expects every row on both replicas, and no redirect left on their hosts. */
-async function expectRows(): Promise<void> {
-  await expectRowsOf(scene.lab.clickhouse, "over", rows);
-  for (const { name } of scene.lab.clickhouse) expect(await scene.on(name, "nft list ruleset")).toBe("");
-}
+const expectRows = () => expectRowsOf(scene.lab.clickhouse, "over", rows);
 
-test("it writes on the new servers before it is restarted, there and back by destroy", async () => {
+test("a run that dies before the restart is resumed, and destroy rolls back live", async () => {
   const startOf = () => scene.on("ck1", "stat -c %Y /proc/$(cat /run/clickhouse-server.pid)");
   const before = await startOf();
+  await insert();
   const moved = await scene.up(args(), diesAt(after("ck.edit")));
   expect(moved.failed).toContain("dies here");
   expect(await startOf()).toBe(before);
-  await insert();
 
   expect(await scene.up(args())).toMatchObject({ failed: "" });
   expect(await startOf()).not.toBe(before);
+  await insert();
   await expectRows();
   const back = await scene.destroy(args());
-  expect(back).toMatchObject({ failed: "", said: expect.stringMatching(/without a restart/) });
+  expect(back).toMatchObject({ failed: "" });
   expect(back.said).toMatch(/follow zk-new\d live until nothing is missing/);
   await expectRows();
 });
 
-test("the rollback before it is repointed brings along what it wrote", async () => {
+test("a rollback before the repointing makes the replicas writable on the source again", async () => {
   expect((await scene.forward(args())).failed).toBe("");
-  await insert();
   expect(await scene.up(args((args) => (args["active"] = "source")))).toMatchObject({ failed: "" });
+  await untilWritable(scene.lab.clickhouse);
+  await insert();
   await expectRows();
   expect(await scene.on("ck1", `cat ${METRIKA_XML}`)).not.toContain(scene.newEnsemble[0]?.address ?? "none");
-});
-
-test("somebody removes all rules of a firewall before it is repointed: all replicas are restarted", async () => {
-  expect((await scene.forward(args())).failed).toBe("");
-  await insert();
-  // If it is cut off while it fetches the first part of a table, ClickHouse itself refuses to start.
-  await expectRowsOf(scene.lab.clickhouse, "over", rows);
-  await scene.on("ck2", "nft flush ruleset; /usr/local/bin/clickhouse-service restart");
-  await insert();
-  expect(await scene.up(args())).toMatchObject({ failed: "" });
-  await untilQuorum(scene.newEnsemble);
-  await expectRows();
 });
 
 test("by default, the rollback moves by snapshot if an old host has no firewall, and says so", async () => {
@@ -85,15 +71,15 @@ test("by default, the rollback moves by snapshot if an old host has no firewall,
   await expectRows();
 });
 
-test("a new server goes down when the operator dies after it went over: nothing is undone", async () => {
-  const died = await scene.forward(args(), diesAt(after("ck.goOver")));
+test("a new server goes down when the operator dies during the repointing: nothing is undone", async () => {
+  const died = await scene.up(args(), diesAt(after("ck.edit")));
   expect(died.failed).toContain("dies here");
-  await insert();
   await scene.lab.host("zk-new2").kill();
   const { said, failed } = await scene.up(args());
   expect(said).not.toMatch(/starting over|undoing/);
   await scene.lab.host("zk-new2").start();
   if (failed !== "") expect(await scene.up(args())).toMatchObject({ failed: "" });
+  await insert();
   await expectRows();
   expect(await Promise.all(scene.lab.oldEnsemble.map(modeOf))).not.toContain("leader");
 });

@@ -119,7 +119,7 @@ describe("a target that clients have written to is not undone", () => {
   });
 
   test("a client writes after the live move was found unused: the source is not started, and the rollback copies that", async () => {
-    // Without a consumer no connection is redirected, and the move can be undone.
+    // Without a consumer nobody writes to the target, so the move can be undone.
     await onEach(scene.lab.clickhouse, "clickhouse-service stop");
     const alone = scene.args((args) => (args["strategy"] = "live"));
     expect(await scene.forward(alone)).toMatchObject({ failed: "" });

@@ -1,14 +1,12 @@
 /** ClickHouse as a consumer: a replica set that uses ZooKeeper for its replication. */
 import { defineProblem } from "../../engine/errors";
-import { allowsRedirect, isShared, movesAll } from "../../engine/route";
-import { releasesEarly } from "../../engine/step";
+import { isShared, movesAll } from "../../engine/route";
 import { mayJoin, type ConsumerDriver } from "../driver";
 import { clickhouseSchema, type ClickHouseArgs } from "./args";
 import { checkClickHouse } from "./check";
 import { formatImpact } from "./impact";
 import { observeClickHouse, type ClickHouseFacts, type ReplicaServerFacts } from "./observe";
-import { canRedirect, planFence, planPreflight, planRepoint, redirect, serversIn, type Move } from "./plan";
-import { awaitRedirect } from "./steps/await-redirect";
+import { planFence, planPreflight, planRepoint, serversIn, type Move } from "./plan";
 import { blockServer } from "./steps/block-server";
 import { checkNoneWasStarted } from "./steps/check-none-was-started";
 import { configFiles, editConfig } from "./steps/edit-config";
@@ -29,7 +27,6 @@ export const clickhouse = {
     tryReload,
     stopServer,
     blockServer,
-    awaitRedirect,
     ensureServerIsDown,
     checkNoneWasStarted,
     editConfig,
@@ -49,9 +46,6 @@ export const clickhouse = {
   planFence,
   planRepoint,
   describe: (move) => ({ impact: describeImpact(move) }),
-  redirect,
-  // We must check again whether the servers can still be restarted one by one.
-  mustReplan: ({ plan }) => releasesEarly(plan),
 } satisfies ConsumerDriver<ClickHouseArgs, ClickHouseFacts>;
 
 function describeImpact(move: Move): string[] {
@@ -68,8 +62,6 @@ function describeImpact(move: Move): string[] {
   const whyNot = new Set(
     stopped.flatMap(({ blockable }) => (blockable && "whyNot" in blockable ? [blockable.whyNot] : [])),
   );
-  const order =
-    allowsRedirect(move.route) && canRedirect(move) ? "one after the other" : "all at the same time";
   const about = (some: readonly ReplicaServerFacts[], line: string) =>
     some.length === 0
       ? []
@@ -80,7 +72,7 @@ function describeImpact(move: Move): string[] {
       `stopped while writes are paused, so inserts and SELECTs fail${whyNot.size > 0 ? ` (${[...whyNot].join("; ")})` : ""}`,
     ),
     ...about(failing, "inserts fail during the pause, since ClickHouse retries them only from 23.8 on"),
-    ...about(restarted, `SELECTs fail while the replicas restart, ${order}`),
+    ...about(restarted, "SELECTs fail while the replicas restart, all at the same time"),
     ...formatImpact(new Map(impacts), writers.pause.length > 0),
   ];
 }

@@ -111,7 +111,7 @@ async function observeServer(server: ClickHouseServer, context: Context): Promis
         configuration.edited.map(async ({ path }) => [path, await checkReplace(host, path)] as const),
       ),
       reloads && operation === "move" ? observeBlockable(server) : undefined,
-      // Writers wait for this plan, and it needs the tables only of servers that are restarted one by one.
+      // Writers wait for the plan of a repointing, so a server that reloads is not asked about its tables.
       reloads && operation === "repoint" ? {} : askServer(server, known, context),
     ]);
     return { ...known, obstacles: new Map(obstacles), blockable, ...answers };

@@ -9,15 +9,11 @@
  * Since 20.10 a server loads a changed file within 2 s, so the edit is the point of no return. It comes only after the
  * joined ensemble is open: a server that finds it closed stays with the old addresses.
  *
- * Older servers that were redirected already work with the joined ensemble, so their writers resume as soon as
- * the files are written. The servers are then restarted one by one, while the others take the inserts.
- *
  * Pure: facts come from `observe.ts`, steps are run by `engine/execute.ts`.
  */
 import { namesOf } from "../../arguments/hosts";
-import { allowsRedirect, isShared } from "../../engine/route";
+import { isShared } from "../../engine/route";
 import { stagesOf, type Stage, type Step } from "../../engine/step";
-import type { Redirection } from "../../zookeeper/live/redirect";
 import { mayJoin, type ConsumerMove } from "../driver";
 import type { ClickHouseArgs } from "./args";
 import { isWell, type ClickHouseFacts, type ReplicaServerFacts } from "./observe";
@@ -25,7 +21,6 @@ import { blockServerStep } from "./steps/block-server";
 import { checkNoneWasStartedStep } from "./steps/check-none-was-started";
 import { editConfigStep } from "./steps/edit-config";
 import { ensureServerIsDownStep } from "./steps/ensure-server-is-down";
-import { awaitRedirectStep } from "./steps/await-redirect";
 import { verifyHealthyStep } from "./steps/verify-healthy";
 import { reconnectStep } from "./steps/reconnect";
 import { stopServerStep } from "./steps/stop-server";
@@ -33,7 +28,6 @@ import { tryCanarySteps } from "./steps/try-canary";
 import { tryEditStep, type When } from "./steps/try-edit";
 import { tryReloadStep } from "./steps/try-reload";
 import { reloadsZooKeeper } from "./version";
-import { usesTls } from "../../zookeeper/client-ports";
 
 export type Move = ConsumerMove<ClickHouseArgs, ClickHouseFacts>;
 
@@ -86,26 +80,6 @@ export function planFence(move: Move): Stage[] {
   ];
 }
 
-/** False if the servers are stopped anyway, or need no restart: newer versions reload their files while they run. */
-export function canRedirect(move: Move): boolean {
-  // Over TLS, it would get a certificate with other names than it has dialled.
-  return (
-    move.consumer.fence === "readOnly" &&
-    !usesTls(move.from) &&
-    !serversIn(move).some(({ version }) => reloadsZooKeeper(version))
-  );
-}
-
-export function redirect(move: Move): Redirection | undefined {
-  // A server that may start with the addresses of `to` is stopped before that side serves.
-  if (mayJoin(move) || !canRedirect(move)) return undefined;
-  const servers = serversIn(move);
-  return {
-    hosts: servers.map(({ name }) => name),
-    settle: servers.map((server) => awaitRedirectStep(move, server)),
-  };
-}
-
 /**
  * Makes every server work only with `to`, and verifies it.
  *
@@ -119,16 +93,6 @@ export function planRepoint(move: Move): Stage[] {
   const edits = servers.map((server) => editConfigStep(move, server));
   const reconnects = servers.map((server) => reconnectStep(move, server));
   const verifications = servers.map((server) => verifyHealthyStep(move, server));
-  if (allowsRedirect(route) && canRedirect(move) && servers.every(isWell)) {
-    const isWellThere = servers.map((server) => verifyHealthyStep(move, server, `went over ${server.name}`));
-    const oneByOne = reconnects.flatMap((step, at) => [[step], verifications.slice(at, at + 1)]);
-    return [
-      // Writers may read the same files, so they resume after the edits.
-      ...stagesOf("repoint", [...canary, ...edits]),
-      ...stagesOf("release", isWellThere),
-      ...stagesOf("repoint", ...oneByOne),
-    ];
-  }
   return stagesOf(
     "repoint",
     route.fromKeepsServing

@@ -3,9 +3,7 @@ import type { ConsumerMove, ConsumerState } from "../../consumers/driver";
 import { driverOf } from "../../consumers/drivers";
 import { commandSteps } from "../../consumers/steps/command";
 import type { Route } from "../../engine/route";
-import { allowsRedirect } from "../../engine/route";
 import { stagesOf, stepsOf, type Stage, type Step } from "../../engine/step";
-import type { Redirection } from "../../zookeeper/live/redirect";
 import { stayedFencedStep } from "../../zookeeper/snapshot/stayed-fenced";
 import { writersGoneStep } from "../../zookeeper/snapshot/writers-gone";
 import type { MigrationArgs } from "../args";
@@ -17,7 +15,7 @@ import type { DataMove } from "../strategies/strategy";
  * @param fenced consumers that the last move left fenced. Their servers may be down, so they cannot be asked anything.
  */
 export function withConsumers(
-  move: Omit<DataMove, "consumerFence" | "redirections" | "excluded">,
+  move: Omit<DataMove, "consumerFence" | "excluded">,
   consumers: readonly ConsumerState[],
   fenced: ReadonlySet<string> = new Set(),
 ): DataMove {
@@ -26,14 +24,12 @@ export function withConsumers(
   const stages = moves.flatMap((one) =>
     fenced.has(one.consumer.name) ? withoutUndo(fenceStages(one)) : fenceStages(one),
   );
-  const redirections = moves.flatMap((one) => driverOf(one.consumer).redirect?.(one) ?? []);
   return {
     ...move,
     consumerFence: {
       check: stages.filter(({ phase }) => phase !== "fence"),
       stop: stages.filter(({ phase }) => phase === "fence"),
     },
-    redirections: allowsRedirect(route) ? alone(redirections) : [],
     excluded: consumers.flatMap(excludedBy),
   };
 }
@@ -44,13 +40,6 @@ function fenceStages(move: ConsumerMove): Stage[] {
   const gone = addresses.length > 0 ? [writersGoneStep({ name, writers: { addresses } }, move.from)] : [];
   const pauses = commandSteps(move, "pause").map((step) => [step]);
   return [...stagesOf("fence", ...pauses, gone), ...driverOf(move.consumer).planFence(move)];
-}
-
-/** Only those that share no host. The rules for a host's connections are the same for every program there. */
-function alone(all: readonly Redirection[]): Redirection[] {
-  return all.filter(({ hosts }) =>
-    all.every((one) => one.hosts === hosts || !one.hosts.some((host) => hosts.includes(host))),
-  );
 }
 
 /**

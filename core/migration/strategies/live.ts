@@ -29,7 +29,6 @@ import { checkLoad } from "./load";
 import type { Strategy } from "./strategy";
 import { tryQuorumPort } from "../../zookeeper/live/try-quorum-port";
 import { driverOf } from "../../consumers/drivers";
-import { moveOf } from "../consumers";
 import { hasExpiring, type TreeSummary } from "../../zookeeper/files/tree-summary";
 import type { ConsumerState } from "../../consumers/driver";
 import { checkAddressAcls } from "../../zookeeper/forwarding/check-forwarding";
@@ -50,9 +49,7 @@ export const live: Strategy = {
       args.acceptForeignClients && !route.forwards ? await formatEndingSessions(facts.source) : [];
     const goesOn = ({ consumer }: ConsumerState) =>
       route.forwards && driverOf(consumer).keepsSession?.(consumer);
-    const restarted = facts.consumers
-      .filter((one) => !goesOn(one) && !driverOf(one.consumer).redirect?.(moveOf(args, one, route)))
-      .map(({ consumer }) => consumer.name);
+    const restarted = facts.consumers.filter((one) => !goesOn(one)).map(({ consumer }) => consumer.name);
     const ofConsumers = !facts.consumers.every(goesOn) ? ["sessions and ephemerals of the consumers"] : [];
     return {
       ...review,

@@ -83,13 +83,12 @@ export async function observeSnapshotRollback(context: Context, ensembles: Ensem
 }
 
 export function moveArgsOf(move: DataMove): MoveArgs {
-  const { route, from, to, args, consumerFence, redirections, clients } = move;
+  const { route, from, to, args, consumerFence, clients } = move;
   return {
     route,
     from,
     to,
     consumerFence: [...consumerFence.check, ...consumerFence.stop],
-    redirections,
     acceptDataLoss: args.acceptDataLoss,
     consumersAt: args.acceptForeignClients || args.forwardClientPort ? (clients?.addresses ?? []) : undefined,
     writersAt: args.consumers.flatMap(({ writers }: ConsumerArgs) => writers?.addresses ?? []),

@@ -4,7 +4,6 @@
  */
 import type { Problem } from "../../engine/errors";
 import type { Plan, Stage } from "../../engine/step";
-import type { Redirection } from "../../zookeeper/live/redirect";
 import type { Ensembles, ForwardFacts } from "../preflight/facts";
 import type { Context } from "../context";
 import type { MigrationArgs } from "../args";
@@ -32,8 +31,6 @@ export interface DataMove extends FromTo {
   readonly route: Route;
   /** What stops the consumers' writes before the data moves. */
   readonly consumerFence: { readonly check: readonly Stage[]; readonly stop: readonly Stage[] };
-  /** Consumers that are redirected to an ensemble that has followed live. */
-  readonly redirections: readonly Redirection[];
   /** Znodes of the consumers that are never copied. */
   readonly excluded: readonly string[];
   /** See {@link ForwardFacts.clients}. Missing for an offline plan. */

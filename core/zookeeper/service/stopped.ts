@@ -9,10 +9,8 @@ import { ifReachable } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import type { Endpoint, Host } from "../../transports/contract";
-import { formatEndpoint } from "../../transports/contract";
 import { askOnce, type Reply } from "../client/ask-server";
 import type { HostsByName } from "../ensemble";
-import { redirectedAway } from "../live/redirect-rules";
 import { isLoopback } from "../named-servers";
 import { processesOf, type ServerPort } from "../process";
 import { forwardingOf, isOn } from "../forwarding/rules";
@@ -91,13 +89,7 @@ async function askAtUsualAddresses(
   const others = neighboursOf(runtime, host.name).flatMap((other) =>
     addresses
       .filter((address) => !isLoopback(address))
-      .map(async (address) => {
-        const from = { host: other, port, address };
-        const reply = await askOnce(from, timeUp);
-        // On a consumer's host, our own rule may lead this address to the other ensemble.
-        const redirected = reply && (await ifReachable(redirectedAway(other, [formatEndpoint(from)])));
-        return redirected?.length ? undefined : reply;
-      }),
+      .map((address) => askOnce({ host: other, port, address }, timeUp)),
   );
   return (await Promise.all([...own, ...others])).flatMap((reply) => reply ?? []);
 }

@@ -4,7 +4,6 @@ import { closePort } from "../live/close-port";
 import { followOrigin } from "../live/follow-step";
 import { keepSessions } from "../live/kept-sessions";
 import { openPort } from "../live/open-port";
-import { redirect } from "../live/redirect";
 import { cutover } from "../live/cutover";
 import { tellClients } from "../live/tell-clients";
 import { handOverSessions, restoreTimeouts } from "../live/timeout-steps";
@@ -43,7 +42,6 @@ export const snapshotHandlers = handlersOf([
   dataGuard,
   undoGuard,
   tellClients,
-  redirect,
   expectedTree,
   verifyTree,
   noWritesSince,

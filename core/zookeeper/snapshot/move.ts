@@ -4,14 +4,11 @@ import type { Stage, Step } from "../../engine/step";
 import type { Host } from "../../transports/contract";
 import type { FromTo } from "../define-step";
 import type { Ensemble } from "../ensemble";
-import type { Redirection } from "../live/redirect";
 
 export interface MoveArgs extends FromTo {
   readonly route: Route;
   /** What the consumers do to stop writing, and to continue if nothing was moved. */
   readonly consumerFence: readonly Stage[];
-  /** Consumers that are redirected to servers that have followed live. */
-  readonly redirections?: readonly Redirection[];
   readonly acceptDataLoss: boolean;
   /**
    * The addresses of the consumers and of their writers. Set only if other clients are accepted or forwarded. In a live move, the

@@ -26,7 +26,6 @@ import { cutoverStep } from "../live/cutover";
 import { followStep, stillFollowsStep } from "../live/follow-step";
 import { keepSessionsStep } from "../live/kept-sessions";
 import { openPortStep, releaseClientsStep } from "../live/open-port";
-import { redirectStep } from "../live/redirect";
 import { tellClientsStep } from "../live/tell-clients";
 import { handOverSessionsStep, restoreTimeoutsStep } from "../live/timeout-steps";
 import { joinedStep } from "../service/joined";
@@ -120,12 +119,11 @@ function tailStages(move: MoveArgs, facts: MoveFacts): Stage[] {
 
 /** Start, follow, fence, cutover. */
 function liveStages(move: MoveArgs, facts: MoveFacts): Stage[] {
-  const { from, to, route, redirections = [] } = move;
+  const { from, to, route } = move;
   if (route.fromKeepsServing)
     throw new Error("a live move from an ensemble that keeps serving should have been refused");
   const othersReconnect = move.consumersAt !== undefined;
-  // Consumers that are redirected have nowhere to go until `to` is open.
-  const held = othersReconnect || redirections.length > 0 ? from.only(facts.reachableFrom).servers : [];
+  const held = othersReconnect ? from.only(facts.reachableFrom).servers : [];
   const forwarding = route.forwards ? held : [];
   return [
     ...followStages(move, facts),
@@ -155,15 +153,10 @@ function liveStages(move: MoveArgs, facts: MoveFacts): Stage[] {
       ],
       quorum: requireQuorum(to, facts),
     },
-    {
-      phase: "switch",
-      steps: redirections.flatMap(({ hosts }) => hosts.map((host) => redirectStep(host, move))),
-    },
     // Clients skip an old host that does not forward or answer, and try their next address.
     { phase: "switch", steps: forwarding.map((server) => forwardStep(move, server)), quorum: BEST_EFFORT },
     { phase: "switch", steps: held.map(releaseClientsStep), quorum: BEST_EFFORT },
     { phase: "switch", steps: held.map(tellClientsStep), quorum: BEST_EFFORT },
-    { phase: "switch", steps: redirections.flatMap(({ settle }) => settle) },
     // Without a quorum, because this step acts on the relay of this process and so cannot be deferred.
     { phase: "clean up", steps: othersReconnect ? [handOverSessionsStep(move)] : [] },
     { phase: "clean up", steps: forwarding.map(keepForwardingStep), quorum: BEST_EFFORT },

@@ -9,7 +9,6 @@ import { highestZxid } from "../status";
 import type { Ensemble } from "../ensemble";
 import { cutover } from "../live/cutover";
 import { keepSessions } from "../live/kept-sessions";
-import { redirect } from "../live/redirect";
 import { verifyTree } from "./verify-tree";
 
 /** @param move the one that brought the data there */
@@ -17,8 +16,8 @@ export async function touchedSince(
   move: Run | undefined,
   ensemble: Ensemble,
 ): Promise<"untouched" | "touched" | "unknown"> {
-  // Clients that were redirected may write at any moment.
-  if (move && (keepSessions.isIn(move.plan) || redirect.isIn(move.plan))) return "touched";
+  // Clients that kept their sessions may write at any moment.
+  if (move && keepSessions.isIn(move.plan)) return "touched";
   // An ensemble that followed live was verified while the relay still wrote there. So we compare with its zxid at the
   // cutover.
   const before = verifyTree.resultIn(move)?.zxidAfterProof ?? cutOverAt(move);

@@ -38,9 +38,9 @@ test("a preview of two consumers fits on a screen, and tells who waits from whic
   expect(text).toMatchInlineSnapshot(`
     "PREVIEW       can be carried out; nothing was changed
     Plan          move zk-old1, zk-old2, zk-old3 to zk-new1, zk-new2, zk-new3
-    WRITES PAUSE  from step 18 to step 40
-    clickhouse    SELECTs fail while the replicas restart, one after the other
-    stats         SELECTs fail while the replicas restart, one after the other
+    WRITES PAUSE  from step 18 to step 35
+    clickhouse    SELECTs fail while the replicas restart, all at the same time
+    stats         SELECTs fail while the replicas restart, all at the same time
     Edits         ck1, ck2 the ZooKeeper configuration; ck3 the ZooKeeper configuration
     Restarts      ck1, ck2 reload the configuration, or before 20.10 restart (ck restart); ck3 reload the configuration, or before 20.10 restart (ck restart)
     Checks        every replicated table writable, all replicas active; canary; /usr/local/bin/check-orders

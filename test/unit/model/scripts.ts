@@ -186,9 +186,6 @@ const QUERIES: Readonly<Record<string, Script>> = {
   "say_failure try": () => undefined,
   "ss -K state": () => undefined,
 
-  // zookeeper/live/redirect-rules.ts. Only an old ClickHouse is redirected.
-  "with_either show": () => undefined,
-
   // zookeeper/forwarding/
   "echo state=kept"({ server: { forwarding } }) {
     if (!forwarding?.to) return forwarding ? "state=left" : "state=none";

@@ -36,12 +36,6 @@ test("it answers only to another host", async () => {
   expect(await observe()).toEqual({ done: false, found: expect.stringContaining("asked from zk2") });
 });
 
-test("an answer from where our own rule leads another host does not count", async () => {
-  onlyFromZk2(async () => answering("follower"));
-  runtime.host("zk2").answer = (text) => (text.includes("with_either show") ? "ip daddr zk1 tcp dport" : "");
-  expect(await observe()).toMatchObject({ done: true });
-});
-
 test("another host that never connects is not waited for", async () => {
   let giveUp = (_: Error): void => undefined;
   onlyFromZk2(() => new Promise((_, reject) => (giveUp = reject)));

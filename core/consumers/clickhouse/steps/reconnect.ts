@@ -7,7 +7,6 @@ import { z } from "zod";
 import { Refusal, MigrationError } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import { orNotYet, waitFor } from "../../../engine/wait";
-import { endRedirect, redirectedAway } from "../../../zookeeper/live/redirect-rules";
 import { serverOf } from "../asked-server";
 import { isBlocked, removeBlock, type Block } from "../block";
 import { formatNodes, sidesOfNodes } from "../config-file";
@@ -55,33 +54,24 @@ export const reconnect = defineClickHouseStep({
     // Inserts are waiting, and a reload that is not needed does no harm.
     if (context.params.canReload && !context.applied && !context.has(context.step.id))
       return { done: false, found: "not reloaded yet" };
-    const [observation, elsewhere, ...blocked] = await Promise.all([
+    const [observation, ...blocked] = await Promise.all([
       works(context),
-      redirectedAway(context.host, context.to.addresses),
       ...Object.values(blocksOf(context)).map(isBlocked),
     ]);
-    if (!observation.done || (elsewhere === undefined && !blocked.includes(true))) return observation;
+    if (!observation.done || !blocked.includes(true)) return observation;
     return { done: false, found: `${observation.found}; its host still has our firewall rules` };
   },
   async apply(context) {
-    const { host } = context;
     const server = serverOf(context);
     const blocks = blocksOf(context);
-    const [elsewhere, version, { done: runs }] = await Promise.all([
-      redirectedAway(host, context.to.addresses),
+    const [version, { done: runs }] = await Promise.all([
       readVersion(server),
       answers(server),
       removeBlock(blocks.to),
     ]);
-    // Rules from a move in the other direction would send the server away from its new ensemble.
-    if (elsewhere && elsewhere.length > 0) await endRedirect(host);
-    const onlyRulesAreLeft = elsewhere?.length === 0 && (await works(context)).done;
     // A server that the fence has stopped cannot reload, so it is restarted.
     const reloads = runs && reloadsZooKeeper(version);
-    if (!onlyRulesAreLeft) await (reloads ? reloadUntilItWorks(context) : restartServer(context));
-    // If the server's connections are redirected, they must last until it has ended its session. Otherwise its tables cannot
-    // be written until that session expires.
-    if (elsewhere) await endRedirect(host);
+    await (reloads ? reloadUntilItWorks(context) : restartServer(context));
     const { done } = reloads
       ? { done: true }
       : await waitFor(() => works(context), { timeoutMs: CONNECT_TIMEOUT_MS });

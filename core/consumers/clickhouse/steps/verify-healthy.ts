@@ -5,18 +5,13 @@ import { orNotYet, waitFor } from "../../../engine/wait";
 import { serverOf } from "../asked-server";
 import { readReplicas, problemsOf } from "../health";
 import type { ReplicaServerFacts } from "../observe";
-import type { ClickHouseServer } from "../query";
 import { defineClickHouseStep, type Subject } from "./define";
 import type { ConsumerStepContext } from "../../define-step";
 import { isRollback } from "../../driver";
 import type { ClickHouseArgs } from "../args";
 
-export function verifyHealthyStep(
-  subject: Subject,
-  { name, staying }: ReplicaServerFacts,
-  id = `healthy ${name}`,
-): Step {
-  return verifyHealthy.step(subject, { id, host: name, params: { staying } });
+export function verifyHealthyStep(subject: Subject, { name, staying }: ReplicaServerFacts): Step {
+  return verifyHealthy.step(subject, { id: `healthy ${name}`, host: name, params: { staying } });
 }
 
 const HEALTH_TIMEOUT_MS = 120_000;
@@ -37,18 +32,12 @@ export const verifyHealthy = defineClickHouseStep({
 });
 
 /** A replica that is gone for good, and was taken out of the arguments, must not hold up a rollback. */
-function observeHealth(context: ConsumerStepContext<ClickHouseArgs, { staying?: readonly string[] }>) {
-  return isHealthy(serverOf(context), context.params.staying, { alone: isRollback(context) });
-}
-
-/** @param options.alone whether it is enough that this replica is active */
-export function isHealthy(
-  server: ClickHouseServer,
-  staying?: readonly string[],
-  { alone = false } = {},
+function observeHealth(
+  context: ConsumerStepContext<ClickHouseArgs, { staying?: readonly string[] }>,
 ): Promise<Observation<never>> {
+  const alone = isRollback(context);
   return orNotYet(async () => {
-    const replicas = await readReplicas(server, staying);
+    const replicas = await readReplicas(serverOf(context), context.params.staying);
     const own = replicas.map((one) => (alone && one.active > 0 ? { ...one, total: one.active } : one));
     const problems = problemsOf(own).map(({ found }) => found);
     return { done: problems.length === 0, found: problems.join("; ") || "every replicated table works" };
