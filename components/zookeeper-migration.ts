@@ -1,7 +1,7 @@
 /** `ZooKeeperMigration` is the whole migration as one component: the new ensemble, the data, and every consumer. */
 import * as pulumi from "@pulumi/pulumi";
 import { targetStartsWithData } from "../core/migration/args";
-import { COMPONENT_TYPE, EARLIER_COMPONENT_TYPE } from "../core/migration/session/component-type";
+import { COMPONENT_TYPE } from "../core/migration/session/component-type";
 import type { ZooKeeperMonitoringArgs } from "../providers/zookeeper-monitoring";
 import { ZooKeeperMonitoring } from "../providers/zookeeper-monitoring";
 import { ConsumerRepoint } from "../providers/consumer-repoint";
@@ -60,13 +60,7 @@ export class ZooKeeperMigration extends pulumi.ComponentResource {
   readonly report: pulumi.Output<string | undefined>;
 
   constructor(name: string, args: ZooKeeperMigrationArgs, options?: pulumi.ComponentResourceOptions) {
-    // The children inherit the alias. Their URNs have the type, too.
-    super(
-      COMPONENT_TYPE,
-      name,
-      {},
-      pulumi.mergeOptions({ aliases: [{ type: EARLIER_COMPONENT_TYPE }] }, options),
-    );
+    super(COMPONENT_TYPE, name, {}, options);
     const { target, consumers = {}, verify = {}, monitoring, ...move } = args;
     const startsWithData = pulumi.output(move.strategy).apply(targetStartsWithData);
     // If all new hosts are rebuilt after finalizing, the old ones must not be asked for their settings again.

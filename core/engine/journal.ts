@@ -11,7 +11,7 @@ import { inOrder } from "./in-order";
 import { formatOperation } from "./operation";
 import type { JsonObject, Plan, Step } from "./step";
 import { stepsOf } from "./step";
-import type { Describe, Format, StoredPlan } from "./stored-plan";
+import type { Describe, StoredPlan } from "./stored-plan";
 import { FORMAT, fromStored, toStored } from "./stored-plan";
 
 export type Entry = {
@@ -24,7 +24,7 @@ export type Entry = {
 } & (
   | {
       readonly event: "begin";
-      readonly format: Format;
+      readonly format: typeof FORMAT;
       readonly owner: string;
       readonly plan: StoredPlan;
       /** How many runs were begun before it. Runs are put in order by this, because clocks may be wrong. */
@@ -71,7 +71,6 @@ export interface JournalStore {
 /** One run, as read from its entries. */
 export interface Run {
   readonly id: string;
-  readonly format: Format;
   readonly plan: Plan;
   readonly owner: string;
   readonly begun: string;
@@ -157,7 +156,7 @@ export function runsOf(entries: readonly Entry[], describe?: Describe): Run[] {
 function readRun(entries: readonly Entry[], describe?: Describe): Run | undefined {
   const first = entries[0];
   if (first?.event !== "begin") return undefined;
-  const plan = fromStored(first.plan, first.format === FORMAT ? describe : undefined);
+  const plan = fromStored(first.plan, describe);
   const steps = new Map(stepsOf(plan).map((step) => [step.id, step]));
   const begun = new Map<string, Step>();
   const results = new Map<string, JsonObject>();
@@ -204,7 +203,6 @@ function readRun(entries: readonly Entry[], describe?: Describe): Run | undefine
   }
   return {
     id: first.run,
-    format: first.format,
     plan,
     owner: first.owner,
     begun: first.at,

@@ -117,7 +117,7 @@ export interface Plan {
   /** One line: `move 3.4.14 zk-old1..3 to 3.7.1 zk-new1..3`. */
   readonly title: string;
   readonly operation: Operation;
-  /** Only a move has one, and not if version 0.2 has planned it. */
+  /** Only a move has one. */
   readonly route?: Route;
   /** Fingerprint of the user's arguments. A run is resumed only with the same arguments. */
   readonly choices?: string;

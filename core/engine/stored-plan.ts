@@ -5,9 +5,8 @@
 import type { Operation } from "./operation";
 import type { Plan, Stage, Step, Texts } from "./step";
 
-/** Version 0.2 wrote format 1, whose steps held commands and paths. Such a run is only read for its history. */
-export const FORMAT = 2;
-export type Format = 1 | typeof FORMAT;
+/** Raise this when a release changes a stored name or shape. Journals in any other format are refused. */
+export const FORMAT = 3;
 
 export interface StoredStep extends Omit<Step, keyof Texts> {
   /** Whether it was planned with an undo. */

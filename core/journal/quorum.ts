@@ -10,10 +10,6 @@
  *
  * A source of one host gets no more weight. If it were enough alone, every quorum would need it: when it fails during a
  * move, the move could be neither finished nor undone.
- *
- * Version 0.2 gave every host one vote. Its journals are read as they are. A reader can miss an entry of it only if
- * hosts of the source were down when it was written, and every host that has it is down now. The first run that reaches
- * such a host copies the entry to the others.
  */
 
 /**

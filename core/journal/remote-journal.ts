@@ -20,6 +20,7 @@ import { folderOf } from "./folder";
 import { isQuorum } from "./quorum";
 
 export class RemoteJournal implements JournalStore {
+  private readonly folder: string;
   private readonly file: string;
 
   /** @param sourceHosts how many of the hosts belong to the source, see `quorum.ts` */
@@ -28,7 +29,8 @@ export class RemoteJournal implements JournalStore {
     private readonly hosts: readonly Host[],
     private readonly sourceHosts = hosts.length,
   ) {
-    this.file = `${folderOf(migration)}/journal.jsonl`;
+    this.folder = folderOf(migration);
+    this.file = `${this.folder}/journal.jsonl`;
   }
 
   async append(entries: readonly Entry[]): Promise<void> {
@@ -41,7 +43,7 @@ export class RemoteJournal implements JournalStore {
   }
 
   async read(): Promise<readonly Entry[]> {
-    return parseJournals(await this.texts());
+    return parseJournals(await this.texts(), this.folder);
   }
 
   /**
@@ -53,7 +55,7 @@ export class RemoteJournal implements JournalStore {
     const texts = await this.texts();
     const held = texts.map((text) => (text === undefined ? undefined : new Set(text.split("\n"))));
     const lines = linesOf(texts).flatMap((text): Line[] => {
-      const entry = readEntry(text);
+      const entry = readEntry(text, this.folder);
       const holders = held.map((own) => own?.has(text) === true);
       return entry ? [{ text, entry, counts: isQuorum(holders, this.sourceHosts) }] : [];
     });
@@ -117,8 +119,8 @@ export class RemoteJournal implements JournalStore {
 type MissedLines = ReadonlyMap<string, readonly string[]>;
 
 /** Reads the entries from the copies of several hosts, each entry once. */
-export function parseJournals(texts: readonly (string | undefined)[]): Entry[] {
-  return linesOf(texts).flatMap((line) => readEntry(line) ?? []);
+export function parseJournals(texts: readonly (string | undefined)[], folder: string): Entry[] {
+  return linesOf(texts).flatMap((line) => readEntry(line, folder) ?? []);
 }
 
 /**

@@ -7,7 +7,6 @@ import { isPastReturn } from "../engine/execute";
 import type { Run } from "../engine/journal";
 import type { ActiveSide, Move, Operation, Repointing } from "../engine/operation";
 import type { Phase, Plan, Stage, Step } from "../engine/step";
-import { FORMAT } from "../engine/stored-plan";
 import { isForwardedBy } from "../engine/timeline";
 import { closePort } from "../zookeeper/live/close-port";
 import { start } from "../zookeeper/service/start";
@@ -82,7 +81,7 @@ export function readHistory(runs: readonly Run[]): History {
   const isUndoable =
     active === "target" &&
     moves.at(-1) === moved &&
-    moved?.format === FORMAT &&
+    moved !== undefined &&
     !moved.kept &&
     !repointedSince.some((run) => isToTarget(run) && (isDone(run) || isPastReturn(run)));
   const finalized = runs.some((run) => run.plan.operation.kind === "finalize" && isDone(run));

@@ -11,7 +11,6 @@ import type { Run } from "../engine/journal";
 import type { ActiveSide, Move } from "../engine/operation";
 import { movesAll } from "../engine/route";
 import type { Plan } from "../engine/step";
-import { FORMAT } from "../engine/stored-plan";
 import type { Span } from "../engine/timeline";
 import { formatTimeline, timelineOf } from "../engine/timeline";
 import type { RuntimeContext } from "../zookeeper/runtime";
@@ -174,8 +173,7 @@ async function carryOut(session: Session, args: MigrationArgs, act: Action): Pro
       return guard(session, guardedBy(args, act.run.plan.operation.to), () => session.resume(act.run));
     case "undo":
     case "tidy":
-      // `next` has refused a run of 0.2, unless only folders are left of it. The next move backs them up.
-      if (act.run.format === FORMAT) await undoPending(session, args, act.run);
+      await undoPending(session, args, act.run);
       return undefined;
     case "move":
       return move(session, args, act.to);

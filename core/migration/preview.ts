@@ -8,7 +8,6 @@ import type { ActiveSide } from "../engine/operation";
 import { formatOperation } from "../engine/operation";
 import { describeSteps, describeUndo } from "../engine/plan-text";
 import type { Plan } from "../engine/step";
-import { FORMAT } from "../engine/stored-plan";
 import { findReachable } from "../transports/reachable";
 import type { Row } from "../report/model";
 import type { RuntimeContext } from "../zookeeper/runtime";
@@ -122,7 +121,7 @@ async function findReachableLeftOver(
   { runtime }: Context,
   [first]: readonly Action[],
 ): Promise<Run | undefined> {
-  if (first?.kind !== "tidy" || first.run.format !== FORMAT) return undefined;
+  if (first?.kind !== "tidy") return undefined;
   const names = first.run.begunSteps.flatMap(({ host, undo }) => (undo === undefined ? [] : host));
   const hosts = runtime.hostNames.filter((name) => names.includes(name)).map((name) => runtime.host(name));
   return (await findReachable(hosts)).size > 0 ? first.run : undefined;

@@ -5,13 +5,11 @@
  * A move forward has the route that the arguments ask for, and the journal keeps it with the plan. Repointing, rollback
  * and finalizing start from that one, because the arguments may have been changed since.
  */
-import { z } from "zod";
 import type { Problem } from "../engine/errors";
 import type { Run } from "../engine/journal";
 import type { ActiveSide } from "../engine/operation";
 import type { Route } from "../engine/route";
 import { formatStrategy, movesAll } from "../engine/route";
-import { stepsOf } from "../engine/step";
 import { printable } from "../engine/stored-plan";
 import type { MigrationArgs } from "./args";
 
@@ -153,7 +151,7 @@ function checkCopied(route: Route, taken: Route | undefined): Problem[] {
 
 /** The route of the last finished move to the target. */
 export function forwardRoute({ lastMoveTo }: Pick<Moves, "lastMoveTo">): Route | undefined {
-  return routeOfRun(lastMoveTo("target"));
+  return lastMoveTo("target")?.plan.route;
 }
 
 /** Whether the last move to the target has stopped the source. Only the journal counts here. */
@@ -163,33 +161,5 @@ export function hasStoppedSource(moves: Pick<Moves, "lastMoveTo">): boolean {
 
 /** Undefined while the move to that side is still to come. */
 function takenRoute(moves: Moves, to: ActiveSide): Route | undefined {
-  return moves.active === to ? routeOfRun(moves.lastMoveTo(to)) : undefined;
-}
-
-const copiedRoots = z.object({ roots: z.array(z.string()) });
-
-/** The route of a move. Version 0.2 wrote none, so for its runs the steps tell. Undefined for other operations. */
-export function routeOfRun(run: Pick<Run, "plan"> | undefined): Route | undefined {
-  if (run?.plan.operation.kind !== "move") return undefined;
-  if (run.plan.route) return run.plan.route;
-  const { to } = run.plan.operation;
-  const steps = stepsOf(run.plan);
-  const stepOf = (kind: string) => steps.find((step) => step.kind === kind);
-  if (!stepOf("zk.start")) {
-    const copy = stepOf("tree.copy");
-    return {
-      to,
-      strategy: copy ? "tree" : "none",
-      ...copiedRoots.safeParse(copy?.params).data,
-      fromKeepsServing: true,
-      toServesOthers: true,
-    };
-  }
-  const stops = steps.filter(({ kind }) => kind === "zk.stop");
-  return {
-    to,
-    strategy: stepOf("zk.follow") ? "live" : "snapshot",
-    fromKeepsServing: !stops.some(({ lasting }) => lasting),
-    toServesOthers: stops.some(({ lasting, undo }) => !lasting && undo !== undefined),
-  };
+  return moves.active === to ? moves.lastMoveTo(to)?.plan.route : undefined;
 }

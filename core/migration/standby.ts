@@ -22,7 +22,7 @@ import { withChoices } from "./decide/choices";
 import { goalOf } from "./decide/goal";
 import type { History } from "./history";
 import { readHistory } from "./history";
-import { howToMove, refuseOlder } from "./decide/next";
+import { howToMove } from "./decide/next";
 import { isUnused } from "./decide/unused";
 import { guard, undoHarmless } from "./guard";
 import { guardedBy, runIfDue } from "./migration";
@@ -48,7 +48,6 @@ export async function standBy(asked: MigrationArgs, caller: Caller): Promise<voi
     const history = readHistory(await session.runs());
     if (history.finalized) return caller.say("the migration is finalized: there is no rollback to prepare");
     if (history.active === "source") return caller.say("the data is on the source: nothing to prepare");
-    if (history.standby) refuseOlder(history.standby);
     if (history.pendingMove) throw new Refusal([halfDone(history.pendingMove.plan.operation)]);
     await runIfDue(session, args, planDeferred);
     await prepare(session, args, history);

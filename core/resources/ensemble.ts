@@ -3,7 +3,7 @@ import { namesOf } from "../arguments/hosts";
 import type { Problem } from "../engine/errors";
 import { Refusal } from "../engine/errors";
 import { describeSteps } from "../engine/plan-text";
-import { readStored } from "../arguments/read";
+import { readArguments } from "../arguments/read";
 import { ensembleId } from "../migration/args";
 import { ensureEnsemble, isUnsettled, readDrift, removeEnsemble, reviewEnsemble } from "../migration/install";
 import type { KnownInstallation } from "../migration/lost-data";
@@ -25,20 +25,21 @@ import {
   readArgs,
   readForCheck,
   refused,
-  refuseNewerState,
   logDrift,
   urnOf,
+  withSchemaCheck,
 } from "./lifecycle";
 import { discoverEnsemble } from "../migration/session/discover";
 import { replaceOperatorSettings } from "./operator-settings";
 import { completeEnsemble } from "../zookeeper/complete";
 import { ensembleOf } from "../zookeeper/ensemble-of";
 
-export const ensemble: Lifecycle = {
+export const ensemble: Lifecycle = withSchemaCheck({
   async check(olds, news) {
     const read = readForCheck(ensembleSchema, news);
     if ("answer" in read) return read.answer;
-    const before = Object.keys(olds).length > 0 ? readStored(ensembleSchema, argumentsOf(olds)) : undefined;
+    const before =
+      Object.keys(olds).length > 0 ? readArguments(ensembleSchema, argumentsOf(olds)) : undefined;
     const old = before && "args" in before ? before.args : undefined;
     const same = old !== undefined && isSameOnHosts(olds, news);
     // After a removal that was killed, Pulumi's state is not up to date. The journal is.
@@ -103,13 +104,12 @@ export const ensemble: Lifecycle = {
 
   async delete(_id, props) {
     try {
-      refuseNewerState(props);
       await removeEnsemble(await argsOf(props), callerOf(urnOf(props)));
     } catch (error) {
       throw plainError(error);
     }
   },
-};
+});
 
 function argsOf(properties: Properties): Promise<EnsembleArgs> {
   return discoverEnsemble(readArgs(ensembleSchema, properties)).catch(rethrowPlain);
@@ -118,7 +118,7 @@ function argsOf(properties: Properties): Promise<EnsembleArgs> {
 /** Returns whether the arguments differ at most in the operator's own settings. Other local `files` may have other content. */
 function isSameOnHosts(olds: Properties, news: Properties): boolean {
   const [old, wanted] = [{ ...replaceOperatorSettings(olds, news), files: olds["files"] }, news].map(
-    (properties) => readStored(ensembleSchema, argumentsOf(properties)),
+    (properties) => readArguments(ensembleSchema, argumentsOf(properties)),
   );
   return (
     old !== undefined &&

@@ -9,15 +9,16 @@ import { needsDecision } from "../engine/advice";
 import type { Problem } from "../engine/errors";
 import { MigrationError, Refusal, formatProblem } from "../engine/errors";
 import { fingerprint } from "../engine/plan-text";
-import { readArguments, readStored } from "../arguments/read";
+import { unsupportedFormat } from "../engine/unsupported-format";
+import { readArguments } from "../arguments/read";
 import { callerOf } from "../migration/session/progress";
 import { formatStatus } from "../migration/session/status";
 import { isDeepStrictEqual } from "node:util";
 
 export type Properties = Readonly<Record<string, unknown>>;
 
-/** Written to every state. `delete` must work with states of all earlier versions. */
-export const SCHEMA_VERSION = 1;
+/** Written to every state. Raise this when a release changes a stored name or shape. */
+export const SCHEMA_VERSION = 2;
 
 export interface CheckResult {
   readonly inputs: Properties;
@@ -66,8 +67,7 @@ export function argumentsOf(properties: Properties): Properties {
 }
 
 /**
- * Whether nothing has changed for the hosts. The ensemble to inherit from counts only while one is installed, and stacks
- * of earlier versions do not name it.
+ * Whether nothing has changed for the hosts. The ensemble to inherit from counts only while one is installed.
  */
 export function areSame(old: object, wanted: object): boolean {
   const counts = (key: string, value: unknown) => (key === "inheritFrom" && value ? undefined : value);
@@ -82,7 +82,7 @@ export function urnOf(properties: Properties): string | undefined {
 
 /** @throws MigrationError with all problems. That should not happen, since `check` has accepted these properties. */
 export function readArgs<T extends z.ZodType>(schema: T, properties: Properties): z.output<T> {
-  const result = readStored(schema, argumentsOf(properties));
+  const result = readArguments(schema, argumentsOf(properties));
   if ("args" in result) return result.args;
   throw new Refusal(result.problems);
 }
@@ -176,12 +176,27 @@ export function initError(error: unknown, id: string, inputs: Properties): unkno
   return Object.assign(new Error(error.message), { id, properties, reasons: [error.message] });
 }
 
-export function refuseNewerState(properties: Properties): void {
-  const version = properties["schemaVersion"];
-  if (version === undefined || (typeof version === "number" && version <= SCHEMA_VERSION)) return;
-  throw new MigrationError(
-    "state-too-new",
-    `the state was written by a newer version of pulumi-zookeeper (schema ${JSON.stringify(version)}, known: ${SCHEMA_VERSION}). ` +
-      "Nothing was changed. Install the newer version.",
-  );
+/**
+ * Makes every method that receives stored outputs refuse a state with another schema version. `check` receives only the
+ * stored inputs, which have no version.
+ */
+export function withSchemaCheck(lifecycle: Lifecycle): Lifecycle {
+  return {
+    ...lifecycle,
+    diff: async (id, olds, news) => lifecycle.diff(id, checkSchemaVersion(olds), news),
+    update: async (id, olds, news) => lifecycle.update(id, checkSchemaVersion(olds), news),
+    read: async (id, props) => lifecycle.read(id, checkSchemaVersion(props)),
+    delete: async (id, props) => lifecycle.delete(id, checkSchemaVersion(props)),
+  };
+}
+
+function checkSchemaVersion(state: Properties): Properties {
+  const version = state["schemaVersion"];
+  if (version === undefined || version === SCHEMA_VERSION) return state;
+  const problem = unsupportedFormat({
+    where: "the stack's state",
+    found: `schema version ${JSON.stringify(version)}`,
+    expected: `version ${SCHEMA_VERSION}`,
+  });
+  throw plainError(new Refusal([problem]));
 }

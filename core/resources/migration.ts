@@ -4,7 +4,7 @@ import { describeSteps } from "../engine/plan-text";
 import { checkNames } from "../migration/repoint/check-consumers";
 import { offlineConsumers } from "../migration/consumers";
 import type { MigrationArgs, WrittenMigration } from "../migration/args";
-import { readStored } from "../arguments/read";
+import { readArguments } from "../arguments/read";
 import { ensembleId, migrationId } from "../migration/args";
 import { ROLLBACK_CLOSED } from "../migration/decide/next";
 import { discoverFinalized, findFinalizedId, restoreMarks } from "../migration/session/finalized";
@@ -36,14 +36,14 @@ import {
   readArgs,
   readForCheck,
   refused,
-  refuseNewerState,
   formatEnding,
   urnOf,
+  withSchemaCheck,
 } from "./lifecycle";
 import { discoverMigration } from "../migration/session/discover";
 import { collectMigrationSecrets } from "../migration/session/secrets";
 
-export const migration: Lifecycle = {
+export const migration: Lifecycle = withSchemaCheck({
   async check(olds, news) {
     const read = readForCheck(migrationSchema, news);
     if ("answer" in read) return read.answer;
@@ -124,7 +124,6 @@ export const migration: Lifecycle = {
 
   async delete(_id, props) {
     try {
-      refuseNewerState(props);
       const written = readArgs(migrationSchema, props);
       const by = callerOf(urnOf(props));
       if (written.finalized) return by.say("the migration is finalized: no host is touched");
@@ -141,7 +140,7 @@ export const migration: Lifecycle = {
       throw plainError(formatEnding(error));
     }
   },
-};
+});
 
 /** Pulumi gives `delete` the arguments in its state. So advice to change one would lead to the same error again. */
 function withStoredArguments(error: unknown): never {
@@ -188,7 +187,7 @@ async function asReviewed(args: MigrationArgs): Promise<MigrationArgs> {
 
 /** Returns whether Pulumi's state has this migration as finalized. With other servers as its target, it is a new one. */
 function isFinalizedInState(olds: Properties, args: WrittenMigration): boolean {
-  const before = olds["finalized"] === true ? readStored(migrationSchema, argumentsOf(olds)) : undefined;
+  const before = olds["finalized"] === true ? readArguments(migrationSchema, argumentsOf(olds)) : undefined;
   return (
     before !== undefined && "args" in before && ensembleId(before.args.target) === ensembleId(args.target)
   );

@@ -13,14 +13,14 @@ import {
   readArgs,
   readForCheck,
   refused,
-  refuseNewerState,
   urnOf,
+  withSchemaCheck,
 } from "./lifecycle";
 
 /** Grafana's library is a fifth of all files of a provider, and most programs have no monitoring. */
 const run = () => import("./deliver-monitoring");
 
-export const monitoring: Lifecycle = {
+export const monitoring: Lifecycle = withSchemaCheck({
   async check(_olds, news) {
     const read = readForCheck(monitoringSchema, news);
     if ("answer" in read) return read.answer;
@@ -57,14 +57,13 @@ export const monitoring: Lifecycle = {
 
   async delete(_id, props) {
     try {
-      refuseNewerState(props);
       const { removeMonitoring } = await run();
       await removeMonitoring(readArgs(monitoringSchema, props), callerOf(urnOf(props)));
     } catch (error) {
       throw plainError(error);
     }
   },
-};
+});
 
 async function put(inputs: Properties, caller: Caller): Promise<Properties> {
   try {

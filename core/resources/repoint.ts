@@ -26,15 +26,15 @@ import {
   readArgs,
   readForCheck,
   refused,
-  refuseNewerState,
   logDrift,
   formatEnding,
   urnOf,
+  withSchemaCheck,
 } from "./lifecycle";
 import { discoverMigration } from "../migration/session/discover";
 import type { z } from "zod";
 
-export const repoint: Lifecycle = {
+export const repoint: Lifecycle = withSchemaCheck({
   async check(olds, news) {
     const read = readForCheck(repointSchema, news);
     if ("answer" in read) return read.answer;
@@ -98,7 +98,6 @@ export const repoint: Lifecycle = {
    */
   async delete(_id, props) {
     try {
-      refuseNewerState(props);
       const { consumer, migration } = readArgs(repointSchema, props);
       callerOf(urnOf(props)).say(
         migration.finalized
@@ -109,7 +108,7 @@ export const repoint: Lifecycle = {
       throw plainError(error);
     }
   },
-};
+});
 
 type Written = z.output<typeof repointSchema>;
 

@@ -11,7 +11,6 @@ import { problemIn } from "../arguments/problems";
 import { absolutePath, command, port, secretText, shortName } from "../arguments/fields";
 import { formatList } from "../arguments/describe";
 import { hostsSchema, namesOf } from "../arguments/hosts";
-import { isNewInput } from "../arguments/read";
 import type { Hosts } from "../transports/contract";
 import type { FolderArgument } from "./install/own-folders";
 import { FOLDER_ARGUMENTS, isIn, isSystemFolder } from "./install/own-folders";
@@ -207,7 +206,7 @@ export const ensembleSchema = z
     acceptEmptyMajority,
   })
   .superRefine((args, context) => {
-    const unsafe = isNewInput() ? [...secretsIn(args), ...systemFoldersIn(args)] : [];
+    const unsafe = [...secretsIn(args), ...systemFoldersIn(args)];
     for (const { path, ...words } of [...problemsOf(args), ...unsafe])
       context.addIssue(problemIn(path, words));
   })

@@ -86,27 +86,6 @@ test("the state is lost: up takes over what is there, and restarts nothing", asy
   expect(await processes()).toEqual(before);
 });
 
-test("a stack of version 0.2, whose component has another type, shows no change", async () => {
-  const type = "zookeeper:index:ZooKeeperMigration";
-  const earlier = join(stage.pulumi.folder, "earlier.json");
-  writeFileSync(
-    earlier,
-    (await stage.pulumi.export())
-      .replaceAll(`::${type}`, `::pulumi-${type}`)
-      .replace(`"${type}"`, `"pulumi-${type}"`),
-  );
-  ended(await stage.pulumi.run(["stack", "import", "--file", earlier]));
-  expect(await stage.pulumi.export()).toContain(`::pulumi-${type}$`);
-  const rename = `sed -i 's/::${type}/::pulumi-${type}/g' /var/lib/pulumi-zookeeper/*/journal.jsonl`;
-  for (const { name } of [...stage.old, ...stage.new])
-    expect(await stage.lab.host(name).exec(["sh", "-c", rename])).toMatchObject({ code: 0 });
-
-  ended(await stage.pulumi.up(["--expect-no-changes"]));
-  expect(await stage.pulumi.export()).toContain(`"type": "${type}"`);
-  // The state has the new URNs now, and the journals still have the earlier ones.
-  expect(ended(await stage.pulumi.preview(["--expect-no-changes"]))).not.toContain("Takes over");
-});
-
 test("back by destroy: the files are as they were, and nothing of ours is left", async () => {
   const began = Date.now();
   const destroyed = ended(await stage.pulumi.destroy());

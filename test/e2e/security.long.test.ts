@@ -11,6 +11,7 @@ import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync } from "nod
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { readArguments } from "../../core/arguments/read";
+import { FORMAT } from "../../core/engine/stored-plan";
 import { folderOf } from "../../core/journal/folder";
 import { checkResume, isTrusted } from "../../core/migration/decide/check-run";
 import { migrationId, type MigrationArgs } from "../../core/migration/args";
@@ -106,7 +107,7 @@ test("a run that root on one old host has forged is refused and stays there; onc
     stages: [{ phase: "prepare", steps }],
   };
   const lines = [
-    { event: "begin", format: 2, owner: "ana", number: 99, plan },
+    { event: "begin", format: FORMAT, owner: "ana", number: 99, plan },
     ...steps.map(({ id }) => ({ event: "intent", step: id })),
   ].map((line, seq) => JSON.stringify({ run: "forged", seq, at: "2026-01-01T00:00:00Z", ...line }));
   await scene.on("zk-new1", "mkdir -p /srv/precious");

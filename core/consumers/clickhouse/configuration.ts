@@ -49,7 +49,7 @@ export interface Configuration {
 
 type Search = Omit<HostContext<ClickHouseArgs>, "facts">;
 
-/** The place of the published procedure. Version 0.2 edited it by default, and left no record. */
+/** The defaults of `configPath` and `element`. */
 const METRIKA: ConfigLocation = { path: "/etc/clickhouse-server/metrika.xml", element: "zookeeper-servers" };
 
 /** `configPath` and `element` are the user's claims. They count only while the server is down and there is no record. */

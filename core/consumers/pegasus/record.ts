@@ -30,7 +30,7 @@ export interface ClusterRecord {
   readonly leaseSeconds: number;
 }
 
-/** What reaches Pegasus's shell or ZooKeeper. The rest of a record is only compared, and older releases wrote less. */
+/** What reaches Pegasus's shell or ZooKeeper. The rest of a record is only compared. */
 const used = z.object({
   level: z.enum(META_LEVELS),
   root: z.string().startsWith("/"),

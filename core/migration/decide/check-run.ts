@@ -15,14 +15,13 @@ import type { Operation } from "../../engine/operation";
 import type { JsonObject, Step } from "../../engine/step";
 import { stepsOf } from "../../engine/step";
 import type { Describe, StoredStep } from "../../engine/stored-plan";
-import { FORMAT, printable } from "../../engine/stored-plan";
+import { printable } from "../../engine/stored-plan";
 import { folderOf } from "../../journal/folder";
 import type { DefinedHandler } from "../../zookeeper/define-step";
 import type { MigrationArgs } from "../args";
 import { argumentsOf, hostMapsOf, migrationId } from "../args";
 import { handlers, isAllowed } from "../handlers";
 import { placesOf } from "./choices";
-import { refuseOlder } from "./next";
 
 /** Gives the steps of a journal their texts. */
 export function describeWith(args: MigrationArgs): Describe {
@@ -67,14 +66,13 @@ export function isTrusted(entry: Entry, begins: readonly Begin[], args: Migratio
   if (entry.event === "done")
     return begins.some(({ plan }) => fitsResult(plan, [entry.step, entry.result ?? {}]));
   if (entry.event !== "begin") return true;
-  const { format, plan } = entry;
+  const { plan } = entry;
   const describe = describeWith(args);
-  return format === FORMAT && stepsOf(plan).every((step) => describe(step, plan.operation));
+  return stepsOf(plan).every((step) => describe(step, plan.operation));
 }
 
 function check(run: Run, args: MigrationArgs, steps: readonly Step[]): void {
   if (steps.length === 0) return;
-  refuseOlder(run);
   const describe = describeWith(args);
   const unfit = [
     ...steps

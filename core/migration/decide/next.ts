@@ -8,10 +8,8 @@ import type { Problem } from "../../engine/errors";
 import { Refusal } from "../../engine/errors";
 import { isPastReturn } from "../../engine/execute";
 import type { Run } from "../../engine/journal";
-import { formatRun } from "../../engine/journal";
 import type { ActiveSide, Move, Repointing } from "../../engine/operation";
 import { formatOperation } from "../../engine/operation";
-import { FORMAT } from "../../engine/stored-plan";
 import type { History, RunOf } from "../history";
 import { isUndoneButForFolders, readHistory } from "../history";
 
@@ -43,10 +41,7 @@ export type Action =
 export function next(history: History, goal: Goal): readonly Action[] {
   const problem = checkFinalized(history, goal);
   if (problem) throw new Refusal([problem]);
-  const { pendingMove, standby, lastRepointing } = history;
-  // What is left of a move that was undone may be on a host that is gone, so no release could finish it.
-  const move = pendingMove && isUndoneButForFolders(pendingMove) ? undefined : (pendingMove ?? standby);
-  for (const run of [move, ...goal.consumers.map(lastRepointing)]) if (run && !run.outcome) refuseOlder(run);
+  const { pendingMove, standby } = history;
   // As long as the target is to serve, a prepared rollback only waits.
   const isAwaited = goal.active === "target" && !goal.finalized;
   const unfinished = pendingMove ?? (isAwaited ? undefined : standby);
@@ -90,7 +85,6 @@ export function nextOfConsumer(
   const last = history.lastRepointing(consumer);
   const isLastTo = (last?.plan.operation.to ?? "source") === to;
   if (last && last.outcome === undefined) {
-    refuseOlder(last);
     return isLastTo && isStillWanted(last) ? { kind: "resume", run: last } : { kind: "repoint" };
   }
   return { kind: isLastTo && !history.awaitsRepointing(consumer) ? "nothing" : "repoint" };
@@ -99,25 +93,6 @@ export function nextOfConsumer(
 /** Whether nothing is left to do that somebody waits for. */
 export function isSettled(acts: readonly Action[]): boolean {
   return acts.every(({ kind }) => kind === "tidy");
-}
-
-/** @throws Refusal for a run that version 0.2 has begun. Its steps hold commands, and none of them is run any more. */
-export function refuseOlder(run: Run): void {
-  if (run.format === FORMAT) return;
-  const { operation } = run.plan;
-  const standby =
-    operation.kind === "move" && operation.standby ? " A standby ends when you roll back or finalize." : "";
-  throw new Refusal([
-    {
-      code: "journal-format-older",
-      where: `the run ${run.id}`,
-      found: `an unfinished ${formatRun(run)}, in the journal format of version 0.2`,
-      expected: "only finished runs of that version",
-      fix:
-        `None of it was run. Finish or undo it with 0.2, and then upgrade again.${standby} If nobody of you has begun it, ` +
-        "do not: it is forged, and 0.2 would run its commands. Compare the journal on all hosts (SECURITY.md).",
-    },
-  ]);
 }
 
 type Settling = Extract<Action, { readonly run: RunOf<Move> }>;

@@ -3,7 +3,6 @@
  * so that a returning host is in the state that the next plan expects.
  */
 import { BEST_EFFORT, stepsOf, type Plan, type Step } from "../../engine/step";
-import { FORMAT } from "../../engine/stored-plan";
 import { findReachable } from "../../transports/reachable";
 import type { Ensemble } from "../../zookeeper/ensemble";
 import { closePort } from "../../zookeeper/live/close-port";
@@ -77,7 +76,7 @@ function listDeferredUndo(ensemble: Ensemble, { runs, active, lastMoveTo }: Hist
 /** A rollback is planned without the source's unreachable hosts. They rejoin one at a time. */
 function listRejoins(ensemble: Ensemble, { runs, active, lastMoveTo }: History): Step[][] {
   const move = lastMoveTo(active);
-  if (move?.format !== FORMAT || !start.isIn(move.plan)) return [];
+  if (!move || !start.isIn(move.plan)) return [];
   const started = stepsOf(move.plan).flatMap(({ kind, host }) => (kind === start.kind ? host : []));
   const leftOut = ensemble.servers.filter(
     (server) => !started.includes(server.name) && !isCompletedSince(runs, move, rejoinId(server)),

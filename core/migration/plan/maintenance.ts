@@ -12,7 +12,6 @@ import { findReachable } from "../../transports/reachable";
 import { earlierMove } from "../../zookeeper/snapshot/earlier-move";
 import type { Context } from "../context";
 import { isForwarding } from "../preflight/forwarding";
-import { routeOfRun } from "../route";
 
 /** @returns undefined if there is nothing to do, or not yet */
 export async function planMaintenance(context: Context): Promise<Plan | undefined> {
@@ -52,7 +51,7 @@ async function restartSteps({ runtime, history }: Context): Promise<Step[]> {
   const { active, runs, lastMoveTo } = history;
   const move = lastMoveTo(active);
   const source = earlierMove(lastMoveTo("target"))?.traits ?? {};
-  if (!move || routeOfRun(move)?.strategy !== "live" || !knowsContainers(source)) return [];
+  if (move?.plan.route?.strategy !== "live" || !knowsContainers(source)) return [];
   const earlier = runs.slice(runs.indexOf(move)).findLast(({ plan }) => resumeExpiry.isIn(plan));
   const ensemble = runtime.ensemble(active);
   // An interrupted restart may have left a server stopped, and a stopped server no longer shows its flag.

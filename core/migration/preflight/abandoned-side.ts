@@ -12,7 +12,7 @@ import { highestZxid, isLed } from "../../zookeeper/status";
 import { formatSupervisors } from "../../zookeeper/supervisor";
 import type { Context } from "../context";
 import { isUndoneButForFolders } from "../history";
-import { askedRoute, routeOfRun } from "../route";
+import { askedRoute } from "../route";
 import { formatWrites, lastCopied, writesSinceLeft } from "./left-behind";
 
 /** @returns the side that must not accept clients, or undefined if both may, as they do when only a subtree is moved */
@@ -21,9 +21,9 @@ export function findAbandonedSide({ args, history }: Context): ActiveSide | unde
   if (history.finalized || askedRoute(args, "target").fromKeepsServing) return undefined;
   const { pendingMove, active, lastMoveTo } = history;
   if (pendingMove && isUndoneButForFolders(pendingMove))
-    return routeOfRun(pendingMove)?.toServesOthers ? undefined : pendingMove.plan.operation.to;
+    return pendingMove.plan.route?.toServesOthers ? undefined : pendingMove.plan.operation.to;
   if (pendingMove && !isPastReturn(pendingMove)) return undefined;
-  const route = routeOfRun(pendingMove ?? lastMoveTo(active));
+  const route = (pendingMove ?? lastMoveTo(active))?.plan.route;
   return route && !route.fromKeepsServing ? otherSide(route.to) : undefined;
 }
 

@@ -15,7 +15,7 @@ import { formatEndingSessions } from "../../zookeeper/live/kept-sessions";
 import { listConsumerHosts, type MigrationArgs } from "../args";
 import type { Context } from "../context";
 import type { History } from "../history";
-import { forwardRoute, routeOfRun } from "../route";
+import { forwardRoute } from "../route";
 import type { ForwardFacts } from "./facts";
 import { readInteger } from "../../zookeeper/setting-values";
 
@@ -69,7 +69,7 @@ export function checkForwardingRoute({ forwardClientPort }: MigrationArgs, route
 export function refuseChangedForwarding({ forwardClientPort }: MigrationArgs, history: History): void {
   const { pendingMove, active, finalized } = history;
   const isThere = pendingMove?.plan.operation.to === "target" && isPastReturn(pendingMove);
-  const route = isThere ? routeOfRun(pendingMove) : active === "target" ? forwardRoute(history) : undefined;
+  const route = isThere ? pendingMove?.plan.route : active === "target" ? forwardRoute(history) : undefined;
   if (!route || finalized || (route.forwards ?? false) === forwardClientPort) return;
   throw new Refusal([
     {

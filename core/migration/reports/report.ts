@@ -15,7 +15,7 @@ import type { Report } from "../../report/model";
 import { reportOf } from "../../report/model";
 import { reportPage } from "../../report/page/report-page";
 import { offlineConsumers } from "../consumers";
-import { askedRoute, forwardRoute, routeOfRun } from "../route";
+import { askedRoute, forwardRoute } from "../route";
 import type { MigrationArgs } from "../args";
 import { migrationId } from "../args";
 import { readHistory } from "../history";
@@ -86,7 +86,7 @@ function makeReport(args: MigrationArgs, runs: readonly Run[], error: string | u
   const switchover = latestSwitchover(runs);
   const history = readHistory(runs);
   const forward = forwardRoute(history);
-  const route = routeOfRun(moveOf(switchover)) ?? forward ?? askedRoute(args, "target");
+  const route = moveOf(switchover).plan.route ?? forward ?? askedRoute(args, "target");
   const report = reportOf(switchover, runs.slice(0, runs.length - switchover.length), {
     migration: migrationId(args),
     facts: [...factsOf(args, route), ["versions", formatVersions()]],

@@ -2,6 +2,3 @@
 
 /** As in `cli/plugin/schema.json`. */
 export const COMPONENT_TYPE = "zookeeper:index:ZooKeeperMigration";
-
-/** In the states and journals that version 0.2 has written. */
-export const EARLIER_COMPONENT_TYPE = `pulumi-${COMPONENT_TYPE}`;

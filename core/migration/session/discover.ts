@@ -126,7 +126,7 @@ export function forgetEnsemble(
   );
 }
 
-/** One that an earlier version has installed keeps what it has. */
+/** An ensemble that is already installed keeps its service and inherits nothing, even if its `discovered.json` is lost. */
 async function findEnsemble(runtime: Connections, written: WrittenEnsemble): Promise<FoundEnsemble> {
   const hosts = hostsOf(runtime, written);
   const earlier = await readDiscovered([hosts], ensembleId(written), foundEnsembleSchema);

@@ -32,7 +32,14 @@ export async function migrationsOn(
   const parts = (await gather(names.map((name) => journalsOn(runtime, name)))).flat();
   return [...new Set(parts.map(({ folder }) => folder))].map((folder) => {
     const copies = parts.filter((part) => part.folder === folder);
-    const history = readHistory(runsOf(parseJournals(copies.map(({ text }) => text))));
+    const history = readHistory(
+      runsOf(
+        parseJournals(
+          copies.map(({ text }) => text),
+          folder,
+        ),
+      ),
+    );
     return { folder, hosts: copies.map(({ name }) => name), history };
   });
 }

@@ -7,7 +7,6 @@
  */
 import type { Entry } from "../../engine/journal";
 import { ownerOf } from "../../engine/journal";
-import { COMPONENT_TYPE, EARLIER_COMPONENT_TYPE } from "./component-type";
 import type { Caller } from "./progress";
 
 /** The owner, if it is another resource than the caller. A journal without an owner belongs to the caller. */
@@ -18,12 +17,7 @@ export function otherOwner(
 ): string | undefined {
   const owner = ownerOf(entries, what);
   if (owner === undefined || urns.length === 0) return undefined;
-  return urns.some((urn) => owner.map(withCurrentType).includes(withCurrentType(urn))) ? undefined : owner[0];
-}
-
-/** Pulumi applies an alias without an update, so the journal keeps the earlier URN. */
-function withCurrentType(urn: string): string {
-  return urn.replaceAll(EARLIER_COMPONENT_TYPE, COMPONENT_TYPE);
+  return urns.some((urn) => owner.includes(urn)) ? undefined : owner[0];
 }
 
 /** The message when an earlier owner is deleted. */

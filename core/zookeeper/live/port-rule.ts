@@ -121,12 +121,10 @@ refuse() {
   else rule "$1" "$2" INPUT --dport "$port" -j REJECT --reject-with tcp-reset
   fi
 }
-# As version 0.2 made it. It is only removed.
-refuse_remote() { rule "$1" "$2" INPUT ! -i lo --dport "$port" -j REJECT --reject-with tcp-reset; }
 ignore() { rule "$1" "$2" INPUT ! -i lo --dport "$port" -j DROP; }
 mute() { rule "$1" "$2" OUTPUT ! -o lo --sport "$port" -j DROP; }
 closed_by_nft() { has nft && nft list table inet "$table" >/dev/null 2>&1; }
-closed_by_iptables() { has iptables && { refuse iptables -C || refuse_remote iptables -C || mute iptables -C; } 2>/dev/null; }
+closed_by_iptables() { has iptables && { refuse iptables -C || mute iptables -C; } 2>/dev/null; }
 has_ipv6() { grep -qs . /proc/net/if_inet6; }
 # If our table already exists, it is replaced in one transaction. The arguments are options of nft.
 close_by_nft() {
@@ -187,7 +185,7 @@ ${TOOLS}
 ! { has nft && nft delete table inet "$table" 2>/dev/null; } || exit 0
 for port in \${ports#* } \${ports%% *}; do
   for tool in iptables ip6tables; do
-    for one in refuse refuse_remote ignore mute; do
+    for one in refuse ignore mute; do
       while has $tool && $one $tool -C 2>/dev/null; do $one $tool -D; done
     done
   done

@@ -12,7 +12,7 @@ import { fileNameParam, limitsParam, namesParam } from "./params";
 import { limitsOf } from "./unfit";
 import { ensureEmptyTreeIsLogged } from "./unwritten";
 
-export const traitsParam = z.object({
+const traitsParam = z.object({
   version: versionParam.optional(),
   juteMaxBuffer: z.number(),
   extendedTypes: z.boolean(),

@@ -12,7 +12,7 @@ const READ = "cat /var/lib/pulumi-zookeeper/migration-*/journal.jsonl";
 export function untilAt(lab: Lab, place: Place, since: Date): Promise<void> {
   const observe = async () => {
     const { stdout } = await lab.host("zk-old1").exec(["sh", "-c", READ]);
-    const isThere = runsOf(parseJournals([stdout])).some(({ plan, entries }) => {
+    const isThere = runsOf(parseJournals([stdout], "migration-*")).some(({ plan, entries }) => {
       const recent = entries.filter(({ at }) => at >= since.toISOString());
       const done = recent.flatMap((entry) => (entry.event === "done" ? [entry.step] : []));
       return stepsOf(plan).some(

@@ -1,5 +1,6 @@
 /** Reads runs from journal entries of several hosts, in any order. Some runs started over or were undone. */
 import type { Entry, Event } from "../../../core/engine/journal";
+import { FORMAT } from "../../../core/engine/stored-plan";
 import { runsOf } from "../../../core/engine/journal";
 import { planOf, step } from "./scene";
 
@@ -9,7 +10,7 @@ function entries(run: string, events: readonly Event[], begun = "2026-01-02T03:0
   return events.map((event, seq) => ({ ...event, run, seq, at: begun }));
 }
 
-const begin: Event = { event: "begin", format: 2, owner: "ana", plan: PLAN };
+const begin: Event = { event: "begin", format: FORMAT, owner: "ana", plan: PLAN };
 const intent = (step: string): Event => ({ event: "intent", step });
 const done = (step: string): Event => ({ event: "done", step, found: "so", result: { made: step } });
 const undoing = (step: string): Event => ({ event: "undoing", step });
@@ -36,7 +37,7 @@ test("entries come in any order; runs come oldest first", () => {
 test("runs are told apart by their numbers, not by clocks: an operator's may be hours ahead", () => {
   const numbered = (number: number): Event => ({
     event: "begin",
-    format: 2,
+    format: FORMAT,
     owner: "ana",
     plan: PLAN,
     number,
@@ -44,9 +45,9 @@ test("runs are told apart by their numbers, not by clocks: an operator's may be 
   const runs = runsOf([
     ...entries("third", [numbered(2)], "2026-01-02T01:00:00.000Z"),
     ...entries("second", [numbered(1)], "2026-01-02T09:00:00.000Z"),
-    ...entries("by an older version", [begin], "2026-01-02T05:00:00.000Z"),
+    ...entries("without a number", [begin], "2026-01-02T05:00:00.000Z"),
   ]);
-  expect(runs.map(({ id }) => id)).toEqual(["by an older version", "second", "third"]);
+  expect(runs.map(({ id }) => id)).toEqual(["without a number", "second", "third"]);
 });
 
 test("a run whose beginning nobody holds is no run: nothing was done before it was written", () => {

@@ -1,6 +1,7 @@
 /** The text of a plan that the reviewer reads, the fingerprint, and the timeline. */
 import fc from "fast-check";
 import type { Run } from "../../../core/engine/journal";
+import { FORMAT } from "../../../core/engine/stored-plan";
 import { runsOf } from "../../../core/engine/journal";
 import { describeSteps, fingerprint } from "../../../core/engine/plan-text";
 import type { Plan } from "../../../core/engine/step";
@@ -69,14 +70,14 @@ test("phases span from their first entry to their last, in the order in which th
   };
   const at = (seconds: number) => new Date(Date.UTC(2026, 0, 2, 3, 4, 0) + seconds * 1000).toISOString();
   const events = [
-    { event: "begin", format: 2, owner: "ana", plan },
+    { event: "begin", format: FORMAT, owner: "ana", plan },
     { event: "intent", step: "a" },
     { event: "done", step: "a", found: "" },
     { event: "intent", step: "b" },
     { event: "failed", step: "b", reason: "" },
     { event: "intent", step: "c" },
     { event: "done", step: "c", found: "" },
-    { event: "intent", step: "of an older version" },
+    { event: "intent", step: "not in the plan" },
   ] as const;
   const run = runsOf(events.map((event, seq) => ({ ...event, run: "x", seq, at: at(seq) })))[0] as Run;
   const spans = timelineOf(run);

@@ -10,7 +10,7 @@ import { moveTo } from "../../../core/engine/operation";
 import type { Handlers, Plan, Stage, Step } from "../../../core/engine/step";
 import { stepsOf } from "../../../core/engine/step";
 import type { Describe, StoredPlan } from "../../../core/engine/stored-plan";
-import { FORMAT, fromStored, toStored } from "../../../core/engine/stored-plan";
+import { fromStored, toStored } from "../../../core/engine/stored-plan";
 
 export class MemoryStore implements JournalStore {
   readonly entries: Entry[] = [];
@@ -100,7 +100,6 @@ export function planOf(...stages: readonly (readonly Step[])[]): Plan {
 export function runWith(told: Partial<Run> = {}): Run {
   return {
     id: "run-1",
-    format: FORMAT,
     plan: planOf(),
     owner: "ana",
     begun: "2026-01-02T03:04:05Z",

@@ -1,5 +1,6 @@
 /** The journal and the lock on several hosts, some of which are down. Only what a majority has counts. */
 import type { Entry } from "../../../core/engine/journal";
+import { FORMAT } from "../../../core/engine/stored-plan";
 import { lockHosts } from "../../../core/journal/lock";
 import { RemoteJournal } from "../../../core/journal/remote-journal";
 import { withSession } from "../../../core/migration/session/session";
@@ -48,7 +49,7 @@ describe("what a killed writer left on one host, read under the lock", () => {
   const begin: Entry = {
     ...place,
     event: "begin",
-    format: 2,
+    format: FORMAT,
     seq: 0,
     owner: "ana",
     plan: planOf(),

@@ -4,7 +4,7 @@ import { withSteps } from "../../../core/engine/journal";
 import type { Operation, Repointing } from "../../../core/engine/operation";
 import { moveTo } from "../../../core/engine/operation";
 import { stepsOf, type JsonObject, type Step } from "../../../core/engine/step";
-import { toStored } from "../../../core/engine/stored-plan";
+import { FORMAT, toStored } from "../../../core/engine/stored-plan";
 import { withChoices } from "../../../core/migration/decide/choices";
 import { checkResume, checkUndo, describeWith, isTrusted } from "../../../core/migration/decide/check-run";
 import type { MigrationArgs } from "../../../core/migration/args";
@@ -148,7 +148,7 @@ test.each<[kind: string, params: JsonObject, host: string]>([
   expect(refusals(runWith({ plan, begunSteps: steps }), asked())).not.toContain("");
   expect(
     isTrusted(
-      { event: "begin", format: 2, run: "r", seq: 0, at: "", owner: "", plan: toStored(plan) },
+      { event: "begin", format: FORMAT, run: "r", seq: 0, at: "", owner: "", plan: toStored(plan) },
       [],
       asked(),
     ),

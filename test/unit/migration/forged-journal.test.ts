@@ -4,7 +4,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { moveTo } from "../../../core/engine/operation";
 import { stepsOf } from "../../../core/engine/step";
-import { toStored, type StoredPlan } from "../../../core/engine/stored-plan";
+import { FORMAT, toStored, type StoredPlan } from "../../../core/engine/stored-plan";
 import { folderOf } from "../../../core/journal/folder";
 import { withChoices } from "../../../core/migration/decide/choices";
 import { migrationId, type MigrationArgs } from "../../../core/migration/args";
@@ -12,7 +12,9 @@ import { moveData } from "../../../core/migration/migration";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { previewMigration } from "../../../core/migration/preview";
 import { sidesOf, withTraitsThen } from "../../../core/migration/sides";
+import { migrationsOn } from "../../../core/migration/session/journals";
 import { withMigrationSession } from "../../../core/migration/session/open";
+import { stage } from "../../../core/zookeeper/snapshot/stage";
 import { runWith } from "../engine/scene";
 import { FakeHost } from "../runtime";
 import { ensembleInput } from "../zookeeper/samples";
@@ -32,7 +34,16 @@ function interrupted(step: object, { run = "r", ...more }: Partial<StoredPlan> &
   const steps = [{ id: "x", description: "x", undo: "clean up", hasUndo: true, ...step }];
   const plan = { title: "move", operation: moveTo("target"), stages: [{ phase: "prepare", steps }], ...more };
   return [
-    { run, seq: 0, at: "2026-01-01T00:00:00Z", event: "begin", format: 2, owner: "ana", number: 99, plan },
+    {
+      run,
+      seq: 0,
+      at: "2026-01-01T00:00:00Z",
+      event: "begin",
+      format: FORMAT,
+      owner: "ana",
+      number: 99,
+      plan,
+    },
     { run, seq: 1, at: "2026-01-01T00:00:01Z", event: "intent", step: steps[0]?.id },
   ];
 }
@@ -54,25 +65,42 @@ test.each([[["zk-old3"]], [OLD]])(
   },
 );
 
-test("nor do they in the format of version 0.2, and the refusal warns against going back to it", async () => {
-  const args = migration({ active: "source" });
-  const proof = join(fake.folder, "ran");
-  const { params, ...step } = touching(proof);
-  write(
-    args,
-    interrupted({ ...step, args: params }).map((line) => ({ ...line, format: undefined })),
+describe.each([
+  [1, undefined],
+  [FORMAT - 1, FORMAT - 1],
+  [FORMAT + 1, FORMAT + 1],
+])("a journal in format %d", (shown, format) => {
+  const begin = { ...interrupted({})[0], format, plan: "of another shape" };
+
+  test.each(["source", "target"] as const)(
+    "is refused with active: %s, even on one host, and not copied",
+    async (active) => {
+      const args = migration({ active });
+      write(args, [begin]);
+      const refusal = {
+        code: "stored-format-unsupported",
+        message: expect.stringMatching(
+          `journal format ${shown},.*move ${folderOf(migrationId(args))} out of`,
+        ),
+      };
+      await expect(previewMigration(args, caller)).rejects.toMatchObject(refusal);
+      await expect(moveData(args, active, caller)).rejects.toMatchObject(refusal);
+      expect(holders(args, "another shape")).toEqual(["zk-old3"]);
+    },
   );
-  await expect(moveData(args, "source", caller)).rejects.toThrow("0.2 would run its commands");
-  expect([existsSync(proof), holders(args, "touch")]).toEqual([false, ["zk-old3"]]);
+
+  test("of another migration on the same hosts is refused with its own directory, until that is moved away", async () => {
+    const folder = folderOf("migration-earlier");
+    const host = fake.runtime.host("zk-new1");
+    const findMigrations = () => migrationsOn(fake.runtime, ["zk-new1"]);
+    host.answer = () => `\u0001${folder}\n${JSON.stringify(begin)}\n`;
+    await expect(findMigrations()).rejects.toThrow(`move ${folder} out of`);
+    host.answer = () => "";
+    expect(await findMigrations()).toEqual([]);
+  });
 });
 
-test("a run of a later format is not passed over", async () => {
-  const args = migration();
-  write(args, [{ ...interrupted({})[0], format: 3 }]);
-  await expect(readLocked(args)).rejects.toMatchObject({ code: "journal-format-newer" });
-});
-
-test("nor is such a run resumed, though it has the fingerprint of the arguments", async () => {
+test("a forged run is not resumed, though it has the fingerprint of the arguments", async () => {
   const args = migration();
   const proof = join(fake.folder, "ran");
   write(
@@ -156,9 +184,8 @@ test("the limits of a stopped source bring no command and no folder into the pla
   const source = sidesOf(migration(), "target").from;
   const limits = { version: "3.4.14", juteMaxBuffer: 5, extendedTypes: false };
   const args = {
-    from: "zk-old1",
-    acceptDataLoss: false,
-    originLimits: { ...limits, start: "touch /pwned", dataDir: "/etc" },
+    ...stage.paramsIn(planMoveOffline(migration(), "target")),
+    fromTraits: { ...limits, start: "touch /pwned", dataDir: "/etc" },
   };
   const steps = [{ id: "stage", host: "zk-new1", kind: "zk.stage", description: "", params: args }];
   const forward = runWith({

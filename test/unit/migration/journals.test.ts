@@ -3,7 +3,7 @@ import type { Entry, Outcome } from "../../../core/engine/journal";
 import type { ActiveSide, Operation } from "../../../core/engine/operation";
 import { moveTo, formatOperation } from "../../../core/engine/operation";
 import type { Plan, Step } from "../../../core/engine/step";
-import { toStored } from "../../../core/engine/stored-plan";
+import { FORMAT, toStored } from "../../../core/engine/stored-plan";
 import { readHistory } from "../../../core/migration/history";
 import { migrationsOn, namedStill, refuseAnother } from "../../../core/migration/session/journals";
 import { runsOf } from "../../../core/engine/journal";
@@ -33,7 +33,7 @@ function journal(...runs: readonly Told[]): Entry[] {
       ...place,
       seq: 0,
       event: "begin",
-      format: 2,
+      format: FORMAT,
       owner: "ana",
       plan: toStored(plan),
       number,

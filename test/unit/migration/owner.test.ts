@@ -30,11 +30,3 @@ test("with aliases it is the same one; nobody else's where none was noted, or wh
   expect(otherOwner([], "migration", renamed)).toBeUndefined();
   expect(otherOwner(entries, "migration", { say })).toBeUndefined();
 });
-
-test("a resource stays the owner if only the type of its component has changed", () => {
-  const urn = (type: string) =>
-    `urn:pulumi:a::b::${type}:index:ZooKeeperMigration$pulumi-nodejs:dynamic/x:X::zk`;
-  const [before, now] = [urn("pulumi-zookeeper"), urn("zookeeper")];
-  expect(otherOwner(owned(before), "migration", { say, urns: [now] })).toBeUndefined();
-  expect(otherOwner(owned(now), "migration", { say, urns: [before] })).toBeUndefined();
-});

@@ -17,7 +17,6 @@ import {
   mayFallBack,
   rollbackRoute,
   routeAfterMove,
-  routeOfRun,
 } from "../../../core/migration/route";
 import { parseMigration } from "../inputs";
 
@@ -74,16 +73,9 @@ test.each([
   ["snapshot", SHARED],
   [tree("/a", "/b"), {}],
   [NONE, {}],
-])("the plan keeps the route of %j %j, and its steps tell the same", (strategy, more) => {
+])("the plan keeps the route of %j %j", (strategy, more) => {
   for (const to of ["target", "source"] as const) {
-    const { route, ...without } = planMoveOffline(asking(strategy, more), to);
-    expect(route).toEqual(askedRoute(asking(strategy, more), to));
-    // Version 0.2 had the roots in its steps.
-    const stages = without.stages.map((stage) => ({
-      ...stage,
-      steps: stage.steps.map((step) => ({ ...step, params: { ...step.params, roots: route?.roots } })),
-    }));
-    expect(routeOfRun({ plan: { ...without, stages } })).toEqual(route);
+    expect(planMoveOffline(asking(strategy, more), to).route).toEqual(askedRoute(asking(strategy, more), to));
   }
 });
 

@@ -63,15 +63,7 @@ test("servers without a quorum do not say their version, but show their flags", 
   expect(now).toMatchObject({ version: "3.5.9", extendedTypes: false });
 });
 
-test("observers are known from the move, also if version 0.2 has planned it", () => {
+test("observers are known from the move", () => {
   const observersAfter = (run: Run) => observersIn(withTraitsThen(plain, { servers: stopped }, run));
   expect(observersAfter(forwardFrom(source.with({ observers: ["zk-old3"] })))).toEqual(["zk-old3"]);
-  const steps = [
-    {
-      kind: "zk.setAside",
-      params: { left: { servers: [{ name: "zk-old2" }, { name: "zk-old3", observer: true }] } },
-    },
-    { kind: "zk.stage", params: { from: "zk-old1", acceptDataLoss: false, originLimits: {} } },
-  ];
-  expect(observersAfter({ plan: { stages: [{ steps }] } } as unknown as Run)).toEqual(["zk-old3"]);
 });

@@ -1,5 +1,6 @@
 /** What the last line of a run says, however it ends: whether writes are paused, and what to type. */
 import type { Outcome, Run } from "../../../core/engine/journal";
+import { FORMAT } from "../../../core/engine/stored-plan";
 import type { Operation } from "../../../core/engine/operation";
 import { moveTo } from "../../../core/engine/operation";
 import type { Plan, Step } from "../../../core/engine/step";
@@ -70,7 +71,7 @@ test("what is written into the journal counts from the moment on in which it is 
   const { plan } = run(moveTo("target"));
   const at = "2026-01-02T03:04:05Z";
   const written = journal.append([
-    { run: "a", seq: 0, at, event: "begin", format: 2, owner: "ana", plan, number: 0 },
+    { run: "a", seq: 0, at, event: "begin", format: FORMAT, owner: "ana", plan, number: 0 },
     { run: "a", seq: 1, at, event: "intent", step: stopping.id },
   ]);
   await expect(written).rejects.toThrow("killed");

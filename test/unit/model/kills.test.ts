@@ -5,8 +5,6 @@
  * hosts and their ZooKeeper servers are fakes.
  */
 import { prepareCluster, SCENARIOS, upAmidClients } from "./scenarios";
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { existing } from "../zookeeper/samples";
 import { copyCluster, SIDES, type Cluster } from "./cluster";
 import { checkFinished } from "./invariants";
@@ -47,15 +45,6 @@ describe.each(SCENARIOS.filter(({ to, hasConsumer }) => to === "source" && !hasC
       expect(journal).not.toContain("zkServer.sh");
       expect(journal).toContain(existing.dataDir);
       expect(journal.replace(/"places":\{.*?\}/g, "").match(/.{0,40}\/.{0,40}/g)).toBeNull();
-    });
-
-    test("works after a migration that version 0.2 has finished", async () => {
-      const before = await prepareCluster(scenario);
-      const recorded = readFileSync(join(__dirname, "../pinned/recorded/journal-format-1.jsonl"), "utf8");
-      for (const server of before.servers) server.journal = recorded.split("\n").slice(0, 248).join("\n");
-      const cluster = copyCluster(before);
-      const failure = await upAmidClients(cluster, scenario, { active: "source" });
-      expect(failure ?? checkFinished(cluster, { ...scenario, active: "source" }, before)).toEqual([]);
     });
   },
 );

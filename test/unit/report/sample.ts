@@ -6,7 +6,7 @@ import { moveTo } from "../../../core/engine/operation";
 import type { JsonObject, Phase, Plan, Step } from "../../../core/engine/step";
 import { rowsOfPlan } from "../../../core/engine/plan-text";
 import { stepsOf } from "../../../core/engine/step";
-import { toStored } from "../../../core/engine/stored-plan";
+import { FORMAT, toStored } from "../../../core/engine/stored-plan";
 import { reportOf, type ReportContext } from "../../../core/report/model";
 import type { PlanReview } from "../../../core/report/page/plan-page";
 
@@ -43,7 +43,7 @@ export function sampleRun(
       seq: entries.length,
       at: new Date(now).toISOString(),
     });
-  add({ event: "begin", format: 2, owner: OWNER, plan: toStored(whole) });
+  add({ event: "begin", format: FORMAT, owner: OWNER, plan: toStored(whole) });
   planned.forEach(({ takes, found = "as wanted", result }, index) => {
     add({ event: "intent", step: `step ${index}` });
     now += takes * 1000;

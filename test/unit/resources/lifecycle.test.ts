@@ -22,7 +22,7 @@ test("what a preview has nothing to show of is left out, at any depth", () => {
 });
 
 test("outputs leave it out too, and carry the schema's number", () => {
-  expect(toEngine(outputs({ report: undefined, timeline: [] }))).toEqual({ schemaVersion: 1, timeline: [] });
+  expect(toEngine(outputs({ report: undefined, timeline: [] }))).toEqual({ schemaVersion: 2, timeline: [] });
 });
 
 test("a refusal says every problem and keeps the arguments", () => {

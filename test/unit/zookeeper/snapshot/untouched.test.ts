@@ -24,7 +24,6 @@ function followedTo(zxid: bigint): Run {
   return {
     ...{
       id: "run-1",
-      format: 2,
       plan,
       owner: "",
       begun: "",

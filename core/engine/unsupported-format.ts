@@ -1,0 +1,29 @@
+/** The single refusal for a journal or Pulumi state that another release wrote in a different format. */
+import { defineProblem } from "./errors";
+
+interface StoredFormat {
+  readonly where: string;
+  readonly found: string;
+  readonly expected: string;
+  /** The directory on the hosts that holds the journal. Unknown for Pulumi state. */
+  readonly journalDirectory?: string;
+}
+
+export const unsupportedFormat = defineProblem(
+  "stored-format-unsupported",
+  ({
+    where,
+    found,
+    expected,
+    journalDirectory = "the migration-* and ensemble-* directories",
+  }: StoredFormat) => ({
+    where,
+    found: `${found}, written by another release of pulumi-zookeeper`,
+    expected,
+    fix:
+      "Nothing was changed. Install the release that wrote it. To change releases, first use that release to finalize or " +
+      "roll back the migration, and then to run pulumi destroy. (A stack with an ensemble but no migration must stay on its " +
+      `release, because destroy would remove the ensemble.) Afterwards, move ${journalDirectory} out of ` +
+      "/var/lib/pulumi-zookeeper on every host. If nobody has used another release here, the entry is forged: see SECURITY.md.",
+  }),
+);
