@@ -4,7 +4,6 @@
 #
 # Secrets do not belong into this file. Set them like this, and they are encrypted:
 #   pulumi config set --secret clickhousePassword
-#   pulumi config set --secret grafanaToken # a service account that may read and create annotations
 #   pulumi config set --secret sshPassword
 #   pulumi config set --secret sshPrivateKey < ~/.ssh/id_ed25519 # if the machine that runs Pulumi has no key
 #   pulumi config set --secret sshPrivateKeyPassword # if the key has a passphrase
@@ -230,6 +229,3 @@ config:
     config: /etc/prometheus/prometheus.yml # must include the rules and the scrape configuration
     promtool: promtool
     reload: [systemctl, reload, prometheus]
-
-  # An example. Marks the write pause on Grafana's charts. Needs the secret grafanaToken.
-  pulumi-zookeeper:grafana: { url: https://grafana.example.com }

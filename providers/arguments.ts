@@ -703,17 +703,6 @@ export interface MigrationOnCall {
   readonly contact?: string;
 }
 
-export interface MigrationGrafana {
-  /**
-   * The address of Grafana.
-   */
-  readonly url: string;
-  /**
-   * The token of a service account that may read and create annotations. Always encrypted.
-   */
-  readonly token: string;
-}
-
 export interface Migration {
   /**
    * The ensemble that has the data (required until the migration is finalized).
@@ -780,10 +769,6 @@ export interface Migration {
    * Who is named in alerts and reports. Example: `[{ name: Li Wei, contact: +86 10 5555 0100 }]`.
    */
   readonly onCall?: (MigrationOnCall)[];
-  /**
-   * The Grafana on whose charts fence, repoint and release are marked.
-   */
-  readonly grafana?: MigrationGrafana;
   /**
    * The folder of plan pages and reports on the machine that runs Pulumi.
    * @default "reports"

@@ -38,7 +38,6 @@ export const stackSchema = z.strictObject({
   consumers: later,
   verify: later,
   monitoring: later,
-  grafana: later,
   reports: later,
   onCall: later,
   options: z
@@ -59,7 +58,6 @@ export const stackSchema = z.strictObject({
   ...Object.fromEntries(
     consumerSecrets.map(({ key, description }) => [key, secretText.optional().describe(description)]),
   ),
-  grafanaToken: secretText.optional().describe("the token for Grafana"),
 });
 
 export interface Configured {
@@ -106,17 +104,11 @@ export function readConfiguration(
     connections: completed,
     problems: [
       ...wrong,
-      ...("problems" in checked ? checked.problems.map(withSecretWay) : []),
+      ...("problems" in checked ? checked.problems : []),
       ...connections.problems,
       ...checkLogins(completed, shared),
     ],
   };
-}
-
-/** A secret should not be written into the file, so the advice is another command. */
-function withSecretWay(problem: Problem): Problem {
-  if (problem.where !== "grafana.token" || problem.found !== "nothing") return problem;
-  return { ...problem, fix: "Run `pulumi config set --secret grafanaToken`." };
 }
 
 /** Pulumi stores `finalized: true` as text, and maps and lists as JSON. */
@@ -132,7 +124,7 @@ function valueOf(text: string): unknown {
 /** Adds no defaults to what the user has written: the resources do that. */
 function argumentsOf(stack: Plain): Plain {
   const { active = "target", finalized = false, verify, reports, onCall, options, monitoring } = stack;
-  const { source, target, consumers, grafana, grafanaToken: token } = stack;
+  const { source, target, consumers } = stack;
   const completeConsumer = (consumer: unknown, name: string) =>
     isMap(consumer) ? withSecrets({ name, ...consumer }, stack) : consumer;
   return withoutUndefined({
@@ -140,7 +132,6 @@ function argumentsOf(stack: Plain): Plain {
     ...{ active, finalized, verify, reports, onCall, source, target },
     consumers: isMap(consumers) ? mapValues(consumers, completeConsumer) : consumers,
     monitoring,
-    grafana: isMap(grafana) && token !== undefined ? { token, ...grafana } : grafana,
   });
 }
 

@@ -135,18 +135,6 @@ export const commonSchema = z.strictObject({
     .default([])
     .describe("who is named in alerts and reports")
     .meta({ examples: ["[{ name: Li Wei, contact: +86 10 5555 0100 }]"] }),
-  grafana: z
-    .strictObject({
-      url: z
-        .string()
-        .regex(/^https?:\/\/[^\s?#]+$/, "an address such as https://grafana.example.com")
-        .describe("the address of Grafana"),
-      token: secretText
-        .min(1)
-        .describe("the token of a service account that may read and create annotations"),
-    })
-    .optional()
-    .describe("the Grafana on whose charts fence, repoint and release are marked"),
   reports: z
     .string()
     .min(1)

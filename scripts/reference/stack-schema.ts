@@ -37,7 +37,7 @@ function objectOf(fields: readonly Field[]): Json {
   return {
     type: "object",
     properties: Object.fromEntries(fields.map((field) => [field.key, propertyOf(field)])),
-    // A secret may be missing here, because it can be set with a key of its own, such as `grafanaToken`.
+    // A secret may be missing here, because it can be set with a key of its own, such as `clickhousePassword`.
     required: fields.filter(({ isRequired, isSecret }) => isRequired && !isSecret).map(({ key }) => key),
     additionalProperties: false,
   };

@@ -20,7 +20,6 @@ import type { MigrationArgs } from "../args";
 import { migrationId } from "../args";
 import { readHistory } from "../history";
 import { readMigration, withMigrationRuntime } from "../session/open";
-import { markCharts } from "./chart-marks";
 import { acceptedBy, factsOf, onCallOf, rollbackOf } from "./report-facts";
 import { writePage } from "./report-files";
 import { outcomeFacts } from "./summary";
@@ -71,7 +70,6 @@ async function fileReport(
     progress.say(
       formatFacts(failure ? [["Report", page]] : outcomeFacts(args, switchover, { report, page, destroys })),
     );
-    await markCharts(args, switchover, progress);
     return page;
   } catch (error) {
     progress.say(

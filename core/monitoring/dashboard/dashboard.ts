@@ -19,7 +19,7 @@ import {
 import { DataqueryBuilder } from "@grafana/grafana-foundation-sdk/prometheus";
 import { PanelBuilder as Stat } from "@grafana/grafana-foundation-sdk/stat";
 import { PanelBuilder as Line } from "@grafana/grafana-foundation-sdk/timeseries";
-import { annotationLayers } from "./annotation-layers";
+import { serviceLayer } from "./annotation-layers";
 import { type Chart, ROWS } from "./panels";
 
 export const DASHBOARD_UID = "pulumi-zookeeper";
@@ -49,7 +49,7 @@ export function dashboard(): Dashboard {
         .includeAll(true)
         .current({ selected: true, text: "All", value: "$__all" }),
     )
-    .annotations(annotationLayers(PROMETHEUS));
+    .annotations([serviceLayer(PROMETHEUS)]);
   for (const row of ROWS) {
     builder.withRow(new RowBuilder(row.title));
     for (const chart of row.charts) builder.withPanel(panel(chart));

@@ -260,8 +260,6 @@ export const CHOICES: readonly string[] = [
     "forwardClientPort",
   ],
   ...["acceptDataLoss", "acceptForeignClients", "onFailure", "onCall.name", "onCall.contact", "reports"],
-  // A chart that cannot be marked is said, and stops nothing.
-  ...["grafana.url", "grafana.token"],
   // A wrong one is like none: `unit/migration/tree-acls.test.ts`.
   "strategy.tree.digests",
   ...under("target", "myIds installDir runAs inheritFrom notInherited tickTime initLimit syncLimit zooCfg"),

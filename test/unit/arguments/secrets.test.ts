@@ -12,7 +12,6 @@ const args = {
   target: pulumi.output(ensembleInput({ hosts })),
   consumers: { ck: { kind: "clickhouse", hosts: Promise.resolve(hosts), query } },
   strategy: { kind: "tree", digests: ["app:planted"] },
-  grafana: { url: "https://grafana.example.com", token: pulumi.output("planted") },
 };
 
 /** What Pulumi sends to its engine, with a word in place of each secret. */
@@ -40,6 +39,5 @@ test("secrets are hidden at every depth, and nothing else is", async () => {
     target: ensembleInput({ hosts: hiddenHosts }),
     consumers: { ck: { kind: "clickhouse", hosts: hiddenHosts, query: { ...query, password: "[secret]" } } },
     strategy: { kind: "tree", digests: "[secret]" },
-    grafana: { url: "https://grafana.example.com", token: "[secret]" },
   });
 });

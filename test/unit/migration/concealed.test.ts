@@ -108,7 +108,7 @@ describe("the content of files", () => {
   });
 });
 
-test("the secrets of both ensembles, the consumers and Grafana are all collected", () => {
+test("the secrets of both ensembles and the consumers are all collected", () => {
   const login = (host: string, password: string) => ({ connection: { host, password } });
   const args = migration({
     source: { ...existing, hosts: { "zk-old1": login("10.0.0.11", "secret-1") } },
@@ -116,9 +116,8 @@ test("the secrets of both ensembles, the consumers and Grafana are all collected
     consumers: [
       { ...CLICKHOUSE, hosts: { ck1: login("10.0.0.31", "secret-3") }, query: { password: "secret-4" } },
     ],
-    grafana: { url: "https://grafana.example.com", token: "secret-5" },
   });
-  expect(collectMigrationSecrets(args).sort()).toEqual([1, 2, 3, 4, 5].map((number) => `secret-${number}`));
+  expect(collectMigrationSecrets(args).sort()).toEqual([1, 2, 3, 4].map((number) => `secret-${number}`));
 });
 
 test("a failed command shows the end of both streams", async () => {

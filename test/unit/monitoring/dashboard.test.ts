@@ -1,6 +1,5 @@
 /** The dashboard's structure as Grafana reads it. Whether its queries have data is tested in test/contract. */
 import type { Dashboard } from "@grafana/grafana-foundation-sdk/dashboard";
-import { annotationOf, MOMENTS } from "../../../core/monitoring/annotation";
 import { dashboardJson, DASHBOARD_UID } from "../../../core/monitoring/dashboard/dashboard";
 import { ROWS } from "../../../core/monitoring/dashboard/panels";
 
@@ -62,15 +61,8 @@ test("the migration row shows old left and new right", () => {
   ]);
 });
 
-test("each moment's layer asks for the tags with which the moment is posted", () => {
-  for (const moment of MOMENTS) {
-    const layer = json.annotations?.list?.find(({ name }) => name === moment);
-    const posted = annotationOf(moment, new Date("2024-02-29T01:02:03.004Z"), "writers paused");
-    expect(posted).toEqual({
-      time: 1709168523004,
-      tags: ["pulumi-zookeeper", moment],
-      text: "writers paused",
-    });
-    expect(layer).toMatchObject({ enable: true, target: { type: "tags", tags: posted.tags } });
-  }
+test("the only annotation layer comes from Prometheus", () => {
+  expect(json.annotations?.list).toMatchObject([
+    { name: "comes into service", datasource: { type: "prometheus" } },
+  ]);
 });

@@ -96,17 +96,12 @@ test("a password that is set by its path in ssh is not lost, nor that of one hos
 });
 
 test("secrets of the stack reach their places, and one that is set by its path wins", () => {
-  const secrets = { sshPassword: "one", clickhousePassword: "two", grafanaToken: "three" };
-  const grafana = { url: "https://grafana.example.com" };
-  const { args } = read({ ...base, ...secrets, grafana });
+  const secrets = { sshPassword: "one", clickhousePassword: "two" };
+  const { args } = read({ ...base, ...secrets });
   expect(args).toMatchObject({
     source: { hosts: { zk1: { connection: { password: "one" } } } },
     consumers: { ck: { query: { password: "two" } } },
-    grafana: { ...grafana, token: "three" },
   });
-  expect(read({ ...base, grafana }).problems.join()).toMatch(
-    /^grafana.token: .* config set --secret grafanaToken/,
-  );
   const consumers = { ck: { ...base.consumers.ck, query: { password: "by its path" } } };
   expect(read({ ...base, ...secrets, consumers }).args.consumers.ck).toMatchObject(consumers.ck);
 });
@@ -120,7 +115,7 @@ test("everything that is wrong is told at once, and what many hosts share once",
     { zk1: { hostKey: undefined, jumps: ["bastion"] }, bastion: { hostKey: undefined, port: 2222 } },
   );
   const keys =
-    "name, active, finalized, ssh, source, target, consumers, verify, monitoring, grafana, reports, onCall, options, sshPrivateKey, sshPrivateKeyPassword, sshPassword, clickhousePassword, grafanaToken";
+    "name, active, finalized, ssh, source, target, consumers, verify, monitoring, reports, onCall, options, sshPrivateKey, sshPrivateKeyPassword, sshPassword, clickhousePassword";
   expect(problems).toEqual([
     'options.onFailure: found "rollback"; expected stop or rollBack. Did you mean rollBack? [argument-invalid]',
     `opttions: found an argument that does not exist; expected one of ${keys}. Did you mean options? [argument-unknown]`,

@@ -18,11 +18,7 @@ function problemsOf(file: string): string[] {
     typeof value === "string" ? value : JSON.stringify(value),
   ]);
   const ask = ({ host }: { host: string }) => ({ host, port: 22, keyFiles: [], jumps: [], hostKey: KEY });
-  const secrets = { grafanaToken: "planted" };
-  const { problems } = readConfiguration(
-    { ...(Object.fromEntries(texts) as Record<string, string>), ...secrets },
-    () => ask,
-  );
+  const { problems } = readConfiguration(Object.fromEntries(texts) as Record<string, string>, () => ask);
   return problems.filter(({ where }) => !where.startsWith("ssh")).map(formatProblem);
 }
 
