@@ -102,9 +102,9 @@ test("a tree arrives whole, is found equal, and a second run writes nothing", as
   await seed(source, "/whole");
   await source.create("/whole/g0/ephemeral", null, { mode: "ephemeral" });
   const told: number[] = [];
-  const result = await copy(["/whole"], { progress: ({ fraction }) => told.push(fraction) });
+  const result = await copy(["/whole"], { progress: ({ znodes }) => told.push(znodes) });
   expect(result).toMatchObject({ znodes: 809, created: 809, ephemerals: 1, extras: 0, ahead: [] });
-  expect(told.at(-1)).toBe(1);
+  expect(told.at(-1)).toBe(809);
   const compared = await compare(["/whole"]);
   expect(compared).toMatchObject({ znodes: 809, equal: true, differences: [] });
   expect((await target.getData("/whole/g1")).data).toBeNull();
@@ -159,21 +159,6 @@ describe("sequence counters", () => {
     await Promise.all(children.map((name) => source.delete(`/queue/done/${name}`)));
   });
 
-  test("turned off, the copy is refused and nothing is written", async () => {
-    const refused = await rejection(copy(["/queue"], { sequences: "refuse" }));
-    expect(refused).toBeInstanceOf(Refusal);
-    expect(refused.message).toMatch(
-      /^3\.4\.14: \/queue.*found sequential children.*expected none.*Turn it on/s,
-    );
-    expect(await target.exists("/queue")).toBeUndefined();
-  });
-
-  test("children that were never deleted are refused too, by their names", async () => {
-    await source.create("/names", null);
-    await source.create("/names/n-", null, { mode: "persistentSequential" });
-    expect(await rejection(copy(["/names"], { sequences: "refuse" }))).toBeInstanceOf(Refusal);
-  });
-
   test("carried, the next child gets the number that the source gives", async () => {
     const result = await copy(["/queue"]);
     expect(result.sequencePairs).toBe(1201);
@@ -194,12 +179,8 @@ describe("sequence counters", () => {
     expect(await compare(["/queue"])).toMatchObject({ equal: true });
   });
 
-  test("the survey counts them", async () => {
-    const { sequences, ephemerals } = await surveyTree(endpoint(old), ["/queue"]);
-    expect(sequences.parents).toBe(2);
-    expect(sequences.examples.slice().sort()).toEqual(["/queue", "/queue/done"]);
-    expect(sequences.pairs).toBe(1201);
-    expect(ephemerals).toBe(1);
+  test("the survey counts the ephemeral child", async () => {
+    expect(await surveyTree(endpoint(old), ["/queue"])).toMatchObject({ ephemerals: 1 });
   });
 });
 
@@ -282,7 +263,7 @@ test("what is excluded stays where it is, on both sides", async () => {
   await target.create("/locked/lock/mine", null);
   expect(await copy(["/locked"], { excluded, removeExtras: true })).toMatchObject({ removed: 0 });
   expect(await target.exists("/locked/lock/mine")).toBeDefined();
-  const compared = await compare(["/locked"], { excluded, sequences: false });
+  const compared = await compare(["/locked"], { excluded });
   expect(compared).toMatchObject({ equal: true, znodes: 2 });
 });
 

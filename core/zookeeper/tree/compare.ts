@@ -42,8 +42,7 @@ export interface CompareRequest {
   readonly source: Namespace;
   readonly target: Namespace;
   readonly roots: readonly string[];
-  /** `sequences: false` does not compare sequence counters. @default true */
-  readonly options?: TreeOptions & { readonly sequences?: boolean };
+  readonly options?: TreeOptions;
 }
 
 /** Also throws TreeStopped if a digest is masked. Such ACLs look equal, but may differ. */
@@ -61,7 +60,7 @@ export async function compareTrees({
     const to = await TreeReader.open(target, readers);
     try {
       const comparison = new Comparison(from, to, options);
-      addRoots(comparison.frontier, roots, (path, share) => ({ path, size: 1, share }));
+      addRoots(comparison.frontier, roots, (path) => ({ path, size: 1 }));
       await comparison.frontier.walk(comparison);
       comparison.meter.finish();
       return comparison.result();
@@ -73,19 +72,16 @@ export async function compareTrees({
   }
 }
 
-type CompareDirectory = Directory & { readonly share: number };
-
 interface Pair {
   readonly path: string;
-  readonly share: number;
   readonly here: ZnodeMetadata;
   readonly there: ZnodeMetadata;
 }
 
 const KEPT = 1_000;
 
-class Comparison implements Visitor<CompareDirectory> {
-  readonly frontier = new Frontier<CompareDirectory>(WALK);
+class Comparison implements Visitor<Directory> {
+  readonly frontier = new Frontier<Directory>(WALK);
   readonly meter: Meter;
   private readonly differences: TreeDifference[] = [];
   private readonly counts = { missing: 0, extra: 0, data: 0, acl: 0, sequence: 0 };
@@ -93,31 +89,29 @@ class Comparison implements Visitor<CompareDirectory> {
   constructor(
     private readonly from: TreeReader,
     private readonly to: TreeReader,
-    private readonly options: TreeOptions & { readonly sequences?: boolean },
+    private readonly options: TreeOptions,
   ) {
     this.meter = new Meter(options.progress);
   }
 
-  async visit(groups: readonly Group<CompareDirectory>[]): Promise<void> {
-    const items = groups.flatMap(({ directory, names }) =>
-      names.map((name) => ({ share: directory.share, path: childPath(directory.path, name) })),
+  async visit(groups: readonly Group<Directory>[]): Promise<void> {
+    const paths = groups.flatMap(({ directory, names }) =>
+      names.map((name) => childPath(directory.path, name)),
     );
-    const paths = items.map(({ path }) => path);
     const [source, target] = await Promise.all([this.from.describe(paths), this.to.describe(paths)]);
-    const pairs = items.flatMap(({ path, share }, index) => {
+    const pairs = paths.flatMap((path, index) => {
       const here = persistent(source[index]);
       const there = persistent(target[index]);
-      if (here && there) return { path, share, here, there };
+      if (here && there) return { path, here, there };
       if (here) this.differ({ kind: "missing", path, expected: "a znode", found: "none" });
       if (there) this.differ({ kind: "extra", path, expected: "none", found: "a znode" });
-      this.meter.done(share);
       return [];
     });
     for (const piece of pieces(pairs, LIMITS, ({ here }) => 128 + here.stat.dataLength))
       await this.compare(piece);
   }
 
-  async list(directories: readonly CompareDirectory[]): Promise<void> {
+  async list(directories: readonly Directory[]): Promise<void> {
     const paths = directories.map(({ path }) => path);
     const [source, target] = await Promise.all([this.from.children(paths), this.to.children(paths)]);
     for (const [index, directory] of directories.entries()) {
@@ -132,7 +126,6 @@ class Comparison implements Visitor<CompareDirectory> {
         { parent: directory.path, names: target[index]?.children ?? [] },
         excluded,
       );
-      this.meter.done(directory.share);
       this.frontier.addChildren(directory, [...new Set([...here, ...there])]);
     }
   }
@@ -147,13 +140,13 @@ class Comparison implements Visitor<CompareDirectory> {
     const paths = sameSize.map(({ path }) => path);
     const [source, target] = await Promise.all([this.from.contents(paths), this.to.contents(paths)]);
     const equal = new Set(paths.filter((_, index) => sameData(source[index], target[index])));
-    for (const { path, share, here, there } of pairs) {
+    for (const { path, here, there } of pairs) {
       const [expected, found] = [formatLength(here), formatLength(there)];
       if (!equal.has(path))
         this.differ({ kind: "data", path, expected, found: found === expected ? "others" : found });
       this.compareAcl(path, here, there);
       const [wanted, given] = [everCreated(here.stat), everCreated(there.stat)];
-      if (given < wanted && this.options.sequences !== false)
+      if (given < wanted)
         this.differ({
           kind: "sequence",
           path,
@@ -163,9 +156,9 @@ class Comparison implements Visitor<CompareDirectory> {
       this.meter.znodes++;
       this.meter.bytes += here.stat.dataLength;
       const size = Math.max(here.stat.numChildren, there.stat.numChildren);
-      if (size > 0) this.frontier.addDirectory({ path, size, share: share / (size + 1) });
-      else this.meter.done(share);
+      if (size > 0) this.frontier.addDirectory({ path, size });
     }
+    this.meter.tick();
   }
 
   private compareAcl(path: string, here: ZnodeMetadata, there: ZnodeMetadata): void {

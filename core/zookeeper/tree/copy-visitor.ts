@@ -19,8 +19,6 @@ import { pieces, type TreeWriter } from "./write";
 export interface CopyDirectory extends Directory {
   /** Created by this run: the target has nothing below it. */
   readonly fresh: boolean;
-  /** The fraction of all the work that each child counts for. The directory itself counts for the same. */
-  readonly share: number;
   /** The ACL to set once the children are there. */
   readonly acl?: readonly Acl[];
   /** Children not done yet. */
@@ -70,8 +68,8 @@ export class TreeCopy implements Visitor<CopyDirectory> {
   }
 
   /** The parent of a root. It is not copied itself. */
-  outside(path: string, share: number): CopyDirectory {
-    return { path, size: 1, fresh: false, share, pending: 1 };
+  outside(path: string): CopyDirectory {
+    return { path, size: 1, fresh: false, pending: 1 };
   }
 
   async visit(groups: readonly Group<CopyDirectory>[]): Promise<void> {
@@ -114,7 +112,6 @@ export class TreeCopy implements Visitor<CopyDirectory> {
         refuseTakenName(directory.path, names);
       }
       directory.pending = names.length;
-      this.meter.done(names.length === 0 ? directory.share * (directory.size + 1) : directory.share);
       if (names.length === 0) this.complete(directory);
       this.frontier.addChildren(directory, names);
     }
@@ -192,13 +189,12 @@ export class TreeCopy implements Visitor<CopyDirectory> {
       return;
     }
     const size = here.stat.numChildren;
-    const share = directory.share / (size + 1);
-    this.frontier.addDirectory({ path, size, fresh: !there, share, acl, pending: 0 });
-    this.settle(directory, 0);
+    this.frontier.addDirectory({ path, size, fresh: !there, acl, pending: 0 });
+    this.settle(directory);
   }
 
-  private settle(directory: CopyDirectory, share = directory.share): void {
-    this.meter.done(share);
+  private settle(directory: CopyDirectory): void {
+    this.meter.tick();
     if (--directory.pending === 0) this.complete(directory);
   }
 
@@ -212,7 +208,7 @@ export class TreeCopy implements Visitor<CopyDirectory> {
     acl: readonly Acl[] | undefined,
   ): void {
     if (wanted < there && this.counts.ahead.length < EXAMPLES) this.counts.ahead.push(path);
-    const pairs = this.options.sequences === "refuse" ? 0 : Math.max(0, wanted - there);
+    const pairs = Math.max(0, wanted - there);
     this.carrier.add({ path, pairs, acl });
   }
 

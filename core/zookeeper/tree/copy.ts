@@ -20,7 +20,6 @@ import type { Namespace } from "./namespace";
 import { addRoots, checkRoots, READERS, WRITERS, type CopyOptions } from "./options";
 import { createParents } from "./parents";
 import { TreeReader } from "./read";
-import { surveyTree } from "./survey";
 import { TreeWriter } from "./write";
 
 export interface CopyRequest {
@@ -36,7 +35,7 @@ export interface TreeCopyResult extends Readonly<CopyCounts> {
 }
 
 /**
- * @throws Refusal before anything is written: a root does not exist, or there are sequences with `sequences: "refuse"`
+ * @throws Refusal before anything is written: a root does not exist
  * @throws TreeStopped part way: masked digests, missing rights, or somebody else writes
  * @throws ConnectionLost, RequestTimedOut, RequestTooLarge (a znode above the target's `jute.maxbuffer`)
  */
@@ -48,19 +47,18 @@ export async function copyTree({
 }: CopyRequest): Promise<TreeCopyResult> {
   checkRoots(source, roots);
   checkRoots(target, roots);
-  if (options.sequences === "refuse") await refuseSequences(source, roots, options);
-  const { readers = READERS, writers = WRITERS } = options;
+  const { readers = READERS } = options;
   const from = await TreeReader.open(source, readers);
   try {
     await refuseMissingRoots(from, roots);
     const to = await TreeReader.open(target, readers);
     try {
-      const writer = await TreeWriter.open(target, writers);
+      const writer = await TreeWriter.open(target, WRITERS);
       try {
         for (const root of roots) await createParents(from, writer, root);
         const identities = (await target.identities?.()) ?? [];
         const copy = new TreeCopy({ from, to, writer, identities }, options);
-        addRoots(copy.frontier, roots, (path, share) => copy.outside(path, share));
+        addRoots(copy.frontier, roots, (path) => copy.outside(path));
         await copy.frontier.walk(copy);
         copy.meter.finish();
         return { ...copy.counts, sequencePairs: copy.carrier.made, seconds: copy.meter.seconds };
@@ -89,24 +87,4 @@ async function refuseMissingRoots(from: TreeReader, roots: readonly string[]): P
     };
   });
   if (problems.length > 0) throw new Refusal(problems);
-}
-
-async function refuseSequences(
-  source: Namespace,
-  roots: readonly string[],
-  options: CopyOptions,
-): Promise<void> {
-  const { sequences } = await surveyTree(source, roots, { ...options, progress: undefined });
-  if (sequences.parents === 0) return;
-  const others = sequences.parents - sequences.examples.length;
-  const problems = sequences.examples.map((path, index): Problem => ({
-    code: "tree-counters-not-carried",
-    where: `${source.name}: ${path}`,
-    found:
-      "sequential children, or children that have been deleted and may have been" +
-      (index === 0 && others > 0 ? ` (and ${others} more znodes like it)` : ""),
-    expected: "none, because carrying sequence counters is turned off",
-    fix: "Turn it on (sequences: carry), or a client's next sequential znode gets a number that was given before.",
-  }));
-  throw new Refusal(problems);
 }

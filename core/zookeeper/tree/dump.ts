@@ -42,7 +42,6 @@ export async function* dumpTree(
 }
 
 interface DumpDirectory extends Directory {
-  readonly share: number;
   pending: number;
   /** Children ever created, and children dumped. Undefined above the roots. */
   counter?: { readonly wanted: number; dumped: number };
@@ -65,7 +64,7 @@ class Dump implements Visitor<DumpDirectory> {
   async write(roots: readonly string[]): Promise<void> {
     const from = this.reader.namespace.name;
     await this.put(formatLine({ format: DUMP_FORMAT, version: DUMP_VERSION, from, roots: [...roots] }));
-    addRoots(this.frontier, roots, (path, share) => ({ path, size: 1, share, pending: 1 }));
+    addRoots(this.frontier, roots, (path) => ({ path, size: 1, pending: 1 }));
     await this.frontier.walk(this);
     const { znodes, bytes } = this.meter;
     await this.put(formatLine({ end: { znodes, bytes, sha256: this.sum.copy().digest("hex") } }));
@@ -102,7 +101,6 @@ class Dump implements Visitor<DumpDirectory> {
       );
       directory.counter = { wanted: found ? everCreated(found.stat) : 0, dumped: 0 };
       directory.pending = names.length;
-      this.meter.done(directory.share);
       if (names.length === 0) text += this.done(directory);
       this.frontier.addChildren(directory, names);
     }
@@ -133,12 +131,11 @@ class Dump implements Visitor<DumpDirectory> {
         this.meter.znodes++;
         this.meter.bytes += found.stat.dataLength;
         const size = found.stat.numChildren;
-        const share = directory.share / (size + 1);
-        if (children) parents.push({ path, size, share, pending: 0 });
+        if (children) parents.push({ path, size, pending: 0 });
       }
       if (--directory.pending === 0) closing += this.done(directory);
-      this.meter.done(directory.share);
     }
+    this.meter.tick();
     await this.put(text + closing);
     for (const parent of parents) this.frontier.addDirectory(parent);
   }

@@ -9,19 +9,12 @@ export interface TreeOptions {
   readonly excluded?: (path: string) => boolean;
   /** Sessions that read on each side. Fewer if the server allows fewer. @default 40 */
   readonly readers?: number;
-  /** Sessions that write. @default 3 */
-  readonly writers?: number;
   /** Called about once a second, and at the end. */
   readonly progress?: OnProgress;
 }
 
 /** Options that only a copy has. */
 export interface CopyOptions extends TreeOptions {
-  /**
-   * `carry`: the next sequential child gets the number on the target that it would have got on the source.
-   * `refuse`: write nothing for that, and refuse a tree that has or may have had sequential children. @default "carry"
-   */
-  readonly sequences?: "carry" | "refuse";
   /** Delete what only the target has, except ephemerals and excluded znodes. @default false */
   readonly removeExtras?: boolean;
 }
@@ -52,11 +45,11 @@ export function checkRoots(namespace: Namespace, roots: readonly string[]): void
 export function addRoots<D extends Directory>(
   frontier: Frontier<D>,
   roots: readonly string[],
-  parentOf: (path: string, share: number) => D,
+  parentOf: (path: string) => D,
 ): void {
   for (const root of roots) {
     const { parent, name } = splitPath(root);
-    frontier.addChildren(parentOf(parent, 1 / roots.length), [name]);
+    frontier.addChildren(parentOf(parent), [name]);
   }
 }
 

@@ -5,7 +5,7 @@
  */
 import { Refusal } from "../../engine/errors";
 import { childPath, type Namespace } from "./namespace";
-import { checkRoots, READERS, type TreeOptions } from "./options";
+import { checkRoots, READERS } from "./options";
 import { TreeReader } from "./read";
 import { refuseEphemeral } from "./refuse";
 import { surveyTree } from "./survey";
@@ -16,13 +16,9 @@ import { LIMITS, pieces, TreeWriter } from "./write";
  * @returns how many znodes were deleted
  * @throws Refusal if clients still hold ephemerals. Nothing was deleted then
  */
-export async function removeTree(
-  namespace: Namespace,
-  roots: readonly string[],
-  options: Pick<TreeOptions, "readers"> = {},
-): Promise<number> {
+export async function removeTree(namespace: Namespace, roots: readonly string[]): Promise<number> {
   checkRoots(namespace, roots);
-  const { ephemerals } = await surveyTree(namespace, roots, options);
+  const { ephemerals } = await surveyTree(namespace, roots);
   if (ephemerals > 0) {
     throw new Refusal([
       {
@@ -34,7 +30,7 @@ export async function removeTree(
       },
     ]);
   }
-  const reader = await TreeReader.open(namespace, options.readers ?? READERS);
+  const reader = await TreeReader.open(namespace, READERS);
   try {
     const writer = await TreeWriter.open(namespace, 1);
     try {

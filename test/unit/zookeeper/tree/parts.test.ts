@@ -63,20 +63,18 @@ test("paths: the top, chroots, and whose /zookeeper is", () => {
   expect(() => namespaceOn({ name: "zk", servers: [], chroot: "c" })).toThrow(/found the chroot c; expected/);
 });
 
-test("progress: the end is told, and what is left follows from what is done", () => {
+test("progress: the end is reported, with the count and the rate", () => {
   const told: TreeProgress[] = [];
   const meter = new Meter((progress) => told.push(progress));
   meter.znodes = 3;
   meter.finish();
-  expect(told).toMatchObject([{ znodes: 3, fraction: 1, secondsLeft: 0 }]);
+  expect(told).toMatchObject([{ znodes: 3 }]);
   const said = formatProgress({
     znodes: 41_200,
     bytes: 0,
-    fraction: 0.389,
     znodesPerSecond: 12_900,
-    secondsLeft: 5,
   });
-  expect(said).toBe("41 200 znodes (38 %), 12 900/s, about 5 s left");
+  expect(said).toBe("41 200 znodes, 12 900/s");
 });
 
 test("lines of a dump are read as they were written, and nothing else is", () => {
