@@ -22,30 +22,21 @@ export interface IniEdits {
  * The edits after which the server reads the wanted values; none when it already does.
  *
  * The result has been read back by our own reader and by npm's `ini`.
- * @param options.createSections adds a missing section at the end of the file. Default: refuse.
  * @throws `ini-malformed`, `section-not-found`, `value-not-expressible`, `edit-not-verified`
  */
-export function setIniValues(
-  text: string,
-  changes: readonly IniChange[],
-  options: { readonly createSections?: boolean } = {},
-): IniEdits {
+export function setIniValues(text: string, changes: readonly IniChange[]): IniEdits {
   changes.forEach(refuseUnfit);
   refuseTwice(changes);
   const sections = parseIni(text);
   const edits: Edit[] = [];
   const warnings: string[] = [];
-  const appended: string[] = [];
   for (const [name, wanted] of bySection(changes)) {
     const section = sections.find((candidate) => candidate.name === name);
-    if (section) {
-      warnings.push(...wanted.flatMap((change) => warn(text, section, change)));
-      edits.push(...wanted.flatMap((change) => replace(text, section, change)));
-      edits.push(...insert(text, section, wanted));
-    } else if (options.createSections) appended.push(newSection(name, wanted, lineEnding(text)));
-    else throw sectionNotFound(name);
+    if (!section) throw sectionNotFound(name);
+    warnings.push(...wanted.flatMap((change) => warn(text, section, change)));
+    edits.push(...wanted.flatMap((change) => replace(text, section, change)));
+    edits.push(...insert(text, section, wanted));
   }
-  if (appended.length > 0) edits.push(atEnd(text, appended));
   if (edits.length > 0) verifyTree(text, applyEdits(text, edits), changes);
   return { edits, warnings };
 }
@@ -96,19 +87,6 @@ function style(
   const before = text.slice(keyEnd, equals);
   const after = text.slice(equals + 1, valueStart);
   return [indent, `${before}=${after === "" && before !== "" ? " " : after}`];
-}
-
-function newSection(name: string, wanted: readonly IniChange[], ending: string): string {
-  return (
-    [`[${name}]`, ...wanted.map(({ key, value }) => `  ${key} = ${escape(value)}`)].join(ending) + ending
-  );
-}
-
-/** New sections come last, also after a key that is added at the end of a file without a last line feed. */
-function atEnd(text: string, sections: readonly string[]): Edit {
-  const ending = lineEnding(text);
-  const open = !text.endsWith("\n");
-  return { offset: text.length, length: 0, content: (open ? ending : "") + ending + sections.join(ending) };
 }
 
 function escape(value: string): string {

@@ -9,8 +9,8 @@ import { setIniValues } from "../../../core/editors/ini/set-ini-values";
 const shipped = readFileSync(join(__dirname, "recorded/pegasus-config.ini"), "utf8");
 const minimal = readFileSync(join(__dirname, "recorded/pegasus-config.min.ini"), "utf8");
 
-const set = (text: string, section: string, key: string, value: string, createSections = false) =>
-  applyEdits(text, setIniValues(text, [{ section, key, value }], { createSections }).edits);
+const set = (text: string, section: string, key: string, value: string) =>
+  applyEdits(text, setIniValues(text, [{ section, key, value }]).edits);
 
 test("reads the shipped file as Pegasus does: every section, placeholders as they are", () => {
   expect(parseIni(shipped)).toHaveLength(shipped.match(/^\[/gm)?.length ?? 0);
@@ -66,7 +66,6 @@ test.each<[string, string, string, string, string, string]>([
   ["no last line feed", "[a]\r\nj = 1", "a", "k", "w", "[a]\r\nj = 1\r\nk = w"],
   ["Chinese comments", "[a] ; 元数据\nk = v ; 值\n", "a", "k", "w", "[a] ; 元数据\nk = w ; 值\n"],
   ["a dotted section", "[a.b]\nk = v\n[a]\nb = 1\n", "a.b", "k", "w", "[a.b]\nk = w\n[a]\nb = 1\n"],
-  ["a new section", "[a]\nj = 1", "n", "k", "w", "[a]\nj = 1\n\n[n]\n  k = w\n"],
   ["%argument% reads as empty", "[a]\nk = %x%\n", "a", "k", "w", "[a]\nk = w\n"],
   [
     "a secret-looking name",
@@ -77,7 +76,7 @@ test.each<[string, string, string, string, string, string]>([
     "[a]\n__proto__ = w\nk = 2\n",
   ],
 ])("sets, with %s", (_, before, section, key, value, after) => {
-  const edited = set(before, section, key, value, true);
+  const edited = set(before, section, key, value);
   expect(edited).toBe(after);
   expect(getIniValue(edited, section, key)).toBe(value);
 });
@@ -85,16 +84,6 @@ test.each<[string, string, string, string, string, string]>([
 test("warns of a double, by lines and without values", () => {
   const { warnings } = setIniValues("[a]\nk = 1\nk = hidden\n", [{ section: "a", key: "k", value: "3" }]);
   expect(warnings).toEqual(["[a] k: line 2 counts, Pegasus skips line 3"]);
-});
-
-test("new sections follow new keys at the end of a file without a last line feed", () => {
-  const changes = [
-    { section: "a", key: "k", value: "1" },
-    { section: "b", key: "k", value: "2" },
-    { section: "c", key: "k", value: "3" },
-  ];
-  const { edits } = setIniValues("[a]\nj = 1", changes, { createSections: true });
-  expect(applyEdits("[a]\nj = 1", edits)).toBe("[a]\nj = 1\nk = 1\n\n[b]\n  k = 2\n\n[c]\n  k = 3\n");
 });
 
 test.each([
@@ -120,10 +109,10 @@ test.each(["a=b", "[a", "a#", " a", "", "a\nb"])("refuses the key %j", (key) => 
 });
 
 test.each(["a]", "a=", "", "a\n[b"])("refuses the section %j", (section) => {
-  expect(() => set("[a]\nk = 1\n", section, "k", "1", true)).toThrow("[value-not-expressible]");
+  expect(() => set("[a]\nk = 1\n", section, "k", "1")).toThrow("[value-not-expressible]");
 });
 
-test("refuses a missing section unless asked, and two values for one key", () => {
+test("refuses a missing section, and two values for one key", () => {
   expect(() => set("[a]\nk = 1\n", "b", "k", "1")).toThrow("[section-not-found]");
   const change = { section: "a", key: "k", value: "1" };
   expect(() => setIniValues("[a]\n", [change, change])).toThrow("[value-not-expressible]");
