@@ -237,6 +237,31 @@ test("a firewall keeps clients from the target: up fails and status is critical,
   await follow(live("source"));
 });
 
+test("an old host is lost while it replicates: the rollback waits until it is off, and its server rejoins later", async () => {
+  const NAME = "zk-old2";
+  const host = scene.lab.host(NAME);
+  const live = (active: string) => args({ strategy: "live", active });
+  await follow(live("target"));
+  acknowledged.push(...(await write(scene.lab.inventory.new, "/before-the-loss", 5)));
+  const rollBack = (onStep?: OnStep) => scene.up(live("source"), onStep);
+  const lost = await betweenSteps(rollBack, after("zk.joined"), () => cutOffFromOperator(scene, NAME));
+  expect(lost.failed).toContain(NAME);
+  acknowledged.push(...(await write(scene.lab.inventory.new, "/after-the-loss", 5)));
+
+  expect((await rollBack()).failed).toContain("[stray-server-may-lead]");
+
+  await reconnectToOperator(scene, NAME);
+  await host.kill();
+  const rolledBack = await rollBack();
+  expect(rolledBack.failed).toBe("");
+  expect(rolledBack.said).toContain(`${NAME}: deferred`);
+
+  await host.start();
+  expect(await isAsWanted(live("source"), SILENT)).toBe(false);
+  await follow(live("source"), connectString([host.spec]));
+  await untilQuorum(scene.lab.oldEnsemble);
+});
+
 describe("a target host is unreachable at a live cutover: once it is back, the next up lets its server serve clients", () => {
   const NAME = "zk-new3";
   const live = (active = "target") => args({ strategy: "live", active });
