@@ -73,8 +73,11 @@ export const stop = defineServerStep({
     undo: disable || servesOthers ? "start" : undefined,
   }),
   observe: stayedStopped,
-  async apply({ server, params: { disable, kill } }) {
-    const [answer] = await Promise.all([server.status({ quick: true }), disable && server.disable()]);
+  async apply({ server, run, params: { disable, kill } }) {
+    const { dataDir, dataLogDir } = server.ensemble;
+    // A run that starts over stops servers that hold its own copy. No supervisor may restart them on it.
+    const disables = disable === true || (await hasBackup(server.host, { dataDir, dataLogDir, run }));
+    const [answer] = await Promise.all([server.status({ quick: true }), disables && server.disable()]);
     await server.stop({ kill, detach: disable });
     return answer.kind === "serving" ? { zxid: answer.zxid.toString() } : {};
   },

@@ -130,6 +130,15 @@ describe("work that an unreachable host has missed", () => {
   });
 });
 
+test("a rollback that starts over keeps a supervisor from restarting the servers that replicated", async () => {
+  const run = await runWithFault("rollback (live)", "data guard", powerOff("zk-new2", "zk-new3"));
+  heal(run.cluster);
+  // It gets as far as the fence, where it notices that the target has elected another leader.
+  expect(await run.up("source")).toContain("[leader-changed]");
+  expect(run.cluster.servers[0]!.journal).toContain('"event":"rewound"');
+  await run.healAndFinish("source");
+});
+
 describe("a server of the source was left replicating by a rollback that failed", () => {
   test("the next rollback is refused while that server may win the election", async () => {
     const run = await runWithFault("rollback (live)", "prove", cutOff("zk-old1"));
