@@ -15,7 +15,7 @@ import {
   type MemberData,
 } from "../zookeeper/service/member-data";
 import { start } from "../zookeeper/service/start";
-import { migrationsOn, type FoundMigration } from "./session/journals";
+import { migrationsOn, type FoundMigration } from "./preflight/found-migrations";
 import { readJournal } from "./session/session";
 
 export interface KnownInstallation {

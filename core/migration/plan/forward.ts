@@ -13,6 +13,7 @@ import { observeSettings } from "../../zookeeper/observe-settings";
 import { checkForeign, checkSecure, checkWriters, sortClients } from "../preflight/clients";
 import { checkConsumer, dialledByConsumers, moveOf, observeConsumers } from "../consumers";
 import { checkBeforeMove } from "../preflight/check-ensembles";
+import { findStoppedTarget } from "../preflight/target-data";
 import { checkCommands } from "../preflight/check-commands";
 import { checkNewer } from "../preflight/check-move";
 import { tryPorts } from "../../zookeeper/install/try-ports";
@@ -49,8 +50,9 @@ export async function observeForward(context: Context, { isPreview = false } = {
     checkCommands(runtime, args),
     askedRoute(args, "target").fromKeepsServing ? [] : checkServiceCommands(source, ensemble),
   ]);
-  const claims = await checkBeforeMove(context, { source: ensemble, target: onTarget });
   const asked = askedRoute(args, "target");
+  const stoppedTarget = movesAll(asked) ? undefined : await findStoppedTarget(context);
+  const claims = await checkBeforeMove(context, { source: ensemble, target: onTarget }, stoppedTarget);
   const { forwards = false } = asked;
   const security = { from: source, to: target, facts: ensemble, target: args.target, forwards };
   const ofSecurity = [
@@ -68,6 +70,7 @@ export async function observeForward(context: Context, { isPreview = false } = {
     source: withFlags(source, ensemble),
     target,
     ensemble,
+    stoppedTarget,
     ensembleProblems: [...crossReferences, ...claims, ...ofSecurity, ...ofForwarding],
     consumers,
     fenced,

@@ -2,42 +2,36 @@
 import type { Problem } from "../../engine/errors";
 import { checkMembers } from "../../zookeeper/check-members";
 import { checkConfigsKnown, checkVisible } from "../../zookeeper/check-visible";
-import { parseFileName } from "../../zookeeper/files/file-name";
-import type { EnsembleFacts } from "../../zookeeper/observe";
-import { checkNoClients, checkNoZnodes } from "../../zookeeper/snapshot/check-unused";
-import { distribute } from "../../zookeeper/snapshot/distribute";
 import type { Context } from "../context";
-import type { History } from "../history";
 import { askedRoute } from "../route";
 import type { Ensembles } from "./facts";
-import { checkReplaced } from "./left-behind";
 import { movesAll } from "../../engine/route";
 import { checkAddresses } from "../../zookeeper/check-addresses";
-import { sortClients } from "./clients";
+import { checkTargetReplaceable } from "./target-data";
+import type { StoppedTarget } from "../../zookeeper/tree/start-target";
 import { checkDataDirectories } from "./data-directories";
 
-export async function checkBeforeMove(context: Context, ensembles: Ensembles): Promise<Problem[]> {
-  const { runtime, args, history } = context;
+export async function checkBeforeMove(
+  context: Context,
+  ensembles: Ensembles,
+  stoppedTarget?: StoppedTarget,
+): Promise<Problem[]> {
+  const { runtime, args } = context;
   const source = runtime.ensemble("source");
   const target = runtime.ensemble("target");
   const route = askedRoute(args, "target");
   const replaces = movesAll(route);
   const ofDirectories =
     replaces || !route.fromKeepsServing ? await checkDataDirectories(source, ensembles.source) : [];
-  const isOurs = holdsOurCopy(history, ensembles.target);
   const problems = await Promise.all([
     checkVisible(source, ensembles.source),
     checkMembers(source, ensembles.source),
     checkStoppable(context, ensembles, "target"),
     checkAddresses(source, ensembles.source),
     checkAddresses(target, ensembles.target),
-    replaces
-      ? sortClients(context, target, ensembles.target).then(({ named, foreign }) =>
-          checkNoClients(isOurs ? foreign : named),
-        )
+    replaces || stoppedTarget?.outdated.length === target.servers.length
+      ? checkTargetReplaceable(context, ensembles.target)
       : [],
-    replaces && !isOurs ? checkNoZnodes(target, ensembles.target) : [],
-    replaces && isOurs ? checkReplaced(context, "target") : [],
   ]);
   return [...checkConfigsKnown(ensembles.source), ...ofDirectories, ...problems.flat()];
 }
@@ -59,17 +53,4 @@ async function checkStoppable(
     checkMembers(ensemble, ensembles[side], { onlyUndeclared: true }),
   ]);
   return problems.flat();
-}
-
-/**
- * Whether the target's files may be those of an earlier move. Then only writes since that move are somebody else's. A move
- * that was undone has restored what was there, and a target that was installed anew has only lower zxids.
- */
-function holdsOurCopy({ pendingMove, lastMoveTo }: History, { servers }: EnsembleFacts): boolean {
-  if (pendingMove) return true;
-  const copied = distribute.resultIn(lastMoveTo("target"))?.zxid;
-  const snapshots = servers.flatMap(({ seen }) => seen?.snapshots ?? []);
-  return (
-    copied !== undefined && snapshots.some(({ name }) => (parseFileName(name)?.zxid ?? -1n) >= BigInt(copied))
-  );
 }

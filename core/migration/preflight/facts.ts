@@ -5,6 +5,7 @@ import type { Ensemble } from "../../zookeeper/ensemble";
 import type { EnsembleFacts } from "../../zookeeper/observe";
 import type { TriedPorts } from "../../zookeeper/install/try-ports";
 import type { Comparison } from "../../zookeeper/compare-settings";
+import type { StoppedTarget } from "../../zookeeper/tree/start-target";
 import type { SortedClients } from "./clients";
 
 /** Everything that a move forward is planned from. The review prints it. */
@@ -12,6 +13,8 @@ export interface ForwardFacts {
   readonly source: Ensemble;
   readonly target: Ensemble;
   readonly ensemble: EnsembleFacts;
+  /** Set if a move that copies over the wire has to start the target first. */
+  readonly stoppedTarget?: StoppedTarget;
   /** Where the two ensembles are not what the arguments claim: their members, their processes, an unused target. */
   readonly ensembleProblems: readonly Problem[];
   readonly consumers: readonly ConsumerState[];

@@ -13,7 +13,7 @@ import { hasSource, migrationId } from "../args";
 import { DEFAULT_CLIENT_PORT } from "../../zookeeper/args";
 import { writeFinalizedMark } from "../finalize/mark-finalized";
 import { discoverEnsemble } from "./discover";
-import { migrationsOn } from "./journals";
+import { migrationsOn } from "../preflight/found-migrations";
 import { withRuntime } from "./runtime";
 
 /**

@@ -1,48 +1,16 @@
-/**
- * Finds the journals of all migrations on a host. If Pulumi's state was lost or the list of hosts has changed, Pulumi
- * does not know what was begun there before. Then only the journals on the hosts say where the data is.
- */
-import { defineProblem } from "../../engine/errors";
-import { gather, ifReachable, Refusal } from "../../engine/errors";
-import { runsOf } from "../../engine/journal";
+/** Judges the migrations that were found on some hosts (`preflight/found-migrations.ts`): which are over, and which are in the way. */
+import { defineProblem, Refusal } from "../../engine/errors";
 import { stepsOf } from "../../engine/step";
-import { folderOf, STATE_FOLDER } from "../../journal/folder";
-import { parseJournals } from "../../journal/remote-journal";
+import { folderOf } from "../../journal/folder";
 import type { RuntimeContext } from "../../zookeeper/runtime";
 import type { EnsembleArgs } from "../../zookeeper/args";
 import { start } from "../../zookeeper/service/start";
 import { stop } from "../../zookeeper/service/stop";
 import type { MigrationArgs } from "../args";
 import type { History } from "../history";
-import { isUndoneButForFolders, readHistory } from "../history";
+import { isUndoneButForFolders } from "../history";
+import { migrationsOn, type FoundMigration } from "../preflight/found-migrations";
 import { journalHostsOf } from "./open";
-
-export interface FoundMigration {
-  readonly folder: string;
-  /** Names of the hosts that have its journal. */
-  readonly hosts: readonly string[];
-  readonly history: History;
-}
-
-/** Hosts that do not answer are left out, since a rollback must work without them. */
-export async function migrationsOn(
-  runtime: RuntimeContext,
-  names: readonly string[],
-): Promise<FoundMigration[]> {
-  const parts = (await gather(names.map((name) => journalsOn(runtime, name)))).flat();
-  return [...new Set(parts.map(({ folder }) => folder))].map((folder) => {
-    const copies = parts.filter((part) => part.folder === folder);
-    const history = readHistory(
-      runsOf(
-        parseJournals(
-          copies.map(({ text }) => text),
-          folder,
-        ),
-      ),
-    );
-    return { folder, hosts: copies.map(({ name }) => name), history };
-  });
-}
 
 /** Whether the migration is over: its data is back on the source, or it is finalized. */
 export function isOver({ history }: FoundMigration): boolean {
@@ -108,19 +76,3 @@ const checkAnother = defineProblem(
     };
   },
 );
-
-async function journalsOn(runtime: RuntimeContext, name: string) {
-  const said = await ifReachable(runtime.host(name).script(JOURNALS, [STATE_FOLDER]));
-  const parts = said?.stdout.split("\u0001").slice(1) ?? [];
-  return parts.map((part) => {
-    const folder = part.slice(0, part.indexOf("\n"));
-    return { name, folder, text: part.slice(folder.length) };
-  });
-}
-
-const JOURNALS = `
-for journal in "$1"/migration-*/journal.jsonl; do
-  [ -e "$journal" ] || continue
-  printf '\\001%s\\n' "$(dirname "$journal")"
-  cat "$journal"
-done`;

@@ -2,11 +2,11 @@
 import { checkQuorumServes } from "../../zookeeper/snapshot/observe";
 import { silentIn, withFlags } from "../sides";
 import type { Strategy } from "./strategy";
-import { planPart } from "./tree";
+import { planPart, planPartForward } from "./tree";
 
 export const none: Strategy = {
   check: () => [],
-  plan: (move, { ensemble }) => planPart(move, silentIn(ensemble)),
+  plan: planPartForward,
   offline: (move) => planPart(move),
   async observeRollback({ runtime }, { source, target }) {
     return {

@@ -6,6 +6,8 @@ import type { Plan } from "../../engine/step";
 import { checkQuorumServes } from "../../zookeeper/snapshot/observe";
 import { digestsIn, namespaceOn, refuseMasked, surveyTree } from "../../zookeeper/tree";
 import { planTreeMove } from "../../zookeeper/tree/plan";
+import { planTargetStart } from "../../zookeeper/tree/start-target";
+import type { ForwardFacts } from "../preflight/facts";
 import { formatBytes, formatCount, upperBound } from "./bounds";
 import { silentIn, withFlags } from "../sides";
 import type { DataMove, Strategy } from "./strategy";
@@ -13,7 +15,7 @@ import { moveTo } from "../../engine/operation";
 
 export const tree: Strategy = {
   check: (_args, { ensemble }) => checkQuorumServes(ensemble),
-  plan: (move, { ensemble }) => planPart(move, silentIn(ensemble)),
+  plan: planPartForward,
   offline: (move) => planPart(move),
   async observeRollback({ runtime }, { source, target }) {
     return {
@@ -40,6 +42,13 @@ export const tree: Strategy = {
     };
   },
 };
+
+export function planPartForward(move: DataMove, { ensemble, stoppedTarget }: ForwardFacts): Plan {
+  const plan = planPart(move, silentIn(ensemble));
+  return stoppedTarget
+    ? { ...plan, stages: [...planTargetStart(move.to, stoppedTarget), ...plan.stages] }
+    : plan;
+}
 
 /** @param silent servers that do not serve although a quorum does. The move does without them. */
 export function planPart(

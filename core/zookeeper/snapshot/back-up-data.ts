@@ -166,7 +166,7 @@ async function keepOnlyCopy(context: Context): Promise<void> {
   );
 }
 
-async function refuseRunning(server: Server): Promise<void> {
+export async function refuseRunning(server: Server): Promise<void> {
   const { done, found } = await server.observeStopped();
   if (done) return;
   throw new Refusal([

@@ -35,13 +35,28 @@ export function checkNoClients(clients: readonly Client[]): Problem[] {
 /** An empty server counts the root twice, /zookeeper, and its children quota and config. */
 const OWN_ZNODES = 5;
 
-export async function checkNoZnodes(target: Ensemble, { servers }: EnsembleFacts): Promise<Problem[]> {
+/** Parts of the tree that an earlier move has copied to the target. */
+export interface CopiedTree {
+  readonly roots: readonly string[];
+  /** Since 1970, by the operator's clock. A znode that was written later is somebody else's. */
+  readonly copiedAtMs: number;
+}
+
+/** @param copies what does not count, because the source has it too */
+export async function checkNoZnodes(
+  target: Ensemble,
+  { servers }: EnsembleFacts,
+  copies: readonly CopiedTree[] = [],
+): Promise<Problem[]> {
   const read = await Promise.all(
     servers.map(async ({ server, seen }) => {
       if (!seen) return undefined;
       const hasFiles = seen.snapshots.length + seen.logs.length > 0;
-      const paths = hasFiles ? await ifReachable(readTopZnodes(target.server(server.name).host, target)) : [];
-      const more = seen.answer.kind === "serving" ? seen.answer.nodeCount - OWN_ZNODES : 0;
+      const paths = hasFiles
+        ? await ifReachable(readForeignZnodes(target.server(server.name).host, target, copies))
+        : [];
+      const more =
+        seen.answer.kind === "serving" && copies.length === 0 ? seen.answer.nodeCount - OWN_ZNODES : 0;
       // A server that serves has counted its znodes, even if its files are damaged.
       const isKnown = paths !== undefined || seen.answer.kind === "serving";
       return isKnown ? { server, paths: paths ?? [], more } : undefined;
@@ -73,16 +88,27 @@ const unknownData = defineProblem("target-data-unknown", (target: Ensemble, reac
 }));
 
 /**
- * Reads the children of the root, except /zookeeper. Of a broken file, the part before the break counts.
+ * Reads the children of the root except /zookeeper, and below those that hold `copies` every znode that is no part of a
+ * copy. Of a broken file, the part before the break counts.
  * @returns undefined if none was found, but a broken file may hide some
  */
-async function readTopZnodes(host: Host, folders: Folders): Promise<string[] | undefined> {
+async function readForeignZnodes(
+  host: Host,
+  folders: Folders,
+  copies: readonly CopiedTree[],
+): Promise<string[] | undefined> {
   /** Each with the session that owns it, or 0. */
   const owners = new Map<string, bigint>();
-  const isTop = (path: string) => path.lastIndexOf("/") === 0 && path !== "/zookeeper";
+  const copiedTops = new Set(copies.flatMap(({ roots }) => roots.map((root) => root.split("/")[1])));
+  const isListed = (path: string) =>
+    path.lastIndexOf("/") === 0
+      ? path !== "/zookeeper"
+      : copiedTops.size > 0 && copiedTops.has(path.split("/")[1]);
   const visitor: SnapshotVisitor = {
     onNode(node) {
-      if (isTop(node.path)) owners.set(node.path, node.stat.ephemeralOwner);
+      if (!isListed(node.path)) return;
+      const { mtime, ephemeralOwner } = node.stat;
+      if (!isCopied(copies, node, mtime)) owners.set(node.path, ephemeralOwner);
     },
   };
   const { snapshots, logs } = await listFiles(host, folders);
@@ -102,13 +128,29 @@ async function readTopZnodes(host: Host, folders: Folders): Promise<string[] | u
     (txn, file) => {
       if (txn.type === OpCode.closeSession)
         for (const [path, owner] of owners) if (owner === txn.clientId) owners.delete(path);
-      for (const change of changesOf(file, txn).filter(({ path }) => isTop(path))) {
-        if (change.kind === "create") owners.set(change.path, change.ephemeralOwner);
-        if (change.kind === "delete") owners.delete(change.path);
+      for (const change of changesOf(file, txn).filter(({ path }) => isListed(path))) {
+        if (change.kind === "setACL") continue;
+        if (change.kind === "delete" || isCopied(copies, change, txn.time)) owners.delete(change.path);
+        else
+          owners.set(
+            change.path,
+            change.kind === "create" ? change.ephemeralOwner : (owners.get(change.path) ?? 0n),
+          );
       }
     },
   );
   return owners.size > 0 || (hasBase && isIntact) ? [...owners.keys()] : undefined;
+}
+
+/** A copy creates the parents of its roots without data. @param writtenAtMs by the leader's clock */
+function isCopied(
+  copies: readonly CopiedTree[],
+  { path, data }: { readonly path: string; readonly data: Buffer | null },
+  writtenAtMs: bigint,
+): boolean {
+  const isPart = (root: string) =>
+    `${path}/`.startsWith(`${root}/`) || (root.startsWith(`${path}/`) && !data?.length);
+  return copies.some(({ roots, copiedAtMs }) => writtenAtMs <= copiedAtMs && roots.some(isPart));
 }
 
 const LISTED = 10;

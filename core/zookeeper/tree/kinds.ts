@@ -2,6 +2,7 @@
 import { handlersOf } from "../define-step";
 import { copyBulk } from "./copy-bulk";
 import { verifyCopy } from "./verify-copy";
+import { retireData } from "./start-target";
 import { backUpData } from "./back-up-data";
 
-export const treeHandlers = handlersOf([backUpData, copyBulk, verifyCopy]);
+export const treeHandlers = handlersOf([backUpData, copyBulk, verifyCopy, retireData]);

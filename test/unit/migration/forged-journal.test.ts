@@ -12,7 +12,7 @@ import { moveData } from "../../../core/migration/migration";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { previewMigration } from "../../../core/migration/preview";
 import { sidesOf, withTraitsThen } from "../../../core/migration/sides";
-import { migrationsOn } from "../../../core/migration/session/journals";
+import { migrationsOn } from "../../../core/migration/preflight/found-migrations";
 import { withMigrationSession } from "../../../core/migration/session/open";
 import { stage } from "../../../core/zookeeper/snapshot/stage";
 import { runWith } from "../engine/scene";

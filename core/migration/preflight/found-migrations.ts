@@ -1,0 +1,53 @@
+/**
+ * Finds the journals of all migrations on a host. If Pulumi's state was lost or the list of hosts has changed, Pulumi
+ * does not know what was begun there before. Then only the journals on the hosts say where the data is.
+ */
+import { gather, ifReachable } from "../../engine/errors";
+import { runsOf } from "../../engine/journal";
+import { STATE_FOLDER } from "../../journal/folder";
+import { parseJournals } from "../../journal/remote-journal";
+import type { RuntimeContext } from "../../zookeeper/runtime";
+import { readHistory, type History } from "../history";
+
+export interface FoundMigration {
+  readonly folder: string;
+  /** Names of the hosts that have its journal. */
+  readonly hosts: readonly string[];
+  readonly history: History;
+}
+
+/** Hosts that do not answer are left out, since a rollback must work without them. */
+export async function migrationsOn(
+  runtime: RuntimeContext,
+  names: readonly string[],
+): Promise<FoundMigration[]> {
+  const parts = (await gather(names.map((name) => journalsOn(runtime, name)))).flat();
+  return [...new Set(parts.map(({ folder }) => folder))].map((folder) => {
+    const copies = parts.filter((part) => part.folder === folder);
+    const history = readHistory(
+      runsOf(
+        parseJournals(
+          copies.map(({ text }) => text),
+          folder,
+        ),
+      ),
+    );
+    return { folder, hosts: copies.map(({ name }) => name), history };
+  });
+}
+
+async function journalsOn(runtime: RuntimeContext, name: string) {
+  const said = await ifReachable(runtime.host(name).script(JOURNALS, [STATE_FOLDER]));
+  const parts = said?.stdout.split("\u0001").slice(1) ?? [];
+  return parts.map((part) => {
+    const folder = part.slice(0, part.indexOf("\n"));
+    return { name, folder, text: part.slice(folder.length) };
+  });
+}
+
+const JOURNALS = `
+for journal in "$1"/migration-*/journal.jsonl; do
+  [ -e "$journal" ] || continue
+  printf '\\001%s\\n' "$(dirname "$journal")"
+  cat "$journal"
+done`;

@@ -1,0 +1,119 @@
+/**
+ * Tells what earlier moves have left on the target from what somebody else has written there. Only the former may be set
+ * aside by another move: the source has all of it. A rehearsal may have had another source, and so another journal.
+ */
+import { namesOf } from "../../arguments/hosts";
+import { ifReachable, type Problem } from "../../engine/errors";
+import type { Run } from "../../engine/journal";
+import { movesAll } from "../../engine/route";
+import { stepsOf } from "../../engine/step";
+import { folderOf } from "../../journal/folder";
+import { namesIn } from "../../zookeeper/ensemble";
+import { parseFileName } from "../../zookeeper/files/file-name";
+import type { EnsembleFacts } from "../../zookeeper/observe";
+import { joined } from "../../zookeeper/service/joined";
+import { start } from "../../zookeeper/service/start";
+import { checkNoClients, checkNoZnodes, type CopiedTree } from "../../zookeeper/snapshot/check-unused";
+import { distribute } from "../../zookeeper/snapshot/distribute";
+import { copyBulk } from "../../zookeeper/tree/copy-bulk";
+import { retireData, type StoppedTarget } from "../../zookeeper/tree/start-target";
+import { verifyCopy } from "../../zookeeper/tree/verify-copy";
+import type { Context } from "../context";
+import type { History } from "../history";
+import { sortClients } from "./clients";
+import { migrationsOn } from "./found-migrations";
+import { checkReplaced } from "./left-behind";
+
+/** Returns the reasons against setting aside all the data of the target. */
+export async function checkTargetReplaceable(context: Context, facts: EnsembleFacts): Promise<Problem[]> {
+  const target = context.runtime.ensemble("target");
+  const [histories, { named, foreign }] = await Promise.all([
+    findHistories(context),
+    sortClients(context, target, facts),
+  ]);
+  const history = context.history.pendingMove ? context.history : findCopyOwner(histories, facts);
+  return history
+    ? [...checkNoClients(foreign), ...(await checkReplaced({ ...context, history }, "target"))]
+    : [...checkNoClients(named), ...(await checkNoZnodes(target, facts, histories.flatMap(listCopiedTrees)))];
+}
+
+/**
+ * For a move that needs a running target. The answer is the same before and after the installation, so that `up` finds
+ * the plan that was reviewed.
+ *
+ * @returns undefined unless the target waits for a move to start it
+ */
+export async function findStoppedTarget({
+  runtime,
+  args,
+  history,
+}: Context): Promise<StoppedTarget | undefined> {
+  const target = runtime.ensemble("target");
+  const states = await Promise.all(target.servers.map((server) => ifReachable(server.isDisabled())));
+  const disabled = namesIn(target).filter((_, index) => states[index]);
+  // A server that missed the rollback is not disabled, but its data is just as outdated.
+  if (target.servers.length - disabled.length < target.quorum) return { outdated: namesIn(target) };
+  // The undo of a whole move leaves the servers stopped, with the files that they had.
+  const lastRoute = history.runs.findLast(isMoveToTarget)?.plan.route;
+  const isStopped =
+    disabled.length > 0 || args.target.startsWithData || (lastRoute !== undefined && movesAll(lastRoute));
+  return isStopped ? { outdated: disabled } : undefined;
+}
+
+/** This migration, and the others that had these hosts as their target and are back on their source. */
+async function findHistories({ runtime, args, history }: Context): Promise<History[]> {
+  const { hosts } = args.target;
+  const joinsTarget = (run: Run) =>
+    isMoveToTarget(run) && stepsOf(run.plan).some(({ kind, host }) => kind === joined.kind && host in hosts);
+  const others = (await migrationsOn(runtime, namesOf(hosts)))
+    .filter(({ folder }) => folder !== folderOf(runtime.migration))
+    .map((migration) => migration.history)
+    .filter((other) => other.isSettledOn("source") && other.runs.some(joinsTarget));
+  return [history, ...others];
+}
+
+/**
+ * Returns the migration whose copy of a whole ensemble is on the target. A move that was undone has restored what was
+ * there, and a target that was emptied since has only lower zxids.
+ */
+function findCopyOwner(histories: readonly History[], { servers }: EnsembleFacts): History | undefined {
+  const [latest] = histories
+    .flatMap((history) =>
+      history.runs
+        .filter(hasFilledTarget)
+        .slice(-1)
+        .map((run) => ({ history, run })),
+    )
+    .sort((a, b) => b.run.begun.localeCompare(a.run.begun));
+  const copied = distribute.resultIn(latest?.run)?.zxid;
+  if (copied === undefined) return undefined;
+  const snapshots = servers.flatMap(({ seen }) => seen?.snapshots ?? []);
+  return snapshots.some(({ name }) => (parseFileName(name)?.zxid ?? -1n) >= BigInt(copied))
+    ? latest?.history
+    : undefined;
+}
+
+function hasFilledTarget(run: Run): boolean {
+  const hasEmptied = retireData.isIn(run.plan) && run.begunSteps.some(({ kind }) => kind === start.kind);
+  return isMoveToTarget(run) && (run.outcome === "done" || hasEmptied);
+}
+
+function isMoveToTarget({ plan: { operation } }: Run): boolean {
+  return operation.kind === "move" && operation.to === "target";
+}
+
+/**
+ * Below its roots, the target had nothing but the source's data when a copy to it ended, and when a rollback was
+ * verified. A copy that was killed has no entry of its own, and the next entry may be days later.
+ */
+function listCopiedTrees({ runs }: History): CopiedTree[] {
+  return runs.flatMap((run) => {
+    const isCopy = (step: string) => step === verifyCopy.id || (step === copyBulk.id && isMoveToTarget(run));
+    const end = run.entries.findLast(
+      (entry) =>
+        (entry.event === "done" || (entry.event === "failed" && isMoveToTarget(run))) && isCopy(entry.step),
+    );
+    const roots = run.plan.route?.roots;
+    return end && roots ? [{ roots, copiedAtMs: Date.parse(end.at) }] : [];
+  });
+}

@@ -1,0 +1,60 @@
+/** A migration after `destroy`, with each order of strategies: what the earlier one left on the target is not in the way. */
+import type { MigrationArgs } from "../../core/migration/args";
+import { removeEnsemble } from "../../core/migration/install";
+import { previewMigration } from "../../core/migration/preview";
+import { PegasusCluster } from "./direct/pegasus";
+import { Scene } from "./direct/scene";
+import { withZooKeeper } from "./direct/tree";
+
+const caller = { say: () => undefined };
+let scene: Scene;
+let cluster: PegasusCluster;
+
+beforeAll(async () => {
+  scene = await Scene.bare({ scenario: "pegasus-single", metrics: false, znodes: 20 });
+  cluster = new PegasusCluster(scene.lab);
+  await withZooKeeper(scene.lab.inventory.old, (client) => client.create("/other-application", ""));
+});
+afterAll(() => scene.close());
+
+function argsWith(strategy: "auto" | "tree"): MigrationArgs {
+  return scene.args((args) => {
+    args.consumers = args["lab consumers"] as typeof args.consumers;
+    if (strategy === "auto") args["strategy"] = strategy;
+  });
+}
+
+/** `pulumi preview` and `pulumi up`. @returns the children of the target's root */
+async function migrate(args: MigrationArgs): Promise<string[]> {
+  expect(await previewMigration(args, caller)).not.toHaveProperty("problems");
+  await scene.install(args.target);
+  expect((await scene.up(args)).failed).toBe("");
+  await cluster.observe();
+  expect(new Set(await cluster.hostsLists())).toEqual(new Set([cluster.ensemble("new")]));
+  return withZooKeeper(scene.lab.inventory.new, (client) => client.children("/"));
+}
+
+async function destroy(args: MigrationArgs): Promise<void> {
+  expect((await scene.destroy(args)).failed).toBe("");
+  await removeEnsemble(args.target, caller);
+}
+
+test("a tree after a whole move starts the target without the outdated copy", async () => {
+  expect(await migrate(argsWith("auto"))).toContain("other-application");
+  await destroy(argsWith("auto"));
+  expect((await migrate(argsWith("tree"))).sort()).toEqual(["pegasus", "zookeeper"]);
+});
+
+test("a tree after a tree", async () => {
+  await destroy(argsWith("tree"));
+  await migrate(argsWith("tree"));
+});
+
+test("a whole move after a tree, unless somebody else has written there", async () => {
+  await destroy(argsWith("tree"));
+  await scene.install(argsWith("auto").target);
+  await withZooKeeper(scene.lab.inventory.new, (client) => client.create("/pegasus/theirs", ""));
+  expect((await scene.up(argsWith("auto"))).failed).toContain("did not put there: /pegasus/theirs;");
+  await withZooKeeper(scene.lab.inventory.new, (client) => client.remove("/pegasus/theirs"));
+  expect(await migrate(argsWith("auto"))).toContain("other-application");
+});

@@ -1,0 +1,152 @@
+/** What earlier moves have left on the target is not in the way of the next one. What others wrote there is. */
+import { caller, fake, migration, NEW, preview } from "./fake-migration";
+import { Readable } from "node:stream";
+import type { Entry, Event } from "../../../core/engine/journal";
+import type { ActiveSide } from "../../../core/engine/operation";
+import { FORMAT, toStored } from "../../../core/engine/stored-plan";
+import { folderOf } from "../../../core/journal/folder";
+import type { MigrationArgs } from "../../../core/migration/args";
+import { planMoveOffline } from "../../../core/migration/plan/offline";
+import { previewMigration } from "../../../core/migration/preview";
+import { JuteWriter } from "../../../core/zookeeper/client/zkwire/jute";
+import { OpCode } from "../../../core/zookeeper/files/txn-types";
+import { unframed } from "../../../core/zookeeper/live/quorum-packet";
+import { distribute } from "../../../core/zookeeper/snapshot/distribute";
+import { tail } from "../../../core/zookeeper/snapshot/tail";
+import { verifyCopy } from "../../../core/zookeeper/tree/verify-copy";
+import { appendToLog, createTxn, EMPTY_LOG, EMPTY_TREE, encodeSnapshot } from "../model/data-files";
+import { ensembleInput, hosts } from "../zookeeper/samples";
+
+jest.mock("../../../core/zookeeper/tree/survey", () => ({
+  surveyTree: async () => ({ znodes: 1, bytes: 1, masked: [] }),
+}));
+
+const TREE = { strategy: { kind: "tree", roots: ["/apps/kv"] } };
+const WHOLE = { strategy: "snapshot" };
+const SUMS = { znodes: 7, digest: "0", aclDigest: "0", dataBytes: 8, sessions: 0, ephemerals: 0 };
+const ROLLED_BACK_AT_MS = Date.parse("2026-01-02T03:04:05Z");
+
+type Write = readonly [path: string, data?: string, when?: "after the rollback"];
+const COPY: readonly Write[] = [["/apps"], ["/apps/kv", "root"], ["/apps/kv/table", "data"]];
+
+/** The journal of a move and its rollback, or of the move alone. */
+function createJournal(args: MigrationArgs, sides: readonly ActiveSide[] = ["target", "source"]): string {
+  const results = {
+    [String(distribute.id)]: { name: "snapshot.1", zxid: "1", sha256: "", ...SUMS },
+    [String(tail.id)]: { lastZxid: "9", zxid: "9" },
+    [String(verifyCopy.id)]: { znodes: 2, bytes: 8 },
+  };
+  const entries = sides.flatMap((to, number): Entry[] => {
+    const plan = planMoveOffline(args, to);
+    const steps = plan.stages.flatMap((stage) => stage.steps).filter(({ id }) => id in results);
+    const events: Event[] = [
+      { event: "begin", format: FORMAT, owner: "ana", plan: toStored(plan), number },
+      ...steps.map(({ id }): Event => ({ event: "done", step: id, found: "", result: results[id] })),
+      { event: "end", outcome: "done" },
+    ];
+    return events.map((event, seq) => ({
+      ...event,
+      run: `run-${number}`,
+      seq,
+      at: new Date(ROLLED_BACK_AT_MS).toISOString(),
+    }));
+  });
+  return entries.map((entry) => `${JSON.stringify(entry)}\n`).join("");
+}
+
+function encodeLog(writes: readonly Write[]): Buffer {
+  const txns = writes.map(([path, data = "", when], index) => {
+    const body = unframed(new JuteWriter().string(path).string(data).int(0).boolean(false).int(1));
+    const txn = createTxn({ session: 1n, cxid: index, type: OpCode.create, body }, BigInt(index + 2));
+    txn.payload.writeBigInt64BE(BigInt(ROLLED_BACK_AT_MS + (when ? 1000 : -1000)), 20);
+    return txn;
+  });
+  return txns.reduce(appendToLog, EMPTY_LOG);
+}
+
+/** Gives the stopped target these znodes, and the journal of a rehearsal that had another source. */
+function leaveOnTarget(
+  journal: string,
+  writes: readonly Write[],
+  { disabled = [] as readonly string[] } = {},
+): void {
+  for (const name of NEW) {
+    const host = fake.runtime.host(name);
+    host.answer = (text, [folder]) => {
+      if (text.includes("migration-*")) return `\u0001${folderOf("migration-rehearsal")}\n${journal}`;
+      if (text.includes("$1=%s")) return "data=100 snapshot.1\nlogs=100 log.2\n";
+      if (text.includes('"%s %f')) return folder?.endsWith("log") ? "100 log.2\n" : "100 snapshot.1\n";
+      return text.includes("! is_disabled") && disabled.includes(name) ? "yes\n" : "";
+    };
+    const readStream = async (path: string) =>
+      Readable.from([path.endsWith("log.2") ? encodeLog(writes) : encodeSnapshot(EMPTY_TREE)]);
+    Object.assign(host, { readStream });
+  }
+}
+
+describe("a whole move after a tree", () => {
+  test("is accepted", async () => {
+    leaveOnTarget(createJournal(migration(TREE)), COPY);
+    expect(await preview(migration(WHOLE))).toBe("accepted");
+  });
+
+  test.each<[string, readonly Write[], string]>([
+    ["beside the root", [...COPY, ["/apps/theirs"]], "/apps/theirs"],
+    ["with the root's name as a prefix", [...COPY, ["/apps/kv2"]], "/apps/kv2"],
+    ["elsewhere", [...COPY, ["/theirs"]], "/theirs"],
+    ["in a parent of the root", [["/apps", "theirs"], ...COPY.slice(1)], "/apps"],
+    [
+      "below the root after the rollback",
+      [...COPY, ["/apps/kv/theirs", "", "after the rollback"]],
+      "/apps/kv/theirs",
+    ],
+  ])("is refused for somebody else's data %s", async (_, writes, path) => {
+    leaveOnTarget(createJournal(migration(TREE)), writes);
+    expect(await preview(migration(WHOLE))).toContain(`did not put there: ${path}"`);
+  });
+
+  test("is refused if these hosts were not the target of that move", async () => {
+    const elsewhere = migration({
+      ...TREE,
+      target: ensembleInput({ hosts: hosts(["zk-third"], "10.0.0.41") }),
+    });
+    leaveOnTarget(createJournal(elsewhere), COPY);
+    expect(await preview(migration(WHOLE))).toContain("target-has-data");
+  });
+});
+
+describe.each([
+  ["a whole move", WHOLE],
+  ["a tree", TREE],
+])("%s after a whole move from another source", (_, strategy) => {
+  beforeEach(() => leaveOnTarget(createJournal(migration(WHOLE)), COPY, { disabled: NEW }));
+
+  test("is accepted", async () => {
+    expect(await preview(migration(strategy))).toBe("accepted");
+  });
+
+  test("is refused if clients have written there since", async () => {
+    fake.writtenSince = ["create /theirs"];
+    expect(await preview(migration(strategy))).toContain("writes-would-be-replaced");
+  });
+});
+
+describe("a tree", () => {
+  async function listSteps(change: object = {}): Promise<string> {
+    const shown = await previewMigration(migration({ ...TREE, ...change }), caller);
+    return JSON.stringify(shown);
+  }
+
+  test("sets aside the data of every server that a whole move has left, also of one that missed the rollback", async () => {
+    leaveOnTarget(createJournal(migration(WHOLE)), COPY, { disabled: NEW.slice(0, 2) });
+    expect(await listSteps()).toMatch(
+      /zk-new1, zk-new2, zk-new3 +rename the outdated version-2.*zk-new1, zk-new2, zk-new3 +start.*wait for one leader/,
+    );
+  });
+
+  test("starts a target that waits for its data, and sets nothing aside", async () => {
+    const steps = await listSteps({ target: ensembleInput({ startsWithData: true }) });
+    expect(steps).toMatch(/zk-new1, zk-new2, zk-new3 +start.*wait for one leader/);
+    expect(steps).not.toContain("outdated");
+  });
+});
