@@ -13,6 +13,7 @@ import {
   stopForwarding,
   type ForwardingState,
 } from "./rules";
+import { hasBackup } from "../snapshot/backup";
 import { tryForwarding } from "./try-forwarding";
 
 const params = z.object({});
@@ -30,6 +31,10 @@ const trial = defineMoveStep({
   describe: ({ from }) => ({ action: `try the forwarding from ${formatServers(from)}, on a spare port` }),
   observe: runsOnce("it works", "not tried yet"),
   async apply(move) {
+    const { to, run } = move;
+    const backup = { dataDir: to.dataDir, dataLogDir: to.dataLogDir, run };
+    // A run that has made its backups passed this trial before it started over. By now, our own rule may refuse it.
+    if ((await Promise.all(to.servers.map(({ host }) => hasBackup(host, backup)))).includes(true)) return;
     const problems = await tryForwarding(move);
     if (problems.length > 0) throw new Refusal(problems);
   },

@@ -139,6 +139,16 @@ test("a rollback that starts over keeps a supervisor from restarting the servers
   await run.healAndFinish("source");
 });
 
+test("a migration that starts over does not take its own firewall rule for one that blocks the forwarding", async () => {
+  const run = await runWithFault(
+    "migration (live, with forwarding and a consumer)",
+    "follow",
+    powerOff("zk-old1", "zk-new1", "zk-new2"),
+  );
+  await run.healAndFinish("target");
+  expect(run.cluster.servers[0]!.journal).toContain('"event":"rewound"');
+});
+
 describe("a server of the source was left replicating by a rollback that failed", () => {
   test("the next rollback is refused while that server may win the election", async () => {
     const run = await runWithFault("rollback (live)", "prove", cutOff("zk-old1"));
