@@ -117,7 +117,7 @@ const TABLE: Row[] = [
   {
     said: "a brief session",
     txn: [OpCode.createSession, (to) => to.int(4_000)],
-    request: [OpCode.createSession, (to) => to.int(120_000)],
+    request: [OpCode.createSession, (to) => to.int(124_001)],
   },
   {
     said: "the end of a session",
