@@ -11,12 +11,12 @@ import { look } from "../../core/transports/look";
 import { formatClient, observeClients, type Client } from "../../core/zookeeper/clients";
 import type { FoundExisting } from "../../core/zookeeper/complete";
 import { discoverExisting, findServer, lookedAt, type RunningServer } from "../../core/zookeeper/discover";
-import type { Commands } from "../../core/zookeeper/ensemble";
 import { membersIn, normalId } from "../../core/zookeeper/members";
 import { isLoopback, resolveNames } from "../../core/zookeeper/named-servers";
 import { observeEnsemble } from "../../core/zookeeper/observe";
 import { hostsOf, withHosts, type Machine, type Machines } from "./machines";
 import { findProcessOwner, quoteCommandAs } from "../../core/zookeeper/process-owner";
+import type { Commands } from "../../core/zookeeper/supervisor-schema";
 
 export interface Source {
   readonly machines: readonly Machine[];

@@ -8,8 +8,7 @@ import { readCutOff } from "../journal/in-place";
 import { checkReplace } from "../journal/replaceable";
 import type { Host } from "../transports/contract";
 import type { RuntimeContext } from "../zookeeper/runtime";
-import type { FromTo } from "../zookeeper/define-step";
-import type { Ensemble } from "../zookeeper/ensemble";
+import type { Ensemble, FromTo } from "../zookeeper/ensemble";
 import { sidesOn } from "./connected";
 
 /** How one file is read and written. Servers are `host:port`, or only `host` if the file has them so. */

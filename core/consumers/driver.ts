@@ -13,10 +13,11 @@ import type { Route } from "../engine/route";
 import { stepsOf, type JsonObject, type Stage, type Step } from "../engine/step";
 import type { Host } from "../transports/contract";
 import type { RuntimeContext } from "../zookeeper/runtime";
-import type { DefinedHandler, FromTo } from "../zookeeper/define-step";
+import type { DefinedHandler } from "../zookeeper/define-step";
 import type { ConfigFile, FoundFile } from "./config-files";
 import type { Writers } from "./writers";
 import type { Program } from "../transports/programs";
+import type { FromTo } from "../zookeeper/ensemble";
 
 /** The arguments that every consumer has. */
 export interface ConsumerArgs {

@@ -2,8 +2,8 @@
 import { z } from "zod";
 import type { Problem } from "../engine/errors";
 import { formatPorts, usesTls, type ClientPorts } from "../zookeeper/client-ports";
-import type { FromTo } from "../zookeeper/define-step";
 import type { Between, ConsumerArgs } from "./driver";
+import type { FromTo } from "../zookeeper/ensemble";
 
 export const secureSchema = z
   .boolean()

@@ -10,13 +10,14 @@ import { MigrationError } from "../engine/errors";
 import type { Hosts } from "../transports/contract";
 import type { EnsembleArgs, ExistingArgs, WrittenEnsemble, WrittenExisting } from "../zookeeper/args";
 import { connectStringOf, ensembleSchema, existingEnsembleSchema } from "../zookeeper/args";
-import type { Arguments, ConsumerHost } from "../zookeeper/runtime";
+import type { Arguments } from "../zookeeper/runtime";
 import { ensembleOf } from "../zookeeper/ensemble-of";
 import type { Consumer } from "../consumers/drivers";
 import { consumerSchema, declaredBy, driverOf } from "../consumers/drivers";
 import type { FoundEnsemble, FoundExisting } from "../zookeeper/complete";
 import { completeEnsemble, completeExisting } from "../zookeeper/complete";
 import type { ActiveSide } from "../engine/operation";
+import type { ConsumerHost } from "../zookeeper/client-processes";
 
 /** Either kind of ensemble. One that is managed here has a `distribution`. */
 const eitherEnsemble = z

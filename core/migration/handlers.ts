@@ -12,7 +12,6 @@ import { consumerHandlers } from "../consumers/drivers";
 import { cleanSource } from "./finalize/clean-source";
 import { disableSource } from "./finalize/disable-source";
 import { markFinalized } from "./finalize/mark-finalized";
-import { resumeExpiry } from "../zookeeper/service/expiry";
 import { forwardingHandlers } from "../zookeeper/forwarding/steps";
 import { openPort } from "../zookeeper/live/open-port";
 import { tellClients } from "../zookeeper/live/tell-clients";
@@ -22,6 +21,7 @@ import { cleanStaging } from "../zookeeper/snapshot/clean-staging";
 import { checkReconnected } from "../zookeeper/live/reconnected";
 import { rejoin } from "../zookeeper/snapshot/rejoin";
 import { tryLogin } from "../zookeeper/security/try-login";
+import { resumeExpiry } from "../zookeeper/service/resume-expiry";
 
 type Handlers = Readonly<Record<string, DefinedHandler>>;
 

@@ -7,7 +7,6 @@ import { ifReachable, Refusal, MigrationError } from "../engine/errors";
 import type { Run } from "../engine/journal";
 import { runsOf } from "../engine/journal";
 import { formatOperation } from "../engine/operation";
-import type { Plan } from "../engine/step";
 import type { Span } from "../engine/timeline";
 import { timelineOf } from "../engine/timeline";
 import { FINALIZED_MARK } from "../journal/folder";
@@ -42,6 +41,7 @@ import { requireServing } from "./verification";
 import { checkSecurity } from "../zookeeper/security/check-own";
 import { collectEnsembleSecrets } from "./session/secrets";
 import { previewChecks } from "./session/preview-checks";
+import type { EnsembleReview } from "./reports/summary";
 
 /**
  * Installs what is missing, changes what differs, and starts servers that are down, except those that must stay
@@ -91,18 +91,6 @@ export async function isUnsettled(args: WrittenEnsemble, caller: Caller): Promis
 function leftHalfWay(runs: readonly Run[]): boolean {
   const last = runs[runs.length - 1];
   return last !== undefined && (last.outcome === undefined || last.plan.operation.kind === "remove");
-}
-
-export interface EnsembleReview {
-  /** Absent when the change is refused. */
-  readonly plan?: Plan;
-  readonly problems: readonly Problem[];
-  /** The checks of the plan that the preview cannot run. */
-  readonly leftToUp?: readonly string[];
-  /** Unified diffs of the files that will be written, by host and path; secrets masked. */
-  readonly diffs: Readonly<Record<string, readonly string[]>>;
-  /** The members that have lost their data, one line each. */
-  readonly lostData?: readonly string[];
 }
 
 /** The plan, or the reasons why it cannot be carried out. Changes nothing. */

@@ -144,14 +144,15 @@ async function previewForward(context: PreviewContext, progress: Caller): Promis
   const facts = await observeForward(context, { isPreview: true });
   const { route, instead } = await chooseForward(context, facts);
   const { consumers } = facts;
+  const install = await reviewEnsemble(args.target);
   const refuse = async (problems: readonly Problem[]) => {
-    await writePlanPage({ args, route, problems, consumers }, progress);
+    await writePlanPage({ args, route, install, problems, consumers }, progress);
     return { problems };
   };
   const planningProblems = checkForward(args, facts, route);
   if (planningProblems.length > 0) return refuse(planningProblems);
   const plan = planForward(args, facts, route);
-  const isInstallPending = async () => (await reviewEnsemble(args.target)).plan?.stages.length !== 0;
+  const isInstallPending = async () => install.plan?.stages.length !== 0;
   const { problems, leftToUp } = await runCheckSteps(context, plan, { isInstallPending });
   const { review, brief } = await reviewForward({ runtime, args, route, instead }, facts, plan).catch(
     (error: unknown) => {
@@ -163,7 +164,7 @@ async function previewForward(context: PreviewContext, progress: Caller): Promis
   return {
     plan: review,
     chosen,
-    ...(await writePlanPage({ args, route, plan, review, brief, consumers, leftToUp }, progress)),
+    ...(await writePlanPage({ args, route, install, plan, review, brief, consumers, leftToUp }, progress)),
   };
 }
 

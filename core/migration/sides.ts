@@ -2,15 +2,14 @@
 import { ifKnown } from "../engine/fact";
 import type { Run } from "../engine/journal";
 import type { ActiveSide } from "../engine/operation";
-import type { FromTo } from "../zookeeper/define-step";
-import type { Ensemble } from "../zookeeper/ensemble";
+import type { Ensemble, FromTo } from "../zookeeper/ensemble";
 import { observersIn } from "../zookeeper/ensemble";
 import { otherSide } from "../engine/advice";
 import type { EnsembleFacts } from "../zookeeper/observe";
-import { settingsIn } from "../zookeeper/running-config";
 import { isEnabled, readInteger } from "../zookeeper/setting-values";
 import { earlierMove } from "../zookeeper/snapshot/earlier-move";
 import { argumentsOf, type MigrationArgs } from "./args";
+import { settingsIn } from "../zookeeper/settings";
 
 /** They have no hosts. The runtime has those that can be asked. */
 export function sidesOf(args: MigrationArgs, to: ActiveSide): FromTo {

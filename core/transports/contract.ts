@@ -267,3 +267,5 @@ export interface Connections {
   /** Aborted just before the hosts are closed. Work that a step left running in the background stops then. */
   readonly ending: AbortSignal;
 }
+
+export type HostsByName = Pick<Connections, "host" | "hostNames">;

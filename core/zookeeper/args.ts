@@ -15,9 +15,9 @@ import type { Hosts } from "../transports/contract";
 import type { FolderArgument } from "./install/own-folders";
 import { FOLDER_ARGUMENTS, isIn, isSystemFolder } from "./install/own-folders";
 import { argumentOf } from "./zoo-cfg-keys";
-import type { Supervisor } from "./supervisor";
 import { NO_PORT, type ClientPorts } from "./client-ports";
 import { fileSchema, filesOn } from "./security/files";
+import type { Supervisor } from "./supervisor-schema";
 
 /**
  * A path to install to. zkServer.sh, zoo.cfg (Latin-1, backslash escapes), log4j and systemd all parse it differently.

@@ -1,9 +1,10 @@
 /** Makes the {@link Arguments} of operations. Those of a migration come from `migration/args.ts`. */
 import type { ActiveSide } from "../engine/operation";
 import type { EnsembleArgs } from "./args";
-import type { Ensemble, HostsByName } from "./ensemble";
+import type { Ensemble } from "./ensemble";
 import { ensembleOf } from "./ensemble-of";
 import type { Arguments } from "./runtime";
+import type { HostsByName } from "../transports/contract";
 
 export const NO_ARGUMENTS: Arguments = {
   ensemble: none,

@@ -7,12 +7,10 @@
  */
 import { ifReachable } from "../engine/errors";
 import { attempt, ifKnown, known, type Fact } from "../engine/fact";
-import type { Host } from "../transports/contract";
+import type { Host, HostsByName } from "../transports/contract";
 import { programsConnectedTo, type Program } from "../transports/programs";
 import type { End } from "../transports/sockets";
-import type { HostsByName } from "./ensemble";
 import { isLoopback, readOwnAddresses } from "./named-servers";
-import type { ConsumerHost } from "./runtime";
 
 /** A client's connection as its server sees it. */
 export interface ServerConnection {
@@ -142,4 +140,14 @@ function isBehindNat(connection: ServerConnection, socket: ClientSocket): boolea
 /** The process dialled the very address that the server takes for the client's: that of a host that forwards. */
 function isForwarded({ peer }: ServerConnection, socket: ClientSocket): boolean {
   return !isLoopback(peer.address) && socket.peer.address === peer.address;
+}
+
+/** One host of one consumer. */
+export interface ConsumerHost {
+  readonly consumer: string;
+  readonly host: string;
+  /** Whether the consumer keeps working in its session through a forwarded port, until it is restarted. */
+  readonly keepsSession: boolean;
+  /** Picks the consumer's own processes from those of the host that are connected to the ensemble. */
+  readonly selectOwn: (programs: readonly Program[]) => readonly Program[];
 }

@@ -6,10 +6,9 @@ import { defineProblem, Refusal } from "../engine/errors";
 import type { EnsembleArgs, ExistingArgs, WrittenEnsemble, WrittenExisting } from "./args";
 import { DEFAULT_CLIENT_PORT } from "./args";
 import { OUR_WORDS } from "./config-files";
-import { propertiesIn, settingsIn } from "./running-config";
-import { isFlag, isInherited, kindOf, TICKS, WORDS, wordsIn } from "./settings";
-import { supervisorSchema } from "./supervisor";
+import { isFlag, isInherited, kindOf, TICKS, WORDS, wordsIn, propertiesIn, settingsIn } from "./settings";
 import { tlsPortsSchema } from "./client-ports";
+import { supervisorSchema } from "./supervisor-schema";
 
 /** What was found of an ensemble that exists. It is kept on the hosts, so it is checked when it is read. */
 export const foundExistingSchema = z.object({

@@ -11,8 +11,7 @@ import { quote } from "../transports/quote";
 import type { EnsembleArgs } from "./args";
 import { homeOf, serverIds } from "./args";
 import { serverEntries } from "./membership";
-import { propertiesIn, settingsIn } from "./running-config";
-import type { Settings } from "./settings";
+import { type Settings, propertiesIn, settingsIn } from "./settings";
 import { NO_PORT } from "./client-ports";
 import { filesOn } from "./security/files";
 

@@ -23,7 +23,7 @@ import type {
 import { stepsOf } from "../engine/step";
 import type { Host } from "../transports/contract";
 import type { Arguments, RuntimeContext } from "./runtime";
-import type { Ensemble, Server } from "./ensemble";
+import type { Ensemble, Server, FromTo } from "./ensemble";
 
 /** An object that JSON can hold. For example, a zxid must be a string and not a bigint. */
 type Storable<T> = { readonly [Key in keyof T]: StorableValue<T[Key]> };
@@ -240,11 +240,6 @@ export const defineEnsembleStep = stepDefiner({
   host: ({ ensemble }) => ensemble.servers[0]?.name,
   find: ({ side }, args) => ({ ensemble: args.ensemble(side) }),
 });
-
-export interface FromTo {
-  readonly from: Ensemble;
-  readonly to: Ensemble;
-}
 
 /** For a step about both ensembles. Its params get `to`. It is shown under the first server there, unless it names a host. */
 export const defineMoveStep = stepDefiner({

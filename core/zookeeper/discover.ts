@@ -8,10 +8,11 @@ import { completeExisting, type FoundExisting } from "./complete";
 import { readMyid } from "./disable";
 import { allServersOn, mayBeZooKeeper } from "./process";
 import { readRunningConfig, trimSlash, type RunningConfig } from "./running-config";
-import { supervisorOf, type Supervisor } from "./supervisor";
+import { supervisorOf } from "./supervisor";
 import type { Ensemble } from "./ensemble";
 import { ensembleOf } from "./ensemble-of";
 import { allPortsOf, clientPortsIn, type ClientPorts } from "./client-ports";
+import type { Supervisor } from "./supervisor-schema";
 
 /** What the user has said about the server that is meant. */
 export type Hints = Pick<WrittenExisting, "clientPort" | "dataDir">;

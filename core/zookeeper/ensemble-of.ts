@@ -6,12 +6,13 @@ import type { EnsembleArgs, ExistingArgs } from "./args";
 import { addressOf, homeOf } from "./args";
 import { remoteServer } from "./client/remote-server";
 import { settingsOf } from "./config-files";
-import type { Commands, MakeServer, Settings } from "./ensemble";
+import type { MakeServer, Settings } from "./ensemble";
 import { Ensemble } from "./ensemble";
 import { membershipOf } from "./membership";
 import { DEFAULT_JUTE_MAX_BUFFER, isEnabled, readInteger } from "./setting-values";
 import { commandsOf } from "./supervisor";
 import { clientPortsIn, type ClientPorts } from "./client-ports";
+import type { Commands } from "./supervisor-schema";
 
 /** It has no hosts yet, which is enough for planning. A context has those that can be asked. */
 export function ensembleOf(

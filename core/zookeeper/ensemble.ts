@@ -7,12 +7,13 @@ import { gte } from "semver";
 import { ifReachable, UnknownHost } from "../engine/errors";
 import type { ActiveSide } from "../engine/operation";
 import type { Observation } from "../engine/step";
-import type { Host, Connections } from "../transports/contract";
+import type { Host, HostsByName } from "../transports/contract";
 import type { Late, SrvrAnswer } from "./status";
 import type { Answer, Word } from "./client/fourlw";
 import type { ConnectOptions, ZooKeeperClient } from "./client/zkwire";
 import type { ServerPort } from "./process";
 import type { ClientPorts } from "./client-ports";
+import type { Commands } from "./supervisor-schema";
 
 export interface Server {
   /** Short name of its host. */
@@ -46,14 +47,6 @@ export interface Server {
   ask(word: Word): Promise<Answer | Late>;
   /** Connects as a follower would. @param at as the configuration of the running server has it */
   joinQuorum(at: QuorumAddress): Promise<Duplex>;
-}
-
-/** Shell commands as the ensemble's owners run them, on a server's own host. */
-export interface Commands {
-  readonly start: string;
-  readonly stop: string;
-  /** The unit that `start` starts, if systemd is known to run the server. */
-  readonly systemdUnit?: string;
 }
 
 export interface StatusOptions {
@@ -136,7 +129,6 @@ type Derived =
 
 /** Makes the servers of an ensemble. Tests pass fakes. */
 export type MakeServer = (member: Member, ensemble: Ensemble, hosts: HostsByName) => Server;
-export type HostsByName = Pick<Connections, "host" | "hostNames">;
 
 export class Ensemble implements EnsembleTraits, ClientPorts {
   declare readonly side: ActiveSide;
@@ -274,4 +266,9 @@ export function quorumOf(members: readonly Member[]): number {
 /** Containers came with 3.5. If nobody has seen the version, we assume that the servers do not know them. */
 export function knowsContainers({ version }: Pick<EnsembleTraits, "version">): boolean {
   return version !== undefined && gte(version, "3.5.0-alpha");
+}
+
+export interface FromTo {
+  readonly from: Ensemble;
+  readonly to: Ensemble;
 }

@@ -15,7 +15,8 @@ import { membersIn, normalId } from "./members";
 import { mayBeZooKeeper, processesOf } from "./process";
 import { readRunningConfig, type RunningConfig } from "./running-config";
 import type { Server, Ensemble, Member } from "./ensemble";
-import { supervisorOf, type Supervisor } from "./supervisor";
+import { supervisorOf } from "./supervisor";
+import type { Supervisor } from "./supervisor-schema";
 
 /** A file in a `version-2` folder. */
 export interface StoredFile {

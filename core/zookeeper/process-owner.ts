@@ -7,9 +7,7 @@
 import type { Host } from "../transports/contract";
 import { look } from "../transports/look";
 import { quoteCommand } from "../transports/quote";
-
-/** A user name that cannot be taken for an option. `stat` prints UNKNOWN for a uid without a name. */
-export const USER_NAME = /^(?!UNKNOWN$)\w[\w.@-]{0,63}\$?$/;
+import { USER_NAME } from "./supervisor-schema";
 
 /**
  * Returns the user who is responsible for what the process shows.

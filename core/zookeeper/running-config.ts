@@ -11,6 +11,7 @@ import type { Host } from "../transports/contract";
 import { firstAndRest, look } from "../transports/look";
 import type { Listener } from "../transports/sockets";
 import { MAIN_CLASS } from "./process";
+import { propertiesIn } from "./settings";
 
 export interface RunningConfig {
   /** As the process was given it. Absent if it was started without a file. */
@@ -127,38 +128,6 @@ async function readEntries(
     if (error instanceof MigrationError && !(error instanceof HostUnreachable)) return undefined;
     throw error;
   }
-}
-
-/** ZooKeeper reads these from its file alone. Every other key of that file becomes the property `zookeeper.KEY`. */
-const ONLY_IN_FILE = [
-  /^(data(Log)?Dir|(secure)?[cC]lientPort(Address)?|server\.\d+|peerType|dynamicConfigFile)$/,
-  /^(tickTime|maxClientCnxns|m(in|ax)SessionTimeout|(init|sync)Limit)$/,
-  /^(sslQuorum|portUnification|quorum\.auth\.(\w+Sasl|\w+\.saslLoginContext|kerberos\.servicePrincipal))$/,
-];
-
-type Properties = Pick<RunningConfig, "entries" | "properties">;
-
-/** The `-D` flags of a JVM. An item may have several. If one is given twice, the last one counts. */
-export function propertiesIn(flags: readonly string[]): Properties {
-  const all = flags
-    .flatMap((flag) => flag.split(/\s+(?=-)/))
-    .flatMap((flag) => {
-      const [, key, value = ""] = /^-D([^=]+)(?:=(.*))?$/s.exec(flag.trim()) ?? [];
-      return key === undefined ? [] : [{ key, short: /^zookeeper\.(.+)/.exec(key)?.[1], value }];
-    });
-  return {
-    entries: new Map(
-      all.flatMap(({ short, value }) =>
-        short && !ONLY_IN_FILE.some((keys) => keys.test(short)) ? [[short, value]] : [],
-      ),
-    ),
-    properties: new Map(all.flatMap(({ key, short, value }) => (short ? [] : [[key, value]]))),
-  };
-}
-
-/** Both in one map, as `settings.ts` names them. */
-export function settingsIn({ entries, properties }: Properties): Map<string, string> {
-  return new Map([...entries, ...[...properties].map(([key, value]) => [`-D${key}`, value] as const)]);
 }
 
 export function trimSlash(path: string): string {

@@ -1,19 +1,9 @@
 /** The current arguments, as steps see them. A step's params only name things, and these find them. */
 import type { ActiveSide } from "../engine/operation";
 import type { Connections, UserCommand } from "../transports/contract";
-import type { Program } from "../transports/programs";
 import type { EnsembleArgs } from "./args";
 import type { Ensemble } from "./ensemble";
-
-/** One host of one consumer. */
-export interface ConsumerHost {
-  readonly consumer: string;
-  readonly host: string;
-  /** Whether the consumer keeps working in its session through a forwarded port, until it is restarted. */
-  readonly keepsSession: boolean;
-  /** Picks the consumer's own processes from those of the host that are connected to the ensemble. */
-  readonly selectOwn: (programs: readonly Program[]) => readonly Program[];
-}
+import type { ConsumerHost } from "./client-processes";
 
 export interface Arguments {
   /** An ensemble that is installed or removed counts as the target. */

@@ -160,3 +160,40 @@ function timeoutIn(
   const given = readInteger(settings, key);
   return given === -1 ? ticks * readInteger(settings, "tickTime") : given;
 }
+
+/** ZooKeeper reads these from its file alone. Every other key of that file becomes the property `zookeeper.KEY`. */
+const ONLY_IN_FILE = [
+  /^(data(Log)?Dir|(secure)?[cC]lientPort(Address)?|server\.\d+|peerType|dynamicConfigFile)$/,
+  /^(tickTime|maxClientCnxns|m(in|ax)SessionTimeout|(init|sync)Limit)$/,
+  /^(sslQuorum|portUnification|quorum\.auth\.(\w+Sasl|\w+\.saslLoginContext|kerberos\.servicePrincipal))$/,
+];
+
+interface Properties {
+  /** By their keys in zoo.cfg. */
+  readonly entries: ReadonlyMap<string, string>;
+  /** The JVM's other properties, such as `jute.maxbuffer`. */
+  readonly properties: ReadonlyMap<string, string>;
+}
+
+/** The `-D` flags of a JVM. An item may have several. If one is given twice, the last one counts. */
+export function propertiesIn(flags: readonly string[]): Properties {
+  const all = flags
+    .flatMap((flag) => flag.split(/\s+(?=-)/))
+    .flatMap((flag) => {
+      const [, key, value = ""] = /^-D([^=]+)(?:=(.*))?$/s.exec(flag.trim()) ?? [];
+      return key === undefined ? [] : [{ key, short: /^zookeeper\.(.+)/.exec(key)?.[1], value }];
+    });
+  return {
+    entries: new Map(
+      all.flatMap(({ short, value }) =>
+        short && !ONLY_IN_FILE.some((keys) => keys.test(short)) ? [[short, value]] : [],
+      ),
+    ),
+    properties: new Map(all.flatMap(({ key, short, value }) => (short ? [] : [[key, value]]))),
+  };
+}
+
+/** Both in one map, as `settings.ts` names them. */
+export function settingsIn({ entries, properties }: Properties): Map<string, string> {
+  return new Map([...entries, ...[...properties].map(([key, value]) => [`-D${key}`, value] as const)]);
+}

@@ -2,14 +2,11 @@
  * Finds what runs a process: systemd, runit or supervisord, if the process is its own child, or the engine of its
  * container. A command that bypasses the supervisor, such as `zkServer.sh stop`, may not stop a server for good.
  */
-import { z } from "zod";
-import { ifReachable } from "../engine/errors";
-import { ABSENT, attempt, ifKnown, known, unknown, type Fact } from "../engine/fact";
+import { ABSENT, attempt, known, unknown, type Fact } from "../engine/fact";
 import type { Host } from "../transports/contract";
 import { look } from "../transports/look";
-import type { Commands, Ensemble } from "./ensemble";
-import { mayBeZooKeeper, processesOf } from "./process";
-import { findProcessOwner, quoteCommandAs, USER_NAME } from "./process-owner";
+import { findProcessOwner, quoteCommandAs } from "./process-owner";
+import { supervisorSchema, type Supervisor, type Commands } from "./supervisor-schema";
 
 /** The program that takes `start` and `stop`, by the kind of supervisor. */
 const PROGRAMS = {
@@ -19,19 +16,6 @@ const PROGRAMS = {
   docker: "docker",
   podman: "podman",
 } as const;
-
-/** It is read from a host, and its unit becomes a word of a command. So that is only a name, and never an option. */
-export const supervisorSchema = z.object({
-  kind: z.enum(["systemd", "runit", "supervisord", "docker", "podman"]),
-  /** What the supervisor calls the process: `zookeeper.service`. */
-  unit: z.string().regex(/^[\w/][\w/@:.+-]{0,119}$/),
-  /** Whether it starts the process again when that ends. */
-  restarts: z.boolean(),
-  /** Who runs the supervisor, unless that is root. Anybody can start a `runsv`, and `sv` executes files in its folder. */
-  user: z.string().regex(USER_NAME).optional(),
-});
-
-export type Supervisor = z.output<typeof supervisorSchema>;
 
 /** The supervisor's own commands for that process. */
 export function commandsOf({
@@ -128,14 +112,3 @@ case $(cat "/proc/$parent/comm" 2>/dev/null) in
     named() { tr '\\0' '\\n' < "/proc/$2/environ" | sed -n "s/^SUPERVISOR_$1_NAME=//p"; }
     say supervisord "$(named GROUP "$1"):$(named PROCESS "$1")" always ;;
 esac`;
-
-/** For each running server with a supervisor: a sentence that names it and says how to stop the server for good. */
-export async function formatSupervisors(ensemble: Ensemble): Promise<string> {
-  const told = ensemble.servers.map(async ({ host, endpoint }) => {
-    const process = (await ifReachable(processesOf(endpoint)))?.find(mayBeZooKeeper);
-    const supervisor = ifKnown(process && (await ifReachable(supervisorOf(host, process.pid))));
-    if (!supervisor) return "";
-    return `${host.name} is run by ${formatSupervisor(supervisor)}: stop it by ${commandsOf(supervisor).stop}. `;
-  });
-  return (await Promise.all(told)).join("");
-}

@@ -1,7 +1,6 @@
 /** The reasons not to move a ClickHouse replica set. Pure. */
 import { isDeepStrictEqual } from "node:util";
 import { isRollback, type Between } from "../driver";
-import type { FromTo } from "../../zookeeper/define-step";
 import type { Problem } from "../../engine/errors";
 import { checkClaims, checkEditable, checkFiles, checkUsesSource, noPlace } from "./check-configuration";
 import { serversOf } from "./config-file";
@@ -11,6 +10,7 @@ import { problemsOf } from "./health";
 import { isWell, type ClickHouseFacts, type Preflight, type ReplicaServerFacts } from "./observe";
 import { elementOf } from "./loaded";
 import { checkSingleRoot } from "../single-root";
+import type { FromTo } from "../../zookeeper/ensemble";
 
 export function checkClickHouse(
   move: Between<ClickHouseArgs> & { readonly facts: ClickHouseFacts },

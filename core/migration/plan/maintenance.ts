@@ -7,11 +7,12 @@ import { BEST_EFFORT, stagesOf, type Plan, type Step } from "../../engine/step";
 import { knowsContainers, namesIn, type Server } from "../../zookeeper/ensemble";
 import { forwardingOf } from "../../zookeeper/forwarding/rules";
 import { forwardStep, keepForwardingStep, removeForwardingStep } from "../../zookeeper/forwarding/steps";
-import { resumeExpiry, resumeExpiryStep, serversWith } from "../../zookeeper/service/expiry";
+import { serversWith } from "../../zookeeper/service/expiry";
 import { findReachable } from "../../transports/reachable";
 import { earlierMove } from "../../zookeeper/snapshot/earlier-move";
 import type { Context } from "../context";
 import { isForwarding } from "../preflight/forwarding";
+import { resumeExpiry, resumeExpiryStep } from "../../zookeeper/service/resume-expiry";
 
 /** @returns undefined if there is nothing to do, or not yet */
 export async function planMaintenance(context: Context): Promise<Plan | undefined> {

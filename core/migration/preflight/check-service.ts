@@ -6,11 +6,12 @@ import { posix } from "node:path";
 import { defineProblem, ifReachable, type Problem } from "../../engine/errors";
 import { ifKnown } from "../../engine/fact";
 import { look } from "../../transports/look";
-import type { Commands, Ensemble, Server } from "../../zookeeper/ensemble";
+import type { Ensemble, Server } from "../../zookeeper/ensemble";
 import type { EnsembleFacts, SeenServer } from "../../zookeeper/observe";
 import { pathSeenBy } from "../../zookeeper/running-config";
-import { commandsOf, formatSupervisor, type Supervisor } from "../../zookeeper/supervisor";
+import { commandsOf, formatSupervisor } from "../../zookeeper/supervisor";
 import { areKnown, programsIn, type Words } from "./programs-in";
+import type { Supervisor, Commands } from "../../zookeeper/supervisor-schema";
 
 type Verb = keyof Commands;
 

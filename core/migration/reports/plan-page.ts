@@ -13,14 +13,13 @@ import type { Diff, Row } from "../../report/model";
 import type { PlanReview } from "../../report/page/plan-page";
 import { planPage } from "../../report/page/plan-page";
 import { afterMove, describeConsumer, moveOf, offlineConsumers } from "../consumers";
-import { reviewEnsemble } from "../install";
 import { repointStages } from "../plan/consumer-stages";
 import type { MigrationArgs } from "../args";
 import { migrationId } from "../args";
 import type { Brief, Review } from "../plan/review";
 import { acceptedBy, factsOf, onCallOf, rollbackOf } from "./report-facts";
 import { writePage } from "./report-files";
-import { pauseIn, summaryOf, warningsOf } from "./summary";
+import { pauseIn, summaryOf, warningsOf, type EnsembleReview } from "./summary";
 import type { Route } from "../../engine/route";
 import { collectMigrationSecrets } from "../session/secrets";
 
@@ -30,6 +29,7 @@ export interface PlanToShow {
   /** Absent when the plan is refused. */
   readonly plan?: Plan;
   /** Only for a move forward. */
+  readonly install?: EnsembleReview;
   readonly review?: Review;
   readonly brief?: Brief;
   readonly problems?: readonly Problem[];
@@ -48,7 +48,7 @@ export interface ShownPlan {
 
 export async function writePlanPage(shown: PlanToShow, progress: Progress): Promise<ShownPlan> {
   const { args } = shown;
-  const review = conceal(await reviewOf(shown), collectMigrationSecrets(args));
+  const review = conceal(reviewOf(shown), collectMigrationSecrets(args));
   const { summary } = review;
   try {
     const page = { html: planPage(review), data: review };
@@ -59,7 +59,8 @@ export async function writePlanPage(shown: PlanToShow, progress: Progress): Prom
   }
 }
 
-async function reviewOf({
+function reviewOf({
+  install,
   args,
   route,
   plan,
@@ -68,8 +69,7 @@ async function reviewOf({
   problems,
   consumers,
   leftToUp,
-}: PlanToShow): Promise<PlanReview> {
-  const install = args.active === "target" ? await reviewEnsemble(args.target) : undefined;
+}: PlanToShow): PlanReview {
   const moves = consumers.map((one) => moveOf(args, one, route));
   const chapters = [
     { title: "Install the new ensemble", stages: install?.plan?.stages ?? [] },

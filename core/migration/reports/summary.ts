@@ -19,11 +19,11 @@ import { warnOfVersion } from "../../zookeeper/vulnerabilities";
 import { describeConsumer, moveOf } from "../consumers";
 import { repointStages } from "../plan/consumer-stages";
 import type { MigrationArgs } from "../args";
-import type { EnsembleReview } from "../install";
 import type { Brief, Review } from "../plan/review";
 import { mayFallBack } from "../route";
 import type { Route } from "../../engine/route";
 import { formatLeftToUp } from "../session/preview-checks";
+import type { Problem } from "../../engine/errors";
 
 export interface Reviewed {
   readonly args: MigrationArgs;
@@ -241,3 +241,15 @@ const EMPTY_MAJORITY_ACCEPTED =
   "acceptEmptyMajority is set: servers are started even if acknowledged writes are lost. Remove it after the repair";
 
 const NO_REBOOT = "without systemd, nothing starts the new servers after a reboot";
+
+export interface EnsembleReview {
+  /** Absent when the change is refused. */
+  readonly plan?: Plan;
+  readonly problems: readonly Problem[];
+  /** The checks of the plan that the preview cannot run. */
+  readonly leftToUp?: readonly string[];
+  /** Unified diffs of the files that will be written, by host and path; secrets masked. */
+  readonly diffs: Readonly<Record<string, readonly string[]>>;
+  /** The members that have lost their data, one line each. */
+  readonly lostData?: readonly string[];
+}

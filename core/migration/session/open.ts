@@ -13,8 +13,8 @@ import type { Session, Trust } from "./session";
 import { readJournal, withSession } from "./session";
 import { remembered } from "./status";
 import { withRuntime } from "./runtime";
-import { DIGESTS } from "../../zookeeper/tree";
 import { collectMigrationSecrets } from "./secrets";
+import { DIGESTS } from "../../zookeeper/tree/tree-args";
 
 export function withMigrationRuntime<T>(
   args: MigrationArgs,

@@ -31,8 +31,8 @@ import { tryQuorumPort } from "../../zookeeper/live/try-quorum-port";
 import { driverOf } from "../../consumers/drivers";
 import { hasExpiring, type TreeSummary } from "../../zookeeper/files/tree-summary";
 import type { ConsumerState } from "../../consumers/driver";
-import { checkAddressAcls } from "../../zookeeper/forwarding/check-forwarding";
 import { warnOfReboot } from "../../zookeeper/forwarding/try-forwarding";
+import { checkAddressAcls } from "../../zookeeper/snapshot/unfit";
 
 export const live: Strategy = {
   ...snapshot,

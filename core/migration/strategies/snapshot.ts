@@ -11,8 +11,13 @@ import { describeSnapshot } from "../../zookeeper/files/refit-snapshot";
 import type { TreeSummary } from "../../zookeeper/files/tree-summary";
 import { unpacked } from "../../zookeeper/files/unpack";
 import { type SeenServer, countZnodes } from "../../zookeeper/observe";
-import { targetOf, type Donor } from "../../zookeeper/snapshot/move";
-import { chooseServing, checkFolders, checkLeaderHasSnapshot } from "../../zookeeper/snapshot/observe";
+import { targetOf } from "../../zookeeper/snapshot/move";
+import {
+  chooseServing,
+  checkFolders,
+  checkLeaderHasSnapshot,
+  type Donor,
+} from "../../zookeeper/snapshot/observe";
 import { planMove } from "../../zookeeper/snapshot/plan";
 import { checkUnfit, kindsDeletedBy, limitsOf } from "../../zookeeper/snapshot/unfit";
 import type { MigrationArgs } from "../args";

@@ -8,8 +8,7 @@ import type { Ensembles, ForwardFacts } from "../preflight/facts";
 import type { Context } from "../context";
 import type { MigrationArgs } from "../args";
 import type { Route } from "../../engine/route";
-import type { Ensemble } from "../../zookeeper/ensemble";
-import type { FromTo } from "../../zookeeper/define-step";
+import type { Ensemble, FromTo } from "../../zookeeper/ensemble";
 
 export interface Strategy {
   /** The reasons against going forward from the source as it was found. Pure. */

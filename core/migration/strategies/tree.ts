@@ -4,7 +4,7 @@ import type { Problem } from "../../engine/errors";
 import { Refusal } from "../../engine/errors";
 import type { Plan } from "../../engine/step";
 import { checkQuorumServes } from "../../zookeeper/snapshot/observe";
-import { digestsIn, namespaceOn, refuseMasked, surveyTree } from "../../zookeeper/tree";
+import { namespaceOn, refuseMasked, surveyTree } from "../../zookeeper/tree";
 import { planTreeMove } from "../../zookeeper/tree/plan";
 import { planTargetStart } from "../../zookeeper/tree/start-target";
 import type { ForwardFacts } from "../preflight/facts";
@@ -12,6 +12,7 @@ import { formatBytes, formatCount, upperBound } from "./bounds";
 import { silentIn, withFlags } from "../sides";
 import type { DataMove, Strategy } from "./strategy";
 import { moveTo } from "../../engine/operation";
+import { digestsIn } from "../../zookeeper/tree/tree-args";
 
 export const tree: Strategy = {
   check: (_args, { ensemble }) => checkQuorumServes(ensemble),

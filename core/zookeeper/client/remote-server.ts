@@ -1,7 +1,7 @@
 /** A real {@link Server}: it is reached through its host. */
 import type { Duplex } from "node:stream";
 import type { Observation } from "../../engine/step";
-import type { Endpoint, Host } from "../../transports/contract";
+import type { Endpoint, Host, HostsByName } from "../../transports/contract";
 import { RESERVED_ADDRESS, type Late, type SrvrAnswer } from "../status";
 import { askPatiently, askSrvr, askWord } from "./ask-server";
 import type { Answer, Word } from "./fourlw";
@@ -11,7 +11,6 @@ import type { StoppedServer } from "../disable";
 import { disableServer, isDisabled } from "../disable";
 import type {
   Ensemble,
-  HostsByName,
   MakeServer,
   Member,
   QuorumAddress,

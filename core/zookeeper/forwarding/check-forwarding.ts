@@ -2,24 +2,8 @@
 import { isIPv4 } from "node:net";
 import { defineProblem, type Problem } from "../../engine/errors";
 import { formatClient, type Client } from "../clients";
-import type { TreeSummary } from "../files/tree-summary";
-import type { FromTo } from "../define-step";
 import { portPairsOf } from "./pairs";
-
-/** @param where the file or the ensemble that has the tree */
-export function checkAddressAcls(where: string, { aclSchemes }: TreeSummary): Problem[] {
-  const found = aclSchemes.get("ip");
-  if (!found) return [];
-  return [
-    {
-      code: "forwarding-ip-acl",
-      where,
-      found: `${found.count} znodes with an ip: ACL, for example ${found.paths[0] || "/"}`,
-      expected: "for forwardClientPort, none: every forwarded client has the address of an old host",
-      fix: "Replace these ACLs by digest ones. Or repoint every client as a consumer.",
-    },
-  ];
-}
+import type { FromTo } from "../ensemble";
 
 /** @param limit `maxClientCnxns` of the new servers. 0 is none. */
 export function checkConnectionLimit(clients: readonly Client[], limit: number): Problem[] {

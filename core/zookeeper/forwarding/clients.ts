@@ -2,8 +2,7 @@
 import { ifReachable } from "../../engine/errors";
 import { connectionsOf } from "../../transports/sockets";
 import { parseCons } from "../client/fourlw";
-import type { FromTo } from "../define-step";
-import type { Server } from "../ensemble";
+import type { Server, FromTo } from "../ensemble";
 import { showZxid } from "../files/file-name";
 import { isLoopback, readOwnAddresses, resolveNames } from "../named-servers";
 import { partnerOf } from "./pairs";

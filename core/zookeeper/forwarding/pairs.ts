@@ -1,6 +1,5 @@
 /** Which server takes the clients of which host. If it is down, they are refused, and try their next address. */
-import type { FromTo } from "../define-step";
-import type { Server } from "../ensemble";
+import type { Server, FromTo } from "../ensemble";
 import type { Forwarding } from "./rules";
 import { openPortsOf } from "../client-ports";
 

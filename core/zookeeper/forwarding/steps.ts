@@ -2,8 +2,8 @@
 import { z } from "zod";
 import { Refusal } from "../../engine/errors";
 import type { Observation, Step } from "../../engine/step";
-import { defineMoveStep, defineServerStep, handlersOf, runsOnce, type FromTo } from "../define-step";
-import { formatServers, type Server } from "../ensemble";
+import { defineMoveStep, defineServerStep, handlersOf, runsOnce } from "../define-step";
+import { formatServers, type Server, type FromTo } from "../ensemble";
 import { forwardingFrom, partnerOf, portPairsOf } from "./pairs";
 import {
   beginForwarding,

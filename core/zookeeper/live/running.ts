@@ -6,9 +6,9 @@
 import { z } from "zod";
 import { Refusal } from "../../engine/errors";
 import type { RuntimeContext } from "../runtime";
-import { nameParam, type ContextOf, type FromTo } from "../define-step";
+import { nameParam, type ContextOf } from "../define-step";
 import { readMyid } from "../disable";
-import type { Ensemble } from "../ensemble";
+import type { Ensemble, FromTo } from "../ensemble";
 import { observeEnsemble } from "../observe";
 import { quorumAddressOf } from "../snapshot/served-tree";
 import { stage } from "../snapshot/stage";

@@ -6,8 +6,8 @@
 import { z } from "zod";
 import { defineProblem, Refusal } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import { defineMoveStep, runsOnce, zxidParam, type FromTo } from "../define-step";
-import { formatServers } from "../ensemble";
+import { defineMoveStep, runsOnce, zxidParam } from "../define-step";
+import { formatServers, type FromTo } from "../ensemble";
 import { keptIn } from "./kept-sessions";
 import { releaseSessions, runningRelay } from "./running";
 

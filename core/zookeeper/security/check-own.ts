@@ -4,12 +4,11 @@ import { isIP } from "node:net";
 import { gte, lt, satisfies } from "semver";
 import { namesOf } from "../../arguments/hosts";
 import { defineProblem, Refusal, type Problem } from "../../engine/errors";
-import type { Host } from "../../transports/contract";
+import type { Host, HostsByName } from "../../transports/contract";
 import { look } from "../../transports/look";
 import { addressOf, type EnsembleArgs } from "../args";
 import { clientPortsIn, usesTls } from "../client-ports";
 import { settingsOf } from "../config-files";
-import type { HostsByName } from "../ensemble";
 import { KRB5_CONF, type Settings } from "../settings";
 import {
   configuredFor,

@@ -7,10 +7,9 @@ import { defineProblem, type Problem } from "../../engine/errors";
 import { ifKnown } from "../../engine/fact";
 import type { EnsembleArgs } from "../args";
 import { clientPortsIn, formatPorts, usesTls } from "../client-ports";
-import type { FromTo } from "../define-step";
-import type { Ensemble } from "../ensemble";
+import type { Ensemble, FromTo } from "../ensemble";
 import { partnerOf } from "../forwarding/pairs";
-import { isLoopback, resolveNames } from "../named-servers";
+import { isLoopback } from "../named-servers";
 import type { EnsembleFacts } from "../observe";
 import { JAAS } from "../settings";
 import {
@@ -24,7 +23,7 @@ import {
 } from "./check-own";
 import { configuredBy, configuredFor, readCredentials, type Credentials } from "./credentials";
 import { isKerberos, usersOf, type LoginModule } from "./jaas";
-import { splitPrincipal } from "./keytab";
+import { splitPrincipal, namesItsHost } from "./keytab";
 
 interface Compared extends FromTo {
   /** Of the source. */
@@ -106,17 +105,6 @@ async function compareLogins(
     `the principal ${principalOf(login)}`,
     `${wanted} with a name of ${server.host.address}: clients ask for that ticket`,
   );
-}
-
-/** Whether the host in the module's principal is this one. */
-export async function namesItsHost(
-  host: Credentials["server"]["host"],
-  login: LoginModule,
-): Promise<boolean> {
-  const { host: name } = splitPrincipal(principalOf(login));
-  if (name === undefined) return false;
-  const known = await resolveNames(host, [name, host.address]);
-  return known.get(name)?.some((one) => known.get(host.address)?.includes(one)) ?? false;
 }
 
 function isSamePrincipal(a: LoginModule, b: LoginModule): boolean {

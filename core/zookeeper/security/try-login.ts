@@ -19,10 +19,9 @@ import { defineInstallStep } from "../install/define";
 import { isFlag, JAAS } from "../settings";
 import { LOG_TO_CONSOLE } from "../snapshot/offline-start";
 import { isTrusted, mayBeClient, needsCertificate, principalOf } from "./check-own";
-import { namesItsHost } from "./compare";
 import { configuredFor, readCredentials, tlsIn, type Credentials } from "./credentials";
 import { formatJaas, isKerberos, usersOf, type LoginModule } from "./jaas";
-import { splitPrincipal } from "./keytab";
+import { splitPrincipal, namesItsHost } from "./keytab";
 
 /** None for an ensemble whose clients need neither a login nor TLS. */
 export function tryLoginSteps(installed: EnsembleArgs): Step[] {

@@ -5,17 +5,14 @@
  * That takes a flag of the JVM, which cannot be changed while it runs. It is passed in the environment, so no file of the
  * server's owners is changed, and any later start is without it. After the cutover, the servers are restarted.
  */
-import { z } from "zod";
 import { ifReachable, Refusal } from "../../engine/errors";
-import type { Step } from "../../engine/step";
 import { look } from "../../transports/look";
 import { quote } from "../../transports/quote";
-import { defineEnsembleStep, nameParam } from "../define-step";
-import { formatServers, namesIn, type Commands, type Ensemble, type Server } from "../ensemble";
+import { namesIn, type Ensemble, type Server } from "../ensemble";
 import { SERVERS } from "../process";
 import { isLead, isLed, runs } from "../status";
-import { awaitJoined } from "./joined";
-import { restartMember } from "./start-order";
+import { awaitJoined } from "./quorum";
+import type { Commands } from "../supervisor-schema";
 
 export type Expiry = "suspended" | "normal";
 
@@ -127,7 +124,7 @@ export async function restartFor(
 }
 
 /** Whether a quorum is left while one server restarts. With one or two voters, it is enough that all of them serve. */
-async function canSpareServer(ensemble: Ensemble): Promise<boolean> {
+export async function canSpareServer(ensemble: Ensemble): Promise<boolean> {
   const statuses = await ensemble.status();
   const observers = statuses.filter(({ answer }) => answer?.kind === "serving" && answer.mode === "observer");
   const { servers: voters, quorum } = ensemble.with({ observers: namesIn({ servers: observers }) }).voters;
@@ -136,41 +133,3 @@ async function canSpareServer(ensemble: Ensemble): Promise<boolean> {
   );
   return serving.length > quorum || serving.length === voters.length;
 }
-
-/** @param servers names of those that have the flag, or had it when an earlier run began */
-export function resumeExpiryStep(ensemble: Ensemble, servers: readonly string[]): Step {
-  return resumeExpiry.step({ ensemble }, { params: { servers } });
-}
-
-export const resumeExpiry = defineEnsembleStep({
-  kind: "zk.resumeExpiry",
-  id: "resume expiry",
-  role: "restart",
-  params: z.object({ servers: z.array(nameParam).readonly() }),
-  describe: ({ params }) => ({
-    action: `restart ${params.servers.join(", ")} one at a time, the leader last, so that they delete containers and TTL znodes`,
-  }),
-  async observe({ ensemble, params, applied, say }) {
-    const { servers } = ensemble.only(params.servers);
-    const expiries = await Promise.all(servers.map(expiryOf));
-    const due = servers.filter((_, index) => expiries[index] !== "normal");
-    // Every run plans this step again for the servers that still have the flag.
-    if (applied && due.length > 0 && !expiries.includes(undefined) && !(await canSpareServer(ensemble))) {
-      const postponed = `the restart of ${formatServers({ servers: due })} is postponed, because it would cost the quorum`;
-      say(
-        `${postponed}. Until then, containers and TTL znodes may not be deleted. Bring the other servers back, and run pulumi up.`,
-      );
-      return { done: true, found: postponed };
-    }
-    return {
-      done: due.length === 0,
-      found: due.length === 0 ? "restarted" : `${formatServers({ servers: due })} not restarted`,
-    };
-  },
-  async apply({ ensemble, params, say }) {
-    // A run that was killed may have left one stopped.
-    const { servers } = ensemble.only(params.servers);
-    await Promise.all(servers.map((server) => restartMember(server, { findPeers: () => ensemble })));
-    await restartFor(ensemble, "normal", say);
-  },
-});

@@ -4,6 +4,7 @@ import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import { isLed, runs, formatEach, type Answered } from "../status";
 import type { Ensemble } from "../ensemble";
+import { type Mode, parseMntr } from "../client/fourlw";
 
 /** Two servers of 3.4.14 were seen to take 42 s when the third was dead. That is more than one initLimit. */
 const LEADER_TIMEOUT_MS = 120_000;
@@ -56,4 +57,30 @@ async function findQuorum(
 /** Includes servers that are slow to answer. */
 function mayRun(one: Answered): boolean {
   return runs(one) || one.answer?.kind === "late";
+}
+
+/** @throws MigrationError if they have not joined in that time */
+export async function awaitJoined(ensemble: Ensemble, timeoutMs: number): Promise<void> {
+  const { done, found } = await waitFor(() => haveJoined(ensemble), { timeoutMs });
+  if (!done)
+    throw new MigrationError("server-not-joined", `${found}. Check the servers' logs for the reason.`);
+}
+
+/** Observers count as joined. The leader does not count them as synced. */
+export async function haveJoined({ servers }: Ensemble): Promise<Observation<never>> {
+  const answers = await Promise.all(servers.map((server) => server.status()));
+  const modes = answers.map((answer) => (answer.kind === "serving" ? answer.mode : answer.kind));
+  const found = servers.map(({ name }, index) => `${name} ${modes[index]}`).join(", ");
+  // With standaloneEnabled=false, a single server leads.
+  const lead = servers.length === 1 && modes[0] !== "leader" ? "standalone" : "leader";
+  const leader = servers[modes.indexOf(lead)];
+  const count = (mode: Mode) => modes.filter((one) => one === mode).length;
+  const complete = count(lead) === 1 && count("follower") + count("observer") === servers.length - 1;
+  if (!complete || !leader) return { done: false, found };
+  if (servers.length === 1) return { done: true, found };
+  const mntr = await leader.ask("mntr");
+  // If the server does not allow mntr, we only have its answer to srvr.
+  if (mntr.kind !== "answered") return { done: true, found };
+  const synced = parseMntr(mntr.text).syncedFollowers ?? 0;
+  return { done: synced === count("follower"), found: `${found}, ${synced} synced` };
 }

@@ -1,10 +1,8 @@
 /** Starts servers on the files that they have, in the order of `member-data.ts`: as stages of a plan, or from an undo. */
 import { gather, ifReachable, Refusal } from "../../engine/errors";
 import { inOrder } from "../../engine/in-order";
-import type { Stage } from "../../engine/step";
 import type { Host } from "../../transports/contract";
 import type { Ensemble, Server } from "../ensemble";
-import { awaitJoined, joinedStep } from "./joined";
 import {
   checkEmptyMajority,
   hasData,
@@ -13,26 +11,10 @@ import {
   type MemberData,
   type StartOrder,
 } from "./member-data";
+import { awaitJoined } from "./quorum";
 
 /** For an election and a full sync, in an ensemble whose own limits are not known. */
 export const JOIN_TIMEOUT_MS = 120_000;
-
-/**
- * Plans how the members without data join, once the others are started. Before each one starts, all that run must have
- * synced with a leader, unless they are too few to elect one. The caller waits for the last member.
- *
- * @param planStart returns the stages that start one member
- */
-export function planJoins(
-  ensemble: Ensemble,
-  order: StartOrder,
-  { planStart, timeoutMs }: { readonly planStart: (name: string) => Stage[]; readonly timeoutMs: number },
-): Stage[] {
-  return listJoins(ensemble, order).flatMap(({ name, awaited }): Stage[] => [
-    { phase: "start", steps: awaited ? [joinedStep(awaited, { name }, timeoutMs)] : [] },
-    ...planStart(name),
-  ]);
-}
 
 /** Running members without data would vote in the next election, so they are stopped first unless there is a leader. */
 export function findPrematureVoters({ first, later }: StartOrder): MemberData[] {
@@ -85,7 +67,10 @@ async function startInOrder(name: string, peers: Ensemble, expectedZxid: bigint 
 }
 
 /** Each member that joins, with the members that must have a leader before it starts. */
-function listJoins(ensemble: Ensemble, { first, later }: StartOrder): { name: string; awaited?: Ensemble }[] {
+export function listJoins(
+  ensemble: Ensemble,
+  { first, later }: StartOrder,
+): { name: string; awaited?: Ensemble }[] {
   return later.map(({ name }, index) => {
     const started = ensemble.only([...first, ...later.slice(0, index)].map((member) => member.name));
     return { name, awaited: started.voters.servers.length >= ensemble.quorum ? started : undefined };

@@ -23,10 +23,9 @@ import { follows, hostsOf, stagingOf, type MoveArgs, type MoveFacts } from "./mo
 import { compactedPath } from "./offline-start";
 import { fileNameParam, limitsParam, namesParam, treeSums } from "./params";
 import { stage } from "./stage";
-import { checkUnfit, kindsDeletedBy, limitsOf } from "./unfit";
+import { checkUnfit, kindsDeletedBy, limitsOf, checkAddressAcls } from "./unfit";
 import { writeToEach } from "./write-to-each";
 import { metered } from "../../engine/progress";
-import { checkAddressAcls } from "../forwarding/check-forwarding";
 
 export function distributeStep(
   move: MoveArgs,

@@ -7,8 +7,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { z } from "zod";
 import { defineProblem, MigrationError, Refusal } from "../../engine/errors";
-import type { ContextOf, FromTo } from "../define-step";
-import { namesIn, observersIn, type Server } from "../ensemble";
+import type { ContextOf } from "../define-step";
+import { namesIn, observersIn, type Server, type FromTo } from "../ensemble";
 import { showZxid } from "../files/file-name";
 import { stopId } from "../service/stop";
 import { readLastLoggedZxid } from "./last-logged";

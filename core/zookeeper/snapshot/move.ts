@@ -2,8 +2,8 @@
 import type { Route } from "../../engine/route";
 import type { Stage, Step } from "../../engine/step";
 import type { Host } from "../../transports/contract";
-import type { FromTo } from "../define-step";
-import type { Ensemble } from "../ensemble";
+import type { Ensemble, FromTo } from "../ensemble";
+import type { Donor } from "./observe";
 
 export interface MoveArgs extends FromTo {
   readonly route: Route;
@@ -27,15 +27,6 @@ export interface ReachableHosts {
   readonly reachableTo: readonly string[];
   /** Those of them that run. Absent for an offline plan. */
   readonly runningTo?: readonly string[];
-}
-
-export interface Donor {
-  /** The server whose files are copied: the leader, or the most advanced server if there is no leader. */
-  readonly donor: string;
-  /** For the reviewer: `leader`, `last zxid 0x200000007`. */
-  readonly donorIs: string;
-  /** Whether it was chosen because it leads. */
-  readonly donorLeads: boolean;
 }
 
 export interface MoveFacts extends ReachableHosts, Donor {

@@ -13,7 +13,6 @@ import { parseFileName, showZxid } from "../files/file-name";
 import { entriesOf, type EnsembleFacts, type ServerFacts } from "../observe";
 import { trimSlash } from "../running-config";
 import { judgeFiles, type Folders } from "./judge-files";
-import type { Donor } from "./move";
 import { isEnabled } from "../setting-values";
 import { isEmptyTree } from "./unwritten";
 
@@ -215,4 +214,13 @@ function checkUnreachable({ servers }: EnsembleFacts): Problem[] {
 function formatMode({ server, seen }: ServerFacts): string {
   const answer = seen?.answer;
   return `${server.name} ${answer?.kind === "serving" ? answer.mode : (answer?.kind ?? "unreachable")}`;
+}
+
+export interface Donor {
+  /** The server whose files are copied: the leader, or the most advanced server if there is no leader. */
+  readonly donor: string;
+  /** For the reviewer: `leader`, `last zxid 0x200000007`. */
+  readonly donorIs: string;
+  /** Whether it was chosen because it leads. */
+  readonly donorLeads: boolean;
 }

@@ -11,7 +11,10 @@ import { disableByHand } from "../disable";
 import { type Ensemble, formatServers } from "../ensemble";
 import { showZxid } from "../files/file-name";
 import { askEverywhere } from "../service/stopped";
-import { formatSupervisors } from "../supervisor";
+import { commandsOf, formatSupervisor, supervisorOf } from "../supervisor";
+import { ifReachable } from "../../engine/errors";
+import { ifKnown } from "../../engine/fact";
+import { mayBeZooKeeper, processesOf } from "../process";
 
 /** @param until the step after which no consumer points to `from` any more */
 export function stayedFencedStep(from: Ensemble, until: string | undefined): Step {
@@ -55,4 +58,15 @@ export const stayedFenced = defineEnsembleStep({
 export function stopAgainByHand({ servers, commandsOn, dataLogDir }: Ensemble): string {
   const stop = [...new Set(servers.map(({ name }) => commandsOn(name).stop))].join(" or ");
   return `Stop it again, on each of its hosts: ${disableByHand(dataLogDir)}; ${stop}; then run the same command again.`;
+}
+
+/** For each running server with a supervisor: a sentence that names it and says how to stop the server for good. */
+export async function formatSupervisors(ensemble: Ensemble): Promise<string> {
+  const told = ensemble.servers.map(async ({ host, endpoint }) => {
+    const process = (await ifReachable(processesOf(endpoint)))?.find(mayBeZooKeeper);
+    const supervisor = ifKnown(process && (await ifReachable(supervisorOf(host, process.pid))));
+    if (!supervisor) return "";
+    return `${host.name} is run by ${formatSupervisor(supervisor)}: stop it by ${commandsOf(supervisor).stop}. `;
+  });
+  return (await Promise.all(told)).join("");
 }

@@ -111,3 +111,18 @@ function checkDeleted(
         "stop the applications that own these znodes and let them clean up, or accept that they become persistent and are never deleted automatically: acceptDataLoss: true, then pulumi up.",
     }));
 }
+
+/** @param where the file or the ensemble that has the tree */
+export function checkAddressAcls(where: string, { aclSchemes }: TreeSummary): Problem[] {
+  const found = aclSchemes.get("ip");
+  if (!found) return [];
+  return [
+    {
+      code: "forwarding-ip-acl",
+      where,
+      found: `${found.count} znodes with an ip: ACL, for example ${found.paths[0] || "/"}`,
+      expected: "for forwardClientPort, none: every forwarded client has the address of an old host",
+      fix: "Replace these ACLs by digest ones. Or repoint every client as a consumer.",
+    },
+  ];
+}

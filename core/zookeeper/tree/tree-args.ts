@@ -1,9 +1,9 @@
 /** Which parts of a tree are copied, and from where to where. */
 import { z } from "zod";
 import type { RuntimeContext } from "../runtime";
-import type { ContextOf, FromTo } from "../define-step";
+import type { ContextOf } from "../define-step";
 import { nameParam, sideParam, stepDefiner } from "../define-step";
-import { namesIn, type Ensemble } from "../ensemble";
+import { namesIn, type Ensemble, type FromTo } from "../ensemble";
 import { namespaceOn, type Namespace } from "./namespace";
 
 /** With only the servers that are used. */

@@ -3,18 +3,13 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ensembleOf } from "../../../core/zookeeper/ensemble-of";
-import {
-  buildStartScript,
-  restartFor,
-  resumeExpiry,
-  resumeExpiryStep,
-  type Expiry,
-} from "../../../core/zookeeper/service/expiry";
+import { buildStartScript, restartFor, type Expiry } from "../../../core/zookeeper/service/expiry";
 import { start, startStep } from "../../../core/zookeeper/service/start";
 import { contextOf, fakeEnsemble, FakeRuntime } from "../runtime";
 import { shellHost } from "../shell";
 import { answering, type State } from "./answering";
 import { ensemble as managedArgs } from "./samples";
+import { resumeExpiry, resumeExpiryStep } from "../../../core/zookeeper/service/resume-expiry";
 
 const FLAG = "-Dznode.container.checkIntervalMs=2147483647";
 

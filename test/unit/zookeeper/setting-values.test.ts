@@ -1,6 +1,6 @@
 /** Settings are parsed by the rules of the ZooKeeper class that reads each of them. */
-import { propertiesIn } from "../../../core/zookeeper/running-config";
 import { DEFAULT_JUTE_MAX_BUFFER, isEnabled, readInteger } from "../../../core/zookeeper/setting-values";
+import { propertiesIn } from "../../../core/zookeeper/settings";
 
 const only = (key: string, value: string | undefined) => new Map(value === undefined ? [] : [[key, value]]);
 

@@ -8,11 +8,12 @@ import { NeedsDecision } from "../../../engine/advice";
 import type { Step } from "../../../engine/step";
 import { settleUnexpectedStarts } from "../../../journal/unexpected-starts";
 import { nameParam } from "../../../zookeeper/define-step";
-import { copyAndVerify, treeOf } from "../../../zookeeper/tree";
 import type { Pegasus } from "../observe";
 import { namesServers } from "../read/judge";
 import { downId, ensureMetaIsDown } from "./ensure-meta-is-down";
 import { definePegasusStep, type Context } from "./define";
+import { copyAndVerify } from "../../../zookeeper/tree/verify-copy";
+import { treeOf } from "../../../zookeeper/tree/tree-args";
 
 const znode = z.string().startsWith("/");
 
