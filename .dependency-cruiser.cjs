@@ -1,49 +1,65 @@
 /**
- * Imports point one way. A folder imports only from the lines of LAYERS below its own.
+ * Imports point one way. A folder imports only from the lines of its list below its own.
  *
  * A product that opened its own connections, or a plan that could look at a host, could no longer be tested with a
  * host made of a map, and what a reviewer reads would no longer be what is carried out.
  */
-const LAYERS = [
-  ["cli/"],
-  ["stacks/"],
-  ["components/"],
-  ["providers/"],
-  ["core/resources/"],
-  ["core/migration/"],
-  ["core/consumers/"],
-  ["core/zookeeper/"],
-  ["core/journal/", "core/monitoring/", "core/report/"],
-  ["core/transports/", "core/arguments/"],
-  ["core/engine/", "core/editors/"],
+const TOP_LAYERS = [["cli"], ["stacks"], ["components"], ["providers"], ["core"]];
+
+const CORE_LAYERS = [
+  ["resources"],
+  ["migration"],
+  ["consumers"],
+  ["zookeeper"],
+  ["journal", "monitoring", "report"],
+  ["host", "arguments"],
+  ["engine", "editors"],
 ];
 
-/**
- * The same within core/migration/. The last line is what all of it shares. The files that are not listed, such as
- * migration.ts and preview.ts, are above all lines.
- */
-const MIGRATION = [
-  "reports/",
-  "repoint/",
-  "(install|lost-data|removed-data)\\.ts$",
-  "verification\\.ts$",
-  "session/",
-  "decide/",
-  "handlers\\.ts$",
-  "finalize/",
-  "plan/",
-  "strategies/",
-  "preflight/",
-  "(args|consumers|context|history|route|sides)\\.ts$",
-].map((part) => `^core/migration/${part}`);
+/** The same within core/migration/. */
+const MIGRATION_LAYERS = [["operations"], ["review"], ["session"], ["plan"], ["preflight"], ["state"]];
 
-const PRODUCTS = "^core/(zookeeper|consumers|monitoring)/";
-/**
- * Clients of one protocol each, and what a kernel tells: they work through a host that they are handed. Beside them, how
- * people write paths of their own machine.
- */
-const PROTOCOLS =
-  "^core/transports/(http|sockets|programs|look|listen|deadline|dial-within|quote|local-path|reachable|safe-paths)";
+/** The same within core/zookeeper/. */
+const ZOOKEEPER_LAYERS = [
+  ["steps"],
+  ["relay", "tree"],
+  ["observation"],
+  ["server"],
+  ["security"],
+  ["discovery"],
+  ["config"],
+  ["protocol"],
+];
+
+/** The same within core/zookeeper/steps/. A step may read the result of a step on a lower line. */
+const STEP_LAYERS = [
+  ["install", "forwarding", "tree", "finalize"],
+  ["cutover", "verify", "undo"],
+  ["tail"],
+  ["fence"],
+  ["service"],
+  ["seed"],
+  ["definition"],
+];
+
+/** Forbids each folder below `root` to import from its own line, except itself, and from the lines above. */
+function orderFolders(root, layers, exceptions = {}) {
+  return layers.flatMap((line, index) =>
+    line.flatMap((folder) => {
+      const forbidden = layers
+        .slice(0, index + 1)
+        .flat()
+        .filter((other) => other !== folder);
+      if (forbidden.length === 0) return [];
+      return {
+        name: `only-downwards-from-${root}${folder}`.replaceAll("/", "-"),
+        severity: "error",
+        from: { path: `^${root}${folder}/` },
+        to: { path: forbidden.map((other) => `^${root}${other}/`), pathNot: exceptions[folder] ?? [] },
+      };
+    }),
+  );
+}
 
 module.exports = {
   forbidden: [
@@ -53,81 +69,75 @@ module.exports = {
       from: {},
       to: { circular: true },
     },
-    ...LAYERS.flatMap((line, at) =>
-      line.map((folder) => ({
-        name: `only-downwards-from-${folder.replaceAll("/", "-").slice(0, -1)}`,
-        severity: "error",
-        from: { path: `^${folder}` },
-        to: {
-          path: [
-            "^index\\.ts$",
-            ...LAYERS.slice(0, at + 1).flatMap((above) =>
-              above.filter((one) => one !== folder).map((one) => `^${one}`),
-            ),
-          ],
-          // `destroy` and `refresh` do not run the program, so the provider reads the stack's configuration itself.
-          pathNot: folder === "providers/" ? ["^stacks/current-settings\\.ts$"] : [],
-        },
-      })),
-    ),
-    ...MIGRATION.map((part, at) => ({
-      name: "only-downwards-in-migration",
-      severity: "error",
-      from: { path: part },
-      to: { path: "^core/migration/", pathNot: MIGRATION.slice(at) },
-    })),
+    // `destroy` and `refresh` do not run the program, so the provider reads the stack's configuration itself.
+    ...orderFolders("", TOP_LAYERS, { providers: ["^stacks/current-settings\\.ts$"] }),
+    ...orderFolders("core/", CORE_LAYERS),
+    ...orderFolders("core/migration/", MIGRATION_LAYERS),
+    ...orderFolders("core/zookeeper/", ZOOKEEPER_LAYERS),
+    ...orderFolders("core/zookeeper/steps/", STEP_LAYERS),
     {
-      name: "no-loose-file-in-core",
+      name: "nothing-imports-the-program",
       severity: "error",
-      from: {},
-      to: { path: "^core/[^/]+$" },
+      from: { pathNot: "^test/" },
+      to: { path: "^index\\.ts$" },
     },
     {
-      name: "transports-and-arguments-know-only-errors",
+      name: "no-loose-files",
       severity: "error",
-      from: { path: "^core/(transports|arguments)/" },
+      from: {},
+      to: { path: "^core/((migration|zookeeper)/)?[^/]+$" },
+    },
+    {
+      name: "data-directory-knows-no-server",
+      severity: "error",
+      from: { path: "^core/zookeeper/server/data/" },
+      to: { path: "^core/zookeeper/server/[^/]+$" },
+    },
+    {
+      name: "host-and-arguments-know-only-errors",
+      severity: "error",
+      from: { path: "^core/(host|arguments)/" },
       to: { path: "^core/(engine|editors)/", pathNot: "^core/engine/errors\\.ts$" },
     },
     {
-      name: "journal-sees-the-contract",
-      severity: "error",
-      from: { path: "^core/journal/" },
-      to: { path: "^core/transports/", pathNot: "^core/transports/(contract|safe-paths)\\.ts$" },
-    },
-    {
-      name: "only-migration-makes-transports",
+      name: "only-migration-opens-hosts",
       comment:
         "anyone who opens a host also has to close it, and to hold its lock: core/migration/session/runtime.ts does",
       severity: "error",
       from: {
         path: "^(core|cli|components|providers|stacks|index)",
-        pathNot: "^core/(migration|transports/ssh)/",
+        pathNot: "^core/(migration|host/ssh)/",
       },
       // Whether a connection can be right is judged without making one, and a host's key is shown before anybody logs in.
-      to: { path: "^core/transports/ssh/", pathNot: "/(login|ways-in|host-key|shown-key)\\.ts$" },
+      to: { path: "^core/host/ssh/", pathNot: "/(login|ways-in|host-key|shown-key)\\.ts$" },
     },
     {
-      name: "products-see-the-contract",
+      name: "products-see-only-the-host-interface",
       severity: "error",
-      from: { path: PRODUCTS },
-      to: { path: "^core/transports/", pathNot: ["^core/transports/contract\\.ts$", PROTOCOLS] },
+      from: { path: "^core/(zookeeper|consumers|monitoring|journal)/" },
+      to: { path: "^core/host/(ssh/|direct|local\\.ts$)" },
     },
     {
       name: "only-the-client-dials-zookeeper",
       comment: "everything else asks a Server, so that TLS and logins are added in one place",
       severity: "error",
-      from: { path: "^core/", pathNot: "^core/zookeeper/(client/|service/stopped\\.ts$)" },
-      to: { path: "^core/zookeeper/client/(ask-server|fourlw/ask|zkwire/(connect|session))\\.ts$" },
+      from: {
+        path: "^core/",
+        pathNot: "^core/zookeeper/(protocol/|server/(remote-server|ask-server|stopped)\\.ts$)",
+      },
+      to: {
+        path: "^core/zookeeper/(server/ask-server|protocol/four-letter-words/ask|protocol/client/(connect|session))\\.ts$",
+      },
     },
     {
       name: "plans-are-pure",
       comment: "same facts, same plan: no transport, no clock, nothing of the machine that plans",
       severity: "error",
-      from: { path: "^core/.*/plan\\.ts$" },
+      from: { path: "^core/(.*/plan|migration/plan/(whole-ensemble|live|snapshot|tree))\\.ts$" },
       to: {
         path: [
-          "^core/transports/(?!contract\\.ts$)",
-          "^core/zookeeper/client/",
+          "^core/host/(?!contract\\.ts$)",
+          "^core/zookeeper/protocol/(client|four-letter-words)/",
           "^(node:)?(fs|net|http|https|child_process|os|timers|process|perf_hooks)",
           "/(probe|query|wait)\\.ts$",
         ],

@@ -1,8 +1,8 @@
 /** `npx pulumi-zookeeper load`, in its own file: the ZooKeeper client takes longer to load than all the rest. */
 import { createReadStream, existsSync } from "node:fs";
 import { MigrationError } from "../core/engine/errors";
-import { directlyTo } from "../core/transports/direct";
-import { serverAt } from "../core/zookeeper/client/zkwire/connect";
+import { directlyTo } from "../core/host/direct";
+import { serverAt } from "../core/zookeeper/protocol/client/connect";
 import { namespaceOn, loadTree } from "../core/zookeeper/tree";
 
 /**

@@ -12,7 +12,7 @@ import { Command } from "commander";
 import { MigrationError } from "../core/engine/errors";
 import type { PlanReview } from "../core/report/page/plan-page";
 import { planText } from "../core/report/plan-text";
-import { reportsFolder } from "../core/migration/reports/report-files";
+import { reportsFolder } from "../core/migration/review/report-files";
 import type { InitOptions } from "./init/init";
 
 const program = new Command("pulumi-zookeeper");

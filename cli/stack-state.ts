@@ -1,7 +1,7 @@
 /** Reads the arguments of a migration from the stack's state. So they need no second place, and secrets stay in memory. */
 import { MigrationError } from "../core/engine/errors";
-import type { MigrationArgs } from "../core/migration/args";
-import { migrationSchema } from "../core/migration/schema";
+import type { MigrationArgs } from "../core/migration/state/args";
+import { migrationSchema } from "../core/migration/state/schema";
 import { discoverMigration } from "../core/migration/session/discover";
 import { readArgs } from "../core/resources/lifecycle";
 import { discoverFinalized } from "../core/migration/session/finalized";

@@ -1,5 +1,5 @@
 /** `npx pulumi-zookeeper standby` */
-import { standBy } from "../core/migration/standby";
+import { standBy } from "../core/migration/operations/standby";
 import { callerOf, timeOfDay } from "../core/migration/session/progress";
 import { migrationOfStack } from "./stack-state";
 

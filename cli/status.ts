@@ -1,8 +1,8 @@
 /** `npx pulumi-zookeeper status` */
 import { MigrationError } from "../core/engine/errors";
 import { closeSpares } from "../core/migration/session/runtime";
-import { observeStatus, rowsOfStatus, type MigrationStatus } from "../core/migration/status";
-import type { Level } from "../core/zookeeper/verify-serving";
+import { observeStatus, rowsOfStatus, type MigrationStatus } from "../core/migration/operations/status";
+import type { Level } from "../core/zookeeper/observation/verify-serving";
 import { formatFacts } from "../core/report/plan-text";
 import { migrationOfStack } from "./stack-state";
 

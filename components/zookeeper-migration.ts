@@ -1,6 +1,6 @@
 /** `ZooKeeperMigration` is the whole migration as one component: the new ensemble, the data, and every consumer. */
 import * as pulumi from "@pulumi/pulumi";
-import { targetStartsWithData } from "../core/migration/args";
+import { targetStartsWithData } from "../core/migration/state/args";
 import { COMPONENT_TYPE } from "../core/migration/session/component-type";
 import type { ZooKeeperMonitoringArgs } from "../providers/zookeeper-monitoring";
 import { ZooKeeperMonitoring } from "../providers/zookeeper-monitoring";

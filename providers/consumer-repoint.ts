@@ -1,6 +1,6 @@
 /** `ConsumerRepoint`: points a consumer at the migration's active side. */
 import * as pulumi from "@pulumi/pulumi";
-import { repointSchema } from "../core/migration/schema";
+import { repointSchema } from "../core/migration/state/schema";
 import type { ConsumerRepoint as Repoint, Migration } from "./arguments";
 import type { DeepInput } from "./inputs";
 import { propertiesOf } from "./inputs";

@@ -1,6 +1,6 @@
 /** `ZkDataMigration`: moves the data of one ensemble to another, and back. */
 import * as pulumi from "@pulumi/pulumi";
-import { migrationSchema } from "../core/migration/schema";
+import { migrationSchema } from "../core/migration/state/schema";
 import type { Ensemble, ExistingEnsemble, Migration } from "./arguments";
 import type { Arguments, Consumer, DeepInput } from "./inputs";
 import { propertiesOf } from "./inputs";

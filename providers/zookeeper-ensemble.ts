@@ -1,6 +1,6 @@
 /** `ZooKeeperEnsemble`: installs, configures and runs an ensemble. */
 import type * as pulumi from "@pulumi/pulumi";
-import { ensembleSchema } from "../core/zookeeper/args";
+import { ensembleSchema } from "../core/zookeeper/config/args";
 import type { Ensemble } from "./arguments";
 import type { Arguments } from "./inputs";
 import { propertiesOf } from "./inputs";

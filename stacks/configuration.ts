@@ -12,7 +12,7 @@ import { isMap, schemaUnder } from "../core/arguments/place";
 import { readArguments } from "../core/arguments/read";
 import type { Problem } from "../core/engine/errors";
 import { consumerSecrets } from "../core/consumers/drivers";
-import { migrationSchema } from "../core/migration/schema";
+import { migrationSchema } from "../core/migration/state/schema";
 import { componentSchema } from "../core/resources/monitoring-args";
 import type { Plain } from "./connections";
 import { Connections } from "./connections";

@@ -8,7 +8,7 @@ import { existsSync } from "node:fs";
 import { userInfo } from "node:os";
 import { isMap } from "../core/arguments/place";
 import { defineProblem, type Problem } from "../core/engine/errors";
-import { localPath, toPortablePath } from "../core/transports/local-path";
+import { localPath, toPortablePath } from "../core/host/local-path";
 import type { AskSsh, SshEntry } from "./openssh";
 
 export type Plain = Readonly<Record<string, unknown>>;

@@ -10,7 +10,7 @@ import { parse } from "yaml";
 import { isMap } from "../core/arguments/place";
 import { urnOf, type Properties } from "../core/resources/lifecycle";
 import { dropMissingKeyFiles, replaceOperatorSettings } from "../core/resources/operator-settings";
-import { localPath } from "../core/transports/local-path";
+import { localPath } from "../core/host/local-path";
 import { readConfiguration, stackSchema } from "./configuration";
 import { runPulumi } from "./run-pulumi";
 

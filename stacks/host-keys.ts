@@ -4,9 +4,9 @@
  * The keys are not saved. Another machine could have answered, so the user must compare them first.
  */
 import { connectionSchema } from "../core/arguments/hosts";
-import type { Connection } from "../core/transports/contract";
-import { fingerprint, parseHostKey } from "../core/transports/ssh/host-key";
-import { shownKey } from "../core/transports/ssh/shown-key";
+import type { Connection } from "../core/host/contract";
+import { fingerprint, parseHostKey } from "../core/host/ssh/host-key";
+import { shownKey } from "../core/host/ssh/shown-key";
 import { readConfiguration } from "./configuration";
 import type { Completed } from "./logins";
 

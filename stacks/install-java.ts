@@ -2,10 +2,10 @@
 import { remote, type types } from "@pulumi/command";
 import type { Output } from "@pulumi/pulumi";
 import type { Problem } from "../core/engine/errors";
-import type { Connection, Hosts } from "../core/transports/contract";
-import { commandLine } from "../core/transports/quote";
-import { checkConnection } from "../core/transports/ssh/login";
-import { oneLogin } from "../core/transports/ssh/ways-in";
+import type { Connection, Hosts } from "../core/host/contract";
+import { commandLine } from "../core/host/quote";
+import { checkConnection } from "../core/host/ssh/login";
+import { oneLogin } from "../core/host/ssh/ways-in";
 import { refuse } from "./stack-configuration";
 
 /**

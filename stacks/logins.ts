@@ -5,7 +5,7 @@
 import { connectionSchema } from "../core/arguments/hosts";
 import { isMap } from "../core/arguments/place";
 import type { Problem } from "../core/engine/errors";
-import { checkConnection } from "../core/transports/ssh/login";
+import { checkConnection } from "../core/host/ssh/login";
 import type { Plain } from "./connections";
 
 export interface Completed {

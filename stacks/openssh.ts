@@ -9,7 +9,7 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir, userInfo } from "node:os";
 import { join } from "node:path";
 import { MigrationError } from "../core/engine/errors";
-import { localPath } from "../core/transports/local-path";
+import { localPath } from "../core/host/local-path";
 
 export interface SshEntry {
   /** The address to connect to: HostName, or the host as it was written. */

@@ -1,11 +1,11 @@
 /** `npx pulumi-zookeeper init`: writes a stack's file from what runs on the hosts. It changes nothing on any of them. */
 import { Refusal } from "../../core/engine/errors";
 import { closeSpares } from "../../core/migration/session/runtime";
-import { toPortablePath } from "../../core/transports/local-path";
-import { look } from "../../core/transports/look";
-import { ensembleSchema } from "../../core/zookeeper/args";
-import { kibibytesOf } from "../../core/zookeeper/install/check-preflight";
-import { formatSupervisor } from "../../core/zookeeper/supervisor";
+import { toPortablePath } from "../../core/host/local-path";
+import { look } from "../../core/host/look";
+import { ensembleSchema } from "../../core/zookeeper/config/args";
+import { kibibytesOf } from "../../core/zookeeper/steps/install/check-preflight";
+import { formatSupervisor } from "../../core/zookeeper/discovery/supervisor";
 import { withDefault } from "../../stacks/configuration";
 import type { Plain } from "../../stacks/connections";
 import { groupConsumers } from "./group-consumers";

@@ -5,8 +5,8 @@ import { basename } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { gt, valid } from "semver";
 import { defineProblem, Refusal, textOf } from "../../core/engine/errors";
-import { localPath, toPortablePath } from "../../core/transports/local-path";
-import { ensembleSchema } from "../../core/zookeeper/args";
+import { localPath, toPortablePath } from "../../core/host/local-path";
+import { ensembleSchema } from "../../core/zookeeper/config/args";
 
 interface Asked {
   readonly release?: string;

@@ -6,17 +6,22 @@ import type { Recognized } from "../../core/consumers/driver";
 import { recognizeConsumer } from "../../core/consumers/drivers";
 import { defineProblem, MigrationError, Refusal } from "../../core/engine/errors";
 import { ifKnown } from "../../core/engine/fact";
-import type { Host } from "../../core/transports/contract";
-import { look } from "../../core/transports/look";
-import { formatClient, observeClients, type Client } from "../../core/zookeeper/clients";
-import type { FoundExisting } from "../../core/zookeeper/complete";
-import { discoverExisting, findServer, lookedAt, type RunningServer } from "../../core/zookeeper/discover";
-import { membersIn, normalId } from "../../core/zookeeper/members";
-import { isLoopback, resolveNames } from "../../core/zookeeper/named-servers";
-import { observeEnsemble } from "../../core/zookeeper/observe";
+import type { Host } from "../../core/host/contract";
+import { look } from "../../core/host/look";
+import { formatClient, observeClients, type Client } from "../../core/zookeeper/observation/clients";
+import type { FoundExisting } from "../../core/zookeeper/discovery/complete";
+import {
+  discoverExisting,
+  findServer,
+  lookedAt,
+  type RunningServer,
+} from "../../core/zookeeper/observation/discover";
+import { membersIn, normalId } from "../../core/zookeeper/config/members";
+import { isLoopback, resolveNames } from "../../core/host/addresses";
+import { observeEnsemble } from "../../core/zookeeper/observation/observe";
 import { hostsOf, withHosts, type Machine, type Machines } from "./machines";
-import { findProcessOwner, quoteCommandAs } from "../../core/zookeeper/process-owner";
-import type { Commands } from "../../core/zookeeper/supervisor-schema";
+import { findProcessOwner, quoteCommandAs } from "../../core/zookeeper/discovery/process-owner";
+import type { Commands } from "../../core/zookeeper/config/supervisor-schema";
 
 export interface Source {
   readonly machines: readonly Machine[];

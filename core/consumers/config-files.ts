@@ -6,9 +6,9 @@ import { decodeText } from "../editors/text";
 import { defineProblem, type Problem } from "../engine/errors";
 import { readCutOff } from "../journal/in-place";
 import { checkReplace } from "../journal/replaceable";
-import type { Host } from "../transports/contract";
-import type { RuntimeContext } from "../zookeeper/runtime";
-import type { Ensemble, FromTo } from "../zookeeper/ensemble";
+import type { Host } from "../host/contract";
+import type { RuntimeContext } from "../zookeeper/steps/definition/runtime";
+import type { Ensemble, FromTo } from "../zookeeper/server/ensemble";
 import { sidesOn } from "./connected";
 
 /** How one file is read and written. Servers are `host:port`, or only `host` if the file has them so. */

@@ -1,10 +1,10 @@
 /** Finds out which ensemble of the migration some servers mean, and which one a host is connected to. */
 import type { Observation } from "../engine/step";
 import type { NamedSides } from "../journal/originals";
-import type { Host } from "../transports/contract";
-import { connectionsOf } from "../transports/sockets";
-import type { Ensemble } from "../zookeeper/ensemble";
-import { isLoopback, readOwnAddresses, resolveServers, splitServer } from "../zookeeper/named-servers";
+import type { Host } from "../host/contract";
+import { connectionsOf } from "../host/sockets";
+import type { Ensemble } from "../zookeeper/server/ensemble";
+import { isLoopback, readOwnAddresses, resolveServers, splitServer } from "../host/addresses";
 
 /** The ensemble that a consumer leaves, and the one that it joins. */
 export type Sides = Readonly<Record<"from" | "to", Pick<Ensemble, "addresses">>>;

@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { onEach } from "../arguments/hosts";
 import { aboutOf, isMap, meantFor, type About } from "../arguments/place";
-import type { Hosts, UserCommand } from "../transports/contract";
+import type { Hosts, UserCommand } from "../host/contract";
 
 interface Field extends About {
   /** `["writers", "pause"]` */

@@ -1,7 +1,12 @@
-/** Defines the kinds of steps of one kind of consumer. See `zookeeper/define-step.ts`. */
+/** Defines the kinds of steps of one kind of consumer. See `definition/define-step.ts`. */
 import { z } from "zod";
 import { MigrationError, UnknownHost } from "../engine/errors";
-import { nameParam, sideParam, stepDefiner, type StepContext } from "../zookeeper/define-step";
+import {
+  nameParam,
+  sideParam,
+  stepDefiner,
+  type StepContext,
+} from "../zookeeper/steps/definition/define-step";
 import { readDeclared } from "./declared";
 import type { Between, ConsumerArgs, ConsumerSchema } from "./driver";
 import { dialledBy } from "./secure";

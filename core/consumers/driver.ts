@@ -11,13 +11,13 @@ import type { Run } from "../engine/journal";
 import type { ActiveSide } from "../engine/operation";
 import type { Route } from "../engine/route";
 import { stepsOf, type JsonObject, type Stage, type Step } from "../engine/step";
-import type { Host } from "../transports/contract";
-import type { RuntimeContext } from "../zookeeper/runtime";
-import type { DefinedHandler } from "../zookeeper/define-step";
+import type { Host } from "../host/contract";
+import type { RuntimeContext } from "../zookeeper/steps/definition/runtime";
+import type { DefinedHandler } from "../zookeeper/steps/definition/define-step";
 import type { ConfigFile, FoundFile } from "./config-files";
 import type { Writers } from "./writers";
-import type { Program } from "../transports/programs";
-import type { FromTo } from "../zookeeper/ensemble";
+import type { Program } from "../host/programs";
+import type { FromTo } from "../zookeeper/server/ensemble";
 
 /** The arguments that every consumer has. */
 export interface ConsumerArgs {

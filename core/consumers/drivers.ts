@@ -1,14 +1,14 @@
 /** All kinds of consumers. To add one, create a folder that exports a `ConsumerDriver`, and add it to this list. */
 import { z } from "zod";
-import { handlersOf } from "../zookeeper/define-step";
+import { handlersOf } from "../zookeeper/steps/definition/define-step";
 import { clickhouse } from "./clickhouse/driver";
 import { readDeclared, stackSecretsOf, type Declared } from "./declared";
 import type { ConsumerArgs, ConsumerDriver, Recognized } from "./driver";
 import { generic } from "./generic/driver";
 import { pegasus } from "./pegasus/driver";
 import { userCommand } from "./steps/command";
-import type { Host } from "../transports/contract";
-import type { Program } from "../transports/programs";
+import type { Host } from "../host/contract";
+import type { Program } from "../host/programs";
 import { kafka } from "./kafka/driver";
 
 const DRIVERS = [clickhouse, pegasus, kafka, generic] as const;

@@ -1,9 +1,9 @@
 /** A consumer dials the plain port of both ensembles, or the TLS port of both. Pure. */
 import { z } from "zod";
 import type { Problem } from "../engine/errors";
-import { formatPorts, usesTls, type ClientPorts } from "../zookeeper/client-ports";
+import { formatPorts, usesTls, type ClientPorts } from "../zookeeper/config/client-ports";
 import type { Between, ConsumerArgs } from "./driver";
-import type { FromTo } from "../zookeeper/ensemble";
+import type { FromTo } from "../zookeeper/server/ensemble";
 
 export const secureSchema = z
   .boolean()

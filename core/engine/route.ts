@@ -1,4 +1,4 @@
-/** From where to where the data goes, and how. `migration/route.ts` decides it, and the journal keeps it with the plan. */
+/** From where to where the data goes, and how. `state/route.ts` decides it, and the journal keeps it with the plan. */
 import type { ActiveSide } from "./operation";
 
 export const STRATEGY_NAMES = ["live", "snapshot", "tree", "none"] as const;

@@ -6,7 +6,7 @@
  */
 import type { z } from "zod";
 import { ifLoggedIn, ifReachable } from "../engine/errors";
-import type { Host } from "../transports/contract";
+import type { Host } from "../host/contract";
 import { folderOf, makeFolder } from "./folder";
 
 const pathOf = (id: string) => `${folderOf(id)}/discovered.json`;

@@ -1,12 +1,12 @@
 /** Folders and files that a migration keeps on every host that it changes. */
-import type { Host } from "../transports/contract";
+import type { Host } from "../host/contract";
 
 /** Holds everything that this package leaves on a host, except for what it installs. */
 export const STATE_FOLDER = "/var/lib/pulumi-zookeeper";
 
 /**
  * Names the run that may change something on the host. Its commands hold a lock on this file. See
- * `transports/ssh/turn.ts`.
+ * `ssh/turn.ts`.
  */
 export const TURN_FILE = `${STATE_FOLDER}/turn`;
 

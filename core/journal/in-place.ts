@@ -5,9 +5,9 @@
  * A write in place can stop half way. So the new content is first saved next to the originals. As long as that copy
  * exists, it counts as the file's content, and the next edit of the file writes it again.
  */
-import type { Host } from "../transports/contract";
+import type { Host } from "../host/contract";
 import { folderOf } from "./folder";
-import { SAFE_PATHS } from "../transports/safe-paths";
+import { SAFE_PATHS } from "../host/safe-paths";
 
 /** A file on a host that a migration edits. */
 export interface EditedFile {

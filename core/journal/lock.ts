@@ -12,7 +12,7 @@
  * A run that may last for weeks gives the lock to every other run that asks for it.
  */
 import { MigrationError } from "../engine/errors";
-import type { Held, Host } from "../transports/contract";
+import type { Held, Host } from "../host/contract";
 import { STATE_FOLDER } from "./folder";
 import { isQuorum } from "./quorum";
 

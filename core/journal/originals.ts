@@ -7,7 +7,9 @@
 import { Refusal } from "../engine/errors";
 import { folderOf } from "./folder";
 import { isMountPoint, readCutOff, wholeOf, writeInPlace, type EditedFile } from "./in-place";
-import { SAFE_PATHS } from "../transports/safe-paths";
+import { SAFE_PATHS } from "../host/safe-paths";
+import type { Host } from "../host/contract";
+import { resolveServers } from "../host/addresses";
 
 /** Whether a file names at least one server of the ensemble that is joined, and of the one that is left. */
 export interface NamedSides {
@@ -89,3 +91,16 @@ cp -pP "./$file_name" "$2.part"
 if [ -e "$3" ]; then cat "$3" > "$2.part"; fi
 sync "$2.part"
 mv "$2.part" "$2"`;
+
+/** Which ensembles a list of servers names, with names resolved on that host. */
+export async function sidesNamed(
+  host: Host,
+  listed: readonly string[],
+  { to, from }: { readonly to: readonly string[]; readonly from: readonly string[] },
+): Promise<NamedSides> {
+  const known = await resolveServers(host, [...listed, ...to, ...from]);
+  const addresses = (list: readonly string[]) => list.flatMap((server) => known.get(server) ?? []);
+  const named = new Set(addresses(listed));
+  const isNamed = (side: readonly string[]) => addresses(side).some((address) => named.has(address));
+  return { isTo: isNamed(to), isFrom: isNamed(from) };
+}

@@ -13,7 +13,7 @@
 import { MigrationError } from "../engine/errors";
 import type { Entry, JournalStore } from "../engine/journal";
 import { readEntry } from "../engine/read-entry";
-import type { Host } from "../transports/contract";
+import type { Host } from "../host/contract";
 import type { IsTrusted, Line } from "./copied";
 import { mayBeCopied, TRUSTS_NO_PLAN } from "./copied";
 import { folderOf } from "./folder";

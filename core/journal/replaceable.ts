@@ -3,9 +3,9 @@
  * consumer is fenced. Mount points are fine: they are written in place.
  */
 import type { Problem } from "../engine/errors";
-import type { Host } from "../transports/contract";
+import type { Host } from "../host/contract";
 import { IS_MOUNTED } from "./in-place";
-import { checkLinks } from "../transports/safe-paths";
+import { checkLinks } from "../host/safe-paths";
 
 const EXPECTED = "a file that can be replaced";
 

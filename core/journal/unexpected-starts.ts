@@ -6,7 +6,7 @@
  * server's own host before we stop the server.
  */
 import { z } from "zod";
-import type { Connections } from "../transports/contract";
+import type { Connections } from "../host/contract";
 import { folderOf, makeFolder } from "./folder";
 
 const schema = z.object({

@@ -8,9 +8,9 @@
  */
 import { posix } from "node:path";
 import { textOf, Refusal, MigrationError } from "../engine/errors";
-import type { Host, RunResult } from "../transports/contract";
+import type { Host, RunResult } from "../host/contract";
 import { type MonitoringFile, RULES } from "./files";
-import { makeDirectories, removePath } from "../transports/safe-paths";
+import { makeDirectories, removePath } from "../host/safe-paths";
 
 export interface PrometheusHost {
   /**

@@ -8,7 +8,7 @@
  * - If the server does not answer, the file has only `zookeeper_srvr_up 0`. Old numbers would look as if it were
  *   running.
  */
-import { SAFE_PATHS } from "../transports/safe-paths";
+import { SAFE_PATHS } from "../host/safe-paths";
 
 /** Folder that Debian's node exporter reads. */
 export const TEXTFILE_FOLDER = "/var/lib/prometheus/node-exporter";

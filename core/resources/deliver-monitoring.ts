@@ -15,13 +15,13 @@ import type { MetricsSource, MonitoredSide, MonitoringArgs, Role } from "../moni
 import { unwatched } from "../monitoring/args";
 import type { MonitoringFile } from "../monitoring/files";
 import { monitoringFiles } from "../monitoring/files";
-import { addressOf, DEFAULT_CLIENT_PORT } from "../zookeeper/args";
-import type { WrittenMigration } from "../migration/args";
-import { isManaged, migrationId } from "../migration/args";
+import { addressOf, DEFAULT_CLIENT_PORT } from "../zookeeper/config/args";
+import type { WrittenMigration } from "../migration/state/args";
+import { isManaged, migrationId } from "../migration/state/args";
 import type { MonitoringArguments } from "./monitoring-args";
 import { readEntries, withMigrationSession, withMigrationRuntime } from "../migration/session/open";
 import { otherOwner, formatTakenOver } from "../migration/session/owner";
-import { askedRoute } from "../migration/route";
+import { askedRoute } from "../migration/state/route";
 import type { Caller } from "../migration/session/progress";
 import { withRuntime } from "../migration/session/runtime";
 import { discoverMigration } from "../migration/session/discover";

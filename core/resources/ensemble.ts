@@ -1,17 +1,23 @@
-/** Pulumi's calls for a `ZooKeeperEnsemble`. The work is done in `migration/install.ts`. */
+/** Pulumi's calls for a `ZooKeeperEnsemble`. The work is done in `operations/install.ts`. */
 import { namesOf } from "../arguments/hosts";
 import type { Problem } from "../engine/errors";
 import { Refusal } from "../engine/errors";
 import { describeSteps } from "../engine/plan-text";
 import { readArguments } from "../arguments/read";
-import { ensembleId } from "../migration/args";
-import { ensureEnsemble, isUnsettled, readDrift, removeEnsemble, reviewEnsemble } from "../migration/install";
-import type { KnownInstallation } from "../migration/lost-data";
-import { installFacts } from "../migration/reports/summary";
+import { ensembleId } from "../migration/state/args";
+import {
+  ensureEnsemble,
+  isUnsettled,
+  readDrift,
+  removeEnsemble,
+  reviewEnsemble,
+} from "../migration/operations/install";
+import type { KnownInstallation } from "../migration/operations/lost-data";
+import { installFacts } from "../migration/review/summary";
 import { formatFacts } from "../report/plan-text";
 import { callerOf } from "../migration/session/progress";
-import type { EnsembleArgs, WrittenEnsemble } from "../zookeeper/args";
-import { addressOf, ensembleSchema, serverIds } from "../zookeeper/args";
+import type { EnsembleArgs, WrittenEnsemble } from "../zookeeper/config/args";
+import { addressOf, ensembleSchema, serverIds } from "../zookeeper/config/args";
 import type { Lifecycle, Properties } from "./lifecycle";
 import {
   accepted,
@@ -31,8 +37,8 @@ import {
 } from "./lifecycle";
 import { discoverEnsemble } from "../migration/session/discover";
 import { replaceOperatorSettings } from "./operator-settings";
-import { completeEnsemble } from "../zookeeper/complete";
-import { ensembleOf } from "../zookeeper/ensemble-of";
+import { completeEnsemble } from "../zookeeper/discovery/complete";
+import { ensembleOf } from "../zookeeper/server/ensemble-of";
 
 export const ensemble: Lifecycle = withSchemaCheck({
   async check(olds, news) {

@@ -1,28 +1,28 @@
-/** Pulumi's calls for a `ZkDataMigration`. The work is done in `migration/migration.ts`. */
+/** Pulumi's calls for a `ZkDataMigration`. The work is done in `operations/move.ts`. */
 import { defineProblem, Refusal, MigrationError, type Problem } from "../engine/errors";
 import { describeSteps } from "../engine/plan-text";
-import { checkNames } from "../migration/repoint/check-consumers";
-import { offlineConsumers } from "../migration/consumers";
-import type { MigrationArgs, WrittenMigration } from "../migration/args";
+import { checkNames } from "../migration/preflight/check-consumers";
+import { offlineConsumers } from "../migration/state/consumers";
+import type { MigrationArgs, WrittenMigration } from "../migration/state/args";
 import { readArguments } from "../arguments/read";
-import { ensembleId, migrationId } from "../migration/args";
-import { ROLLBACK_CLOSED } from "../migration/decide/next";
+import { ensembleId, migrationId } from "../migration/state/args";
+import { ROLLBACK_CLOSED } from "../migration/state/next";
 import { discoverFinalized, findFinalizedId, restoreMarks } from "../migration/session/finalized";
 import { withMigrationSession } from "../migration/session/open";
-import { requireVerified } from "../migration/verification";
-import { migrationSchema } from "../migration/schema";
-import { moveData, rollBack } from "../migration/migration";
+import { requireVerified } from "../migration/operations/verification";
+import { migrationSchema } from "../migration/state/schema";
+import { moveData, rollBack } from "../migration/operations/move";
 import { planRollbackOffline } from "../migration/plan/offline";
-import { activeSideOf, isAsWanted, previewMigration } from "../migration/preview";
-import { forwardRoute, isChosen } from "../migration/route";
+import { activeSideOf, isAsWanted, previewMigration } from "../migration/operations/preview";
+import { forwardRoute, isChosen } from "../migration/state/route";
 import type { Caller } from "../migration/session/progress";
 import { callerOf } from "../migration/session/progress";
-import { logged } from "../migration/reports/progress-log";
-import { reported } from "../migration/reports/report";
-import { readReviewed, writeReviewed } from "../migration/reports/reviewed-strategy";
-import { previewFacts, settledFacts } from "../migration/reports/summary";
+import { logged } from "../migration/review/progress-log";
+import { reported } from "../migration/review/report";
+import { readReviewed, writeReviewed } from "../migration/review/reviewed-strategy";
+import { previewFacts, settledFacts } from "../migration/review/summary";
 import { conceal } from "../report/conceal";
-import { toPortablePath } from "../transports/local-path";
+import { toPortablePath } from "../host/local-path";
 import { formatFacts } from "../report/plan-text";
 import type { Lifecycle, Properties } from "./lifecycle";
 import {

@@ -3,7 +3,7 @@ import { z } from "zod";
 import { absolutePath, port } from "../arguments/fields";
 import { hostsSchema } from "../arguments/hosts";
 import { DEFAULT_THRESHOLDS } from "../monitoring/args";
-import { migrationSchema } from "../migration/schema";
+import { migrationSchema } from "../migration/state/schema";
 
 const nodeExporter = z
   .union([port, z.literal(false)])

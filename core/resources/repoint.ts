@@ -1,18 +1,18 @@
-/** Pulumi's calls for a `ConsumerRepoint`. The work is done in `migration/repoint/repoint.ts`. */
+/** Pulumi's calls for a `ConsumerRepoint`. The work is done in `operations/repoint.ts`. */
 import { Refusal, MigrationError } from "../engine/errors";
 import { readArguments } from "../arguments/read";
-import { checkNames, checkUnknown } from "../migration/repoint/check-consumers";
-import type { RepointArgs } from "../migration/args";
-import { migrationId } from "../migration/args";
-import { repointSchema } from "../migration/schema";
-import { repointOrRollBack } from "../migration/migration";
+import { checkNames, checkUnknown } from "../migration/preflight/check-consumers";
+import type { RepointArgs } from "../migration/state/args";
+import { migrationId } from "../migration/state/args";
+import { repointSchema } from "../migration/state/schema";
+import { repointOrRollBack } from "../migration/operations/move";
 import { callerOf } from "../migration/session/progress";
-import { logged } from "../migration/reports/progress-log";
-import { reported } from "../migration/reports/report";
+import { logged } from "../migration/review/progress-log";
+import { reported } from "../migration/review/report";
 import { formatFacts } from "../report/plan-text";
-import { reviewRepoint, statusOf, wantedOf } from "../migration/repoint/repoint";
+import { reviewRepoint, statusOf, wantedOf } from "../migration/operations/repoint";
 import { checkWasRepointed } from "../migration/session/finalized";
-import { toPortablePath } from "../transports/local-path";
+import { toPortablePath } from "../host/local-path";
 import type { CheckResult, Lifecycle, Properties } from "./lifecycle";
 import {
   accepted,

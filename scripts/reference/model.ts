@@ -5,9 +5,9 @@
 import { z } from "zod";
 import { connectionSchema, hostsSchema, userCommandSchema } from "../../core/arguments/hosts";
 import { aboutOf } from "../../core/arguments/place";
-import { migrationSchema, repointSchema } from "../../core/migration/schema";
+import { migrationSchema, repointSchema } from "../../core/migration/state/schema";
 import { choicesSchema, componentSchema, monitoringSchema } from "../../core/resources/monitoring-args";
-import { ensembleSchema, existingEnsembleSchema } from "../../core/zookeeper/args";
+import { ensembleSchema, existingEnsembleSchema } from "../../core/zookeeper/config/args";
 
 export type Shape =
   | { readonly kind: "text"; readonly words?: readonly string[] }

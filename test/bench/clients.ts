@@ -8,10 +8,10 @@ import { fork } from "node:child_process";
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { MigrationError } from "../../core/engine/errors";
-import { directlyTo } from "../../core/transports/direct";
-import type { ConnectOptions, ZooKeeperClient } from "../../core/zookeeper/client/zkwire";
-import { connectZooKeeper } from "../../core/zookeeper/client/zkwire/connect";
-import { SessionExpired } from "../../core/zookeeper/client/zkwire/errors";
+import { directlyTo } from "../../core/host/direct";
+import type { ConnectOptions, ZooKeeperClient } from "../../core/zookeeper/protocol/client";
+import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
+import { SessionExpired } from "../../core/zookeeper/protocol/client/errors";
 import { ZK_CLIENT_PORT, type HostSpec } from "../lab/layout";
 
 interface Report {

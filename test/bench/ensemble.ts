@@ -14,8 +14,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { MigrationError } from "../../core/engine/errors";
 import { waitFor } from "../../core/engine/wait";
-import type { Dialler } from "../../core/transports/contract";
-import { directlyTo } from "../../core/transports/direct";
+import type { Dialler } from "../../core/host/contract";
+import { directlyTo } from "../../core/host/direct";
 import { findAssets } from "../lab/assets";
 
 export interface Ensemble {

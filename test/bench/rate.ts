@@ -5,9 +5,9 @@
  * writes a backlog after the copy was staged, and is idle while the relay works that off.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { ensureEnsemble } from "../../core/migration/install";
-import { moveData } from "../../core/migration/migration";
-import { followOrigin } from "../../core/zookeeper/live/follow-step";
+import { ensureEnsemble } from "../../core/migration/operations/install";
+import { moveData } from "../../core/migration/operations/move";
+import { followOrigin } from "../../core/zookeeper/steps/cutover/follow-step";
 import type { Lab } from "../lab/lab";
 import { parseMigration } from "../unit/inputs";
 import { startClient } from "./clients";

@@ -1,7 +1,7 @@
 /** Creates trees with bare multis, as fast as this client can. We compare the rate of a copy with this rate. */
-import type { MultiOp, ZooKeeperClient } from "../../core/zookeeper/client/zkwire";
+import type { MultiOp, ZooKeeperClient } from "../../core/zookeeper/protocol/client";
 import { namespaceOn, type Namespace } from "../../core/zookeeper/tree";
-import { serverAt } from "../../core/zookeeper/client/zkwire/connect";
+import { serverAt } from "../../core/zookeeper/protocol/client/connect";
 import { localHost, type Ensemble } from "./ensemble";
 
 export interface Shape {

@@ -6,7 +6,7 @@
  * - No znode's history went backwards.
  * - Nothing of ours is left running, locked or lying around.
  */
-import type { Stat } from "../../core/zookeeper/client/zkwire";
+import type { Stat } from "../../core/zookeeper/protocol/client";
 import { modeOf } from "../lab/old-zookeeper";
 import { ZK_CLIENT_PORT } from "../lab/layout";
 import type { LedgerEntry } from "../lab/load/ledger";

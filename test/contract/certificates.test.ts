@@ -2,10 +2,10 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { Host } from "../../core/transports/contract";
-import { LAST_LINE } from "../../core/transports/look";
-import { ensembleSchema } from "../../core/zookeeper/args";
-import { completeEnsemble } from "../../core/zookeeper/complete";
+import type { Host } from "../../core/host/contract";
+import { LAST_LINE } from "../../core/host/look";
+import { ensembleSchema } from "../../core/zookeeper/config/args";
+import { completeEnsemble } from "../../core/zookeeper/discovery/complete";
 import { checkSecurity } from "../../core/zookeeper/security/check-own";
 import { issue, makeAuthority } from "../lab/security";
 import { ensembleInput, hosts } from "../unit/zookeeper/samples";

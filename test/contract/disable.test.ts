@@ -1,8 +1,8 @@
 /** A real standalone server does not start while it is kept down. The journeys test the servers of ensembles. */
 import { execFileSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
-import { NO_LOG_DIR } from "../../core/zookeeper/files/file-name";
-import { disableServer, enableServer } from "../../core/zookeeper/disable";
+import { NO_LOG_DIR } from "../../core/zookeeper/protocol/files/file-name";
+import { disableServer, enableServer } from "../../core/zookeeper/server/disable";
 import { shellHost } from "../unit/shell";
 import { startZooKeeper, type Version } from "./zookeeper";
 

@@ -2,9 +2,9 @@
 import { createServer, type AddressInfo, type Socket } from "node:net";
 import { once } from "node:events";
 import { HostUnreachable } from "../../core/engine/errors";
-import { openHost } from "../../core/transports/ssh";
-import { parseCons, parseMntr, parseSrvr } from "../../core/zookeeper/client/fourlw";
-import { type Word, ask } from "../../core/zookeeper/client/fourlw/ask";
+import { openHost } from "../../core/host/ssh";
+import { parseCons, parseMntr, parseSrvr } from "../../core/zookeeper/protocol/four-letter-words";
+import { type Word, ask } from "../../core/zookeeper/protocol/four-letter-words/ask";
 import { rejection } from "./rejection";
 import { freePort } from "./free-port";
 import { startSshd } from "./sshd";

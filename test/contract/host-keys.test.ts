@@ -1,6 +1,6 @@
 /** `npm run host-keys` against a real sshd, which is also its own jump host. */
 import { writeFileSync } from "node:fs";
-import { fingerprint, parseHostKey } from "../../core/transports/ssh/host-key";
+import { fingerprint, parseHostKey } from "../../core/host/ssh/host-key";
 import { printHostKeys } from "../../stacks/host-keys";
 import { sshScene } from "./ssh-scene";
 

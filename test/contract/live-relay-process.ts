@@ -1,8 +1,8 @@
 /** Runs the relay in its own process, so that a test can kill it at any moment. Its input is JSON on standard input. */
 import { text } from "node:stream/consumers";
-import type { Connection } from "../../core/transports/contract";
-import { openHost } from "../../core/transports/ssh";
-import { Relay } from "../../core/zookeeper/live/relay";
+import type { Connection } from "../../core/host/contract";
+import { openHost } from "../../core/host/ssh";
+import { Relay } from "../../core/zookeeper/relay/relay";
 import { peerAt, type Place } from "./peers";
 
 type Servers = readonly Place[];

@@ -2,13 +2,13 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createReadStream, mkdirSync, readFileSync, writeFileSync } from "node:fs";
-import type { Host } from "../../core/transports/contract";
-import { drain } from "../../core/zookeeper/files/drain";
-import { unread, walkLog } from "../../core/zookeeper/files/log";
-import { FRAME_BYTES } from "../../core/zookeeper/files/log-end";
-import { describeSnapshot } from "../../core/zookeeper/files/refit-snapshot";
-import { compactedPath, compactOffline } from "../../core/zookeeper/snapshot/offline-start";
-import { inChunks, logOf, recorded } from "../unit/zookeeper/files/recorded";
+import type { Host } from "../../core/host/contract";
+import { drain } from "../../core/zookeeper/protocol/files/drain";
+import { unread, walkLog } from "../../core/zookeeper/protocol/files/log";
+import { FRAME_BYTES } from "../../core/zookeeper/protocol/files/log-end";
+import { describeSnapshot } from "../../core/zookeeper/protocol/files/refit-snapshot";
+import { compactedPath, compactOffline } from "../../core/zookeeper/steps/seed/offline-start";
+import { inChunks, logOf, recorded } from "../unit/zookeeper/protocol/recorded";
 import { sshScene } from "./ssh-scene";
 import { releaseOf } from "./zookeeper";
 
@@ -27,7 +27,7 @@ held = socket.socket()
 held.bind(("127.0.0.1", int(sys.argv[1])))
 print("held", flush=True)
 sys.stdin.read()`;
-import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/setting-values";
+import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/config/setting-values";
 
 test("a connection of somebody else has the port that the server would take", async () => {
   const folder = scene.path("staging");

@@ -1,7 +1,7 @@
 /** Servers that share one host. Each has its own ports and folder, so for the product each is an ensemble of its own. */
-import type { Host } from "../../core/transports/contract";
-import type { QuorumAddress } from "../../core/zookeeper/ensemble";
-import type { Peer } from "../../core/zookeeper/live/peers";
+import type { Host } from "../../core/host/contract";
+import type { QuorumAddress } from "../../core/zookeeper/server/ensemble";
+import type { Peer } from "../../core/zookeeper/relay/peers";
 import { fakeEnsemble } from "../unit/runtime";
 
 export interface Place {

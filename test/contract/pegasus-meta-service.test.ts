@@ -23,9 +23,9 @@ import {
   type MetaService,
 } from "../../core/consumers/pegasus/meta-service";
 import { PATIENCE_SECONDS } from "../../core/consumers/pegasus/restart-command";
-import type { RunResult } from "../../core/transports/contract";
-import type { RuntimeContext } from "../../core/zookeeper/runtime";
-import { READS_COMMAND, userCommand } from "../../core/transports/user-command";
+import type { RunResult } from "../../core/host/contract";
+import type { RuntimeContext } from "../../core/zookeeper/steps/definition/runtime";
+import { READS_COMMAND, userCommand } from "../../core/host/user-command";
 import { shellHost } from "../unit/shell";
 import { FakeHost } from "../unit/runtime";
 import { freePort } from "./free-port";

@@ -7,8 +7,8 @@ import { once } from "node:events";
 import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { RESERVED_ADDRESS } from "../../core/zookeeper/status";
-import { close, checkFirewalls, isPortClosed, letIn } from "../../core/zookeeper/live/port-rule";
+import { RESERVED_ADDRESS } from "../../core/zookeeper/protocol/srvr";
+import { close, checkFirewalls, isPortClosed, letIn } from "../../core/zookeeper/server/port-rule";
 import { findAssets } from "../lab/assets";
 import { fakeEnsemble, FakeHost } from "../unit/runtime";
 

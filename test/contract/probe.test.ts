@@ -4,9 +4,9 @@
  * always do.
  */
 import { join } from "node:path";
-import type { Host } from "../../core/transports/contract";
-import type { Server } from "../../core/zookeeper/ensemble";
-import { probeSessionId, probeWrite } from "../../core/zookeeper/probe";
+import type { Host } from "../../core/host/contract";
+import type { Server } from "../../core/zookeeper/server/ensemble";
+import { probeSessionId, probeWrite } from "../../core/zookeeper/server/probe";
 import { makeAssets } from "../lab/assets";
 import { fakeEnsemble } from "../unit/runtime";
 import { loopback, startZooKeeper } from "./zookeeper";

@@ -1,11 +1,11 @@
 /** A real server loses the log in which staging ended. The test stages again, as the same command does. */
 import { cpSync, rmSync } from "node:fs";
-import { connectZooKeeper } from "../../core/zookeeper/client/zkwire/connect";
-import { bringTail } from "../../core/zookeeper/snapshot/bring-tail";
-import { copySet, type CopiedSet } from "../../core/zookeeper/snapshot/copy-set";
+import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
+import { bringTail } from "../../core/zookeeper/steps/tail/bring-tail";
+import { copySet, type CopiedSet } from "../../core/zookeeper/steps/seed/copy-set";
 import { sshScene } from "./ssh-scene";
 import { loopback, startZooKeeper, type ZooKeeper } from "./zookeeper";
-import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/setting-values";
+import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/config/setting-values";
 
 const limits = {
   juteMaxBuffer: DEFAULT_JUTE_MAX_BUFFER,

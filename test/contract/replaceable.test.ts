@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 import { chmodSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { checkReplace } from "../../core/journal/replaceable";
-import type { Host } from "../../core/transports/contract";
+import type { Host } from "../../core/host/contract";
 import { shellHost } from "../unit/shell";
 import { sshScene } from "./ssh-scene";
 import { PLAIN_USER } from "./sshd";

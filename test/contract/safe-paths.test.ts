@@ -19,29 +19,29 @@ import { loadFiles, type ConfigFile } from "../../core/consumers/config-files";
 import { STATE_FOLDER } from "../../core/journal/folder";
 import { keepOriginal, readEdited, rewrite } from "../../core/journal/originals";
 import { checkReplace } from "../../core/journal/replaceable";
-import { cleanSourceStep, cleanSource } from "../../core/migration/finalize/clean-source";
+import { cleanSourceStep, cleanSource } from "../../core/zookeeper/steps/finalize/clean-source";
 import { deliverMonitoring } from "../../core/monitoring/deliver";
-import type { Host } from "../../core/transports/contract";
-import { makeDirectories, removePath, SAFE_PATHS } from "../../core/transports/safe-paths";
+import type { Host } from "../../core/host/contract";
+import { makeDirectories, removePath, SAFE_PATHS } from "../../core/host/safe-paths";
 import {
   disableServer,
   enableServer,
   enableWhileClosed,
   isDisabled,
   RENAMED_MYID,
-} from "../../core/zookeeper/disable";
-import { NO_LOG, NO_LOG_DIR } from "../../core/zookeeper/files/file-name";
-import { configure } from "../../core/zookeeper/install/configure";
-import { backUp } from "../../core/zookeeper/snapshot/backup";
-import { compactOffline } from "../../core/zookeeper/snapshot/offline-start";
-import { writeToEach } from "../../core/zookeeper/snapshot/write-to-each";
+} from "../../core/zookeeper/server/disable";
+import { NO_LOG, NO_LOG_DIR } from "../../core/zookeeper/protocol/files/file-name";
+import { configure } from "../../core/zookeeper/steps/install/configure";
+import { backUp } from "../../core/zookeeper/server/data/backup";
+import { compactOffline } from "../../core/zookeeper/steps/seed/offline-start";
+import { writeToEach } from "../../core/zookeeper/server/data/write-to-each";
 import { contextOf, fakeEnsemble, FakeRuntime } from "../unit/runtime";
 import { shellHost } from "../unit/shell";
 import { ensemble } from "../unit/zookeeper/samples";
 import { makeServiceDir, plantLink, SERVICE_UID } from "./service-user";
 import { sshScene } from "./ssh-scene";
-import { fetchRelease, fetchStep } from "../../core/zookeeper/install/fetch";
-import { archiveOf } from "../../core/zookeeper/install/release";
+import { fetchRelease, fetchStep } from "../../core/zookeeper/steps/install/fetch";
+import { archiveOf } from "../../core/zookeeper/steps/install/release";
 
 const scene = sshScene();
 const SECRET = "root's own";

@@ -4,8 +4,8 @@
  */
 import { existsSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { quote } from "../../core/transports/quote";
-import { stopServer } from "../../core/zookeeper/service/stop-server";
+import { quote } from "../../core/host/quote";
+import { stopServer } from "../../core/zookeeper/server/stop-server";
 import { until } from "../lab/wait";
 import { fakeEnsemble } from "../unit/runtime";
 import { freePort } from "./free-port";

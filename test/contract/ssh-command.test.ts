@@ -1,9 +1,9 @@
 /** Runs the user's own commands: on a host through a real sshd, and on this machine. */
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
-import type { RunResult } from "../../core/transports/contract";
-import { runLocally } from "../../core/transports/local";
-import { READS_COMMAND, userCommand } from "../../core/transports/user-command";
+import type { RunResult } from "../../core/host/contract";
+import { runLocally } from "../../core/host/local";
+import { READS_COMMAND, userCommand } from "../../core/host/user-command";
 import { commandLineOf, everyPid } from "../lab/processes";
 import { sshScene } from "./ssh-scene";
 

@@ -3,7 +3,7 @@ import { readdirSync } from "node:fs";
 import { once } from "node:events";
 import { join } from "node:path";
 import { HostUnreachable } from "../../core/engine/errors";
-import { openHost } from "../../core/transports/ssh";
+import { openHost } from "../../core/host/ssh";
 import { rejection } from "./rejection";
 import { startSshd } from "./sshd";
 

@@ -2,8 +2,8 @@
 import { createHash, randomBytes } from "node:crypto";
 import { createServer, type AddressInfo } from "node:net";
 import { once } from "node:events";
-import { DialFailed } from "../../core/transports/contract";
-import { openHost } from "../../core/transports/ssh";
+import { DialFailed } from "../../core/host/contract";
+import { openHost } from "../../core/host/ssh";
 import { digest } from "./digest";
 import { rejection } from "./rejection";
 import { sshScene } from "./ssh-scene";

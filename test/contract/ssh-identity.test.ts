@@ -2,8 +2,8 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import type { PublicKeyAuthMethod } from "ssh2";
 import { HostUnreachable, Refusal } from "../../core/engine/errors";
-import { fingerprint, parseHostKey } from "../../core/transports/ssh/host-key";
-import { waysIn } from "../../core/transports/ssh/ways-in";
+import { fingerprint, parseHostKey } from "../../core/host/ssh/host-key";
+import { waysIn } from "../../core/host/ssh/ways-in";
 import { rejection } from "./rejection";
 import { sshScene } from "./ssh-scene";
 import { freePort } from "./free-port";

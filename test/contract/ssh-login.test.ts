@@ -10,8 +10,8 @@ import os, { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Server, type AuthContext } from "ssh2";
 import { HostUnreachable } from "../../core/engine/errors";
-import type { Connection } from "../../core/transports/contract";
-import { openHost } from "../../core/transports/ssh";
+import type { Connection } from "../../core/host/contract";
+import { openHost } from "../../core/host/ssh";
 import { makeKey, publicKey } from "./sshd";
 
 const directory = mkdtempSync(join(tmpdir(), "ssh-login-"));

@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { Deadline } from "../../core/transports/deadline";
+import { Deadline } from "../../core/host/deadline";
 import { sshScene } from "./ssh-scene";
 
 const scene = sshScene();

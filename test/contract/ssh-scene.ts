@@ -1,8 +1,8 @@
 /** A real sshd for one test file, and the hosts opened on it. They are closed after the file's last test. */
 import { join } from "node:path";
-import type { Connection, Host } from "../../core/transports/contract";
-import { openHost, type OpenHostOptions } from "../../core/transports/ssh";
-import { closeSpares } from "../../core/transports/ssh/spare";
+import type { Connection, Host } from "../../core/host/contract";
+import { openHost, type OpenHostOptions } from "../../core/host/ssh";
+import { closeSpares } from "../../core/host/ssh/spare";
 import { startSshd, type Sshd } from "./sshd";
 
 export interface SshScene {

@@ -1,5 +1,5 @@
 /** One operation leaves its connection open, and the next one takes it over, with a real sshd. */
-import type { Host } from "../../core/transports/contract";
+import type { Host } from "../../core/host/contract";
 import { sshScene } from "./ssh-scene";
 
 const scene = sshScene();

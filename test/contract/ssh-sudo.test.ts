@@ -1,6 +1,6 @@
 /** The reasons why a real sudo runs nothing. Each error contains the line that fixes it. */
 import { readFileSync } from "node:fs";
-import { openHost } from "../../core/transports/ssh";
+import { openHost } from "../../core/host/ssh";
 import { rejection } from "./rejection";
 import { PLAIN_USER, startSshd } from "./sshd";
 

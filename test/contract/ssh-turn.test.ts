@@ -4,7 +4,7 @@
  */
 import { existsSync, readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { CommandFailed } from "../../core/engine/errors";
-import type { Host, TurnOptions } from "../../core/transports/contract";
+import type { Host, TurnOptions } from "../../core/host/contract";
 import { until } from "../lab/wait";
 import { rejection } from "./rejection";
 import { sshScene } from "./ssh-scene";

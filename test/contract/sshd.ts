@@ -10,7 +10,7 @@ import { once } from "node:events";
 import { chmodSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { Connection } from "../../core/transports/contract";
+import type { Connection } from "../../core/host/contract";
 import { findAssets } from "../lab/assets";
 import { freePort } from "./free-port";
 

@@ -5,7 +5,7 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createServer } from "node:net";
-import { AWAIT_PORT, stopServer } from "../../core/zookeeper/service/stop-server";
+import { AWAIT_PORT, stopServer } from "../../core/zookeeper/server/stop-server";
 import { shellHost } from "../unit/shell";
 
 const host = shellHost("zk1");

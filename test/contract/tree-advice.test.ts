@@ -8,17 +8,17 @@ import { execute } from "../../core/engine/execute";
 import { Journal } from "../../core/engine/journal";
 import { moveTo, type ActiveSide } from "../../core/engine/operation";
 import { z } from "zod";
-import { defineEnsembleStep, handlersOf, runsOnce } from "../../core/zookeeper/define-step";
-import { OPEN_ACL, type ZooKeeperClient } from "../../core/zookeeper/client/zkwire";
-import { connectZooKeeper } from "../../core/zookeeper/client/zkwire/connect";
-import { serviceHandlers } from "../../core/zookeeper/service/kinds";
-import { treeHandlers } from "../../core/zookeeper/tree/kinds";
-import { planTreeMove } from "../../core/zookeeper/tree/plan";
+import { defineEnsembleStep, handlersOf, runsOnce } from "../../core/zookeeper/steps/definition/define-step";
+import { OPEN_ACL, type ZooKeeperClient } from "../../core/zookeeper/protocol/client";
+import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
+import { serviceHandlers } from "../../core/zookeeper/steps/service/kinds";
+import { treeHandlers } from "../../core/zookeeper/steps/tree/kinds";
+import { planTreeMove } from "../../core/migration/plan/tree";
 import { clock, MemoryStore } from "../unit/engine/scene";
 import { fakeEnsemble, FakeRuntime } from "../unit/runtime";
 import { loopback, startZooKeeper, type ZooKeeper } from "./zookeeper";
 
-jest.mock("../../core/zookeeper/tree/keep-dump", () => ({
+jest.mock("../../core/zookeeper/steps/tree/keep-dump", () => ({
   isKept: async () => false,
   async keepDump(_runtime: unknown, _file: unknown, dump: AsyncIterable<Buffer>) {
     let bytes = 0;

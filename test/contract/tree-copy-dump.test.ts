@@ -5,8 +5,8 @@ import { join } from "node:path";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { Refusal } from "../../core/engine/errors";
 import { compareTrees, dumpTree, namespaceOn, loadTree, removeTree } from "../../core/zookeeper/tree";
-import type { MultiOp, ZooKeeperClient } from "../../core/zookeeper/client/zkwire";
-import { connectZooKeeper, serverAt } from "../../core/zookeeper/client/zkwire/connect";
+import type { MultiOp, ZooKeeperClient } from "../../core/zookeeper/protocol/client";
+import { connectZooKeeper, serverAt } from "../../core/zookeeper/protocol/client/connect";
 import { capture } from "../lab/shell";
 import { loopback, startZooKeeper, type ZooKeeper } from "./zookeeper";
 

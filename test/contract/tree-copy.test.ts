@@ -9,9 +9,9 @@ import {
 } from "../../core/zookeeper/tree";
 import type { CopyOptions } from "../../core/zookeeper/tree/options";
 import { Refusal } from "../../core/engine/errors";
-import { DialFailed } from "../../core/transports/contract";
-import { OPEN_ACL, type MultiOp, type ZooKeeperClient } from "../../core/zookeeper/client/zkwire";
-import { connectZooKeeper, serverAt } from "../../core/zookeeper/client/zkwire/connect";
+import { DialFailed } from "../../core/host/contract";
+import { OPEN_ACL, type MultiOp, type ZooKeeperClient } from "../../core/zookeeper/protocol/client";
+import { connectZooKeeper, serverAt } from "../../core/zookeeper/protocol/client/connect";
 import { loopback, startZooKeeper, type ZooKeeper } from "./zookeeper";
 
 const OWNER = "owner:secret";

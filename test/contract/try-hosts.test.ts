@@ -1,7 +1,7 @@
 /** The problems that a preview finds by trying things out on a host, with a real sshd. */
 import { chmodSync, mkdirSync, writeFileSync } from "node:fs";
 import { tryHosts } from "../../core/migration/preflight/try-hosts";
-import type { Host } from "../../core/transports/contract";
+import type { Host } from "../../core/host/contract";
 import { rejection } from "./rejection";
 import { sshScene } from "./ssh-scene";
 import { PLAIN_USER } from "./sshd";

@@ -1,7 +1,7 @@
 /** Staging a real 3.4.14 that no client has used, which has neither a snapshot nor a log. */
 import { mkdtempSync, readdirSync } from "node:fs";
-import { stage } from "../../core/zookeeper/snapshot/stage";
-import { limitsOf } from "../../core/zookeeper/snapshot/unfit";
+import { stage } from "../../core/zookeeper/steps/seed/stage";
+import { limitsOf } from "../../core/zookeeper/steps/seed/unfit";
 import { contextOf, fakeEnsemble, FakeRuntime, type FakeHost } from "../unit/runtime";
 import { sshScene } from "./ssh-scene";
 import { startZooKeeper } from "./zookeeper";

@@ -1,7 +1,7 @@
 /** Every request of the ZooKeeper wire client, against real 3.4.14 and 3.7.1 servers. */
-import { Code, KeeperError, OPEN_ACL, type MultiOp } from "../../core/zookeeper/client/zkwire";
-import { connectZooKeeper } from "../../core/zookeeper/client/zkwire/connect";
-import { MultiFailed } from "../../core/zookeeper/client/zkwire/errors";
+import { Code, KeeperError, OPEN_ACL, type MultiOp } from "../../core/zookeeper/protocol/client";
+import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
+import { MultiFailed } from "../../core/zookeeper/protocol/client/errors";
 import { rejection } from "./rejection";
 import { zkwireScene } from "./zkwire-scene";
 import { loopback, startZooKeeper } from "./zookeeper";

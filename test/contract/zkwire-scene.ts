@@ -1,6 +1,6 @@
 /** A real ZooKeeper server for one group of tests, and its clients. They are closed after the group's last test. */
-import type { ConnectOptions, ZooKeeperClient } from "../../core/zookeeper/client/zkwire";
-import { connectZooKeeper } from "../../core/zookeeper/client/zkwire/connect";
+import type { ConnectOptions, ZooKeeperClient } from "../../core/zookeeper/protocol/client";
+import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
 import { loopback, startZooKeeper, type Version, type ZooKeeper } from "./zookeeper";
 
 export interface ZkwireScene {

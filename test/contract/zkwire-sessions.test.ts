@@ -3,15 +3,15 @@ import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { createServer, type AddressInfo } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
-import { openHost } from "../../core/transports/ssh";
+import { openHost } from "../../core/host/ssh";
 import {
   Code,
   ConnectionLost,
   RequestTooLarge,
   type ZooKeeperClient,
-} from "../../core/zookeeper/client/zkwire";
-import { connectZooKeeper } from "../../core/zookeeper/client/zkwire/connect";
-import { RequestTimedOut, SessionExpired } from "../../core/zookeeper/client/zkwire/errors";
+} from "../../core/zookeeper/protocol/client";
+import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
+import { RequestTimedOut, SessionExpired } from "../../core/zookeeper/protocol/client/errors";
 import { rejection } from "./rejection";
 import { startSshd } from "./sshd";
 import { zkwireScene } from "./zkwire-scene";

@@ -8,18 +8,18 @@ import { cpSync, mkdirSync, mkdtempSync, openSync, rmSync, writeFileSync } from 
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { JsonObject } from "../../core/engine/step";
-import type { Host } from "../../core/transports/contract";
-import type { RuntimeContext } from "../../core/zookeeper/runtime";
-import { copySet } from "../../core/zookeeper/snapshot/copy-set";
-import { distribute } from "../../core/zookeeper/snapshot/distribute";
-import { compactOffline } from "../../core/zookeeper/snapshot/offline-start";
+import type { Host } from "../../core/host/contract";
+import type { RuntimeContext } from "../../core/zookeeper/steps/definition/runtime";
+import { copySet } from "../../core/zookeeper/steps/seed/copy-set";
+import { distribute } from "../../core/zookeeper/steps/seed/distribute";
+import { compactOffline } from "../../core/zookeeper/steps/seed/offline-start";
 import { until } from "../lab/wait";
 import { freePort } from "./free-port";
 import { releaseOf } from "./zookeeper";
-import { leaderOf, type Peer } from "../../core/zookeeper/live/peers";
+import { leaderOf, type Peer } from "../../core/zookeeper/relay/peers";
 import { peerAt, type Place } from "./peers";
 import { fakeEnsemble } from "../unit/runtime";
-import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/setting-values";
+import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/config/setting-values";
 
 export interface EnsembleOptions {
   readonly version: string;

@@ -3,10 +3,10 @@
  * requests that fail. They use the product's own wire client, because no other client for Node has multis.
  */
 import { setTimeout as pause } from "node:timers/promises";
-import type { Dialler } from "../../core/transports/contract";
-import { KeeperError, OPEN_ACL, type ZooKeeperClient } from "../../core/zookeeper/client/zkwire";
-import { connectZooKeeper } from "../../core/zookeeper/client/zkwire/connect";
-import { SessionExpired } from "../../core/zookeeper/client/zkwire/errors";
+import type { Dialler } from "../../core/host/contract";
+import { KeeperError, OPEN_ACL, type ZooKeeperClient } from "../../core/zookeeper/protocol/client";
+import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
+import { SessionExpired } from "../../core/zookeeper/protocol/client/errors";
 
 const SESSION = { sessionTimeoutMs: 20_000, requestTimeoutMs: 5_000 };
 

@@ -1,9 +1,9 @@
 /** Compares the trees of two ensembles znode by znode: everything that a client can see, except zxids and times. */
 import { crc32 } from "node:zlib";
-import type { SnapshotVisitor } from "../../core/zookeeper/files/snapshot";
-import type { ZnodeView } from "../../core/zookeeper/files/znode";
-import { leaderOf, type Peer } from "../../core/zookeeper/live/peers";
-import { readServedTree } from "../../core/zookeeper/snapshot/served-tree";
+import type { SnapshotVisitor } from "../../core/zookeeper/protocol/files/snapshot";
+import type { ZnodeView } from "../../core/zookeeper/protocol/files/znode";
+import { leaderOf, type Peer } from "../../core/zookeeper/relay/peers";
+import { readServedTree } from "../../core/zookeeper/relay/served-tree";
 
 export interface Tree {
   /** By path. */

@@ -5,12 +5,12 @@
  */
 import { Duplex } from "node:stream";
 import { CommandFailed } from "../../core/engine/errors";
-import { DialFailed, type Host } from "../../core/transports/contract";
+import { DialFailed, type Host } from "../../core/host/contract";
 import type { Arguments } from "../lab/arguments";
 import { openZooKeeper, type ZooKeeperSession } from "../lab/zookeeper-session";
 import { preview } from "./direct/discovered";
 import { Scene } from "./direct/scene";
-import type * as ssh from "../../core/transports/ssh";
+import type * as ssh from "../../core/host/ssh";
 import { query } from "../lab/clickhouse";
 import { withRole } from "../lab/layout";
 
@@ -19,8 +19,8 @@ type Blindness = "fails" | "answers nothing";
 const observations = new Set<string>();
 let blind: { readonly to: string; readonly how: Blindness } | undefined;
 
-jest.mock("../../core/transports/ssh", () => {
-  const real = jest.requireActual<typeof ssh>("../../core/transports/ssh");
+jest.mock("../../core/host/ssh", () => {
+  const real = jest.requireActual<typeof ssh>("../../core/host/ssh");
   return {
     ...real,
     openHost: async (...args: Parameters<typeof real.openHost>) => watched(await real.openHost(...args)),

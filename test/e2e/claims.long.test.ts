@@ -3,10 +3,10 @@
  * loss, or refused in the preview while nothing has changed.
  */
 import { formatProblem } from "../../core/engine/errors";
-import type { MigrationArgs } from "../../core/migration/args";
-import { previewMigration } from "../../core/migration/preview";
-import { connectZooKeeper } from "../../core/zookeeper/client/zkwire/connect";
-import { serviceCommand } from "../../core/zookeeper/ensemble-of";
+import type { MigrationArgs } from "../../core/migration/state/args";
+import { previewMigration } from "../../core/migration/operations/preview";
+import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
+import { serviceCommand } from "../../core/zookeeper/server/ensemble-of";
 import type { Arguments } from "../lab/arguments";
 import { BRIDGE_ADDRESS, ZK_CLIENT_PORT, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../lab/layout";
 import { modeOf, untilQuorum } from "../lab/old-zookeeper";

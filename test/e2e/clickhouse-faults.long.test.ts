@@ -6,8 +6,8 @@
  *
  * These moves are by snapshot. clickhouse-live-faults.long.test.ts has the same faults with the default strategy.
  */
-import type { MigrationArgs } from "../../core/migration/args";
-import { previewMigration } from "../../core/migration/preview";
+import type { MigrationArgs } from "../../core/migration/state/args";
+import { previewMigration } from "../../core/migration/operations/preview";
 import type { ActiveSide } from "../../core/engine/operation";
 import { CLICKHOUSE_SERVICE, METRIKA_XML, untilWritable } from "../lab/clickhouse";
 import type { Arguments } from "../lab/arguments";

@@ -8,10 +8,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { migration as zkDataMigration } from "../../core/resources/migration";
 import { repoint as zkRepoint } from "../../core/resources/repoint";
-import { ensureEnsemble } from "../../core/migration/install";
-import { repointOrRollBack } from "../../core/migration/migration";
-import type { MigrationArgs } from "../../core/migration/args";
-import { serviceCommand } from "../../core/zookeeper/ensemble-of";
+import { ensureEnsemble } from "../../core/migration/operations/install";
+import { repointOrRollBack } from "../../core/migration/operations/move";
+import type { MigrationArgs } from "../../core/migration/state/args";
+import { serviceCommand } from "../../core/zookeeper/server/ensemble-of";
 import { METRIKA_XML, query, untilWritable } from "../lab/clickhouse";
 import { modeOf, untilQuorum } from "../lab/old-zookeeper";
 import type { Arguments } from "../lab/arguments";

@@ -1,5 +1,5 @@
 /** Ensembles that are described by their hosts alone, on hosts with the real systemd. */
-import { observeStatus } from "../../core/migration/status";
+import { observeStatus } from "../../core/migration/operations/status";
 import type { Arguments } from "../lab/arguments";
 import { BRIDGE_ADDRESS, ZK_CLIENT_PORT, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../lab/layout";
 import { fourLetterWord, modeOf, untilQuorum } from "../lab/old-zookeeper";
@@ -7,7 +7,7 @@ import { until } from "../lab/wait";
 import { discover, preview } from "./direct/discovered";
 import { OLD_SERVER, Scene } from "./direct/scene";
 import { readTree, withZooKeeper, write } from "./direct/tree";
-import { closeSpares } from "../../core/transports/ssh/spare";
+import { closeSpares } from "../../core/host/ssh/spare";
 
 const CONF = "/opt/zookeeper-3.4.14/conf";
 
@@ -81,7 +81,7 @@ test("servers in units move with their settings, survive a power cut on all new 
   let args = await discover(written());
   await jest.isolateModulesAsync(async () => {
     args = await (await import("./direct/discovered")).discover(written());
-    await (await import("../../core/transports/ssh/spare")).closeSpares();
+    await (await import("../../core/host/ssh/spare")).closeSpares();
   });
   expect((await scene.destroy(args)).failed).toBe("");
   expect(await readTree(scene.lab.inventory.old)).toEqual(tree);

@@ -1,9 +1,9 @@
 /** What can break a forwarded port: each works, or is refused in the preview. These hosts have no systemd. */
-import { directlyTo } from "../../core/transports/direct";
-import { observeStatus } from "../../core/migration/status";
-import { OPEN_ACL } from "../../core/zookeeper/client/zkwire";
-import { connectZooKeeper } from "../../core/zookeeper/client/zkwire/connect";
-import { serviceCommand } from "../../core/zookeeper/ensemble-of";
+import { directlyTo } from "../../core/host/direct";
+import { observeStatus } from "../../core/migration/operations/status";
+import { OPEN_ACL } from "../../core/zookeeper/protocol/client";
+import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
+import { serviceCommand } from "../../core/zookeeper/server/ensemble-of";
 import type { Arguments } from "../lab/arguments";
 import { ZK_CLIENT_PORT } from "../lab/layout";
 import { SessionWriter } from "../lab/load/session-writer";
@@ -14,8 +14,12 @@ import { discover, preview } from "./direct/discovered";
 import { withoutFirewall } from "./direct/faults";
 import { Scene } from "./direct/scene";
 import { withZooKeeper, write } from "./direct/tree";
-import { openHost } from "../../core/transports/ssh";
-import { beginForwarding, removeForwarding, stopForwarding } from "../../core/zookeeper/forwarding/rules";
+import { openHost } from "../../core/host/ssh";
+import {
+  beginForwarding,
+  removeForwarding,
+  stopForwarding,
+} from "../../core/zookeeper/server/forwarding-rules";
 
 let scene: Scene;
 beforeAll(async () => {

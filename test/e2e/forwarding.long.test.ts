@@ -2,7 +2,7 @@
  * Clients that know only the old addresses, and that nobody touches: kazoo, also on an old host, Curator, and two Kafka
  * brokers. Each test begins where the one before has ended.
  */
-import type { MigrationArgs } from "../../core/migration/args";
+import type { MigrationArgs } from "../../core/migration/state/args";
 import type { Arguments } from "../lab/arguments";
 import { BRIDGE_ADDRESS, withRole } from "../lab/layout";
 import { modeOf } from "../lab/old-zookeeper";

@@ -3,7 +3,7 @@
  * Whatever happens in between, the same command continues, you can also go the other way, and no row is lost.
  * Each test goes on where the one before has ended.
  */
-import type { MigrationArgs } from "../../core/migration/args";
+import type { MigrationArgs } from "../../core/migration/state/args";
 import { METRIKA_XML, untilWritable } from "../lab/clickhouse";
 import type { Arguments } from "../lab/arguments";
 import { modeOf } from "../lab/old-zookeeper";

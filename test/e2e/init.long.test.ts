@@ -7,7 +7,7 @@ import { initOptionsOf, STACK_CONFIG } from "../lab/stack-config";
 import { withZooKeeper } from "./direct/tree";
 import { ended } from "./harness/expect";
 import { useStage } from "./harness/stage";
-import { enableByHand } from "../../core/zookeeper/disable";
+import { enableByHand } from "../../core/zookeeper/server/disable";
 import { untilQuorum } from "../lab/old-zookeeper";
 import { OLD_SERVER } from "./direct/scene";
 

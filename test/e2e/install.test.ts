@@ -1,6 +1,6 @@
 /** The other way to install an ensemble: the hosts download the release, and systemd runs it. */
-import { ensureEnsemble, removeEnsemble } from "../../core/migration/install";
-import type { EnsembleArgs } from "../../core/zookeeper/args";
+import { ensureEnsemble, removeEnsemble } from "../../core/migration/operations/install";
+import type { EnsembleArgs } from "../../core/zookeeper/config/args";
 import { modeOf } from "../lab/old-zookeeper";
 import { cutOffFromOperator, reconnectToOperator } from "./direct/faults";
 import { withDownload } from "./direct/download";

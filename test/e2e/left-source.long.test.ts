@@ -3,14 +3,14 @@
  * or deleted. The tests share one lab, and each begins where the one before has ended. Where a message gives advice, the
  * test follows it.
  */
-import { readDrift, ensureEnsemble } from "../../core/migration/install";
-import type { MigrationArgs } from "../../core/migration/args";
-import { repointOrRollBack } from "../../core/migration/migration";
-import { previewMigration } from "../../core/migration/preview";
-import { standBy } from "../../core/migration/standby";
+import { readDrift, ensureEnsemble } from "../../core/migration/operations/install";
+import type { MigrationArgs } from "../../core/migration/state/args";
+import { repointOrRollBack } from "../../core/migration/operations/move";
+import { previewMigration } from "../../core/migration/operations/preview";
+import { standBy } from "../../core/migration/operations/standby";
 import { formatProblem } from "../../core/engine/errors";
-import { serviceCommand } from "../../core/zookeeper/ensemble-of";
-import { undoGuard } from "../../core/zookeeper/snapshot/undo-guard";
+import { serviceCommand } from "../../core/zookeeper/server/ensemble-of";
+import { undoGuard } from "../../core/zookeeper/steps/undo/undo-guard";
 import { query, untilWritable } from "../lab/clickhouse";
 import { ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec } from "../lab/layout";
 import { modeOf, untilQuorum } from "../lab/old-zookeeper";

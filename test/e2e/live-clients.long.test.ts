@@ -7,12 +7,12 @@
 import { connect } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Span } from "../../core/engine/timeline";
-import { ensureEnsemble } from "../../core/migration/install";
-import type { MigrationArgs } from "../../core/migration/args";
-import { moveData, rollBack } from "../../core/migration/migration";
-import { directlyTo } from "../../core/transports/direct";
-import { probeSessionId } from "../../core/zookeeper/probe";
-import { serverAt } from "../../core/zookeeper/client/zkwire/connect";
+import { ensureEnsemble } from "../../core/migration/operations/install";
+import type { MigrationArgs } from "../../core/migration/state/args";
+import { moveData, rollBack } from "../../core/migration/operations/move";
+import { directlyTo } from "../../core/host/direct";
+import { probeSessionId } from "../../core/zookeeper/server/probe";
+import { serverAt } from "../../core/zookeeper/protocol/client/connect";
 import { connectString, ZK_CLIENT_PORT, type HostSpec } from "../lab/layout";
 import { Scene } from "./direct/scene";
 import { write } from "./direct/tree";

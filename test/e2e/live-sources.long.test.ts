@@ -1,6 +1,6 @@
 /** Sources that nobody can join, and znodes that a leader deletes by its own clock. All of them move live. */
-import { directlyTo } from "../../core/transports/direct";
-import { connectZooKeeper } from "../../core/zookeeper/client/zkwire/connect";
+import { directlyTo } from "../../core/host/direct";
+import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
 import type { Arguments } from "../lab/arguments";
 import { ZK_CLIENT_PORT, type HostSpec } from "../lab/layout";
 import { SessionWriter } from "../lab/load/session-writer";

@@ -2,7 +2,7 @@
  * The default strategy: the target follows the source live if it can, in both directions, under load. After the move,
  * `npx pulumi-zookeeper standby` lets the old ensemble follow the new one, so the rollback begins at the fence.
  */
-import { RESERVED_ADDRESS } from "../../core/zookeeper/status";
+import { RESERVED_ADDRESS } from "../../core/zookeeper/protocol/srvr";
 import { spawn, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";

@@ -2,7 +2,7 @@
  * The business's checks of a Pegasus cluster at every outcome. The canary and the user's own commands run before the
  * fence, after the repointing and after rolling back, by both methods. The tests share one lab.
  */
-import type { MigrationArgs } from "../../core/migration/args";
+import type { MigrationArgs } from "../../core/migration/state/args";
 import { metaList, PEGASUS_CONFIG, PEGASUS_RUN } from "../lab/pegasus-hosts";
 import { PegasusScene, type ClusterLook, type Method } from "./direct/pegasus";
 

@@ -4,7 +4,7 @@
  * to decide.
  */
 import type { ActiveSide } from "../../core/engine/operation";
-import { connectZooKeeper } from "../../core/zookeeper/client/zkwire/connect";
+import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
 import type { HostSpec } from "../lab/layout";
 import { PEGASUS_ROOT } from "../lab/pegasus-hosts";
 import { until } from "../lab/wait";

@@ -10,7 +10,7 @@
  *
  * The user's own `hosts_list` goes by names, and leaves out a server. Each rollback restores it. The tests share one lab.
  */
-import type { MigrationArgs } from "../../core/migration/args";
+import type { MigrationArgs } from "../../core/migration/state/args";
 import { PegasusClients } from "../lab/pegasus/clients";
 import { PEGASUS_CONFIG } from "../lab/pegasus-hosts";
 import { until } from "../lab/wait";

@@ -2,11 +2,11 @@
  * Traps in a Pegasus switchover. Each one ends with a message that says what to do. The commands in the message lead to
  * a cluster that works as before, so all traps can share one lab.
  */
-import type { MigrationArgs } from "../../core/migration/args";
-import { handlers } from "../../core/migration/handlers";
+import type { MigrationArgs } from "../../core/migration/state/args";
+import { handlers } from "../../core/migration/session/handlers";
 import { copyTree, namespaceOn } from "../../core/zookeeper/tree";
-import { serviceCommand } from "../../core/zookeeper/ensemble-of";
-import { serverAt } from "../../core/zookeeper/client/zkwire/connect";
+import { serviceCommand } from "../../core/zookeeper/server/ensemble-of";
+import { serverAt } from "../../core/zookeeper/protocol/client/connect";
 import { PEGASUS_CONFIG, PEGASUS_ROOT, PEGASUS_RUN, PEGASUS_SERVICE, metaList } from "../lab/pegasus-hosts";
 import { untilQuorum } from "../lab/old-zookeeper";
 import { until } from "../lab/wait";

@@ -2,7 +2,7 @@
 import { rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { OpCode } from "../../core/zookeeper/files/txn-types";
+import { OpCode } from "../../core/zookeeper/protocol/files/txn-types";
 import { METRIKA_XML, query, untilWritable } from "../lab/clickhouse";
 import { BRIDGE_ADDRESS, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../lab/layout";
 import { modeOf, untilQuorum } from "../lab/old-zookeeper";

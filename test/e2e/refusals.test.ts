@@ -4,9 +4,9 @@
  */
 import { formatProblem } from "../../core/engine/errors";
 import { readArguments } from "../../core/arguments/read";
-import { migrationSchema } from "../../core/migration/schema";
-import { reviewEnsemble } from "../../core/migration/install";
-import { readHistory } from "../../core/migration/history";
+import { migrationSchema } from "../../core/migration/state/schema";
+import { reviewEnsemble } from "../../core/migration/operations/install";
+import { readHistory } from "../../core/migration/state/history";
 import { checkForward, observeForward } from "../../core/migration/plan/forward";
 import { withMigrationRuntime } from "../../core/migration/session/open";
 import { query } from "../lab/clickhouse";
@@ -15,9 +15,9 @@ import { until } from "../lab/wait";
 import type { Arguments, Ensemble } from "../lab/arguments";
 import { withDownload } from "./direct/download";
 import { Scene, tell } from "./direct/scene";
-import { ensureEnsemble } from "../../core/migration/install";
+import { ensureEnsemble } from "../../core/migration/operations/install";
 import { withZooKeeper } from "./direct/tree";
-import { askedRoute } from "../../core/migration/route";
+import { askedRoute } from "../../core/migration/state/route";
 
 const METRIKA = "/etc/clickhouse-server/metrika.xml";
 let scene: Scene;

@@ -1,7 +1,7 @@
 /** A migration after `destroy`, with each order of strategies: what the earlier one left on the target is not in the way. */
-import type { MigrationArgs } from "../../core/migration/args";
-import { removeEnsemble } from "../../core/migration/install";
-import { previewMigration } from "../../core/migration/preview";
+import type { MigrationArgs } from "../../core/migration/state/args";
+import { removeEnsemble } from "../../core/migration/operations/install";
+import { previewMigration } from "../../core/migration/operations/preview";
 import { PegasusCluster } from "./direct/pegasus";
 import { Scene } from "./direct/scene";
 import { withZooKeeper } from "./direct/tree";

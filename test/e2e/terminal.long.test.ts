@@ -9,7 +9,7 @@
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { moveData } from "../../core/migration/migration";
+import { moveData } from "../../core/migration/operations/move";
 import { labArguments } from "../lab/arguments";
 import { commandLineOf, sessionMembers, startTime } from "../lab/processes";
 import { TerminalRun } from "../lab/terminal";

@@ -2,7 +2,7 @@
  * Traps in an old ensemble's folders. We set each trap in the files of real servers. The move must bring along every
  * znode, or be refused with a message that names the place, while the source serves as before.
  */
-import { connectZooKeeper } from "../../core/zookeeper/client/zkwire/connect";
+import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
 import { dialDirectly } from "./direct/dial";
 import { OLD_SERVER, Scene } from "./direct/scene";
 import { readTree, withZooKeeper, write } from "./direct/tree";

@@ -4,9 +4,9 @@
  * A script at a fixed path starts and stops the server. On hosts with systemd, the unit clickhouse-server calls it.
  */
 import { MigrationError } from "../../core/engine/errors";
-import { directlyTo } from "../../core/transports/direct";
+import { directlyTo } from "../../core/host/direct";
 import { namespaceOn, removeTree } from "../../core/zookeeper/tree";
-import { serverAt } from "../../core/zookeeper/client/zkwire/connect";
+import { serverAt } from "../../core/zookeeper/protocol/client/connect";
 import {
   configFiles,
   ENSEMBLE_FILES,

@@ -9,7 +9,7 @@ import { appendFileSync, mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import { MigrationError } from "../../core/engine/errors";
 import { PHASES } from "../../core/migration/session/progress";
-import { quote } from "../../core/transports/quote";
+import { quote } from "../../core/host/quote";
 import { METRIKA_XML, serverInUse } from "./clickhouse";
 import { newCrashes, startsOf } from "./clickhouse-log";
 import { resultTable, type Move } from "./demo-result";

@@ -8,7 +8,7 @@ import { existsSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { lt } from "semver";
 import { MigrationError } from "../../core/engine/errors";
-import { closeSpares } from "../../core/transports/ssh/spare";
+import { closeSpares } from "../../core/host/ssh/spare";
 import { makeAssets, makeClickHouse, type Versions } from "./assets";
 import { chooseServers, createTables, type ClickHouseOptions } from "./clickhouse";
 import { reportingCrashes } from "./clickhouse-log";

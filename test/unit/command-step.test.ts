@@ -1,7 +1,7 @@
 /** The user's own commands, and those that undo them. Each one runs by itself. */
 import { commandSteps, userCommand } from "../../core/consumers/steps/command";
 import { CommandFailed, HostUnreachable, UnknownHost } from "../../core/engine/errors";
-import type { UserCommand } from "../../core/transports/contract";
+import type { UserCommand } from "../../core/host/contract";
 import { contextOf, FakeRuntime } from "./runtime";
 
 const PAUSE = [

@@ -2,7 +2,7 @@
 import type { Between, ConsumerArgs, Past } from "../../core/consumers/driver";
 import type { ActiveSide } from "../../core/engine/operation";
 import type { Route } from "../../core/engine/route";
-import type { Ensemble } from "../../core/zookeeper/ensemble";
+import type { Ensemble } from "../../core/zookeeper/server/ensemble";
 import { fakeEnsemble, FakeRuntime } from "./runtime";
 
 export function ensembleAt(side: ActiveSide, address: string): Ensemble {

@@ -1,11 +1,11 @@
 /** The types of the arguments as the user writes them, before the schemas convert them. */
 import type { z } from "zod";
 import type { consumerSchema } from "../../core/consumers/drivers";
-import { migrationSchema, type repointSchema } from "../../core/migration/schema";
+import { migrationSchema, type repointSchema } from "../../core/migration/state/schema";
 import type { monitoringSchema } from "../../core/resources/monitoring-args";
-import { type ensembleSchema, existingEnsembleSchema } from "../../core/zookeeper/args";
-import { completeMigration } from "../../core/migration/args";
-import { completeExisting } from "../../core/zookeeper/complete";
+import { type ensembleSchema, existingEnsembleSchema } from "../../core/zookeeper/config/args";
+import { completeMigration } from "../../core/migration/state/args";
+import { completeExisting } from "../../core/zookeeper/discovery/complete";
 
 export type EnsembleInput = z.input<typeof ensembleSchema>;
 export type ConsumerInput = z.input<typeof consumerSchema>;

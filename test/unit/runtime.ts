@@ -2,15 +2,15 @@
 import { createHash } from "node:crypto";
 import { HostUnreachable, UnknownHost, MigrationError } from "../../core/engine/errors";
 import type { Step, HandlerContext } from "../../core/engine/step";
-import { DialFailed } from "../../core/transports/contract";
-import type { Host, Held, RunResult, Written } from "../../core/transports/contract";
+import { DialFailed } from "../../core/host/contract";
+import type { Host, Held, RunResult, Written } from "../../core/host/contract";
 import type { ActiveSide } from "../../core/engine/operation";
-import type { ExistingArgs } from "../../core/zookeeper/args";
-import type { Arguments, RuntimeContext } from "../../core/zookeeper/runtime";
-import { NO_ARGUMENTS } from "../../core/zookeeper/arguments";
-import type { Ensemble } from "../../core/zookeeper/ensemble";
-import { ensembleOf } from "../../core/zookeeper/ensemble-of";
-import { LAST_LINE } from "../../core/transports/look";
+import type { ExistingArgs } from "../../core/zookeeper/config/args";
+import type { Arguments, RuntimeContext } from "../../core/zookeeper/steps/definition/runtime";
+import { NO_ARGUMENTS } from "../../core/zookeeper/steps/definition/arguments";
+import type { Ensemble } from "../../core/zookeeper/server/ensemble";
+import { ensembleOf } from "../../core/zookeeper/server/ensemble-of";
+import { LAST_LINE } from "../../core/host/look";
 
 export class FakeHost implements Host {
   readonly files = new Map<string, Buffer>();

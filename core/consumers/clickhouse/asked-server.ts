@@ -1,9 +1,9 @@
 /** The ClickHouse server that is queried. */
 import { readFileSync } from "node:fs";
 import { Refusal } from "../../engine/errors";
-import type { Host } from "../../transports/contract";
-import type { TlsOptions } from "../../transports/http";
-import { localPath } from "../../transports/local-path";
+import type { Host } from "../../host/contract";
+import type { TlsOptions } from "../../host/http";
+import { localPath } from "../../host/local-path";
 import type { ClickHouseArgs } from "./args";
 import type { ClickHouseServer } from "./query";
 

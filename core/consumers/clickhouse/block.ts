@@ -10,10 +10,10 @@ import { isIP } from "node:net";
 import { basename } from "node:path";
 import { MigrationError } from "../../engine/errors";
 import type { ActiveSide } from "../../engine/operation";
-import type { Endpoint, Host } from "../../transports/contract";
-import { listenersOn, listeningUids } from "../../transports/sockets";
-import { FIREWALL } from "../../zookeeper/live/firewall";
-import { splitServer } from "../../zookeeper/named-servers";
+import type { Endpoint, Host } from "../../host/contract";
+import { listenersOn, listeningUids } from "../../host/sockets";
+import { FIREWALL } from "../../host/firewall";
+import { splitServer } from "../../host/addresses";
 import { aliasesOn, LOOPBACK } from "../connected";
 
 /** The rules for one consumer and one ensemble. */

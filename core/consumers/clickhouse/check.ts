@@ -10,7 +10,7 @@ import { problemsOf } from "./health";
 import { isWell, type ClickHouseFacts, type Preflight, type ReplicaServerFacts } from "./observe";
 import { elementOf } from "./loaded";
 import { checkSingleRoot } from "../single-root";
-import type { FromTo } from "../../zookeeper/ensemble";
+import type { FromTo } from "../../zookeeper/server/ensemble";
 
 export function checkClickHouse(
   move: Between<ClickHouseArgs> & { readonly facts: ClickHouseFacts },

@@ -11,8 +11,8 @@ import { setZooKeeperNodes } from "../../editors/xml/set-zookeeper-nodes";
 import { findYamlEnsemble, listYamlEnsembles } from "../../editors/yaml/find-ensemble";
 import { setYamlNodes } from "../../editors/yaml/set-zookeeper-nodes";
 import type { NamedSides } from "../../journal/originals";
-import type { Host } from "../../transports/contract";
-import { splitServer } from "../../zookeeper/named-servers";
+import type { Host } from "../../host/contract";
+import { splitServer } from "../../host/addresses";
 import type { ConfigFile } from "../config-files";
 import { sidesOn, type Sides } from "../connected";
 

@@ -10,7 +10,7 @@ import { MigrationError } from "../../engine/errors";
 import { folderOf, makeFolder } from "../../journal/folder";
 import { readCutOff } from "../../journal/in-place";
 import { readOriginal } from "../../journal/originals";
-import type { Host } from "../../transports/contract";
+import type { Host } from "../../host/contract";
 import {
   listNodes,
   sidesOfNodes,

@@ -1,8 +1,8 @@
 /** The state of a server's replicated tables: what is wrong with them, and which replicas they have. */
 import type { Problem, MigrationError } from "../../engine/errors";
 import { HostUnreachable } from "../../engine/errors";
-import { DialFailed } from "../../transports/contract";
-import { TlsFailed } from "../../transports/http";
+import { DialFailed } from "../../host/contract";
+import { TlsFailed } from "../../host/http";
 import { ifKnown, literal, query, QueryFailed, type ClickHouseServer } from "./query";
 
 export interface ReplicaFacts {

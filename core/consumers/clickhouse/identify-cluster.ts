@@ -1,8 +1,8 @@
 /** Finds out which cluster a ClickHouse server belongs to, for `init`, which has no password yet. */
 import { posix } from "node:path";
 import { MigrationError } from "../../engine/errors";
-import { look } from "../../transports/look";
-import { isLoopback } from "../../zookeeper/named-servers";
+import { look } from "../../host/look";
+import { isLoopback } from "../../host/addresses";
 import type { ClusterIdentity } from "../driver";
 import { MAIN, readLoaded } from "./loaded";
 import { query, type ClickHouseServer } from "./query";

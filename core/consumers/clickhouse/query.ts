@@ -3,8 +3,8 @@
  * headers, never in a URL or on a command line.
  */
 import { MigrationError } from "../../engine/errors";
-import type { Endpoint, Host } from "../../transports/contract";
-import { getText, type TlsOptions } from "../../transports/http";
+import type { Endpoint, Host } from "../../host/contract";
+import { getText, type TlsOptions } from "../../host/http";
 
 /** A server's HTTP port, and the user who queries it. */
 export interface ClickHouseServer extends Endpoint<Host> {

@@ -1,9 +1,9 @@
 /** Tells ClickHouse among the clients of an ensemble. */
 import { ifKnown } from "../../engine/fact";
-import type { Host } from "../../transports/contract";
-import { look } from "../../transports/look";
-import type { Program } from "../../transports/programs";
-import { commandsOf, supervisorOf } from "../../zookeeper/supervisor";
+import type { Host } from "../../host/contract";
+import { look } from "../../host/look";
+import type { Program } from "../../host/programs";
+import { commandsOf, supervisorOf } from "../../zookeeper/discovery/supervisor";
 import type { Recognized } from "../driver";
 import { identifyCluster } from "./identify-cluster";
 

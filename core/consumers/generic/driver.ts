@@ -8,7 +8,7 @@ import { namesOf } from "../../arguments/hosts";
 import { defineProblem, MigrationError, type Problem } from "../../engine/errors";
 import { isShared, movesAll } from "../../engine/route";
 import { stagesOf, type Step } from "../../engine/step";
-import { findSessionsClosedOnRestart } from "../../zookeeper/live/kept-sessions";
+import { findSessionsClosedOnRestart } from "../../zookeeper/steps/cutover/kept-sessions";
 import { checkFile, loadFiles, type ConfigFile } from "../config-files";
 import type { ConsumerContext, ConsumerDriver, ConsumerMove, ConsumerSchema, HostContext } from "../driver";
 import { mayJoin } from "../driver";

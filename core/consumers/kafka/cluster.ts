@@ -5,10 +5,10 @@
 import { z } from "zod";
 import { readProperties } from "../../editors/properties/parse-properties";
 import { MigrationError } from "../../engine/errors";
-import type { Host } from "../../transports/contract";
-import type { ZooKeeperClient } from "../../zookeeper/client/zkwire";
-import type { Ensemble } from "../../zookeeper/ensemble";
-import { isLed } from "../../zookeeper/status";
+import type { Host } from "../../host/contract";
+import type { ZooKeeperClient } from "../../zookeeper/protocol/client";
+import type { Ensemble } from "../../zookeeper/server/ensemble";
+import { isLed } from "../../zookeeper/protocol/srvr";
 
 export interface Broker {
   readonly id: string;

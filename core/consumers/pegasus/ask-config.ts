@@ -1,7 +1,7 @@
 /** Asks one server process which options it runs with. `/config` is safe while the server starts. */
 import { MigrationError } from "../../engine/errors";
-import { DialFailed, type Endpoint } from "../../transports/contract";
-import { getText } from "../../transports/http";
+import { DialFailed, type Endpoint } from "../../host/contract";
+import { getText } from "../../host/http";
 import { readConfigOption, readHttp } from "./read/http";
 
 /** One option as the server process has loaded it; undefined when it does not tell: it is stopped, older than 2.5, or its HTTP server is off. */

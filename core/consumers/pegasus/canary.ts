@@ -10,7 +10,7 @@
 import { MigrationError } from "../../engine/errors";
 import type { JsonObject } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
-import type { RuntimeContext } from "../../zookeeper/runtime";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { formatShellFailure } from "./read/answer";
 import { readApps, type App } from "./read/apps";
 import { CANARY_PREFIX, isCanary } from "./read/judge";

@@ -7,7 +7,7 @@ import { isDeepStrictEqual } from "node:util";
 import { EditError } from "../../editors/errors";
 import { Refusal } from "../../engine/errors";
 import { isToBeKept, readOriginal } from "../../journal/originals";
-import type { Host } from "../../transports/contract";
+import type { Host } from "../../host/contract";
 import { hostsListFor, readSettings, writeSettings, type ZooKeeperSettings } from "./config";
 import type { JoinedEnsemble } from "./joined-ensemble";
 import { readUsersConfig, sidesInList } from "./users-config";

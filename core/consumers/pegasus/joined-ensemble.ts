@@ -5,8 +5,8 @@
 import { isRollback, type Between } from "../driver";
 import { ifReachable } from "../../engine/errors";
 import { readUnexpectedStarts } from "../../journal/unexpected-starts";
-import type { Host } from "../../transports/contract";
-import type { RuntimeContext } from "../../zookeeper/runtime";
+import type { Host } from "../../host/contract";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { readSettings } from "./config";
 import type { PegasusArgs } from "./args";
 import { observeLoaded } from "./loaded";

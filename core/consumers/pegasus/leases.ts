@@ -12,7 +12,7 @@
  * time, and lost them after 12.7 s.
  */
 import { z } from "zod";
-import type { Host } from "../../transports/contract";
+import type { Host } from "../../host/contract";
 import { getIniValue } from "../../editors/ini/parse-ini";
 import { decodeText } from "../../editors/text";
 import { askConfig } from "./ask-config";

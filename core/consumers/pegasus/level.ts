@@ -2,7 +2,7 @@
 import { MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
-import type { RuntimeContext } from "../../zookeeper/runtime";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { formatShellFailure } from "./read/answer";
 import { GET_META_LEVEL, META_LEVELS, readSetMetaLevel, type MetaLevel } from "./read/meta-level";
 import { askShell, type ShellPlace } from "./shell";

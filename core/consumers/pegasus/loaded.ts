@@ -5,8 +5,8 @@
  * A connection to one of the two ensembles settles it. Without one, config.ini does, unless it has changed since the
  * process began. A meta reads that file only when it starts.
  */
-import type { Host } from "../../transports/contract";
-import { connectionsOfProcesses, listenersOn } from "../../transports/sockets";
+import type { Host } from "../../host/contract";
+import { connectionsOfProcesses, listenersOn } from "../../host/sockets";
 import { isRecoveryEnabled, readSettings } from "./config";
 import { sidesInList } from "./users-config";
 

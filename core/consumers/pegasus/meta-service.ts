@@ -9,9 +9,9 @@ import { setTimeout as pause } from "node:timers/promises";
 import { MigrationError, type Problem, formatOutput } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import { folderOf } from "../../journal/folder";
-import type { Host } from "../../transports/contract";
-import type { RuntimeContext } from "../../zookeeper/runtime";
-import { isFree, stopServer } from "../../zookeeper/service/stop-server";
+import type { Host } from "../../host/contract";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import { isFree, stopServer } from "../../zookeeper/server/stop-server";
 import { readSettings } from "./config";
 import * as restart from "./restart-command";
 

@@ -8,8 +8,8 @@
  */
 import { z } from "zod";
 import { HostUnreachable, MigrationError } from "../../engine/errors";
-import type { ZooKeeperClient } from "../../zookeeper/client/zkwire";
-import type { Ensemble } from "../../zookeeper/ensemble";
+import type { ZooKeeperClient } from "../../zookeeper/protocol/client";
+import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { envsSchema, parseJson } from "./read/envs";
 import { isCanary } from "./read/judge";
 import type { TableSettings } from "./table-settings";

@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { Refusal } from "../../engine/errors";
 import { movesAll } from "../../engine/route";
-import { nameParam } from "../../zookeeper/define-step";
+import { nameParam } from "../../zookeeper/steps/definition/define-step";
 import type { ConsumerStepContext } from "../define-step";
 import type { PegasusArgs } from "./args";
 import { findMetasOn, joinedEnsemble } from "./joined-ensemble";

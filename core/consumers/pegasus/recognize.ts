@@ -3,11 +3,11 @@ import { posix } from "node:path";
 import { getIniValue } from "../../editors/ini/parse-ini";
 import { decodeText } from "../../editors/text";
 import { ifKnown } from "../../engine/fact";
-import type { Host } from "../../transports/contract";
-import { look } from "../../transports/look";
-import type { Program } from "../../transports/programs";
-import { findProcessOwner, quoteCommandAs } from "../../zookeeper/process-owner";
-import { commandsOf, supervisorOf } from "../../zookeeper/supervisor";
+import type { Host } from "../../host/contract";
+import { look } from "../../host/look";
+import type { Program } from "../../host/programs";
+import { findProcessOwner, quoteCommandAs } from "../../zookeeper/discovery/process-owner";
+import { commandsOf, supervisorOf } from "../../zookeeper/discovery/supervisor";
 import type { Recognized } from "../driver";
 
 /** `pegasus_server config.ini -app_list meta`. No other role connects to ZooKeeper. */

@@ -11,10 +11,10 @@
  * - We make `hold` (it waits anew), `go` (it starts the meta now) and `cancel` (it ends without a start).
  * - It makes `waits`, `starts` and, at its end, `result`.
  */
-import { quote } from "../../transports/quote";
-import { SOCKETS } from "../../transports/sockets";
-import { AWAIT_STOP_COMMAND, STOP_SERVER } from "../../zookeeper/service/stop-server";
-import { RELAY_OUTPUT } from "../../zookeeper/service/relay-output";
+import { quote } from "../../host/quote";
+import { SOCKETS } from "../../host/sockets";
+import { AWAIT_STOP_COMMAND, STOP_SERVER } from "../../zookeeper/server/stop-server";
+import { RELAY_OUTPUT } from "../../zookeeper/server/relay-output";
 
 /**
  * How long it waits without a word from us. Pulumi needs some of this between the move and the repointing. If it needs

@@ -1,10 +1,10 @@
 /** Finds out which meta servers run. We ask their hosts, since asking a stopped meta ends only with a time-out. */
 import { HostUnreachable, ifDeclared, UnknownHost } from "../../engine/errors";
-import type { Host } from "../../transports/contract";
-import type { RuntimeContext } from "../../zookeeper/runtime";
-import { accepts } from "../../transports/sockets";
-import { isFree } from "../../zookeeper/service/stop-server";
-import { splitServer } from "../../zookeeper/named-servers";
+import type { Host } from "../../host/contract";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import { accepts } from "../../host/sockets";
+import { isFree } from "../../zookeeper/server/stop-server";
+import { splitServer } from "../../host/addresses";
 
 export interface MetaPort {
   /** Name of its host. */

@@ -12,9 +12,9 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { namesOf } from "../../arguments/hosts";
 import { CommandFailed, HostUnreachable, UnknownHost } from "../../engine/errors";
-import type { Host, RunResult } from "../../transports/contract";
-import type { RuntimeContext } from "../../zookeeper/runtime";
-import { quote } from "../../transports/quote";
+import type { Host, RunResult } from "../../host/contract";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import { quote } from "../../host/quote";
 import type { PegasusArgs } from "./args";
 import type { ShellAnswer } from "./read/answer";
 import { readShell, type Reader } from "./read/shell";

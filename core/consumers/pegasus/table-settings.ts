@@ -10,7 +10,7 @@
 import { z } from "zod";
 import { MigrationError } from "../../engine/errors";
 import { folderOf, makeFolder } from "../../journal/folder";
-import type { RuntimeContext } from "../../zookeeper/runtime";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { formatShellFailure, type ShellFailure } from "./read/answer";
 import type { App } from "./read/apps";
 import { envsSchema, getAppEnvs, parseJson, type Envs } from "./read/envs";

@@ -1,7 +1,6 @@
 /** Finds a meta's config.ini as the user had it on the source. It may use host names, or name only some servers. */
-import { readOriginal, type NamedSides } from "../../journal/originals";
-import type { Host } from "../../transports/contract";
-import { sidesNamed } from "../../zookeeper/named-servers";
+import { readOriginal, type NamedSides, sidesNamed } from "../../journal/originals";
+import type { Host } from "../../host/contract";
 import { isRecoveryEnabled, readSettings } from "./config";
 
 /**

@@ -6,7 +6,7 @@
  */
 import { MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
-import type { RuntimeContext } from "../../zookeeper/runtime";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { namesEnsemble, type JoinedEnsemble } from "./joined-ensemble";
 import { observeLoaded } from "./loaded";
 import { observeCluster } from "./observe";

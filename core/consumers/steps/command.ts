@@ -7,8 +7,8 @@
 import { z } from "zod";
 import { isTakenOut, MigrationError } from "../../engine/errors";
 import type { Step } from "../../engine/step";
-import type { UserCommand } from "../../transports/contract";
-import { nameParam, runsOnce, stepDefiner } from "../../zookeeper/define-step";
+import type { UserCommand } from "../../host/contract";
+import { nameParam, runsOnce, stepDefiner } from "../../zookeeper/steps/definition/define-step";
 import type { ConsumerArgs } from "../driver";
 
 /** A consumer, and the user's checks of it. */

@@ -10,7 +10,7 @@ import { editResultSchema, type EditResult } from "../../engine/file-edit";
 import type { Observation } from "../../engine/step";
 import { readCutOff, type EditedFile } from "../../journal/in-place";
 import { isToBeKept, keepOriginal, readOriginal, replaceContent, rewrite } from "../../journal/originals";
-import { runsOnce } from "../../zookeeper/define-step";
+import { runsOnce } from "../../zookeeper/steps/definition/define-step";
 import {
   diffOf,
   loadFiles,
@@ -25,7 +25,7 @@ import type { ConfigFile, FoundFile, OnHost, Servers } from "../config-files";
 import { sidesOn } from "../connected";
 import { consumerStepDefiner } from "../define-step";
 import { isRollback, type ConsumerArgs, type ConsumerSchema, type HostContext } from "../driver";
-import type { FromTo } from "../../zookeeper/ensemble";
+import type { FromTo } from "../../zookeeper/server/ensemble";
 
 interface Files<Args> {
   readonly schema: ConsumerSchema<Args>;

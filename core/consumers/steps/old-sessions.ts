@@ -1,18 +1,18 @@
 /**
  * Closes the sessions that a restarted process has left behind on ZooKeeper 3.4.
  *
- * Such a server keeps a session that came through a live move for up to ten minutes (`zookeeper/live/timeouts.ts`). Many
+ * Such a server keeps a session that came through a live move for up to ten minutes (`protocol/timeouts.ts`). Many
  * programs do not close their session on SIGTERM, so the new process would wait that long for the old one's locks.
  */
 import { z } from "zod";
 import { MigrationError } from "../../engine/errors";
 import { waitFor } from "../../engine/wait";
-import type { Host } from "../../transports/contract";
-import { SOCKETS } from "../../transports/sockets";
-import { SessionExpired } from "../../zookeeper/client/zkwire/errors";
-import { zxidParam } from "../../zookeeper/define-step";
-import type { Ensemble } from "../../zookeeper/ensemble";
-import { showZxid } from "../../zookeeper/files/file-name";
+import type { Host } from "../../host/contract";
+import { SOCKETS } from "../../host/sockets";
+import { SessionExpired } from "../../zookeeper/protocol/client/errors";
+import { zxidParam } from "../../zookeeper/steps/definition/define-step";
+import type { Ensemble } from "../../zookeeper/server/ensemble";
+import { showZxid } from "../../zookeeper/protocol/files/file-name";
 
 /** Sessions in decimal, each with the process that held it before the cutover. */
 export const oldSessionsParam = z.array(z.object({ session: zxidParam, pid: z.int().positive() })).readonly();

@@ -12,9 +12,9 @@ import { orNotYet, waitFor } from "../../engine/wait";
 import { connected } from "../connected";
 import { consumerStepDefiner, type ConsumerStepContext } from "../define-step";
 import type { Between, ConsumerArgs, ConsumerSchema, HostContext } from "../driver";
-import { isAhead, NOT_YET } from "../../zookeeper/define-step";
-import type { Ensemble } from "../../zookeeper/ensemble";
-import type { ConsumerSession } from "../../zookeeper/live/kept-sessions";
+import { isAhead, NOT_YET } from "../../zookeeper/steps/definition/define-step";
+import type { Ensemble } from "../../zookeeper/server/ensemble";
+import type { ConsumerSession } from "../../zookeeper/steps/cutover/kept-sessions";
 import { closeOldSessions, oldSessionsParam } from "./old-sessions";
 
 /** Each command runs on the service's own host. */

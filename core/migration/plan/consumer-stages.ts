@@ -4,11 +4,11 @@ import { driverOf } from "../../consumers/drivers";
 import { commandSteps } from "../../consumers/steps/command";
 import type { Route } from "../../engine/route";
 import { stagesOf, stepsOf, type Stage, type Step } from "../../engine/step";
-import { stayedFencedStep } from "../../zookeeper/snapshot/stayed-fenced";
-import { writersGoneStep } from "../../zookeeper/snapshot/writers-gone";
-import type { MigrationArgs } from "../args";
-import { excludedBy, moveOf } from "../consumers";
-import type { DataMove } from "../strategies/strategy";
+import { stayedFencedStep } from "../../zookeeper/steps/fence/stayed-fenced";
+import { writersGoneStep } from "../../zookeeper/steps/fence/writers-gone";
+import type { MigrationArgs } from "../state/args";
+import { excludedBy, moveOf } from "../state/consumers";
+import type { DataMove } from "./strategy";
 
 /**
  * A move, together with what its consumers do before it.

@@ -3,16 +3,16 @@
  * so that a returning host is in the state that the next plan expects.
  */
 import { BEST_EFFORT, stepsOf, type Plan, type Step } from "../../engine/step";
-import { findReachable } from "../../transports/reachable";
-import type { Ensemble } from "../../zookeeper/ensemble";
-import { closePort } from "../../zookeeper/live/close-port";
-import { openPort, releaseClientsStep } from "../../zookeeper/live/open-port";
-import { start, startStep } from "../../zookeeper/service/start";
-import { stop } from "../../zookeeper/service/stop";
-import { earlierMove } from "../../zookeeper/snapshot/earlier-move";
-import { rejoinId, rejoinStep } from "../../zookeeper/snapshot/rejoin";
-import type { Context } from "../context";
-import { isCompletedSince, type History } from "../history";
+import { findReachable } from "../../host/reachable";
+import type { Ensemble } from "../../zookeeper/server/ensemble";
+import { closePort } from "../../zookeeper/steps/fence/close-port";
+import { openPort, releaseClientsStep } from "../../zookeeper/steps/cutover/open-port";
+import { start, startStep } from "../../zookeeper/steps/service/start";
+import { stop } from "../../zookeeper/steps/service/stop";
+import { earlierMove } from "../state/earlier-move";
+import { rejoinId, rejoinStep } from "../../zookeeper/steps/undo/rejoin";
+import type { Context } from "../state/context";
+import { isCompletedSince, type History } from "../state/history";
 
 type Sources = Pick<Context, "runtime" | "history">;
 

@@ -4,15 +4,19 @@
  */
 import { ifReachable } from "../../engine/errors";
 import { BEST_EFFORT, stagesOf, type Plan, type Step } from "../../engine/step";
-import { knowsContainers, namesIn, type Server } from "../../zookeeper/ensemble";
-import { forwardingOf } from "../../zookeeper/forwarding/rules";
-import { forwardStep, keepForwardingStep, removeForwardingStep } from "../../zookeeper/forwarding/steps";
-import { serversWith } from "../../zookeeper/service/expiry";
-import { findReachable } from "../../transports/reachable";
-import { earlierMove } from "../../zookeeper/snapshot/earlier-move";
-import type { Context } from "../context";
+import { knowsContainers, namesIn, type Server } from "../../zookeeper/server/ensemble";
+import { forwardingOf } from "../../zookeeper/server/forwarding-rules";
+import {
+  forwardStep,
+  keepForwardingStep,
+  removeForwardingStep,
+} from "../../zookeeper/steps/forwarding/steps";
+import { serversWith } from "../../zookeeper/server/expiry";
+import { findReachable } from "../../host/reachable";
+import { earlierMove } from "../state/earlier-move";
+import type { Context } from "../state/context";
 import { isForwarding } from "../preflight/forwarding";
-import { resumeExpiry, resumeExpiryStep } from "../../zookeeper/service/resume-expiry";
+import { resumeExpiry, resumeExpiryStep } from "../../zookeeper/steps/service/resume-expiry";
 
 /** @returns undefined if there is nothing to do, or not yet */
 export async function planMaintenance(context: Context): Promise<Plan | undefined> {
@@ -47,7 +51,7 @@ async function forwardingSteps({ runtime, args, history }: Context): Promise<Ste
   ];
 }
 
-/** For servers that were kept from deleting containers and TTL znodes while they followed (`service/expiry.ts`). */
+/** For servers that were kept from deleting containers and TTL znodes while they followed (`server/expiry.ts`). */
 async function restartSteps({ runtime, history }: Context): Promise<Step[]> {
   const { active, runs, lastMoveTo } = history;
   const move = lastMoveTo(active);

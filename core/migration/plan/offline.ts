@@ -6,11 +6,11 @@ import type { ConsumerState } from "../../consumers/driver";
 import type { ActiveSide, Operation } from "../../engine/operation";
 import type { Route } from "../../engine/route";
 import type { Plan } from "../../engine/step";
-import { offlineConsumers } from "../consumers";
-import type { MigrationArgs } from "../args";
-import { sidesOf } from "../sides";
-import { askedRoute, rollbackRoute } from "../route";
-import { STRATEGIES } from "../strategies/kinds";
+import { offlineConsumers } from "../state/consumers";
+import type { MigrationArgs } from "../state/args";
+import { sidesOf } from "../state/sides";
+import { askedRoute, rollbackRoute } from "../state/route";
+import { STRATEGIES } from "./strategies";
 import { repointStages, withConsumers } from "./consumer-stages";
 import { checksBefore, withVerify } from "./verify";
 

@@ -9,9 +9,9 @@ import type { ConsumerArgs, ConsumerState } from "../../consumers/driver";
 import { driverOf } from "../../consumers/drivers";
 import type { Route } from "../../engine/route";
 import { isClosing, stagesOf, type Stage } from "../../engine/step";
-import { argumentsOf, type MigrationArgs } from "../args";
-import { moveOf } from "../consumers";
-import { tryLoginSteps } from "../../zookeeper/security/try-login";
+import { argumentsOf, type MigrationArgs } from "../state/args";
+import { moveOf } from "../state/consumers";
+import { tryLoginSteps } from "../../zookeeper/steps/install/try-login";
 
 /** One check after the other, in the user's order. */
 function verifyStages(args: MigrationArgs, consumer: ConsumerArgs, list: "preflight" | "verify"): Stage[] {

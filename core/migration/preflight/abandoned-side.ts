@@ -3,15 +3,15 @@ import { otherSide } from "../../engine/advice";
 import { ifReachable, type Problem } from "../../engine/errors";
 import { isPastReturn } from "../../engine/execute";
 import type { ActiveSide } from "../../engine/operation";
-import { observeServer } from "../../zookeeper/client-access";
-import type { ServerStatus } from "../../zookeeper/ensemble";
-import { isPortClosed } from "../../zookeeper/live/port-rule";
-import { askEverywhere } from "../../zookeeper/service/stopped";
-import { stopAgainByHand, formatSupervisors } from "../../zookeeper/snapshot/stayed-fenced";
-import { highestZxid, isLed } from "../../zookeeper/status";
-import type { Context } from "../context";
-import { isUndoneButForFolders } from "../history";
-import { askedRoute } from "../route";
+import { observeServer } from "../../zookeeper/observation/client-access";
+import type { ServerStatus } from "../../zookeeper/server/ensemble";
+import { isPortClosed } from "../../zookeeper/server/port-rule";
+import { askEverywhere } from "../../zookeeper/server/stopped";
+import { stopAgainByHand, formatSupervisors } from "../../zookeeper/steps/fence/stayed-fenced";
+import { highestZxid, isLed } from "../../zookeeper/protocol/srvr";
+import type { Context } from "../state/context";
+import { isUndoneButForFolders } from "../state/history";
+import { askedRoute } from "../state/route";
 import { formatWrites, lastCopied, writesSinceLeft } from "./left-behind";
 
 /** @returns the side that must not accept clients, or undefined if both may, as they do when only a subtree is moved */

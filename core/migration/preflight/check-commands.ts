@@ -2,17 +2,17 @@
  * Finds commands of the user that cannot run on their hosts. They are checked before anything is changed, with the
  * login that will run them, since most of them run while writes are paused.
  */
-import { ensembleOf } from "../../zookeeper/ensemble-of";
+import { ensembleOf } from "../../zookeeper/server/ensemble-of";
 import { CommandFailed, MigrationError, UnknownHost, type Problem } from "../../engine/errors";
-import type { UserCommand } from "../../transports/contract";
-import type { RuntimeContext } from "../../zookeeper/runtime";
-import { quote } from "../../transports/quote";
-import type { ExistingArgs } from "../../zookeeper/args";
+import type { UserCommand } from "../../host/contract";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import { quote } from "../../host/quote";
+import type { ExistingArgs } from "../../zookeeper/config/args";
 import { declaredBy } from "../../consumers/drivers";
-import type { MigrationArgs } from "../args";
-import { isManaged } from "../args";
+import type { MigrationArgs } from "../state/args";
+import { isManaged } from "../state/args";
 import { areKnown, programsIn, type Words } from "./programs-in";
-import { LAST_LINE } from "../../transports/look";
+import { LAST_LINE } from "../../host/look";
 
 interface Planned extends Pick<UserCommand, "run" | "on"> {
   /** The argument that contains the command: `consumers.clickhouse.restart`. */

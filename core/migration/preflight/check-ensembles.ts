@@ -1,14 +1,14 @@
 /** Compares what the arguments claim about both ensembles with what their servers show. */
 import type { Problem } from "../../engine/errors";
-import { checkMembers } from "../../zookeeper/check-members";
-import { checkConfigsKnown, checkVisible } from "../../zookeeper/check-visible";
-import type { Context } from "../context";
-import { askedRoute } from "../route";
+import { checkMembers } from "./check-members";
+import { checkConfigsKnown, checkVisible } from "./check-visible";
+import type { Context } from "../state/context";
+import { askedRoute } from "../state/route";
 import type { Ensembles } from "./facts";
 import { movesAll } from "../../engine/route";
-import { checkAddresses } from "../../zookeeper/check-addresses";
+import { checkAddresses } from "./check-addresses";
 import { checkTargetReplaceable } from "./target-data";
-import type { StoppedTarget } from "../../zookeeper/tree/start-target";
+import type { StoppedTarget } from "../../zookeeper/steps/tree/start-target";
 import { checkDataDirectories } from "./data-directories";
 
 export async function checkBeforeMove(

@@ -1,12 +1,12 @@
 /** The reasons against a move as a whole. Ensembles and consumers have their own. Pure. */
 import { gt, lt } from "semver";
 import type { Problem } from "../../engine/errors";
-import { entriesOf, type EnsembleFacts } from "../../zookeeper/observe";
-import type { MigrationArgs } from "../args";
-import type { Ensemble } from "../../zookeeper/ensemble";
-import { kibibytesOf } from "../../zookeeper/install/check-preflight";
-import { getCustomSettings } from "../../zookeeper/config-files";
-import { isEnabled } from "../../zookeeper/setting-values";
+import { entriesOf, type EnsembleFacts } from "../../zookeeper/observation/observe";
+import type { MigrationArgs } from "../state/args";
+import type { Ensemble } from "../../zookeeper/server/ensemble";
+import { kibibytesOf } from "../../zookeeper/steps/install/check-preflight";
+import { getCustomSettings } from "../../zookeeper/config/config-files";
+import { isEnabled } from "../../zookeeper/config/setting-values";
 
 export function checkNewer(
   args: Pick<MigrationArgs, "target">,

@@ -5,13 +5,13 @@
 import { posix } from "node:path";
 import { defineProblem, ifReachable, type Problem } from "../../engine/errors";
 import { ifKnown } from "../../engine/fact";
-import { look } from "../../transports/look";
-import type { Ensemble, Server } from "../../zookeeper/ensemble";
-import type { EnsembleFacts, SeenServer } from "../../zookeeper/observe";
-import { pathSeenBy } from "../../zookeeper/running-config";
-import { commandsOf, formatSupervisor } from "../../zookeeper/supervisor";
+import { look } from "../../host/look";
+import type { Ensemble, Server } from "../../zookeeper/server/ensemble";
+import type { EnsembleFacts, SeenServer } from "../../zookeeper/observation/observe";
+import { pathSeenBy } from "../../zookeeper/discovery/running-config";
+import { commandsOf, formatSupervisor } from "../../zookeeper/discovery/supervisor";
 import { areKnown, programsIn, type Words } from "./programs-in";
-import type { Supervisor, Commands } from "../../zookeeper/supervisor-schema";
+import type { Supervisor, Commands } from "../../zookeeper/config/supervisor-schema";
 
 type Verb = keyof Commands;
 

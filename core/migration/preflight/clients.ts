@@ -9,16 +9,16 @@ import {
   observeClients,
   type Client,
   type Clients,
-} from "../../zookeeper/clients";
-import type { Ensemble } from "../../zookeeper/ensemble";
-import { connectsFrom, type EnsembleFacts } from "../../zookeeper/observe";
-import { selectConsumerClients } from "../../zookeeper/client-processes";
-import { listConsumerHosts, type MigrationArgs } from "../args";
-import { clientsOf, hostsOfConsumers } from "../consumers";
-import type { Context } from "../context";
-import { addressesOf } from "../../zookeeper/forwarding/clients";
-import { partnerOf } from "../../zookeeper/forwarding/pairs";
-import { allPortsOf, type ClientPorts } from "../../zookeeper/client-ports";
+} from "../../zookeeper/observation/clients";
+import type { Ensemble } from "../../zookeeper/server/ensemble";
+import { connectsFrom, type EnsembleFacts } from "../../zookeeper/observation/observe";
+import { selectConsumerClients } from "../../zookeeper/observation/client-processes";
+import { listConsumerHosts, type MigrationArgs } from "../state/args";
+import { clientsOf, hostsOfConsumers } from "../state/consumers";
+import type { Context } from "../state/context";
+import { addressesOf } from "../../zookeeper/observation/forwarded-clients";
+import { partnerOf } from "../../zookeeper/server/forwarding-pairs";
+import { allPortsOf, type ClientPorts } from "../../zookeeper/config/client-ports";
 
 export interface SortedClients extends Clients {
   /** Every address from which consumers or their writers may be connected. */

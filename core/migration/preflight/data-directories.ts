@@ -5,13 +5,13 @@
 import { posix } from "node:path";
 import { defineProblem, ifReachable, Refusal, type Problem } from "../../engine/errors";
 import { ifKnown } from "../../engine/fact";
-import type { Host } from "../../transports/contract";
-import { look, type Found } from "../../transports/look";
-import { checkLinks } from "../../transports/safe-paths";
-import type { Ensemble } from "../../zookeeper/ensemble";
-import { isIn } from "../../zookeeper/install/own-folders";
-import type { EnsembleFacts, SeenServer } from "../../zookeeper/observe";
-import { pathSeenBy } from "../../zookeeper/running-config";
+import type { Host } from "../../host/contract";
+import { look, type Found } from "../../host/look";
+import { checkLinks } from "../../host/safe-paths";
+import type { Ensemble } from "../../zookeeper/server/ensemble";
+import { isIn } from "../../zookeeper/config/own-folders";
+import type { EnsembleFacts, SeenServer } from "../../zookeeper/observation/observe";
+import { pathSeenBy } from "../../zookeeper/discovery/running-config";
 
 /**
  * Reports links in the data directories that root would not follow. Unreachable hosts and unknown configurations are

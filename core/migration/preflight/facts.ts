@@ -1,11 +1,11 @@
 /** What is found on the hosts before a move. */
 import type { ConsumerState } from "../../consumers/driver";
 import type { Problem } from "../../engine/errors";
-import type { Ensemble } from "../../zookeeper/ensemble";
-import type { EnsembleFacts } from "../../zookeeper/observe";
-import type { TriedPorts } from "../../zookeeper/install/try-ports";
-import type { Comparison } from "../../zookeeper/compare-settings";
-import type { StoppedTarget } from "../../zookeeper/tree/start-target";
+import type { Ensemble } from "../../zookeeper/server/ensemble";
+import type { EnsembleFacts } from "../../zookeeper/observation/observe";
+import type { TriedPorts } from "../../zookeeper/steps/install/try-ports";
+import type { Comparison } from "./compare-settings";
+import type { StoppedTarget } from "../../zookeeper/steps/tree/start-target";
 import type { SortedClients } from "./clients";
 
 /** Everything that a move forward is planned from. The review prints it. */

@@ -3,21 +3,20 @@ import { Refusal, type Problem } from "../../engine/errors";
 import { isPastReturn } from "../../engine/execute";
 import { ifKnown } from "../../engine/fact";
 import type { Route } from "../../engine/route";
-import { settingsOf } from "../../zookeeper/config-files";
+import { settingsOf } from "../../zookeeper/config/config-files";
+import { cannotForward, checkConnectionLimit, checkIpv4, checkPortsForwarded } from "./check-forwarding";
 import {
-  cannotForward,
-  checkConnectionLimit,
-  checkIpv4,
-  checkPortsForwarded,
-} from "../../zookeeper/forwarding/check-forwarding";
-import { formatForwarded, observeForwarded, type ForwardedClient } from "../../zookeeper/forwarding/clients";
-import { formatEndingSessions } from "../../zookeeper/live/kept-sessions";
-import { listConsumerHosts, type MigrationArgs } from "../args";
-import type { Context } from "../context";
-import type { History } from "../history";
-import { forwardRoute } from "../route";
+  formatForwarded,
+  observeForwarded,
+  type ForwardedClient,
+} from "../../zookeeper/observation/forwarded-clients";
+import { formatEndingSessions } from "../../zookeeper/steps/cutover/kept-sessions";
+import { listConsumerHosts, type MigrationArgs } from "../state/args";
+import type { Context } from "../state/context";
+import type { History } from "../state/history";
+import { forwardRoute } from "../state/route";
 import type { ForwardFacts } from "./facts";
-import { readInteger } from "../../zookeeper/setting-values";
+import { readInteger } from "../../zookeeper/config/setting-values";
 
 /** The reasons against forwarding that need no trial. */
 export async function checkForwarding(

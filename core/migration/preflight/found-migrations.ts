@@ -6,8 +6,8 @@ import { gather, ifReachable } from "../../engine/errors";
 import { runsOf } from "../../engine/journal";
 import { STATE_FOLDER } from "../../journal/folder";
 import { parseJournals } from "../../journal/remote-journal";
-import type { RuntimeContext } from "../../zookeeper/runtime";
-import { readHistory, type History } from "../history";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import { readHistory, type History } from "../state/history";
 
 export interface FoundMigration {
   readonly folder: string;

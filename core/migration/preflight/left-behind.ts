@@ -5,19 +5,19 @@
 import type { Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
-import type { Host } from "../../transports/contract";
-import { type Server, formatServers } from "../../zookeeper/ensemble";
-import { epochOf } from "../../zookeeper/files/zxid-order";
-import { followOrigin } from "../../zookeeper/live/follow-step";
-import { hasBackup } from "../../zookeeper/snapshot/backup";
-import { type Since, changesAfter } from "../../zookeeper/snapshot/changes-after";
-import { earlierMove } from "../../zookeeper/snapshot/earlier-move";
-import { changesInEnsemble, formatChanges } from "../../zookeeper/snapshot/ensemble-changes";
-import { stage } from "../../zookeeper/snapshot/stage";
-import { tail } from "../../zookeeper/snapshot/tail";
-import { changesWhileFollowing } from "../../zookeeper/snapshot/while-following";
-import type { Context } from "../context";
-import type { History } from "../history";
+import type { Host } from "../../host/contract";
+import { type Server, formatServers } from "../../zookeeper/server/ensemble";
+import { epochOf } from "../../zookeeper/protocol/files/zxid-order";
+import { followOrigin } from "../../zookeeper/steps/cutover/follow-step";
+import { hasBackup } from "../../zookeeper/server/data/backup";
+import { type Since, changesAfter } from "../../zookeeper/server/data/changes-after";
+import { earlierMove } from "../state/earlier-move";
+import { changesInEnsemble, formatChanges } from "../../zookeeper/server/data/ensemble-changes";
+import { stage } from "../../zookeeper/steps/seed/stage";
+import { tail } from "../../zookeeper/steps/tail/tail";
+import { changesWhileFollowing } from "../../zookeeper/server/while-following";
+import type { Context } from "../state/context";
+import type { History } from "../state/history";
 
 /** The last transaction of that side which the other one got. Undefined if no move has copied all its data. */
 export function lastCopied(history: History, side: ActiveSide): Since | undefined {

@@ -4,8 +4,8 @@
  */
 import { ifReachable } from "../../engine/errors";
 import { attempt, ifKnown, known } from "../../engine/fact";
-import { look, type Found } from "../../transports/look";
-import type { RuntimeContext } from "../../zookeeper/runtime";
+import { look, type Found } from "../../host/look";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { ForwardFacts } from "./facts";
 
 /** @param stopsSource whether the move stops the old servers */

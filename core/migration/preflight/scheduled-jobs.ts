@@ -4,8 +4,8 @@
  */
 import { ifReachable } from "../../engine/errors";
 import { attempt, ifKnown, known } from "../../engine/fact";
-import { look } from "../../transports/look";
-import type { Ensemble, Server } from "../../zookeeper/ensemble";
+import { look } from "../../host/look";
+import type { Ensemble, Server } from "../../zookeeper/server/ensemble";
 
 /** One warning for each distinct finding. Only file names are quoted, because a job's command may contain secrets. */
 export async function warnOfScheduledJobs({ servers }: Ensemble): Promise<string[]> {

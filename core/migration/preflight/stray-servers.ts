@@ -5,10 +5,10 @@
  * election (`FastLeaderElection`), and the other members would drop every later write to match it.
  */
 import { defineProblem, type Problem } from "../../engine/errors";
-import { tryPort } from "../../zookeeper/client/try-port";
-import type { Ensemble, Server } from "../../zookeeper/ensemble";
-import { start } from "../../zookeeper/service/start";
-import type { History } from "../history";
+import { tryPort } from "../../zookeeper/protocol/try-port";
+import type { Ensemble, Server } from "../../zookeeper/server/ensemble";
+import { start } from "../../zookeeper/steps/service/start";
+import type { History } from "../state/history";
 
 /**
  * A host that answers none of its peers cannot vote, and a replicating server does not start after a reboot. So a host

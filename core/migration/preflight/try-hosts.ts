@@ -3,9 +3,9 @@
  * already reports a login without root, or tools that are too old.
  */
 import { defineProblem, CommandFailed, HostUnreachable, Refusal, type Problem } from "../../engine/errors";
-import type { Host } from "../../transports/contract";
-import type { RuntimeContext } from "../../zookeeper/runtime";
-import { look } from "../../transports/look";
+import type { Host } from "../../host/contract";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import { look } from "../../host/look";
 
 /**
  * @throws Refusal with what was found on any host. Hosts that cannot be reached are reported where they are observed.

@@ -10,19 +10,23 @@ import { namesOf } from "../../arguments/hosts";
 import { gather, ifLoggedIn, MigrationError, Refusal } from "../../engine/errors";
 import { runsOf } from "../../engine/journal";
 import { readDiscovered, removeDiscovered, writeDiscovered } from "../../journal/discovered";
-import type { Connections, Host, Hosts } from "../../transports/contract";
-import { look } from "../../transports/look";
-import { homeOf, type EnsembleArgs, type WrittenEnsemble } from "../../zookeeper/args";
-import type { FoundEnsemble } from "../../zookeeper/complete";
-import { completeEnsemble, foundEnsembleSchema, foundExistingSchema } from "../../zookeeper/complete";
-import { UNIT_PATH } from "../../zookeeper/config-files";
-import { discoverExisting, lookedAt } from "../../zookeeper/discover";
-import { observeEnsemble } from "../../zookeeper/observe";
-import { observeSettings } from "../../zookeeper/observe-settings";
-import { inheritedOf } from "../../zookeeper/settings";
-import type { EitherEnsemble, MigrationArgs, WrittenMigration } from "../args";
-import { completeMigration, ensembleId, isManaged, migrationId } from "../args";
-import { readHistory } from "../history";
+import type { Connections, Host, Hosts } from "../../host/contract";
+import { look } from "../../host/look";
+import { homeOf, type EnsembleArgs, type WrittenEnsemble } from "../../zookeeper/config/args";
+import type { FoundEnsemble } from "../../zookeeper/discovery/complete";
+import {
+  completeEnsemble,
+  foundEnsembleSchema,
+  foundExistingSchema,
+} from "../../zookeeper/discovery/complete";
+import { UNIT_PATH } from "../../zookeeper/config/config-files";
+import { discoverExisting, lookedAt } from "../../zookeeper/observation/discover";
+import { observeEnsemble } from "../../zookeeper/observation/observe";
+import { observeSettings } from "../../zookeeper/observation/observe-settings";
+import { inheritedOf } from "../../zookeeper/config/settings";
+import type { EitherEnsemble, MigrationArgs, WrittenMigration } from "../state/args";
+import { completeMigration, ensembleId, isManaged, migrationId } from "../state/args";
+import { readHistory } from "../state/history";
 import { readEntries } from "./open";
 import { withQuickDial, withRuntime } from "./runtime";
 import { tryHosts } from "../preflight/try-hosts";

@@ -2,13 +2,13 @@
 import { defineProblem, Refusal } from "../../engine/errors";
 import { stepsOf } from "../../engine/step";
 import { folderOf } from "../../journal/folder";
-import type { RuntimeContext } from "../../zookeeper/runtime";
-import type { EnsembleArgs } from "../../zookeeper/args";
-import { start } from "../../zookeeper/service/start";
-import { stop } from "../../zookeeper/service/stop";
-import type { MigrationArgs } from "../args";
-import type { History } from "../history";
-import { isUndoneButForFolders } from "../history";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import type { EnsembleArgs } from "../../zookeeper/config/args";
+import { start } from "../../zookeeper/steps/service/start";
+import { stop } from "../../zookeeper/steps/service/stop";
+import type { MigrationArgs } from "../state/args";
+import type { History } from "../state/history";
+import { isUndoneButForFolders } from "../state/history";
 import { migrationsOn, type FoundMigration } from "../preflight/found-migrations";
 import { journalHostsOf } from "./open";
 

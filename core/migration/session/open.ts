@@ -2,19 +2,19 @@
 import { namesOf } from "../../arguments/hosts";
 import type { Entry, JournalStore } from "../../engine/journal";
 import { runsOf } from "../../engine/journal";
-import type { RuntimeContext } from "../../zookeeper/runtime";
-import type { MigrationArgs, WrittenMigration } from "../args";
-import { argumentsOf, digestsOf, hostMapsOf, migrationId } from "../args";
-import type { History } from "../history";
-import { readHistory } from "../history";
-import { checkResume, checkUndo, describeWith, isTrusted } from "../decide/check-run";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import type { MigrationArgs, WrittenMigration } from "../state/args";
+import { argumentsOf, digestsOf, hostMapsOf, migrationId } from "../state/args";
+import type { History } from "../state/history";
+import { readHistory } from "../state/history";
+import { checkResume, checkUndo, describeWith, isTrusted } from "./check-run";
 import type { Caller } from "./progress";
 import type { Session, Trust } from "./session";
 import { readJournal, withSession } from "./session";
 import { remembered } from "./status";
 import { withRuntime } from "./runtime";
 import { collectMigrationSecrets } from "./secrets";
-import { DIGESTS } from "../../zookeeper/tree/tree-args";
+import { DIGESTS } from "../../zookeeper/steps/tree/tree-args";
 
 export function withMigrationRuntime<T>(
   args: MigrationArgs,

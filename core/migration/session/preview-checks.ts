@@ -8,9 +8,9 @@ import { defineProblem, HostUnreachable, MigrationError, type Problem } from "..
 import type { Run } from "../../engine/journal";
 import type { HandlerContext, Plan, Stage, Step } from "../../engine/step";
 import type { Row } from "../../report/model";
-import type { PreviewCheck } from "../../zookeeper/define-step";
-import type { RuntimeContext } from "../../zookeeper/runtime";
-import { handlers } from "../handlers";
+import type { PreviewCheck } from "../../zookeeper/steps/definition/define-step";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import { handlers } from "./handlers";
 
 /** A preview reports a condition that `up` would wait minutes for after this long. */
 const MAX_PREVIEW_WAIT_MS = 10_000;

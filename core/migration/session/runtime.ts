@@ -4,16 +4,16 @@ import { CommandFailed, gather, Refusal, UnknownHost } from "../../engine/errors
 import type { Progress } from "../../engine/progress";
 import { TURN_FILE } from "../../journal/folder";
 import { collectSecrets } from "../../report/conceal";
-import type { Host, Hosts, RunResult, UserCommand } from "../../transports/contract";
-import { runLocally } from "../../transports/local";
-import { openHost } from "../../transports/ssh";
-import type { Arguments, RuntimeContext } from "../../zookeeper/runtime";
-import { argumentsOn, NO_ARGUMENTS } from "../../zookeeper/arguments";
-import { gatherHosts } from "../args";
+import type { Host, Hosts, RunResult, UserCommand } from "../../host/contract";
+import { runLocally } from "../../host/local";
+import { openHost } from "../../host/ssh";
+import type { Arguments, RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import { argumentsOn, NO_ARGUMENTS } from "../../zookeeper/steps/definition/arguments";
+import { gatherHosts } from "../state/args";
 import { concealError } from "./concealed";
 import { hostsSchema } from "../../arguments/hosts";
 
-export { closeSpares } from "../../transports/ssh/spare";
+export { closeSpares } from "../../host/ssh/spare";
 
 export interface RuntimeOptions {
   /** Name of the migration or ensemble, and of its folder on every host. */

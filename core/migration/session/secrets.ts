@@ -3,9 +3,9 @@ import { isUtf8 } from "node:buffer";
 import { namesOf } from "../../arguments/hosts";
 import { Refusal } from "../../engine/errors";
 import { collectSecrets, listPrintedForms } from "../../report/conceal";
-import { ensembleSchema, type WrittenEnsemble } from "../../zookeeper/args";
-import { filesOn, type GivenFile } from "../../zookeeper/security/files";
-import { commonSchema, digestsOf, isManaged, type MigrationArgs } from "../args";
+import { ensembleSchema, type WrittenEnsemble } from "../../zookeeper/config/args";
+import { filesOn, type GivenFile } from "../../zookeeper/config/security-files";
+import { commonSchema, digestsOf, isManaged, type MigrationArgs } from "../state/args";
 
 export function collectMigrationSecrets(args: MigrationArgs): string[] {
   const digestPasswords = (digestsOf(args)?.split("\n") ?? []).map((digest) => digest.replace(/^[^:]*:/, ""));

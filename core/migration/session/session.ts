@@ -23,10 +23,10 @@ import type { Lock } from "../../journal/lock";
 import { lockHosts } from "../../journal/lock";
 import { readOnce } from "../../journal/read-once";
 import { RemoteJournal } from "../../journal/remote-journal";
-import type { RuntimeContext } from "../../zookeeper/runtime";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { concealedJournal, concealedProgress } from "./concealed";
 import { crashPoint } from "./crash-point";
-import { handlersFor } from "../handlers";
+import { handlersFor } from "./handlers";
 import { otherOwner } from "./owner";
 import type { Caller } from "./progress";
 import { inTurn, ownerName } from "./runtime";
@@ -71,7 +71,7 @@ export interface SessionOptions {
   readonly watch?: (journal: JournalStore) => JournalStore;
 }
 
-/** Judges what was read from the hosts. See `decide/check-run.ts`. */
+/** Judges what was read from the hosts. See `session/check-run.ts`. */
 export interface Trust {
   readonly describe?: Describe;
   readonly isTrusted: IsTrusted;

@@ -8,8 +8,8 @@ import type { Entry, JournalStore } from "../../engine/journal";
 import { runsOf } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
 import { formatOperation } from "../../engine/operation";
-import type { History } from "../history";
-import { hasFenced, readHistory } from "../history";
+import type { History } from "../state/history";
+import { hasFenced, readHistory } from "../state/history";
 
 /** What the command that runs now asks for. */
 interface Asked {

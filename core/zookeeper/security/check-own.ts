@@ -4,12 +4,12 @@ import { isIP } from "node:net";
 import { gte, lt, satisfies } from "semver";
 import { namesOf } from "../../arguments/hosts";
 import { defineProblem, Refusal, type Problem } from "../../engine/errors";
-import type { Host, HostsByName } from "../../transports/contract";
-import { look } from "../../transports/look";
-import { addressOf, type EnsembleArgs } from "../args";
-import { clientPortsIn, usesTls } from "../client-ports";
-import { settingsOf } from "../config-files";
-import { KRB5_CONF, type Settings } from "../settings";
+import type { Host, HostsByName } from "../../host/contract";
+import { look } from "../../host/look";
+import { addressOf, type EnsembleArgs } from "../config/args";
+import { clientPortsIn, usesTls } from "../config/client-ports";
+import { settingsOf } from "../config/config-files";
+import { KRB5_CONF, type Settings } from "../config/settings";
 import {
   configuredFor,
   readCredentials,
@@ -17,11 +17,12 @@ import {
   type Certificates,
   type Credentials,
 } from "./credentials";
-import { filesOn } from "./files";
+import { filesOn } from "../config/security-files";
 import { isKerberos, type LoginModule } from "./jaas";
 import { principalsIn, splitPrincipal } from "./keytab";
 import type { TlsPrefix } from "./stores";
-import { isEnabled } from "../setting-values";
+import { isEnabled } from "../config/setting-values";
+import { resolveNames } from "../../host/addresses";
 
 export async function checkSecurity(hosts: HostsByName, args: EnsembleArgs): Promise<Problem[]> {
   const unusable = checkSettings(settingsOf(args), args.version);
@@ -251,4 +252,15 @@ const CLIENT_AUTH = "1.3.6.1.5.5.7.3.2";
 /** Node calls the extended key usages `keyUsage`. */
 export function mayBeClient({ keyUsage }: X509Certificate): boolean {
   return (keyUsage as readonly string[] | undefined)?.includes(CLIENT_AUTH) ?? true;
+}
+
+/** Whether the host in the module's principal is this one. */
+export async function namesItsHost(
+  host: Credentials["server"]["host"],
+  login: LoginModule,
+): Promise<boolean> {
+  const { host: name } = splitPrincipal(principalOf(login));
+  if (name === undefined) return false;
+  const known = await resolveNames(host, [name, host.address]);
+  return known.get(name)?.some((one) => known.get(host.address)?.includes(one)) ?? false;
 }

@@ -3,16 +3,16 @@ import type { X509Certificate } from "node:crypto";
 import { lt } from "semver";
 import { defineProblem, Refusal } from "../../engine/errors";
 import { ifKnown } from "../../engine/fact";
-import type { Host } from "../../transports/contract";
-import type { EnsembleArgs } from "../args";
-import { settingsOf } from "../config-files";
-import { mayBeZooKeeper, processesOf, type ServerPort } from "../process";
-import { pathSeenBy, readRunningConfig, type RunningConfig } from "../running-config";
-import { JAAS, type Settings, settingsIn } from "../settings";
-import { filesOn } from "./files";
+import type { Host } from "../../host/contract";
+import type { EnsembleArgs } from "../config/args";
+import { settingsOf } from "../config/config-files";
+import { mayBeZooKeeper, processesOf, type ServerPort } from "../discovery/process";
+import { pathSeenBy, readRunningConfig, type RunningConfig } from "../discovery/running-config";
+import { JAAS, type Settings, settingsIn } from "../config/settings";
+import { filesOn } from "../config/security-files";
 import { parseJaas, type LoginModule } from "./jaas";
 import { readChain, readTrusted, type Configured, type TlsPrefix } from "./stores";
-import { isEnabled } from "../setting-values";
+import { isEnabled } from "../config/setting-values";
 
 export interface Certificates {
   readonly own: X509Certificate;

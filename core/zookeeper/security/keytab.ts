@@ -3,10 +3,6 @@
  *
  *     keytab = 0x0502 · n × {int size, short count, text realm, count × text name, … the key}      (MIT, "Keytab file format")
  */
-import { resolveNames } from "../named-servers";
-import { principalOf } from "./check-own";
-import type { Credentials } from "./credentials";
-import type { LoginModule } from "./jaas";
 
 /** @returns each as `zookeeper/zk1.example.com@EXAMPLE.COM`, or undefined if that is no keytab */
 export function principalsIn(keytab: Buffer): string[] | undefined {
@@ -39,15 +35,4 @@ function readPrincipal(entry: Buffer): string {
 export function splitPrincipal(principal: string): { service: string; host?: string; realm?: string } {
   const [, service = "", host, realm] = /^([^/@]*)(?:\/([^@]*))?(?:@(.*))?$/s.exec(principal) ?? [];
   return { service, host, realm };
-}
-
-/** Whether the host in the module's principal is this one. */
-export async function namesItsHost(
-  host: Credentials["server"]["host"],
-  login: LoginModule,
-): Promise<boolean> {
-  const { host: name } = splitPrincipal(principalOf(login));
-  if (name === undefined) return false;
-  const known = await resolveNames(host, [name, host.address]);
-  return known.get(name)?.some((one) => known.get(host.address)?.includes(one)) ?? false;
 }

@@ -9,14 +9,14 @@ import { once } from "node:events";
 import type { Duplex } from "node:stream";
 import { text } from "node:stream/consumers";
 import { Refusal } from "../../engine/errors";
-import { DialFailed } from "../../transports/contract";
-import type { ServerPort } from "../process";
-import { isFlag, type Settings } from "../settings";
+import { DialFailed } from "../../host/contract";
+import type { ServerPort } from "../discovery/process";
+import { isFlag, type Settings } from "../config/settings";
 import { configuredAt, sectionOf } from "./credentials";
 import { QUORUM_LOGIN } from "./quorum-login-class";
 import type { Configured } from "./stores";
 import { startTls } from "./tls";
-import { isEnabled } from "../setting-values";
+import { isEnabled } from "../config/setting-values";
 
 /**
  * @param name the leader's, as its own line of zoo.cfg has it

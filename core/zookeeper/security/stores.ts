@@ -5,8 +5,8 @@
 import { createHash, createPrivateKey, X509Certificate } from "node:crypto";
 import type { SecureContextOptions } from "node:tls";
 import { Refusal, textOf } from "../../engine/errors";
-import type { Host } from "../../transports/contract";
-import type { Settings } from "../settings";
+import type { Host } from "../../host/contract";
+import type { Settings } from "../config/settings";
 
 /** A server's settings and files: those that it runs on, or those that it will get. */
 export interface Configured {

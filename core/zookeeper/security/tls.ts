@@ -6,8 +6,8 @@
 import type { Duplex } from "node:stream";
 import { connect, createSecureContext, type SecureContext } from "node:tls";
 import { Refusal, textOf } from "../../engine/errors";
-import type { Host } from "../../transports/contract";
-import type { ServerPort } from "../process";
+import type { Host } from "../../host/contract";
+import type { ServerPort } from "../discovery/process";
 import { configuredAt } from "./credentials";
 import { readIdentity, type Configured, type TlsPrefix } from "./stores";
 

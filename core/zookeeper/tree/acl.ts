@@ -1,7 +1,7 @@
 /**
  * Finds what in an ACL prevents a copy: digests that the server masked, and missing rights that the copy itself needs.
  */
-import type { Acl } from "../client/zkwire";
+import type { Acl } from "../protocol/client";
 import type { Identity } from "./namespace";
 
 const CREATE = 4;

@@ -6,7 +6,7 @@
  * Each create and its delete are in one multi. So a copy that is killed leaves none of these children behind, and a
  * watcher sees none. A parent's final ACL is set after its pairs, because it may not let us create any more.
  */
-import type { Acl, MultiOp } from "../client/zkwire";
+import type { Acl, MultiOp } from "../protocol/client";
 import { childPath } from "./namespace";
 import { TreeStopped } from "./errors";
 import type { TreeWriter } from "./write";

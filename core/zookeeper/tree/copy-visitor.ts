@@ -3,7 +3,7 @@
  *
  * A directory that this run created is empty on the target, so a first copy reads nothing there.
  */
-import type { Acl, MultiOp } from "../client/zkwire";
+import type { Acl, MultiOp } from "../protocol/client";
 import { isMasked, letsIn, openedFor, sameAcl } from "./acl";
 import { Carrier, refuseTakenName } from "./carry";
 import { NO_COUNTS, type CopyCounts } from "./copy-counts";

@@ -2,7 +2,7 @@
  * Errors that end the work on a tree. The work can always be run again: it compares what is already there and keeps it.
  */
 import { formatProblem, MigrationError, type Problem } from "../../engine/errors";
-import { Code, KeeperError, RequestTooLarge } from "../client/zkwire";
+import { Code, KeeperError, RequestTooLarge } from "../protocol/client";
 import type { Namespace } from "./namespace";
 
 /** The work stopped part way. What was written stays, and a second run continues from there. */

@@ -9,7 +9,7 @@ import { createHash } from "node:crypto";
 import { Readable } from "node:stream";
 import { createGunzip } from "node:zlib";
 import { Refusal, type Problem } from "../../engine/errors";
-import type { Acl, MultiOp } from "../client/zkwire";
+import type { Acl, MultiOp } from "../protocol/client";
 import { letsIn, openedFor } from "./acl";
 import { Carrier } from "./carry";
 import { parseLine, type DumpEnd, type DumpHeader, type DumpLine, type DumpZnode } from "./dump-format";

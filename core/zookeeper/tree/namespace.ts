@@ -6,8 +6,8 @@
  */
 import { createHash } from "node:crypto";
 import { HostUnreachable, MigrationError } from "../../engine/errors";
-import type { ConnectOptions, ZooKeeperClient } from "../client/zkwire";
-import type { Server } from "../ensemble";
+import type { ConnectOptions, ZooKeeperClient } from "../protocol/client";
+import type { Server } from "../server/ensemble";
 
 export interface Namespace {
   /** Names the ensemble in errors: `zk-old`. */

@@ -1,7 +1,7 @@
 /**
  * Creates the znodes above a root on the target. They are empty, and get the ACLs of the znodes above it on the source.
  */
-import { OPEN_ACL } from "../client/zkwire";
+import { OPEN_ACL } from "../protocol/client";
 import { isMasked } from "./acl";
 import { at, splitPath } from "./namespace";
 import { GIVE_DIGEST, StoppedByAcl } from "./errors";

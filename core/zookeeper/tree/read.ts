@@ -12,7 +12,7 @@ import {
   type BriefStat,
   type Stat,
   type ZooKeeperClient,
-} from "../client/zkwire";
+} from "../protocol/client";
 import { at, type Namespace } from "./namespace";
 import { explain } from "./errors";
 import { Sessions } from "./sessions";

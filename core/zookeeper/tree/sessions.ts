@@ -5,7 +5,7 @@
  * getACLs over 3 connections cost it twice the processor time that they cost over 30 (measured, 3.7.1). But each
  * session costs two transactions, so a target that has nothing to read gets only one.
  */
-import type { ZooKeeperClient } from "../client/zkwire";
+import type { ZooKeeperClient } from "../protocol/client";
 import type { Namespace } from "./namespace";
 
 export class Sessions {

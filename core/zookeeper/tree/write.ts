@@ -4,7 +4,7 @@
  * Callers wait until a znode is written before they write what is below it. So any session can carry any multi, and
  * parents still exist before their children.
  */
-import type { Acl, MultiOp, Stat, ZooKeeperClient } from "../client/zkwire";
+import type { Acl, MultiOp, Stat, ZooKeeperClient } from "../protocol/client";
 import { at, type Namespace } from "./namespace";
 import { explain } from "./errors";
 import { Sessions } from "./sessions";

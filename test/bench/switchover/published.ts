@@ -5,8 +5,8 @@ import { createInterface } from "node:readline";
 import { METRIKA_XML } from "../../lab/clickhouse";
 import type { Inventory } from "../../lab/inventory";
 import * as layout from "../../lab/layout";
-import type { MigrationArgs } from "../../../core/migration/args";
-import { sidesOf } from "../../../core/migration/sides";
+import type { MigrationArgs } from "../../../core/migration/state/args";
+import { sidesOf } from "../../../core/migration/state/sides";
 import type { Phases } from "./table";
 
 /** @throws Error with the script's output if one of its commands fails */

@@ -1,6 +1,6 @@
 /** What the tests of `forwardClientPort` look at. */
-import type { MigrationArgs } from "../../../core/migration/args";
-import { observeStatus } from "../../../core/migration/status";
+import type { MigrationArgs } from "../../../core/migration/state/args";
+import { observeStatus } from "../../../core/migration/operations/status";
 import type { Scene } from "../direct/scene";
 import { traces } from "../../lab/forwarding";
 

@@ -1,6 +1,6 @@
 /** What the tests of secured labs share. */
-import { directlyTo } from "../../../core/transports/direct";
-import { connectZooKeeper } from "../../../core/zookeeper/client/zkwire/connect";
+import { directlyTo } from "../../../core/host/direct";
+import { connectZooKeeper } from "../../../core/zookeeper/protocol/client/connect";
 import type { Lab } from "../../lab/lab";
 import { withRole, ZK_CLIENT_PORT, type HostSpec } from "../../lab/layout";
 import { ZK_SECURE_PORT, type Security } from "../../lab/security";

@@ -1,6 +1,6 @@
 /** Connects the product's wire client to a lab host without SSH, for znodes that the lab's own client cannot create. */
-import type { Dialler } from "../../../core/transports/contract";
-import { directlyTo } from "../../../core/transports/direct";
+import type { Dialler } from "../../../core/host/contract";
+import { directlyTo } from "../../../core/host/direct";
 import type { HostSpec } from "../../lab/layout";
 
 export function dialDirectly(spec: HostSpec | undefined): Dialler {

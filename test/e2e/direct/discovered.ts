@@ -1,10 +1,10 @@
 /** A migration as the resources run it: from the written arguments, with what is discovered on the hosts. */
 import { readArguments } from "../../../core/arguments/read";
 import { formatProblem, MigrationError, Refusal } from "../../../core/engine/errors";
-import type { MigrationArgs } from "../../../core/migration/args";
-import { reviewEnsemble } from "../../../core/migration/install";
-import { previewMigration } from "../../../core/migration/preview";
-import { migrationSchema } from "../../../core/migration/schema";
+import type { MigrationArgs } from "../../../core/migration/state/args";
+import { reviewEnsemble } from "../../../core/migration/operations/install";
+import { previewMigration } from "../../../core/migration/operations/preview";
+import { migrationSchema } from "../../../core/migration/state/schema";
 import { discoverMigration } from "../../../core/migration/session/discover";
 import { formatFacts } from "../../../core/report/plan-text";
 import type { Arguments } from "../../lab/arguments";

@@ -1,6 +1,6 @@
 /** Helpers for journeys with faults: something happens at a place of a run, and everything ends in time. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { handlers } from "../../../core/migration/handlers";
+import { handlers } from "../../../core/migration/session/handlers";
 import type { LabHost } from "../../lab/host";
 import { BRIDGE_ADDRESS } from "../../lab/layout";
 import type { Place } from "./places";

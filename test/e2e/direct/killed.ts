@@ -6,8 +6,8 @@
 import { appendFileSync, readFileSync } from "node:fs";
 import type { Entry } from "../../../core/engine/journal";
 import { RemoteJournal } from "../../../core/journal/remote-journal";
-import type { MigrationArgs } from "../../../core/migration/args";
-import { moveData, repointOrRollBack } from "../../../core/migration/migration";
+import type { MigrationArgs } from "../../../core/migration/state/args";
+import { moveData, repointOrRollBack } from "../../../core/migration/operations/move";
 
 const [argsFile = "", pointsFile = ""] = process.argv.slice(2);
 const tried = new Set(readFileSync(pointsFile, "utf8").split("\n"));

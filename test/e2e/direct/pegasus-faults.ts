@@ -1,6 +1,6 @@
 /** Faults for hosts of Pegasus, or of its ensembles, during a switchover. */
 import type { ActiveSide } from "../../../core/engine/operation";
-import type { MigrationArgs } from "../../../core/migration/args";
+import type { MigrationArgs } from "../../../core/migration/state/args";
 import { untilQuorum } from "../../lab/old-zookeeper";
 import { cutOffFromOperator, reconnectToOperator } from "./faults";
 import type { Method, PegasusScene } from "./pegasus";

@@ -6,7 +6,7 @@
  */
 import { get } from "node:http";
 import { text } from "node:stream/consumers";
-import type { MigrationArgs } from "../../../core/migration/args";
+import type { MigrationArgs } from "../../../core/migration/state/args";
 import { connectString, PEGASUS_META_PORT, withRole, type HostSpec, type Scenario } from "../../lab/layout";
 import {
   metaList,

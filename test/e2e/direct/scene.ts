@@ -2,16 +2,16 @@
  * A lab, and a migration that runs without Pulumi. It calls the same functions as the resources do, in this process.
  * That takes seconds, while a run of the Pulumi CLI takes half a minute. So every trap can have its own test.
  */
-import type { EnsembleArgs } from "../../../core/zookeeper/args";
-import { ensembleSchema } from "../../../core/zookeeper/args";
-import { enableByHand } from "../../../core/zookeeper/disable";
-import { serviceCommand } from "../../../core/zookeeper/ensemble-of";
+import type { EnsembleArgs } from "../../../core/zookeeper/config/args";
+import { ensembleSchema } from "../../../core/zookeeper/config/args";
+import { enableByHand } from "../../../core/zookeeper/server/disable";
+import { serviceCommand } from "../../../core/zookeeper/server/ensemble-of";
 import { formatProblem } from "../../../core/engine/errors";
-import { completeMigration, type MigrationArgs } from "../../../core/migration/args";
+import { completeMigration, type MigrationArgs } from "../../../core/migration/state/args";
 import { readArguments } from "../../../core/arguments/read";
-import { migrationSchema } from "../../../core/migration/schema";
-import { ensureEnsemble } from "../../../core/migration/install";
-import { moveData, repointOrRollBack, rollBack } from "../../../core/migration/migration";
+import { migrationSchema } from "../../../core/migration/state/schema";
+import { ensureEnsemble } from "../../../core/migration/operations/install";
+import { moveData, repointOrRollBack, rollBack } from "../../../core/migration/operations/move";
 import type { ActiveSide } from "../../../core/engine/operation";
 import type { StepEvent } from "../../../core/engine/progress";
 import type { Lab, LabOptions } from "../../lab/lab";
@@ -19,7 +19,7 @@ import { bootLab } from "../../lab/lab";
 import { withRole, ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec, type Scenario } from "../../lab/layout";
 import { modeOf, untilQuorum } from "../../lab/old-zookeeper";
 import { labArguments, type Arguments, type Ensemble } from "../../lab/arguments";
-import { completeEnsemble } from "../../../core/zookeeper/complete";
+import { completeEnsemble } from "../../../core/zookeeper/discovery/complete";
 
 /** How a run ended, and every line that it said. */
 export interface Told {

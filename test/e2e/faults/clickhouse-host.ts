@@ -1,6 +1,6 @@
 /** A ClickHouse host loses its power, or the operator cannot reach it, at every phase of a move. */
 import type { ActiveSide } from "../../../core/engine/operation";
-import type { MigrationArgs } from "../../../core/migration/args";
+import type { MigrationArgs } from "../../../core/migration/state/args";
 import { cutOffFromOperator, expectSaid, happening, reconnectToOperator, within } from "../direct/faults";
 import { after, LEADER_STOPPED, type Place } from "../direct/places";
 import { expectReplication } from "../direct/rows";

@@ -2,7 +2,7 @@
  * Faults of networks, disks, clocks and the old leader on the way forward. The move succeeds, or fails with a message
  * that says what to do. Then the same command succeeds, with every znode.
  */
-import { RESERVED_ADDRESS } from "../../../core/zookeeper/status";
+import { RESERVED_ADDRESS } from "../../../core/zookeeper/protocol/srvr";
 import { ZK_CLIENT_PORT } from "../../lab/layout";
 import { namespaceOf } from "../../lab/network";
 import { untilQuorum } from "../../lab/old-zookeeper";

@@ -3,7 +3,7 @@
  * move starts with whatever a fault has left behind.
  */
 import type { ActiveSide } from "../../../core/engine/operation";
-import type { MigrationArgs } from "../../../core/migration/args";
+import type { MigrationArgs } from "../../../core/migration/state/args";
 import type { Lab } from "../../lab/lab";
 import { betweenSteps, happening, within } from "../direct/faults";
 import { after, LAST_WRITES, type Place } from "../direct/places";

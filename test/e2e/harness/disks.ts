@@ -2,14 +2,14 @@
 import { createHash } from "node:crypto";
 import { createReadStream, lstatSync, readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { join } from "node:path";
-import { drain } from "../../../core/zookeeper/files/drain";
-import { unread, walkLog } from "../../../core/zookeeper/files/log";
-import { txnOf, type Txn } from "../../../core/zookeeper/files/txn";
+import { drain } from "../../../core/zookeeper/protocol/files/drain";
+import { unread, walkLog } from "../../../core/zookeeper/protocol/files/log";
+import { txnOf, type Txn } from "../../../core/zookeeper/protocol/files/txn";
 import { hostDir, ZK_DATA_LOG_DIR, type HostSpec } from "../../lab/layout";
 import type { Lab } from "../../lab/lab";
 import { capture } from "../../lab/shell";
 import { until } from "../../lab/wait";
-import { parseFileName } from "../../../core/zookeeper/files/file-name";
+import { parseFileName } from "../../../core/zookeeper/protocol/files/file-name";
 
 /** Folders to which a host logs by itself, and to which its sshd logs every login. */
 const LOGS = ["/var/log", "/alidata1/log"];

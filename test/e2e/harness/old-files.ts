@@ -2,7 +2,7 @@
  * Reads the old ensemble's files with a ZooKeeper of the same version: a standalone server that runs on a copy of one
  * server's folders and answers over the wire. This uses neither the product's file reader nor the stopped ensemble.
  */
-import { NO_LOG_PATTERN } from "../../../core/zookeeper/files/file-name";
+import { NO_LOG_PATTERN } from "../../../core/zookeeper/protocol/files/file-name";
 import { ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../../lab/layout";
 import { fourLetterWord } from "../../lab/old-zookeeper";
 import type { LabHost } from "../../lab/host";

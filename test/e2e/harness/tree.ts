@@ -5,15 +5,15 @@
  * check the load's ledger.
  */
 import { createHash } from "node:crypto";
-import { directlyTo } from "../../../core/transports/direct";
+import { directlyTo } from "../../../core/host/direct";
 import {
   Code,
   KeeperError,
   type Acl,
   type Stat,
   type ZooKeeperClient,
-} from "../../../core/zookeeper/client/zkwire";
-import { connectZooKeeper } from "../../../core/zookeeper/client/zkwire/connect";
+} from "../../../core/zookeeper/protocol/client";
+import { connectZooKeeper } from "../../../core/zookeeper/protocol/client/connect";
 import { LOAD_DIGEST } from "../../lab/load/znode-writer";
 
 export interface Znode {

@@ -1,7 +1,7 @@
 /** No argument without a test of what happens if it is wrong: see `e2e/wrong-arguments.long.test.ts`. */
 import { z } from "zod";
-import { migrationSchema } from "../../../core/migration/schema";
-import { existingEnsembleSchema } from "../../../core/zookeeper/args";
+import { migrationSchema } from "../../../core/migration/state/schema";
+import { existingEnsembleSchema } from "../../../core/zookeeper/config/args";
 import { CHOICES, CLAIMS } from "../../e2e/direct/claims";
 
 interface Node {

@@ -1,7 +1,7 @@
 /** Every argument has one plain phrase that says what it is. Messages contain this phrase. */
 import { z } from "zod";
 import { aboutOf, meantFor } from "../../../core/arguments/place";
-import { repointSchema } from "../../../core/migration/schema";
+import { repointSchema } from "../../../core/migration/state/schema";
 import { monitoringSchema } from "../../../core/resources/monitoring-args";
 
 /** All fields below a schema, by their path. Skips those of a jump host, which has the type of the connection. */

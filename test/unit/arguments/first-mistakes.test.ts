@@ -5,7 +5,7 @@
 import { readArguments } from "../../../core/arguments/read";
 import { consumerSchema } from "../../../core/consumers/drivers";
 import { formatProblem } from "../../../core/engine/errors";
-import { migrationSchema } from "../../../core/migration/schema";
+import { migrationSchema } from "../../../core/migration/state/schema";
 import { ensembleInput, existing, hosts, SHA512 } from "../zookeeper/samples";
 
 /** `clickhouse, pegasus or generic` */

@@ -1,6 +1,6 @@
 /** Arguments that are always secret are marked as such: plain text, outputs, and those in a map of outputs. */
 import * as pulumi from "@pulumi/pulumi";
-import { migrationSchema } from "../../../core/migration/schema";
+import { migrationSchema } from "../../../core/migration/state/schema";
 import { hideSecrets } from "../../../providers/secrets";
 import { ensembleInput, existing } from "../zookeeper/samples";
 

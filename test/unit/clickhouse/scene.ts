@@ -1,7 +1,7 @@
 /** A fake ClickHouse server, made of a FakeHost. Its answers have the form that 25.8 and 18.16 give. */
 import { Duplex } from "node:stream";
 import { clickhouseSchema, type ClickHouseArgs } from "../../../core/consumers/clickhouse/args";
-import { DialFailed } from "../../../core/transports/contract";
+import { DialFailed } from "../../../core/host/contract";
 import { moving } from "../consumer-scene";
 import { formatSockets } from "../sockets";
 import type { FakeHost } from "../runtime";

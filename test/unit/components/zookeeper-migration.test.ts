@@ -4,9 +4,9 @@
  */
 import * as pulumi from "@pulumi/pulumi";
 import { ZooKeeperMigration, type ZooKeeperMigrationArgs } from "../../../components/zookeeper-migration";
-import { checkUnknown } from "../../../core/migration/repoint/check-consumers";
+import { checkUnknown } from "../../../core/migration/preflight/check-consumers";
 import { readArguments } from "../../../core/arguments/read";
-import { repointSchema } from "../../../core/migration/schema";
+import { repointSchema } from "../../../core/migration/state/schema";
 import { argumentsOf } from "../../../core/resources/lifecycle";
 import { ensembleInput, existing } from "../zookeeper/samples";
 

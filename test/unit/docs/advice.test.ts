@@ -14,7 +14,7 @@ test("every test that docs/advice.md names exists", () => {
   expect(links.filter(([, words, path]) => !exists(words, path)).map(([link]) => link)).toEqual([]);
 });
 
-test.each(["core/migration/guard.ts", "core/migration/repoint/repoint.ts"])(
+test.each(["core/migration/operations/guard.ts", "core/migration/operations/repoint.ts"])(
   "every error of %s has a row in docs/advice.md",
   (path) => {
     const errors = [...read(path).matchAll(/(?:super|new \w+)\(\s*"([a-z-]+)"/g)].map(([, name]) => name);

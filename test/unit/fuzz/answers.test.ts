@@ -1,6 +1,6 @@
 /** What servers and shells print, mangled. */
-import { parseCons, parseMntr, parseSrvr } from "../../../core/zookeeper/client/fourlw";
-import { judge } from "../../../core/zookeeper/client/fourlw/ask";
+import { parseCons, parseMntr, parseSrvr } from "../../../core/zookeeper/protocol/four-letter-words";
+import { judge } from "../../../core/zookeeper/protocol/four-letter-words/ask";
 import { readApps } from "../../../core/consumers/pegasus/read/apps";
 import { LOOK_AT_CLUSTER } from "../../../core/consumers/pegasus/read/cluster";
 import { readClusterInfo } from "../../../core/consumers/pegasus/read/cluster-info";
@@ -10,7 +10,7 @@ import { readNodes } from "../../../core/consumers/pegasus/read/nodes";
 import { readRecover } from "../../../core/consumers/pegasus/read/recover";
 import { readShell } from "../../../core/consumers/pegasus/read/shell";
 import { recordedCluster, recordedNames, recordedReply, recordedText } from "../pegasus/recorded";
-import * as fourlw from "../transports/fourlw-recorded";
+import * as fourlw from "../host/fourlw-recorded";
 import { mangled, survives } from "./fuzz";
 
 const WORDS: readonly string[] = Object.values(fourlw);

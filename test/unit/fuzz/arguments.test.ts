@@ -1,8 +1,8 @@
 /** A stack's configuration that is wrong in every way. We get problems that name the argument, and no exception. */
 import fc from "fast-check";
 import { readArguments } from "../../../core/arguments/read";
-import { migrationSchema, repointSchema } from "../../../core/migration/schema";
-import { ensembleSchema } from "../../../core/zookeeper/args";
+import { migrationSchema, repointSchema } from "../../../core/migration/state/schema";
+import { ensembleSchema } from "../../../core/zookeeper/config/args";
 import { ensembleInput, existing, hosts } from "../zookeeper/samples";
 import { SCRAPS, survives } from "./fuzz";
 

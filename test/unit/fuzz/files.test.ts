@@ -1,8 +1,8 @@
 /** Damaged ZooKeeper files: a verdict that says what is broken, or BrokenFile, without more memory than a chunk. */
-import { judgeLog } from "../../../core/zookeeper/files/log";
-import { describeSnapshot, refitSnapshot } from "../../../core/zookeeper/files/refit-snapshot";
-import { judgeSnapshot } from "../../../core/zookeeper/files/snapshot";
-import { inChunks, recorded } from "../zookeeper/files/recorded";
+import { judgeLog } from "../../../core/zookeeper/protocol/files/log";
+import { describeSnapshot, refitSnapshot } from "../../../core/zookeeper/protocol/files/refit-snapshot";
+import { judgeSnapshot } from "../../../core/zookeeper/protocol/files/snapshot";
+import { inChunks, recorded } from "../zookeeper/protocol/recorded";
 import { mangledBytes, survives } from "./fuzz";
 
 const SNAPSHOTS = [

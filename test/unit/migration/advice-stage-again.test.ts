@@ -5,12 +5,12 @@
 import { caller, migration, NEW, OLD, runs } from "./fake-migration";
 import { otherSide } from "../../../core/engine/advice";
 import type { ActiveSide } from "../../../core/engine/operation";
-import { moveData } from "../../../core/migration/migration";
-import { handlers } from "../../../core/migration/handlers";
-import { runsOnce } from "../../../core/zookeeper/define-step";
-import { expired } from "../../../core/zookeeper/live/diverged";
-import { bringTail } from "../../../core/zookeeper/snapshot/bring-tail";
-import { Disk } from "../zookeeper/snapshot/disk";
+import { moveData } from "../../../core/migration/operations/move";
+import { handlers } from "../../../core/migration/session/handlers";
+import { runsOnce } from "../../../core/zookeeper/steps/definition/define-step";
+import { expired } from "../../../core/zookeeper/relay/diverged";
+import { bringTail } from "../../../core/zookeeper/steps/tail/bring-tail";
+import { Disk } from "../zookeeper/steps/disk";
 
 /** Ids of the steps that were applied. */
 let applied: string[];

@@ -10,7 +10,7 @@ import type { ActiveSide } from "../../../core/engine/operation";
 import type { Lifecycle, Properties } from "../../../core/resources/lifecycle";
 import { migration } from "../../../core/resources/migration";
 import { repoint } from "../../../core/resources/repoint";
-import { handlers } from "../../../core/migration/handlers";
+import { handlers } from "../../../core/migration/session/handlers";
 import { setProgressSink } from "../../../core/migration/session/progress";
 import { FakeHost } from "../runtime";
 import { answering } from "../zookeeper/answering";

@@ -2,9 +2,9 @@
 import { namesOf } from "../../../core/arguments/hosts";
 import { formatProblem } from "../../../core/engine/errors";
 import { readArguments } from "../../../core/arguments/read";
-import { gatherHosts, migrationId } from "../../../core/migration/args";
-import { migrationSchema } from "../../../core/migration/schema";
-import { ensembleSchema, serverIds } from "../../../core/zookeeper/args";
+import { gatherHosts, migrationId } from "../../../core/migration/state/args";
+import { migrationSchema } from "../../../core/migration/state/schema";
+import { ensembleSchema, serverIds } from "../../../core/zookeeper/config/args";
 import { ensemble, ensembleInput, existing, hosts, NEW_HOSTS } from "../zookeeper/samples";
 import { parseMigration } from "../inputs";
 

@@ -4,13 +4,13 @@ import { blockServer } from "../../../core/consumers/clickhouse/steps/block-serv
 import { consumerSchema } from "../../../core/consumers/drivers";
 import type { Operation } from "../../../core/engine/operation";
 import { stepsOf, type Phase } from "../../../core/engine/step";
-import { isAllowed, handlers } from "../../../core/migration/handlers";
+import { isAllowed, handlers } from "../../../core/migration/session/handlers";
 import { planOperationOffline } from "../../../core/migration/plan/offline";
-import { sessionIds, sessionIdsOnUndo } from "../../../core/zookeeper/service/session-ids";
+import { sessionIds, sessionIdsOnUndo } from "../../../core/zookeeper/steps/service/session-ids";
 import { ensembleInput, existing } from "../zookeeper/samples";
 import { parseMigration } from "../inputs";
 import { tryReload } from "../../../core/consumers/clickhouse/steps/try-reload";
-import { tryLogin } from "../../../core/zookeeper/security/try-login";
+import { tryLogin } from "../../../core/zookeeper/steps/install/try-login";
 
 const ROWS = readFileSync("docs/cutover.md", "utf8")
   .split("\n")

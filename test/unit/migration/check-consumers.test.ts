@@ -1,8 +1,8 @@
 /** Every consumer has its own name, and we repoint only what the migration has fenced. */
 import { formatProblem } from "../../../core/engine/errors";
-import { checkNames, checkUnknown } from "../../../core/migration/repoint/check-consumers";
+import { checkNames, checkUnknown } from "../../../core/migration/preflight/check-consumers";
 import type { ConsumerInput } from "../inputs";
-import { repointSchema } from "../../../core/migration/schema";
+import { repointSchema } from "../../../core/migration/state/schema";
 import { ensembleInput, existing } from "../zookeeper/samples";
 
 const clickhouse = (host: string, name?: string): ConsumerInput => ({

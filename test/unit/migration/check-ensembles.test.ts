@@ -2,10 +2,10 @@
 import { fake, migration, moved, NEW, OLD, preview, runs } from "./fake-migration";
 import { Readable } from "node:stream";
 import { planRollback } from "../../../core/migration/plan/rollback";
-import { RESERVED_ADDRESS } from "../../../core/zookeeper/status";
+import { RESERVED_ADDRESS } from "../../../core/zookeeper/protocol/srvr";
 import { endOf } from "../sockets";
 import { answering, type State } from "../zookeeper/answering";
-import { recorded } from "../zookeeper/files/recorded";
+import { recorded } from "../zookeeper/protocol/recorded";
 import { existing, hosts } from "../zookeeper/samples";
 
 const FIVE = [1, 2, 3, 4, 5].map((id) => `server.${id}=10.0.0.1${id}:2888:3888`).join("\n");

@@ -1,8 +1,8 @@
 /** Reasons against a whole move that follow from versions and settings alone. */
 import { checkHeap, checkNewer, checkSessions } from "../../../core/migration/preflight/check-move";
 import { formatProblem } from "../../../core/engine/errors";
-import type { Client } from "../../../core/zookeeper/clients";
-import { ensembleOf } from "../../../core/zookeeper/ensemble-of";
+import type { Client } from "../../../core/zookeeper/observation/clients";
+import { ensembleOf } from "../../../core/zookeeper/server/ensemble-of";
 import { configOf, ensemble, existing, serving } from "../zookeeper/samples";
 import { parseExisting } from "../inputs";
 import { checkForeign, checkSecure } from "../../../core/migration/preflight/clients";

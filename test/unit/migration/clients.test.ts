@@ -1,10 +1,10 @@
 /** How the preflight tells the consumers' connections from those of other clients. */
 import { CLICKHOUSE, fake, migration, NEW, OLD, runs } from "./fake-migration";
 import type { ActiveSide } from "../../../core/engine/operation";
-import { argumentsOf } from "../../../core/migration/args";
+import { argumentsOf } from "../../../core/migration/state/args";
 import { checkForeign, sortClients } from "../../../core/migration/preflight/clients";
-import { formatClient } from "../../../core/zookeeper/clients";
-import { observeEnsemble } from "../../../core/zookeeper/observe";
+import { formatClient } from "../../../core/zookeeper/observation/clients";
+import { observeEnsemble } from "../../../core/zookeeper/observation/observe";
 import { FakeHost } from "../runtime";
 import { endOf, formatOwnAddress } from "../sockets";
 import { formatProcesses, type FakeProcess } from "../zookeeper/client-sockets";

@@ -1,9 +1,9 @@
 /** A consumer's file after its repointing: changed by somebody, unchanged, or out of reach. */
-import { argumentsOf } from "../../../core/migration/args";
+import { argumentsOf } from "../../../core/migration/state/args";
 import type { Operation } from "../../../core/engine/operation";
 import { folderOf } from "../../../core/journal/folder";
-import { readDrift } from "../../../core/migration/repoint/consumer-drift";
-import { readHistory } from "../../../core/migration/history";
+import { readDrift } from "../../../core/migration/operations/consumer-drift";
+import { readHistory } from "../../../core/migration/state/history";
 import { planOf, runWith } from "../engine/scene";
 import { FakeRuntime } from "../runtime";
 import { ensembleInput, existing, hosts } from "../zookeeper/samples";

@@ -2,8 +2,8 @@
 import { caller, fake, migration, NEW, OLD, runs } from "./fake-migration";
 import { moveTo } from "../../../core/engine/operation";
 import { writeDiscovered } from "../../../core/journal/discovered";
-import { migrationId } from "../../../core/migration/args";
-import { migrationSchema } from "../../../core/migration/schema";
+import { migrationId } from "../../../core/migration/state/args";
+import { migrationSchema } from "../../../core/migration/state/schema";
 import { discoverMigration, dropCachedDiscovery } from "../../../core/migration/session/discover";
 import { withMigrationSession } from "../../../core/migration/session/open";
 import { ensembleInput, existing } from "../zookeeper/samples";

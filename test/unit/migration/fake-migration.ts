@@ -6,12 +6,12 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { stepsOf, type Step } from "../../../core/engine/step";
-import { readHistory } from "../../../core/migration/history";
-import type { MigrationArgs } from "../../../core/migration/args";
+import { readHistory } from "../../../core/migration/state/history";
+import type { MigrationArgs } from "../../../core/migration/state/args";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
-import { previewMigration } from "../../../core/migration/preview";
-import { handlers } from "../../../core/migration/handlers";
-import { argumentsOf } from "../../../core/migration/args";
+import { previewMigration } from "../../../core/migration/operations/preview";
+import { handlers } from "../../../core/migration/session/handlers";
+import { argumentsOf } from "../../../core/migration/state/args";
 import { runWith } from "../engine/scene";
 import { shellHost } from "../shell";
 import { contextOf, FakeRuntime } from "../runtime";
@@ -34,18 +34,18 @@ export const fake = {
   writtenSince: [] as string[],
 };
 
-jest.mock("../../../core/transports/ssh", () => ({
+jest.mock("../../../core/host/ssh", () => ({
   openHost: async (name: string) => fake.runtime.host(name),
 }));
 jest.mock("../../../core/migration/preflight/try-hosts", () => ({ tryHosts: async () => undefined }));
 jest.mock("../../../core/migration/preflight/check-commands", () => ({
   checkCommands: async () => [],
 }));
-jest.mock("../../../core/zookeeper/snapshot/judge-files", () => ({
-  ...jest.requireActual<object>("../../../core/zookeeper/snapshot/judge-files"),
+jest.mock("../../../core/zookeeper/server/data/judge-files", () => ({
+  ...jest.requireActual<object>("../../../core/zookeeper/server/data/judge-files"),
   judgeFiles: async () => ({ kind: "usable", lastZxid: 9n }),
 }));
-jest.mock("../../../core/zookeeper/snapshot/changes-after", () => ({
+jest.mock("../../../core/zookeeper/server/data/changes-after", () => ({
   changesAfter: async () => fake.writtenSince,
 }));
 

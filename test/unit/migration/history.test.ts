@@ -3,7 +3,7 @@ import type { Outcome, Run } from "../../../core/engine/journal";
 import type { ActiveSide, Operation } from "../../../core/engine/operation";
 import { moveTo } from "../../../core/engine/operation";
 import type { JsonObject, Step } from "../../../core/engine/step";
-import { readHistory } from "../../../core/migration/history";
+import { readHistory } from "../../../core/migration/state/history";
 import { planOf, runWith, step } from "../engine/scene";
 
 let count = 0;

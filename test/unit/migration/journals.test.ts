@@ -4,7 +4,7 @@ import type { ActiveSide, Operation } from "../../../core/engine/operation";
 import { moveTo, formatOperation } from "../../../core/engine/operation";
 import type { Plan, Step } from "../../../core/engine/step";
 import { FORMAT, toStored } from "../../../core/engine/stored-plan";
-import { readHistory } from "../../../core/migration/history";
+import { readHistory } from "../../../core/migration/state/history";
 import { migrationsOn } from "../../../core/migration/preflight/found-migrations";
 import { namedStill, refuseAnother } from "../../../core/migration/session/journals";
 import { runsOf } from "../../../core/engine/journal";

@@ -2,10 +2,10 @@
 import { Journal, type JournalStore } from "../../../core/engine/journal";
 import type { Plan } from "../../../core/engine/step";
 import { RemoteJournal } from "../../../core/journal/remote-journal";
-import { findLostData } from "../../../core/migration/lost-data";
-import { argumentsOfInstall } from "../../../core/zookeeper/arguments";
-import type { MemberData } from "../../../core/zookeeper/service/member-data";
-import { startStep } from "../../../core/zookeeper/service/start";
+import { findLostData } from "../../../core/migration/operations/lost-data";
+import { argumentsOfInstall } from "../../../core/zookeeper/steps/definition/arguments";
+import type { MemberData } from "../../../core/zookeeper/server/member-data";
+import { startStep } from "../../../core/zookeeper/steps/service/start";
 import type { EnsembleInput } from "../inputs";
 import { FakeRuntime } from "../runtime";
 import { ensemble } from "../zookeeper/samples";

@@ -6,9 +6,9 @@ import type { Outcome, Run } from "../../../core/engine/journal";
 import type { ActiveSide, Operation } from "../../../core/engine/operation";
 import { moveTo } from "../../../core/engine/operation";
 import type { Step } from "../../../core/engine/step";
-import { readHistory } from "../../../core/migration/history";
-import type { Action, Goal } from "../../../core/migration/decide/next";
-import { howToMove, isSettled, next, nextOfConsumer } from "../../../core/migration/decide/next";
+import { readHistory } from "../../../core/migration/state/history";
+import type { Action, Goal } from "../../../core/migration/state/next";
+import { howToMove, isSettled, next, nextOfConsumer } from "../../../core/migration/state/next";
 import { planOf, runWith, step } from "../engine/scene";
 
 interface Told {

@@ -3,10 +3,10 @@ import { caller, fake, migration, moved, NEW, OLD, preview, runs } from "./fake-
 import { readFileSync } from "node:fs";
 import { CommandFailed } from "../../../core/engine/errors";
 import { stepsOf, type Plan } from "../../../core/engine/step";
-import { argumentsOf } from "../../../core/migration/args";
-import { planFinalize } from "../../../core/migration/finalize/finalize";
+import { argumentsOf } from "../../../core/migration/state/args";
+import { planFinalize } from "../../../core/migration/plan/finalize";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
-import { previewMigration } from "../../../core/migration/preview";
+import { previewMigration } from "../../../core/migration/operations/preview";
 import { previewChecks } from "../../../core/migration/session/preview-checks";
 import { formatSockets } from "../sockets";
 import { answering } from "../zookeeper/answering";

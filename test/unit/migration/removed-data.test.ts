@@ -1,8 +1,8 @@
 /** What `removeData` refuses, on fake hosts. */
 import { fake, migration, moved } from "./fake-migration";
-import { readHistory } from "../../../core/migration/history";
+import { readHistory } from "../../../core/migration/state/history";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
-import { checkRemovedData } from "../../../core/migration/removed-data";
+import { checkRemovedData } from "../../../core/migration/operations/removed-data";
 import { runWith } from "../engine/scene";
 
 test("writes on a target since its rollback are not deleted", async () => {

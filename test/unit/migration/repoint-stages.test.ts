@@ -1,10 +1,10 @@
 /** Steps around a repointing: the check that the ensemble it leaves stays stopped, on both ways, and the canary. */
 import type { ActiveSide } from "../../../core/engine/operation";
-import { offlineConsumers } from "../../../core/migration/consumers";
+import { offlineConsumers } from "../../../core/migration/state/consumers";
 import { repointStages } from "../../../core/migration/plan/consumer-stages";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { ensembleInput, existing, hosts } from "../zookeeper/samples";
-import { askedRoute } from "../../../core/migration/route";
+import { askedRoute } from "../../../core/migration/state/route";
 import { parseMigration } from "../inputs";
 
 const CLICKHOUSE = { kind: "clickhouse", hosts: hosts(["ck1"], "10.0.0.31") };

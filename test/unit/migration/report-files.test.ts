@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { writePage } from "../../../core/migration/reports/report-files";
+import { writePage } from "../../../core/migration/review/report-files";
 
 test("others cannot read them", async () => {
   const reports = mkdtempSync(join(tmpdir(), "reports-"));

@@ -2,12 +2,12 @@
 import { CLICKHOUSE, dataFolder, fake, migration, moved, NEW, OLD, onShell, runs } from "./fake-migration";
 import { describeUndo } from "../../../core/engine/plan-text";
 import { stepsOf, type Plan } from "../../../core/engine/step";
-import { isUnused } from "../../../core/migration/decide/unused";
-import { argumentsOf } from "../../../core/migration/args";
+import { isUnused } from "../../../core/migration/state/unused";
+import { argumentsOf } from "../../../core/migration/state/args";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { planRollback } from "../../../core/migration/plan/rollback";
-import { handlers } from "../../../core/migration/handlers";
-import { isDisabled, disableServer } from "../../../core/zookeeper/disable";
+import { handlers } from "../../../core/migration/session/handlers";
+import { isDisabled, disableServer } from "../../../core/zookeeper/server/disable";
 import { contextOf } from "../runtime";
 import { existing } from "../zookeeper/samples";
 

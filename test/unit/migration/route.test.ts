@@ -1,14 +1,14 @@
 /** Which route each operation takes, and what `auto` chooses. */
 import { HostUnreachable, Refusal } from "../../../core/engine/errors";
 import { StepFailed } from "../../../core/engine/execute";
-import { moveUndone, RollbackRefused } from "../../../core/migration/guard";
+import { moveUndone, RollbackRefused } from "../../../core/migration/operations/guard";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
-import { followOrigin } from "../../../core/zookeeper/live/follow-step";
+import { followOrigin } from "../../../core/zookeeper/steps/cutover/follow-step";
 import { runWith, step } from "../engine/scene";
 import { ensembleInput, existing } from "../zookeeper/samples";
-import { targetStartsWithData } from "../../../core/migration/args";
-import { readHistory } from "../../../core/migration/history";
-import { onlyFollowingFailed } from "../../../core/migration/fallback";
+import { targetStartsWithData } from "../../../core/migration/state/args";
+import { readHistory } from "../../../core/migration/state/history";
+import { onlyFollowingFailed } from "../../../core/migration/operations/fallback";
 import {
   askedRoute,
   checkRollbackRoute,
@@ -17,7 +17,7 @@ import {
   mayFallBack,
   rollbackRoute,
   routeAfterMove,
-} from "../../../core/migration/route";
+} from "../../../core/migration/state/route";
 import { parseMigration } from "../inputs";
 
 const asking = (strategy: unknown, more = {}) =>

@@ -3,7 +3,7 @@ import { fake, migration } from "./fake-migration";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { warnOfScheduledJobs } from "../../../core/migration/preflight/scheduled-jobs";
-import { previewMigration } from "../../../core/migration/preview";
+import { previewMigration } from "../../../core/migration/operations/preview";
 import { fakeEnsemble } from "../runtime";
 import { shellHost } from "../shell";
 

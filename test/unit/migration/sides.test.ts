@@ -1,12 +1,12 @@
 /** Version and flags of a source that somebody else installed: as its servers show them, or did before they stopped. */
 import type { Run } from "../../../core/engine/journal";
-import { withFlags, withTraitsThen } from "../../../core/migration/sides";
-import type { ServerFacts } from "../../../core/zookeeper/observe";
-import { planMove } from "../../../core/zookeeper/snapshot/plan";
+import { withFlags, withTraitsThen } from "../../../core/migration/state/sides";
+import type { ServerFacts } from "../../../core/zookeeper/observation/observe";
+import { planMove } from "../../../core/migration/plan/whole-ensemble";
 import { configOf, ensemble, existing, serving } from "../zookeeper/samples";
-import { askedRoute } from "../../../core/migration/route";
-import { ensembleOf } from "../../../core/zookeeper/ensemble-of";
-import { namesIn, observersIn } from "../../../core/zookeeper/ensemble";
+import { askedRoute } from "../../../core/migration/state/route";
+import { ensembleOf } from "../../../core/zookeeper/server/ensemble-of";
+import { namesIn, observersIn } from "../../../core/zookeeper/server/ensemble";
 import { parseExisting } from "../inputs";
 import { ABSENT } from "../../../core/engine/fact";
 

@@ -4,7 +4,7 @@ import { FORMAT } from "../../../core/engine/stored-plan";
 import type { Operation } from "../../../core/engine/operation";
 import { moveTo } from "../../../core/engine/operation";
 import type { Plan, Step } from "../../../core/engine/step";
-import { readHistory } from "../../../core/migration/history";
+import { readHistory } from "../../../core/migration/state/history";
 import { remembered, formatStatus, formatWrites, WRITES_GO_ON } from "../../../core/migration/session/status";
 import { MemoryStore, planOf, runWith, step } from "../engine/scene";
 

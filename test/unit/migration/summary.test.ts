@@ -1,14 +1,14 @@
 /** What a reviewer reads in the terminal: short, in one order, and the same as on the page. */
 import { rowsOfPlan } from "../../../core/engine/plan-text";
 import { formatFacts } from "../../../core/report/plan-text";
-import { offlineConsumers } from "../../../core/migration/consumers";
+import { offlineConsumers } from "../../../core/migration/state/consumers";
 import { repointStages, withConsumers } from "../../../core/migration/plan/consumer-stages";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
-import { installFacts, previewFacts, summaryOf, warningsOf } from "../../../core/migration/reports/summary";
+import { installFacts, previewFacts, summaryOf, warningsOf } from "../../../core/migration/review/summary";
 import { ensemble, ensembleInput, existing, hosts } from "../zookeeper/samples";
-import { askedRoute } from "../../../core/migration/route";
-import { sidesOf } from "../../../core/migration/sides";
-import { STRATEGIES } from "../../../core/migration/strategies/kinds";
+import { askedRoute } from "../../../core/migration/state/route";
+import { sidesOf } from "../../../core/migration/state/sides";
+import { STRATEGIES } from "../../../core/migration/plan/strategies";
 import { parseMigration } from "../inputs";
 
 const consumers = {

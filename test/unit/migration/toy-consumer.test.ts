@@ -1,14 +1,14 @@
 /** A new kind of consumer needs nothing but its own object, and a place in the list of kinds. */
 import type { Stage } from "../../../core/engine/step";
 import { stepsOf } from "../../../core/engine/step";
-import { offlineConsumers } from "../../../core/migration/consumers";
+import { offlineConsumers } from "../../../core/migration/state/consumers";
 import { repointStages } from "../../../core/migration/plan/consumer-stages";
 import { planRollbackOffline, planMoveOffline } from "../../../core/migration/plan/offline";
-import { handlers } from "../../../core/migration/handlers";
+import { handlers } from "../../../core/migration/session/handlers";
 import { readConfiguration } from "../../../stacks/configuration";
 import { ensembleInput, existing } from "../zookeeper/samples";
 import { play } from "./toy-consumer";
-import { askedRoute } from "../../../core/migration/route";
+import { askedRoute } from "../../../core/migration/state/route";
 import { parseMigration } from "../inputs";
 
 // The toy takes the place of Pegasus in that list.

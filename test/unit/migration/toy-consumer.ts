@@ -4,7 +4,7 @@ import { hostsSchema } from "../../../core/arguments/hosts";
 import { consumerStepDefiner } from "../../../core/consumers/define-step";
 import type { Between, ConsumerDriver } from "../../../core/consumers/driver";
 import type { Phase, Stage } from "../../../core/engine/step";
-import { runsOnce } from "../../../core/zookeeper/define-step";
+import { runsOnce } from "../../../core/zookeeper/steps/definition/define-step";
 
 const schema = z.strictObject({ kind: z.literal("toy"), name: z.string(), players: hostsSchema });
 type ToyArgs = z.output<typeof schema>;

@@ -1,6 +1,6 @@
 /** Counts in a review are bounds, so that live writes do not change what was reviewed. */
 import fc from "fast-check";
-import { upperBound } from "../../../core/migration/strategies/bounds";
+import { upperBound } from "../../../core/migration/plan/bounds";
 
 test.each([
   [0, 1],

@@ -1,14 +1,14 @@
 /** The verification that ends every operation, on fake hosts whose ports can answer differently to other hosts. */
 import { fake, migration, moved, NEW, OLD, runs } from "./fake-migration";
 import { stepsOf } from "../../../core/engine/step";
-import { readHistory, type History } from "../../../core/migration/history";
+import { readHistory, type History } from "../../../core/migration/state/history";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
-import { verifyMigration } from "../../../core/migration/verification";
-import { DialFailed } from "../../../core/transports/contract";
-import { parseSrvr } from "../../../core/zookeeper/client/fourlw";
-import { RESERVED_ADDRESS } from "../../../core/zookeeper/status";
+import { verifyMigration } from "../../../core/migration/operations/verification";
+import { DialFailed } from "../../../core/host/contract";
+import { parseSrvr } from "../../../core/zookeeper/protocol/four-letter-words";
+import { RESERVED_ADDRESS } from "../../../core/zookeeper/protocol/srvr";
 import { runWith } from "../engine/scene";
-import { SRVR_3_4_14 } from "../transports/fourlw-recorded";
+import { SRVR_3_4_14 } from "../host/fourlw-recorded";
 import { answering, type State } from "../zookeeper/answering";
 
 const SERVED_ZXID = parseSrvr(SRVR_3_4_14).zxid!;

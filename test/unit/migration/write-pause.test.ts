@@ -2,8 +2,8 @@
 import type { Run } from "../../../core/engine/journal";
 import { moveTo } from "../../../core/engine/operation";
 import type { Route } from "../../../core/engine/route";
-import { readHistory } from "../../../core/migration/history";
-import { findWritePause } from "../../../core/migration/repoint/repoint";
+import { readHistory } from "../../../core/migration/state/history";
+import { findWritePause } from "../../../core/migration/operations/repoint";
 import { formatWrites, WRITES_GO_ON } from "../../../core/migration/session/status";
 import { reportOf } from "../../../core/report/model";
 import { context, sampleRun } from "../report/sample";

@@ -1,8 +1,8 @@
 /** The fake clients, and the way of their connections through the hosts' firewalls. */
 import type { ActiveSide } from "../../../core/engine/operation";
-import { OpCode } from "../../../core/zookeeper/files/txn-types";
-import { splitServer } from "../../../core/zookeeper/named-servers";
-import { RESERVED_ADDRESS } from "../../../core/zookeeper/status";
+import { OpCode } from "../../../core/zookeeper/protocol/files/txn-types";
+import { splitServer } from "../../../core/host/addresses";
+import { RESERVED_ADDRESS } from "../../../core/zookeeper/protocol/srvr";
 import type { Cluster, Machine, ServerMachine } from "./cluster";
 import { isServer, isServing, LAYOUTS } from "./cluster";
 import { encodeInt, encodeSetCounter } from "./data-files";
@@ -15,7 +15,7 @@ export type Route =
   | { readonly server: ServerMachine; readonly seenAs: string }
   | { readonly failure: "refused" | "unanswered" };
 
-/** Where a connection to a client port ends. The rules are those of `port-rule.ts` and `forwarding/rules.ts`. */
+/** Where a connection to a client port ends. The rules are those of `port-rule.ts` and `server/forwarding-rules.ts`. */
 export function routeToClientPort(cluster: Cluster, from: Machine, address: string, port: number): Route {
   const server = findMachine(cluster, from, address);
   if (server?.outage === "powered off") return { failure: "unanswered" };

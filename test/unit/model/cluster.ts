@@ -3,7 +3,7 @@
  * operator's process leaves behind. `zookeeper.ts` makes the servers act, and `clients.ts` their clients.
  */
 import type { ActiveSide } from "../../../core/engine/operation";
-import { NO_LOG, NO_LOG_DIR } from "../../../core/zookeeper/files/file-name";
+import { NO_LOG, NO_LOG_DIR } from "../../../core/zookeeper/protocol/files/file-name";
 import { ensemble, existing } from "../zookeeper/samples";
 import type { Tree, Txn } from "./data-files";
 import { Disk } from "./disk";
@@ -54,7 +54,7 @@ export interface ServerProcess {
   readonly unlogged: readonly Txn[];
 }
 
-/** What `core/zookeeper/forwarding/rules.ts` leaves on a host. */
+/** What `core/zookeeper/server/forwarding-rules.ts` leaves on a host. */
 export interface Forwarding {
   /** From the file `on`, which outlives a reboot. Absent once the forwarding was stopped. */
   readonly to?: { readonly address: string; readonly port: number };

@@ -5,12 +5,12 @@
  * The only application data is the znode `/counter`. Every client write increments its version, so a server has all
  * acknowledged writes exactly if that version equals their number.
  */
-import { JuteReader, JuteWriter } from "../../../core/zookeeper/client/zkwire/jute";
-import { adler32, ADLER32_START } from "../../../core/zookeeper/files/adler32";
-import { Summariser } from "../../../core/zookeeper/files/tree-summary";
-import { OpCode } from "../../../core/zookeeper/files/txn-types";
-import { ZnodeView } from "../../../core/zookeeper/files/znode";
-import { unframed } from "../../../core/zookeeper/live/quorum-packet";
+import { JuteReader, JuteWriter } from "../../../core/zookeeper/protocol/client/jute";
+import { adler32, ADLER32_START } from "../../../core/zookeeper/protocol/files/adler32";
+import { Summariser } from "../../../core/zookeeper/protocol/files/tree-summary";
+import { OpCode } from "../../../core/zookeeper/protocol/files/txn-types";
+import { ZnodeView } from "../../../core/zookeeper/protocol/files/znode";
+import { unframed } from "../../../core/zookeeper/protocol/quorum-packet";
 
 export const COUNTER_PATH = "/counter";
 

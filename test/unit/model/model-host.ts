@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import { Readable, type Duplex } from "node:stream";
 import { CommandFailed, HostUnreachable } from "../../../core/engine/errors";
-import { DialFailed } from "../../../core/transports/contract";
+import { DialFailed } from "../../../core/host/contract";
 import type {
   Held,
   Host,
@@ -11,11 +11,11 @@ import type {
   RunOptions,
   RunResult,
   Written,
-} from "../../../core/transports/contract";
-import { LAST_LINE } from "../../../core/transports/look";
+} from "../../../core/host/contract";
+import { LAST_LINE } from "../../../core/host/look";
 import { onHost } from "../runtime";
 import { formatOwnAddress } from "../sockets";
-import { collect } from "../zookeeper/files/recorded";
+import { collect } from "../zookeeper/protocol/recorded";
 import { findMachine, routeToClientPort } from "./clients";
 import { getLeader, isServer, QUORUM_PORT, type Cluster, type Machine } from "./cluster";
 import { settle } from "./invariants";

@@ -5,10 +5,10 @@
 import { MigrationError } from "../../../core/engine/errors";
 import type * as InOrder from "../../../core/engine/in-order";
 import type { ActiveSide } from "../../../core/engine/operation";
-import type { MigrationArgs } from "../../../core/migration/args";
-import { moveData, repointOrRollBack } from "../../../core/migration/migration";
-import { isAsWanted } from "../../../core/migration/preview";
-import { observeStatus, type MigrationStatus } from "../../../core/migration/status";
+import type { MigrationArgs } from "../../../core/migration/state/args";
+import { moveData, repointOrRollBack } from "../../../core/migration/operations/move";
+import { isAsWanted } from "../../../core/migration/operations/preview";
+import { observeStatus, type MigrationStatus } from "../../../core/migration/operations/status";
 import { parseMigration } from "../inputs";
 import { ensembleInput, existing } from "../zookeeper/samples";
 import { CONSUMER_CONFIG } from "./clients";
@@ -41,7 +41,7 @@ let hosts: ReadonlyMap<string, ModelHost>;
 let atCrashPoint: Command["atCrashPoint"];
 let lastProgressAt = 0;
 
-jest.mock("../../../core/transports/ssh", () => ({ openHost: async (name: string) => hosts.get(name) }));
+jest.mock("../../../core/host/ssh", () => ({ openHost: async (name: string) => hosts.get(name) }));
 jest.mock("../../../core/migration/session/crash-point", () => ({
   crashPoint() {
     lastProgressAt = performance.now();

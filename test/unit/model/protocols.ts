@@ -1,11 +1,11 @@
 /** The ports of a fake server: four-letter words and sessions on the client port, and learners on the quorum port. */
 import { Duplex } from "node:stream";
-import { Code } from "../../../core/zookeeper/client/zkwire/errors";
-import { Framer } from "../../../core/zookeeper/client/zkwire/framer";
-import { JuteReader, JuteWriter } from "../../../core/zookeeper/client/zkwire/jute";
-import { OpCode } from "../../../core/zookeeper/client/zkwire/records";
-import { OpCode as TxnType } from "../../../core/zookeeper/files/txn-types";
-import { encodePacket, PacketType, unframed } from "../../../core/zookeeper/live/quorum-packet";
+import { Code } from "../../../core/zookeeper/protocol/client/errors";
+import { Framer } from "../../../core/zookeeper/protocol/client/framer";
+import { JuteReader, JuteWriter } from "../../../core/zookeeper/protocol/client/jute";
+import { OpCode } from "../../../core/zookeeper/protocol/client/records";
+import { OpCode as TxnType } from "../../../core/zookeeper/protocol/files/txn-types";
+import { encodePacket, PacketType, unframed } from "../../../core/zookeeper/protocol/quorum-packet";
 import { CLIENT_TIMEOUT_MS, closeSession, openSession } from "./clients";
 import type { Cluster, ServerMachine } from "./cluster";
 import { getMembers, isServing, LAYOUTS } from "./cluster";

@@ -1,7 +1,7 @@
 /** A step may be repeated after a kill or a lost answer. So applying or undoing it twice must equal doing so once. */
 import { prepareCluster, SCENARIOS, upAmidClients } from "./scenarios";
 import { otherSide } from "../../../core/engine/advice";
-import { handlers } from "../../../core/migration/handlers";
+import { handlers } from "../../../core/migration/session/handlers";
 import { copyCluster, type Cluster } from "./cluster";
 import { checkFinished } from "./invariants";
 import { TIME_LIMIT_MS } from "./sample";

@@ -6,7 +6,7 @@
  */
 import { posix } from "node:path";
 import { CommandFailed } from "../../../core/engine/errors";
-import { NO_LOG, NO_LOG_DIR } from "../../../core/zookeeper/files/file-name";
+import { NO_LOG, NO_LOG_DIR } from "../../../core/zookeeper/protocol/files/file-name";
 import { endOf } from "../sockets";
 import { startConsumer, stopConsumer } from "./clients";
 import type { Cluster, Machine, ServerMachine } from "./cluster";
@@ -15,7 +15,7 @@ import { EMPTY_LOG } from "./data-files";
 import type { Disk } from "./disk";
 import { NotModelled } from "./not-modelled";
 import { loadData, startServer, writeSnapshot } from "./zookeeper";
-import { RENAMED_MYID } from "../../../core/zookeeper/disable";
+import { RENAMED_MYID } from "../../../core/zookeeper/server/disable";
 
 export const SERVER_PID = 7;
 export const SERVER_CONFIG = "/etc/zoo.cfg";
@@ -45,7 +45,7 @@ export const CONSUMER_COMMANDS = {
 
 /** Scripts that change a host. The key is a piece of text that no other script has. */
 const CHANGES: Readonly<Record<string, Script>> = {
-  // zookeeper/disable.ts
+  // server/disable.ts
   "mv -fT myid"({ disk }, dataDir, dataLogDir) {
     disk.move(`${dataDir}/myid`, `${dataDir}/${RENAMED_MYID}`);
     for (const notice of [NO_LOG, `${NO_LOG_DIR}/README`])
@@ -109,11 +109,11 @@ const CHANGES: Readonly<Record<string, Script>> = {
         disk.remove(`${dataLogDir}/version-2/${name}`);
   },
 
-  // zookeeper/live/port-rule.ts
+  // server/port-rule.ts
   "say_failure close": ({ server }, _port, silent) => void (server.portRule = silent ? "drop" : "reject"),
   "has nft && nft delete": ({ server }) => void (server.portRule = undefined),
 
-  // zookeeper/forwarding/rules.ts
+  // server/forwarding-rules.ts
   'locked begin "$2" "$3"'({ server }, _port, address, pairs) {
     const to = { address, port: Number(pairs.split(":")[1]) };
     server.forwarding = { hasKeeper: false, ...server.forwarding, to, hasRule: true };
@@ -128,7 +128,7 @@ const CHANGES: Readonly<Record<string, Script>> = {
   },
   "systemctl disable --quiet --now": ({ server }) => void (server.forwarding = undefined),
 
-  // transports/safe-paths.ts
+  // host/safe-paths.ts
   '\nremove_path "$1"': ({ disk }, path) => disk.remove(path),
 
   // journal/
@@ -138,7 +138,7 @@ const CHANGES: Readonly<Record<string, Script>> = {
 
 /** Scripts that only read, with keys as in {@link CHANGES}. */
 const QUERIES: Readonly<Record<string, Script>> = {
-  // zookeeper/disable.ts
+  // server/disable.ts
   "! is_disabled || echo yes"({ disk }, dataDir, dataLogDir) {
     const entries = FENCE_NAMES.map((name) => disk.stat(`${dataLogDir}/version-2/${name}`));
     const isRenamed = disk.exists(`${dataDir}/${RENAMED_MYID}`) && !disk.exists(`${dataDir}/myid`);
@@ -181,7 +181,7 @@ const QUERIES: Readonly<Record<string, Script>> = {
       .split("\n")
       .findLast((line) => new RegExp(pattern).test(line)),
 
-  // zookeeper/live/port-rule.ts
+  // server/port-rule.ts
   "then echo closed": ({ server }) => server.portRule && "closed",
   "say_failure try": () => undefined,
   "ss -K state": () => undefined,
@@ -194,14 +194,14 @@ const QUERIES: Readonly<Record<string, Script>> = {
   "for set in connections addresses": () => undefined,
   "|| echo systemd=yes": () => "systemd=yes",
 
-  // zookeeper/running-config.ts and supervisor.ts. Servers are started by zkServer.sh.
+  // discovery/running-config.ts and supervisor.ts. Servers are started by zkServer.sh.
   "on_host()": (_context, _pid, dataDir, dataLogDir) => [
     `folder=data ${dataDir}`,
     `folder=logs ${dataLogDir}`,
   ],
   "say runit": () => undefined,
 
-  // transports/sockets.ts and programs.ts
+  // host/sockets.ts and programs.ts
   'pids=$(listeners "$port")': ({ machine }, ...ports) =>
     ports
       .filter((port) => isListening(machine, Number(port)))

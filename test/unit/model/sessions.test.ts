@@ -2,8 +2,8 @@
 import { up } from "./operator";
 import { prepareCluster, SCENARIOS } from "./scenarios";
 import type { ActiveSide } from "../../../core/engine/operation";
-import { showZxid } from "../../../core/zookeeper/files/file-name";
-import { OpCode } from "../../../core/zookeeper/files/txn-types";
+import { showZxid } from "../../../core/zookeeper/protocol/files/file-name";
+import { OpCode } from "../../../core/zookeeper/protocol/files/txn-types";
 import { CLIENT_TIMEOUT_MS, closeSession } from "./clients";
 import { getMembers, type Cluster } from "./cluster";
 import { commit } from "./zookeeper";

@@ -1,7 +1,7 @@
 /** Servers of the source lose their data while they are fenced. Starting them again must never elect an empty leader. */
 import { up, type Command } from "./operator";
 import { prepareCluster, SCENARIOS } from "./scenarios";
-import type { MigrationArgs } from "../../../core/migration/args";
+import type { MigrationArgs } from "../../../core/migration/state/args";
 import {
   copyCluster,
   getLeader,

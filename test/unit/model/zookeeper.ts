@@ -3,8 +3,8 @@
  * killed. Elections and syncing take no time.
  */
 import type { ActiveSide } from "../../../core/engine/operation";
-import { parseFileName } from "../../../core/zookeeper/files/file-name";
-import { OpCode } from "../../../core/zookeeper/files/txn-types";
+import { parseFileName } from "../../../core/zookeeper/protocol/files/file-name";
+import { OpCode } from "../../../core/zookeeper/protocol/files/txn-types";
 import type { Cluster, ServerMachine, ServerProcess } from "./cluster";
 import { getLeader, getMembers, isDisabled, isServing, LAYOUTS, QUORUM, SERVER_LOG, SIDES } from "./cluster";
 import type { Request, Tree, Txn } from "./data-files";

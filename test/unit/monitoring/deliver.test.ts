@@ -1,6 +1,6 @@
 import { CommandFailed, Refusal } from "../../../core/engine/errors";
 import { deliverMonitoring } from "../../../core/monitoring/deliver";
-import type { Host, RunResult } from "../../../core/transports/contract";
+import type { Host, RunResult } from "../../../core/host/contract";
 
 const CONFIG = "/etc/prometheus/prometheus.yml";
 const RULES = "/etc/prometheus/zookeeper/rules/zookeeper.yml";

@@ -2,20 +2,20 @@
 import { fake, migration, moved, NEW, runs } from "../migration/fake-migration";
 import { stepsOf } from "../../../core/engine/step";
 import { recordUnexpectedStart } from "../../../core/journal/unexpected-starts";
-import { argumentsOf } from "../../../core/migration/args";
-import { observeConsumers } from "../../../core/migration/consumers";
-import { readHistory } from "../../../core/migration/history";
-import { isUnused } from "../../../core/migration/decide/unused";
+import { argumentsOf } from "../../../core/migration/state/args";
+import { observeConsumers } from "../../../core/migration/state/consumers";
+import { readHistory } from "../../../core/migration/state/history";
+import { isUnused } from "../../../core/migration/state/unused";
 import { repointStages } from "../../../core/migration/plan/consumer-stages";
 import { planOperationOffline } from "../../../core/migration/plan/offline";
 import { planRollback } from "../../../core/migration/plan/rollback";
-import { verifyCopy } from "../../../core/zookeeper/tree/verify-copy";
+import { verifyCopy } from "../../../core/zookeeper/steps/tree/verify-copy";
 import { runWith } from "../engine/scene";
 import { formatSockets } from "../sockets";
 import { contextOf, FakeHost } from "../runtime";
 import { hosts } from "../zookeeper/samples";
 import { recordedRun } from "./recorded";
-import { askedRoute } from "../../../core/migration/route";
+import { askedRoute } from "../../../core/migration/state/route";
 import { handlers, RECORD } from "./scene";
 
 const PEGASUS = {

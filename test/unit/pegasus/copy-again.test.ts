@@ -1,7 +1,7 @@
 /** Whether the copy is brought up to date depends on which meta servers were started since. */
 import { recordUnexpectedStart } from "../../../core/journal/unexpected-starts";
 import { findMetasOn } from "../../../core/consumers/pegasus/joined-ensemble";
-import { DialFailed } from "../../../core/transports/contract";
+import { DialFailed } from "../../../core/host/contract";
 import { FakeRuntime } from "../runtime";
 import { hosts } from "../zookeeper/samples";
 import { handlers, stepIn } from "./scene";

@@ -3,7 +3,7 @@ import { consumerHandlers } from "../../../core/consumers/drivers";
 import { pegasusSchema, type PegasusArgs } from "../../../core/consumers/pegasus/args";
 import type { ActiveSide } from "../../../core/engine/operation";
 import type { JsonObject } from "../../../core/engine/step";
-import type { Ensemble } from "../../../core/zookeeper/ensemble";
+import type { Ensemble } from "../../../core/zookeeper/server/ensemble";
 import { contextOf, fakeEnsemble, type FakeRuntime } from "../runtime";
 import { CONFIG_PATH } from "./running-meta";
 

@@ -1,7 +1,7 @@
 /** Which metas the shell may ask. It picks one at random, and a stopped one costs more time than the leases last. */
 import { GET_META_LEVEL } from "../../../core/consumers/pegasus/read/meta-level";
 import { askShell, withoutMetas, type ShellPlace } from "../../../core/consumers/pegasus/shell";
-import { DialFailed } from "../../../core/transports/contract";
+import { DialFailed } from "../../../core/host/contract";
 import { httpSaying } from "../clickhouse/scene";
 import { formatSockets } from "../sockets";
 import { FakeRuntime } from "../runtime";

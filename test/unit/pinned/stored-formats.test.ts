@@ -4,7 +4,7 @@
  */
 import { PHASE_NAMES, stepsOf } from "../../../core/engine/step";
 import { FORMAT, toStored } from "../../../core/engine/stored-plan";
-import { ensembleId, migrationId } from "../../../core/migration/args";
+import { ensembleId, migrationId } from "../../../core/migration/state/args";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { outputs } from "../../../core/resources/lifecycle";
 import { parseMigration } from "../inputs";

@@ -1,13 +1,13 @@
 /** The ensemble's resource logs in only as the current operator, and does not stand in the way of a rollback. */
 import { ensemble } from "../../../core/resources/ensemble";
-import type { HostArgs } from "../../../core/transports/contract";
+import type { HostArgs } from "../../../core/host/contract";
 import { FakeHost } from "../runtime";
 import { ensembleInput, NEW_HOSTS } from "../zookeeper/samples";
 
 const keysUsed = new Set<string | undefined>();
 
 /** Every host is down, so the ensemble can be neither reviewed nor repaired. */
-jest.mock("../../../core/transports/ssh", () => ({
+jest.mock("../../../core/host/ssh", () => ({
   async openHost(name: string, { connection }: HostArgs) {
     keysUsed.add(connection.privateKeyFile);
     return Object.assign(new FakeHost(name), { down: "no route" });

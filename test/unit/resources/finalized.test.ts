@@ -1,8 +1,8 @@
 /** Once a migration is finalized, none of its resources contacts the old hosts, whatever has changed. */
 import { CLICKHOUSE, fake, migration as parsed, NEW, OLD } from "../migration/fake-migration";
 import { FINALIZED_MARK } from "../../../core/journal/folder";
-import { migrationId } from "../../../core/migration/args";
-import { migrationSchema } from "../../../core/migration/schema";
+import { migrationId } from "../../../core/migration/state/args";
+import { migrationSchema } from "../../../core/migration/state/schema";
 import { discoverFinalized } from "../../../core/migration/session/finalized";
 import type { CheckResult, Properties } from "../../../core/resources/lifecycle";
 import { migration } from "../../../core/resources/migration";

@@ -4,7 +4,7 @@ import { homedir, tmpdir } from "node:os";
 import { join } from "node:path";
 import { stringify } from "yaml";
 import type { Lifecycle } from "../../../core/resources/lifecycle";
-import { localPath, toPortablePath } from "../../../core/transports/local-path";
+import { localPath, toPortablePath } from "../../../core/host/local-path";
 import { withCurrentSettings } from "../../../providers/with-current-settings";
 import { applyCurrentSettings } from "../../../stacks/current-settings";
 import { runPulumi } from "../../../stacks/run-pulumi";

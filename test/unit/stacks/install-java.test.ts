@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import * as pulumi from "@pulumi/pulumi";
 import { utils } from "ssh2";
-import type { Connection, HostArgs } from "../../../core/transports/contract";
+import type { Connection, HostArgs } from "../../../core/host/contract";
 import { installJava } from "../../../stacks/install-java";
 
 const hostKey = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIIxk3uZ3H3J0eYk5oIhsfq0V2m7q5nE7Y1m4CFCvXcYa";

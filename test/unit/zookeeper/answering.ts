@@ -1,9 +1,9 @@
 /** Imitates a server's client port, which answers four-letter words. */
 import { Duplex } from "node:stream";
 import { HostUnreachable } from "../../../core/engine/errors";
-import { DialFailed } from "../../../core/transports/contract";
-import type { Mode } from "../../../core/zookeeper/client/fourlw";
-import { SRVR_3_4_14 } from "../transports/fourlw-recorded";
+import { DialFailed } from "../../../core/host/contract";
+import type { Mode } from "../../../core/zookeeper/protocol/four-letter-words";
+import { SRVR_3_4_14 } from "../host/fourlw-recorded";
 
 /** A server's mode, or why there is none. Without a quorum it runs, but does not serve. Dead hosts may be late. */
 export type State = Mode | "no quorum" | "late" | "stopped" | "unreachable";

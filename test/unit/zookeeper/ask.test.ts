@@ -1,8 +1,8 @@
 /** A slow server is not down. The tests are as slow as the server. */
 import { Duplex } from "node:stream";
 import { setTimeout as pause } from "node:timers/promises";
-import { askPatiently, askSrvr } from "../../../core/zookeeper/client/ask-server";
-import { SRVR_3_4_14 } from "../transports/fourlw-recorded";
+import { askPatiently, askSrvr } from "../../../core/zookeeper/server/ask-server";
+import { SRVR_3_4_14 } from "../host/fourlw-recorded";
 import { FakeHost } from "../runtime";
 
 /** @param takesMs the delay of each connection, in order. The last one counts for all later ones */

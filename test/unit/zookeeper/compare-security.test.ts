@@ -1,7 +1,7 @@
 /** Compares the DIGEST-MD5 logins of a running source with those given for the target, on fake hosts. */
-import { ensembleOf } from "../../../core/zookeeper/ensemble-of";
-import { compareSecurity } from "../../../core/zookeeper/security/compare";
-import { JAAS } from "../../../core/zookeeper/settings";
+import { ensembleOf } from "../../../core/zookeeper/server/ensemble-of";
+import { compareSecurity } from "../../../core/migration/preflight/compare-security";
+import { JAAS } from "../../../core/zookeeper/config/settings";
 import { known } from "../../../core/engine/fact";
 import { FakeRuntime, fakeEnsemble } from "../runtime";
 import { ensemble, existing, hosts, serving } from "./samples";

@@ -1,7 +1,7 @@
 /** The files that we write on a host, byte by byte, and how they follow the arguments. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { configFiles } from "../../../core/zookeeper/config-files";
+import { configFiles } from "../../../core/zookeeper/config/config-files";
 import type { EnsembleInput } from "../inputs";
 import { ensemble } from "./samples";
 

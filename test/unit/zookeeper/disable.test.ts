@@ -11,14 +11,14 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { NO_LOG, NO_LOG_DIR, parseFileName } from "../../../core/zookeeper/files/file-name";
+import { NO_LOG, NO_LOG_DIR, parseFileName } from "../../../core/zookeeper/protocol/files/file-name";
 import {
   isDisabled,
   disableServer,
   enableServer,
   enableByHand,
   enableWhileClosed,
-} from "../../../core/zookeeper/disable";
+} from "../../../core/zookeeper/server/disable";
 import { shellHost } from "../shell";
 
 const host = shellHost("zk1");

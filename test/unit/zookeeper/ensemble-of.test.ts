@@ -1,5 +1,5 @@
 /** What the plans of a move know about both kinds of ensembles. */
-import { ensembleOf } from "../../../core/zookeeper/ensemble-of";
+import { ensembleOf } from "../../../core/zookeeper/server/ensemble-of";
 import type { EnsembleInput } from "../inputs";
 import { ensemble, existing, hosts } from "./samples";
 

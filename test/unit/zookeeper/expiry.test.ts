@@ -2,14 +2,14 @@
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { ensembleOf } from "../../../core/zookeeper/ensemble-of";
-import { buildStartScript, restartFor, type Expiry } from "../../../core/zookeeper/service/expiry";
-import { start, startStep } from "../../../core/zookeeper/service/start";
+import { ensembleOf } from "../../../core/zookeeper/server/ensemble-of";
+import { buildStartScript, restartFor, type Expiry } from "../../../core/zookeeper/server/expiry";
+import { start, startStep } from "../../../core/zookeeper/steps/service/start";
 import { contextOf, fakeEnsemble, FakeRuntime } from "../runtime";
 import { shellHost } from "../shell";
 import { answering, type State } from "./answering";
 import { ensemble as managedArgs } from "./samples";
-import { resumeExpiry, resumeExpiryStep } from "../../../core/zookeeper/service/resume-expiry";
+import { resumeExpiry, resumeExpiryStep } from "../../../core/zookeeper/steps/service/resume-expiry";
 
 const FLAG = "-Dznode.container.checkIntervalMs=2147483647";
 

@@ -1,8 +1,8 @@
 /** Which releases let their servers log in to each other with DIGEST-MD5. The host is a fake that has no files. */
-import type { Host } from "../../../core/transports/contract";
-import { LAST_LINE } from "../../../core/transports/look";
+import type { Host } from "../../../core/host/contract";
+import { LAST_LINE } from "../../../core/host/look";
 import { checkSecurity } from "../../../core/zookeeper/security/check-own";
-import { JAAS } from "../../../core/zookeeper/settings";
+import { JAAS } from "../../../core/zookeeper/config/settings";
 import { ensemble, hosts } from "./samples";
 
 const MODULE = 'org.apache.zookeeper.server.auth.DigestLoginModule required username="peer" password="x";';

@@ -5,8 +5,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { CommandFailed } from "../../../core/engine/errors";
 import { waitFor } from "../../../core/engine/wait";
-import { RELAY_OUTPUT } from "../../../core/zookeeper/service/relay-output";
-import { startServer } from "../../../core/zookeeper/service/start-server";
+import { RELAY_OUTPUT } from "../../../core/zookeeper/server/relay-output";
+import { startServer } from "../../../core/zookeeper/server/start-server";
 import { fakeEnsemble, FakeHost } from "../runtime";
 
 let folder: string;

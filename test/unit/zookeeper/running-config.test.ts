@@ -1,5 +1,5 @@
 /** A server runs with what ZooKeeper reads from its files, not with their text. */
-import { readRunningConfig } from "../../../core/zookeeper/running-config";
+import { readRunningConfig } from "../../../core/zookeeper/discovery/running-config";
 import { FakeHost } from "../runtime";
 import { ifKnown, whyUnknown } from "../../../core/engine/fact";
 import { formatServer } from "../sockets";

@@ -1,11 +1,11 @@
 /** Ensembles and hosts as a user would write them, for tests that change one thing at a time. */
-import type { EnsembleArgs } from "../../../core/zookeeper/args";
+import type { EnsembleArgs } from "../../../core/zookeeper/config/args";
 import type { EnsembleInput } from "../inputs";
-import type { Mode } from "../../../core/zookeeper/client/fourlw";
-import { ensembleSchema } from "../../../core/zookeeper/args";
-import type { SeenServer, ServerFacts } from "../../../core/zookeeper/observe";
-import type { Ensemble } from "../../../core/zookeeper/ensemble";
-import { completeEnsemble } from "../../../core/zookeeper/complete";
+import type { Mode } from "../../../core/zookeeper/protocol/four-letter-words";
+import { ensembleSchema } from "../../../core/zookeeper/config/args";
+import type { SeenServer, ServerFacts } from "../../../core/zookeeper/observation/observe";
+import type { Ensemble } from "../../../core/zookeeper/server/ensemble";
+import { completeEnsemble } from "../../../core/zookeeper/discovery/complete";
 import { ABSENT, known } from "../../../core/engine/fact";
 
 export const SHA512 = "ab".repeat(64);

@@ -1,7 +1,7 @@
 /** What is read from JAAS files, keytabs and the settings of ports. */
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { clientPortsIn } from "../../../core/zookeeper/client-ports";
+import { clientPortsIn } from "../../../core/zookeeper/config/client-ports";
 import { formatJaas, parseJaas, usersOf } from "../../../core/zookeeper/security/jaas";
 import { principalsIn } from "../../../core/zookeeper/security/keytab";
 import { QUORUM_LOGIN } from "../../../core/zookeeper/security/quorum-login-class";

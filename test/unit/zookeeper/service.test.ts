@@ -1,10 +1,10 @@
 /** When servers count as one ensemble: there is a leader, and all others have joined it. */
 import { CommandFailed } from "../../../core/engine/errors";
 import type { Step } from "../../../core/engine/step";
-import { joined, joinedStep } from "../../../core/zookeeper/service/joined";
-import { sessionIds, sessionIdsSteps } from "../../../core/zookeeper/service/session-ids";
-import { start, startStep } from "../../../core/zookeeper/service/start";
-import { stop, stopStep } from "../../../core/zookeeper/service/stop";
+import { joined, joinedStep } from "../../../core/zookeeper/steps/service/joined";
+import { sessionIds, sessionIdsSteps } from "../../../core/zookeeper/steps/service/session-ids";
+import { start, startStep } from "../../../core/zookeeper/steps/service/start";
+import { stop, stopStep } from "../../../core/zookeeper/steps/service/stop";
 import { formatSockets } from "../sockets";
 import { contextOf, fakeEnsemble, FakeRuntime } from "../runtime";
 import { answering, type State } from "./answering";

@@ -1,6 +1,10 @@
 /** Settings are parsed by the rules of the ZooKeeper class that reads each of them. */
-import { DEFAULT_JUTE_MAX_BUFFER, isEnabled, readInteger } from "../../../core/zookeeper/setting-values";
-import { propertiesIn } from "../../../core/zookeeper/settings";
+import {
+  DEFAULT_JUTE_MAX_BUFFER,
+  isEnabled,
+  readInteger,
+} from "../../../core/zookeeper/config/setting-values";
+import { propertiesIn } from "../../../core/zookeeper/config/settings";
 
 const only = (key: string, value: string | undefined) => new Map(value === undefined ? [] : [[key, value]]);
 

@@ -1,9 +1,9 @@
 /** What a new ensemble inherits, and what is said about the rest. */
-import { ensembleSchema } from "../../../core/zookeeper/args";
-import { compareSettings } from "../../../core/zookeeper/compare-settings";
-import { completeEnsemble } from "../../../core/zookeeper/complete";
+import { ensembleSchema } from "../../../core/zookeeper/config/args";
+import { compareSettings } from "../../../core/migration/preflight/compare-settings";
+import { completeEnsemble } from "../../../core/zookeeper/discovery/complete";
 import { withTlsProtocol } from "../../../core/zookeeper/security/credentials";
-import { inheritedOf } from "../../../core/zookeeper/settings";
+import { inheritedOf } from "../../../core/zookeeper/config/settings";
 import type { EnsembleInput } from "../inputs";
 import { ensemble, ensembleInput } from "./samples";
 

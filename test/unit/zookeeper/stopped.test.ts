@@ -1,7 +1,7 @@
 /** A server is stopped if no process listens and it answers nowhere. The hosts are fakes. */
 import { PassThrough } from "node:stream";
 import { HostUnreachable } from "../../../core/engine/errors";
-import { observeStopped, PATIENCE_MS } from "../../../core/zookeeper/service/stopped";
+import { observeStopped, PATIENCE_MS } from "../../../core/zookeeper/server/stopped";
 import { formatSockets } from "../sockets";
 import { FakeRuntime } from "../runtime";
 import { answering } from "./answering";

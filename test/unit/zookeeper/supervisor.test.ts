@@ -5,7 +5,7 @@ import { chmodSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync }
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ifKnown } from "../../../core/engine/fact";
-import { commandsOf, supervisorOf } from "../../../core/zookeeper/supervisor";
+import { commandsOf, supervisorOf } from "../../../core/zookeeper/discovery/supervisor";
 import { shellHost } from "../shell";
 
 let folder: string;

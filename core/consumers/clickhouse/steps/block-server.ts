@@ -3,7 +3,7 @@ import { z } from "zod";
 import { isTakenOut, MigrationError } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
-import { sideParam } from "../../../zookeeper/define-step";
+import { sideParam } from "../../../zookeeper/steps/definition/define-step";
 import { SERVICE_TIMEOUT_MS } from "../../steps/service";
 import { serverOf } from "../asked-server";
 import { addBlock, isBlocked, removeBlock, type Block } from "../block";

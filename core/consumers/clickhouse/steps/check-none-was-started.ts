@@ -7,7 +7,7 @@ import { z } from "zod";
 import { namesOf } from "../../../arguments/hosts";
 import { NeedsDecision } from "../../../engine/advice";
 import type { Step } from "../../../engine/step";
-import { runsOnce } from "../../../zookeeper/define-step";
+import { runsOnce } from "../../../zookeeper/steps/definition/define-step";
 import { ensureServerIsDown, downId } from "./ensure-server-is-down";
 import { defineClickHouseStep, type Subject } from "./define";
 

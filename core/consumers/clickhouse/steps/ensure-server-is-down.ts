@@ -10,7 +10,7 @@ import {
   recordUnexpectedStart,
   type StoppedConsumerServer,
 } from "../../../journal/unexpected-starts";
-import { nameParam } from "../../../zookeeper/define-step";
+import { nameParam } from "../../../zookeeper/steps/definition/define-step";
 import { SERVICE_TIMEOUT_MS } from "../../steps/service";
 import { isBlocked } from "../block";
 import { connected } from "../../connected";

@@ -5,7 +5,7 @@
 import { z } from "zod";
 import { isTakenOut } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
-import { isListening } from "../../../transports/sockets";
+import { isListening } from "../../../host/sockets";
 import { SERVICE_TIMEOUT_MS } from "../../steps/service";
 import { portOf } from "../asked-server";
 import type { ReplicaServerFacts } from "../observe";

@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { namesOf } from "../../../arguments/hosts";
 import type { Step } from "../../../engine/step";
-import { runsOnce } from "../../../zookeeper/define-step";
+import { runsOnce } from "../../../zookeeper/steps/definition/define-step";
 import { serverOf } from "../asked-server";
 import { runCanary } from "../canary";
 import { MAIN } from "../loaded";

@@ -6,7 +6,7 @@ import { z } from "zod";
 import { Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { readEdited, rewrite } from "../../../journal/originals";
-import { runsOnce } from "../../../zookeeper/define-step";
+import { runsOnce } from "../../../zookeeper/steps/definition/define-step";
 import { noPlace } from "../check-configuration";
 import { readConfiguration, writeRecord } from "../configuration";
 import type { ReplicaServerFacts } from "../observe";

@@ -3,7 +3,7 @@
  * lost. A meta may have been started since the plan was made, so this comes right before the first copy.
  */
 import type { Step } from "../../../engine/step";
-import { runsOnce } from "../../../zookeeper/define-step";
+import { runsOnce } from "../../../zookeeper/steps/definition/define-step";
 import type { Pegasus } from "../observe";
 import { overwritingOf, overwritingParams, refuseOverwriting } from "../overwriting";
 import { definePegasusStep, clusterOf, clusterParams, metasOf } from "./define";

@@ -6,14 +6,14 @@ import { Refusal, MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import { dumpTree, namespaceOn, removeTree, surveyTree, type Namespace } from "../../../zookeeper/tree";
-import { namesIn } from "../../../zookeeper/ensemble";
+import { namesIn } from "../../../zookeeper/server/ensemble";
 import { rootOf } from "../check";
 import { chrootOf, lockPathOf, readSettings } from "../config";
 import { RECOVERING, withEnsemble } from "../metadata";
 import type { Pegasus } from "../observe";
 import { definePegasusStep, recordedOf, recordedParams, rootIn, type Context } from "./define";
-import { digestsIn } from "../../../zookeeper/tree/tree-args";
-import { keepDump } from "../../../zookeeper/tree/keep-dump";
+import { digestsIn } from "../../../zookeeper/steps/tree/tree-args";
+import { keepDump } from "../../../zookeeper/steps/tree/keep-dump";
 
 /** The lock node of a killed meta lives as long as its session. */
 const SESSIONS_GONE_MS = 120_000;

@@ -7,13 +7,13 @@ import { namesOf } from "../../../arguments/hosts";
 import { NeedsDecision } from "../../../engine/advice";
 import type { Step } from "../../../engine/step";
 import { settleUnexpectedStarts } from "../../../journal/unexpected-starts";
-import { nameParam } from "../../../zookeeper/define-step";
+import { nameParam } from "../../../zookeeper/steps/definition/define-step";
 import type { Pegasus } from "../observe";
 import { namesServers } from "../read/judge";
 import { downId, ensureMetaIsDown } from "./ensure-meta-is-down";
 import { definePegasusStep, type Context } from "./define";
-import { copyAndVerify } from "../../../zookeeper/tree/verify-copy";
-import { treeOf } from "../../../zookeeper/tree/tree-args";
+import { copyAndVerify } from "../../../zookeeper/steps/tree/verify-copy";
+import { treeOf } from "../../../zookeeper/steps/tree/tree-args";
 
 const znode = z.string().startsWith("/");
 

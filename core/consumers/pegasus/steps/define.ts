@@ -1,7 +1,7 @@
 /** What all of Pegasus's steps are written with. */
 import { z } from "zod";
 import { UnknownHost } from "../../../engine/errors";
-import { nameParam } from "../../../zookeeper/define-step";
+import { nameParam } from "../../../zookeeper/steps/definition/define-step";
 import { consumerStepDefiner, type ConsumerStepContext } from "../../define-step";
 import { pegasusSchema, type PegasusArgs } from "../args";
 import type { Meta } from "../meta-service";

@@ -10,7 +10,7 @@ import {
   recordUnexpectedStart,
   type StoppedConsumerServer,
 } from "../../../journal/unexpected-starts";
-import { nameParam } from "../../../zookeeper/define-step";
+import { nameParam } from "../../../zookeeper/steps/definition/define-step";
 import { readSettings } from "../config";
 import { joinedEnsemble, namesEnsemble } from "../joined-ensemble";
 import { observeLoaded } from "../loaded";

@@ -5,8 +5,8 @@
 import { NeedsDecision } from "../../../engine/advice";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { runsOnce } from "../../../zookeeper/define-step";
-import { isFree } from "../../../zookeeper/service/stop-server";
+import { runsOnce } from "../../../zookeeper/steps/definition/define-step";
+import { isFree } from "../../../zookeeper/server/stop-server";
 import type { PegasusArgs } from "../args";
 import type { MetaFacts, Pegasus } from "../observe";
 import { formatShellFailure } from "../read/answer";

@@ -6,8 +6,8 @@
 import { NeedsDecision } from "../../../engine/advice";
 import type { Step } from "../../../engine/step";
 import { readEdited } from "../../../journal/originals";
-import { runsOnce } from "../../../zookeeper/define-step";
-import { namesIn } from "../../../zookeeper/ensemble";
+import { runsOnce } from "../../../zookeeper/steps/definition/define-step";
+import { namesIn } from "../../../zookeeper/server/ensemble";
 import { lockPathOf } from "../config";
 import { findReturning, observeMetadata } from "../metadata";
 import type { Pegasus } from "../observe";

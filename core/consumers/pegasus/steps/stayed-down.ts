@@ -5,7 +5,7 @@
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { runsOnce } from "../../../zookeeper/define-step";
+import { runsOnce } from "../../../zookeeper/steps/definition/define-step";
 import { keepStopped, readCameBackWith } from "../meta-service";
 import type { MetaFacts, Pegasus } from "../observe";
 import { definePegasusStep, clusterOf, metaOf, metaParams } from "./define";

@@ -6,8 +6,8 @@ import { z } from "zod";
 import { HostUnreachable, ifReachable, isTakenOut, MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
-import type { Host } from "../../../transports/contract";
-import type { RuntimeContext } from "../../../zookeeper/runtime";
+import type { Host } from "../../../host/contract";
+import type { RuntimeContext } from "../../../zookeeper/steps/definition/runtime";
 import { joinedEnsemble } from "../joined-ensemble";
 import { observeLoaded } from "../loaded";
 import {

@@ -1,6 +1,6 @@
 /** Tests the cluster with a table of our own: before the move, to know that this works, and after it. */
 import type { Step } from "../../../engine/step";
-import { runsOnce } from "../../../zookeeper/define-step";
+import { runsOnce } from "../../../zookeeper/steps/definition/define-step";
 import { runCanary } from "../canary";
 import type { Pegasus } from "../observe";
 import { definePegasusStep, clusterOf, clusterParams, shellOf } from "./define";

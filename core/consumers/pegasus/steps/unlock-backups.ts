@@ -6,10 +6,10 @@
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { nameParam, runsOnce } from "../../../zookeeper/define-step";
-import type { Server } from "../../../zookeeper/ensemble";
-import { KeeperError } from "../../../zookeeper/client/zkwire";
-import { isFree } from "../../../zookeeper/service/stop-server";
+import { nameParam, runsOnce } from "../../../zookeeper/steps/definition/define-step";
+import type { Server } from "../../../zookeeper/server/ensemble";
+import { KeeperError } from "../../../zookeeper/protocol/client";
+import { isFree } from "../../../zookeeper/server/stop-server";
 import { znodesOf } from "../check";
 import type { MetaFacts, Pegasus } from "../observe";
 import { definePegasusStep, clusterOf, clusterParams, metasOf, type Context } from "./define";

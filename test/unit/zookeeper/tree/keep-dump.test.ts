@@ -1,6 +1,6 @@
 /** A dump is the only copy of what is overwritten, so no later dump replaces it. */
 import { FakeRuntime, type FakeHost } from "../../runtime";
-import { keepDump } from "../../../../core/zookeeper/tree/keep-dump";
+import { keepDump } from "../../../../core/zookeeper/steps/tree/keep-dump";
 
 /** A host whose files can be looked for, and written as a stream. */
 function writable(host: FakeHost): FakeHost {

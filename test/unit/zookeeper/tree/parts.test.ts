@@ -5,7 +5,7 @@ import { at, childPath, namespaceOn, isReserved, splitPath } from "../../../../c
 import { Meter, formatProgress, type TreeProgress } from "../../../../core/zookeeper/tree/progress";
 import { everCreated } from "../../../../core/zookeeper/tree/read";
 import { pieces } from "../../../../core/zookeeper/tree/write";
-import type { Stat } from "../../../../core/zookeeper/client/zkwire";
+import type { Stat } from "../../../../core/zookeeper/protocol/client";
 
 const world = (perms: number) => ({ perms, scheme: "world", id: "anyone" });
 const digest = (id: string, perms = 31) => ({ perms, scheme: "digest", id });

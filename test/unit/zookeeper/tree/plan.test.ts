@@ -1,8 +1,8 @@
 /** What a move over the wire can do without. */
 import { moveTo } from "../../../../core/engine/operation";
 import { stepsOf } from "../../../../core/engine/step";
-import { ensembleOf } from "../../../../core/zookeeper/ensemble-of";
-import { planTreeMove } from "../../../../core/zookeeper/tree/plan";
+import { ensembleOf } from "../../../../core/zookeeper/server/ensemble-of";
+import { planTreeMove } from "../../../../core/migration/plan/tree";
 import { ensemble, existing } from "../samples";
 
 const from = ensembleOf("source", { ...existing, clientPort: 2181 });

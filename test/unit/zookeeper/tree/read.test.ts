@@ -1,10 +1,10 @@
 /** How znodes are read from servers that do not know every request. */
-import { Code } from "../../../../core/zookeeper/client/zkwire";
-import { serverAt } from "../../../../core/zookeeper/client/zkwire/connect";
-import { OpCode } from "../../../../core/zookeeper/client/zkwire/records";
+import { Code } from "../../../../core/zookeeper/protocol/client";
+import { serverAt } from "../../../../core/zookeeper/protocol/client/connect";
+import { OpCode } from "../../../../core/zookeeper/protocol/client/records";
 import { namespaceOn } from "../../../../core/zookeeper/tree/namespace";
 import { TreeReader } from "../../../../core/zookeeper/tree/read";
-import { FakeServer } from "../../transports/fake-server";
+import { FakeServer } from "../../host/fake-server";
 
 /** Before 3.4.6, a server drops unknown requests without an answer. */
 class OldServer extends FakeServer {

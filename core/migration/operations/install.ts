@@ -1,0 +1,285 @@
+/** The operations of `ZooKeeperEnsemble`: install, change server by server, compare with the arguments, remove. */
+import { namesOf } from "../../arguments/hosts";
+import { unifiedDiff } from "../../editors/edit";
+import { lineSecrets } from "../../editors/secrets";
+import { defineProblem, type Problem } from "../../engine/errors";
+import { ifReachable, Refusal, MigrationError } from "../../engine/errors";
+import type { Run } from "../../engine/journal";
+import { runsOf } from "../../engine/journal";
+import { formatOperation } from "../../engine/operation";
+import type { Span } from "../../engine/timeline";
+import { timelineOf } from "../../engine/timeline";
+import { FINALIZED_MARK } from "../../journal/folder";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import type { EnsembleArgs, WrittenEnsemble } from "../../zookeeper/config/args";
+import { argumentsOfInstall } from "../../zookeeper/steps/definition/arguments";
+import { findGone } from "../../zookeeper/steps/install/gone";
+import type { EnsembleObserved } from "../../zookeeper/steps/install/observe";
+import { observeServers } from "../../zookeeper/steps/install/observe";
+import { differing, driftOf, planEnsemble } from "../../zookeeper/steps/install/plan";
+import { checkPreflight } from "../../zookeeper/steps/install/check-preflight";
+import { preflight } from "../../zookeeper/steps/install/preflight";
+import { checkRelease } from "../../zookeeper/steps/install/check-release";
+import { planRemoval } from "../../zookeeper/steps/install/plan-removal";
+import { enableByHand } from "../../zookeeper/server/disable";
+import { observeEnsemble } from "../../zookeeper/observation/observe";
+import { namesIn, type Ensemble } from "../../zookeeper/server/ensemble";
+import { countByClient, formatConnections, observeClients } from "../../zookeeper/observation/clients";
+import { tryPorts } from "../../zookeeper/steps/install/try-ports";
+import { ensembleId } from "../state/args";
+import { findLostData, NO_LOST_DATA, type KnownInstallation } from "./lost-data";
+import { checkRemovedData } from "./removed-data";
+import { migrationsOn, type FoundMigration } from "../preflight/found-migrations";
+import { isMoving, isOver, namedStill } from "../session/journals";
+import { otherOwner, formatTakenOver } from "../session/owner";
+import type { Caller } from "../session/progress";
+import { readJournal, withSession } from "../session/session";
+import { withQuickDial, withRuntime } from "../session/runtime";
+import { forgetEnsemble, keepEnsemble } from "../session/discover";
+import { highestZxid } from "../../zookeeper/protocol/srvr";
+import { requireServing } from "./verification";
+import { checkSecurity } from "../../zookeeper/security/check-own";
+import { collectEnsembleSecrets } from "../session/secrets";
+import { previewChecks } from "../session/preview-checks";
+import type { EnsembleReview } from "../review/summary";
+
+/**
+ * Installs what is missing, changes what differs, and starts servers that are down, except those that must stay
+ * stopped.
+ */
+export async function ensureEnsemble(
+  args: EnsembleArgs,
+  caller: Caller,
+  known: KnownInstallation = {},
+): Promise<readonly Span[]> {
+  return withEnsembleRuntime(args, (opened) =>
+    withSession(
+      { opened, journalHosts: namesOf(args.hosts), caller, concealed: collectEnsembleSecrets(args) },
+      async (session) => {
+        const { observed, problems, leftDown } = await observe(session.runtime, args, known);
+        if (!observed) throw new Refusal(problems);
+        await session.own("ensemble");
+        const plan = planEnsemble(args, observed, leftDown !== undefined);
+        const down = observed.servers.filter(({ mode }) => mode === "down").map(({ name }) => name);
+        if (leftDown && down.length > 0) caller.say(`left stopped: ${down.join(", ")}; ${leftDown}`);
+        if (plan.stages.length === 0 && !leftHalfWay(await session.runs())) return [];
+        await keepEnsemble(session.runtime, args);
+        const zxidBefore = highestZxid(await session.runtime.ensemble("target").status({ quick: true }));
+        const run = await session.run(plan);
+        if (!leftDown) await requireServing(session, zxidBefore);
+        return timelineOf(run);
+      },
+    ),
+  );
+}
+
+/**
+ * Whether a change or a removal of the ensemble was begun and not finished, or another resource owns it now. Hosts that
+ * do not answer quickly are left out, since a rollback must work without them.
+ */
+export async function isUnsettled(args: WrittenEnsemble, caller: Caller): Promise<boolean> {
+  return withRuntime({ migration: ensembleId(args), hosts: [withQuickDial(args.hosts)] }, async (runtime) => {
+    const entries = await readJournal(runtime, namesOf(args.hosts)).catch((error: unknown) => {
+      if (error instanceof MigrationError) return [];
+      throw error;
+    });
+    return leftHalfWay(runsOf(entries)) || otherOwner(entries, "ensemble", caller) !== undefined;
+  });
+}
+
+/** Also true after a complete removal: Pulumi may have been killed before it saved that. */
+function leftHalfWay(runs: readonly Run[]): boolean {
+  const last = runs[runs.length - 1];
+  return last !== undefined && (last.outcome === undefined || last.plan.operation.kind === "remove");
+}
+
+/** The plan, or the reasons why it cannot be carried out. Changes nothing. */
+export async function reviewEnsemble(
+  args: EnsembleArgs,
+  known: KnownInstallation = {},
+): Promise<EnsembleReview> {
+  return withEnsembleRuntime(args, async (runtime) => {
+    const { observed, problems, leftDown, lostData } = await observe(runtime, args, known);
+    if (!observed) return { problems, diffs: {} };
+    const isNew = observed.servers.some(({ unpacked }) => !unpacked);
+    const shut = isNew ? (await tryPorts(runtime.ensemble("target"), args)).problems : [];
+    if (shut.length > 0) return { problems: shut, diffs: {} };
+    const plan = planEnsemble(args, observed, leftDown !== undefined);
+    const checks = await previewChecks(runtime, plan);
+    if (checks.problems.length > 0) return { problems: checks.problems, diffs: {} };
+    return { plan, problems, diffs: diffsOf(args, observed), lostData, leftToUp: checks.leftToUp };
+  });
+}
+
+function diffsOf(args: EnsembleArgs, observed: EnsembleObserved): Record<string, string[]> {
+  const diffs: Record<string, string[]> = {};
+  for (const state of observed.servers) {
+    for (const file of differing(args, state)) {
+      const where = `${state.name}:${file.path}`;
+      const change = { before: state.files.get(file.path) ?? "", after: file.content };
+      diffs[where] = file.secret
+        ? formatSecret(state.files.has(file.path))
+        : unifiedDiff(where, change, lineSecrets);
+    }
+  }
+  return diffs;
+}
+
+function formatSecret(exists: boolean): string[] {
+  return [...(exists ? ["-(secret)"] : []), "+(secret)"];
+}
+
+/** How the hosts differ from the arguments, in words. */
+export async function readDrift(args: EnsembleArgs, known: KnownInstallation = {}): Promise<string[]> {
+  return withEnsembleRuntime(args, async (runtime) => {
+    const facts = await preflight(runtime, args);
+    const unreachable = facts.flatMap((one) => (one.seen ? [] : [`${one.name}: ${one.unreachable}`]));
+    const reached = facts.filter((one) => one.seen);
+    const [observed, leftDown] = await Promise.all([
+      observeServers(runtime, args, reached),
+      whyLeftDown(runtime, args),
+    ]);
+    const members = observed.servers.map(({ data }) => data);
+    const { findings } = leftDown ? NO_LOST_DATA : await findLostData(runtime, members, known);
+    return [...unreachable, ...driftOf(args, observed, leftDown !== undefined), ...findings];
+  });
+}
+
+/**
+ * Stops and removes the ensemble. Hosts that are gone for good are left out. Its data stays, unless `removeData` is
+ * set.
+ * @returns false when nothing was removed: its migration is finalized, or another resource owns the ensemble
+ * @throws Refusal when clients are connected, a migration has its data here, or `removeData` would delete writes
+ */
+export async function removeEnsemble(args: EnsembleArgs, caller: Caller): Promise<boolean> {
+  return withEnsembleRuntime(args, async (opened) => {
+    if (await isFinalized(opened, args)) {
+      caller.say("the migration to this ensemble is finalized: it stays as it is");
+      return false;
+    }
+    return withSession(
+      { opened, journalHosts: namesOf(args.hosts), caller, concealed: collectEnsembleSecrets(args) },
+      async (session) => {
+        const { runtime } = session;
+        const owner = await session.otherOwner("ensemble");
+        if (owner !== undefined) {
+          caller.say(formatTakenOver("ensemble", owner));
+          return false;
+        }
+        const migrations = await migrationsOn(runtime, namesOf(args.hosts));
+        refuseUnsettled(migrations);
+        const whole = runtime.ensemble("target");
+        const gone = namesIn({ servers: await findGone(whole) });
+        for (const name of gone)
+          caller.say(
+            `${name}  gone: the others are removed without it. What was installed on it stays there.`,
+          );
+        const ensemble = whole.only(namesIn(whole).filter((name) => !gone.includes(name)));
+        const facts = await observeEnsemble(ensemble);
+        const foreign = countByClient((await observeClients(ensemble, facts)).named);
+        if (foreign.size > 0) throw new Refusal([...foreign].map(([address, n]) => checkClient(address, n)));
+        const histories = migrations.map(({ history }) => history);
+        const lost = args.removeData ? await checkRemovedData(ensemble, histories) : [];
+        if (lost.length > 0) throw new Refusal(lost);
+        await session.run(planRemoval(args, ensemble, facts));
+        await forgetEnsemble(runtime, args, namesIn(ensemble));
+        return true;
+      },
+    );
+  });
+}
+
+/**
+ * If `pulumi up` was killed, the migration may be missing in Pulumi's state. Then `pulumi destroy` only knows the
+ * ensemble. It would remove it although the source is still fenced, or although the ensemble has the only complete copy
+ * of the data.
+ */
+function refuseUnsettled(migrations: readonly FoundMigration[]): void {
+  const unsettled = migrations.filter((one) => !isOver(one));
+  if (unsettled.length > 0) throw new Refusal(unsettled.map(checkUnsettled));
+}
+
+const checkUnsettled = defineProblem(
+  "ensemble-in-migration",
+  ({ folder, history: { pendingMove } }: FoundMigration) => ({
+    where: folder,
+    found: pendingMove
+      ? `a migration whose ${formatOperation(pendingMove.plan.operation)}, begun ${pendingMove.begun}, is half done`
+      : "a migration whose data is on the target",
+    expected: "the data back on the source, before the ensemble is removed",
+    fix:
+      "Nothing was changed. To go on, run pulumi up. To roll back, run pulumi config set active source && pulumi up, " +
+      "then pulumi destroy.",
+  }),
+);
+
+export function withEnsembleRuntime<T>(
+  args: EnsembleArgs,
+  act: (runtime: RuntimeContext) => Promise<T>,
+): Promise<T> {
+  return withRuntime(
+    { migration: ensembleId(args), hosts: [args.hosts], args: argumentsOfInstall(args) },
+    act,
+  );
+}
+
+async function isFinalized(runtime: RuntimeContext, args: EnsembleArgs): Promise<boolean> {
+  const marks = await Promise.all(
+    namesOf(args.hosts).map((name) => ifReachable(runtime.host(name).readFile(FINALIZED_MARK))),
+  );
+  return marks.some((mark) => mark !== undefined);
+}
+
+async function observe(
+  runtime: RuntimeContext,
+  args: EnsembleArgs,
+  known: KnownInstallation,
+): Promise<{
+  observed?: EnsembleObserved;
+  problems: readonly Problem[];
+  /** Why servers that are down must stay stopped. Undefined if they are started. */
+  leftDown?: string;
+  lostData?: readonly string[];
+}> {
+  const facts = await preflight(runtime, args);
+  const without = facts.flatMap(({ name, seen }) => (seen?.unpacked === false ? runtime.host(name) : []));
+  const problems = [...(await checkRelease(args, without)), ...checkPreflight(args, facts)];
+  // The checks of key stores need Java.
+  if (problems.length === 0) problems.push(...(await checkSecurity(runtime, args)));
+  if (problems.length > 0) return { problems };
+  const [observed, leftDown] = await Promise.all([
+    observeServers(runtime, args, facts),
+    whyLeftDown(runtime, args),
+  ]);
+  const members = observed.servers.map(({ data }) => data);
+  const lost = leftDown ? NO_LOST_DATA : await findLostData(runtime, members, known);
+  if (lost.problems.length > 0) return { problems: lost.problems };
+  return { observed, problems, leftDown, lostData: lost.findings };
+}
+
+async function whyLeftDown(runtime: RuntimeContext, args: EnsembleArgs): Promise<string | undefined> {
+  const migrations = await migrationsOn(runtime, namesOf(args.hosts));
+  const namedBy = migrations.flatMap((one) => namedStill(args, one));
+  if (namedBy.length > 0) return `${namedBy.join(", ")} may still use them until repointed to the source`;
+  if (migrations.some((one) => isMoving(args, one)))
+    return "a move that is not finished starts and stops them";
+  if (await isQuorumDisabled(runtime.ensemble("target"))) {
+    const byHand = enableByHand({ ...args, alone: namesOf(args.hosts).length === 1 });
+    return `a move has left them, and their data is out of date. The next move here starts them. To use them for something else, run on each host: ${byHand}`;
+  }
+  const hasData = migrations.some(({ history }) => history.finalized || !history.isSettledOn("source"));
+  return args.startsWithData && !hasData ? "the migration starts them with their data" : undefined;
+}
+
+/** Whether so many servers are disabled that the others are no quorum. A single one has only missed a move. */
+async function isQuorumDisabled({ servers, quorum }: Ensemble): Promise<boolean> {
+  const each = await Promise.all(servers.map((server) => ifReachable(server.isDisabled())));
+  return each.filter((disabled) => !disabled).length < quorum;
+}
+
+const checkClient = defineProblem("ensemble-has-clients", (address: string, connections: number) => ({
+  where: address,
+  found: `${formatConnections(connections)} to the ensemble`,
+  expected: "no clients, before the servers are removed",
+  fix: "Nothing was changed. Stop the client or let it use another ensemble, then run the same command again.",
+}));

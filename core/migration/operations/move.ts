@@ -1,0 +1,277 @@
+/**
+ * `ZkDataMigration`: brings the data to the side that the user wants, and reports the result.
+ *
+ * Every operation does the same: it reads the journal, asks `state/next.ts` what to do, and does that. Create, update and
+ * delete differ only in the side that they want, and in who releases the consumers at the end.
+ */
+import { namesOf } from "../../arguments/hosts";
+import { CannotUndo, UndoFailed } from "../../engine/undo";
+import { show } from "../../engine/progress";
+import type { Run } from "../../engine/journal";
+import type { ActiveSide, Move } from "../../engine/operation";
+import { movesAll } from "../../engine/route";
+import type { Plan } from "../../engine/step";
+import type { Span } from "../../engine/timeline";
+import { formatTimeline, timelineOf } from "../../engine/timeline";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import { observeEnsemble } from "../../zookeeper/observation/observe";
+import { checkQuorumServes } from "../../zookeeper/observation/donor";
+import { checkBeforeFinalize, checkBeforeResume, checkMigration } from "./checks";
+import { mayHaveWritten } from "../state/consumers";
+import type { Repointed } from "./repoint";
+import { repointConsumer, StaysFenced, wantedOf } from "./repoint";
+import { withMigrationSession } from "../session/open";
+import { formatTakenOver } from "../session/owner";
+import type { Caller } from "../session/progress";
+import type { Session } from "../session/session";
+import type { Context } from "../state/context";
+import { withChoices } from "../plan/choices";
+import type { History, RunOf } from "../state/history";
+import { readHistory } from "../state/history";
+import type { Action } from "../state/next";
+import { howToMove, next } from "../state/next";
+import { isUnused } from "../state/unused";
+import { goalOf } from "../session/goal";
+import type { MigrationArgs, RepointArgs } from "../state/args";
+import { planFinalize } from "../plan/finalize";
+import type { Guarded } from "./guard";
+import { guard, notRolledBack, rolledBack, undoHarmless } from "./guard";
+import { chooseForward, observeForward, planForward } from "../plan/forward";
+import { foundOf } from "../review/review";
+import { planRollback } from "../plan/rollback";
+import { askedRoute, hasStoppedSource, mayFallBack } from "../state/route";
+import { requireVerified } from "./verification";
+import { onlyFollowingFailed } from "./fallback";
+import { dropCachedDiscovery, forgetMigration, keepMigration } from "../session/discover";
+import { planDeferred } from "../plan/deferred";
+import { planMaintenance } from "../plan/maintenance";
+
+export interface Moved {
+  readonly active: ActiveSide;
+  /** The timeline of the move that made this side active. Empty if nothing had to be moved. */
+  readonly timeline: readonly Span[];
+  /** Contains at least this move. It is used to describe the rollback. */
+  readonly history: History;
+}
+
+/** Brings the data to `to`. The consumers stay fenced until their own resources repoint and release them. */
+export async function moveData(args: MigrationArgs, to: ActiveSide, caller: Caller): Promise<Moved> {
+  return withMigrationSession(args, caller, async (session) => {
+    const history = readHistory(await session.runs());
+    await checkMigration({ runtime: session.runtime, args, history });
+    await session.own("migration");
+    const moved = await activate(session, { ...args, active: to });
+    // Consumers that wait are repointed first.
+    if (moved.timeline.length === 0 || args.consumers.length === 0) await maintain(session, args);
+    await requireVerified(session, args);
+    return moved;
+  });
+}
+
+/**
+ * The rollback of `pulumi destroy`: brings the data to the source, and releases every consumer there.
+ * @returns false if another resource has taken over the migration, for example after a rename. Then nothing is touched.
+ */
+export async function rollBack(args: MigrationArgs, caller: Caller): Promise<boolean> {
+  return withMigrationSession({ ...args, active: "source" }, caller, async (session) => {
+    const owner = await session.otherOwner("migration");
+    if (owner !== undefined) {
+      caller.say(formatTakenOver("migration", owner));
+      return false;
+    }
+    await returnToSource(session, args);
+    await forgetMigration(session.runtime, args);
+    return true;
+  });
+}
+
+/**
+ * Repoints one consumer to the active side. If that fails and the user chose `onFailure: "rollBack"`, data and
+ * consumers roll back to the source at once, including what was written on the target.
+ * @throws `rolled-back` once they are there, or the repointing's own error if the user chose to stop
+ */
+export async function repointOrRollBack(args: RepointArgs, caller: Caller): Promise<Repointed> {
+  const wanted = wantedOf(args);
+  const { migration } = wanted;
+  return withMigrationSession(migration, caller, async (session) => {
+    const repointed = await repointConsumer(session, wanted).catch(async (error: unknown) => {
+      const chosen = migration.onFailure === "rollBack" && migration.active === "target";
+      if (!(error instanceof StaysFenced) || !chosen) throw error;
+      session.progress.say(`${error.message}\nonFailure: rollBack: rolling back to the source`);
+      // Other clients may use the target by now. They must not keep the consumers fenced. But nobody has agreed to
+      // anything for the clients of a source that is shared.
+      const isShared = !hasStoppedSource(readHistory(await session.runs()));
+      const accepted = { acceptForeignClients: true, acceptDataLoss: migration.acceptDataLoss && !isShared };
+      await returnToSource(session, { ...migration, ...accepted }).catch((second: Error) => {
+        throw notRolledBack(error, second);
+      });
+      throw rolledBack(error);
+    });
+    await maintain(session, migration);
+    // The next consumer may still be fenced, so only the last repointing verifies.
+    const { awaitsRepointing } = readHistory(await session.runs());
+    if (!migration.consumers.some(({ name }) => awaitsRepointing(name)))
+      await requireVerified(session, migration);
+    return repointed;
+  });
+}
+
+async function returnToSource(session: Session, args: MigrationArgs): Promise<void> {
+  await activate(session, { ...args, active: "source", finalized: false });
+  const history = readHistory(await session.runs());
+  for (const consumer of args.consumers) {
+    if (!history.awaitsRelease(consumer.name)) continue;
+    await repointConsumer(session, { consumer, migration: args, to: "source" });
+  }
+  await maintain(session, args);
+  await requireVerified(session, args);
+}
+
+async function maintain(session: Session, args: MigrationArgs): Promise<void> {
+  await runIfDue(session, args, planDeferred);
+  await runIfDue(session, args, planMaintenance);
+  if (args.active === "source") dropCachedDiscovery(session.runtime.migration);
+}
+
+/** Plans work that may or may not be due, and runs it if it is. */
+export async function runIfDue(
+  session: Session,
+  args: MigrationArgs,
+  planDueWork: (context: Context) => Promise<Plan | undefined>,
+): Promise<void> {
+  const history = readHistory(await session.runs());
+  const plan = await planDueWork({ runtime: session.runtime, args, history });
+  if (plan) await session.run(plan);
+}
+
+/** Carries out everything that {@link next} decides for `args`. */
+async function activate(session: Session, args: MigrationArgs): Promise<Moved> {
+  const acts = next(readHistory(await session.runs()), goalOf(args));
+  if (acts.length > 0) await runIfDue(session, args, planDeferred);
+  let last: Run | undefined;
+  try {
+    for (const act of acts) last = await carryOut(session, args, act);
+  } catch (error) {
+    dropCachedDiscovery(session.runtime.migration);
+    if (!(error instanceof CannotUndo)) throw error;
+    // The journal now says that the move is past its point of no return. So it is finished, and rolled back by a copy.
+    session.progress.say(error.message);
+    return activate(session, args);
+  }
+  const timeline = last && last.plan.operation.kind === "move" ? timelineOf(last) : [];
+  if (timeline.length > 0) show(session.progress, formatTimeline(timeline));
+  // Somebody may be waiting for the next step. So we read the whole journal only if nothing was moved.
+  return { active: args.active, timeline, history: readHistory(last ? [last] : await session.runs()) };
+}
+
+/** @returns the run that was carried out, or undefined if one was undone */
+async function carryOut(session: Session, args: MigrationArgs, act: Action): Promise<Run | undefined> {
+  switch (act.kind) {
+    case "resume":
+      // Before the guard, which would take the refusal for a step that has failed.
+      await checkBeforeResume({ runtime: session.runtime, args }, act.run);
+      return guard(session, guardedBy(args, act.run.plan.operation.to), () => session.resume(act.run));
+    case "undo":
+    case "tidy":
+      await undoPending(session, args, act.run);
+      return undefined;
+    case "move":
+      return move(session, args, act.to);
+    case "finalize":
+      return finalize(session, args);
+  }
+}
+
+async function finalize(session: Session, args: MigrationArgs): Promise<Run> {
+  const history = readHistory(await session.runs());
+  await checkBeforeFinalize({ runtime: session.runtime, args, history });
+  return session.run(planFinalize(args, history));
+}
+
+async function move(session: Session, args: MigrationArgs, to: ActiveSide): Promise<Run | undefined> {
+  const { runtime, progress } = session;
+  const history = readHistory(await session.runs());
+  const how = await howToMove(history, to, () => isUnused({ runtime, args, history }));
+  if (how.kind === "undo") {
+    progress.say("nobody has used the target yet: the source continues with its own, unchanged files");
+    for (const run of history.halfRepointed) await session.undoRun(run);
+    await undoHarmless(session, how.run, hostsOfSide(args, "target"));
+    return undefined;
+  }
+  const context = await finishLastMove(session, { runtime, args, history }, to);
+  const begin = (planned: Plan) =>
+    guard(session, guardedBy(args, to), () => session.run(withChoices(planned, args)));
+  if (to === "target") {
+    const planned = await planThere(context);
+    await keepMigration(runtime, args);
+    return begin(planned);
+  }
+  const { plan, route } = await planRollback(context);
+  try {
+    return await begin(plan);
+  } catch (error) {
+    if (!mayFallBack(args, route) || !onlyFollowingFailed(error)) throw error;
+    progress.say("the new ensemble cannot follow the old one live: moving by snapshot instead");
+    const again = await planRollback({ runtime, args, history: readHistory(await session.runs()) }, false);
+    return begin(again.plan);
+  }
+}
+
+/**
+ * A consumer that the last move left fenced may work again on the side that it left, since its host has started it. A
+ * move to that side would copy over what it wrote. So its repointing is finished first, which copies that.
+ * @returns the context afterwards
+ */
+async function finishLastMove(session: Session, context: Context, to: ActiveSide): Promise<Context> {
+  const { args, history } = context;
+  // The other side of a whole ensemble's move does not serve.
+  if (movesAll(askedRoute(args, to))) return context;
+  const migration = { ...args, active: history.active };
+  let repointed = false;
+  for (const consumer of args.consumers) {
+    if (!history.awaitsRepointing(consumer.name) || !(await mayHaveWritten(context, consumer, to))) continue;
+    session.progress.say(
+      `${consumer.name} was started on the ${to} after the last move: that move is finished first, so that nothing it wrote is lost`,
+    );
+    await repointConsumer(session, { consumer, migration, to: history.active });
+    repointed = true;
+  }
+  return repointed ? { ...context, history: readHistory(await session.runs()) } : context;
+}
+
+async function planThere(context: Context): Promise<Plan> {
+  const { args } = context;
+  const facts = await observeForward(context);
+  const { route } = await chooseForward(context, facts);
+  return { ...planForward(args, facts, route), found: foundOf(args, facts, route) };
+}
+
+export function guardedBy(args: MigrationArgs, to: ActiveSide): Guarded {
+  return { args, to, destinationHosts: hostsOfSide(args, to) };
+}
+
+function hostsOfSide(args: MigrationArgs, side: ActiveSide): ReadonlySet<string> {
+  return new Set(namesOf(args[side].hosts));
+}
+
+/**
+ * Undoes a move in the other direction, or one that the user no longer wants as planned. The next one is planned
+ * again.
+ */
+async function undoPending(session: Session, args: MigrationArgs, run: RunOf<Move>): Promise<void> {
+  const { to } = run.plan.operation;
+  try {
+    await undoHarmless(session, run, hostsOfSide(args, to));
+  } catch (error) {
+    // A rollback that is planned again does not need a target that serves. It uses the files that are left there.
+    const isAnother = to === "source" && args.active === "source";
+    if (!isAnother || !(error instanceof UndoFailed) || (await targetServes(session.runtime))) throw error;
+    session.progress.say(
+      `${error.text}; the target cannot serve any more, the rollback is planned from what is left`,
+    );
+  }
+}
+
+async function targetServes(runtime: RuntimeContext): Promise<boolean> {
+  return checkQuorumServes(await observeEnsemble(runtime.ensemble("target"))).length === 0;
+}

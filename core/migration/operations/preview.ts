@@ -1,0 +1,250 @@
+/**
+ * What a preview shows of a migration: the same acts that `up` will carry out, with details of the first one. If a
+ * half-done move has to be undone first, we cannot know yet what follows. That is planned afterwards.
+ */
+import { formatProblem, Refusal, type Problem } from "../../engine/errors";
+import { formatRun, type Run } from "../../engine/journal";
+import type { ActiveSide } from "../../engine/operation";
+import { formatOperation } from "../../engine/operation";
+import { describeSteps, describeUndo } from "../../engine/plan-text";
+import type { Plan } from "../../engine/step";
+import { findReachable } from "../../host/reachable";
+import type { Row } from "../../report/model";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import type { ShownPlan } from "../review/plan-page";
+import { writePlanPage } from "../review/plan-page";
+import { historyOf, readEntries, readMigration, withMigrationRuntime } from "../session/open";
+import { otherOwner, formatTakesOver } from "../session/owner";
+import type { Caller } from "../session/progress";
+import { tryHosts } from "../preflight/try-hosts";
+import { checkSourceStopped } from "../preflight/abandoned-side";
+import { checkBeforeFinalize, checkBeforeResume, checkMigration } from "./checks";
+import { reviewEnsemble } from "./install";
+import {
+  formatLeftToUp,
+  previewChecks,
+  type CheckOptions,
+  type CheckResults,
+} from "../session/preview-checks";
+import type { Context } from "../state/context";
+import type { Action } from "../state/next";
+import { howToMove, isSettled, next } from "../state/next";
+import { checkUndo } from "../session/check-run";
+import { isUnused } from "../state/unused";
+import { goalOf } from "../session/goal";
+import type { MigrationArgs } from "../state/args";
+import { planFinalize, reviewFinalize } from "../plan/finalize";
+import { checkForward, chooseForward, observeForward, planForward } from "../plan/forward";
+import { reviewForward } from "../review/review";
+import { planRollback } from "../plan/rollback";
+import { isChosen } from "../state/route";
+import { observeServers, rowsOfStatus } from "./status";
+import { planDeferred } from "../plan/deferred";
+import { planMaintenance } from "../plan/maintenance";
+import { conceal } from "../../report/conceal";
+import { collectMigrationSecrets } from "../session/secrets";
+
+export type Preview =
+  /** `chosen`: the name of the strategy that `auto` has chosen for a move forward. */
+  | ({ readonly plan: object; readonly chosen?: string } & ShownPlan)
+  | { readonly problems: readonly Problem[] }
+  /** Everything is as wanted. If `takesOver` is set, only the resource that manages it changes. */
+  | { readonly isSettled: true; readonly found: readonly Row[]; readonly takesOver?: string };
+
+interface PreviewOptions {
+  /** False if `up` follows at once, which runs the plan's check steps itself. @default true */
+  readonly runsCheckSteps?: boolean;
+}
+
+type PreviewContext = Context & PreviewOptions;
+
+/** @throws Refusal if the migration is refused before anything is planned */
+export async function previewMigration(
+  args: MigrationArgs,
+  caller: Caller,
+  options: PreviewOptions = {},
+): Promise<Preview> {
+  return withMigrationRuntime(args, async (runtime) => {
+    const { history, acts, owner } = await decide(runtime, args, caller);
+    const context = { runtime, args, history, ...options };
+    await checkMigration(context);
+    const problems = args.active === "target" ? await checkSourceStopped(context) : [];
+    if (problems.length > 0) return { problems };
+    if (acts.some(({ kind }) => kind === "finalize")) await checkBeforeFinalize(context);
+    const [preview, deferred] = await Promise.all([
+      previewActions(context, acts, caller),
+      planDeferred(context),
+    ]);
+    if (deferred && !("problems" in preview)) return prependDeferred(deferred, preview);
+    return "isSettled" in preview ? { ...preview, takesOver: owner && formatTakesOver(owner) } : preview;
+  });
+}
+
+async function previewActions(
+  context: PreviewContext,
+  acts: readonly Action[],
+  caller: Caller,
+): Promise<Preview> {
+  const { args, history } = context;
+  const [first, then] = acts.filter(({ kind }) => kind !== "tidy");
+  switch (first?.kind) {
+    case undefined:
+    case "tidy": {
+      const leftOver = await findReachableLeftOver(context, acts);
+      if (leftOver) return undoRun(leftOver, args, formatThen(undefined, args));
+      const due = await planMaintenance(context);
+      if (due) return shown([["Plan", due.title]], describeSteps(due));
+      const found = history.runs.length > 0 ? rowsOfStatus(await observeServers(context)) : [];
+      return { isSettled: true, found };
+    }
+    case "resume":
+      await checkBeforeResume(context, first.run);
+      return previewResumption(context, first.run);
+    case "undo":
+      return undoRun(first.run, args, formatThen(then, args));
+    case "finalize": {
+      const { problems, leftToUp } = await runCheckSteps(context, planFinalize(args, history));
+      if (problems.length > 0) return { problems };
+      const { summary, steps } = await reviewFinalize(context);
+      return shown(summary, steps, formatLeftToUp(leftToUp));
+    }
+    case "move": {
+      const how = await howToMove(history, first.to, () => isUnused(context));
+      if (how.kind === "undo") return undoRun(how.run, args, "nothing: nobody has used the target yet");
+      return first.to === "target" ? previewForward(context, caller) : previewRollback(context, caller);
+    }
+  }
+}
+
+/** A move that was undone except on unreachable hosts, if one of those hosts is back. */
+async function findReachableLeftOver(
+  { runtime }: Context,
+  [first]: readonly Action[],
+): Promise<Run | undefined> {
+  if (first?.kind !== "tidy") return undefined;
+  const names = first.run.begunSteps.flatMap(({ host, undo }) => (undo === undefined ? [] : host));
+  const hosts = runtime.hostNames.filter((name) => names.includes(name)).map((name) => runtime.host(name));
+  return (await findReachable(hosts)).size > 0 ? first.run : undefined;
+}
+
+/** Deferred steps run before everything else that `up` does. */
+function prependDeferred(deferred: Plan, preview: Exclude<Preview, { problems: unknown }>): Preview {
+  const steps = describeSteps(deferred);
+  if ("isSettled" in preview) return shown([["Plan", deferred.title]], steps);
+  return {
+    ...preview,
+    plan: { deferred: steps, ...preview.plan },
+    summary: [["First", [deferred.title, ...steps].join("\n")], ...preview.summary],
+  };
+}
+
+async function previewForward(context: PreviewContext, progress: Caller): Promise<Preview> {
+  const { runtime, args } = context;
+  await tryHosts(runtime);
+  const facts = await observeForward(context, { isPreview: true });
+  const { route, instead } = await chooseForward(context, facts);
+  const { consumers } = facts;
+  const install = await reviewEnsemble(args.target);
+  const refuse = async (problems: readonly Problem[]) => {
+    await writePlanPage({ args, route, install, problems, consumers }, progress);
+    return { problems };
+  };
+  const planningProblems = checkForward(args, facts, route);
+  if (planningProblems.length > 0) return refuse(planningProblems);
+  const plan = planForward(args, facts, route);
+  const isInstallPending = async () => install.plan?.stages.length !== 0;
+  const { problems, leftToUp } = await runCheckSteps(context, plan, { isInstallPending });
+  const { review, brief } = await reviewForward({ runtime, args, route, instead }, facts, plan).catch(
+    (error: unknown) => {
+      throw error instanceof Refusal ? new Refusal([...error.problems, ...problems]) : error;
+    },
+  );
+  if (problems.length > 0) return refuse(problems);
+  const chosen = isChosen(args) ? route.strategy : undefined;
+  return {
+    plan: review,
+    chosen,
+    ...(await writePlanPage({ args, route, install, plan, review, brief, consumers, leftToUp }, progress)),
+  };
+}
+
+async function previewRollback(context: PreviewContext, progress: Caller): Promise<Preview> {
+  const { args } = context;
+  const { plan, route, consumers } = await planRollback(context);
+  const { problems, leftToUp } = await runCheckSteps(context, plan);
+  if (problems.length > 0) return { problems };
+  return {
+    plan: { moves: plan.title, steps: describeSteps(plan) },
+    ...(await writePlanPage({ args, route, plan, consumers, leftToUp }, progress)),
+  };
+}
+
+/** A failing check is only a warning here. A refusal would block `up`, which must run to undo the move and plan it anew. */
+async function previewResumption(context: PreviewContext, run: Run): Promise<Preview> {
+  const { problems, leftToUp } = await runCheckSteps(context, run.plan, { earlier: run });
+  const warnings = problems.map((problem): Row => [
+    "Warning",
+    `pulumi up is expected to fail at a check: ${formatProblem(problem)}`,
+  ]);
+  return shown([["Goes on", `with the ${formatRun(run)}`]], describeSteps(run.plan), [
+    ...conceal(warnings, collectMigrationSecrets(context.args)),
+    ...formatLeftToUp(leftToUp),
+  ]);
+}
+
+async function runCheckSteps(
+  { runtime, runsCheckSteps = true }: PreviewContext,
+  plan: Plan,
+  options?: CheckOptions,
+): Promise<CheckResults> {
+  return runsCheckSteps ? previewChecks(runtime, plan, options) : { problems: [], leftToUp: [] };
+}
+
+function undoRun(read: Run, args: MigrationArgs, then: string): Preview {
+  const { run } = checkUndo(read, args);
+  const summary = [["Undoes", `the ${formatRun(run)}`] as const, ["Then", then] as const];
+  return shown(summary, describeUndo(run));
+}
+
+/**
+ * Shows what needs no page of its own: a few steps that were reviewed before.
+ * @param notes rows that are not part of the plan which `up` compares with the reviewed one
+ */
+function shown(summary: readonly Row[], steps: readonly string[], notes: readonly Row[] = []): Preview {
+  return {
+    plan: { ...Object.fromEntries(summary), steps },
+    summary: [...summary, ...notes, ["Steps", steps.join("\n")]],
+  };
+}
+
+function formatThen(then: Action | undefined, { active }: MigrationArgs): string {
+  return then?.kind === "move"
+    ? `the ${formatOperation({ kind: "move", to: then.to })} is planned once that is done, and checked before anything is stopped`
+    : `the ${active} serves as before`;
+}
+
+/** Whether `up` has nothing to do for that migration. */
+export async function isAsWanted(args: MigrationArgs, caller: Caller): Promise<boolean> {
+  return withMigrationRuntime(args, async (runtime) => {
+    const { history, acts, owner } = await decide(runtime, args, caller);
+    if (!isSettled(acts) || owner !== undefined) return false;
+    const context = { runtime, args, history };
+    const due = await Promise.all([
+      findReachableLeftOver(context, acts),
+      planDeferred(context),
+      planMaintenance(context),
+    ]);
+    return !due.some(Boolean);
+  });
+}
+
+/** The side that has the data, as the journal says. Pulumi's state may come from a backup. */
+export async function activeSideOf(args: MigrationArgs): Promise<ActiveSide> {
+  return withMigrationRuntime(args, async (runtime) => (await readMigration(runtime, args)).active);
+}
+
+async function decide(runtime: RuntimeContext, args: MigrationArgs, caller: Caller) {
+  const entries = await readEntries(runtime, args);
+  const history = historyOf(entries, args);
+  return { history, acts: next(history, goalOf(args)), owner: otherOwner(entries, "migration", caller) };
+}

@@ -1,0 +1,213 @@
+/**
+ * The one check of a migration's outcome: exactly one ensemble accepts writes for the migrated data, and it has reached
+ * the last zxid known to be acknowledged. Every operation ends with it, and `status` and the preview show its findings.
+ */
+import { namesOf } from "../../arguments/hosts";
+import { commandFor, otherSide } from "../../engine/advice";
+import { MigrationError } from "../../engine/errors";
+import { isPastReturn } from "../../engine/execute";
+import type { Run } from "../../engine/journal";
+import type { ActiveSide } from "../../engine/operation";
+import { show, type Progress } from "../../engine/progress";
+import { stagesOf } from "../../engine/step";
+import { observeServer } from "../../zookeeper/observation/client-access";
+import { formatServers, type ServerStatus } from "../../zookeeper/server/ensemble";
+import {
+  checkReconnected,
+  checkReconnectedStep,
+  describeReconnected,
+} from "../../zookeeper/steps/cutover/reconnected";
+import { dataGuard, findFenceZxid } from "../../zookeeper/steps/undo/data-guard";
+import { earlierMove } from "../state/earlier-move";
+import { tail } from "../../zookeeper/steps/tail/tail";
+import {
+  describeUnexpectedMode,
+  formatMode,
+  toFinding,
+  verifyServing,
+  type Finding,
+} from "../../zookeeper/observation/verify-serving";
+import type { MigrationArgs } from "../state/args";
+import type { Context } from "../state/context";
+import { readHistory, type History } from "../state/history";
+import { listDeferred } from "../plan/deferred";
+import { checkAbandonedSide, findAbandonedSide } from "../preflight/abandoned-side";
+import type { Session } from "../session/session";
+import { recordOutage } from "../session/status";
+
+export interface Verification {
+  /** The side that should accept writes. */
+  readonly side: ActiveSide;
+  readonly acceptsWrites: boolean;
+  /** The servers of that side that are open to clients. */
+  readonly open: readonly ServerStatus[];
+  /** By side and name: `leader`, `follower`, `stopped`, `unreachable`, …. The source is left out once it is finalized. */
+  readonly servers: Partial<Record<ActiveSide, Readonly<Record<string, string>>>>;
+  readonly findings: readonly Finding[];
+}
+
+/** Changes nothing, and never contacts the source of a finalized migration. */
+export async function verifyMigration(
+  context: Context,
+  { awaitsElection = false } = {},
+): Promise<Verification> {
+  const { runtime, args, history } = context;
+  const side = findServingSide(history);
+  const other = otherSide(side);
+  const observers = side === "source" ? earlierMove(history.lastMoveTo("target"))?.observers : [];
+  const retired = history.finalized ? namesOf(args.source.hosts) : [];
+  const [serving, inactive] = await Promise.all([
+    verifyServing(runtime.ensemble(side).with({ observers }), {
+      clientHosts: runtime.hostNames
+        .filter((name) => !retired.includes(name))
+        .map((name) => runtime.host(name)),
+      acknowledgedZxid: findAcknowledgedZxid(context, side),
+      acceptDataLoss: args.acceptDataLoss,
+      awaitsElection,
+    }),
+    history.finalized ? undefined : verifyInactiveSide(context, other),
+  ]);
+  const bySide = { [side]: serving.servers, [other]: inactive?.servers };
+  return {
+    side,
+    acceptsWrites: serving.acceptsWrites,
+    open: serving.servers.filter(({ isOpen }) => isOpen),
+    servers: Object.fromEntries(
+      (["source", "target"] as const).flatMap((name) =>
+        bySide[name] ? [[name, formatModes(bySide[name])]] : [],
+      ),
+    ),
+    findings: [...serving.findings, ...(inactive?.findings ?? []), ...describeDeferred(context)],
+  };
+}
+
+/**
+ * Ends an operation: verifies its outcome, and tells the user what was observed.
+ *
+ * @param failure the error that made the operation undo its move, if there was one
+ * @throws MigrationError `outcome-not-verified` if a finding is critical
+ */
+export async function requireVerified(session: Session, args: MigrationArgs, failure?: Error): Promise<void> {
+  const { runtime, progress } = session;
+  const history = readHistory(await session.runs());
+  // Nothing was ever changed, so there is no outcome to report.
+  if (history.runs.length === 0) return;
+  const { side, acceptsWrites, open, findings } = await verifyMigration(
+    { runtime, args, history },
+    { awaitsElection: true },
+  );
+  recordOutage(runtime.migration, acceptsWrites ? undefined : side);
+  reportFindings(progress, { side, open, findings }, failure && `${failure.message}\nThe move was undone.`);
+  if (!failure) await reportReconnectedClients(session, args, history);
+}
+
+/**
+ * Once after a cutover, names the clients that have not come back to the sessions that were kept for them. That may take
+ * some seconds, so it is left to the operation that repoints the last consumer.
+ */
+async function reportReconnectedClients(
+  session: Session,
+  args: MigrationArgs,
+  history: History,
+): Promise<void> {
+  const { active, runs, finalized, awaitsRepointing } = history;
+  const move = history.isSettledOn(active) && !finalized ? history.lastMoveTo(active) : undefined;
+  if (!move || args.consumers.some(({ name }) => awaitsRepointing(name))) return;
+  if (runs.slice(runs.indexOf(move)).some((run) => checkReconnected.resultIn(run))) return;
+  const step = checkReconnectedStep(move, session.runtime.ensemble(active));
+  if (!step) return;
+  const run = await session.run({
+    title: "check that the clients have reconnected",
+    operation: { kind: "maintenance" },
+    stages: stagesOf("clean up", [step]),
+  });
+  const result = checkReconnected.resultIn(run);
+  for (const line of result ? describeReconnected(result) : []) session.progress.say(line);
+}
+
+/** The same ending for an installation, a rolling change or a repair of the target. */
+export async function requireServing(
+  { runtime, progress }: Session,
+  acknowledgedZxid: bigint | undefined,
+): Promise<void> {
+  const ensemble = runtime.ensemble("target");
+  const { servers, findings } = await verifyServing(ensemble, { acknowledgedZxid, awaitsElection: true });
+  reportFindings(progress, { side: ensemble.side, open: servers.filter(({ isOpen }) => isOpen), findings });
+}
+
+function reportFindings(
+  progress: Progress,
+  { side, open, findings }: Pick<Verification, "side" | "open" | "findings">,
+  preamble?: string,
+): void {
+  if (findings.some(({ level }) => level === "critical")) {
+    const lines = [
+      preamble ?? [],
+      "The outcome could not be verified:",
+      findings.map(({ text }) => text),
+    ].flat();
+    throw new MigrationError(
+      "outcome-not-verified",
+      `${lines.join("\n")}\nFix that, and run the same command again.`,
+    );
+  }
+  show(progress, `verified: the ${side} accepts writes on ${formatServers({ servers: open })}`);
+  for (const { level, text } of findings) progress.say(`${level}: ${text}`);
+}
+
+/** The destination of a move takes over at the point of no return, before the journal calls it active. */
+function findServingSide({ pendingMove, active }: History): ActiveSide {
+  return pendingMove && isPastReturn(pendingMove) ? pendingMove.plan.operation.to : active;
+}
+
+async function verifyInactiveSide(context: Context, side: ActiveSide) {
+  const servers = await Promise.all(context.runtime.ensemble(side).servers.map(observeServer));
+  if (findAbandonedSide(context) !== side) return { servers, findings: [] };
+  const problems = await checkAbandonedSide(context, side, servers);
+  const running = context.history.standby ? [] : servers.filter(({ answer }) => answer?.kind !== "refused");
+  const findings = [
+    ...problems.map((problem) => toFinding("critical", problem)),
+    ...running.map((server) => describeUnexpectedMode(server, "it should be stopped")),
+  ];
+  return { servers, findings };
+}
+
+/** From the latest move that knows one: a finished move to that side, or an undone move that had fenced it. */
+function findAcknowledgedZxid({ runtime, history }: Context, side: ActiveSide): bigint | undefined {
+  for (const run of history.runs.toReversed()) {
+    const { operation } = run.plan;
+    if (operation.kind !== "move") continue;
+    if (operation.to === side) {
+      if (run.outcome !== "done") continue;
+      const zxid = tail.resultIn(run)?.zxid;
+      return zxid === undefined ? undefined : BigInt(zxid);
+    }
+    if (hasAcceptedLoss(run)) return undefined;
+    const zxid = findFenceZxid(run, runtime.ensemble(side).servers);
+    if (zxid !== undefined) return zxid;
+  }
+  return undefined;
+}
+
+function hasAcceptedLoss({ entries }: Run): boolean {
+  return entries.some(
+    (entry) => entry.event === "undone" && entry.step === dataGuard.id && entry.lossAccepted,
+  );
+}
+
+function describeDeferred(context: Context): Finding[] {
+  const { active } = context.history;
+  const steps = listDeferred(context).flat();
+  const command = active === "target" ? "pulumi up" : commandFor(active);
+  return [...new Set(steps.map(({ host }) => host))].map((host) => {
+    const descriptions = steps.filter((step) => step.host === host).map(({ description }) => description);
+    return {
+      level: "warning",
+      text: `${host}: deferred while it was unreachable: ${descriptions.join("; ")}. Once the host is back, run: ${command}`,
+    };
+  });
+}
+
+function formatModes(servers: readonly ServerStatus[]): Record<string, string> {
+  return Object.fromEntries(servers.map((server) => [server.name, formatMode(server)]));
+}

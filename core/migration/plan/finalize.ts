@@ -1,0 +1,106 @@
+/**
+ * Closes the rollback: verifies that the target is active and whole, makes sure that the old servers stay down, removes
+ * their data if the user asked for it, and marks the hosts of the target.
+ */
+import { ifReachable, type Problem } from "../../engine/errors";
+import { describeSteps } from "../../engine/plan-text";
+import { BEST_EFFORT, type Plan, type Stage } from "../../engine/step";
+import { joinedStep } from "../../zookeeper/steps/service/joined";
+import { ensembleOf } from "../../zookeeper/server/ensemble-of";
+import { formatWrites, writesSinceLeft } from "../preflight/left-behind";
+import type { Context } from "../state/context";
+import type { History } from "../state/history";
+import type { MigrationArgs } from "../state/args";
+import { askedRoute, hasStoppedSource } from "../state/route";
+import { cleanSourceStep, listSourceData } from "../../zookeeper/steps/finalize/clean-source";
+import { disableSourceStep } from "../../zookeeper/steps/finalize/disable-source";
+import { markFinalizedStep } from "../../zookeeper/steps/finalize/mark-finalized";
+import type { Row } from "../../report/model";
+import { removeForwardingStep } from "../../zookeeper/steps/forwarding/steps";
+import { checkNobodyForwarded, forwardedClients } from "../preflight/forwarding";
+
+/** What a preview shows of finalizing. */
+export async function reviewFinalize(context: Context): Promise<{ summary: Row[]; steps: string[] }> {
+  const earlier = ((await forwardedClients(context)) ?? []).flatMap(({ address }) => address ?? []);
+  const warning = `${[...new Set(earlier)].sort().join(", ")} came through the old addresses in the last week, and will be refused there`;
+  return {
+    summary: [
+      ["Closes", "the rollback, for good: destroy then removes the resources and touches no host"],
+      ...(await describeDeletions(context)),
+      ...(earlier.length > 0 ? [["Warning", warning] as const] : []),
+    ],
+    steps: describeSteps(
+      planFinalize(context.args, context.history),
+      "-- from here on there is no rollback --",
+    ),
+  };
+}
+
+/** One row for each old host, with the directories that `cleanUpSource` deletes there. */
+async function describeDeletions({ runtime, args }: Context): Promise<Row[]> {
+  if (!args.cleanUpSource) return [];
+  return Promise.all(
+    runtime.ensemble("source").servers.map(async (server): Promise<Row> => {
+      const paths = await ifReachable(listSourceData(server));
+      const listed = paths ? paths.join(", ") || "nothing" : "unknown, because the host cannot be reached";
+      return ["Deletes", `${server.name}: ${listed}`];
+    }),
+  );
+}
+
+export async function checkFinalize(context: Context): Promise<Problem[]> {
+  return [...checkNobodyForwarded((await forwardedClients(context)) ?? []), ...(await checkCleanUp(context))];
+}
+
+/** The reasons against `cleanUpSource`. No argument overrides them, since no copy would be left. */
+async function checkCleanUp(context: Context): Promise<Problem[]> {
+  const { args, history } = context;
+  if (!args.cleanUpSource) return [];
+  const changes = await writesSinceLeft(context, "source");
+  const isShared = !hasStoppedSource(history);
+  if (!isShared && changes?.length === 0) return [];
+  const found = [
+    ...(isShared ? ["a source that the move has left running for other clients"] : []),
+    ...(changes?.length === 0 ? [] : [formatWrites(changes, "source")]),
+  ];
+  return [
+    {
+      code: "source-has-other-data",
+      where: "cleanUpSource",
+      found: `true, and ${found.join(", and ")}`,
+      expected: "a source that has nothing but what the target got",
+      fix: "Remove cleanUpSource and run pulumi up. Keep the old data until its servers are stopped for good and nobody needs these writes.",
+    },
+  ];
+}
+
+/** @param history absent for a plan that is only shown */
+export function planFinalize(args: MigrationArgs, history?: History): Plan {
+  const isStopped = !askedRoute(args, "target").fromKeepsServing && (!history || hasStoppedSource(history));
+  const target = ensembleOf("target", args.target);
+  const source = ensembleOf("source", args.source);
+  const first = target.servers[0];
+  const stages: Stage[] = [
+    { phase: "clean up", steps: first ? [joinedStep(target, first, 60_000)] : [] },
+    // The fence has already disabled the source, and a host that was retired since must not keep the migration open.
+    {
+      phase: "clean up",
+      steps: args.forwardClientPort ? source.servers.map(removeForwardingStep) : [],
+      quorum: BEST_EFFORT,
+    },
+    { phase: "clean up", steps: isStopped ? source.servers.map(disableSourceStep) : [], quorum: BEST_EFFORT },
+    {
+      phase: "clean up",
+      steps: args.cleanUpSource ? source.servers.map(cleanSourceStep) : [],
+    },
+    {
+      phase: "clean up",
+      steps: target.servers.map(markFinalizedStep),
+    },
+  ];
+  return {
+    title: "finalize",
+    operation: { kind: "finalize" },
+    stages: stages.filter(({ steps }) => steps.length > 0),
+  };
+}

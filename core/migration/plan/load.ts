@@ -1,0 +1,55 @@
+/** What a preview measures of a busy or a large source, and how long the move will take before writes pause. */
+import type { Problem } from "../../engine/errors";
+import { megabytes } from "../../engine/progress";
+import {
+  checkCatchesUp,
+  measureLink,
+  measureWrites,
+  type Link,
+  type Writes,
+} from "../../zookeeper/relay/measure";
+import { countZnodes } from "../../zookeeper/observation/observe";
+import { oncePerObservation, type ForwardFacts } from "../preflight/facts";
+
+interface Load {
+  readonly leader: string;
+  readonly link: Link;
+  readonly writes?: Writes;
+  /** Of the leader's largest snapshot. */
+  readonly bytes: number;
+}
+
+/** With fewer znodes, the preparation takes seconds. */
+const LARGE = 100_000;
+/** How many a server loads and writes in a second. It does that twice: to compact, and to start. */
+const ZNODES_PER_SECOND = 100_000;
+
+/** Undefined for a small source that is idle. */
+const measure = oncePerObservation(async (_: undefined, facts): Promise<Load | undefined> => {
+  const { source, target, ensemble } = facts;
+  const seen = ensemble.servers.find(({ server }) => server.name === ensemble.leader?.name)?.seen;
+  const [first] = target.servers;
+  if (!ensemble.leader || !seen || !first) return undefined;
+  const leader = source.server(ensemble.leader.name);
+  const writes = await measureWrites(leader, seen);
+  if (!writes && countZnodes(ensemble) < LARGE) return undefined;
+  const bytes = Math.max(0, ...seen.snapshots.map((file) => file.bytes));
+  return { leader: leader.name, writes, bytes, link: await measureLink(leader, first.host) };
+});
+
+export async function checkLoad(facts: ForwardFacts): Promise<Problem[]> {
+  const load = await measure(undefined, facts);
+  return load?.writes ? checkCatchesUp(load.leader, load.writes, load.link) : [];
+}
+
+/** `about 90 s, at 40 MB/s; the source takes 1200 writes a second` */
+export async function formatPreparation(facts: ForwardFacts): Promise<string | undefined> {
+  const load = await measure(undefined, facts);
+  if (!load) return undefined;
+  const { bytes, link, writes } = load;
+  // The snapshot goes to one new host, and from there to all of them.
+  const copying = (bytes * (1 + facts.target.servers.length)) / link.bytesPerSecond;
+  const seconds = 10 + copying + (2 * countZnodes(facts.ensemble)) / ZNODES_PER_SECOND;
+  const busy = writes ? `; the source takes ${Math.round(writes.transactions)} writes a second` : "";
+  return `about ${Math.ceil(seconds / 10) * 10} s, at ${megabytes(link.bytesPerSecond)} MB/s${busy}`;
+}

@@ -1,0 +1,145 @@
+/**
+ * The rollback of strategy `snapshot`, from whatever is left of the target.
+ *
+ * If nothing on the target can be read any more, the source can go on with its own files, as they were at the fence.
+ * Everything written since is then lost. So the user must accept this, and we first say since when.
+ */
+import type { ConsumerArgs } from "../../consumers/driver";
+import type { Problem } from "../../engine/errors";
+import type { Run } from "../../engine/journal";
+import type { Ensemble } from "../../zookeeper/server/ensemble";
+import { hasProcess, type EnsembleFacts } from "../../zookeeper/observation/observe";
+import { checkEmptyMajority, toMemberData } from "../../zookeeper/server/member-data";
+import { distribute } from "../../zookeeper/steps/seed/distribute";
+import type { MoveArgs } from "../../zookeeper/steps/definition/move";
+import type { DonorChoice } from "../../zookeeper/observation/donor";
+import { chooseAnyhow } from "../../zookeeper/observation/donor";
+import { planMove, planOwnFiles } from "./whole-ensemble";
+import { tail } from "../../zookeeper/steps/tail/tail";
+import type { MigrationArgs } from "../state/args";
+import type { Context } from "../state/context";
+import { checkQuorum } from "../preflight/check-move";
+import { checkReplaced, lastCopied } from "../preflight/left-behind";
+import { checkCutOff, checkForeign, sortClients } from "../preflight/clients";
+import { checkStrayServers } from "../preflight/stray-servers";
+import { withFlags, withTraitsThen } from "../state/sides";
+import type { Ensembles } from "../preflight/facts";
+import type { DataMove, Rollback } from "./strategy";
+import { whyCannotFollow } from "../preflight/check-live";
+
+export async function observeSnapshotRollback(context: Context, ensembles: Ensembles): Promise<Rollback> {
+  const { runtime, args, history } = context;
+  const target = runtime.ensemble("target");
+  const forward = history.lastMoveTo("target");
+  const source = withTraitsThen(
+    withFlags(runtime.ensemble("source"), ensembles.source),
+    ensembles.source,
+    forward,
+  );
+  const { acceptDataLoss } = args;
+  const choice = await chooseAnyhow(target, { ...ensembles.target, acceptDataLoss });
+  const hosts = {
+    reachableFrom: reachable(ensembles.target),
+    reachableTo: reachable(ensembles.source),
+    runningTo: ensembles.source.servers.filter(hasProcess).map(({ server }) => server.name),
+  };
+  const clients = await sortClients(context, target, ensembles.target);
+  const members = ensembles.source.servers.flatMap(({ server, seen }) =>
+    seen ? [toMemberData(server.name, seen)] : [],
+  );
+  const fenceZxid = lastCopied(history, "source")?.zxid;
+  return {
+    problems: [
+      ...formatWhatIsLost(choice, args, forward),
+      ...(choice.chosen
+        ? []
+        : checkEmptyMajority(source, members, fenceZxid === undefined ? undefined : BigInt(fenceZxid))),
+      ...checkQuorum(source, hosts.reachableTo),
+      ...(await checkStrayServers(history, source, hosts.reachableTo)),
+      ...(await checkSourceClients(context, source, ensembles.source)),
+      ...(await checkReplaced(context, "source")),
+      ...checkForeign(args, clients, "target"),
+    ],
+    source,
+    // Nobody can follow an ensemble that has no leader. And the relay needs every host, since any of them may come to lead.
+    canFollow:
+      choice.chosen?.donorLeads === true &&
+      whyCannotFollow(source) === undefined &&
+      hosts.reachableFrom.length === target.servers.length &&
+      hosts.reachableTo.length === source.servers.length,
+    plan(move) {
+      const { chosen } = choice;
+      const wanted = moveArgsOf({ ...move, clients });
+      if (!chosen) return planOwnFiles(wanted, hosts, members);
+      return planMove(wanted, {
+        ...chosen,
+        ...hosts,
+        compactOn: chosen.donor,
+        toUnchangedSince: acceptDataLoss ? undefined : fenceZxid,
+        membership: distribute.resultIn(forward)?.membershipBefore,
+      });
+    },
+  };
+}
+
+export function moveArgsOf(move: DataMove): MoveArgs {
+  const { route, from, to, args, consumerFence, clients } = move;
+  return {
+    route,
+    from,
+    to,
+    consumerFence: [...consumerFence.check, ...consumerFence.stop],
+    acceptDataLoss: args.acceptDataLoss,
+    consumersAt: args.acceptForeignClients || args.forwardClientPort ? (clients?.addresses ?? []) : undefined,
+    writersAt: args.consumers.flatMap(({ writers }: ConsumerArgs) => writers?.addresses ?? []),
+  };
+}
+
+/** If the target has no usable files, only the source's own are left. Says what would be lost with them. */
+function formatWhatIsLost(
+  choice: DonorChoice,
+  args: MigrationArgs,
+  forward: Run | undefined,
+): readonly Problem[] {
+  if (choice.chosen) return choice.problems;
+  if (args.acceptDataLoss) return [];
+  const lastZxid = tail.resultIn(forward)?.lastZxid;
+  const then = lastZxid === undefined ? "the fence" : `zxid 0x${BigInt(lastZxid).toString(16)}`;
+  return [
+    ...choice.problems,
+    {
+      code: "rollback-without-complete-data",
+      where: "target",
+      found: "no server with a complete set of data files",
+      expected: "one at least, to bring back what was written since the move",
+      fix:
+        `Bring back a host with an intact disk. Or set acceptDataLoss: true and active: source, and run pulumi up: the source ` +
+        `then goes on with its own files, and every write acknowledged since the move (${then}, begun ${forward?.begun ?? "?"}) is lost.`,
+    },
+  ];
+}
+
+/**
+ * The rollback stops the source, so its other clients are cut off. `acceptForeignClients` alone does not accept that: it
+ * is needed for the clients of the target.
+ */
+async function checkSourceClients(
+  context: Context,
+  source: Ensemble,
+  facts: EnsembleFacts,
+): Promise<Problem[]> {
+  const { args } = context;
+  if (args.acceptForeignClients && args.acceptDataLoss) return [];
+  if (!facts.servers.some(({ seen }) => seen?.answer.kind === "serving")) return [];
+  const { foreign, unnamed } = await sortClients(context, source.on(context.runtime), facts);
+  return checkCutOff({ foreign, unnamed }, { side: "source", isRollback: true }).map((problem) => ({
+    ...problem,
+    fix:
+      "Find out whose it is, and end it for the time of the rollback. To cut it off, and to give up whatever it has " +
+      "written since the move, set both acceptForeignClients: true and acceptDataLoss: true, and run pulumi up.",
+  }));
+}
+
+function reachable(facts: EnsembleFacts) {
+  return facts.servers.filter((one) => one.seen !== undefined).map((one) => one.server.name);
+}

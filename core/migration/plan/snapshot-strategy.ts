@@ -1,0 +1,163 @@
+/**
+ * Moves the whole ensemble by snapshot and log (`core/zookeeper/steps/`). The source is stopped, or keeps serving
+ * others without the consumers.
+ */
+import { type Problem, Refusal } from "../../engine/errors";
+import type { Plan } from "../../engine/step";
+import { namesIn, type Ensemble, formatServers } from "../../zookeeper/server/ensemble";
+import { BrokenFile } from "../../zookeeper/protocol/files/broken-file";
+import { parseFileName } from "../../zookeeper/protocol/files/file-name";
+import { describeSnapshot } from "../../zookeeper/protocol/files/refit-snapshot";
+import type { TreeSummary } from "../../zookeeper/protocol/files/tree-summary";
+import { unpacked } from "../../zookeeper/protocol/files/unpack";
+import { type SeenServer, countZnodes } from "../../zookeeper/observation/observe";
+import { targetOf } from "../../zookeeper/steps/definition/move";
+import {
+  chooseServing,
+  checkFolders,
+  checkLeaderHasSnapshot,
+  type Donor,
+} from "../../zookeeper/observation/donor";
+import { planMove } from "./whole-ensemble";
+import { checkUnfit, kindsDeletedBy, limitsOf } from "../../zookeeper/steps/seed/unfit";
+import type { MigrationArgs } from "../state/args";
+import type { Context } from "../state/context";
+import { formatBytes, formatCount, upperBound } from "./bounds";
+import { checkHeap, checkSessions } from "../preflight/check-move";
+import { moveArgsOf, observeSnapshotRollback } from "./snapshot-rollback";
+import { oncePerObservation, type ForwardFacts } from "../preflight/facts";
+import { formatPreparation } from "./load";
+import type { DataMove, DataReview, Strategy } from "./strategy";
+import { parseMntr } from "../../zookeeper/protocol/four-letter-words";
+
+export const snapshot: Strategy = {
+  check: checkSource,
+  plan(move, { ensemble, clients }) {
+    const { chosen } = chooseServing(ensemble);
+    if (!chosen) throw new Error("a source without a leader should have been refused");
+    return planHealthy({ ...move, clients }, chosen);
+  },
+  offline(move) {
+    return planHealthy(move, {
+      donor: firstOf(move.from),
+      donorIs: "or whichever leads then",
+      donorLeads: true,
+    });
+  },
+  observeRollback: observeSnapshotRollback,
+  async review(context, facts) {
+    const review = await reviewTree(context, facts);
+    return { ...review, cannotMove: ["sessions and ephemerals", ...review.cannotMove] };
+  },
+};
+
+/** The reasons against copying the source's files. */
+export function checkSource(args: MigrationArgs, { ensemble, source }: ForwardFacts): Problem[] {
+  return [
+    ...chooseServing(ensemble).problems,
+    ...checkFolders(ensemble, source),
+    ...checkLeaderHasSnapshot(ensemble),
+    ...checkSessions(args, ensemble),
+  ];
+}
+
+/** Plans a move between two ensembles whose hosts can all be reached. */
+function planHealthy(move: DataMove, donor: Donor): Plan {
+  return planMove(moveArgsOf(move), {
+    ...donor,
+    compactOn: firstOf(targetOf(move)),
+    reachableFrom: namesIn(move.from),
+    reachableTo: namesIn(move.to),
+  });
+}
+
+function firstOf({ servers: [first] }: Ensemble): string {
+  if (!first) throw new Error("an ensemble without servers");
+  return first.name;
+}
+
+/** @throws Refusal if the target could not load the tree */
+export async function reviewTree(
+  { runtime, args }: Pick<Context, "runtime" | "args">,
+  facts: ForwardFacts,
+): Promise<DataReview> {
+  const tree = await describeNewest(runtime, facts);
+  const limits = limitsOf(facts.target, args.acceptDataLoss);
+  // The leader's current count. Its newest snapshot may be days old.
+  const znodes = Math.max(countZnodes(facts.ensemble), tree?.znodes ?? 0);
+  const unfit = [
+    ...(tree ? checkUnfit(formatServers(facts.target), limits, tree) : []),
+    ...checkHeap(args.target, { znodes, bytes: Math.max(tree?.dataBytes ?? 0, await countBytes(facts)) }),
+  ];
+  if (unfit.length > 0) throw new Refusal(unfit);
+  const bytes = tree ? `, under ${formatBytes(tree.dataBytes)} in the newest snapshot` : "";
+  return {
+    size: `under ${formatCount(znodes)} znodes${bytes}`,
+    data: formatData(znodes, tree),
+    cannotMove: tree && kindsDeletedBy(limits).has("ttl") ? formatTtls(tree) : [],
+    ...formatPause(znodes),
+    preparation: await formatPreparation(facts),
+  };
+}
+
+/** As the leader counts them now. 0 if it does not answer `mntr`: then the newest snapshot has to do. */
+async function countBytes({ source, ensemble: { leader } }: ForwardFacts): Promise<number> {
+  const answer = leader && (await source.server(leader.name).ask("mntr"));
+  return (
+    (answer?.kind === "answered" ? parseMntr(answer.text).numbers.get("zk_approximate_data_size") : 0) ?? 0
+  );
+}
+
+function formatData(znodes: number, tree: TreeSummary | undefined): string {
+  const inSnapshot = tree
+    ? `in the newest snapshot under ${formatBytes(tree.dataBytes)}, largest under ${formatBytes(tree.largest.bytes)} ${tree.largest.path}`
+    : "no whole snapshot yet, all of it in logs";
+  return `under ${formatCount(znodes)} znodes; ${inSnapshot}`;
+}
+
+/** If TTL znodes were not refused, the user has accepted that they become persistent. */
+function formatTtls({ ttls }: TreeSummary): string[] {
+  if (ttls.count === 0) return [];
+  return [`the expiry of TTL znodes, for example ${ttls.paths[0]}: they become persistent, as accepted`];
+}
+
+/**
+ * Estimates the pause in seconds, as measured on a two-core machine with 10 000, 100 000 and 300 000 znodes and rounded
+ * up. It is a constant for stopping, electing and reconnecting, plus the time in which the servers load the tree. What
+ * was written since staging is copied at the speed of the network. Its size is not known beforehand.
+ */
+function formatPause(znodes: number): Pick<DataReview, "pause" | "pauseParts"> {
+  const start = Math.ceil(4 + upperBound(znodes) / 150_000);
+  const total = 2 + 1 + start + 6;
+  return {
+    pause: `about ${total} s`,
+    pauseParts: `stop 2 s, bring the log's tail 1 s, start ${start} s, repoint 6 s (from the bound on znodes)`,
+  };
+}
+
+/** Describes the newest snapshot on the leader's disk. It may be days old. */
+export const describeNewest = oncePerObservation(readNewest);
+
+async function readNewest(
+  runtime: Context["runtime"],
+  { ensemble, source }: ForwardFacts,
+): Promise<TreeSummary | undefined> {
+  const leader = ensemble.servers.find(({ server }) => server.name === ensemble.leader?.name);
+  const newest = leader?.seen && newestSnapshot(leader.seen);
+  if (!leader || !newest) return undefined;
+  const stream = await runtime.host(leader.server.name).readStream(`${source.dataDir}/version-2/${newest}`);
+  try {
+    const plain = unpacked(newest, stream as AsyncIterable<Buffer>);
+    return (await describeSnapshot(newest, plain)).summary;
+  } catch (error) {
+    // The snapshot is still being written, or is truncated. The staging will look for an older one.
+    if (error instanceof BrokenFile) return undefined;
+    throw error;
+  }
+}
+
+function newestSnapshot(seen: SeenServer): string | undefined {
+  return seen.snapshots
+    .flatMap(({ name }) => parseFileName(name) ?? [])
+    .sort((a, b) => (a.zxid < b.zxid ? 1 : -1))[0]?.name;
+}

@@ -1,0 +1,61 @@
+/**
+ * Plans the move of parts of a tree over the wire. If a consumer rebuilds its own data, nothing is copied. Both
+ * ensembles keep serving other clients.
+ *
+ * Order: both serve → save the other ensemble's old content as a dump → copy the bulk while the consumers work → they stop
+ * → copy the difference, read both sides again and verify that they are equal. The bulk copy makes the pause short. Only what is
+ * copied after the stop counts.
+ *
+ * The rollback is the same plan with the sides swapped. Pure.
+ */
+import type { Move } from "../../engine/operation";
+import type { Plan, Stage, Step } from "../../engine/step";
+import { namesIn, formatServers, type Server, type Ensemble } from "../../zookeeper/server/ensemble";
+import { joinedStep } from "../../zookeeper/steps/service/joined";
+import { copyBulkStep } from "../../zookeeper/steps/tree/copy-bulk";
+import { verifyCopyStep } from "../../zookeeper/steps/tree/verify-copy";
+import { backUpDataStep } from "../../zookeeper/steps/tree/back-up-data";
+
+export interface TreeMoveArgs {
+  readonly operation: Move;
+  readonly from: Ensemble;
+  readonly to: Ensemble;
+  /** Names of servers that do not serve while a quorum does. The move works without them. @default none */
+  readonly silent?: ReadonlySet<string>;
+  /** Paths on the servers, without any chroot. Empty if a consumer rebuilds what it needs. */
+  readonly roots: readonly string[];
+  /** Left out on both sides, with everything below, for example where clients queue for a lock. */
+  readonly excluded: readonly string[];
+  /** Steps of the consumers: what must hold before anything is copied, and what stops them. */
+  readonly fence: { readonly check: readonly Stage[]; readonly stop: readonly Stage[] };
+}
+
+export function planTreeMove(whole: TreeMoveArgs): Plan {
+  const serves = ({ name }: Server) => !whole.silent?.has(name);
+  const serving = (ensemble: Ensemble) =>
+    ensemble.only(namesIn({ servers: ensemble.servers.filter(serves) }));
+  const { roots, excluded, fence, operation } = whole;
+  const [from, to] = [serving(whole.from), serving(whole.to)];
+  const part = { from, to, roots, excluded };
+  const copies = roots.length > 0;
+  const via = to.servers[0];
+  if (!via) throw new Error("an ensemble without servers");
+  const when = (steps: readonly Step[]): readonly Step[] => (copies ? steps : []);
+  const stages: Stage[] = [
+    { phase: "prepare", steps: [joinedStep(to, via, 60_000)] },
+    ...fence.check,
+    { phase: "prepare", steps: when([backUpDataStep(part)]) },
+    { phase: "prepare", steps: when([copyBulkStep(part)]) },
+    ...fence.stop,
+    { phase: "copy", steps: when([verifyCopyStep(part)]) },
+  ];
+  const asked = [...(copies ? whole.from.servers : []), ...whole.to.servers];
+  const servers = asked.filter((server) => !serves(server));
+  const without = servers.length === 0 ? "" : `, without ${formatServers({ servers })}, not serving`;
+  const what = copies ? `copy ${roots.join(", ")}` : "move no data";
+  return {
+    title: `${what} from ${formatServers(copies ? from : whole.from)} to ${formatServers(to)}${without}`,
+    operation,
+    stages: stages.filter(({ steps }) => steps.length > 0),
+  };
+}

@@ -1,0 +1,64 @@
+/**
+ * Checks that each server's address leads to that server. One that is not its host's own may be a NAT rule, a proxy, or
+ * simply another host. We would then ask one server, and stop another.
+ */
+import { defineProblem, ifReachable, type Problem } from "../../engine/errors";
+import { ifKnown } from "../../engine/fact";
+import { waitFor } from "../../engine/wait";
+import { connectionsOf } from "../../host/sockets";
+import type { Ensemble, Server } from "../../zookeeper/server/ensemble";
+import { isLoopback, readOwnAddresses, resolveNames } from "../../host/addresses";
+import type { EnsembleFacts } from "../../zookeeper/observation/observe";
+
+/** Hosts that cannot be reached are reported elsewhere. */
+export async function checkAddresses(ensemble: Ensemble, facts: EnsembleFacts): Promise<Problem[]> {
+  const each = facts.servers.map(async ({ server: { name, address }, seen }) => {
+    const server = ensemble.server(name);
+    const found =
+      seen &&
+      (await ifReachable(Promise.all([resolveNames(server.host, [address]), readOwnAddresses(server.host)])));
+    const pid = seen?.answer.kind === "serving" ? ifKnown(seen.process)?.pid : undefined;
+    return found ? [{ server, pid, resolved: found[0].get(address) ?? [], own: found[1] }] : [];
+  });
+  const hosts = (await Promise.all(each)).flat();
+  const problems = hosts.map(async ({ server, pid, resolved, own }) => {
+    const other = hosts.find((one) => resolved.some((ip) => one.own.has(ip) && !own.has(ip)));
+    if (other) return [leadsElsewhere(server, `which is an address of ${other.server.name}`)];
+    if (pid === undefined || resolved.some((ip) => own.has(ip) || isLoopback(ip))) return [];
+    const arrives = await ifReachable(leadsTo(server, pid));
+    return arrives === false
+      ? [leadsElsewhere(server, "at which connections do not always arrive at this server")]
+      : [];
+  });
+  return (await Promise.all(problems)).flat();
+}
+
+/** A load balancer passes one try by luck. */
+const TRIES = 4;
+
+/** Whether the server gets a new connection each time that we open one. */
+async function leadsTo({ host, endpoint: { port } }: Server, pid: number): Promise<boolean> {
+  const peers = async () =>
+    (await connectionsOf(host, { own: port }, pid)).map(({ peer }) => `${peer.address} ${peer.port}`);
+  for (let tries = 0; tries < TRIES; tries++) {
+    const before = await peers();
+    const socket = (await host.dial(port)).on("error", () => undefined);
+    const hasArrived = async () => ({
+      done: (await peers()).some((one) => !before.includes(one)),
+      found: "",
+    });
+    const { done } = await waitFor(hasArrived, { timeoutMs: 2000 }).finally(() => socket.destroy());
+    if (!done) return false;
+  }
+  return true;
+}
+
+const leadsElsewhere = defineProblem(
+  "address-leads-elsewhere",
+  ({ ensemble, name, address }: Server, why: string) => ({
+    where: `${ensemble.side}.hosts.${name}.address`,
+    found: `${address}, ${why}`,
+    expected: `an address of the server on ${name} alone`,
+    fix: "Set the host's own address. Clients that dial a proxy or a load balancer must be repointed there.",
+  }),
+);

@@ -1,0 +1,54 @@
+/** Checks about consumers as they are declared, before any host is asked. Pure. */
+import { isDeepStrictEqual } from "node:util";
+import type { Problem } from "../../engine/errors";
+import type { MigrationArgs, RepointArgs } from "../state/args";
+
+/** The journal identifies a consumer by its name. If two had the same name, the second would count as repointed. */
+export function checkNames({ consumers }: Pick<MigrationArgs, "consumers">): Problem[] {
+  const names = consumers.map(({ name }) => name);
+  const repeated = new Set(names.filter((name, at) => names.indexOf(name) !== at));
+  return [...repeated].map((name) => ({
+    code: "consumer-name-used-twice",
+    where: "consumers",
+    found: `${names.filter((one) => one === name).length} consumers with the name ${name}`,
+    expected: "a different name for each consumer",
+    fix: "Set name in each of them, or write consumers as a map by name.",
+  }));
+}
+
+/** Only a consumer of the migration can be repointed. Any other was not fenced when the data moved. */
+export function checkUnknown({
+  consumer,
+  migration,
+}: Pick<RepointArgs, "consumer"> & { readonly migration: Pick<MigrationArgs, "consumers"> }): Problem[] {
+  const known = migration.consumers.find(({ name }) => name === consumer.name);
+  if (!known) {
+    const names = migration.consumers.map(({ name }) => name).join(", ");
+    return [
+      {
+        code: "consumer-unknown",
+        where: "consumer.name",
+        found: `${consumer.name}, which the migration does not know`,
+        expected: names === "" ? "a consumer of the migration, which has none" : `one of ${names}`,
+        fix: "Add it to the consumers of the ZkDataMigration, or correct the name.",
+      },
+    ];
+  }
+  const differing = [...new Set([...Object.keys(known), ...Object.keys(consumer)])].filter(
+    (key) => !isDeepStrictEqual(valueOf(known, key), valueOf(consumer, key)),
+  );
+  if (differing.length === 0) return [];
+  return [
+    {
+      code: "consumer-differs",
+      where: `consumer ${consumer.name}`,
+      found: `other values than the migration has for the same consumer: ${differing.join(", ")}`,
+      expected: "the same consumer in both",
+      fix: "Give ZkDataMigration and ConsumerRepoint one and the same object.",
+    },
+  ];
+}
+
+function valueOf(consumer: object, key: string): unknown {
+  return (consumer as Readonly<Record<string, unknown>>)[key];
+}

@@ -1,0 +1,48 @@
+/** What does not work through a forwarded port: the server sees the old host, and the client believes that it sees it. Pure. */
+import { isIPv4 } from "node:net";
+import { defineProblem, type Problem } from "../../engine/errors";
+import { formatClient, type Client } from "../../zookeeper/observation/clients";
+import { portPairsOf } from "../../zookeeper/server/forwarding-pairs";
+import type { FromTo } from "../../zookeeper/server/ensemble";
+
+/** @param limit `maxClientCnxns` of the new servers. 0 is none. */
+export function checkConnectionLimit(clients: readonly Client[], limit: number): Problem[] {
+  if (limit <= 0 || clients.length < limit) return [];
+  return [
+    {
+      code: "forwarding-too-many-connections",
+      where: "target.zooCfg.maxClientCnxns",
+      found: `${limit} for each address, which the source's connections reach`,
+      expected:
+        "for forwardClientPort, more than all of them together: they may all come through one old host",
+      fix: `Set it to ${2 * clients.length}, or to 0 for no limit.`,
+    },
+  ];
+}
+
+export function checkIpv4(clients: readonly Client[]): Problem[] {
+  const others = clients.filter(({ own }) => !isIPv4(own.address)).map(formatClient);
+  return [...new Set(others)].map((client) => cannotForward(client, "a client that connects over IPv6"));
+}
+
+export const cannotForward = defineProblem("forwarding-unsupported", (where: string, found: string) => ({
+  where,
+  found,
+  expected:
+    "for forwardClientPort, clients over IPv4, and old servers in their hosts' own network, apart from the new ones",
+  fix: "Change that, or repoint every client as a consumer.",
+}));
+
+/** A port is forwarded only if both sides offer one of its kind to other hosts. */
+export function checkPortsForwarded(move: FromTo, clients: readonly Client[]): Problem[] {
+  const forwarded = portPairsOf(move).map(([port]) => port);
+  const others = clients.filter(({ own }) => !forwarded.includes(own.port));
+  const found = new Map(others.map((one) => [formatClient(one), one.own.port]));
+  return [...found].map(([where, port]) => ({
+    code: "forwarding-port-unmatched",
+    where,
+    found: `a client on port ${port}, which would not be forwarded`,
+    expected: "for forwardClientPort, a port of that kind on both sides that other hosts can dial",
+    fix: "Give the target such a port, or let the client use the other one.",
+  }));
+}

@@ -1,0 +1,108 @@
+/**
+ * The reasons why a new ensemble cannot follow the old one live, from the arguments and from what was found. Pure.
+ *
+ * A snapshot can move all of these, so every refusal says that first.
+ */
+import { BlockList, isIPv4 } from "node:net";
+import type { Problem } from "../../engine/errors";
+import { ifKnown } from "../../engine/fact";
+import type { EnsembleArgs } from "../../zookeeper/config/args";
+import { formatClient, type Client } from "../../zookeeper/observation/clients";
+import { getCustomSettings } from "../../zookeeper/config/config-files";
+import type { TreeSummary } from "../../zookeeper/protocol/files/tree-summary";
+import { entriesOf, type EnsembleFacts } from "../../zookeeper/observation/observe";
+import type { Ensemble } from "../../zookeeper/server/ensemble";
+import { isEnabled } from "../../zookeeper/config/setting-values";
+import { isProvider } from "../../zookeeper/config/settings";
+
+type Target = Pick<EnsembleArgs, "hosts" | "zooCfg" | "jvm">;
+
+const FIX = "Use strategy snapshot.";
+
+/** The relay joins the leader that follows, as its followers do. */
+export function checkQuorumPort(target: Target): Problem[] {
+  if (Object.keys(target.hosts).length > 1) return [];
+  return [
+    {
+      code: "live-takes-no-observer",
+      where: "target",
+      found: "one host",
+      expected: "for strategy live, an ensemble whose leader takes observers",
+      fix: FIX,
+    },
+  ];
+}
+
+/** Why the source could not follow in a rollback. Undefined if nothing speaks against it. */
+export function whyCannotFollow({ servers }: Ensemble): string | undefined {
+  return servers.length === 1 ? "the source is a single server" : undefined;
+}
+
+/**
+ * A container follows in a rollback. The host's firewall then closes its published port, which does not keep out the
+ * clients in the container's own network. And the server must see the mark that the port is closed (`disable.ts`).
+ */
+export function checkContainers(source: EnsembleFacts, clients: readonly Client[]): Problem[] {
+  return source.servers.flatMap(({ server, seen }): Problem[] => {
+    const container = ifKnown(seen?.config)?.container;
+    if (!container) return [];
+    const near = new BlockList();
+    for (const [network = "", bits] of container.subnets.map((one) => one.split("/")))
+      near.addSubnet(network, Number(bits));
+    const isNear = ({ peer: { address } }: Client) => !isIPv4(address) || near.check(address);
+    const direct = clients.find((client) => client.server === server.name && isNear(client));
+    if (!direct && container.sharesRun) return [];
+    return [
+      {
+        code: "live-container-open",
+        where: server.name,
+        found: direct
+          ? `a client in the network of the server's container: ${formatClient(direct)}`
+          : "a container without the host's /run/pulumi-zookeeper",
+        expected: "for strategy live, a container that can be kept closed to clients while it follows",
+        fix: direct ? FIX : `${FIX} Or mount that folder into it, at the same path.`,
+      },
+    ];
+  });
+}
+
+/** The target would refuse writes that the source has accepted. */
+export function checkQuotas(source: EnsembleFacts, target: Target): Problem[] {
+  const enforces = source.servers.every(({ seen }) => isEnabled(entriesOf(seen), "enforceQuota"));
+  if (enforces || !isEnabled(getCustomSettings(target), "enforceQuota")) return [];
+  return [
+    {
+      code: "live-quotas-differ",
+      where: "target.zooCfg.enforceQuota",
+      found: "true, while the source does not enforce quotas",
+      expected: "for strategy live, a target that takes every write of the source",
+      fix: `${FIX} Or set enforceQuota after the move.`,
+    },
+  ];
+}
+
+/**
+ * Servers load any ACL, but set one only if they have a provider for its scheme (`PrepRequestProcessor.fixupACL`). The
+ * class name of the provider contains the scheme: `SASLAuthenticationProvider`.
+ */
+export function checkSchemes(where: string, { aclSchemes }: TreeSummary, target: Target): Problem[] {
+  const providers = providersOf(target).join(" ").toLowerCase();
+  return [...aclSchemes]
+    .filter(([scheme]) => scheme !== "ip" && !providers.includes(scheme.toLowerCase()))
+    .map(([scheme, { count, paths }]) => ({
+      code: "live-acl-scheme-unknown",
+      where,
+      found: `${count} znodes with an ACL of the scheme ${scheme}, for example ${paths[0] || "/"}`,
+      expected: `for strategy live, a target with a provider for ${scheme}: without one it refuses new ACLs of that kind`,
+      fix: `${FIX} Or name the provider in target.zooCfg: authProvider.1, as the source has it.`,
+    }));
+}
+
+/** Class names, or other words that contain the scheme. */
+function providersOf(target: Target): string[] {
+  const settings = getCustomSettings(target);
+  const classNames = [...settings].flatMap(([key, value]) => (isProvider(key) ? [value] : []));
+  // A server with a TLS port adds this provider by itself (`QuorumPeerConfig.configureSSLAuth`).
+  const hasTlsPort = settings.has("secureClientPort") || isEnabled(settings, "client.portUnification");
+  return hasTlsPort ? [...classNames, "x509"] : classNames;
+}

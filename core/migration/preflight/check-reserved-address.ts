@@ -1,0 +1,35 @@
+/**
+ * A following server is only reached at {@link RESERVED_ADDRESS}, so it must listen on all addresses of its host. The
+ * source is checked too: it follows in a rollback.
+ */
+import { ifReachable, type Problem } from "../../engine/errors";
+import type { EnsembleArgs } from "../../zookeeper/config/args";
+import { RESERVED_ADDRESS } from "../../zookeeper/protocol/srvr";
+import type { Ensemble } from "../../zookeeper/server/ensemble";
+import { containerAddressOf } from "../../zookeeper/discovery/process";
+import { usesTls } from "../../zookeeper/config/client-ports";
+import { clientPortsOf } from "../../zookeeper/server/ensemble-of";
+
+export async function checkReservedAddress(source: Ensemble, target: EnsembleArgs): Promise<Problem[]> {
+  const unreached = await Promise.all(
+    source.servers.map(async (server) => {
+      // A server in a container is reached at the container's own address instead.
+      if ((await ifReachable(containerAddressOf(server.endpoint))) !== undefined) return [];
+      const [usual, reserved] = await Promise.all([
+        ifReachable(server.status({ address: server.address })),
+        ifReachable(server.status({ address: RESERVED_ADDRESS })),
+      ]);
+      if (usual?.kind !== "serving" || reserved?.kind === "serving") return [];
+      return { where: server.name, found: `a server that does not answer at ${RESERVED_ADDRESS}` };
+    }),
+  );
+  const key = usesTls(clientPortsOf(target)) ? "secureClientPortAddress" : "clientPortAddress";
+  const bound = target.zooCfg[key] ?? "0.0.0.0";
+  const ofTarget = ["0.0.0.0", "::"].includes(bound) ? [] : [{ where: `target.zooCfg.${key}`, found: bound }];
+  return [...unreached.flat(), ...ofTarget].map((one) => ({
+    code: "live-reserved-address-closed",
+    ...one,
+    expected: `for strategy live, a server that its own host reaches at ${RESERVED_ADDRESS}: while it follows, all other addresses are closed`,
+    fix: "Use strategy snapshot. Or let it listen on all addresses (no clientPortAddress), and allow that one in the host's firewall and in sshd's PermitOpen.",
+  }));
+}

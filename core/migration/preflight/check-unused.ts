@@ -1,0 +1,156 @@
+/**
+ * Refuses to replace the data of a target that somebody uses. Its znodes are read from its files: that needs no right
+ * on them, and works whether the servers run or not.
+ */
+import { defineProblem, formatSome, ifReachable, type Problem } from "../../engine/errors";
+import type { Host } from "../../host/contract";
+import { countByClient, type Client } from "../../zookeeper/observation/clients";
+import { type Ensemble, formatServers } from "../../zookeeper/server/ensemble";
+import { parseFileName } from "../../zookeeper/protocol/files/file-name";
+import { judgeSnapshot, type SnapshotVisitor } from "../../zookeeper/protocol/files/snapshot";
+import { changesOf } from "../../zookeeper/protocol/files/txn";
+import { OpCode } from "../../zookeeper/protocol/files/txn-types";
+import { unpacked } from "../../zookeeper/protocol/files/unpack";
+import type { EnsembleFacts } from "../../zookeeper/observation/observe";
+import { listFiles, type Folders } from "../../zookeeper/server/data/judge-files";
+import { walkLogs } from "../../zookeeper/server/data/walk-logs";
+
+const EXPECTED = "a target that nobody uses: this strategy replaces all its data";
+const USE_TREE = "To add to what is there, use strategy { kind: tree, roots: [/path] }.";
+
+/** @param clients of the target, without those that this migration itself has sent there */
+export function checkNoClients(clients: readonly Client[]): Problem[] {
+  return [...new Set(clients.map(({ server }) => server))].map((where) => {
+    const named = [...countByClient(clients.filter(({ server }) => server === where)).keys()];
+    return {
+      code: "target-has-clients",
+      where,
+      found: `clients of the target: ${formatSome(named, LISTED)}`,
+      expected: EXPECTED,
+      fix: `${USE_TREE} Or stop these clients. If they only wait for the move, stop the target's servers and set strategy: live.`,
+    };
+  });
+}
+
+/** An empty server counts the root twice, /zookeeper, and its children quota and config. */
+const OWN_ZNODES = 5;
+
+/** Parts of the tree that an earlier move has copied to the target. */
+export interface CopiedTree {
+  readonly roots: readonly string[];
+  /** Since 1970, by the operator's clock. A znode that was written later is somebody else's. */
+  readonly copiedAtMs: number;
+}
+
+/** @param copies what does not count, because the source has it too */
+export async function checkNoZnodes(
+  target: Ensemble,
+  { servers }: EnsembleFacts,
+  copies: readonly CopiedTree[] = [],
+): Promise<Problem[]> {
+  const read = await Promise.all(
+    servers.map(async ({ server, seen }) => {
+      if (!seen) return undefined;
+      const hasFiles = seen.snapshots.length + seen.logs.length > 0;
+      const paths = hasFiles
+        ? await ifReachable(readForeignZnodes(target.server(server.name).host, target, copies))
+        : [];
+      const more =
+        seen.answer.kind === "serving" && copies.length === 0 ? seen.answer.nodeCount - OWN_ZNODES : 0;
+      // A server that serves has counted its znodes, even if its files are damaged.
+      const isKnown = paths !== undefined || seen.answer.kind === "serving";
+      return isKnown ? { server, paths: paths ?? [], more } : undefined;
+    }),
+  );
+  const known = read.flatMap((one) => one ?? []);
+  const holders = known.filter(({ paths, more }) => paths.length > 0 || more > 0);
+  // Every acknowledged write is on a quorum.
+  if (holders.length === 0)
+    return servers.length - known.length < target.quorum ? [] : [unknownData(target, known.length)];
+  const paths = [...new Set(holders.flatMap((one) => one.paths))].sort();
+  const folders = [...new Set([target.dataDir, target.dataLogDir])].map((one) => `${one}/version-2`);
+  return [
+    {
+      code: "target-has-data",
+      where: formatServers({ servers: holders.map(({ server }) => server) }),
+      found: `znodes that this migration did not put there: ${formatSome(paths, LISTED) || `${holders[0]?.more} by its own count`}`,
+      expected: EXPECTED,
+      fix: `${USE_TREE} If nobody needs them, stop the target's servers and rename ${folders.join(" and ")} on each.`,
+    },
+  ];
+}
+
+const unknownData = defineProblem("target-data-unknown", (target: Ensemble, reached: number) => ({
+  where: formatServers(target),
+  found: `${reached} of ${target.servers.length} hosts reachable with readable files, too few to tell whether the target has data`,
+  expected: EXPECTED,
+  fix: "Bring the hosts back, or start their servers, and run the same command again.",
+}));
+
+/**
+ * Reads the children of the root except /zookeeper, and below those that hold `copies` every znode that is no part of a
+ * copy. Of a broken file, the part before the break counts.
+ * @returns undefined if none was found, but a broken file may hide some
+ */
+async function readForeignZnodes(
+  host: Host,
+  folders: Folders,
+  copies: readonly CopiedTree[],
+): Promise<string[] | undefined> {
+  /** Each with the session that owns it, or 0. */
+  const owners = new Map<string, bigint>();
+  const copiedTops = new Set(copies.flatMap(({ roots }) => roots.map((root) => root.split("/")[1])));
+  const isListed = (path: string) =>
+    path.lastIndexOf("/") === 0
+      ? path !== "/zookeeper"
+      : copiedTops.size > 0 && copiedTops.has(path.split("/")[1]);
+  const visitor: SnapshotVisitor = {
+    onNode(node) {
+      if (!isListed(node.path)) return;
+      const { mtime, ephemeralOwner } = node.stat;
+      if (!isCopied(copies, node, mtime)) owners.set(node.path, ephemeralOwner);
+    },
+  };
+  const { snapshots, logs } = await listFiles(host, folders);
+  let from = 0n;
+  let hasBase = snapshots.length === 0;
+  for (const { name } of snapshots.toReversed()) {
+    const bytes = await host.readStream(`${folders.dataDir}/version-2/${name}`);
+    const { complete } = await judgeSnapshot(name, unpacked(name, bytes as AsyncIterable<Buffer>), visitor);
+    if (!complete) continue;
+    from = parseFileName(name)?.zxid ?? 0n;
+    hasBase = true;
+    break;
+  }
+  const isIntact = await walkLogs(
+    host,
+    { dataLogDir: folders.dataLogDir, logs, after: from },
+    (txn, file) => {
+      if (txn.type === OpCode.closeSession)
+        for (const [path, owner] of owners) if (owner === txn.clientId) owners.delete(path);
+      for (const change of changesOf(file, txn).filter(({ path }) => isListed(path))) {
+        if (change.kind === "setACL") continue;
+        if (change.kind === "delete" || isCopied(copies, change, txn.time)) owners.delete(change.path);
+        else
+          owners.set(
+            change.path,
+            change.kind === "create" ? change.ephemeralOwner : (owners.get(change.path) ?? 0n),
+          );
+      }
+    },
+  );
+  return owners.size > 0 || (hasBase && isIntact) ? [...owners.keys()] : undefined;
+}
+
+/** A copy creates the parents of its roots without data. @param writtenAtMs by the leader's clock */
+function isCopied(
+  copies: readonly CopiedTree[],
+  { path, data }: { readonly path: string; readonly data: Buffer | null },
+  writtenAtMs: bigint,
+): boolean {
+  const isPart = (root: string) =>
+    `${path}/`.startsWith(`${root}/`) || (root.startsWith(`${path}/`) && !data?.length);
+  return copies.some(({ roots, copiedAtMs }) => writtenAtMs <= copiedAtMs && roots.some(isPart));
+}
+
+const LISTED = 10;

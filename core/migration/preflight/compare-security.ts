@@ -1,0 +1,216 @@
+/**
+ * Compares the logins and certificates of the two sides: whoever logs in to the old servers must be able to log in to the
+ * new ones. Passwords are compared, and never shown.
+ */
+import { isDeepStrictEqual } from "node:util";
+import { defineProblem, type Problem } from "../../engine/errors";
+import { ifKnown } from "../../engine/fact";
+import type { EnsembleArgs } from "../../zookeeper/config/args";
+import { clientPortsIn, formatPorts, usesTls } from "../../zookeeper/config/client-ports";
+import type { Ensemble, FromTo } from "../../zookeeper/server/ensemble";
+import { partnerOf } from "../../zookeeper/server/forwarding-pairs";
+import { isLoopback } from "../../host/addresses";
+import type { EnsembleFacts } from "../../zookeeper/observation/observe";
+import { JAAS } from "../../zookeeper/config/settings";
+import {
+  isFor,
+  isTrusted,
+  mayBeClient,
+  namesIn,
+  needsCertificate,
+  principalOf,
+  problemsOf,
+  namesItsHost,
+} from "../../zookeeper/security/check-own";
+import {
+  configuredBy,
+  configuredFor,
+  readCredentials,
+  type Credentials,
+} from "../../zookeeper/security/credentials";
+import { isKerberos, usersOf, type LoginModule } from "../../zookeeper/security/jaas";
+import { splitPrincipal } from "../../zookeeper/security/keytab";
+
+interface Compared extends FromTo {
+  /** Of the source. */
+  readonly facts: EnsembleFacts;
+  readonly target: EnsembleArgs;
+  /** Whether clients will reach the new servers at the old addresses. */
+  readonly forwards: boolean;
+}
+
+export function compareSecurity(move: Compared): Promise<Problem[]> {
+  return problemsOf(async () => {
+    const running = move.facts.servers.flatMap(({ server, seen }) => {
+      const [process, config] = [ifKnown(seen?.process), ifKnown(seen?.config)];
+      return process && config ? configuredBy(move.from.server(server.name).host, process.pid, config) : [];
+    });
+    const [olds, news] = await Promise.all([
+      Promise.all(running.map(readCredentials)),
+      Promise.all(move.to.servers.map(({ host }) => readCredentials(configuredFor(host, move.target)))),
+    ]);
+    const isCompared = (setting: string) => !move.target.notInherited.includes(setting);
+    const logins = isCompared(JAAS) ? await Promise.all(news.map((one) => compareLogins(olds, one))) : [];
+    const throughOld = (old: Credentials) => {
+      const { name } = partnerOf(move, old.server.host.name);
+      return checkOldName(old, news.find(({ server }) => server.host.name === name) as Credentials);
+    };
+    return [
+      ...olds.flatMap((old) => checkOwnCertificate(move.from, old)),
+      ...logins.flat(),
+      ...(isCompared(TRUST_STORE) ? news.flatMap((one) => compareTrust(olds, one)) : []),
+      ...(move.forwards ? olds.flatMap(throughOld) : []),
+    ];
+  });
+}
+
+/** Every port is closed while a server follows, so all must be known. */
+export function checkClientPorts(ensemble: Ensemble, { servers }: EnsembleFacts): Problem[] {
+  return servers.flatMap(({ server, seen }) => {
+    const config = ifKnown(seen?.config);
+    const ports = config && clientPortsIn(config.entries, seen?.myid);
+    if (!ports || isDeepStrictEqual(ports.tls, ensemble.tls)) return [];
+    return {
+      code: "client-ports-differ",
+      where: server.name,
+      found: `client ports ${formatPorts(ports)}`,
+      expected: `${formatPorts(ensemble)} on every old server, as first discovered`,
+      fix: "Give all old servers the same ports. If they have changed since an earlier move, run pulumi destroy first.",
+    };
+  });
+}
+
+/** A setting that the target lacks altogether is reported by `compare-settings.ts`. */
+async function compareLogins(
+  olds: readonly Credentials[],
+  { server, login }: Credentials,
+): Promise<Problem[]> {
+  const logins = olds.flatMap((old) => old.login ?? []);
+  const [first] = logins;
+  if (!first || !server.settings.has(JAAS)) return [];
+  const differs = (found: string, expected: string) => [loginsDiffer(server.host.name, found, expected)];
+  if (!login) return differs("a JAAS file without a section for the server", "one, as the old servers have");
+  if (isKerberos(login) !== isKerberos(first)) return differs(login.name, first.name);
+  if (!isKerberos(login)) {
+    const known = usersOf(login);
+    const lost = logins
+      .flatMap((one) => [...usersOf(one)])
+      .filter(([user, password]) => known.get(user) !== password);
+    const users = [...new Set(lost.map(([user]) => user))].join(", ");
+    return lost.length > 0
+      ? differs(`no password, or another one, for ${users}`, "every user of the old servers")
+      : [];
+  }
+  if (logins.length > 1 && logins.every((one) => isSamePrincipal(one, login))) return [];
+  const [had, gets] = [splitPrincipal(principalOf(first)), splitPrincipal(principalOf(login))];
+  const isSameService =
+    had.service === gets.service && (had.realm ?? gets.realm) === (gets.realm ?? had.realm);
+  if (isSameService && (await namesItsHost(server.host, login))) return [];
+  const wanted = `${had.service}/NAME${had.realm ? `@${had.realm}` : ""}`;
+  return differs(
+    `the principal ${principalOf(login)}`,
+    `${wanted} with a name of ${server.host.address}: clients ask for that ticket`,
+  );
+}
+
+function isSamePrincipal(a: LoginModule, b: LoginModule): boolean {
+  return principalOf(a) === principalOf(b);
+}
+
+const loginsDiffer = defineProblem("logins-differ", (where: string, found: string, expected: string) => ({
+  where,
+  found,
+  expected,
+  fix: `Correct this host's JAAS file: a failed login ends a Java client for good. If it is meant, name the file in target.jvm.flags, and set target.notInherited: [${JAAS}].`,
+}));
+
+const TRUST_STORE = "ssl.trustStore.location";
+
+/** We cannot see what the clients trust. It is taken to be what the old servers trust, and who has signed for them. */
+function compareTrust(olds: readonly Credentials[], { server, tls: { ssl: gets } }: Credentials): Problem[] {
+  const had = olds.flatMap(({ tls }) => tls.ssl ?? []);
+  if (!gets || had.length === 0) return [];
+  const isAccepted = had.some(
+    ({ own, trusted }) =>
+      gets.chain.some(({ issuer }) => issuer === own.issuer) || isTrusted(gets.chain, trusted ?? []),
+  );
+  const lost = had
+    .flatMap(({ trusted = [] }) => trusted)
+    .find((one) => !isTrusted([one], gets.trusted ?? []));
+  const faults = [
+    !isAccepted && `a certificate of ${formatName(gets.own.issuer)}, whom the old servers do not know`,
+    lost && `a trust store without ${formatName(lost.subject)}`,
+  ];
+  return faults.flatMap((found): Problem[] =>
+    found
+      ? [
+          {
+            code: "tls-trust-differs",
+            where: server.host.name,
+            found,
+            expected:
+              "the old servers' certificate authorities: clients and servers would not accept each other",
+            fix: `Correct the file. If the clients are prepared for it, set ${TRUST_STORE} in target.zooCfg, and add it to target.notInherited.`,
+          },
+        ]
+      : [],
+  );
+}
+
+function formatName(name: string): string {
+  return name.replaceAll("\n", ", ");
+}
+
+/** On a server that has only a TLS port, we show its own certificate. */
+function checkOwnCertificate(source: Ensemble, { server, tls: { ssl } }: Credentials): Problem[] {
+  if (!ssl || !usesTls(source) || !needsCertificate(server.settings)) return [];
+  if (mayBeClient(ssl.own) && isTrusted(ssl.chain, ssl.trusted)) return [];
+  return [
+    {
+      code: "tls-port-closed-to-us",
+      where: server.host.name,
+      found:
+        "a TLS port that does not take the server's own certificate from a client, and no plain port for other hosts",
+      expected: "a port on which we can ask the server",
+      fix: "Give it a certificate with the extended key usage clientAuth, from an authority in its own trust store.",
+    },
+  ];
+}
+
+/** A forwarded client believes that it talks to the old host. */
+function checkOldName(old: Credentials, partner: Credentials): Problem[] {
+  const { host } = old.server;
+  const isOtherPrincipal =
+    old.login && isKerberos(old.login) && !(partner.login && isSamePrincipal(old.login, partner.login));
+  const [had, gets] = [old.tls.ssl?.own, partner.tls.ssl?.own];
+  const lacking =
+    had && gets
+      ? namesIn(had).filter(
+          (name) => !isLoopback(name) && !isFor(gets, name) && !namesIn(gets).includes(name),
+        )
+      : [];
+  return [
+    ...(isOtherPrincipal ? [needsOldPrincipal(host.name)] : []),
+    ...(lacking.length > 0 ? [needsOldNames(partner.server.host.name, host.name, lacking)] : []),
+  ];
+}
+
+const needsOldPrincipal = defineProblem("forwarding-kerberos", (where: string) => ({
+  where,
+  found: "a server that takes Kerberos logins under a principal of its own",
+  expected:
+    "for forwardClientPort, none: a client asks for a ticket in the old host's name, and a failed login ends it",
+  fix:
+    "Repoint every client as a consumer, or give each both ensembles. By hand, old names also work if the KDC gives the old " +
+    "and the new principal the same key, or if names and principals move to the new hosts.",
+}));
+
+const needsOldNames = defineProblem(
+  "forwarding-certificate",
+  (where: string, old: string, names: readonly string[]) => ({
+    where,
+    found: `a certificate that is not for ${names.join(", ")}`,
+    expected: `for forwardClientPort, one that also has the names of ${old}: its clients check them`,
+    fix: "Have one made with these names. Or repoint every client as a consumer.",
+  }),
+);

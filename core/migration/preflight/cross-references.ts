@@ -1,0 +1,45 @@
+/**
+ * Finds servers of one ensemble in the configuration of the other, for example left over from an attempt to grow it.
+ * The protocol does not tell ensembles apart: servers that can elect each other become one ensemble.
+ */
+import type { Problem } from "../../engine/errors";
+import { ifKnown } from "../../engine/fact";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import type { Ensemble } from "../../zookeeper/server/ensemble";
+import { membersIn } from "../../zookeeper/config/members";
+import { resolveNames } from "../../host/addresses";
+import { entriesOf, type EnsembleFacts, type ServerFacts } from "../../zookeeper/observation/observe";
+
+/** Resolves each name on the host whose configuration has it. */
+export async function findCrossReferences(
+  runtime: RuntimeContext,
+  { servers }: EnsembleFacts,
+  other: Ensemble,
+): Promise<Problem[]> {
+  return (await Promise.all(servers.map((one) => referencesOf(runtime, one, other)))).flat();
+}
+
+async function referencesOf(
+  runtime: RuntimeContext,
+  { server, seen }: ServerFacts,
+  other: Ensemble,
+): Promise<Problem[]> {
+  const members = membersIn(entriesOf(seen));
+  if (members.length === 0) return [];
+  const named = members.flatMap(({ hosts }) => hosts);
+  const known = await resolveNames(runtime.host(server.name), [
+    ...named,
+    ...other.servers.map(({ address }) => address),
+  ]);
+  const others = new Set(other.servers.flatMap(({ address }) => known.get(address) ?? []));
+  const isOther = (host: string) => known.get(host)?.some((address) => others.has(address));
+  return members
+    .filter(({ hosts }) => hosts.some(isOther))
+    .map(({ line }) => ({
+      code: "ensembles-know-each-other",
+      where: `${server.name}:${ifKnown(seen?.config)?.path ?? "zoo.cfg"}`,
+      found: `${line}, a server of the other ensemble`,
+      expected: "two ensembles that do not know each other",
+      fix: "Take the line out and restart that server: servers that can elect each other become one ensemble.",
+    }));
+}

@@ -1,0 +1,127 @@
+/**
+ * Writes the plan of a migration as a page: the installation, the move, and what each consumer does after it, with
+ * every diff. Changes no host.
+ */
+import { diffsOf } from "../../consumers/config-files";
+import type { ConsumerMove, ConsumerState } from "../../consumers/driver";
+import type { Problem } from "../../engine/errors";
+import type { Progress } from "../../engine/progress";
+import { rowsOfPlan } from "../../engine/plan-text";
+import type { Plan } from "../../engine/step";
+import { conceal } from "../../report/conceal";
+import type { Diff, Row } from "../../report/model";
+import type { PlanReview } from "../../report/page/plan-page";
+import { planPage } from "../../report/page/plan-page";
+import { afterMove, describeConsumer, moveOf, offlineConsumers } from "../state/consumers";
+import { repointStages } from "../plan/consumer-stages";
+import type { MigrationArgs } from "../state/args";
+import { migrationId } from "../state/args";
+import type { Brief, Review } from "./review";
+import { acceptedBy, factsOf, onCallOf, rollbackOf } from "./report-facts";
+import { writePage } from "./report-files";
+import { pauseIn, summaryOf, warningsOf, type EnsembleReview } from "./summary";
+import type { Route } from "../../engine/route";
+import { collectMigrationSecrets } from "../session/secrets";
+
+export interface PlanToShow {
+  readonly args: MigrationArgs;
+  readonly route: Route;
+  /** Absent when the plan is refused. */
+  readonly plan?: Plan;
+  /** Only for a move forward. */
+  readonly install?: EnsembleReview;
+  readonly review?: Review;
+  readonly brief?: Brief;
+  readonly problems?: readonly Problem[];
+  readonly consumers: readonly ConsumerState[];
+  /** The checks before the pause that the preview has not run. */
+  readonly leftToUp?: readonly string[];
+}
+
+export interface ShownPlan {
+  readonly summary: readonly Row[];
+  /**
+   * Absolute path of the page. Undefined if it could not be written. Then the user is told, and the preview continues.
+   */
+  readonly page?: string;
+}
+
+export async function writePlanPage(shown: PlanToShow, progress: Progress): Promise<ShownPlan> {
+  const { args } = shown;
+  const review = conceal(reviewOf(shown), collectMigrationSecrets(args));
+  const { summary } = review;
+  try {
+    const page = { html: planPage(review), data: review };
+    return { summary, page: await writePage(args, `plan-${migrationId(args)}`, page) };
+  } catch (error) {
+    progress.say(`the plan could not be written as a page: ${(error as Error).message}`);
+    return { summary };
+  }
+}
+
+function reviewOf({
+  install,
+  args,
+  route,
+  plan,
+  review,
+  brief,
+  problems,
+  consumers,
+  leftToUp,
+}: PlanToShow): PlanReview {
+  const moves = consumers.map((one) => moveOf(args, one, route));
+  const chapters = [
+    { title: "Install the new ensemble", stages: install?.plan?.stages ?? [] },
+    { title: "Move the data", stages: plan?.stages ?? [] },
+    ...consumers.map((one) => ({
+      title: `Repoint ${one.consumer.name}`,
+      stages: plan ? repointStages(args, one, route) : [],
+    })),
+  ]
+    .filter(({ stages }) => stages.length > 0)
+    .map(({ title, stages }) => ({ title, rows: rowsOfPlan({ stages }) }));
+  return {
+    migration: migrationId(args),
+    title: plan?.title ?? `move to the ${args.active}`,
+    summary: plan ? summaryOf({ args, route, plan, review, brief, consumers, leftToUp }, chapters) : [],
+    facts: [...factsOf(args, route), ...foundIn(review), ...moves.flatMap(foundAt)],
+    refused: [...(problems ?? []), ...(install?.problems ?? [])],
+    accepted: acceptedBy(args, route),
+    chapters,
+    pause: pauseIn(chapters),
+    warnings: install ? warningsOf(args.target) : [],
+    diffs: [
+      ...moves.flatMap(({ files, to }) => diffsIn(diffsOf(files, to))),
+      ...diffsIn(install?.diffs ?? {}),
+    ],
+    ...rollbackOf(
+      args,
+      { ...args, forward: route },
+      consumers.length > 0 ? consumers.map(afterMove) : offlineConsumers(args),
+    ),
+    onCall: onCallOf(args),
+    written: new Date().toISOString(),
+  };
+}
+
+/** What the summary has no room for. */
+function foundIn(review: Review | undefined): Row[] {
+  if (!review) return [];
+  const facts: Row[] = [
+    ["data", review.data],
+    ["clients", review.clients.join("\n")],
+    ["write pause", review.pause],
+    ["stays behind", review.cannotMove.join("\n")],
+  ];
+  return facts.filter(([, value]) => value !== "");
+}
+
+function foundAt(move: ConsumerMove): Row[] {
+  const { found } = describeConsumer(move);
+  return found.length > 0 ? [[`${move.consumer.name}, as found`, found.join("\n")]] : [];
+}
+
+function diffsIn(diffs: Readonly<Record<string, readonly string[]>>): Diff[] {
+  return Object.entries(diffs).map(([where, lines]) => ({ where, lines }));
+}

@@ -1,0 +1,102 @@
+/** The part of reports and plan pages that depends only on the arguments of the migration. */
+import { namesOf } from "../../arguments/hosts";
+import type { ConsumerState } from "../../consumers/driver";
+import type { ActiveSide } from "../../engine/operation";
+import { describeSteps } from "../../engine/plan-text";
+import type { Row } from "../../report/model";
+import type { Hosts } from "../../host/contract";
+import { addressOf } from "../../zookeeper/config/args";
+import { declaredBy } from "../../consumers/drivers";
+import { clientsOf } from "../state/consumers";
+import type { EitherEnsemble, MigrationArgs } from "../state/args";
+import { gatherHosts, isManaged } from "../state/args";
+import { planRollbackOffline } from "../plan/offline";
+import { hostMapsOf } from "../state/args";
+import type { Route } from "../../engine/route";
+import { formatStrategy } from "../../engine/route";
+
+export function factsOf(args: MigrationArgs, route: Route): Row[] {
+  const { to } = route;
+  const source = formatEnsemble(args.source);
+  const target = formatEnsemble(args.target);
+  return [
+    ["from", to === "target" ? source : target],
+    ["to", to === "target" ? target : source],
+    ["strategy", formatStrategy(route)],
+    ["old ensemble", args.fence === "stopSource" ? "stopped by the move" : "goes on serving other clients"],
+    ...args.consumers.map((consumer): Row => [
+      `consumer ${consumer.name}`,
+      `${consumer.kind}: ${clientsOf(consumer)
+        .map(({ name, address }) => `${name} (${address})`)
+        .join(", ")}`,
+    ]),
+  ];
+}
+
+/** The risks that the user has accepted in the arguments. */
+export function acceptedBy(args: MigrationArgs, route: Route): string[] {
+  const { hosts } = gatherHosts(hostMapsOf(args));
+  const careless = namesOf(hosts).filter((name) => hosts[name]?.connection.insecureIgnoreHostKey);
+  return [
+    ...(args.acceptDataLoss ? ["acceptDataLoss: a move that would lose something may go on"] : []),
+    ...(["source", "target"] as const)
+      .filter((side) => args[side].acceptEmptyMajority)
+      .map(
+        (side) => `${side}.acceptEmptyMajority: its servers are started even if most have lost their data`,
+      ),
+    ...(args.acceptForeignClients
+      ? [
+          "acceptForeignClients: clients that are not consumers are cut off" +
+            (route.strategy === "live" ? ", unless they know both ensembles" : ""),
+        ]
+      : []),
+    ...(args.fence === "consumersOnly" ? ["fence consumersOnly: the source goes on serving others"] : []),
+    ...(args.cleanUpSource ? ["cleanUpSource: finalizing removes the source's data"] : []),
+    ...(careless.length > 0
+      ? [`insecureIgnoreHostKey: the host key of ${careless.join(", ")} was not checked`]
+      : []),
+    ...args.consumers.flatMap((consumer) =>
+      declaredBy(consumer).accepted.map((choice) => `${consumer.name}: ${choice}`),
+    ),
+  ];
+}
+
+/** @param consumers as they will be when the rollback begins */
+export function rollbackOf(
+  args: MigrationArgs,
+  {
+    active,
+    finalized,
+    forward,
+  }: { readonly active: ActiveSide; readonly finalized: boolean; readonly forward?: Route },
+  consumers: readonly ConsumerState[],
+): { readonly rollback: readonly string[]; readonly rollbackUntil: string } {
+  if (finalized) return { rollback: [], rollbackUntil: "Closed: the migration is finalized." };
+  if (active === "source") {
+    return {
+      rollback: [],
+      rollbackUntil:
+        "The source is active, so there is no rollback. pulumi up with active: target moves to the target.",
+    };
+  }
+  return {
+    rollback: describeSteps(planRollbackOffline(args, consumers, forward)),
+    rollbackUntil:
+      "You can roll back until you set finalized: true. Run pulumi destroy, or set active: source and run pulumi up. Both keep the data that was written since the move, and do this:",
+  };
+}
+
+export function onCallOf({ onCall }: MigrationArgs): Row[] {
+  return onCall.map(({ name, contact }) => [name, contact ?? ""]);
+}
+
+function formatEnsemble(ensemble: EitherEnsemble): string {
+  const servers = formatHosts(ensemble.hosts, ensemble.clientPort);
+  return isManaged(ensemble) ? `ZooKeeper ${ensemble.version}\n${servers}` : servers;
+}
+
+function formatHosts(hosts: Hosts, port: number): string {
+  return namesOf(hosts)
+    .map((name) => `${name} (${addressOf(hosts, name)}:${port})`)
+    .join(", ");
+}

@@ -1,0 +1,170 @@
+/**
+ * The plan of a move as the reviewer reads it: what was found, what will be done, and what it will cost.
+ *
+ * It must read the same as long as nothing important has changed, because a reviewed plan is compared with the one that
+ * is carried out (see `bounds.ts`). So zxids, sessions and times are left out.
+ */
+import { checksumsOf } from "../../consumers/config-files";
+import { describeSteps } from "../../engine/plan-text";
+import type { Plan } from "../../engine/step";
+import { countByClient } from "../../zookeeper/observation/clients";
+import { countZnodes } from "../../zookeeper/observation/observe";
+import { warnOfManaged } from "../preflight/managed";
+import { describeConsumer, moveOf } from "../state/consumers";
+import type { Context } from "../state/context";
+import { isManaged, type MigrationArgs } from "../state/args";
+import type { Chosen } from "../state/route";
+import { STRATEGIES } from "../plan/strategies";
+import type { ForwardFacts } from "../preflight/facts";
+import type { DataReview } from "../plan/strategy";
+import type { Route } from "../../engine/route";
+import { movesAll } from "../../engine/route";
+import type { Ensemble } from "../../zookeeper/server/ensemble";
+import { warnOfScheduledJobs } from "../preflight/scheduled-jobs";
+
+export interface Review extends Omit<DataReview, "pauseParts" | "preparation"> {
+  readonly moves: string;
+  /** Connect strings. */
+  readonly from: string;
+  readonly to: string;
+  readonly clients: readonly string[];
+  /** Arguments of the source that were not written: `dataDir /var/lib/zookeeper`. */
+  readonly discovered: readonly string[];
+  /** `tickTime=3000`: what the target has from the source. */
+  readonly inherited: readonly string[];
+  /** Settings that may be intended, but may cause problems. */
+  readonly warnings: readonly string[];
+  /** Checksums of the consumers' files when this was written. The diffs are in the repointing's own plan. */
+  readonly files: Readonly<Record<string, string>>;
+  readonly steps: readonly string[];
+}
+
+/** What the summary has instead of the review's longer texts. */
+export interface Brief {
+  readonly pause: string;
+  readonly preparation?: string;
+  /** Hosts of consumers that are connected. */
+  readonly consumerHosts: readonly string[];
+  /** A line for each other client. */
+  readonly otherClients: readonly string[];
+}
+
+/** @throws Refusal if the target could not load the data */
+export async function reviewForward(
+  context: Pick<Context, "runtime" | "args"> & Chosen,
+  facts: ForwardFacts,
+  plan: Plan,
+): Promise<{ readonly review: Review; readonly brief: Brief }> {
+  const { args, route, instead } = context;
+  const {
+    pause,
+    pauseParts,
+    preparation,
+    warnings = [],
+    ...data
+  } = await STRATEGIES[route.strategy].review(context, facts, route);
+  const { source, target, ensemble, consumers, settings } = facts;
+  const goesOn = movesAll(route) ? "" : "; the source goes on";
+  const review = {
+    moves:
+      `${ensemble.version ?? "?"} ${formatWithLeader(source, ensemble.leader?.name)} → ` +
+      `${args.target.version} ${formatWithLeader(target)}${goesOn}`,
+    from: source.connectString,
+    to: target.connectString,
+    ...data,
+    pause: pauseParts === undefined ? pause : `${pause}: ${pauseParts}`,
+    clients: formatClients(facts, args, route),
+    discovered: formatDiscovered(args, source),
+    inherited: settings.inherited,
+    warnings: [
+      ...(instead === undefined ? [] : [`by snapshot, with a longer pause than live, because of ${instead}`]),
+      ...warnings,
+      ...settings.warnings,
+      ...settings.problems.map(({ found }) => `the old servers have ${found}`),
+      ...(settings.unknown.length > 0
+        ? [`not carried over, since we do not know them: ${settings.unknown.join(", ")}`]
+        : []),
+      ...facts.ports.untried,
+      ...(source.servers.length === 1 && target.servers.length > 1 ? [NEEDS_TARGET] : []),
+      ...warnOfSharedSource(args, route),
+      ...(await warnOfManaged(context.runtime, facts, !route.fromKeepsServing)),
+      ...(movesAll(route) ? await warnOfScheduledJobs(source) : []),
+    ],
+    files: checksumsOf(consumers.flatMap(({ files = [] }) => files)),
+    steps: describeSteps(plan),
+  };
+  const { consumerHosts } = facts.clients;
+  return {
+    review,
+    brief: { pause, preparation, consumerHosts, otherClients: formatOtherClients(facts, args, route) },
+  };
+}
+
+/** See `journal/quorum.ts`. */
+const NEEDS_TARGET =
+  "a rollback needs hosts of the target too: the single old host is no majority for the journal";
+
+/** What other arguments cannot do if the whole ensemble is copied, and the source goes on serving others. */
+function warnOfSharedSource(args: MigrationArgs, route: Route): string[] {
+  if (!movesAll(route) || !route.fromKeepsServing) return [];
+  const rollBack =
+    "onFailure: rollBack stops the source to copy the data back. It does not while other clients are connected or have " +
+    "written there: the consumers then stay fenced";
+  return [
+    ...(args.onFailure === "rollBack" ? [rollBack] : []),
+    ...(args.cleanUpSource
+      ? ["cleanUpSource will be refused, since other clients go on using the source"]
+      : []),
+  ];
+}
+
+function formatDiscovered({ source: args }: MigrationArgs, source: Ensemble): string[] {
+  return (isManaged(args) ? [] : (args.discovered ?? [])).map((key) => {
+    if (key !== "start" && key !== "stop") return `${key} ${source[key]}`;
+    return `${key} ${[...new Set(source.servers.map(({ name }) => source.commandsOn(name)[key]))].join(" or ")}`;
+  });
+}
+
+/** What a move forward was planned from, for its report. */
+export function foundOf(args: MigrationArgs, facts: ForwardFacts, route: Route): Record<string, string> {
+  const { ensemble } = facts;
+  const clients = formatClients(facts, args, route);
+  return {
+    source: `ZooKeeper ${ensemble.version ?? "?"}, leader ${ensemble.leader?.name ?? "none"}`,
+    znodes: `${countZnodes(ensemble)}, as the leader counted them`,
+    clients: clients.length > 0 ? clients.join("\n") : "none connected",
+    ...Object.fromEntries(
+      facts.consumers.flatMap((one) => {
+        const { found } = describeConsumer(moveOf(args, one, route));
+        return found.length > 0 ? [[one.consumer.name, found.join("\n")]] : [];
+      }),
+    ),
+  };
+}
+
+/** `zk-old1 zk-old2 (leader) zk-old3` */
+function formatWithLeader({ servers }: Ensemble, leader?: string): string {
+  return servers.map(({ name }) => (name === leader ? `${name} (leader)` : name)).join(" ");
+}
+
+function formatClients(facts: ForwardFacts, args: MigrationArgs, route: Route): string[] {
+  // Writers come and go between the review and the run, so they are left out.
+  const known = facts.clients.consumerHosts.map((host) => `${host}: consumer`);
+  return [...known, ...formatOtherClients(facts, args, route)];
+}
+
+function formatOtherClients(facts: ForwardFacts, args: MigrationArgs, route: Route): string[] {
+  const keepsSessions = route.strategy === "live";
+  const fate = route.fromKeepsServing
+    ? "stays on the source"
+    : route.forwards
+      ? "is forwarded, and keeps its session"
+      : args.acceptForeignClients
+        ? `NOT a consumer: will be cut off, as accepted${keepsSessions ? ", unless it knows both ensembles" : ""}`
+        : "NOT a consumer: refused with fence stopSource";
+  const { foreign, unnamed } = facts.clients;
+  const uncounted = [...unnamed].flatMap(([name, more]) =>
+    more.state === "absent" ? [] : `whoever else uses ${name}`,
+  );
+  return [...[...countByClient(foreign).keys()].sort(), ...uncounted].map((client) => `${client}: ${fate}`);
+}

@@ -1,0 +1,43 @@
+/**
+ * Remembers which strategy `auto` has chosen, from the preview until the move is made. Pulumi checks a resource again
+ * after the user has confirmed the preview, and hands nothing over from the first check. So the choice is kept in a file
+ * beside the plan's page.
+ */
+import { mkdir, readFile, rm, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { MigrationError } from "../../engine/errors";
+import { migrationId, type MigrationArgs } from "../state/args";
+import { reportsFolder } from "./report-files";
+
+/** @returns undefined if no preview has chosen since the last move */
+export async function readReviewed(args: MigrationArgs): Promise<string | undefined> {
+  const text = await readFile(pathOf(args), "utf8").catch((error: NodeJS.ErrnoException) => {
+    if (error.code === "ENOENT") return undefined;
+    throw unusable(args, error);
+  });
+  return text?.trim() || undefined;
+}
+
+/** @param strategy undefined to forget the last choice */
+export async function writeReviewed(args: MigrationArgs, strategy: string | undefined): Promise<void> {
+  // Nothing depends on forgetting: the next preview chooses again.
+  if (strategy === undefined) return rm(pathOf(args), { force: true }).catch(() => undefined);
+  try {
+    await mkdir(reportsFolder(args.reports), { recursive: true });
+    await writeFile(pathOf(args), `${strategy}\n`, { mode: 0o600 });
+  } catch (error) {
+    throw unusable(args, error as Error);
+  }
+}
+
+function pathOf(args: MigrationArgs): string {
+  return join(reportsFolder(args.reports), `plan-${migrationId(args)}.strategy`);
+}
+
+function unusable(args: MigrationArgs, { message }: Error): MigrationError {
+  return new MigrationError(
+    "reviewed-strategy-unusable",
+    `${pathOf(args)}: found ${message}; expected a file that keeps the choice of strategy auto from the preview until ` +
+      "pulumi up. Set reports to a folder that you can write, or set strategy to live or snapshot.",
+  );
+}

@@ -1,0 +1,134 @@
+/**
+ * Refuses to resume or undo a run that does not fit the arguments. Pure.
+ *
+ * Root on any one host can write a journal, and a vote does not help: the old hosts alone are a quorum. Such a journal
+ * can run nothing of its own, because steps only name things, and each kind checks its params and results when it uses
+ * them. The checks here say so before anything is changed. They look only at the steps that would run, so an argument
+ * that has changed does not keep a finished run from being read.
+ */
+import type { Problem } from "../../engine/errors";
+import { defineProblem, formatSome, MigrationError, Refusal } from "../../engine/errors";
+import { stepsAhead } from "../../engine/execute";
+import type { Begin, Entry, Run } from "../../engine/journal";
+import { formatRun, withSteps } from "../../engine/journal";
+import type { Operation } from "../../engine/operation";
+import type { JsonObject, Step } from "../../engine/step";
+import { stepsOf } from "../../engine/step";
+import type { Describe, StoredStep } from "../../engine/stored-plan";
+import { printable } from "../../engine/stored-plan";
+import { folderOf } from "../../journal/folder";
+import type { DefinedHandler } from "../../zookeeper/steps/definition/define-step";
+import type { MigrationArgs } from "../state/args";
+import { argumentsOf, hostMapsOf, migrationId } from "../state/args";
+import { handlers, isAllowed } from "./handlers";
+import { placesOf } from "../plan/choices";
+
+/** Gives the steps of a journal their texts. */
+export function describeWith(args: MigrationArgs): Describe {
+  const known = argumentsOf(args);
+  return (step, operation) => {
+    try {
+      return handlerOf(step, operation)?.describe(step, known);
+    } catch (error) {
+      if (error instanceof MigrationError) return undefined;
+      throw error;
+    }
+  };
+}
+
+/** @throws Refusal if a step that is still to run does not fit the arguments */
+export function checkResume(run: Run, args: MigrationArgs): void {
+  check(run, args, stepsAhead(run));
+}
+
+/**
+ * @returns the run without the undo of steps whose host was removed from the arguments, together with its consumer
+ * @throws Refusal if another step that is to be undone does not fit the arguments
+ */
+export function checkUndo(run: Run, args: MigrationArgs): { run: Run; skipped: readonly Step[] } {
+  const declared = new Set(["ops", ...hostMapsOf(args).flatMap((hosts) => Object.keys(hosts))]);
+  const describe = describeWith(args);
+  const undone = run.begunSteps.filter(({ undo }) => undo !== undefined);
+  const skipped = undone.filter((step) => !declared.has(step.host) && !describe(step, run.plan.operation));
+  check(
+    run,
+    args,
+    undone.filter((step) => !skipped.includes(step)),
+  );
+  return {
+    run: withSteps(run, (step) => (skipped.includes(step) ? { ...step, undo: undefined } : step)),
+    skipped,
+  };
+}
+
+/** Whether this release could have written the entry with these arguments. @param begins those of its run */
+export function isTrusted(entry: Entry, begins: readonly Begin[], args: MigrationArgs): boolean {
+  if (entry.event === "done")
+    return begins.some(({ plan }) => fitsResult(plan, [entry.step, entry.result ?? {}]));
+  if (entry.event !== "begin") return true;
+  const { plan } = entry;
+  const describe = describeWith(args);
+  return stepsOf(plan).every((step) => describe(step, plan.operation));
+}
+
+function check(run: Run, args: MigrationArgs, steps: readonly Step[]): void {
+  if (steps.length === 0) return;
+  const describe = describeWith(args);
+  const unfit = [
+    ...steps
+      .filter((step) => !describe(step, run.plan.operation))
+      .map(({ kind, host, params }) => `a step ${kind} on ${host} with ${JSON.stringify(params)}`),
+    ...[...run.found]
+      .filter((done) => !fitsResult(run.plan, done))
+      .map(([id, result]) => `the result ${JSON.stringify(result)} of ${JSON.stringify(id)}`),
+  ];
+  const problems = unfit.length > 0 ? [unfitRun(run, args, unfit)] : checkPlaces(run, args);
+  if (problems.length > 0) throw new Refusal(problems);
+}
+
+function fitsResult(plan: Begin["plan"], [id, result]: readonly [string, JsonObject]): boolean {
+  const step = stepsOf(plan).find((one) => one.id === id);
+  return step !== undefined && handlerOf(step, plan.operation)?.isResult(result) === true;
+}
+
+function handlerOf({ kind }: StoredStep, operation: Operation): DefinedHandler | undefined {
+  return isAllowed(operation, kind) ? handlers[kind] : undefined;
+}
+
+function checkPlaces(run: Run, args: MigrationArgs): Problem[] {
+  const now = placesOf(args, run.plan.operation);
+  return Object.entries(run.plan.places ?? {}).flatMap(([where, then]) => {
+    const found = Object.hasOwn(now, where) ? now[where] : undefined;
+    return found === undefined || found === then ? [] : [movedPlace(run, where, { found, then })];
+  });
+}
+
+const NOT_YOURS =
+  "somebody with root on a ZooKeeper host has written them. Compare the journal on all hosts, and remove the forged lines (SECURITY.md).";
+
+const movedPlace = defineProblem(
+  "run-place-changed",
+  (run: Run, where: string, { found, then }: { readonly found: string; readonly then: string }) => ({
+    where,
+    found,
+    expected: `${printable(then)}, as in the ${formatRun(run)}`,
+    fix:
+      "None of it was run. Set it back and run pulumi up; change it again once this run is finished or undone. " +
+      `If these never were your values, do not set them: ${NOT_YOURS}`,
+  }),
+);
+
+const SHOWN = 5;
+
+const unfitRun = defineProblem(
+  "journal-not-trusted",
+  (run: Run, args: MigrationArgs, unfit: readonly string[]) => ({
+    where: `${folderOf(migrationId(args))}/journal.jsonl`,
+    found: `${printable(formatSome(unfit, SHOWN))}, in the run ${run.id} (${formatRun(run)})`,
+    expected:
+      "only steps of this operation, which name hosts, consumers and commands of the current arguments",
+    fix:
+      "None of it was run. If you have removed them from your arguments, put them back and run pulumi up; remove them again " +
+      `once this run is finished or undone. If they never were yours, do not add them: ${NOT_YOURS}`,
+  }),
+);

@@ -1,0 +1,285 @@
+/** The arguments of `ZkDataMigration` and `ConsumerRepoint`. `schema.ts` checks them against each other. */
+import { createHash } from "node:crypto";
+import { z } from "zod";
+import { formatList } from "../../arguments/describe";
+import { secretText } from "../../arguments/fields";
+import { namesOf, userCommandSchema } from "../../arguments/hosts";
+import { isMap } from "../../arguments/place";
+import type { Problem } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
+import type { Hosts } from "../../host/contract";
+import type {
+  EnsembleArgs,
+  ExistingArgs,
+  WrittenEnsemble,
+  WrittenExisting,
+} from "../../zookeeper/config/args";
+import { connectStringOf, ensembleSchema, existingEnsembleSchema } from "../../zookeeper/config/args";
+import type { Arguments } from "../../zookeeper/steps/definition/runtime";
+import { ensembleOf } from "../../zookeeper/server/ensemble-of";
+import type { Consumer } from "../../consumers/drivers";
+import { consumerSchema, declaredBy, driverOf } from "../../consumers/drivers";
+import type { FoundEnsemble, FoundExisting } from "../../zookeeper/discovery/complete";
+import { completeEnsemble, completeExisting } from "../../zookeeper/discovery/complete";
+import type { ActiveSide } from "../../engine/operation";
+import type { ConsumerHost } from "../../zookeeper/observation/client-processes";
+
+/** Either kind of ensemble. One that is managed here has a `distribution`. */
+const eitherEnsemble = z
+  .union([existingEnsembleSchema, ensembleSchema])
+  .describe("the ensemble that has the data");
+
+/** Stands in for a `source` that is left out, which `schema.ts` allows once the migration is finalized. */
+const NO_SOURCE = { hosts: {} };
+
+export function hasSource({ source }: { readonly source?: { readonly hosts?: object } }): boolean {
+  return source?.hosts !== NO_SOURCE.hosts;
+}
+
+function listOf(value: unknown): unknown {
+  if (!isMap(value)) return value;
+  return Object.entries(value).map(([name, consumer]: [string, unknown]) =>
+    isMap(consumer) ? { name, ...consumer } : consumer,
+  );
+}
+
+const treeRoot = z.string().regex(/^(\/[^/\0\n]+)+$/, "a path such as /pegasus/onebox, not / itself");
+
+const treeSchema = z.strictObject({
+  kind: z.literal("tree").describe("a part of the tree is copied"),
+  roots: z.array(treeRoot).min(1).describe("the znodes that are copied with all below them"),
+  digests: z
+    .array(secretText.regex(/^[^:\n]+:[^\n]+$/, "user:password"))
+    .meta({ secret: true })
+    .optional()
+    .describe(
+      "the user:password of each digest login that the ACLs of these znodes need, for both ensembles",
+    ),
+});
+
+const strategySchema = z
+  .union([
+    z.literal("auto"),
+    z.literal("live"),
+    z.literal("snapshot"),
+    treeSchema,
+    z.strictObject({ kind: z.literal("none").describe("nothing is copied") }),
+  ])
+  .default("auto")
+  .describe(
+    formatList([
+      "auto (live where that is possible)",
+      "live (everything, with a brief pause)",
+      "snapshot (everything)",
+      "{ kind: tree, roots: [/path] } (a part of it)",
+      "{ kind: none } (the consumer rebuilds its own)",
+    ]),
+  );
+
+/**
+ * Whether a new ensemble must not start before it has the data. A client that knows both ensembles would lose its session
+ * on one that is still empty.
+ * @param written the argument `strategy`, not checked yet
+ */
+export function targetStartsWithData(written: unknown): true | undefined {
+  return written === "live" || undefined;
+}
+
+export const commonSchema = z.strictObject({
+  source: eitherEnsemble
+    .default(NO_SOURCE)
+    .describe("the ensemble that has the data (required until the migration is finalized)"),
+  target: ensembleSchema,
+  active: z
+    .enum(["target", "source"])
+    .default("target")
+    .describe("the side that serves: target moves forward, source moves back"),
+  strategy: strategySchema,
+  /** A list, or a map by name. In a map, only the password is hidden. In a list, a password hides the whole list. */
+  consumers: z
+    .preprocess(listOf, z.array(consumerSchema))
+    .default([])
+    .describe("who uses ZooKeeper, each by a name"),
+  fence: z
+    .enum(["stopSource", "consumersOnly"])
+    .default("stopSource")
+    .describe(
+      "who can no longer write: stopSource stops the old ensemble, consumersOnly leaves it running for others",
+    ),
+  finalized: z.boolean().default(false).describe("whether the rollback is closed"),
+  cleanUpSource: z.boolean().default(false).describe("whether finalized removes the old ensemble's data"),
+  acceptDataLoss: z
+    .boolean()
+    .default(false)
+    .describe("whether a rollback that would lose something may go on"),
+  acceptForeignClients: z
+    .boolean()
+    .default(false)
+    .describe("whether clients that are no consumers may be cut off"),
+  forwardClientPort: z
+    .boolean()
+    .default(false)
+    .describe(
+      "whether the old hosts forward their client port to the new servers, from the cutover until finalized",
+    ),
+  /** Run before the fence, after the repointing, and after a rollback. */
+  verify: z
+    .record(z.string(), z.array(userCommandSchema))
+    .default({})
+    .describe("your own checks, as a list of commands for each consumer"),
+  onFailure: z
+    .enum(["stop", "rollBack"])
+    .default("stop")
+    .describe("what follows a repointing that fails: stop there, or roll back to the source"),
+  onCall: z
+    .array(
+      z.strictObject({
+        name: z.string().min(1).describe("the name of whom to call"),
+        contact: z.string().optional().describe("the number or address to call"),
+      }),
+    )
+    .default([])
+    .describe("who is named in alerts and reports")
+    .meta({ examples: ["[{ name: Li Wei, contact: +86 10 5555 0100 }]"] }),
+  reports: z
+    .string()
+    .min(1)
+    .default("reports")
+    .describe("the folder of plan pages and reports on the machine that runs Pulumi"),
+});
+
+/** A migration as the user has written it, defaults filled in. */
+export type WrittenMigration = z.output<typeof commonSchema>;
+
+/** The same with what was found on the hosts: see `session/discover.ts`. */
+export interface MigrationArgs extends WrittenMigration {
+  readonly source: EitherEnsemble;
+  readonly target: EnsembleArgs;
+  /** No argument: the name of the strategy that `auto` has chosen in the preview. It does not choose again. */
+  readonly reviewed?: string;
+  /** No argument: the {@link migrationId} of a finalized migration, whose source is no longer known. */
+  readonly id?: string;
+}
+
+/** @throws Refusal for each argument that is neither written nor found */
+export function completeMigration(
+  written: WrittenMigration,
+  found: { readonly source?: FoundExisting & FoundEnsemble; readonly target?: FoundEnsemble } = {},
+): MigrationArgs {
+  const { source, target } = written;
+  return {
+    ...written,
+    source: isManaged(source)
+      ? completeEnsemble(source, found.source)
+      : completeExisting(source, found.source),
+    target: completeEnsemble(target, found.target),
+  };
+}
+
+/** The `user:password` of each digest login, one in each line. */
+export function digestsOf({ strategy }: MigrationArgs): string | undefined {
+  return (
+    (typeof strategy !== "string" && strategy.kind === "tree" && strategy.digests?.join("\n")) || undefined
+  );
+}
+
+export type EitherEnsemble = EnsembleArgs | ExistingArgs;
+
+export interface RepointArgs {
+  readonly consumer: Consumer;
+  readonly migration: MigrationArgs;
+  readonly verify?: MigrationArgs["verify"][string];
+}
+
+export function isManaged<T extends WrittenEnsemble | WrittenExisting>(
+  ensemble: T,
+): ensemble is Extract<T, WrittenEnsemble> {
+  return "distribution" in ensemble;
+}
+
+/**
+ * The name of a migration on the hosts. It is made from the two ensembles alone. So another checkout, another backend,
+ * or a stack whose state was lost finds the same journal and the same lock. A port that was discovered is no part
+ * of it, since the name is needed to find that port again.
+ */
+export function migrationId({
+  source,
+  target,
+  id,
+}: Pick<WrittenMigration | MigrationArgs, "source" | "target"> & Pick<MigrationArgs, "id">): string {
+  if (id !== undefined) return id;
+  const isFound = "discovered" in source && source.discovered?.includes("clientPort");
+  const both = `${connectStringOf(isFound ? { hosts: source.hosts } : source)} ${connectStringOf(target)}`;
+  return `migration-${createHash("sha256").update(both).digest("hex").slice(0, 12)}`;
+}
+
+export function ensembleId(args: WrittenEnsemble): string {
+  return `ensemble-${createHash("sha256").update(connectStringOf(args)).digest("hex").slice(0, 12)}`;
+}
+
+/** The arguments as steps see them. */
+export function argumentsOf(args: MigrationArgs): Arguments {
+  const of = (side: ActiveSide) =>
+    ensembleOf(side, args[side]).with({ mayForward: args.forwardClientPort || undefined });
+  const ensembles = { source: of("source"), target: of("target") };
+  return {
+    ensemble: (side) => ensembles[side],
+    installed: () => args.target,
+    treeRoots() {
+      const { strategy } = args;
+      if (typeof strategy !== "string" && strategy.kind === "tree") return strategy.roots;
+      throw new MigrationError(
+        "strategy-not-tree",
+        "strategy: found no roots, but the run copies a part of the tree. Set the strategy back, and run the same command.",
+      );
+    },
+    consumer(name) {
+      const consumer = args.consumers.find((one) => one.name === name);
+      if (consumer) return consumer;
+      throw new MigrationError(
+        "consumer-removed",
+        `consumers: found none with the name ${name}. Add it again, and run the same command.`,
+      );
+    },
+    consumerHosts: () => listConsumerHosts(args),
+    verifyCommands: (consumer) => (Object.hasOwn(args.verify, consumer) && args.verify[consumer]) || [],
+  };
+}
+
+export function listConsumerHosts({ consumers }: Pick<MigrationArgs, "consumers">): ConsumerHost[] {
+  return consumers.flatMap((consumer) => {
+    const driver = driverOf(consumer);
+    return namesOf(declaredBy(consumer).hosts).map((host) => ({
+      consumer: consumer.name,
+      host,
+      keepsSession: driver.keepsSession?.(consumer) ?? false,
+      selectOwn: (programs) => driver.selectOwn(programs, consumer),
+    }));
+  });
+}
+
+/** The hosts of both sides and of every consumer. */
+export function hostMapsOf(args: MigrationArgs): Hosts[] {
+  const ofConsumers = args.consumers.map((one) => declaredBy(one).hosts);
+  return [args.source.hosts, args.target.hosts, ...ofConsumers];
+}
+
+/** All hosts of a migration by name. Checks about two different hosts with the same name. */
+export function gatherHosts(maps: readonly Hosts[]): { hosts: Hosts; problems: Problem[] } {
+  const hosts: Record<string, Hosts[string]> = {};
+  const problems: Problem[] = [];
+  for (const [name, host] of maps.flatMap((map) => Object.entries(map))) {
+    const other = hosts[name];
+    if (other && other.connection.host !== host.connection.host) {
+      problems.push({
+        code: "host-name-used-twice",
+        where: `hosts.${name}`,
+        found: `two hosts of that name: ${other.connection.host} and ${host.connection.host}`,
+        expected: "one name for one machine, in all ensembles and consumers together",
+        fix: "Rename one of them.",
+      });
+    }
+    hosts[name] = host;
+  }
+  return { hosts, problems };
+}

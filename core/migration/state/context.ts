@@ -1,0 +1,15 @@
+/** What every decision about a migration is based on. */
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import type { History } from "./history";
+import type { MigrationArgs } from "./args";
+
+export interface Context {
+  readonly runtime: RuntimeContext;
+  readonly args: MigrationArgs;
+  readonly history: History;
+}
+
+/** Names of the consumers that did not follow the last move, in either direction. */
+export function stillFenced({ args, history }: Pick<Context, "args" | "history">): ReadonlySet<string> {
+  return new Set(args.consumers.map(({ name }) => name).filter(history.awaitsRepointing));
+}

@@ -1,0 +1,24 @@
+/** What the plan of an earlier move knew of the ensemble that it left. Its servers show nothing once they are stopped. */
+import type { Run } from "../../engine/journal";
+import type { EnsembleTraits } from "../../zookeeper/server/ensemble";
+import { backUpData } from "../../zookeeper/steps/undo/back-up-data";
+import { stage } from "../../zookeeper/steps/seed/stage";
+
+export interface EarlierMove {
+  /** The server whose files were copied. */
+  readonly donor: string;
+  readonly traits?: EnsembleTraits;
+  /** Names of the servers without a vote. */
+  readonly observers: readonly string[];
+  readonly acceptDataLoss: boolean;
+}
+
+/** Undefined if that run did not copy the whole ensemble. */
+export function earlierMove(run: Pick<Run, "plan"> | undefined): EarlierMove | undefined {
+  if (!run) return undefined;
+  const staged = stage.paramsIn(run.plan);
+  if (!staged) return undefined;
+  const { donor, fromTraits: traits, limits } = staged;
+  const observers = backUpData.paramsIn(run.plan)?.fromObservers ?? [];
+  return { donor, traits, observers, acceptDataLoss: limits.acceptDataLoss };
+}

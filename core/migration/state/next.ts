@@ -1,0 +1,151 @@
+/**
+ * The one place that decides what happens next. It takes what the journal says and what the user wants, and returns
+ * what to do, in order. The preview, Pulumi's diff, `up` and `destroy` all ask here, so they cannot disagree.
+ *
+ * Nothing here looks at a host: the callers do that.
+ */
+import type { Problem } from "../../engine/errors";
+import { Refusal } from "../../engine/errors";
+import { isPastReturn } from "../../engine/execute";
+import type { Run } from "../../engine/journal";
+import type { ActiveSide, Move, Repointing } from "../../engine/operation";
+import { formatOperation } from "../../engine/operation";
+import type { History, RunOf } from "./history";
+import { isUndoneButForFolders, readHistory } from "./history";
+
+export interface Goal {
+  readonly active: ActiveSide;
+  readonly finalized: boolean;
+  /** @default false */
+  readonly acceptDataLoss?: boolean;
+  /** Names of the consumers. */
+  readonly consumers: readonly string[];
+  /** Whether the user still asks for a run that was begun. If not, it is undone and planned again. */
+  readonly isStillWanted: (run: Run) => boolean;
+}
+
+export type Action =
+  /** Continues a move that was begun, to its end. */
+  | { readonly kind: "resume"; readonly run: RunOf<Move> }
+  | { readonly kind: "undo"; readonly run: RunOf<Move> }
+  /** Undoes what could not be reached when the move was undone. Nobody waits for it. */
+  | { readonly kind: "tidy"; readonly run: RunOf<Move> }
+  /** {@link howToMove} says how, when its turn has come. */
+  | { readonly kind: "move"; readonly to: ActiveSide }
+  | { readonly kind: "finalize" };
+
+/**
+ * What to do, in this order. Empty if everything is as wanted.
+ * @throws Refusal for what can never be done, or not yet
+ */
+export function next(history: History, goal: Goal): readonly Action[] {
+  const problem = checkFinalized(history, goal);
+  if (problem) throw new Refusal([problem]);
+  const { pendingMove, standby } = history;
+  // As long as the target is to serve, a prepared rollback only waits.
+  const isAwaited = goal.active === "target" && !goal.finalized;
+  const unfinished = pendingMove ?? (isAwaited ? undefined : standby);
+  if (unfinished) {
+    const act = settle(unfinished, goal);
+    return [act, ...next(afterwards(history, act), goal)];
+  }
+  if (history.active !== goal.active) return [{ kind: "move", to: goal.active }];
+  return goal.finalized && !history.finalized ? [{ kind: "finalize" }] : [];
+}
+
+export type HowToMove =
+  /** Undoes the move that made the target active. The source goes on with its own files. */
+  { readonly kind: "undo"; readonly run: Run } | { readonly kind: "plan" };
+
+/**
+ * A rollback needs no plan if nobody has used the target. That can change at any moment, so ask right before the move.
+ * @param isUnused looks at the hosts. It is called only if the journal leaves the question open.
+ */
+export async function howToMove(
+  { undoable }: History,
+  to: ActiveSide,
+  isUnused: () => Promise<boolean>,
+): Promise<HowToMove> {
+  if (to === "source" && undoable && (await isUnused())) return { kind: "undo", run: undoable };
+  return { kind: "plan" };
+}
+
+/** What a consumer's own resource does once the data is on that side. */
+export type RepointAction =
+  | { readonly kind: "nothing" }
+  | { readonly kind: "resume"; readonly run: RunOf<Repointing> }
+  | { readonly kind: "repoint" };
+
+/** A consumer that was never repointed works with the source, as it was found. */
+export function nextOfConsumer(
+  history: History,
+  { consumer, to }: Pick<Repointing, "consumer" | "to">,
+  isStillWanted: Goal["isStillWanted"],
+): RepointAction {
+  const last = history.lastRepointing(consumer);
+  const isLastTo = (last?.plan.operation.to ?? "source") === to;
+  if (last && last.outcome === undefined) {
+    return isLastTo && isStillWanted(last) ? { kind: "resume", run: last } : { kind: "repoint" };
+  }
+  return { kind: isLastTo && !history.awaitsRepointing(consumer) ? "nothing" : "repoint" };
+}
+
+/** Whether nothing is left to do that somebody waits for. */
+export function isSettled(acts: readonly Action[]): boolean {
+  return acts.every(({ kind }) => kind === "tidy");
+}
+
+type Settling = Extract<Action, { readonly run: RunOf<Move> }>;
+
+/** What to do with a move that was left half done. */
+function settle(run: RunOf<Move>, goal: Goal): Settling {
+  const isWanted = run.plan.operation.to === goal.active && !run.isUndoing && goal.isStillWanted(run);
+  // After its point of no return, a move can only be finished. The rollback is then a separate move.
+  // If only the writes of clients keep it from being undone, the user may give them up.
+  if (isWanted || isPastReturn(goal.acceptDataLoss ? { ...run, kept: false } : run))
+    return { kind: "resume", run };
+  return { kind: isUndoneButForFolders(run) ? "tidy" : "undo", run };
+}
+
+/** The history as it will be once the act is carried out. */
+function afterwards({ runs }: History, { kind, run }: Settling): History {
+  const settled: Run =
+    kind === "resume"
+      ? { ...run, outcome: "done" }
+      : { ...run, outcome: "taken back", begunSteps: [], results: new Map() };
+  return readHistory(runs.map((one) => (one === run ? settled : one)));
+}
+
+function checkFinalized(history: History, { active, finalized, consumers }: Goal): Problem | undefined {
+  if (history.finalized) return active === "target" ? undefined : ROLLBACK_CLOSED;
+  if (!finalized) return undefined;
+  const found = whyNotYet(history, active, consumers);
+  if (found === undefined) return undefined;
+  return {
+    code: "finalized-too-early",
+    where: "finalized",
+    found: `true, while ${found}`,
+    expected: "true only once the data and every consumer are on the target",
+    fix: "Remove finalized and run pulumi up; set it once that is done. Nothing was changed.",
+  };
+}
+
+function whyNotYet(history: History, active: ActiveSide, consumers: readonly string[]): string | undefined {
+  if (active === "source") return "active: source is asked for";
+  if (history.pendingMove && !history.isSettledOn("target")) {
+    return `a ${formatOperation(history.pendingMove.plan.operation)} is half done`;
+  }
+  if (history.active === "source") return "the data is still on the source";
+  const behind = consumers.filter(
+    (name) => history.workedOf(name).on !== "target" || history.awaitsRepointing(name),
+  );
+  return behind.length > 0 ? `${behind.join(", ")} not repointed yet` : undefined;
+}
+
+export const ROLLBACK_CLOSED: Problem = {
+  code: "rollback-after-finalize",
+  where: "active",
+  found: "source, in a migration that is finalized",
+  expected: "target: finalizing closed the rollback for good",
+  fix: "Set active: target and finalized: true again; destroy then removes the resources and touches no host.",
+};

@@ -1,0 +1,59 @@
+/** Reads and checks the arguments of `ZkDataMigration` and `ConsumerRepoint` against each other. */
+import { z } from "zod";
+import { problemIn } from "../../arguments/problems";
+import { formatList } from "../../arguments/describe";
+import { userCommandSchema } from "../../arguments/hosts";
+import { consumerSchema } from "../../consumers/drivers";
+import { isMap } from "../../arguments/place";
+import { commonSchema, hasSource } from "./args";
+import { movesAll } from "../../engine/route";
+import { askedRoute } from "./route";
+
+export const migrationSchema = commonSchema
+  .refine((args) => args.finalized || hasSource(args), {
+    path: ["source"],
+    error: "the ensemble that has the data",
+    // Reported together with mistakes in the other arguments.
+    when: ({ value }) => isMap(value),
+  })
+  .superRefine(({ verify, consumers }, context) => {
+    const names = consumers.map(({ name }) => name);
+    for (const name of Object.keys(verify).filter((one) => !names.includes(one))) {
+      const expected = `the name of a consumer: ${formatList(names) || "there is none"}`;
+      const fix = "Correct the name.";
+      context.addIssue(
+        problemIn(["verify", name], {
+          code: "verify-names-no-consumer",
+          found: "no consumer of that name",
+          expected,
+          fix,
+        }),
+      );
+    }
+  })
+  .refine(({ strategy, fence }) => strategy !== "live" || fence === "stopSource", {
+    path: ["strategy"],
+    error: "snapshot where the fence is consumersOnly: live ends with the source's last transaction",
+  })
+  .refine((args) => !args.cleanUpSource || movesAll(askedRoute(args, "target")), {
+    path: ["cleanUpSource"],
+    error: "false unless the strategy is snapshot or live, since others still use the source",
+  })
+  // Only together with finalized, so that a stack which already has both settings can still be rolled back.
+  .refine(
+    ({ cleanUpSource, finalized, fence }) => !(cleanUpSource && finalized && fence === "consumersOnly"),
+    {
+      path: ["cleanUpSource"],
+      error:
+        "false with fence consumersOnly, since the znodes of the source's other clients would be deleted",
+    },
+  );
+
+export const repointSchema = z.strictObject({
+  consumer: consumerSchema.describe("one of the migration's consumers"),
+  migration: migrationSchema.describe("the migration that it belongs to"),
+  verify: z
+    .array(userCommandSchema)
+    .optional()
+    .describe("your own checks (those that the migration has for this consumer if it is left out)"),
+});

@@ -1,0 +1,441 @@
+/**
+ * The user's arguments for a ZooKeeper ensemble and for a migration, with their defaults (those of the published
+ * procedure) and the rules that can be checked without a host.
+ *
+ * Pulumi passes arguments as untyped JSON, so all of them go through the schema.
+ */
+import { isIP } from "node:net";
+import { z } from "zod";
+import type { OwnWords } from "../../arguments/problems";
+import { problemIn } from "../../arguments/problems";
+import { absolutePath, command, port, secretText, shortName } from "../../arguments/fields";
+import { formatList } from "../../arguments/describe";
+import { hostsSchema, namesOf } from "../../arguments/hosts";
+import type { Hosts } from "../../host/contract";
+import type { FolderArgument } from "./own-folders";
+import { FOLDER_ARGUMENTS, isIn, isSystemFolder } from "./own-folders";
+import { argumentOf } from "./zoo-cfg-keys";
+import { NO_PORT, type ClientPorts } from "./client-ports";
+import { fileSchema, filesOn } from "./security-files";
+import type { Supervisor } from "./supervisor-schema";
+
+/**
+ * A path to install to. zkServer.sh, zoo.cfg (Latin-1, backslash escapes), log4j and systemd all parse it differently.
+ */
+const installedPath = absolutePath.regex(
+  /^[A-Za-z0-9._@+,:=/-]*$/,
+  "an absolute path of letters, digits and . _ @ + , : = / -, since ZooKeeper's own scripts read it too",
+);
+
+const heapSize = z.string().regex(/^\d+[kmgKMG]$/, "a size such as 4096m");
+
+/** The file holds text, so numbers and true or false need no quotes. */
+const zooCfgValue = z
+  .union([
+    z.string().regex(/^[\x20-\x5b\x5d-\x7e]*$/, "one line of ASCII without a backslash"),
+    z.number(),
+    z.boolean(),
+  ])
+  .transform(String);
+
+export const DEFAULT_CLIENT_PORT = 2181;
+
+const foundPort = port
+  .optional()
+  .describe("the port that clients dial (that of the running servers if it is left out)");
+
+const acceptEmptyMajority = z
+  .boolean()
+  .optional()
+  .describe("whether the servers may be started although a majority of them has lost its data");
+
+export const ensembleSchema = z
+  .strictObject({
+    hosts: hostsSchema,
+    version: z
+      .string()
+      .regex(/^\d+\.\d+\.\d+$/, "a release such as 3.7.1")
+      .default("3.7.1")
+      .describe("the release of ZooKeeper to install"),
+    myIds: z
+      .record(shortName, z.int().min(1).max(255))
+      .optional()
+      .describe(
+        "the id of each server by its short name (1, 2, 3 in the order of the names if it is left out)",
+      ),
+    distribution: z
+      .strictObject({
+        url: z
+          .url({
+            protocol: /^https?$/,
+            error: "an address such as https://archive.apache.org/dist/…-bin.tar.gz",
+          })
+          .optional()
+          .describe("where each host fetches the release"),
+        path: z.string().min(1).optional().describe("the release as a file on the machine that runs Pulumi"),
+        sha512: z
+          .string()
+          .regex(/^[0-9a-fA-F]{128}$/, "128 hexadecimal digits (SHA-512)")
+          .describe("the SHA-512 of the release, from the .sha512 file beside it"),
+      })
+      .superRefine(({ url, path }, context) => {
+        if ((url === undefined) !== (path === undefined)) return;
+        const found = url === undefined ? "neither url nor path" : "both url and path";
+        context.addIssue(
+          problemIn([], {
+            code: "distribution-source-unclear",
+            found,
+            expected: "one of them",
+            fix: "Say where the release comes from.",
+          }),
+        );
+      })
+      .describe("the release to install and its checksum")
+      .meta({ examples: ["{ url: https://…-bin.tar.gz, sha512: … }"] }),
+    clientPort: port.default(DEFAULT_CLIENT_PORT).describe("the port that clients dial"),
+    peerPort: port.default(3181).describe("the port that followers dial at the leader"),
+    electionPort: port.default(4181).describe("the port on which a leader is elected"),
+    installDir: installedPath
+      .default("/opt/zookeeper")
+      .describe("the folder that the release is unpacked in"),
+    dataDir: installedPath.default("/opt/zookeeper/data").describe("the folder of the snapshots"),
+    dataLogDir: installedPath.default("/opt/zookeeper/log").describe("the folder of the transaction logs"),
+    logDir: installedPath.default("/alidata1/log/zookeeper").describe("the folder of the servers' own logs"),
+    inheritFrom: z
+      .union([z.literal(false), z.strictObject({ hosts: hostsSchema, clientPort: foundPort })])
+      .optional()
+      .describe(
+        "the running ensemble whose settings for clients are carried over when this one is installed, or false for none " +
+          "(the source of a ZooKeeperMigration if it is left out)",
+      )
+      .meta({ examples: ["false"] }),
+    notInherited: z
+      .array(z.string().regex(/^[\w.-]+$/, "a key of zoo.cfg, or a flag without its value"))
+      .default([])
+      .describe("the settings of the old ensemble that the new one shall go without")
+      .meta({ examples: ["[skipACL, -Djute.maxbuffer]"] }),
+    tickTime: z
+      .int()
+      .min(100)
+      .optional()
+      .describe("the length of a tick in milliseconds (inherited if it is left out, or else 2000)"),
+    initLimit: z
+      .int()
+      .min(1)
+      .optional()
+      .describe("the ticks that a follower may take to join (inherited if it is left out, or else 10)"),
+    syncLimit: z
+      .int()
+      .min(1)
+      .optional()
+      .describe("the ticks that a follower may lag behind (inherited if it is left out, or else 5)"),
+    zooCfg: z
+      .record(z.string().regex(/^[\w.-]+$/, "a key of zoo.cfg"), zooCfgValue)
+      .default({})
+      .describe("further lines of zoo.cfg by their key"),
+    secretSettings: z
+      .record(
+        z
+          .string()
+          .regex(
+            /^[\w.-]*(passw(or)?d|secret|passphrase|superDigest)[\w.-]*$/i,
+            "a key of zoo.cfg that names a secret",
+          ),
+        secretText.regex(/^[\x20-\x7e]*$/, "one line of ASCII").meta({ secret: true }),
+      )
+      .default({})
+      .describe("lines of zoo.cfg that are never shown, by their key; zoo.cfg then has mode 0400")
+      .meta({ examples: ["{ ssl.keyStore.password: … }"] }),
+    files: z
+      .record(shortName, fileSchema)
+      .default({})
+      .describe("keytabs, JAAS files and key stores for the hosts, each by a short name of your choice"),
+    metrics: z
+      .union([
+        z.literal(false),
+        z.strictObject({
+          port: port.default(7000).describe("the port that Prometheus reads"),
+          exportJvmInfo: z.boolean().default(true).describe("whether metrics of the JVM are exported too"),
+        }),
+      ])
+      .prefault({})
+      .describe("where Prometheus reads the metrics of the servers, or false for none")
+      .meta({ examples: ["{ port: 7000 }"] }),
+    jvm: z
+      .strictObject({
+        initialHeap: heapSize.default("4096m").describe("the heap that the JVM starts with"),
+        maxHeap: heapSize.default("5120m").describe("the most heap that the JVM may take"),
+        flags: z
+          .array(z.string().regex(/^[^\0\r\n]+$/, "one line"))
+          .default([])
+          .describe("further flags of the JVM"),
+      })
+      .prefault({})
+      .describe("the memory and the flags of the JVM"),
+    log4j: z
+      .strictObject({
+        level: z
+          .enum(["TRACE", "DEBUG", "INFO", "WARN", "ERROR"])
+          .default("INFO")
+          .describe("the lowest level that is logged"),
+        maxFileSize: z
+          .string()
+          .regex(/^\d+(KB|MB|GB)?$/, "a size such as 256MB")
+          .default("256MB")
+          .describe("the size at which a new log file begins"),
+        maxBackupIndex: z.int().min(1).default(20).describe("how many full log files are kept"),
+      })
+      .prefault({})
+      .describe("what the servers log"),
+    runAs: z
+      .string()
+      .regex(/^[a-z_][a-z0-9_-]*$/, "a user name")
+      .default("zookeeper")
+      .describe("the user that runs the servers (made if it does not exist)"),
+    service: z
+      .enum(["zkServer", "systemd"])
+      .optional()
+      .describe(
+        "what starts and stops the servers (if it is left out: as installed, or else systemd where all hosts run it)",
+      ),
+    startsWithData: z
+      .boolean()
+      .default(false)
+      .describe("whether the servers are first started by the migration that brings their data"),
+    removeData: z.boolean().default(false).describe("whether removing the ensemble removes its data"),
+    acceptEmptyMajority,
+  })
+  .superRefine((args, context) => {
+    const unsafe = [...secretsIn(args), ...systemFoldersIn(args)];
+    for (const { path, ...words } of [...problemsOf(args), ...unsafe])
+      context.addIssue(problemIn(path, words));
+  })
+  .describe("the ensemble to install");
+
+/** A `ZooKeeperEnsemble` as the user has written it, defaults filled in. */
+export type WrittenEnsemble = z.output<typeof ensembleSchema>;
+
+type Discoverable = "tickTime" | "initLimit" | "syncLimit" | "service";
+
+/** The same with what was found on the hosts (`complete.ts`). `zooCfg` and `jvm` have the inherited settings, too. */
+export interface EnsembleArgs
+  extends Omit<WrittenEnsemble, Discoverable | "inheritFrom">, Required<Pick<WrittenEnsemble, Discoverable>> {
+  /** The old ensemble's settings, also those for which the user has others. */
+  readonly inherited: Readonly<Record<string, string>>;
+}
+
+export const existingEnsembleSchema = z
+  .strictObject({
+    hosts: hostsSchema,
+    clientPort: foundPort,
+    dataDir: absolutePath
+      .optional()
+      .describe(
+        "the folder that holds version-2 with the snapshots (that of the running servers if it is left out)",
+      ),
+    dataLogDir: absolutePath
+      .optional()
+      .describe(
+        "the folder that holds version-2 with the transaction logs (that of the running servers if it is left out)",
+      ),
+    start: command
+      .optional()
+      .describe(
+        "the command that starts a server on its own host (that of its unit or container if it is left out)",
+      )
+      .meta({ examples: ["/opt/zookeeper/bin/zkServer.sh start"] }),
+    stop: command
+      .optional()
+      .describe(
+        "the command that stops a server on its own host (that of its unit or container if it is left out)",
+      )
+      .meta({ examples: ["/opt/zookeeper/bin/zkServer.sh stop"] }),
+    acceptEmptyMajority,
+  })
+  .describe("the ensemble that has the data");
+
+/** An ensemble that exists already. Its owners' own commands start and stop it. */
+export type WrittenExisting = z.output<typeof existingEnsembleSchema>;
+
+/** The same with what was found on its hosts (`complete.ts`). Without `dataLogDir`, the logs are in `dataDir`. */
+export interface ExistingArgs extends WrittenExisting, Pick<ClientPorts, "tls"> {
+  readonly clientPort: number;
+  readonly dataDir: string;
+  /** By the name of the host. Every host has one, unless `start` and `stop` are given. */
+  readonly supervisors?: Readonly<Record<string, Supervisor>>;
+  /** Whether servers run in containers that have a network of their own. */
+  readonly inContainers?: boolean;
+  /** The arguments that were found, and not written. */
+  readonly discovered?: readonly Exclude<keyof WrittenExisting, "hosts" | "acceptEmptyMajority">[];
+}
+
+/** The id of every server: as given, or 1, 2, 3 … in the natural order of the host names. */
+export function serverIds(args: Pick<WrittenEnsemble, "hosts" | "myIds">): Map<string, number> {
+  const names = namesOf(args.hosts);
+  return new Map(names.map((name, index) => [name, args.myIds?.[name] ?? index + 1]));
+}
+
+/** What peers and clients dial. */
+export function addressOf(hosts: Hosts, name: string): string {
+  const host = hosts[name];
+  return host?.address ?? host?.connection.host ?? name;
+}
+
+type WrittenPorts = Pick<WrittenExisting, "hosts" | "clientPort">;
+
+/** `192.0.2.21:2181,192.0.2.22:2181,192.0.2.23:2181` */
+export function connectStringOf({ hosts, clientPort = DEFAULT_CLIENT_PORT }: WrittenPorts): string {
+  return namesOf(hosts)
+    .map((name) => `${addressOf(hosts, name)}:${clientPort}`)
+    .join(",");
+}
+
+/** The unpacked release, inside installDir, as the procedure lays it out. */
+export function homeOf(args: Pick<WrittenEnsemble, "installDir" | "version">): string {
+  return `${args.installDir}/apache-zookeeper-${args.version}-bin`;
+}
+
+/** Previews print the configuration files and journals keep them, so they must not contain secrets. */
+function secretsIn(args: Pick<WrittenEnsemble, "zooCfg" | "jvm">): Mistake[] {
+  const isSecret = (key: string) => /passw|secret|passphrase|superDigest/i.test(key);
+  const words: Omit<OwnWords, "found"> = {
+    code: "secret-in-configuration",
+    expected: "no secret, since this is printed in previews",
+    fix: "Move it to secretSettings, by its key in zoo.cfg.",
+  };
+  return [
+    ...Object.keys(args.zooCfg)
+      .filter((key) => isSecret(key) && !/(path|file|location)$/i.test(key))
+      .map((key) => ({ path: ["zooCfg", key], found: "a secret in zoo.cfg", ...words })),
+    ...args.jvm.flags.flatMap((flag, index) =>
+      flag.split(/\s+/).some((one) => isSecret(one.split("=")[0] ?? ""))
+        ? [{ path: ["jvm", "flags", String(index)], found: "a secret among the JVM's flags", ...words }]
+        : [],
+    ),
+  ];
+}
+
+function systemFoldersIn(args: Pick<WrittenEnsemble, FolderArgument>): Mistake[] {
+  // A path of the wrong form has its own problem.
+  const isRefused = (path: string) => installedPath.safeParse(path).success && isSystemFolder(path);
+  return FOLDER_ARGUMENTS.filter((argument) => isRefused(args[argument])).map((argument) => ({
+    code: "system-folder",
+    path: [argument],
+    found: `the system's folder ${args[argument]}`,
+    expected:
+      "a folder for this ensemble alone: it is given to the servers' user, and closed to everybody else",
+    fix: `Name a folder of its own, such as ${argument === "logDir" ? "/var/log" : "/var/lib"}/zookeeper.`,
+  }));
+}
+
+/**
+ * Arguments whose folder is inside the release's own folder. The preflight refuses them, not the schema: older
+ * Pulumi states may have such folders, and must stay readable so that they can be destroyed.
+ */
+export function foldersInHome(args: EnsembleArgs): FolderArgument[] {
+  return FOLDER_ARGUMENTS.filter((key) => isIn(homeOf(args), args[key]));
+}
+
+interface Mistake extends OwnWords {
+  readonly path: string[];
+}
+
+function problemsOf(args: ComparedArgs): Mistake[] {
+  const problems: Mistake[] = [];
+  const names = namesOf(args.hosts);
+  const ids = serverIds(args);
+  for (const name of Object.keys(args.myIds ?? {})) {
+    if (names.includes(name)) continue;
+    const expected = `the short name of a host: ${formatList(names)}`;
+    problems.push({
+      code: "myid-of-unknown-host",
+      path: ["myIds", name],
+      found: "no host of that name",
+      expected,
+      fix: "Correct the name.",
+    });
+  }
+  for (const name of names) {
+    const twin = names.find((other) => other !== name && ids.get(other) === ids.get(name));
+    if (twin !== undefined && twin > name) {
+      problems.push({
+        code: "myid-used-twice",
+        path: ["myIds"],
+        found: `the id ${ids.get(name)} for both ${name} and ${twin}`,
+        expected: "a different id for every server",
+        fix: "Change one of them.",
+      });
+    }
+    const address = addressOf(args.hosts, name);
+    const double = names.find((other) => other !== name && addressOf(args.hosts, other) === address);
+    if (double !== undefined && double > name) {
+      problems.push({
+        code: "address-used-twice",
+        path: ["hosts", double],
+        found: `${address}, which is the address of ${name} too`,
+        expected: "a different address for every server",
+        fix: "Correct one of them.",
+      });
+    }
+    if (names.length > 1 && isIP(address) !== 0 && isLoopback(address)) {
+      problems.push({
+        code: "address-is-loopback",
+        path: ["hosts", name],
+        found: `the address ${address}, which always means the machine itself`,
+        expected: "an address that the other servers can dial",
+        fix: "Look for a typo, for example 127 in place of 172.",
+      });
+    }
+  }
+  problems.push(...checkFiles(args));
+  const ports = [args.clientPort, args.peerPort, args.electionPort];
+  if (args.metrics !== false) ports.push(args.metrics.port);
+  for (const key of Object.keys(args.zooCfg)) {
+    const argument = argumentOf(key);
+    if (argument === undefined || (key === "clientPort" && args.zooCfg[key] === NO_PORT)) continue;
+    problems.push({
+      code: "zoo-cfg-key-reserved",
+      path: ["zooCfg", key],
+      found: "a line that another argument writes",
+      expected: `${argument} alone, since more than zoo.cfg depends on it`,
+      fix: `Set ${argument}, and remove ${key} here.`,
+    });
+  }
+  if (new Set(ports).size !== ports.length) {
+    problems.push({
+      code: "port-used-twice",
+      path: ["clientPort"],
+      found: `${ports.join(", ")} for clientPort, peerPort, electionPort and metrics.port`,
+      expected: "four different ports",
+      fix: "Change the one that is used twice.",
+    });
+  }
+  return problems;
+}
+
+function checkFiles({ hosts, files }: ComparedArgs): Mistake[] {
+  const names = namesOf(hosts);
+  const words = {
+    code: "file-place-unclear",
+    expected: "each path once on each host of the ensemble",
+    fix: "Correct its hosts or its path.",
+  } as const;
+  return Object.entries(files).flatMap(([key, file]) => {
+    const unknown = file.hosts?.find((name) => !names.includes(name));
+    const isOther = ({ name, path }: { name: string; path: string }) =>
+      path === file.path && name < `files.${key}`;
+    const twice = (file.hosts ?? names).find((name) => filesOn(files, name).some(isOther));
+    const found =
+      unknown === undefined ? twice && `a second ${file.path} for ${twice}` : `the unknown host ${unknown}`;
+    return found ? [{ path: ["files", key], found, ...words }] : [];
+  });
+}
+
+type ComparedArgs = Pick<
+  WrittenEnsemble,
+  "hosts" | "myIds" | "clientPort" | "peerPort" | "electionPort" | "metrics" | "zooCfg" | "files"
+>;
+
+function isLoopback(address: string): boolean {
+  return address.startsWith("127.") || address === "::1";
+}

@@ -1,0 +1,255 @@
+/**
+ * The configuration files of one server, as text: zoo.cfg, myid, java.env, the logging configuration, and a systemd
+ * unit if you ask for one. Pure, so the preview shows exactly what will be on the disk.
+ *
+ * Hardening that the published procedure leaves out: the admin server is off (it is unauthenticated and on 0.0.0.0:8080
+ * by default), only four-letter words that read are allowed, connections per client are limited, old snapshots are
+ * purged, JMX is off, and an empty server cannot form an ensemble of its own during a migration.
+ */
+import { gte } from "semver";
+import { quote } from "../../host/quote";
+import type { EnsembleArgs } from "./args";
+import { homeOf, serverIds } from "./args";
+import { serverEntries } from "./membership";
+import { type Settings, propertiesIn, settingsIn } from "./settings";
+import { NO_PORT } from "./client-ports";
+import { filesOn } from "./security-files";
+
+export interface ConfigFile {
+  readonly path: string;
+  readonly content: string;
+  readonly mode: string;
+  readonly owner: string;
+  /** Set for one of the user's `files`: `files.keytab`. Its content is in Base64, and is never shown. */
+  readonly secret?: string;
+}
+
+export function encodingOf({ secret }: ConfigFile): BufferEncoding {
+  return secret === undefined ? "utf8" : "base64";
+}
+
+/** Of files that only the servers' user may read. */
+export const SECRET_MODE = "0400";
+
+/**
+ * @param name short name of the server
+ * @param javaMajor major version of the Java on the host: 8, 11, 17 …; the flags for GC logs changed in 9
+ */
+export function configFiles(args: EnsembleArgs, name: string, javaMajor: number): ConfigFile[] {
+  const conf = `${homeOf(args)}/conf`;
+  const owner = `${args.runAs}:`;
+  const readable = { mode: "0644", owner };
+  const hasSecrets = Object.keys(args.secretSettings).length > 0;
+  const files: ConfigFile[] = [
+    { path: `${conf}/zoo.cfg`, content: zooCfg(args), ...readable, ...(hasSecrets && { mode: SECRET_MODE }) },
+    { path: `${conf}/java.env`, content: javaEnv(args, javaMajor), ...readable },
+    logging(args, conf, readable),
+    { path: `${args.dataDir}/myid`, content: `${serverIds(args).get(name)}\n`, mode: "0640", owner },
+    ...filesOn(args.files, name).map((file) => ({
+      path: file.path,
+      content: file.read().toString("base64"),
+      mode: SECRET_MODE,
+      owner,
+      secret: file.name,
+    })),
+  ];
+  if (args.service === "systemd") {
+    files.push({ path: UNIT_PATH, content: systemdUnit(args), mode: "0644", owner: "root:root" });
+  }
+  return files;
+}
+
+export const UNIT_PATH = "/etc/systemd/system/zookeeper.service";
+
+/** The four-letter words that we ask. They only read. */
+export const OUR_WORDS = ["srvr", "mntr", "ruok", "isro", "conf", "hash", "cons"];
+
+/** The user may override these through `zooCfg`. The rest of zoo.cfg follows from the other arguments. */
+const HARDENING: Readonly<Record<string, string>> = {
+  "admin.enableServer": "false",
+  "4lw.commands.whitelist": OUR_WORDS.join(","),
+  maxClientCnxns: "300",
+  "autopurge.snapRetainCount": "5",
+  "autopurge.purgeInterval": "24",
+};
+
+/** The settings of every server. Entries of zoo.cfg become properties of the JVM, and override its flags. */
+export function settingsOf(args: EnsembleArgs): Settings {
+  return new Map([...settingsIn(propertiesIn(args.jvm.flags)), ...Object.entries(entriesOf(args))]);
+}
+
+/** Returns the settings given in `zooCfg` and `jvm.flags`, without our defaults and those that have their own argument. */
+export function getCustomSettings({ zooCfg, jvm }: Pick<EnsembleArgs, "zooCfg" | "jvm">): Settings {
+  return new Map([...settingsIn(propertiesIn(jvm.flags)), ...Object.entries(zooCfg)]);
+}
+
+function zooCfg(args: EnsembleArgs): string {
+  const entries = entriesOf(args);
+  if (entries["clientPort"] === NO_PORT) delete entries["clientPort"];
+  return formatEntries(entries);
+}
+
+/** As a file of Java's properties. */
+export function formatEntries(entries: Readonly<Record<string, string>>): string {
+  return lines(Object.entries(entries).map(([key, value]) => `${key}=${value.replaceAll("\\", "\\\\")}`));
+}
+
+function entriesOf(args: EnsembleArgs): Record<string, string> {
+  return {
+    tickTime: String(args.tickTime),
+    initLimit: String(args.initLimit),
+    syncLimit: String(args.syncLimit),
+    clientPort: String(args.clientPort),
+    dataDir: args.dataDir,
+    dataLogDir: args.dataLogDir,
+    ...HARDENING,
+    ...metricsEntries(args),
+    ...args.zooCfg,
+    ...args.secretSettings,
+    ...serverEntries(args),
+  };
+}
+
+function metricsEntries(args: EnsembleArgs): Record<string, string> {
+  if (args.metrics === false) return {};
+  return {
+    "metricsProvider.className": "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider",
+    "metricsProvider.httpPort": String(args.metrics.port),
+    "metricsProvider.exportJvmInfo": String(args.metrics.exportJvmInfo),
+  };
+}
+
+/** zkEnv.sh sources this file. The variables are exported so that zkServer.sh passes them on to the JVM. */
+function javaEnv(args: EnsembleArgs, javaMajor: number): string {
+  const flags = [
+    `-Xms${args.jvm.initialHeap}`,
+    `-Xmx${args.jvm.maxHeap}`,
+    ...gcLogFlags(`${args.logDir}/gc.log`, javaMajor),
+    // Otherwise heap dumps go to the folder where the server was started, and its user may not write there.
+    `-XX:HeapDumpPath=${args.logDir}`,
+    SHORT_WAIT_FOR_EPOCH,
+    // If a flag is given twice, the JVM uses the last one.
+    ...args.jvm.flags,
+    UTF_8,
+  ];
+  return lines([
+    `export ZOO_LOG_DIR=${quote(args.logDir)}`,
+    `export ZOO_LOG4J_PROP=${quote(`${args.log4j.level},ROLLINGFILE`)}`,
+    "export JMXDISABLE=true",
+    ...(args.metrics !== false && gte(args.version, "3.8.0") ? [SHORT_WAIT_FOR_DNS] : []),
+    `export SERVER_JVMFLAGS=${quote(flags.join(" "))}`,
+  ]);
+}
+
+/**
+ * When servers start together, one may follow a different server from the one it voted for. The server that it voted
+ * for then waits for it. Without this limit, it waits for initLimit × tickTime (20 s by default), and nobody can write
+ * meanwhile (ZOOKEEPER-3109, from 3.6 on; older servers ignore the flag).
+ */
+const SHORT_WAIT_FOR_EPOCH = "-Dzookeeper.leader.maxTimeToWaitForEpoch=2000";
+
+/**
+ * The metrics provider of 3.8 and later looks up the name of 0.0.0.0 before the server starts. If DNS is configured but
+ * does not answer, that adds 10 s to the write pause. With this line it adds 2 s. Options from the host's own
+ * environment take precedence.
+ */
+const SHORT_WAIT_FOR_DNS = 'export RES_OPTIONS="timeout:1 $RES_OPTIONS"';
+
+/**
+ * ZooKeeper computes the digest of a path in the JVM's default charset. Before Java 18, that is the charset of the
+ * locale, and a server that is started over SSH has no locale.
+ */
+const UTF_8 = "-Dfile.encoding=UTF-8";
+
+/** The procedure's flags are for Java 8. JDK 9 and later do not start with them (JEP 158, JEP 271). */
+function gcLogFlags(path: string, javaMajor: number): string[] {
+  if (javaMajor >= 9) return [`-Xlog:gc*:file=${path}:time,uptime:filecount=5,filesize=20M`];
+  return [
+    "-XX:+PrintGCDetails",
+    "-XX:+PrintGCDateStamps",
+    `-Xloggc:${path}`,
+    "-XX:+UseGCLogFileRotation",
+    "-XX:NumberOfGCLogFiles=5",
+    "-XX:GCLogFileSize=20M",
+  ];
+}
+
+/** Servers from 3.8 on use logback and do not read log4j's file. */
+function logging(args: EnsembleArgs, conf: string, readable: Pick<ConfigFile, "mode" | "owner">): ConfigFile {
+  return gte(args.version, "3.8.0")
+    ? { path: `${conf}/logback.xml`, content: logbackXml(args), ...readable }
+    : { path: `${conf}/log4j.properties`, content: log4jProperties(args), ...readable };
+}
+
+/** Logs at INFO which tree a server has loaded. We verify a move by that line, so it is logged at every level. */
+const SAYS_WHAT_IT_LOADED = "org.apache.zookeeper.server.ZKDatabase";
+
+const isSilent = ({ log4j }: EnsembleArgs) => log4j.level === "WARN" || log4j.level === "ERROR";
+
+/**
+ * Does not use ${zookeeper.log.file}, because zkServer.sh builds that name from the user and the host. The same applies
+ * to logback.
+ */
+function log4jProperties(args: EnsembleArgs): string {
+  const { level, maxFileSize, maxBackupIndex } = args.log4j;
+  return lines([
+    `zookeeper.root.logger=${level}, ROLLINGFILE`,
+    `zookeeper.log.dir=${args.logDir}`,
+    "log4j.rootLogger=${zookeeper.root.logger}",
+    ...(isSilent(args) ? [`log4j.logger.${SAYS_WHAT_IT_LOADED}=INFO`] : []),
+    "log4j.appender.ROLLINGFILE=org.apache.log4j.RollingFileAppender",
+    "log4j.appender.ROLLINGFILE.File=${zookeeper.log.dir}/zookeeper.log",
+    `log4j.appender.ROLLINGFILE.MaxFileSize=${maxFileSize}`,
+    `log4j.appender.ROLLINGFILE.MaxBackupIndex=${maxBackupIndex}`,
+    "log4j.appender.ROLLINGFILE.layout=org.apache.log4j.PatternLayout",
+    `log4j.appender.ROLLINGFILE.layout.ConversionPattern=${LOG_PATTERN}`,
+  ]);
+}
+
+const LOG_PATTERN = "%d{ISO8601} [myid:%X{myid}] - %-5p [%t:%C{1}@%L] - %m%n";
+
+function logbackXml(args: EnsembleArgs): string {
+  const { level, maxFileSize, maxBackupIndex } = args.log4j;
+  const file = `${args.logDir}/zookeeper.log`;
+  return lines([
+    "<configuration>",
+    '  <appender name="ROLLINGFILE" class="ch.qos.logback.core.rolling.RollingFileAppender">',
+    `    <file>${file}</file>`,
+    `    <encoder><pattern>${LOG_PATTERN}</pattern></encoder>`,
+    '    <rollingPolicy class="ch.qos.logback.core.rolling.FixedWindowRollingPolicy">',
+    `      <fileNamePattern>${file}.%i</fileNamePattern>`,
+    `      <maxIndex>${maxBackupIndex}</maxIndex>`,
+    "    </rollingPolicy>",
+    '    <triggeringPolicy class="ch.qos.logback.core.rolling.SizeBasedTriggeringPolicy">',
+    `      <maxFileSize>${maxFileSize}</maxFileSize>`,
+    "    </triggeringPolicy>",
+    "  </appender>",
+    ...(isSilent(args) ? [`  <logger name="${SAYS_WHAT_IT_LOADED}" level="INFO" />`] : []),
+    `  <root level="${level}"><appender-ref ref="ROLLINGFILE" /></root>`,
+    "</configuration>",
+  ]);
+}
+
+function systemdUnit(args: EnsembleArgs): string {
+  const home = homeOf(args);
+  return lines([
+    "[Unit]",
+    "Description=Apache ZooKeeper",
+    "After=network-online.target",
+    "Wants=network-online.target",
+    "",
+    "[Service]",
+    `User=${args.runAs}`,
+    `ExecStart=${home}/bin/zkServer.sh start-foreground`,
+    "SuccessExitStatus=143",
+    "Restart=on-failure",
+    "LimitNOFILE=65536",
+    "",
+    "[Install]",
+    "WantedBy=multi-user.target",
+  ]);
+}
+
+function lines(all: readonly string[]): string {
+  return all.map((line) => `${line}\n`).join("");
+}

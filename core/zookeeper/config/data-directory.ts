@@ -1,0 +1,31 @@
+/** What the scripts that replace or delete `version-2` share: its owner, and the names of its backups. */
+import { NO_LOG_PATTERN } from "../protocol/files/file-name";
+
+/** A backup of `version-2` is named with this prefix, the id of the run, and `.N` if the run made several. */
+export const BACKUP_PREFIX = "version-2.aside-";
+
+/**
+ * Extended regular expression for the names of these backups. It does not match an operator's own copies, such as
+ * `version-2.bak` or `version-2.aside-RUN.tar.gz`.
+ */
+export const BACKUP_NAME_REGEX = "version-2[.]aside-[[:alnum:]-]+([.][0-9]+)?";
+
+/**
+ * Shell functions.
+ *
+ * - `find_server_owner DATA_DIR LOG_DIR` prints the `uid:gid` that a server's files need. The server is stopped by then, so
+ *   this is the owner of the last snapshot or log that its process wrote, or else of its directories. A data directory
+ *   alone does not tell: it may be root's and writable for a group. Root's files are skipped, because root can use any file.
+ * - `create_version_dir OWNER` creates `version-2` in the working directory.
+ */
+export const VERSION_DIR = `
+find_server_owner() {
+  set -- "$1/version-2/" "$2/version-2/" "$1/${BACKUP_PREFIX}"*/ "$2/${BACKUP_PREFIX}"*/ "$1/" "$2/"
+  {
+    for versions; do
+      find "$versions" -maxdepth 1 -type f \\( -name 'snapshot.*' -o -name 'log.*' \\) ! -name '${NO_LOG_PATTERN}' -printf '%T@ %U:%G\\n'
+    done | LC_ALL=C sort -rn | cut -d ' ' -f 2
+    stat -c %u:%g "$@"
+  } 2>/dev/null | awk '!/^0:/ && owner == "" { owner = $0 } { last = $0 } END { print (owner == "" ? last : owner) }'
+}
+create_version_dir() { mkdir -m 0750 version-2 && chown -h "$1" version-2; }`;

@@ -1,0 +1,84 @@
+/** `files` of an ensemble: keytabs, JAAS files and key stores. Their content is never shown. */
+import { readFileSync } from "node:fs";
+import { z } from "zod";
+import { secretText, shortName } from "../../arguments/fields";
+import { problemIn } from "../../arguments/problems";
+import { Refusal, textOf } from "../../engine/errors";
+import { localPath } from "../../host/local-path";
+
+export const fileSchema = z
+  .strictObject({
+    path: z
+      .string()
+      .regex(/^(\/(?!\.\.?(\/|$))[\w.@+-]+)+$/, "an absolute path of letters, digits and . _ @ + -")
+      .refine((path) => !/^\/(var\/run|run|tmp|dev|proc|sys)\//.test(path), "a path that outlasts a reboot")
+      .describe("the file on the hosts; it gets mode 0400 and belongs to runAs")
+      .meta({ examples: ["/etc/zookeeper/zookeeper.keytab"] }),
+    localPath: z
+      .string()
+      .min(1)
+      .optional()
+      .describe(
+        "its content as a file on the machine that runs Pulumi, where {host} stands for each host's short name",
+      )
+      .meta({ examples: ["secrets/{host}.keytab"] }),
+    text: secretText.optional().describe("its content as text"),
+    base64: secretText.optional().describe("its content in Base64"),
+    hosts: z
+      .array(shortName)
+      .optional()
+      .describe("the short names of the hosts that get it (all if it is left out)"),
+  })
+  .superRefine(({ localPath: local, text, base64 }, context) => {
+    const count = [local, text, base64].filter((one) => one !== undefined).length;
+    if (count === 1) return;
+    context.addIssue(
+      problemIn([], {
+        code: "file-content-unclear",
+        found: `${count} of localPath, text and base64`,
+        expected: "one of them",
+        fix: "Say where the content comes from.",
+      }),
+    );
+  })
+  .meta({ title: "SecretFile" });
+
+type Files = Readonly<Record<string, z.output<typeof fileSchema>>>;
+
+export interface GivenFile {
+  /** `files.keytab` */
+  readonly name: string;
+  readonly path: string;
+  /** @throws Refusal if its local file cannot be read. A rollback and a removal never ask. */
+  read(): Buffer;
+}
+
+/** Those for the host of that name. */
+export function filesOn(files: Files, host: string): GivenFile[] {
+  return Object.entries(files)
+    .filter(([, { hosts }]) => hosts?.includes(host) ?? true)
+    .map(([key, { path, localPath: local, text, base64 = "" }]) => ({
+      name: `files.${key}`,
+      path,
+      read() {
+        if (local !== undefined) return readLocal(`files.${key}.localPath`, local.replaceAll("{host}", host));
+        return text === undefined ? Buffer.from(base64, "base64") : Buffer.from(text);
+      },
+    }));
+}
+
+function readLocal(where: string, path: string): Buffer {
+  try {
+    return readFileSync(localPath(path));
+  } catch (error) {
+    throw new Refusal([
+      {
+        code: "local-file-unreadable",
+        where,
+        found: textOf(error),
+        expected: "a file on the machine that runs Pulumi",
+        fix: "Correct the path. A relative one starts in the folder of the Pulumi program.",
+      },
+    ]);
+  }
+}

@@ -1,0 +1,123 @@
+/** Completes the arguments that the user has written with what was found on the hosts. The user's own always win. Pure. */
+import { z } from "zod";
+import { absolutePath, port } from "../../arguments/fields";
+import { namesOf } from "../../arguments/hosts";
+import { defineProblem, Refusal } from "../../engine/errors";
+import type { EnsembleArgs, ExistingArgs, WrittenEnsemble, WrittenExisting } from "../config/args";
+import { DEFAULT_CLIENT_PORT } from "../config/args";
+import { OUR_WORDS } from "../config/config-files";
+import {
+  isFlag,
+  isInherited,
+  kindOf,
+  TICKS,
+  WORDS,
+  wordsIn,
+  propertiesIn,
+  settingsIn,
+} from "../config/settings";
+import { tlsPortsSchema } from "../config/client-ports";
+import { supervisorSchema } from "../config/supervisor-schema";
+
+/** What was found of an ensemble that exists. It is kept on the hosts, so it is checked when it is read. */
+export const foundExistingSchema = z.object({
+  clientPort: port.optional(),
+  tls: tlsPortsSchema.optional(),
+  dataDir: absolutePath.optional(),
+  dataLogDir: absolutePath.optional(),
+  inContainers: z.boolean().optional(),
+  /** By the name of the host. */
+  supervisors: z.record(z.string(), supervisorSchema).optional(),
+});
+
+/** What was found for an ensemble that we install. */
+export const foundEnsembleSchema = z.object({
+  service: z.enum(["zkServer", "systemd"]).optional(),
+  /** The settings of the ensemble that it replaces. */
+  inherited: z
+    .record(z.string(), z.string())
+    .refine((all) => Object.entries(all).every(([key, value]) => isInherited(kindOf(key, value))))
+    .optional(),
+});
+
+export type FoundExisting = z.output<typeof foundExistingSchema>;
+export type FoundEnsemble = z.output<typeof foundEnsembleSchema>;
+
+/** @throws Refusal for each argument that is neither written nor found */
+export function completeExisting(written: WrittenExisting, found: FoundExisting = {}): ExistingArgs {
+  const { inContainers, tls, supervisors = {} } = found;
+  const isLocal = tls?.isPlainLocal && written.clientPort === tls.plainPort;
+  const dataDir = written.dataDir ?? found.dataDir;
+  const alone = namesOf(written.hosts).filter((name) => !Object.hasOwn(supervisors, name));
+  const commands = (["start", "stop"] as const).filter((verb) => alone.length > 0 && !written[verb]);
+  if (dataDir === undefined) throw new Refusal([folderUnknown(namesOf(written.hosts))]);
+  if (commands.length > 0) throw new Refusal([commandsUnknown(commands, alone)]);
+  return {
+    ...written,
+    clientPort: (isLocal ? undefined : written.clientPort) ?? found.clientPort ?? DEFAULT_CLIENT_PORT,
+    ...(tls && { tls }),
+    dataDir,
+    dataLogDir: written.dataLogDir ?? found.dataLogDir,
+    discovered: (["clientPort", "dataDir", "dataLogDir", "start", "stop"] as const).filter(
+      (key) => written[key] === undefined && (key === "start" || key === "stop" || found[key] !== undefined),
+    ),
+    supervisors,
+    ...(inContainers && { inContainers }),
+  };
+}
+
+const folderUnknown = defineProblem("source-folder-unknown", (hosts: readonly string[]) => ({
+  where: "source.dataDir",
+  found: `nothing, and no running server on ${hosts.join(", ")} that shows it`,
+  expected: "the folder that holds version-2 with the snapshots",
+  fix: "Start the old servers, and set source.clientPort if a host has several. Or set source.dataDir and source.dataLogDir.",
+}));
+
+const commandsUnknown = defineProblem(
+  "source-commands-unknown",
+  (commands: readonly string[], hosts: readonly string[]) => ({
+    where: commands.map((verb) => `source.${verb}`).join(", "),
+    found: `nothing, and no unit, supervisor or container that runs the server on ${hosts.join(", ")}`,
+    expected: "the commands that start and stop a server on its own host",
+    fix: "Set both, for example to /opt/zookeeper/bin/zkServer.sh start and stop.",
+  }),
+);
+
+/** The ticks are the procedure's if nobody has others. */
+export function completeEnsemble(written: WrittenEnsemble, found: FoundEnsemble = {}): EnsembleArgs {
+  const { inheritFrom, ...own } = written;
+  const inherited = (inheritFrom !== false && found.inherited) || {};
+  const taken = new Map(Object.entries(inherited).filter(([key]) => !isOwn(written, key)));
+  if (taken.has(WORDS)) taken.set(WORDS, withOurWords(taken.get(WORDS)));
+  const ticks = (key: string, usual: number) => Number(taken.get(key) ?? usual);
+  const entries = [...taken].filter(([key]) => !isFlag(key) && !TICKS.includes(key));
+  const flags = [...taken].filter(([key]) => isFlag(key)).map(([key, value]) => `${key}=${value}`);
+  return {
+    ...own,
+    tickTime: written.tickTime ?? ticks("tickTime", 2000),
+    initLimit: written.initLimit ?? ticks("initLimit", 10),
+    syncLimit: written.syncLimit ?? ticks("syncLimit", 5),
+    zooCfg: { ...Object.fromEntries(entries), ...written.zooCfg },
+    jvm: { ...written.jvm, flags: [...flags, ...written.jvm.flags] },
+    service: written.service ?? found.service ?? "zkServer",
+    inherited,
+  };
+}
+
+/** Whether the user has decided about that setting. */
+export function isOwn(written: WrittenEnsemble, key: string): boolean {
+  const { tickTime, initLimit, syncLimit, zooCfg, jvm, notInherited } = written;
+  const set = Object.entries({ tickTime, initLimit, syncLimit, ...zooCfg }).filter(
+    ([, one]) => one !== undefined,
+  );
+  return (
+    notInherited.includes(key) ||
+    set.some(([one]) => one === key) ||
+    settingsIn(propertiesIn(jvm.flags)).has(key)
+  );
+}
+
+function withOurWords(list: string | undefined): string {
+  const words = wordsIn(list);
+  return words.includes("*") ? "*" : [...new Set([...OUR_WORDS, ...words])].join(",");
+}

@@ -1,0 +1,31 @@
+/**
+ * Limits the rights of commands that were derived from a running process.
+ *
+ * Any user of a host controls the arguments, name, environment and working directory of their own processes. A path that
+ * was read from there must therefore run as that user, and never with the rights of our login.
+ */
+import type { Host } from "../../host/contract";
+import { look } from "../../host/look";
+import { quoteCommand } from "../../host/quote";
+import { USER_NAME } from "../config/supervisor-schema";
+
+/**
+ * Returns the user who is responsible for what the process shows.
+ *
+ * @returns undefined if nobody can be named: the process has ended, its uid has no name, it runs in a container (where
+ * its paths mean other files), or it is a setuid program, whose arguments were chosen by a less privileged caller
+ */
+export async function findProcessOwner(host: Host, pid: number): Promise<string | undefined> {
+  const [owner] = (await look(host, PROCESS_OWNER, { args: [String(pid)] }))("owner");
+  return owner !== undefined && USER_NAME.test(owner) ? owner : undefined;
+}
+
+/** Returns a shell command that runs `argv` as `user`, for a login that is root. */
+export function quoteCommandAs(user: string, argv: readonly string[]): string {
+  return quoteCommand(user === "root" ? argv : ["runuser", "-u", user, "--", ...argv]);
+}
+
+/** $1 pid */
+const PROCESS_OWNER = `
+[ "/proc/$1/root" -ef / ] && [ ! -u "/proc/$1/exe" ] || exit 0
+stat -c owner=%U "/proc/$1" 2>/dev/null || :`;

@@ -1,7 +1,0 @@
-/** Whether a file or a folder exists at that path. */
-import type { Host } from "../transports/contract";
-
-export async function exists(host: Host, path: string): Promise<boolean> {
-  const { code } = await host.run(["test", "-e", path], { accept: [0, 1] });
-  return code === 0;
-}

@@ -1,0 +1,81 @@
+/**
+ * Observes servers the way their clients see them: at the address in the connect string, from another host.
+ *
+ * `Server.status` alone cannot show that. It asks on the server's own host, and falls back to the reserved address,
+ * which bypasses the firewall rule that keeps clients away from a replicating server.
+ *
+ * The probe is `srvr` rather than a session, because opening a session is a transaction. It would change the zxid that
+ * proves an ensemble unused, and the relay would take it for a foreign write.
+ */
+import { HostUnreachable, ifReachable } from "../../engine/errors";
+import { DialFailed, type Host } from "../../host/contract";
+import { findReachable } from "../../host/reachable";
+import type { Server, ServerStatus } from "../server/ensemble";
+import { isPortClosed } from "../server/port-rule";
+import { isLed, type SrvrAnswer } from "../protocol/srvr";
+
+export interface ClientAccess extends ServerStatus {
+  /** Whether the server belongs to a quorum and answers at its client address. */
+  readonly isOpen: boolean;
+  /** The hosts that tried the client address of a serving server in vain. */
+  readonly blockedFrom: readonly string[];
+}
+
+/** Like `Server.status`, but tells an unreachable host (no `answer`) from a slow server (`late`). */
+export async function observeServer(server: Server): Promise<ServerStatus> {
+  const { name, host } = server;
+  const answer = await ifReachable(server.status({ quick: true }));
+  if (answer?.kind !== "late") return { server, name, answer };
+  const isReachable = (await findReachable([host])).has(name);
+  return { server, name, answer: isReachable ? await ifReachable(server.status()) : undefined };
+}
+
+/**
+ * If the server's own host is unreachable, `answer` is what the server told another host.
+ *
+ * @param otherHosts where to connect from. The first is enough unless it fails, so a healthy server costs one round trip.
+ */
+export async function observeClientAccess(
+  server: Server,
+  otherHosts: readonly Host[],
+): Promise<ClientAccess> {
+  const [own, first] = await Promise.all([
+    observeServer(server),
+    otherHosts[0] && askAsClient(server, otherHosts[0], { quick: true }),
+  ]);
+  if (isLed({ answer: first })) return { ...own, answer: first, isOpen: true, blockedFrom: [] };
+  if (own.answer && !isLed(own)) return { ...own, isOpen: false, blockedFrom: [] };
+
+  const reachable = await findReachable(otherHosts);
+  const attempts = await Promise.all(
+    otherHosts
+      .filter(({ name }) => reachable.has(name))
+      .map(async (host) => ({
+        name: host.name,
+        answer: await askAsClient(server, host, { quick: !own.answer }),
+      })),
+  );
+  const answer = attempts.find(isLed)?.answer;
+  if (answer) return { ...own, answer, isOpen: true, blockedFrom: [] };
+  if (!own.answer) return { ...own, isOpen: false, blockedFrom: [] };
+
+  const blockedFrom = attempts.filter((attempt) => attempt.answer).map(({ name }) => name);
+  if (blockedFrom.length > 0) return { ...own, isOpen: false, blockedFrom };
+  // No other host can open connections for us, so the firewall rule is all that is left to check.
+  const isOpen = (await ifReachable(isPortClosed(server.endpoint))) === false;
+  return { ...own, isOpen, blockedFrom: isOpen ? [] : [server.name] };
+}
+
+/** @returns undefined if the sshd of `from` forbids the connection, which says nothing about the server */
+async function askAsClient(
+  server: Server,
+  from: Host,
+  options: { quick: boolean },
+): Promise<SrvrAnswer | undefined> {
+  try {
+    return await server.status({ ...options, from });
+  } catch (error) {
+    if (!(error instanceof HostUnreachable)) throw error;
+    return error instanceof DialFailed && error.kind === "forbidden" ? undefined : { kind: "refused" };
+  }
+}

@@ -1,0 +1,153 @@
+/**
+ * Finds the process behind each connection that a server sees, by matching it with the sockets of the clients' hosts.
+ *
+ * An address alone identifies nobody: one host runs several clients, and a host that forwards its client port lends its
+ * address to every client that comes through it. NAT changes a client's address but seldom its port, so a connection is
+ * matched by its source port first, and then by as much of its addresses as NAT has left unchanged.
+ */
+import { ifReachable } from "../../engine/errors";
+import { attempt, ifKnown, known, type Fact } from "../../engine/fact";
+import type { Host, HostsByName } from "../../host/contract";
+import { programsConnectedTo, type Program } from "../../host/programs";
+import type { End } from "../../host/sockets";
+import { isLoopback, readOwnAddresses } from "../../host/addresses";
+
+/** A client's connection as its server sees it. */
+export interface ServerConnection {
+  /** Short name of the server. */
+  readonly server: string;
+  /** The server's end. `cons` does not report its port. */
+  readonly own: { readonly address: string; readonly port?: number };
+  readonly peer: End;
+}
+
+type ClientProcess = Program & { readonly host: string };
+
+/** What the clients' hosts know about a connection. */
+export interface Identity {
+  /** Its process, if that was found on one of the scanned hosts. */
+  readonly program?: ClientProcess;
+  /** The address that the process dialled. It differs from the server's if the connection is forwarded. */
+  readonly dialled?: string;
+  /** Name of the scanned host that has the connection's source address. */
+  readonly origin?: string;
+}
+
+export interface HostScan {
+  readonly host: string;
+  readonly addresses: ReadonlySet<string>;
+  /** Undefined if the host is unreachable. */
+  readonly programs: Fact<Program[]> | undefined;
+}
+
+/** Lists the processes of each host that are connected to one of `ports`, at any address. */
+export function scanHosts(hosts: readonly Host[], ports: readonly number[]): Promise<HostScan[]> {
+  const distinct = new Map(hosts.map((host) => [host.name, host]));
+  return Promise.all(
+    [...distinct.values()].map(async (host) => {
+      const [programs, addresses] = await Promise.all([
+        ifReachable(attempt("its processes", programsConnectedTo(host, ports).then(known))),
+        ifReachable(attempt("its addresses", readOwnAddresses(host).then(known))),
+      ]);
+      return { host: host.name, addresses: new Set([host.address, ...(ifKnown(addresses) ?? [])]), programs };
+    }),
+  );
+}
+
+/** A socket that fits several connections equally well identifies none of them. */
+export function identifyConnections<Connection extends ServerConnection>(
+  connections: readonly Connection[],
+  scans: readonly HostScan[],
+): (Connection & Identity)[] {
+  const byPort = new Map<number, Connection[]>();
+  for (const connection of connections)
+    byPort.set(connection.peer.port, [...(byPort.get(connection.peer.port) ?? []), connection]);
+
+  const matched = new Map<Connection, ClientSocket>();
+  const unmatched = new Set(scans.flatMap(listSockets));
+  for (const matches of [isSameSocket, isBehindNat, isForwarded]) {
+    for (const socket of unmatched) {
+      const [connection, ...others] = (byPort.get(socket.own.port) ?? []).filter(
+        (candidate) => !matched.has(candidate) && matches(candidate, socket),
+      );
+      if (!connection || others.length > 0) continue;
+      matched.set(connection, socket);
+      unmatched.delete(socket);
+    }
+  }
+  return connections.map((connection) => ({
+    ...connection,
+    program: matched.get(connection)?.program,
+    dialled: matched.get(connection)?.peer.address,
+    origin: scans.find((scan) => comesFrom(connection, scan))?.host,
+  }));
+}
+
+/** The connections of one consumer on one of its hosts. A connection whose process is unknown is never a consumer's. */
+export function selectConsumerClients<Client extends Identity>(
+  hosts: HostsByName,
+  { host, selectOwn }: ConsumerHost,
+  clients: readonly Client[],
+): (Client & { readonly program: ClientProcess })[] {
+  // One machine may be declared twice, as a server's host and as a consumer's.
+  const { address } = hosts.host(host);
+  const programs = clients.flatMap(({ program }) =>
+    program && hosts.host(program.host).address === address ? program : [],
+  );
+  const own = new Set(selectOwn(programs));
+  return clients.filter(
+    (client): client is Client & { readonly program: ClientProcess } =>
+      client.program !== undefined && own.has(client.program),
+  );
+}
+
+interface ClientSocket {
+  readonly own: End;
+  readonly peer: End;
+  readonly program: ClientProcess;
+  readonly scan: HostScan;
+}
+
+function listSockets(scan: HostScan): ClientSocket[] {
+  return (ifKnown(scan.programs) ?? []).flatMap((found) => {
+    const program = { ...found, host: scan.host };
+    return found.connections.map((ends) => ({ ...ends, program, scan }));
+  });
+}
+
+function comesFrom({ peer, server }: ServerConnection, { host, addresses }: HostScan): boolean {
+  return isLoopback(peer.address) ? server === host : addresses.has(peer.address);
+}
+
+function isSameSocket(connection: ServerConnection, socket: ClientSocket): boolean {
+  const { own, peer } = connection;
+  return (
+    isBehindNat(connection, socket) &&
+    socket.own.address === peer.address &&
+    socket.peer.address === own.address
+  );
+}
+
+/** Either end may be in a container, whose address the other end never sees. */
+function isBehindNat(connection: ServerConnection, socket: ClientSocket): boolean {
+  const { own, peer } = connection;
+  if (own.port !== undefined && own.port !== socket.peer.port) return false;
+  return (
+    comesFrom(connection, socket.scan) || (!isLoopback(peer.address) && socket.own.address === peer.address)
+  );
+}
+
+/** The process dialled the very address that the server takes for the client's: that of a host that forwards. */
+function isForwarded({ peer }: ServerConnection, socket: ClientSocket): boolean {
+  return !isLoopback(peer.address) && socket.peer.address === peer.address;
+}
+
+/** One host of one consumer. */
+export interface ConsumerHost {
+  readonly consumer: string;
+  readonly host: string;
+  /** Whether the consumer keeps working in its session through a forwarded port, until it is restarted. */
+  readonly keepsSession: boolean;
+  /** Picks the consumer's own processes from those of the host that are connected to the ensemble. */
+  readonly selectOwn: (programs: readonly Program[]) => readonly Program[];
+}

@@ -1,0 +1,92 @@
+/** Who comes through the old addresses. The hosts that forward remember them, and the new servers know their sessions. */
+import { ifReachable } from "../../engine/errors";
+import { connectionsOf } from "../../host/sockets";
+import { parseCons } from "../protocol/four-letter-words";
+import type { Server, FromTo } from "../server/ensemble";
+import { showZxid } from "../protocol/files/file-name";
+import { isLoopback, readOwnAddresses, resolveNames } from "../../host/addresses";
+import { partnerOf } from "../server/forwarding-pairs";
+import { readSeen } from "../server/forwarding-rules";
+import { allPortsOf } from "../config/client-ports";
+
+export interface ForwardedClient {
+  /** Name of the old host. */
+  readonly through: string;
+  /** Absent if that host cannot be asked. */
+  readonly address?: string;
+  /** `0x1000a3f20000001`. Absent if it is not connected, or if the new server does not answer `cons`. */
+  readonly session?: string;
+  /** Its last request, in ISO 8601. Absent if its host cannot be asked. */
+  readonly lastSeen?: string;
+  /** Whether it is connected, or has sent a request in the last minute. */
+  readonly isCurrent: boolean;
+}
+
+/** A client that reconnects is still one. */
+const CURRENT_SECONDS = 60;
+
+/** Each connection that is open, and each other address that was seen in the last week. */
+export async function observeForwarded(move: FromTo): Promise<ForwardedClient[]> {
+  return (
+    await Promise.all(move.from.servers.map((server) => observeThrough(server, partnerOf(move, server.name))))
+  ).flat();
+}
+
+/** Every address from which the other ensemble may see that host. */
+export async function addressesOf({ host, address }: Server, seenFrom: Server): Promise<string[]> {
+  const [own, named] = await Promise.all([
+    ifReachable(readOwnAddresses(host)),
+    ifReachable(resolveNames(seenFrom.host, [address])),
+  ]);
+  return [address, ...(own ?? []), ...(named?.get(address) ?? [])].filter((one) => !isLoopback(one));
+}
+
+/** Masquerading keeps a client's port unless it is taken. Then the client shows as an address without a session. */
+async function observeThrough(old: Server, partner: Server): Promise<ForwardedClient[]> {
+  const [seen, addresses, connections, cons] = await Promise.all([
+    ifReachable(readSeen(old.endpoint)),
+    addressesOf(old, partner),
+    ifReachable(Promise.all(allPortsOf(partner.ensemble).map((own) => connectionsOf(partner.host, { own })))),
+    ifReachable(partner.ask("cons")),
+  ]);
+  const through = old.name;
+  const ports = (connections ?? [])
+    .flat()
+    .flatMap(({ peer }) => (addresses.includes(peer.address) ? peer.port : []));
+  const sessions = (cons?.kind === "answered" ? parseCons(cons.text) : []).filter((one) =>
+    addresses.includes(one.address),
+  );
+  const sessionAt = (port?: number) => {
+    const id = sessions.find((one) => one.port === port)?.sessionId;
+    return id ? showZxid(BigInt.asUintN(64, id)) : undefined;
+  };
+  if (!seen) return ports.map((port) => ({ through, session: sessionAt(port), isCurrent: true }));
+  const open = seen.filter(({ port }) => port !== undefined && ports.includes(port));
+  const others = seen.filter(
+    ({ address, port }) => port === undefined && !open.some((one) => one.address === address),
+  );
+  const now = new Date().getTime();
+  return [...open, ...others].map(({ address, port, secondsAgo }) => ({
+    through,
+    address,
+    session: sessionAt(port),
+    lastSeen: new Date(now - 1000 * secondsAgo).toISOString().replace(/\.\d+/, ""),
+    isCurrent: port !== undefined || secondsAgo < CURRENT_SECONDS,
+  }));
+}
+
+/** `192.0.2.7 through zk-old1, session 0x1000a3f20000001, last seen 2026-01-31T01:10:22Z` */
+export function formatForwarded({
+  through,
+  address = "somebody",
+  session,
+  lastSeen,
+}: ForwardedClient): string {
+  return [
+    `${address} through ${through}`,
+    session && `session ${session}`,
+    lastSeen && `last seen ${lastSeen}`,
+  ]
+    .filter(Boolean)
+    .join(", ");
+}

@@ -1,0 +1,58 @@
+/** Reads the settings that the servers of an ensemble really have. */
+import { lt } from "semver";
+import { ifKnown } from "../../engine/fact";
+import type { Ensemble, Server } from "../server/ensemble";
+import type { EnsembleFacts, SeenServer } from "./observe";
+import { JAAS, LIMITS, WORDS, type EnsembleSettings, type Settings, settingsIn } from "../config/settings";
+import { Refusal } from "../../engine/errors";
+import { clientPortsIn, NO_PORT } from "../config/client-ports";
+import { configuredBy, readJaas, sectionOf, withTlsProtocol } from "../security/credentials";
+
+/** Servers whose configuration is not known are left out. `check-visible.ts` refuses those that run. */
+export async function observeSettings(ensemble: Ensemble, facts: EnsembleFacts): Promise<EnsembleSettings> {
+  const each = await Promise.all(
+    facts.servers.map(async ({ server: { name }, seen }) => {
+      const settings = seen && (await readSettings(ensemble.server(name), seen));
+      return settings ? [[name, withTlsProtocol(settings, facts.version)] as const] : [];
+    }),
+  );
+  return { version: facts.version, servers: new Map(each.flat()) };
+}
+
+/** Before 3.5.3, a server without a list answers these, too. They only read, and monitors and HBase use them. */
+const WORDS_OF_OLD = "stat,wchs,dump,envi";
+
+async function readSettings(server: Server, seen: SeenServer): Promise<Settings | undefined> {
+  const config = ifKnown(seen.config);
+  if (!config || seen.process.state !== "known") return undefined;
+  const settings = settingsIn(config);
+  const [conf, jaas] = await Promise.all([
+    seen.answer.kind === "serving" ? server.ask("conf") : undefined,
+    readJaas(configuredBy(server.host, seen.process.value.pid, config)).catch(unlessRefused),
+  ]);
+  // A file that is gone may have had a login for the server. One without a section for it has none.
+  if (jaas && !(["server", "quorumServer"] as const).some((use) => jaas.has(sectionOf(settings, use))))
+    settings.delete(JAAS);
+  const { tls } = clientPortsIn(config.entries, seen.myid) ?? {};
+  settings.delete("clientPortAddress");
+  if (tls?.isPlainLocal) settings.set("clientPortAddress", "127.0.0.1");
+  if (tls && !tls.plainPort) settings.set("clientPort", NO_PORT);
+  if (seen.answer.kind === "serving" && lt(seen.answer.version, "3.5.3-0") && !settings.has(WORDS))
+    settings.set(WORDS, WORDS_OF_OLD);
+  if (conf?.kind === "answered") correct(settings, conf.text);
+  return settings;
+}
+
+function unlessRefused(error: unknown): undefined {
+  if (!(error instanceof Refusal)) throw error;
+}
+
+/** The file may have been edited since the server read it. `conf` says what it has in memory. */
+function correct(settings: Map<string, string>, conf: string): void {
+  for (const key of ["tickTime", "minSessionTimeout", "maxSessionTimeout", "maxClientCnxns"]) {
+    const value = new RegExp(`^${key}=(\\d+)$`, "m").exec(conf)?.[1];
+    if (value === undefined) continue;
+    const limit = LIMITS[key] ?? ((some: Settings) => some.get(key));
+    if (limit(settings) !== limit(new Map([...settings, [key, value]]))) settings.set(key, value);
+  }
+}

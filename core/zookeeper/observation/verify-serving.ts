@@ -1,0 +1,151 @@
+/** Verifies that an ensemble accepts writes from clients, and has every write that is known to be acknowledged. */
+import { formatProblem, type Problem } from "../../engine/errors";
+import { waitFor } from "../../engine/wait";
+import type { Host } from "../../host/contract";
+import { observeClientAccess, type ClientAccess } from "./client-access";
+import { formatServers, quorumOf, type Ensemble, type ServerStatus } from "../server/ensemble";
+import { showZxid } from "../protocol/files/file-name";
+import { formatAnswer, highestZxid, isLead, isLed, runs } from "../protocol/srvr";
+
+/** The levels of monitoring plugins, from best to worst. */
+export const LEVELS = ["ok", "unknown", "warning", "critical"] as const;
+export type Level = (typeof LEVELS)[number];
+
+/** Something that is not as it should be. A critical finding fails the operation that is being verified. */
+export interface Finding {
+  readonly level: Exclude<Level, "ok">;
+  readonly text: string;
+}
+
+export interface ServingOptions {
+  /** Hosts to connect from, besides the ensemble's own. @default none */
+  readonly clientHosts?: readonly Host[];
+  /** The highest zxid that a client is known to have seen on this ensemble. @default not checked */
+  readonly acknowledgedZxid?: bigint;
+  /** Makes a lower zxid a warning. @default false */
+  readonly acceptDataLoss?: boolean;
+  /** Waits for an election that enough running servers may still win. @default false */
+  readonly awaitsElection?: boolean;
+}
+
+export interface ServingVerification {
+  readonly servers: readonly ClientAccess[];
+  /** Whether there is one leader, and a quorum of the voters is open to clients. */
+  readonly acceptsWrites: boolean;
+  readonly findings: readonly Finding[];
+}
+
+/** Followers notice a dead leader after `syncLimit`, and an election of 3.4.14 has been seen to take 42 s. */
+const ELECTION_TIMEOUT_MS = 60_000;
+const ELECTION_POLL_MS = 250;
+
+/** Changes nothing. Unreachable hosts are findings, not errors. */
+export async function verifyServing(
+  ensemble: Ensemble,
+  options: ServingOptions = {},
+): Promise<ServingVerification> {
+  const observe = async () => {
+    const servers = await observeAll(ensemble, options.clientHosts ?? []);
+    return { servers, done: !isElecting(servers), found: "" };
+  };
+  const timeoutMs = options.awaitsElection ? ELECTION_TIMEOUT_MS : 0;
+  const { servers } = await waitFor(observe, { timeoutMs, everyMs: ELECTION_POLL_MS });
+  const outage = checkAcceptsWrites(ensemble, servers);
+  const loss = checkZxid(ensemble, servers, options.acknowledgedZxid);
+  return {
+    servers,
+    acceptsWrites: !outage,
+    findings: [
+      ...(outage ? [toFinding("critical", outage)] : []),
+      ...(loss ? [toFinding(options.acceptDataLoss ? "warning" : "critical", loss)] : []),
+      ...servers.filter(({ isOpen }) => !isOpen).map(describeClosedServer),
+    ],
+  };
+}
+
+export function toFinding(level: Finding["level"], problem: Problem): Finding {
+  return { level, text: formatProblem(problem) };
+}
+
+/** `leader`, `follower`, `stopped`, `no quorum`, `unreachable`, … */
+export function formatMode({ answer }: ServerStatus): string {
+  if (!answer) return "unreachable";
+  if (answer.kind === "serving") return answer.mode;
+  return { refused: "stopped", notServing: "no quorum" }[answer.kind as string] ?? formatAnswer(answer);
+}
+
+/** @param expectation such as `it should be stopped` */
+export function describeUnexpectedMode(status: ServerStatus, expectation: string): Finding {
+  return {
+    level: status.answer ? "warning" : "unknown",
+    text: `${status.name}: ${formatMode(status)}; ${expectation}`,
+  };
+}
+
+function observeAll({ servers }: Ensemble, clientHosts: readonly Host[]): Promise<ClientAccess[]> {
+  return Promise.all(
+    servers.map((server, index) => {
+      const peers = [...servers.slice(index + 1), ...servers.slice(0, index)].map(({ host }) => host);
+      const others = clientHosts.filter((host) => !servers.some(({ name }) => name === host.name));
+      return observeClientAccess(server, [...peers, ...others]);
+    }),
+  );
+}
+
+function isElecting(servers: readonly ClientAccess[]): boolean {
+  const { voters, quorum } = findVoters(servers);
+  const hasQuorum = voters.filter(isLed).length >= quorum && countLeaders(servers) === 1;
+  return !hasQuorum && voters.filter(runs).length >= quorum;
+}
+
+function checkAcceptsWrites(ensemble: Ensemble, servers: readonly ClientAccess[]): Problem | undefined {
+  const { voters, quorum } = findVoters(servers);
+  const open = voters.filter(({ isOpen }) => isOpen).length;
+  const leaders = countLeaders(servers);
+  if (open >= quorum && leaders === 1) return undefined;
+  return {
+    code: "ensemble-not-serving",
+    where: formatServers(ensemble),
+    found: `${leaders} ${leaders === 1 ? "leader" : "leaders"}, and ${open} of ${voters.length} voters open to clients`,
+    expected: `the ${ensemble.side} to accept writes: 1 leader, and at least ${quorum} voters open`,
+    fix: "Bring back the hosts and start the servers that are down, and let the other hosts reach the client port.",
+  };
+}
+
+function checkZxid(
+  ensemble: Ensemble,
+  servers: readonly ClientAccess[],
+  acknowledged: bigint | undefined,
+): Problem | undefined {
+  const zxid = highestZxid(servers);
+  if (zxid === undefined || acknowledged === undefined || zxid >= acknowledged) return undefined;
+  return {
+    code: "acknowledged-writes-missing",
+    where: formatServers(ensemble),
+    found: `the ${ensemble.side} serving at zxid ${showZxid(zxid)}`,
+    expected: `at least ${showZxid(acknowledged)}, which it had acknowledged`,
+    fix: "Its servers have lost data. Stop them and restore their files, or set acceptDataLoss: true to go on without it.",
+  };
+}
+
+function describeClosedServer(access: ClientAccess): Finding {
+  if (access.blockedFrom.length === 0) return describeUnexpectedMode(access, "it should serve");
+  const { name, server, blockedFrom } = access;
+  const address = `${server.address}:${server.ensemble.clientPort}`;
+  return {
+    level: "warning",
+    text: `${name}: ${formatMode(access)}, but closed to clients: no answer at ${address} from ${blockedFrom.join(", ")}`,
+  };
+}
+
+/** An observer is known from an earlier plan, or from its own answer. */
+function findVoters(servers: readonly ClientAccess[]) {
+  const voters = servers.filter(
+    ({ server, answer }) => !server.observer && !(answer?.kind === "serving" && answer.mode === "observer"),
+  );
+  return { voters, quorum: quorumOf(voters.map(({ server }) => server)) };
+}
+
+function countLeaders(servers: readonly ServerStatus[]): number {
+  return servers.filter(({ answer }) => answer?.kind === "serving" && isLead(answer.mode)).length;
+}

@@ -1,0 +1,118 @@
+/**
+ * The first two packets of a connection: the client asks for a session, and the server grants it.
+ *
+ * A server that cannot serve closes the connection here without an answer. Reasons: no quorum, too many connections, or
+ * its zxid is lower than the client's. The error names them.
+ */
+import type { Duplex } from "node:stream";
+import { Deadline, formatMs } from "../../../host/deadline";
+import { ConnectionLost, RequestTimedOut, SessionExpired } from "./errors";
+import { Framer } from "./framer";
+import { JuteReader, JuteWriter } from "./jute";
+
+export interface HandshakeOptions {
+  /** Milliseconds that the client asks for. The server may change it. @default 30000 */
+  readonly sessionTimeoutMs?: number;
+  /** Continues a session, on the same server or another one of its ensemble. */
+  readonly resume?: { readonly sessionId: bigint; readonly password: Buffer };
+  /** A server with a lower zxid closes the connection. @default 0n */
+  readonly lastZxidSeen?: bigint;
+}
+
+export interface Granted {
+  readonly timeoutMs: number;
+  readonly sessionId: bigint;
+  readonly password: Buffer;
+}
+
+/** No answer of ZooKeeper is larger, not even a list of a million children. */
+export const MAX_ANSWER = 256 * 1024 * 1024;
+
+export const NEXT_SLOW =
+  "The server may be overloaded or stuck. Look at `srvr` (outstanding) and at its log.";
+
+/**
+ * Opens a session over `socket`. If that fails, it destroys the socket and rejects with {@link ConnectionLost},
+ * {@link RequestTimedOut} or {@link SessionExpired}.
+ * @param options.requestTimeoutMs milliseconds until the server must have answered
+ */
+export async function shakeHands(
+  socket: Duplex,
+  host: string,
+  { requestTimeoutMs, ...options }: HandshakeOptions & { readonly requestTimeoutMs: number },
+): Promise<Granted> {
+  // This listener stays: an error without a listener would end the process.
+  socket.on("error", () => {});
+  const framer = new Framer(MAX_ANSWER);
+  const listening = new AbortController();
+  const deadline = new Deadline(requestTimeoutMs);
+  const answered = new Promise<Buffer>((resolve, reject) => {
+    const fail = (reason: string) => reject(notServing(host, reason));
+    const listeners = {
+      error: (error: Error) => fail(error.message),
+      end: () => fail("the server closed the connection"),
+      close: () => fail("the connection was closed"),
+      data: (chunk: Buffer) => {
+        try {
+          // The server sends only one packet before the first request.
+          const [packet] = framer.push(chunk);
+          if (packet) resolve(packet);
+        } catch (error) {
+          fail(`the answer is not from a ZooKeeper server: ${(error as Error).message}`);
+        }
+      },
+    };
+    for (const [event, listener] of Object.entries(listeners)) {
+      socket.on(event, listener);
+      listening.signal.addEventListener("abort", () => socket.removeListener(event, listener));
+    }
+    socket.write(request(options));
+  });
+  try {
+    const late = () =>
+      new RequestTimedOut(host, {
+        code: "session-timeout",
+        reason: `no session within ${formatMs(requestTimeoutMs)}`,
+        fix: NEXT_SLOW,
+      });
+    return readGrant(await deadline.race(answered, late), host);
+  } catch (error) {
+    socket.destroy();
+    throw error;
+  } finally {
+    listening.abort();
+  }
+}
+
+function request({ sessionTimeoutMs = 30_000, resume, lastZxidSeen = 0n }: HandshakeOptions): Buffer {
+  return new JuteWriter()
+    .int(0)
+    .long(lastZxidSeen)
+    .int(sessionTimeoutMs)
+    .long(resume?.sessionId ?? 0n)
+    .buffer(resume?.password ?? Buffer.alloc(16))
+    .boolean(false) // not a read-only session; servers from 3.4 on expect this byte
+    .frame();
+}
+
+function readGrant(packet: Buffer, host: string): Granted {
+  const from = new JuteReader(packet);
+  from.int();
+  const timeoutMs = from.int();
+  const sessionId = from.long();
+  const password = Buffer.from(from.buffer() ?? Buffer.alloc(16));
+  if (timeoutMs > 0) return { timeoutMs, sessionId, password };
+  throw new SessionExpired(host, {
+    code: "session-expired",
+    reason: "the server no longer knows the session",
+    fix: "Open a new one. Its ephemeral znodes are gone.",
+  });
+}
+
+function notServing(host: string, reason: string): ConnectionLost {
+  return new ConnectionLost(host, {
+    code: "session-refused",
+    reason: `no session: ${reason}`,
+    fix: "The server has no quorum, has too many connections from one address, or has older data than another server. Ask it for `srvr`.",
+  });
+}

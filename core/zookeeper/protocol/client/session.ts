@@ -1,0 +1,303 @@
+/**
+ * One ZooKeeper session over one connection: handshake, pings, requests and their answers. Answers come in the order of
+ * the requests.
+ *
+ * It does not reconnect. When the connection is lost, all open requests fail, and the caller decides what to repeat.
+ * The session itself lives on at the server for some time, and can be continued with its id and password.
+ *
+ * At most `maxInFlight` requests are unanswered at a time. The others wait here, and are encoded only when they are
+ * sent. (A server with too many requests just stops reading, so encoded requests would fill our memory.)
+ */
+import type { Duplex } from "node:stream";
+import { formatMs } from "../../../host/deadline";
+import { ConnectionLost, RequestTimedOut, RequestTooLarge } from "./errors";
+import { Framer } from "./framer";
+import { MAX_ANSWER, NEXT_SLOW, shakeHands, type Granted, type HandshakeOptions } from "./handshake";
+import { JuteReader, JuteWriter } from "./jute";
+import { OpCode } from "./records";
+
+export interface ClientSessionOptions extends HandshakeOptions {
+  /** Milliseconds for the handshake, and for each request after it is sent. @default 15000 */
+  readonly requestTimeoutMs?: number;
+  /** Unanswered requests at a time. @default 1000 */
+  readonly maxInFlight?: number;
+  /** The server's `jute.maxbuffer`. Larger requests are not sent. @default 1048575 */
+  readonly maxRequestBytes?: number;
+}
+
+/** An answer: its error code, and its body if the code is 0. */
+export interface Reply {
+  readonly code: number;
+  readonly body: JuteReader;
+}
+
+export interface Request {
+  /** From {@link OpCode}. */
+  readonly type: number;
+  /** The request as errors name it. */
+  readonly said: string;
+  /** About how long it will be, so that the buffer need not grow. */
+  readonly expectedBytes?: number;
+}
+
+/** One request, or several of the same type that are sent together. */
+interface Requests extends Request {
+  readonly count: number;
+  readonly encode: (to: JuteWriter, index: number) => void;
+  readonly resolve: (replies: Reply[]) => void;
+  readonly reject: (error: Error) => void;
+}
+
+/** Requests that were sent and are not all answered. */
+interface Waiting {
+  /** Number of the next answer. */
+  xid: number;
+  readonly said: string;
+  readonly count: number;
+  readonly due: number;
+  readonly replies: Reply[];
+  settled: boolean;
+  resolve(replies: Reply[]): void;
+  reject(error: Error): void;
+}
+
+const PING_XID = -2;
+const AUTH_XID = -4;
+const NOTIFICATION_XID = -1;
+
+/** What a session is opened with. */
+type Terms = Granted &
+  Required<Pick<ClientSessionOptions, "requestTimeoutMs" | "maxInFlight" | "maxRequestBytes">>;
+
+export class ZooKeeperSession {
+  /** As granted by the server, in milliseconds. */
+  readonly sessionTimeoutMs: number;
+  readonly sessionId: bigint;
+  readonly password: Buffer;
+  /** The highest zxid of all answers so far. */
+  lastZxid = 0n;
+
+  private xid = 0;
+  private readonly inFlight: Waiting[] = [];
+  /** Number of requests that are sent and not answered. */
+  private unanswered = 0;
+  private readonly authentications: Waiting[] = [];
+  private readonly queue: Requests[] = [];
+  private outgoing: Buffer[] = [];
+  private lost: ConnectionLost | undefined;
+  private closing = false;
+  private heard = performance.now();
+  private sent = performance.now();
+  private readonly framer = new Framer(MAX_ANSWER);
+  private readonly clock: NodeJS.Timeout;
+
+  private constructor(
+    private readonly socket: Duplex,
+    readonly host: string,
+    private readonly terms: Terms,
+  ) {
+    this.sessionTimeoutMs = terms.timeoutMs;
+    this.sessionId = terms.sessionId;
+    this.password = terms.password;
+    socket.on("data", (chunk: Buffer) => this.receive(chunk));
+    socket.on("error", (error) => this.lose(error.message));
+    socket.on("end", () => this.lose("the server closed the connection"));
+    socket.on("close", () => this.lose("the connection was closed"));
+    const tick = Math.max(10, Math.min(terms.timeoutMs / 6, terms.requestTimeoutMs / 4));
+    this.clock = setInterval(() => this.tick(), tick);
+    // It may have been closed after the handshake, before these listeners were added.
+    if (socket.destroyed || socket.readableEnded) this.lose("the server closed the connection");
+  }
+
+  /** Opens a session over `socket`, and destroys the socket if that fails. @param host its name in errors */
+  static async open(
+    socket: Duplex,
+    host: string,
+    options: ClientSessionOptions = {},
+  ): Promise<ZooKeeperSession> {
+    const { requestTimeoutMs = 15_000, maxInFlight = 1000, maxRequestBytes = 1_048_575 } = options;
+    const granted = await shakeHands(socket, host, { ...options, requestTimeoutMs });
+    return new ZooKeeperSession(socket, host, { ...granted, requestTimeoutMs, maxInFlight, maxRequestBytes });
+  }
+
+  /**
+   * Sends one request and resolves with its answer, even if that is an error code. Rejects with {@link ConnectionLost},
+   * {@link RequestTimedOut}, {@link SessionExpired} or {@link RequestTooLarge}.
+   */
+  async request(request: Request, encode: (to: JuteWriter) => void): Promise<Reply> {
+    const [reply] = await this.requestAll({ ...request, count: 1 }, encode);
+    return reply as Reply;
+  }
+
+  /**
+   * Sends several requests of the same type together. There is one promise for all of them, because a hundred thousand
+   * promises take noticeable time. Resolves with the answers in the same order.
+   * @param encode gets the number of the request, from 0
+   */
+  requestAll(
+    requests: Request & { readonly count: number },
+    encode: (to: JuteWriter, index: number) => void,
+  ): Promise<Reply[]> {
+    if (requests.count === 0) return Promise.resolve([]);
+    return new Promise((resolve, reject) => this.enqueue({ ...requests, encode, resolve, reject }));
+  }
+
+  /** Ends the session and closes the connection. Its ephemeral znodes are removed at once. Never rejects. */
+  async close(): Promise<void> {
+    if (this.lost || this.closing) return;
+    const request = { type: OpCode.closeSession, said: "closeSession", count: 1, encode: () => {} };
+    // This goes out before the requests that still wait here. Those will not be sent any more.
+    const answered = new Promise<Reply[]>((resolve, reject) => this.send({ ...request, resolve, reject }));
+    this.closing = true;
+    await answered.catch(() => {});
+    this.lose("the session was closed");
+  }
+
+  /** Closes the connection but not the session: the server keeps that until it times out. */
+  abandon(): void {
+    this.lose("the connection was closed");
+  }
+
+  private enqueue(requests: Requests): void {
+    if (this.queue.length === 0 && this.hasRoomFor(requests)) this.send(requests);
+    else this.queue.push(requests);
+  }
+
+  private hasRoomFor({ count }: Requests): boolean {
+    return this.unanswered === 0 || this.unanswered + count <= this.terms.maxInFlight;
+  }
+
+  private send(requests: Requests): void {
+    const { type, said, count, expectedBytes = 128, resolve, reject } = requests;
+    if (this.lost) return reject(this.lost);
+    if (this.closing)
+      return reject(
+        new ConnectionLost(this.host, {
+          code: "session-closed",
+          reason: "the session was closed",
+          fix: NEXT_LOST,
+        }),
+      );
+    const authenticates = type === OpCode.auth;
+    const first = authenticates ? AUTH_XID : xidAfter(this.xid);
+    let last = first;
+    try {
+      const packets = new JuteWriter(count * (expectedBytes + 16));
+      for (let index = 0; index < count; index++) {
+        if (index > 0) {
+          last = xidAfter(last);
+          packets.another();
+        }
+        requests.encode(packets.int(last).int(type), index);
+        this.refuseTooLarge(packets.length);
+      }
+      this.write(packets.frame());
+    } catch (error) {
+      reject(error as Error);
+      return this.next();
+    }
+    if (!authenticates) {
+      this.xid = last;
+      this.unanswered += count;
+    }
+    const due = performance.now() + this.terms.requestTimeoutMs;
+    const waiting: Waiting = { xid: first, said, count, due, replies: [], settled: false, resolve, reject };
+    (authenticates ? this.authentications : this.inFlight).push(waiting);
+  }
+
+  private refuseTooLarge(bytes: number): void {
+    const { maxRequestBytes } = this.terms;
+    if (bytes > maxRequestBytes) throw new RequestTooLarge(this.host, bytes, maxRequestBytes);
+  }
+
+  /** Joins what is sent in one turn of the event loop. A thousand small writes would be slow. */
+  private write(frame: Buffer): void {
+    if (this.outgoing.length === 0) process.nextTick(() => this.flush());
+    this.outgoing.push(frame);
+  }
+
+  private flush(): void {
+    if (this.lost) return;
+    this.sent = performance.now();
+    const [only, ...others] = this.outgoing;
+    this.socket.write(others.length === 0 && only ? only : Buffer.concat(this.outgoing));
+    this.outgoing = [];
+  }
+
+  private receive(chunk: Buffer): void {
+    this.heard = performance.now();
+    try {
+      for (const packet of this.framer.push(chunk)) this.answer(new JuteReader(packet));
+    } catch (error) {
+      this.lose(`received an answer that is not from ZooKeeper: ${(error as Error).message}`);
+    }
+  }
+
+  private answer(packet: JuteReader): void {
+    const xid = packet.int();
+    const zxid = packet.long();
+    const code = packet.int();
+    if (zxid > this.lastZxid) this.lastZxid = zxid;
+    if (xid === PING_XID || xid === NOTIFICATION_XID) return;
+    const due = xid === AUTH_XID ? this.authentications : this.inFlight;
+    const [waiting] = due;
+    // The request stays in the list, so `lose` rejects it with all others.
+    if (waiting?.xid !== xid) throw new RangeError(`answer ${xid}, expected ${waiting?.xid ?? "none"}`);
+    if (due === this.inFlight) this.unanswered--;
+    waiting.xid = xidAfter(xid);
+    if (waiting.replies.push({ code, body: packet }) < waiting.count) return;
+    due.shift();
+    waiting.settled = true;
+    waiting.resolve(waiting.replies);
+    this.next();
+  }
+
+  private next(): void {
+    for (let [next] = this.queue; next && this.hasRoomFor(next); [next] = this.queue) {
+      this.queue.shift();
+      this.send(next);
+    }
+  }
+
+  private tick(): void {
+    const now = performance.now();
+    this.expire(this.authentications, now);
+    this.expire(this.inFlight, now);
+    const silence = now - this.heard;
+    if (silence > (this.sessionTimeoutMs * 2) / 3)
+      this.lose(`nothing was heard for ${formatMs(Math.round(silence))}`);
+    else if (now - this.sent > this.sessionTimeoutMs / 3) this.write(PING);
+  }
+
+  /** Rejects requests that are late. They stay in the list, because their answers may still come, in the same order. */
+  private expire(waitings: readonly Waiting[], now: number): void {
+    for (const waiting of waitings) {
+      // All have the same time limit, so the late ones come first.
+      if (waiting.due > now) return;
+      if (waiting.settled) continue;
+      waiting.settled = true;
+      const reason = `no answer to ${waiting.said} within ${formatMs(this.terms.requestTimeoutMs)}`;
+      waiting.reject(new RequestTimedOut(this.host, { code: "request-timeout", reason, fix: NEXT_SLOW }));
+    }
+  }
+
+  private lose(reason: string): void {
+    if (this.lost) return;
+    this.lost = new ConnectionLost(this.host, { code: "session-connection-lost", reason, fix: NEXT_LOST });
+    clearInterval(this.clock);
+    this.socket.destroy();
+    for (const waiting of [...this.inFlight.splice(0), ...this.authentications.splice(0)]) {
+      if (!waiting.settled) waiting.reject(this.lost);
+    }
+    for (const { reject } of this.queue.splice(0)) reject(this.lost);
+  }
+}
+
+/** Numbers of requests begin at 1. After the highest one comes 1 again. */
+function xidAfter(xid: number): number {
+  return (xid % 0x7fffffff) + 1;
+}
+
+const PING = new JuteWriter().int(PING_XID).int(OpCode.ping).frame();
+const NEXT_LOST =
+  "The open requests may or may not have been carried out: read the data before you write again.";

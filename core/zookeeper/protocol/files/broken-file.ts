@@ -1,0 +1,33 @@
+/**
+ * The error that all readers of ZooKeeper's files throw.
+ *
+ * A snapshot or a log may be damaged: the host lost power, a copy was cut short, or a disk flipped bits. The error says
+ * which file, where, and what was found there. What to do next (older snapshot, other server, stop) depends on its
+ * kind. Any other error from these readers is a bug of ours, or the stream's own error (the host went away), which is
+ * passed on unchanged.
+ */
+import { MigrationError } from "../../../engine/errors";
+
+/** Why a file cannot be used: it ends early, is not what its name says, was changed, or makes no sense. */
+export type Breakage = "truncated" | "bad-magic" | "bad-checksum" | "bad-structure" | "bad-compression";
+
+export interface BrokenPlace {
+  readonly file: string;
+  readonly kind: Breakage;
+  /** Bytes from the start of the (uncompressed) file. */
+  readonly offset: number;
+  readonly found: string;
+  readonly expected: string;
+}
+
+/** A file whose content is not what ZooKeeper writes. */
+export class BrokenFile extends MigrationError {
+  readonly kind: Breakage;
+  readonly offset: number;
+
+  constructor({ file, kind, offset, found, expected }: BrokenPlace) {
+    super("data-file-broken", `${file}: ${kind} at byte ${offset}: found ${found}; expected ${expected}`);
+    this.kind = kind;
+    this.offset = offset;
+  }
+}

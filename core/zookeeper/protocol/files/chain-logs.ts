@@ -1,0 +1,162 @@
+/**
+ * Follows the logs from a snapshot on, transaction by transaction, and reports every break in the sequence.
+ *
+ * It starts with the last log whose name is not above the snapshot's zxid + 1, because the log rolls before the
+ * snapshot is taken, and not always exactly at its zxid. Breaks among transactions that the snapshot already holds do
+ * not matter. A torn or empty log is normal only at the very end, where a power cut leaves it. In the middle we accept
+ * it only if the next log continues with exactly the next zxid, because then nothing can be missing.
+ */
+import type { Problem } from "../../../engine/errors";
+import { breaksIn } from "./breaks";
+import { parseFileName, showZxid } from "./file-name";
+import type { LogVerdict } from "./log";
+import { counterOf, zxidOrder } from "./zxid-order";
+
+export interface LogFacts {
+  readonly name: string;
+  readonly verdict: LogVerdict;
+}
+
+export interface ChainedLog {
+  readonly name: string;
+  readonly firstZxid: bigint;
+  readonly lastZxid: bigint;
+  readonly usedBytes: number;
+}
+
+export interface TornTail {
+  readonly name: string;
+  readonly lastGoodZxid: bigint;
+  readonly droppedBytes: number;
+}
+
+export interface Chain {
+  readonly logs: readonly ChainedLog[];
+  /** The last transaction covered by start and logs together. */
+  readonly lastZxid: bigint;
+  readonly torn: TornTail | undefined;
+  readonly types: readonly number[];
+  readonly notes: readonly string[];
+  readonly problems: readonly Problem[];
+}
+
+const FIX =
+  "Take the files of another server of this ensemble; a set with this break would lose writes silently.";
+
+/** @param logs in the order of their zxids */
+export function chainLogs(
+  where: string,
+  start: { readonly name: string; readonly zxid: bigint },
+  logs: readonly LogFacts[],
+): Chain {
+  const from = logs.findLastIndex((log) => zxidOf(log) <= start.zxid + 1n);
+  const chain = new Chaining(where, start);
+  const wanted = logs.slice(Math.max(0, from));
+  for (const log of wanted) chain.add(log);
+  return chain.end(from >= 0);
+}
+
+class Chaining {
+  private readonly logs: ChainedLog[] = [];
+  private readonly notes: string[] = [];
+  private readonly problems: Problem[] = [];
+  private readonly types = new Set<number>();
+  /** Set if the last log with transactions is torn. Cleared when another log follows. */
+  private torn: TornTail | undefined;
+  /** The last zxid that is covered so far. */
+  private reached: bigint;
+  private reachedIn: string;
+  /** The highest zxid in any log of the chain. */
+  private logged = -1n;
+  /** A torn or empty log. The next transaction must have exactly the next zxid. */
+  private doubtful: string | undefined;
+
+  constructor(
+    private readonly where: string,
+    private readonly start: { readonly name: string; readonly zxid: bigint },
+  ) {
+    this.reached = start.zxid;
+    this.reachedIn = start.name;
+  }
+
+  add({ name, verdict }: LogFacts): void {
+    const { firstZxid, lastZxid, end } = verdict;
+    if (end.kind === "corrupt") {
+      this.check(name, end.broken.text, "a log without damage");
+      return;
+    }
+    if (firstZxid === undefined || lastZxid === undefined) {
+      this.notes.push(`left out ${name}: it holds no transaction`);
+      this.doubtful ??= name;
+      return;
+    }
+    if (firstZxid !== zxidOf({ name })) {
+      this.check(name, `${showZxid(firstZxid)} as its first transaction`, "the one in its name");
+      return;
+    }
+    this.join(name, firstZxid, lastZxid);
+    for (const step of breaksIn(verdict)) {
+      const harmless = (step.after > step.found ? step.after : step.found) <= this.start.zxid + 1n;
+      if (harmless) continue;
+      const found = `${showZxid(step.found)} directly after ${showZxid(step.after)} at byte ${step.offset}`;
+      this.check(name, found, "zxids without a gap");
+    }
+    this.logs.push({ name, firstZxid, lastZxid, usedBytes: verdict.usedBytes });
+    for (const type of verdict.types) this.types.add(type);
+    if (lastZxid > this.logged) this.logged = lastZxid;
+    if (lastZxid > this.reached) {
+      this.reached = lastZxid;
+      this.reachedIn = name;
+    }
+    if (end.kind !== "torn") return;
+    this.torn = { name, lastGoodZxid: lastZxid, droppedBytes: end.droppedBytes };
+    this.doubtful = name;
+  }
+
+  end(hasEarlierLog: boolean): Chain {
+    const { logs, notes, problems, torn, reached, start } = this;
+    if (hasEarlierLog && logs.length > 0 && this.logged < start.zxid && counterOf(start.zxid) !== 0n) {
+      this.check(
+        start.name,
+        `logs that end at ${showZxid(this.logged)}, before the snapshot`,
+        "a log that holds its zxid",
+      );
+    }
+    return { logs, notes, problems, torn, lastZxid: reached, types: [...this.types].sort((a, b) => a - b) };
+  }
+
+  /** Checks that a log which starts at `first` continues what is covered so far. */
+  private join(name: string, first: bigint, last: bigint): void {
+    const doubtful = this.doubtful;
+    this.doubtful = undefined;
+    this.torn = undefined;
+    if (this.logs.length === 0 && first <= this.start.zxid) return;
+    if (last <= this.start.zxid) return;
+    const kind = zxidOrder(this.reached, first);
+    if (kind === "next") return;
+    if (kind === "new-epoch" && doubtful === undefined) {
+      this.notes.push(
+        `${this.reachedIn} ends at ${showZxid(this.reached)} and ${name} begins a new epoch at ${showZxid(first)}: ` +
+          "compare with another server that nothing was written in between",
+      );
+      return;
+    }
+    const found = `${showZxid(first)} as the next transaction after ${showZxid(this.reached)} in ${this.reachedIn}`;
+    const why = doubtful === undefined ? "" : `; ${doubtful} between them is torn or empty`;
+    this.check(name, found + why, showZxid(this.reached + 1n));
+  }
+
+  private check(name: string, found: string, expected: string): void {
+    this.problems.push({
+      code: "log-chain-broken",
+      where: `${this.where}/${name}`,
+      found,
+      expected,
+      fix: FIX,
+    });
+  }
+}
+
+function zxidOf(file: { readonly name: string }): bigint {
+  return parseFileName(file.name)?.zxid ?? -1n;
+}

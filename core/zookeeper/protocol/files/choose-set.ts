@@ -1,0 +1,239 @@
+/**
+ * Chooses the files that together hold a server's whole tree: one snapshot, and the logs that follow it.
+ *
+ * The newest snapshot and the newest log are not enough. A server replays from the snapshot's zxid + 1 on, silently
+ * skips missing logs, and takes a truncated log for a complete one. Each of these loses writes. So we check the set:
+ * from the newest whole snapshot on, the files must hold every transaction in order, up to the last one that the tree
+ * and the server itself are known to have seen.
+ *
+ * Pure: the verdicts come from `snapshot.ts`, `tree-summary.ts` and `log.ts`, and nothing is read here. The files alone
+ * cannot prove everything, for example that an epoch is complete. We accept such cases only in the forms that ZooKeeper
+ * itself produces, and report them in `notes`.
+ */
+import type { Problem } from "../../../engine/errors";
+import type { BrokenFile } from "./broken-file";
+import { chainLogs, type ChainedLog, type LogFacts, type TornTail } from "./chain-logs";
+import { parseFileName, showZxid } from "./file-name";
+import { counterOf } from "./zxid-order";
+
+/** The verdict on a snapshot: whole or broken. */
+export type SnapshotFacts =
+  | {
+      readonly name: string;
+      readonly whole: true;
+      readonly maxZxid: bigint;
+      /** Uncompressed size up to the end of the tree's own seal. */
+      readonly treeBytes: number;
+    }
+  | { readonly name: string; readonly whole: false; readonly broken: BrokenFile };
+
+/** The files in both version-2 folders of one server, or in the one folder that serves as both. */
+export interface Listing {
+  /** Named in problems, for example `zk-old2:/var/lib/zookeeper`. */
+  readonly where: string;
+  /** The snapshots that were judged, from the newest back to the first whole one. */
+  readonly snapshots: readonly SnapshotFacts[];
+  readonly logs: readonly LogFacts[];
+  /** Whether the server was seen to have an empty tree. Then logs without a snapshot may begin in any epoch. @default false */
+  readonly isEmptyTree?: boolean;
+}
+
+export interface FileSet {
+  /** undefined only together with {@link trustEmpty}. */
+  readonly snapshot: { readonly name: string; readonly zxid: bigint; readonly treeBytes: number } | undefined;
+  /** In the order of replay. Only the first `usedBytes` of each log need to be copied. */
+  readonly logs: readonly ChainedLog[];
+  /** The last transaction in the set. */
+  readonly lastZxid: bigint;
+  /** The set starts at the very first transaction. Load it once with -Dzookeeper.snapshot.trust.empty=true. */
+  readonly trustEmpty: boolean;
+  /** The record that was being written when the server stopped. This server never acknowledged it. */
+  readonly torn: TornTail | undefined;
+  /** Transaction types in the logs. */
+  readonly types: readonly number[];
+  /** Newer snapshots that were skipped, and what cannot be proven from these files alone. */
+  readonly notes: readonly string[];
+}
+
+export type FileSetChoice =
+  | { readonly ok: true; readonly set: FileSet }
+  | { readonly ok: false; readonly problems: readonly Problem[] };
+
+/**
+ * @param atLeast the highest zxid that the server is known to have reached (`srvr`), or undefined if nobody knows;
+ *   without it, we cannot notice that the whole newest log is missing
+ */
+export function chooseSet(listing: Listing, atLeast: bigint | undefined): FileSetChoice {
+  const unknown = badNames(listing);
+  if (unknown.length > 0) return { ok: false, problems: unknown };
+  const snapshots = byZxid(listing.snapshots).reverse();
+  const logs = byZxid(listing.logs);
+  const best = snapshots.findIndex((snapshot) => snapshot.whole);
+  const broken = snapshots.slice(0, best < 0 ? undefined : best);
+  const notes = broken.flatMap((file) => (file.whole ? [] : [`skipped ${file.broken.text}`]));
+  const snapshot = snapshots[best];
+  if (!snapshot?.whole) return fromNothing({ ...listing, logs }, notes, atLeast);
+
+  const zxid = zxidOf(snapshot);
+  const chain = chainLogs(listing.where, { name: snapshot.name, zxid }, logs);
+  const problems = [
+    ...chain.problems,
+    ...reachesTree(listing.where, snapshot, chain.lastZxid),
+    ...reachesServer(listing.where, chain.lastZxid, atLeast),
+  ];
+  if (problems.length > 0)
+    return { ok: false, problems: [...problems, ...problemFor(listing.where, broken)] };
+  if (atLeast === undefined && chain.logs.length === 0) {
+    notes.push(
+      `no log belongs to ${snapshot.name}: the files do not show whether anything was written after it`,
+    );
+  }
+  const { logs: chained, lastZxid, torn, types } = chain;
+  return {
+    ok: true,
+    set: {
+      snapshot: { name: snapshot.name, zxid, treeBytes: snapshot.treeBytes },
+      logs: chained,
+      lastZxid,
+      trustEmpty: false,
+      torn,
+      types,
+      notes: [...notes, ...chain.notes],
+    },
+  };
+}
+
+/**
+ * Chooses logs without a snapshot. That works only if they start at the very first transaction (a young 3.4 server).
+ * @param listing with its logs in order
+ */
+function fromNothing(listing: Listing, notes: readonly string[], atLeast: bigint | undefined): FileSetChoice {
+  const { where, logs } = listing;
+  const fix =
+    "Take the files of another server of this ensemble, or restart this one so that it writes a snapshot.";
+  const first = logs.find((log) => log.verdict.records > 0)?.verdict.firstZxid;
+  if (first === undefined || !beginsHistory(first, listing)) {
+    const found =
+      first === undefined
+        ? "neither snapshot nor log that can be read"
+        : `no whole snapshot, and logs from ${showZxid(first)} on`;
+    const expected = "a whole snapshot, or logs from 0x1 or 0x100000001 on";
+    return {
+      ok: false,
+      problems: [
+        { code: "snapshot-missing", where, found, expected, fix },
+        ...problemFor(where, listing.snapshots),
+      ],
+    };
+  }
+  const chain = chainLogs(where, { name: "an empty tree", zxid: first - 1n }, logs);
+  const problems = [...chain.problems, ...reachesServer(where, chain.lastZxid, atLeast)];
+  if (problems.length > 0) return { ok: false, problems };
+  const { logs: chained, lastZxid, torn, types } = chain;
+  const set = { snapshot: undefined, logs: chained, lastZxid, trustEmpty: true, torn, types };
+  return { ok: true, set: { ...set, notes: [...notes, ...chain.notes] } };
+}
+
+/** Whether logs that begin at `firstZxid` can be replayed without a snapshot. */
+export function beginsHistory(
+  firstZxid: bigint,
+  { isEmptyTree = false }: Pick<Listing, "isEmptyTree">,
+): boolean {
+  return FIRST_EVER.has(firstZxid) || (isEmptyTree && counterOf(firstZxid) === 1n);
+}
+
+/** The first zxid of a standalone server, and of an ensemble in its first epoch. */
+const FIRST_EVER: ReadonlySet<bigint> = new Set([0x1n, 0x1_0000_0001n]);
+
+/** Snapshots are fuzzy: they are taken while writes go on, so they may hold writes after the zxid in their name. */
+function reachesTree(
+  where: string,
+  { name, maxZxid }: { readonly name: string; readonly maxZxid: bigint },
+  lastZxid: bigint,
+): readonly Problem[] {
+  if (maxZxid <= lastZxid) return [];
+  return [
+    {
+      code: "logs-end-before-snapshot",
+      where: `${where}/${name}`,
+      found: `a tree with changes up to ${showZxid(maxZxid)}, and logs that end at ${showZxid(lastZxid)}`,
+      expected: `logs up to ${showZxid(maxZxid)} at least: the snapshot was taken while they were written`,
+      fix: "Look for newer logs in dataLogDir, or take the files of another server of this ensemble.",
+    },
+  ];
+}
+
+/** Checks if the logs end before the last zxid that the server has reached. */
+export function reachesServer(
+  where: string,
+  lastZxid: bigint,
+  atLeast: bigint | undefined,
+): readonly Problem[] {
+  if (atLeast === undefined || atLeast <= lastZxid) return [];
+  if ((atLeast & 0xffff_ffffn) === 0n && atLeast >> 32n > lastZxid >> 32n) return [];
+  return [
+    {
+      code: "logs-end-before-server",
+      where,
+      found: `transactions up to ${showZxid(lastZxid)}`,
+      expected: `${showZxid(atLeast)}, which the server has reached`,
+      fix: "Check that dataLogDir is the folder that the server really writes to, and copy again once it has stopped.",
+    },
+  ];
+}
+
+function badNames(listing: Listing): readonly Problem[] {
+  const seen = new Set<string>();
+  const problems: Problem[] = [];
+  const check = (name: string, kind: "snapshot" | "log"): void => {
+    const where = `${listing.where}/${name}`;
+    if (parseFileName(name)?.kind !== kind) {
+      const fix = "Leave other files out of the listing.";
+      problems.push({
+        code: "data-file-name-invalid",
+        where,
+        found: `a ${kind} by that name`,
+        expected: `${kind}.<zxid in hex>`,
+        fix,
+      });
+    } else if (seen.has(name)) {
+      const fix =
+        "Leave both in place while the server runs, and check that dataDir and dataLogDir are the ones in its configuration.";
+      problems.push({
+        code: "data-file-found-twice",
+        where,
+        found: "two files by that name",
+        expected: "one",
+        fix,
+      });
+    }
+    seen.add(name);
+  };
+  for (const { name } of listing.snapshots) check(name, "snapshot");
+  for (const { name } of listing.logs) check(name, "log");
+  return problems;
+}
+
+function problemFor(where: string, snapshots: readonly SnapshotFacts[]): readonly Problem[] {
+  return snapshots.flatMap((file) =>
+    file.whole
+      ? []
+      : [
+          {
+            code: "snapshot-broken",
+            where: `${where}/${file.name}`,
+            found: file.broken.text,
+            expected: "a whole snapshot",
+            fix: "It was skipped. Move it away only after the server runs from another snapshot.",
+          },
+        ],
+  );
+}
+
+function byZxid<T extends { readonly name: string }>(files: readonly T[]): T[] {
+  return [...files].sort((a, b) => (zxidOf(a) < zxidOf(b) ? -1 : 1));
+}
+
+function zxidOf(file: { readonly name: string }): bigint {
+  return parseFileName(file.name)?.zxid ?? -1n;
+}

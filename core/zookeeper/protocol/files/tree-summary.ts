@@ -1,0 +1,172 @@
+/**
+ * Summarises a tree, so that two copies of it can be compared and a preview can say what will move.
+ *
+ * The digest is the server's own (`DigestCalculator`, version 2, 3.6+): the signed 64-bit sum of CRC-32(path ‖ data ‖
+ * stat) over all nodes except those below /zookeeper/. So we can compare it with "Snapshot loaded … digest is N" in a
+ * server's log. It does not cover ACLs. They get a sum of the same kind over CRC-32(ACL list ‖ path). Both are as
+ * strong as the server's own check: they find accidents, not forgeries.
+ */
+import { crc32 } from "node:zlib";
+import { JuteReader } from "../client/jute";
+import { contentCrc, copyDigestStat, DIGEST_STAT_BYTES, isZooKeepersOwn, OPEN_ACL } from "./digest-parts";
+import type { SnapshotVisitor } from "./snapshot";
+import { Sum64 } from "./sum64";
+import type { ZnodeView, ZnodeKind } from "./znode";
+
+/** A number of znodes, and the paths of the first few. */
+export interface Sample {
+  readonly count: number;
+  readonly paths: readonly string[];
+}
+
+export interface TreeSummary {
+  /** Records in the snapshot, the root once. A server's zk_znode_count is one more: it holds the root twice. */
+  readonly znodes: number;
+  readonly dataBytes: number;
+  /** As the server prints it: decimal, signed. */
+  readonly digest: string;
+  /** Decimal, signed. Leaves out nodes below /zookeeper/, as {@link digest} does. */
+  readonly aclDigest: string;
+  /** Highest czxid, mzxid or pzxid in the tree. In a fuzzy snapshot, it may be above the zxid in the file's name. */
+  readonly maxZxid: bigint;
+  readonly largest: { readonly path: string; readonly bytes: number };
+  readonly sessions: number;
+  readonly ephemerals: Sample;
+  readonly containers: Sample;
+  readonly ttls: Sample;
+  /** TTL nodes in the layout of 3.5.3. */
+  readonly ttls353: Sample;
+  /** Nodes whose ACL is not in the file: possible in a fuzzy snapshot, never in a compacted one. */
+  readonly missingAcls: Sample;
+  /** Nodes whose ACLs name an unusual scheme, such as `ip`, `sasl` or `x509`; by scheme. */
+  readonly aclSchemes: ReadonlyMap<string, Sample>;
+}
+
+const SAMPLES = 5;
+/** These work on every server, and from every address. */
+const USUAL_SCHEMES: ReadonlySet<string> = new Set(["world", "auth", "digest"]);
+
+/** Visits a snapshot and summarises it. ACL lists must come first. Nodes may come in any order. */
+export class Summariser implements SnapshotVisitor {
+  private znodes = 0;
+  private dataBytes = 0;
+  private sessions = 0;
+  private readonly digest = new Sum64();
+  private readonly aclDigest = new Sum64();
+  private maxHigh = 0;
+  private maxLow = 0;
+  private largest = { path: "/", bytes: 0 };
+  private readonly acls = new Map<number, number>([[-1, crc32(OPEN_ACL)]]);
+  private readonly kinds: Record<ZnodeKind, MutableSample> = {
+    persistent: new MutableSample(0),
+    ephemeral: new MutableSample(),
+    container: new MutableSample(),
+    ttl: new MutableSample(),
+    ttl353: new MutableSample(),
+  };
+  private readonly missing = new MutableSample();
+  /** By the key of the ACL. We count only schemes that a znode uses, because servers before 3.4.7 keep unused lists. */
+  private readonly unusualSchemes = new Map<number, readonly string[]>();
+  private readonly schemes = new Map<string, MutableSample>();
+  private readonly stat = Buffer.alloc(DIGEST_STAT_BYTES);
+
+  onSession(): void {
+    this.sessions++;
+  }
+
+  onAcl(key: number, list: Buffer): void {
+    this.acls.set(key, crc32(list));
+    const unusual = schemesIn(list).filter((scheme) => !USUAL_SCHEMES.has(scheme));
+    if (unusual.length > 0) this.unusualSchemes.set(key, unusual);
+  }
+
+  onNode(node: ZnodeView): void {
+    this.znodes++;
+    this.dataBytes += node.dataBytes;
+    if (node.dataBytes > this.largest.bytes) this.largest = { path: node.path, bytes: node.dataBytes };
+    this.kinds[node.kind].add(node);
+    this.seeZxids(node);
+    const { aclKey } = node;
+    const acl = this.acls.get(aclKey);
+    if (acl === undefined) this.missing.add(node);
+    if (this.unusualSchemes.size > 0) this.countSchemes(node, aclKey);
+    const path = node.pathBytes;
+    if (isZooKeepersOwn(path)) return;
+    copyDigestStat(node, this.stat);
+    this.digest.add(crc32(this.stat, contentCrc(path, node.data)));
+    if (acl !== undefined) this.aclDigest.add(crc32(path, acl));
+  }
+
+  result(): TreeSummary {
+    return {
+      znodes: this.znodes,
+      dataBytes: this.dataBytes,
+      digest: this.digest.toString(),
+      aclDigest: this.aclDigest.toString(),
+      maxZxid: (BigInt(this.maxHigh) << 32n) | BigInt(this.maxLow),
+      largest: this.largest,
+      sessions: this.sessions,
+      ephemerals: this.kinds.ephemeral.freeze(),
+      containers: this.kinds.container.freeze(),
+      ttls: this.kinds.ttl.freeze(),
+      ttls353: this.kinds.ttl353.freeze(),
+      missingAcls: this.missing.freeze(),
+      aclSchemes: new Map([...this.schemes].map(([scheme, nodes]) => [scheme, nodes.freeze()])),
+    };
+  }
+
+  private countSchemes(node: ZnodeView, aclKey: number): void {
+    for (const scheme of this.unusualSchemes.get(aclKey) ?? []) {
+      const nodes = this.schemes.get(scheme) ?? new MutableSample();
+      this.schemes.set(scheme, nodes);
+      nodes.add(node);
+    }
+  }
+
+  private seeZxids(node: ZnodeView): void {
+    const at = node.dataEnd + 8;
+    for (const offset of ZXIDS) {
+      const high = node.buffer.readInt32BE(at + offset);
+      if (high < this.maxHigh) continue;
+      const low = node.buffer.readUInt32BE(at + offset + 4);
+      if (high === this.maxHigh && low <= this.maxLow) continue;
+      this.maxHigh = high;
+      this.maxLow = low;
+    }
+  }
+}
+
+const PZXID = 52;
+/** czxid, mzxid, pzxid within the stat. */
+const ZXIDS = [0, 8, PZXID] as const;
+
+/** Each scheme once. list = int n, n × {int permissions, ustring scheme, ustring id} */
+function schemesIn(list: Buffer): string[] {
+  const fields = new JuteReader(list);
+  const schemes = new Set<string>();
+  for (let left = fields.int(); left > 0; left--) {
+    schemes.add(String(fields.skip(4).buffer()));
+    fields.buffer();
+  }
+  return [...schemes];
+}
+
+class MutableSample {
+  private count = 0;
+  private readonly paths: string[] = [];
+
+  constructor(private readonly keep = SAMPLES) {}
+
+  add(node: ZnodeView): void {
+    if (this.count++ < this.keep) this.paths.push(node.path);
+  }
+
+  freeze(): Sample {
+    return { count: this.count, paths: [...this.paths] };
+  }
+}
+
+/** Whether the tree has znodes that a leader deletes by its own clock. */
+export function hasExpiring({ containers, ttls, ttls353 }: TreeSummary): boolean {
+  return containers.count + ttls.count + ttls353.count > 0;
+}

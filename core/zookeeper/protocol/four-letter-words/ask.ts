@@ -1,0 +1,112 @@
+/**
+ * Sends a four-letter word to a ZooKeeper server's client port, and returns the answer.
+ *
+ * `zkServer.sh status` would do the same, but it starts a JVM with the server's own flags, and that rotates the
+ * server's GC log.
+ */
+import { once } from "node:events";
+import type { Duplex } from "node:stream";
+import { HostUnreachable, MigrationError } from "../../../engine/errors";
+import { DialFailed, formatEndpoint, type Endpoint } from "../../../host/contract";
+import { Deadline, formatMs } from "../../../host/deadline";
+import { dialWithin } from "../../../host/dial-within";
+
+export type Word = "srvr" | "mntr" | "cons" | "conf" | "ruok" | "isro" | "hash" | "dump" | "stat" | "envi";
+
+/**
+ * - `answered`: the server's text.
+ * - `notServing`: the process runs, but has no quorum or is still loading.
+ * - `notWhitelisted`: 3.4.10 and later answer only the words in `4lw.commands.whitelist` (3.5 and later: `srvr` by
+ *   default).
+ * - `refused`: nothing listens on the port.
+ * - `silent`: the connection was closed without an answer. Reasons: the server does not know the word (3.4.14 and
+ *   `hash`), it is stopping, its maxClientCnxns is reached, or it is a TLS port.
+ */
+export type Answer =
+  | { readonly kind: "answered"; readonly text: string }
+  | { readonly kind: "notServing" }
+  | { readonly kind: "notWhitelisted" }
+  | { readonly kind: "refused" }
+  | { readonly kind: "silent" };
+
+export interface AskOptions {
+  /**
+   * Milliseconds for the connection and the answer together. While a server starts, use a short time and ask again: a
+   * 3.7.1 server that has not opened its database yet never answers (its log shows a NullPointerException).
+   * @default 10000
+   */
+  readonly timeoutMs?: number;
+  /** Stops waiting. The answer is then `silent`. */
+  readonly signal?: AbortSignal;
+}
+
+/** No real answer is that long: `cons` with 60 000 clients is about 15 MiB. */
+const LIMIT = 64 * 1024 * 1024;
+
+/**
+ * Rejects with {@link HostUnreachable} when the host cannot be reached or the server does not answer in time, and with
+ * {@link DialFailed} when the network blocks the connection.
+ */
+export async function ask(endpoint: Endpoint, word: Word, options: AskOptions = {}): Promise<Answer> {
+  const { name } = endpoint.host;
+  const deadline = new Deadline(options.timeoutMs ?? 10_000);
+  const place = `${name}: ${formatEndpoint(endpoint)}`;
+  const late = () =>
+    new HostUnreachable(name, {
+      code: "four-letter-word-timeout",
+      reason: `no answer to \`${word}\` from ${place} within ${formatMs(deadline.ms)}`,
+      fix: "The server may be stuck (long GC, full disk). Check its log and its load.",
+    });
+  let socket: Duplex;
+  try {
+    socket = await dialWithin(endpoint, deadline, late);
+  } catch (error) {
+    if (error instanceof DialFailed && error.kind === "refused") return { kind: "refused" };
+    throw error;
+  }
+  const stop = () => socket.destroy(new Error("aborted"));
+  options.signal?.addEventListener("abort", stop, { once: true });
+  if (options.signal?.aborted) stop();
+  try {
+    return judge(await deadline.race(readAll(socket, word, place), late));
+  } finally {
+    options.signal?.removeEventListener("abort", stop);
+    socket.on("error", () => {});
+    socket.destroy();
+  }
+}
+
+/** What kind of answer a text is. */
+export function judge(text: string): Answer {
+  if (text.trim() === "") return { kind: "silent" };
+  if (/^This ZooKeeper instance is not currently serving requests/.test(text)) return { kind: "notServing" };
+  if (/^\w{4} is not executed because it is not (in|on) the whitelist\.?\s*$/.test(text)) {
+    return { kind: "notWhitelisted" };
+  }
+  return { kind: "answered", text };
+}
+
+async function readAll(socket: Duplex, word: Word, place: string): Promise<string> {
+  const chunks: Buffer[] = [];
+  let size = 0;
+  socket.on("data", (chunk: Buffer) => {
+    size += chunk.length;
+    if (size > LIMIT)
+      socket.destroy(
+        new MigrationError(
+          "four-letter-word-answer-too-large",
+          `${place}: more than ${LIMIT} bytes in answer to ${word}`,
+        ),
+      );
+    chunks.push(chunk);
+  });
+  // Our side of the connection stays open: some versions do not answer when the client has closed it.
+  socket.write(word);
+  try {
+    await once(socket, "end");
+  } catch (error) {
+    // A server may reset the connection after a complete answer, and also when it is stopping.
+    if (error instanceof MigrationError) throw error;
+  }
+  return Buffer.concat(chunks).toString("utf8");
+}

@@ -1,0 +1,78 @@
+/**
+ * The packets that a leader and its followers exchange on the quorum port (`QuorumPacket`).
+ *
+ *     packet = int type · long zxid · buffer data · int n, n × {ustring scheme, ustring id}      (n −1: null)
+ */
+import { JuteWriter } from "./client/jute";
+import type { JuteStream } from "./files/jute-stream";
+
+export const PacketType = {
+  request: 1,
+  proposal: 2,
+  ack: 3,
+  commit: 4,
+  ping: 5,
+  revalidate: 6,
+  inform: 8,
+  commitAndActivate: 9,
+  newLeader: 10,
+  upToDate: 12,
+  diff: 13,
+  trunc: 14,
+  snap: 15,
+  observerInfo: 16,
+  leaderInfo: 17,
+  ackEpoch: 18,
+  informAndActivate: 19,
+} as const;
+
+export interface QuorumPacket {
+  readonly type: number;
+  readonly zxid: bigint;
+  readonly data: Buffer;
+}
+
+interface PacketToSend extends Pick<QuorumPacket, "type" | "zxid"> {
+  /** @default none */
+  readonly data?: Buffer;
+  /** Who asks: `super` passes every ACL. @default nobody */
+  readonly as?: "super";
+}
+
+export function encodePacket({ type, zxid, data = EMPTY, as }: PacketToSend): Buffer {
+  const packet = new JuteWriter(data.length + 64).int(type).long(zxid).buffer(data);
+  if (as === undefined) packet.int(-1);
+  else packet.int(1).string(as).string("");
+  return packet.frame().subarray(4);
+}
+
+/** What the writer has, without the length at the beginning of a client's packet. */
+export function unframed(writer: JuteWriter): Buffer {
+  return writer.frame().subarray(4);
+}
+
+const EMPTY = Buffer.alloc(0);
+const WHAT = "a packet of the quorum port";
+
+/** The data stays valid. @throws BrokenFile `truncated` if the connection ends before the packet does */
+export async function readPacket(reader: JuteStream): Promise<QuorumPacket> {
+  await need(reader, 16);
+  const data = Math.max(0, reader.length(12, "a packet's data"));
+  let size = 16 + data + 4;
+  await need(reader, size);
+  // Skips the names of who sent the request. Leaders send none, or names that do not matter here.
+  for (let left = 2 * Math.max(0, reader.length(16 + data, "a list of names")); left > 0; left--) {
+    await need(reader, size + 4);
+    size += 4 + Math.max(0, reader.length(size, "a name"));
+  }
+  await need(reader, size);
+  const { at, buffer } = reader;
+  const packet = { type: reader.int(), zxid: reader.long(4), data: buffer.subarray(at + 16, at + 16 + data) };
+  reader.skip(size);
+  return packet;
+}
+
+/** Most packets are already here, so we only wait for those that are not. */
+async function need(reader: JuteStream, bytes: number): Promise<void> {
+  if (!reader.have(bytes)) await reader.need(bytes, WHAT);
+}

@@ -1,0 +1,75 @@
+/** What a server says of itself in its answer to `srvr`, and what that means. Ask with `Server.status`. */
+import type { Answer, Mode } from "./four-letter-words";
+
+/**
+ * A loopback address that no client is configured with. It is the only way to a following server's client port: our
+ * connections come from sshd, so neither their user nor their source address tells them from a local client's.
+ */
+export const RESERVED_ADDRESS = "127.80.90.75";
+
+/** The answer to `srvr`. A server that is not `serving` cannot take writes. */
+export type SrvrAnswer =
+  | {
+      readonly kind: "serving";
+      readonly mode: Mode;
+      readonly version: string;
+      readonly zxid: bigint;
+      readonly nodeCount: number;
+      /** On all its client ports, with the one that asks. */
+      readonly connections?: number;
+    }
+  | { readonly kind: Exclude<Answer["kind"], "answered"> | "unreadable" | "late" };
+
+export type Late = { readonly kind: "late" };
+
+/** The answer of one of several servers. `answer` is missing if the host cannot be reached. */
+export interface Answered {
+  readonly name: string;
+  readonly answer?: SrvrAnswer;
+}
+
+/** The highest last zxid that any of the servers reports. Undefined if none is serving. */
+export function highestZxid(answers: readonly Answered[]): bigint | undefined {
+  const zxids = answers.map(({ answer }) => (answer?.kind === "serving" ? answer.zxid : undefined));
+  return zxids.reduce((a, b) => (a === undefined || (b !== undefined && b > a) ? b : a), undefined);
+}
+
+/** Whether its process is up, with a quorum or without. */
+export function runs({ answer }: Pick<Answered, "answer">): boolean {
+  return answer?.kind === "serving" || answer?.kind === "notServing";
+}
+
+/** Whether the server has a leader, or is the leader. A read-only server has lost its leader. */
+export function isLed({ answer }: Pick<Answered, "answer">): boolean {
+  return answer?.kind === "serving" && answer.mode !== "read-only";
+}
+
+export function isLead(mode: Mode): boolean {
+  return mode === "leader" || mode === "standalone";
+}
+
+/** `zk1 leader 3.4.14, zk2 is out of reach` */
+export function formatEach(servers: readonly Answered[]): string {
+  return servers
+    .map(({ name, answer }) => `${name} ${answer ? formatAnswer(answer) : "is out of reach"}`)
+    .join(", ");
+}
+
+export function formatAnswer(answer: SrvrAnswer): string {
+  switch (answer.kind) {
+    case "serving":
+      return `${answer.mode} ${answer.version}`;
+    case "notServing":
+      return "runs without a quorum";
+    case "refused":
+      return "nobody listens";
+    case "silent":
+      return "accepts connections, but does not answer";
+    case "late":
+      return "does not answer in time";
+    case "notWhitelisted":
+      return "does not allow srvr";
+    case "unreadable":
+      return "answers something that is not ZooKeeper's";
+  }
+}

@@ -1,0 +1,80 @@
+/**
+ * Reads every transaction that the new ensemble commits, once and in order, as an observer of whichever server leads.
+ * When the leader is gone, we join the next one and continue where this one ended.
+ */
+import { setTimeout as pause } from "node:timers/promises";
+import { HostUnreachable } from "../../engine/errors";
+import { BrokenFile } from "../protocol/files/broken-file";
+import { zxidIn } from "../protocol/files/txn";
+import { LogReader } from "./log-reader";
+import { Ahead, Gap, Observer, type ObserverOptions } from "./observer";
+import { leaderOf, type Leader, type Peer } from "./peers";
+
+export interface FollowOptions extends ObserverOptions {
+  readonly signal: AbortSignal;
+  readonly onLost?: () => void;
+}
+
+const LOOK_EVERY_MS = 50;
+
+/**
+ * Take the transactions without delay: what is not read fills the leader's memory.
+ * @throws Refusal if some are lost for good
+ */
+export async function* follow(
+  peers: readonly Peer[],
+  options: FollowOptions,
+): AsyncGenerator<readonly Buffer[], void, void> {
+  const { signal } = options;
+  let { after } = options;
+  while (!signal.aborted) {
+    const leader = await leaderOf(peers);
+    try {
+      for await (const transactions of leader ? readFrom(leader, { ...options, after }) : []) {
+        const last = transactions.at(-1);
+        if (last) after = zxidIn(last);
+        yield transactions;
+      }
+    } catch (error) {
+      if (!isLost(error)) throw error;
+    }
+    if (!signal.aborted) await pause(LOOK_EVERY_MS);
+  }
+}
+
+async function* readFrom(
+  leader: Leader,
+  options: FollowOptions,
+): AsyncGenerator<readonly Buffer[], void, void> {
+  const { after, signal } = options;
+  try {
+    yield* received(await Observer.join(leader.peer, options), options);
+  } catch (error) {
+    // A leader of 3.4 keeps only 500 transactions in memory. Nobody writes while we are away, so its log is enough.
+    if (error instanceof Gap) yield* new LogReader(leader.peer.server, error.after).upTo(leader.zxid, signal);
+    else if (!(error instanceof Ahead) || leader.zxid < after) throw error;
+  }
+}
+
+async function* received(
+  observer: Observer,
+  options: FollowOptions,
+): AsyncGenerator<readonly Buffer[], void, void> {
+  const close = () => observer.close();
+  options.signal.addEventListener("abort", close, { once: true });
+  try {
+    if (!options.signal.aborted) yield* observer.transactions();
+  } catch (error) {
+    // The next connection has what is missing now.
+    if (!(error instanceof Gap)) throw error;
+  } finally {
+    options.signal.removeEventListener("abort", close);
+    close();
+    options.onLost?.();
+  }
+}
+
+/** Whether the connection was lost. Bad data that came over it does not count. */
+function isLost(error: unknown): boolean {
+  return error instanceof HostUnreachable || (error instanceof BrokenFile && error.kind === "truncated");
+}

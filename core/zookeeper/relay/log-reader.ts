@@ -1,0 +1,248 @@
+/**
+ * Reads the transaction log of one server, while it keeps writing it: each transaction once, in order, and none left out.
+ *
+ * A log is not the history of its ensemble. Its end may not be committed yet, so the caller says how far to read. And a
+ * server that was sent a snapshot when it joined a leader (`Learner.syncWithLeader`) has no log of what it had missed,
+ * and keeps what it should have forgotten. Within an epoch the zxids show that. At the end of an epoch, only the name of
+ * that snapshot does.
+ */
+import { Readable } from "node:stream";
+import { setTimeout as pause } from "node:timers/promises";
+import { defineProblem, Refusal } from "../../engine/errors";
+import type { Server } from "../server/ensemble";
+import { drain } from "../protocol/files/drain";
+import { parseFileName, showZxid } from "../protocol/files/file-name";
+import { unread, walkLog } from "../protocol/files/log";
+import { FRAME_BYTES, type LogEnd } from "../protocol/files/log-end";
+import { zxidIn } from "../protocol/files/txn";
+import { counterOf, zxidOrder } from "../protocol/files/zxid-order";
+import { listFiles, logsFrom } from "../server/data/judge-files";
+import type { LogPosition } from "../server/data/walk-logs";
+import { MAX_FIELD_BYTES } from "../protocol/files/jute-stream";
+
+type Files = Awaited<ReturnType<typeof listFiles>>;
+
+/** A leader may commit a transaction that other servers have synced a moment before its own log has it. */
+const LATE_MS = 10_000;
+const LOOK_EVERY_MS = 10;
+/** Bytes of one read. What lies behind the last record is zeros, so we ask for little more than we expect. */
+const WINDOW = { least: 8 * 1024, most: 1024 * 1024 };
+
+export class LogReader {
+  /** Behind the last record that was read. */
+  position: LogPosition | undefined;
+  /** Whether this log is known to have {@link last}. The server that we had it from may have logged it in vain. */
+  private hasLast = false;
+  /** The beginning of an empty epoch, once we know that nothing lies between {@link last} and it. */
+  private emptyEpoch: bigint | undefined;
+  /** The size of a record, as of late. */
+  private recordBytes = 256;
+  /** The files of a server that is stopped. */
+  private finalFiles: Promise<Files> | undefined;
+
+  /** @param known a record of this server's log that is not later than `last`. Saves reading what comes before. */
+  constructor(
+    readonly server: Server,
+    /** The last transaction that was read. */
+    public last: bigint,
+    private readonly known?: LogPosition,
+  ) {}
+
+  hasReached(zxid: bigint): boolean {
+    return this.last >= zxid || this.emptyEpoch === zxid;
+  }
+
+  /**
+   * @param zxid one that the server has committed
+   * @throws Refusal if its log does not have all transactions up to there
+   */
+  async *upTo(zxid: bigint, signal?: AbortSignal): AsyncGenerator<Buffer[], void, void> {
+    let since = performance.now();
+    while (!this.hasReached(zxid) && !signal?.aborted) {
+      const transactions = await this.read(zxid);
+      if (transactions.length > 0) {
+        yield transactions;
+        since = performance.now();
+      } else if (!this.hasReached(zxid)) {
+        if (performance.now() > since + LATE_MS) throw this.late(zxid);
+        await pause(LOOK_EVERY_MS);
+      }
+    }
+  }
+
+  /** To the end of the log of a server that is stopped. @throws Refusal if a transaction is missing */
+  async *rest(): AsyncGenerator<Buffer[], void, void> {
+    this.finalFiles = this.list();
+    this.finalFiles.catch(() => {});
+    for (let some = await this.read(); some.length > 0; some = await this.read()) yield some;
+  }
+
+  /** @returns nothing if the log has no more yet */
+  private async read(upTo?: bigint): Promise<Buffer[]> {
+    // A server finishes a log before it begins the next. So we list the files, and then read to the end of ours.
+    let files: Files | undefined;
+    for (;;) {
+      this.position ??= this.firstIn((files ??= await this.list()));
+      const from = this.position;
+      const taken = from ? await this.take(from, upTo) : NOTHING;
+      if (!taken) {
+        // It was purged. If we were at its end, the next one goes on.
+        if (this.finalFiles) throw this.gap(`no ${from?.log} any more`);
+        this.position = files = undefined;
+        continue;
+      }
+      const { transactions, end } = taken;
+      if (transactions.length > 0 || (upTo !== undefined && this.hasReached(upTo))) return transactions;
+      if (end === undefined) continue;
+      if (!files && !this.finalFiles) {
+        files = await this.list();
+        continue;
+      }
+      files ??= await this.list();
+      const next = files.logs.find(({ name }) => from && zxidOf(name) > zxidOf(from.log));
+      // The record that is being written may look damaged.
+      if (end.kind === "corrupt" && (next ?? upTo === undefined)) throw end.broken;
+      if (next) this.position = { log: next.name, bytes: 0 };
+      else if (end.kind === "corrupt") return [];
+      else return this.reachEnd(files, upTo);
+    }
+  }
+
+  /** Takes the next records of one file. @returns undefined if there is no such file */
+  private async take(from: LogPosition, upTo: bigint | undefined): Promise<Taken | undefined> {
+    const found = await this.recordsAt(from, this.windowFor(upTo));
+    if (!found?.records.length) return found && { transactions: [], end: found.end };
+    const transactions: Buffer[] = [];
+    for (const { payload, bytes } of found.records) {
+      const zxid = zxidIn(payload);
+      // A follower of 3.7.1 may log transactions twice (`breaks.ts`).
+      if (zxid > this.last) {
+        const isNext = zxid === this.last + 1n && (upTo === undefined || zxid <= upTo);
+        // What is in order is passed on first, whatever comes of the rest.
+        if (!isNext && transactions.length > 0) break;
+        if (!isNext) await this.checkJump(zxid, upTo);
+        if (upTo !== undefined && zxid > upTo) {
+          this.emptyEpoch = upTo;
+          break;
+        }
+        transactions.push(payload);
+        this.last = zxid;
+      }
+      this.hasLast ||= zxid === this.last;
+      this.position = { log: from.log, bytes };
+    }
+    return { transactions };
+  }
+
+  private windowFor(upTo: bigint | undefined): number {
+    if (!this.hasLast) return WINDOW.most;
+    const records = upTo === undefined ? REST_RECORDS : Number(upTo - this.last);
+    return Math.min(WINDOW.most, WINDOW.least + Math.ceil(1.5 * records * this.recordBytes));
+  }
+
+  private async recordsAt({ log, bytes: start }: LogPosition, length: number): Promise<Records | undefined> {
+    const window = await this.server.host.readRange(`${this.folder}/${log}`, { start, length });
+    if (!window) return undefined;
+    const records: Records["records"] = [];
+    const { end, usedBytes } = await drain(
+      walkLog(unread(log, start), Readable.from([window]), (payload, offset) =>
+        records.push({ payload, bytes: offset + FRAME_BYTES + payload.length + 1 }),
+      ),
+    );
+    if (records.length > 0) this.recordBytes = (usedBytes - start) / records.length;
+    else if (window.length === length) {
+      const at = usedBytes - start;
+      const needed = at + FRAME_BYTES + window.readInt32BE(at + 8) + 1;
+      if (needed > length && needed <= MAX_FIELD_BYTES)
+        return this.recordsAt({ log, bytes: start }, needed + WINDOW.least);
+    }
+    return { records, end };
+  }
+
+  private firstIn({ logs }: Files): LogPosition | undefined {
+    const [log] = logsFrom(logs, this.last);
+    if (log === undefined) return undefined;
+    this.hasLast = zxidOf(log) === this.last + 1n;
+    return log === this.known?.log ? this.known : { log, bytes: 0 };
+  }
+
+  /** @param next the record after {@link last}, which does not have the next zxid */
+  private async checkJump(next: bigint, upTo: bigint | undefined): Promise<void> {
+    const isBeyond = upTo !== undefined && next > upTo;
+    if (zxidOrder(this.last, next) !== "new-epoch" || (isBeyond && counterOf(upTo) !== 0n))
+      throw this.gap(`${showZxid(next)} as the next transaction`);
+    this.checkNothingBefore(next, await this.list());
+  }
+
+  private reachEnd(files: Files, upTo: bigint | undefined): Buffer[] {
+    if (upTo !== undefined && counterOf(upTo) !== 0n) return [];
+    this.checkNothingBefore(upTo === undefined ? undefined : upTo + 1n, files);
+    this.emptyEpoch = upTo;
+    return [];
+  }
+
+  /** That the epoch of {@link last} ends there, and that all epochs up to `next` are empty. */
+  private checkNothingBefore(next: bigint | undefined, { snapshots }: Files): void {
+    const { last } = this;
+    const zxids = snapshots.map(({ name }) => zxidOf(name));
+    if (!this.hasLast && counterOf(last) !== 0n && !zxids.includes(last))
+      throw this.gap("a log that does not have that one");
+    const sent = zxids.find((zxid) => zxid > last && (next === undefined || zxid < next));
+    if (sent !== undefined) throw this.gap(`a snapshot of ${showZxid(sent)}, and no log up to it`);
+    // Such a snapshot may have been purged.
+    if (zxids.length > 0 && zxids.every((zxid) => zxid > last)) throw this.gap("only later snapshots");
+  }
+
+  private list(): Promise<Files> {
+    const { host, folders } = this.server;
+    return this.finalFiles ?? listFiles(host, { dataDir: folders.data, dataLogDir: folders.log });
+  }
+
+  private get folder(): string {
+    return `${this.server.folders.log}/version-2`;
+  }
+
+  private gap(found: string): Refusal {
+    return new Refusal([logGap(`${this.server.name}:${this.folder}`, this.last, found)]);
+  }
+
+  private late(upTo: bigint): Refusal {
+    return new Refusal([
+      {
+        code: "live-log-late",
+        where: `${this.server.name}:${this.folder}`,
+        found: `a log that ends at ${showZxid(this.last)}`,
+        expected: `${showZxid(upTo)}, which the server has committed`,
+        fix: "Check whether its disk is full or hangs, and whether dataLogDir is right.",
+      },
+    ]);
+  }
+}
+
+/** How many transactions we expect in the log of a server that has just been stopped. */
+const REST_RECORDS = 200;
+
+interface Records {
+  /** Each with the offset behind it. */
+  readonly records: { readonly payload: Buffer; readonly bytes: number }[];
+  readonly end: LogEnd;
+}
+
+interface Taken {
+  readonly transactions: Buffer[];
+  /** Set if the file has no more. */
+  readonly end?: LogEnd;
+}
+
+const NOTHING: Taken = { transactions: [], end: { kind: "clean" } };
+
+function zxidOf(name: string): bigint {
+  return parseFileName(name)?.zxid ?? 0n;
+}
+
+const logGap = defineProblem("live-log-gap", (where: string, last: bigint, found: string) => ({
+  where,
+  found: `after ${showZxid(last)}, ${found}`,
+  expected: "a log without a gap",
+  fix: "The server has deleted older logs, or never had them. Run the same command again: it begins with a new snapshot.",
+}));

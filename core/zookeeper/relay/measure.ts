@@ -1,0 +1,93 @@
+/** Measures how much the source is written to, and how much the link to the hosts carries. All data passes through us. */
+import { setTimeout as pause } from "node:timers/promises";
+import type { Problem } from "../../engine/errors";
+import type { Host } from "../../host/contract";
+import type { Server } from "../server/ensemble";
+import { parseFileName } from "../protocol/files/file-name";
+import { judgeLog } from "../protocol/files/log";
+import { epochOf } from "../protocol/files/zxid-order";
+import type { SeenServer } from "../observation/observe";
+import { MAX_PENDING } from "./submission";
+import { Readable } from "node:stream";
+
+/** For each second. */
+export interface Writes {
+  readonly transactions: number;
+  readonly bytes: number;
+}
+
+export interface Link {
+  /** Of the slower direction. */
+  readonly bytesPerSecond: number;
+  readonly roundTripSeconds: number;
+}
+
+/** Transactions a second. Below this, a source counts as idle: any link keeps up with it. */
+const BUSY = 200;
+const SAMPLE_BYTES = 256 * 1024;
+
+/** @returns undefined if the source is idle */
+export async function measureWrites(leader: Server, { logs }: SeenServer): Promise<Writes | undefined> {
+  if ((await rateOf(leader, 200)) < BUSY) return undefined;
+  const transactions = await rateOf(leader, 1_000);
+  const zxidOf = ({ name }: { readonly name: string }) => parseFileName(name)?.zxid ?? 0n;
+  const [newest] = [...logs].sort((a, b) => (zxidOf(a) > zxidOf(b) ? -1 : 1));
+  if (!newest || transactions < BUSY) return undefined;
+  const head = await leader.host.readRange(`${leader.folders.log}/version-2/${newest.name}`, {
+    start: 0,
+    length: SAMPLE_BYTES,
+  });
+  const { records, usedBytes } = await judgeLog(newest.name, Readable.from(head ? [head] : []));
+  return { transactions, bytes: transactions * (records > 0 ? usedBytes / records : SAMPLE_BYTES) };
+}
+
+async function rateOf(leader: Server, ms: number): Promise<number> {
+  const [began, before] = [performance.now(), await leader.status()];
+  await pause(ms);
+  const [ended, after] = [performance.now(), await leader.status()];
+  // An ensemble that elects has problems of its own.
+  if (before.kind !== "serving" || after.kind !== "serving" || epochOf(before.zxid) !== epochOf(after.zxid))
+    return 0;
+  return (1000 * Number(after.zxid - before.zxid)) / (ended - began);
+}
+
+const PROBE_BYTES = 2 * 1024 * 1024;
+const PATIENT = { timeoutMs: 120_000 };
+
+/** From the old host to us, and from us to the new one. */
+export async function measureLink(from: Server, to: Host): Promise<Link> {
+  const empty = await secondsOf(() => from.host.script("true"));
+  const down = await secondsOf(() =>
+    from.host.script('head -c "$1" /dev/zero', [String(PROBE_BYTES)], PATIENT),
+  );
+  const up = await secondsOf(() =>
+    to.script("cat >/dev/null", [], { ...PATIENT, stdin: Buffer.alloc(PROBE_BYTES) }),
+  );
+  const slower = Math.max(down, up);
+  return {
+    bytesPerSecond: PROBE_BYTES / Math.max(slower - empty, slower / 2),
+    // A script takes two.
+    roundTripSeconds: empty / 2,
+  };
+}
+
+async function secondsOf(act: () => Promise<unknown>): Promise<number> {
+  const began = performance.now();
+  await act();
+  return (performance.now() - began) / 1000;
+}
+
+/** Pure. It has no figures, because a reviewed plan must read the same when it is carried out. */
+export function checkCatchesUp(where: string, writes: Writes, link: Link): Problem[] {
+  if (writes.bytes < link.bytesPerSecond && writes.transactions < MAX_PENDING / link.roundTripSeconds)
+    return [];
+  return [
+    {
+      code: "live-cannot-catch-up",
+      where,
+      found: "more writes than the link between this machine and the hosts carries",
+      expected: "for strategy live, a link that is faster than the source's log grows",
+      fix: "Run Pulumi on a machine near the hosts, or when less is written. Or use strategy snapshot.",
+    },
+  ];
+}

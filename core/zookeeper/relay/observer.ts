@@ -1,0 +1,254 @@
+/**
+ * Joins a leader as an observer that its configuration does not name, and receives every committed transaction.
+ *
+ * Nothing changes on the server: an observer has no vote and needs no line in the configuration. We must never
+ * acknowledge a proposal: 3.4 counts that, no matter who sends it. How we join, from 3.4.5 to 3.9 (`Learner`,
+ * `LearnerHandler`):
+ *
+ *     observerInfo →, ← leaderInfo, ackEpoch (the last zxid that we have) →
+ *     ← diff, and what we lack as proposals with their commits · or snap: it has forgotten some of what we lack
+ *     ← newLeader, ack →, ← upToDate, ack → · from then on ← inform for each transaction
+ */
+import type { Duplex } from "node:stream";
+import { Refusal } from "../../engine/errors";
+import { JuteWriter } from "../protocol/client/jute";
+import { showZxid } from "../protocol/files/file-name";
+import { JuteStream } from "../protocol/files/jute-stream";
+import { counterOf, zxidOrder } from "../protocol/files/zxid-order";
+import type { Peer } from "./peers";
+import { encodePacket, PacketType, readPacket, unframed, type QuorumPacket } from "../protocol/quorum-packet";
+
+export interface ObserverOptions {
+  /** The last transaction that we have. */
+  readonly after: bigint;
+  /** Sessions that our answer to a ping keeps alive, with their timeouts in milliseconds. @default none */
+  readonly sessions?: () => Iterable<readonly [bigint, number]>;
+  /**
+   * Called when we have everything that was committed when we joined. Before that, a leader closes the connection to
+   * anyone who sends a request.
+   */
+  readonly onReady?: (observer: Observer) => void;
+  /** Called after we have answered a ping. The leader pings all its learners together, twice a tick. */
+  readonly onPing?: () => void;
+  /** Called with the leader's answers to our own packets. */
+  readonly onAnswer?: (packet: QuorumPacket) => void;
+}
+
+/** The leader has forgotten some of the transactions that we lack. Only its log has them. */
+export class Gap extends Error {
+  constructor(
+    leader: string,
+    /** The last transaction that we have. */
+    readonly after: bigint,
+    /** The leader's last one. */
+    readonly leaderAt: bigint,
+  ) {
+    super(
+      `${leader}: transactions after ${showZxid(after)} are no longer in its memory; it is at ${showZxid(leaderAt)}`,
+    );
+  }
+}
+
+/**
+ * We have a transaction that the leader does not have, or does not report yet. It reports each one a moment after it
+ * has made it.
+ */
+export class Ahead extends Refusal {
+  constructor(leader: string, after: bigint, leaderAt: bigint) {
+    super([
+      {
+        code: "live-leader-behind",
+        where: leader,
+        found: `a leader that goes on after ${showZxid(leaderAt)}`,
+        expected: `one that has ${showZxid(after)}, as the ensemble that was followed so far`,
+        fix: "Its data was replaced or restored. Begin again with a new snapshot of it.",
+      },
+    ]);
+  }
+}
+
+/** No server has this id. */
+const OUR_ID = -77n;
+const PROTOCOL = 0x10000;
+/** A leader pings twice a tick. If it is silent for this long, the leader is gone, or the connection to it. */
+const SILENCE_MS = 20_000;
+
+export class Observer {
+  /** The last transaction that we have. */
+  last: bigint;
+  /** Proposals that are not committed yet. */
+  private readonly proposed = new Map<bigint, Buffer>();
+
+  private constructor(
+    private readonly entered: Entered,
+    private readonly options: ObserverOptions,
+  ) {
+    this.last = options.after;
+  }
+
+  /**
+   * Resolves once the leader has agreed to send what we lack.
+   * @throws Gap if it cannot
+   * @throws Ahead if we have something that it does not have
+   * @throws BrokenFile `truncated` if the connection ends
+   */
+  static async join(leader: Peer, options: ObserverOptions): Promise<Observer> {
+    const { after } = options;
+    const entered = await enter(leader, after);
+    const { socket, reader, how } = entered;
+    const name = reader.file;
+    try {
+      if (how.type === PacketType.snap) throw new Gap(name, after, how.zxid);
+      // 3.4 also answers this if `after` is the beginning of an epoch, which is not a transaction.
+      if (how.type === PacketType.trunc && counterOf(after) !== 0n) throw new Ahead(name, after, how.zxid);
+      return new Observer(entered, options);
+    } catch (error) {
+      socket.destroy();
+      throw error;
+    }
+  }
+
+  send(packet: Buffer): void {
+    this.entered.socket.write(packet);
+  }
+
+  /**
+   * Keeps the sessions alive. A leader expects this as the answer to its ping, and accepts it at any other time too.
+   */
+  touch(zxid = this.last): void {
+    this.send(encodePacket({ type: PacketType.ping, zxid, data: this.sessions() }));
+  }
+
+  close(): void {
+    this.entered.socket.destroy();
+  }
+
+  /**
+   * Every committed transaction after `options.after`, once and in order, in the format of the log. Yields as many at a
+   * time as have arrived. Take them without delay: what is not read fills the leader's memory.
+   * @throws BrokenFile `truncated` when the connection ends
+   */
+  async *transactions(): AsyncGenerator<Buffer[], never, void> {
+    let batch: Buffer[] = [];
+    try {
+      for (;;) {
+        if (batch.length > 0 && !this.entered.reader.have(1)) {
+          yield batch;
+          batch = [];
+        }
+        const committed = this.take(await readPacket(this.entered.reader));
+        if (committed) batch.push(committed);
+      }
+    } finally {
+      this.close();
+    }
+  }
+
+  /** @returns the transaction that this packet commits */
+  private take(packet: QuorumPacket): Buffer | undefined {
+    const { type, zxid, data } = packet;
+    switch (type) {
+      case PacketType.proposal:
+        // While we catch up, a commit follows. 3.4.5 keeps sending proposals after that, and then sends each
+        // transaction again with inform.
+        this.proposed.set(zxid, data);
+        return undefined;
+      case PacketType.commit:
+      case PacketType.commitAndActivate:
+        return this.commit(zxid, this.proposed.get(zxid));
+      case PacketType.inform:
+        return this.commit(zxid, data);
+      case PacketType.informAndActivate:
+        return this.commit(zxid, data.subarray(8)); // the new leader's id comes first
+      case PacketType.newLeader:
+        this.send(encodePacket({ type: PacketType.ack, zxid }));
+        return undefined;
+      case PacketType.upToDate:
+        this.send(encodePacket({ type: PacketType.ack, zxid: this.entered.epoch << 32n }));
+        this.options.onReady?.(this);
+        return undefined;
+      case PacketType.ping:
+        this.touch(zxid);
+        this.options.onPing?.();
+        return undefined;
+      default:
+        this.options.onAnswer?.(packet);
+        return undefined;
+    }
+  }
+
+  private commit(zxid: bigint, transaction: Buffer | undefined): Buffer | undefined {
+    for (const earlier of this.proposed.keys()) {
+      if (earlier > zxid) break;
+      this.proposed.delete(earlier);
+    }
+    if (zxid <= this.last) return undefined;
+    const step = zxidOrder(this.last, zxid);
+    if (transaction === undefined || step === "gap") throw new Gap(this.entered.reader.file, this.last, zxid);
+    this.last = zxid;
+    return transaction;
+  }
+
+  private sessions(): Buffer {
+    const kept = new JuteWriter();
+    for (const [id, timeoutMs] of this.options.sessions?.() ?? []) kept.long(id).int(timeoutMs);
+    return unframed(kept);
+  }
+}
+
+/** What a leader answers to an observer, and how it goes on. */
+export interface Entered {
+  readonly socket: Duplex;
+  readonly reader: JuteStream;
+  readonly epoch: bigint;
+  /** `diff`, `trunc` or `snap`. After `snap`, the tree follows. */
+  readonly how: QuorumPacket;
+}
+
+/** @param after the last transaction that we have, or 0 to get the whole tree */
+export async function enter({ server, quorum }: Peer, after: bigint): Promise<Entered> {
+  const socket = await server.joinQuorum(quorum);
+  socket.on("error", () => {});
+  const reader = new JuteStream(`${server.name}:${quorum.port}`, untilLost(socket));
+  try {
+    // 3.5 and later read the version of our configuration after the protocol version. 3.4 ignores it.
+    const info = new JuteWriter().long(OUR_ID).int(PROTOCOL).long(0n);
+    socket.write(encodePacket({ type: PacketType.observerInfo, zxid: 0n, data: unframed(info) }));
+    const { zxid } = await expectPacket(reader, [PacketType.leaderInfo]);
+    const data = unframed(new JuteWriter().int(-1));
+    socket.write(encodePacket({ type: PacketType.ackEpoch, zxid: after, data }));
+    const how = await expectPacket(reader, [PacketType.diff, PacketType.trunc, PacketType.snap]);
+    return { socket, reader, epoch: zxid >> 32n, how };
+  } catch (error) {
+    socket.destroy();
+    throw error;
+  }
+}
+
+async function expectPacket(reader: JuteStream, types: readonly number[]): Promise<QuorumPacket> {
+  const packet = await readPacket(reader);
+  if (types.includes(packet.type)) return packet;
+  throw new Refusal([
+    {
+      code: "live-packet-unexpected",
+      where: reader.file,
+      found: `a packet of type ${packet.type} for an observer`,
+      expected: `type ${types.join(" or ")}`,
+      fix: "Check that this is ZooKeeper's quorum port, and whether it asks for a login (SASL) or TLS.",
+    },
+  ]);
+}
+
+/** Treats an error of the connection as its end. The reader then says after how many bytes it ended. */
+async function* untilLost(socket: Duplex): AsyncGenerator<Buffer, void, void> {
+  const silence = setTimeout(() => socket.destroy(), SILENCE_MS);
+  socket.once("close", () => clearTimeout(silence));
+  try {
+    for await (const chunk of socket) {
+      silence.refresh();
+      yield chunk as Buffer;
+    }
+  } catch {
+    // The next read reports that the packet is not complete.
+  }
+}

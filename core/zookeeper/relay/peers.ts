@@ -1,0 +1,40 @@
+/** The servers of an ensemble as the relay joins them, and which of them leads. */
+import { defineProblem, ifReachable } from "../../engine/errors";
+import type { QuorumAddress, Server } from "../server/ensemble";
+
+export interface Peer {
+  readonly server: Server;
+  /** As the configuration of the running server has it. */
+  readonly quorum: QuorumAddress;
+}
+
+export interface Leader {
+  readonly peer: Peer;
+  /** Its last transaction. */
+  readonly zxid: bigint;
+}
+
+/**
+ * The server that says that it leads. We do not join one that is still being elected: 3.4 would count us among the
+ * voters that follow it.
+ */
+export async function leaderOf(peers: readonly Peer[]): Promise<Leader | undefined> {
+  const answers = await Promise.all(
+    peers.map(async (peer) => ({ peer, answer: await ifReachable(peer.server.status({ quick: true })) })),
+  );
+  const leaders = answers.flatMap(({ peer, answer }) =>
+    answer?.kind === "serving" && answer.mode === "leader" ? [{ peer, zxid: answer.zxid }] : [],
+  );
+  // A leader that was cut off says that it leads until it notices. The real one has the higher zxid.
+  return leaders.sort((a, b) => (a.zxid > b.zxid ? -1 : 1))[0];
+}
+
+/** Longer than an election: two servers of 3.4.14 were seen to take 42 s when the third was dead. */
+export const LEADER_SILENCE_TIMEOUT_MS = 60_000;
+
+export const leaderSilent = defineProblem("live-leader-silent", (peers: readonly Peer[]) => ({
+  where: peers.map(({ server }) => server.name).join(", "),
+  found: `no reachable leader that committed a transaction for ${LEADER_SILENCE_TIMEOUT_MS / 1000} s`,
+  expected: "a quorum of these servers, and SSH access to the host of their leader",
+  fix: "Bring the hosts back, check the servers' logs, and run the same command again.",
+}));

@@ -1,0 +1,96 @@
+/**
+ * Reads the tree from a leader's memory. We join the leader as an observer that has nothing yet, and it sends its whole
+ * tree in the layout of a snapshot (`LearnerHandler`, SNAP).
+ *
+ *     packet = int type · long zxid · buffer data · int n, n × {ustring scheme, ustring id}      (`QuorumPacket`)
+ *
+ * Nothing changes on the server: an observer has no vote and needs no line in the configuration, and we acknowledge
+ * nothing. It costs the leader as much as a follower that has lost its disk: 100 000 znodes take less than a second. A
+ * client would need two requests for each znode, and the right to read it.
+ */
+import { MigrationError, Refusal } from "../../engine/errors";
+import { ifKnown, whyUnknown } from "../../engine/fact";
+import { DialFailed } from "../../host/contract";
+import { readMyid } from "../server/disable";
+import type { Ensemble, QuorumAddress, Server } from "../server/ensemble";
+import { drain } from "../protocol/files/drain";
+import { walkTree, type SnapshotVisitor } from "../protocol/files/snapshot";
+import { Summariser, type TreeSummary } from "../protocol/files/tree-summary";
+import { enter } from "./observer";
+import type { Peer } from "./peers";
+import { PacketType } from "../protocol/quorum-packet";
+import { membersIn, normalId } from "../config/members";
+import { entriesOf, observeEnsemble, type ServerFacts } from "../observation/observe";
+import { isEnabled } from "../config/setting-values";
+
+const SIGNATURE = "BenWasHere";
+
+export interface Served {
+  readonly leader: Server;
+  /** Undefined if nobody can join the leader. */
+  readonly tree: TreeSummary | undefined;
+}
+
+export async function readLeader(ensemble: Ensemble): Promise<Served> {
+  const found = await observeEnsemble(ensemble);
+  const facts = found.servers.find(({ server }) => server.name === found.leader?.name);
+  if (!facts)
+    throw new MigrationError(
+      "served-tree-without-leader",
+      "found no single leader, expected one to read the tree from",
+    );
+  const leader = ensemble.server(facts.server.name);
+  const quorum = quorumAddressOf(facts, await readMyid(leader.host, leader.folders.data));
+  if (!quorum) return { leader, tree: undefined };
+  const summary = new Summariser();
+  try {
+    await readServedTree({ server: leader, quorum }, summary);
+  } catch (error) {
+    // Writes may be paused, and nothing has tried this port before. sshd or a firewall may not allow it.
+    if (error instanceof DialFailed || (error instanceof Refusal && quorum.isSecured))
+      return { leader, tree: undefined };
+    throw error;
+  }
+  return { leader, tree: summary.result() };
+}
+
+/**
+ * Finds the address at which followers connect to a leader: `server.N=address:port:port`, in its own configuration.
+ * @returns undefined for a standalone server, which has no such port
+ */
+export function quorumAddressOf(
+  { server, seen }: ServerFacts,
+  id: string | undefined,
+): QuorumAddress | undefined {
+  const isAlone = seen?.answer.kind === "serving" && seen.answer.mode === "standalone";
+  if (isAlone) return undefined;
+  const own = membersIn(entriesOf(seen)).find((member) => id !== undefined && member.id === normalId(id));
+  if (!own?.hosts[0] || !own.quorumPort) {
+    const found = whyUnknown(seen?.config) ?? own?.line ?? `no line server.${id}`;
+    throw new MigrationError(
+      "quorum-address-invalid",
+      `${server.name}:${ifKnown(seen?.config)?.path}: found ${found}, expected address:port:port`,
+    );
+  }
+  const isSecured =
+    isEnabled(entriesOf(seen), "quorum.auth.serverRequireSasl") || isEnabled(entriesOf(seen), "sslQuorum");
+  return { address: own.hosts[0], port: own.quorumPort, ...(isSecured && { isSecured }) };
+}
+
+/** @returns the last transaction in the tree */
+export async function readServedTree(leader: Peer, visitor: SnapshotVisitor): Promise<bigint> {
+  const { socket, reader, how } = await enter(leader, 0n);
+  try {
+    if (how.type !== PacketType.snap) {
+      throw new MigrationError(
+        "served-tree-not-sent",
+        `${reader.file}: found a packet of type ${how.type} for an observer, expected ${PacketType.snap}`,
+      );
+    }
+    await drain(walkTree(reader, visitor));
+    await reader.need(4 + SIGNATURE.length, "the end of the tree");
+    return how.zxid;
+  } finally {
+    socket.destroy();
+  }
+}

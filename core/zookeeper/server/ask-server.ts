@@ -1,0 +1,123 @@
+/** Asks a server with a four-letter word, also while it starts or follows behind our firewall rule. */
+import { setTimeout as pause } from "node:timers/promises";
+import { HostUnreachable, MigrationError } from "../../engine/errors";
+import type { Dialler, Endpoint, Host } from "../../host/contract";
+import { DialFailed, formatEndpoint } from "../../host/contract";
+import { isListening } from "../../host/sockets";
+import { RESERVED_ADDRESS, type Late, type SrvrAnswer } from "../protocol/srvr";
+import type { Answer, Word } from "../protocol/four-letter-words";
+import { parseSrvr } from "../protocol/four-letter-words";
+import { ask, type AskOptions } from "../protocol/four-letter-words/ask";
+
+/**
+ * If a 3.7 server is asked before its database is open, it accepts the connection but never answers
+ * (NullPointerException in the command's thread). So we ask again after this time.
+ */
+const ANEW_AFTER_MS = 2000;
+/** How long a busy server or a slow host may take to answer. */
+const BUSY_MS = 10_000;
+
+/** Gives up early. For cases where others wait, and a server that does not answer can be treated as down. */
+export async function askSrvr(server: Endpoint): Promise<SrvrAnswer> {
+  return readSrvr(await askWithin(ANEW_AFTER_MS, server, "srvr"));
+}
+
+/** Waits longer. For decisions that depend on the answer: a slow server must not count as down. */
+export async function askPatiently(server: Endpoint): Promise<SrvrAnswer> {
+  return readSrvr(await askWithin(BUSY_MS, server, "srvr"));
+}
+
+function readSrvr(answer: Answer | Late): SrvrAnswer {
+  if (answer.kind !== "answered") return { kind: answer.kind };
+  const { mode, version, zxid, nodeCount, connections } = parseSrvr(answer.text);
+  if (mode === undefined || version === undefined || zxid === undefined) return { kind: "unreadable" };
+  return { kind: "serving", mode, version, zxid, nodeCount: nodeCount ?? 0, connections };
+}
+
+/** Waits as long as a busy server may need. */
+export function askWord(server: Endpoint, word: Word): Promise<Answer | Late> {
+  return askWithin(BUSY_MS, server, word);
+}
+
+/** Asks again every {@link ANEW_AFTER_MS}, and returns the first answer. */
+async function askWithin(patienceMs: number, server: Endpoint, word: Word): Promise<Answer | Late> {
+  const over = new AbortController();
+  const asked: Promise<Answer | Late>[] = [];
+  try {
+    for (let timeoutMs = patienceMs; timeoutMs > 0; timeoutMs -= ANEW_AFTER_MS) {
+      asked.push(orLate(askPastFirewall(server, word, { timeoutMs, signal: over.signal })));
+      const more =
+        timeoutMs > ANEW_AFTER_MS ? [pause(ANEW_AFTER_MS, undefined, { signal: over.signal })] : [];
+      const answer = await Promise.race([...asked, ...more]);
+      if (answer) return answer;
+    }
+    return { kind: "late" };
+  } finally {
+    over.abort();
+  }
+}
+
+/** A connection over loopback that takes longer may have been dropped by the host's own firewall. */
+const LOOPBACK_MS = 200;
+
+/** While a server follows, its host refuses its usual address to us, too. */
+async function askPastFirewall(server: Endpoint, word: Word, options: AskOptions): Promise<Answer> {
+  const refused = await ask(server, word, options);
+  if (refused.kind !== "refused" || server.address !== undefined) return refused;
+  const second = ask({ ...server, address: RESERVED_ADDRESS }, word, options).catch((error: unknown) => {
+    // sshd may not forward to that address.
+    if (error instanceof DialFailed) return refused;
+    throw error;
+  });
+  const prompt = await Promise.race([second, pause(LOOPBACK_MS, undefined, { ref: false })]);
+  if (prompt) return prompt;
+  const { host, port } = server;
+  return runsScripts(host) && !(await isListening({ host, port })) ? refused : second;
+}
+
+function runsScripts(host: Dialler): host is Host {
+  return "script" in host;
+}
+
+async function orLate(asked: Promise<Answer>): Promise<Answer | Late> {
+  try {
+    return await asked;
+  } catch (error) {
+    // The next command on the host will show whether the host itself is lost.
+    if (error instanceof HostUnreachable && !(error instanceof DialFailed)) return { kind: "late" };
+    throw error;
+  }
+}
+
+/** What came back from an address that did not refuse the connection. */
+export interface Reply {
+  /** `10.0.0.11:2181, asked from zk-old2` */
+  readonly at: string;
+  /** Whether anything was said. If not, the connection was only accepted. */
+  readonly answers: boolean;
+  /** The last zxid, if the server serves. */
+  readonly zxid?: bigint;
+}
+
+/** @returns undefined if no connection was made */
+export async function askOnce(server: Endpoint, timeUp: Promise<unknown>): Promise<Reply | undefined> {
+  const { host } = server;
+  const at = `${formatEndpoint(server)}, asked from ${host.name}`;
+  let connected = false;
+  const dial: typeof host.dial = async (port, address) => {
+    const socket = await host.dial(port, address);
+    connected = true;
+    return socket;
+  };
+  const over = new AbortController();
+  const watched = { ...server, host: { name: host.name, address: host.address, dial } };
+  const asked = ask(watched, "srvr", { signal: over.signal }).catch((error: unknown) => {
+    if (error instanceof MigrationError) return undefined;
+    throw error;
+  });
+  const answer = await Promise.race([asked, timeUp.then(() => undefined)]);
+  over.abort();
+  if (!connected) return undefined;
+  const zxid = answer?.kind === "answered" ? parseSrvr(answer.text).zxid : undefined;
+  return { at, answers: answer !== undefined && answer.kind !== "silent", zxid };
+}

@@ -1,0 +1,29 @@
+/** Writes one stream to all servers at the same time, and reads it only once. The file gets the owner of `version-2`. */
+import type { Host } from "../../../host/contract";
+import { tee } from "./tee";
+
+/**
+ * @param file `folder` is dataDir or dataLogDir; the file goes into its version-2
+ * @returns the SHA-256 of what every host read back
+ * @throws Error if they read back different contents
+ */
+export async function writeToEach(
+  hosts: readonly Host[],
+  { folder, name }: { readonly folder: string; readonly name: string },
+  bytes: AsyncIterable<Buffer>,
+): Promise<string> {
+  const sums = new Set<string>();
+  await tee(
+    bytes,
+    hosts.map((host) => async (content: AsyncIterable<Buffer>) => {
+      const owner = (await host.run(["stat", "-L", "-c", "%u:%g", `${folder}/version-2`])).stdout.trim();
+      const written = await host.writeStream(`${folder}/version-2/${name}`, content, { mode: "0640", owner });
+      sums.add(written.sha256);
+    }),
+  );
+  const [sum, ...others] = sums;
+  if (sum === undefined || others.length > 0) {
+    throw new Error(`the hosts read back different contents: ${[...sums].join(", ")}`);
+  }
+  return sum;
+}

@@ -1,0 +1,22 @@
+/** Which server takes the clients of which host. If it is down, they are refused, and try their next address. */
+import type { Server, FromTo } from "./ensemble";
+import type { Forwarding } from "./forwarding-rules";
+import { openPortsOf } from "../config/client-ports";
+
+export function partnerOf({ from, to }: FromTo, name: string): Server {
+  const at = from.servers.indexOf(from.server(name));
+  return to.servers[at % to.servers.length] as Server;
+}
+
+export function forwardingFrom(move: FromTo, name: string): Forwarding {
+  const { host, endpoint } = move.from.server(name);
+  return { host, port: endpoint.port, toAddress: partnerOf(move, name).address, pairs: portPairsOf(move) };
+}
+
+/** The plain port leads to the plain one, and the TLS port to the TLS port. */
+export function portPairsOf({ from, to }: FromTo): Forwarding["pairs"] {
+  return (["plain", "secure"] as const).flatMap((kind) => {
+    const [left, joined] = [openPortsOf(from)[kind], openPortsOf(to)[kind]];
+    return left && joined ? [[left, joined] as const] : [];
+  });
+}

@@ -1,0 +1,56 @@
+/** Finds the last transaction on the disk of a stopped server, without reading its logs from the beginning. */
+import { Readable } from "node:stream";
+import { buffer } from "node:stream/consumers";
+import type { Server } from "./ensemble";
+import { drain } from "../protocol/files/drain";
+import { parseFileName } from "../protocol/files/file-name";
+import { HEADER_BYTES, unread, walkLog, type LogVerdict } from "../protocol/files/log";
+import { findRecord } from "../protocol/files/log-end";
+import { zxidIn } from "../protocol/files/txn";
+import { counterOf } from "../protocol/files/zxid-order";
+import { listFiles } from "./data/judge-files";
+
+/** Enough for the last record of nearly every log. If that record is larger, the whole log is read. */
+const WINDOW_BYTES = 16 * 1024;
+
+/**
+ * Reads the highest zxid in a server's transaction logs and snapshot names. Snapshots count because a follower has no
+ * log of what it received while synchronizing with a leader (`Learner.syncWithLeader`).
+ *
+ * @returns 0 if the files hold no transaction, or undefined if the newest log is corrupt
+ */
+export async function readLastLoggedZxid(server: Server): Promise<bigint | undefined> {
+  const { snapshots, logs } = await listFiles(server.host, server.ensemble);
+  // A counter of 0 marks the beginning of an epoch, which is not a transaction.
+  const snapshotZxid =
+    snapshots.map(({ name }) => parseFileName(name)?.zxid ?? 0n).findLast((zxid) => counterOf(zxid) > 0n) ??
+    0n;
+  for (const { name } of logs.toReversed()) {
+    const { zxid, end } = await readLogEnd(server, name);
+    if (end === "corrupt") return undefined;
+    if (zxid > 0n) return zxid > snapshotZxid ? zxid : snapshotZxid;
+  }
+  return snapshotZxid;
+}
+
+async function readLogEnd({ host, folders }: Server, name: string) {
+  const path = `${folders.log}/version-2/${name}`;
+  const window = await buffer(await host.readStream(path, { withoutPadding: true, lastBytes: WINDOW_BYTES }));
+  const offset = findRecord(window);
+  if (offset >= 0) {
+    const found = await scanRecords(unread(name, HEADER_BYTES), Readable.from([window.subarray(offset)]));
+    // Data inside a znode can look like a record, but only real records lead to a clean end.
+    if (found.end === "clean") return found;
+  }
+  return scanRecords(unread(name), await host.readStream(path, { withoutPadding: true }));
+}
+
+async function scanRecords(start: LogVerdict, bytes: Readable) {
+  let zxid = 0n;
+  const { end } = await drain(
+    walkLog(start, bytes as AsyncIterable<Buffer>, (payload) => {
+      if (zxidIn(payload) > zxid) zxid = zxidIn(payload);
+    }),
+  );
+  return { zxid, end: end.kind };
+}

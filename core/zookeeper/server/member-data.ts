@@ -1,0 +1,175 @@
+/**
+ * Decides from the members' files in which order an ensemble may be started.
+ *
+ * An election picks the highest zxid among the servers that take part, and a server takes part only once it has loaded
+ * its data. Empty members therefore win if they are a quorum by themselves, and then serve an empty tree. A single empty
+ * member is enough to elect an outdated one while the most advanced member is still loading.
+ *
+ * @see org.apache.zookeeper.server.quorum.FastLeaderElection, ZOOKEEPER-261
+ */
+import { defineProblem, type Problem } from "../../engine/errors";
+import { namesIn, type Ensemble, type Server } from "./ensemble";
+import { parseFileName, showZxid } from "../protocol/files/file-name";
+import { counterOf } from "../protocol/files/zxid-order";
+import { listFiles, type NamedFile } from "./data/judge-files";
+import { isLed, runs, type SrvrAnswer } from "../protocol/srvr";
+
+export interface MemberData {
+  readonly name: string;
+  /** Whether it has a transaction log. Every acknowledged write since the last snapshot is only there. */
+  readonly hasLog: boolean;
+  /** The highest zxid in the names of its snapshots and logs, which it has reached at least. Undefined without files. */
+  readonly fileZxid?: bigint;
+  /** Its last zxid, if it leads or follows. */
+  readonly servingZxid?: bigint;
+  readonly isRunning: boolean;
+}
+
+export interface StartOrder {
+  /** Started together. */
+  readonly first: readonly MemberData[];
+  /** Join one at a time after all of `first` have loaded their data, in this order. */
+  readonly later: readonly MemberData[];
+}
+
+/** The zxid that the first leader of an ensemble starts from. Nothing has been written up to it. */
+const FIRST_EPOCH_ZXID = 1n << 32n;
+
+/** @throws HostUnreachable */
+export async function observeMemberData(server: Server): Promise<MemberData> {
+  const [files, answer] = await Promise.all([listFiles(server.host, server.ensemble), server.status()]);
+  return toMemberData(server.name, { ...files, answer });
+}
+
+export function toMemberData(
+  name: string,
+  seen: {
+    readonly snapshots: readonly NamedFile[];
+    readonly logs: readonly NamedFile[];
+    readonly answer: SrvrAnswer;
+  },
+): MemberData {
+  const { answer } = seen;
+  const files = [...seen.snapshots, ...seen.logs].flatMap((file) => parseFileName(file.name) ?? []);
+  return {
+    name,
+    hasLog: files.some(({ kind }) => kind === "log"),
+    fileZxid: files.map(({ zxid }) => zxid).sort(compareDescending)[0],
+    servingZxid: answer.kind === "serving" && isLed({ answer }) ? answer.zxid : undefined,
+    isRunning: runs({ answer }),
+  };
+}
+
+/** Members with a log start first. If there are none, those with the newest snapshot do, or all if none has one. */
+export function orderMembers(members: readonly MemberData[]): StartOrder {
+  const zxidOf = ({ fileZxid = 0n }: MemberData) => fileZxid;
+  const sorted = members.toSorted((a, b) => compareDescending(zxidOf(a), zxidOf(b)));
+  const withData = members.filter((member) => hasData(member));
+  const first =
+    withData.length > 0
+      ? withData
+      : members.filter((member) => zxidOf(member) === zxidOf(sorted[0] ?? member));
+  return { first, later: sorted.filter((member) => !first.includes(member)) };
+}
+
+/**
+ * Whether the member can be relied on to have the writes that it has acknowledged.
+ *
+ * @param expectedZxid a transaction that the ensemble is known to have reached. With it, a member needs no log if its
+ *   snapshot reaches that far, and no files at all if nothing was ever written.
+ */
+export function hasData({ hasLog, fileZxid = 0n, servingZxid }: MemberData, expectedZxid?: bigint): boolean {
+  if (hasLog || servingZxid !== undefined) return true;
+  return expectedZxid !== undefined && (expectedZxid <= FIRST_EPOCH_ZXID || fileZxid >= expectedZxid);
+}
+
+/** Whether the member's files show that a client has ever written or opened a session. */
+export function hasTransactions({ hasLog, fileZxid = 0n }: MemberData): boolean {
+  return hasLog || counterOf(fileZxid) > 0n;
+}
+
+/** `has no data`, or `has a snapshot but no transaction log`. For a member that fails {@link hasData}. */
+export function describeMissingData({ fileZxid = 0n }: MemberData): string {
+  return fileZxid === 0n ? "has no data" : "has a snapshot but no transaction log";
+}
+
+/**
+ * Refuses to start members without data if a whole quorum may have lost its data: a write that only this quorum
+ * acknowledged would silently be gone. Members that could not be observed count as lost.
+ *
+ * @param ensemble with all its members. `acceptsEmptyMajority` skips the check
+ * @param members those that were observed
+ * @param expectedZxid see {@link hasData}
+ */
+export function checkEmptyMajority(
+  ensemble: Ensemble,
+  members: readonly MemberData[],
+  expectedZxid?: bigint,
+): Problem[] {
+  const voters = namesIn(ensemble.voters);
+  const empty = members.filter((member) => voters.includes(member.name) && !hasData(member, expectedZxid));
+  const unknown = voters.filter((name) => !members.some((member) => member.name === name));
+  const isSafe = empty.length === 0 || empty.length + unknown.length < ensemble.quorum;
+  return isSafe || ensemble.acceptsEmptyMajority ? [] : [emptyMajority(ensemble, empty, unknown)];
+}
+
+/**
+ * Refuses to start a member whose files are ahead of the servers that serve. Those have then formed a new ensemble
+ * without the data, and after enough elections they would overwrite the member's files when it joins.
+ */
+export function checkAheadOfLeader(ensemble: Ensemble, members: readonly MemberData[]): Problem[] {
+  const serving = members.filter(({ servingZxid }) => servingZxid !== undefined);
+  const [leaderZxid] = serving.flatMap(({ servingZxid }) => servingZxid ?? []).sort(compareDescending);
+  if (leaderZxid === undefined) return [];
+  return members
+    .filter((member) => !serving.includes(member) && (member.fileZxid ?? 0n) > leaderZxid)
+    .map((member) => aheadOfLeader(ensemble, member, { serving, leaderZxid }));
+}
+
+const emptyMajority = defineProblem(
+  "empty-majority",
+  (ensemble: Ensemble, empty: readonly MemberData[], unknown: readonly string[]) => {
+    const lost = [...empty.map(({ name }) => name), ...unknown];
+    const survivors = namesIn(ensemble.voters).filter((name) => !lost.includes(name));
+    const outcome =
+      survivors.length > 0
+        ? `The ensemble then continues with the data of ${survivors.join(", ")}, which may lack the last acknowledged writes.`
+        : "The ensemble then starts from what is left, which may be an EMPTY tree.";
+    const details = [
+      ...empty.map((member) => `${member.name} ${describeMissingData(member)}`),
+      ...unknown.map((name) => `${name} could not be checked`),
+    ];
+    return {
+      where: lost.join(", "),
+      found: `a majority without data (${details.join(", ")})`,
+      expected: `data on at least ${ensemble.voters.servers.length - ensemble.quorum + 1} of the members, so that no acknowledged write is lost`,
+      fix:
+        "They were not started. If a disk is not mounted or a host is down, fix that and run the same command again. If the " +
+        `data is lost, set ${ensemble.side}.acceptEmptyMajority: true, run pulumi up, and remove the setting again. ${outcome}`,
+    };
+  },
+);
+
+const aheadOfLeader = defineProblem(
+  "member-ahead-of-leader",
+  (
+    { dataDir, dataLogDir }: Ensemble,
+    { name, fileZxid = 0n }: MemberData,
+    { serving, leaderZxid }: { readonly serving: readonly MemberData[]; readonly leaderZxid: bigint },
+  ) => {
+    const others = serving.map((member) => member.name).join(", ");
+    const folders = [...new Set([dataDir, dataLogDir])].map((folder) => `${folder}/version-2`).join(" and ");
+    return {
+      where: name,
+      found: `data up to at least zxid ${showZxid(fileZxid)}, while ${others} serve at ${showZxid(leaderZxid)} and so have started without it`,
+      expected: "a leader that has all the data of this member",
+      fix:
+        `Nothing was changed. Decide whose data to keep. To keep that of ${name}, stop ${others} and rename ${folders} ` +
+        `there. Otherwise stop ${name} and rename them there. Then run pulumi up --refresh.`,
+    };
+  },
+);
+
+function compareDescending(a: bigint, b: bigint): number {
+  return a === b ? 0 : a > b ? -1 : 1;
+}

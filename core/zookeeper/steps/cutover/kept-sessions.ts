@@ -1,0 +1,272 @@
+/**
+ * Decides which sessions survive the cutover.
+ *
+ * A consumer that is restarted for the cutover opens a new session, and would wait for the ephemerals of its old one. So
+ * the old one is ended. A session counts as a consumer's only if `cons` lists it at a socket of the consumer's own process.
+ * If that cannot be seen, the session is kept: a consumer then waits for one session timeout, whereas another client would
+ * lose its locks.
+ *
+ * - With `forwardClientPort`, every client can reach the new servers, so all other sessions are kept.
+ * - Without it, only sessions with a connected client are kept, except those of declared writers. The client may know
+ *   both ensembles.
+ *
+ * The servers are asked three times, and all answers count. A run that is interrupted after the fence repeats the last two
+ * queries against stopped servers, and then has only the first answer.
+ */
+import { z } from "zod";
+import { ifReachable } from "../../../engine/errors";
+import { whyUnknown } from "../../../engine/fact";
+import type { JsonObject, Step } from "../../../engine/step";
+import { allPortsOf } from "../../config/client-ports";
+import {
+  identifyConnections,
+  scanHosts,
+  selectConsumerClients,
+  type ServerConnection,
+} from "../../observation/client-processes";
+import { parseCons } from "../../protocol/four-letter-words";
+import {
+  defineServerStep,
+  nameParam,
+  runsOnce,
+  zxidParam,
+  type ContextOf,
+  type StepContext,
+} from "../definition/define-step";
+import { knowsContainers, type Ensemble, type EnsembleTraits, type Server } from "../../server/ensemble";
+import { isLoopback } from "../../../host/addresses";
+import type { RuntimeContext } from "../definition/runtime";
+import type { MoveArgs, MoveFacts } from "../definition/move";
+
+const askedParam = z.enum(["before it follows", "before the pause", "before it stops"]);
+
+type Asked = z.output<typeof askedParam>;
+
+const ACTIONS: Readonly<Record<Asked, string>> = {
+  "before it follows": "find the sessions of clients that are not consumers: they are kept",
+  "before the pause": "find the sessions that began while following",
+  "before it stops": "find those that began since",
+};
+
+const consumerSessionSchema = z.object({
+  /** In decimal, as all session ids here. */
+  session: zxidParam,
+  consumer: nameParam,
+  host: nameParam,
+  pid: z.int().positive(),
+  /** The process's name and user. They are only compared. */
+  program: z.string(),
+});
+
+/** A session that belongs to a consumer's process. */
+export type ConsumerSession = z.output<typeof consumerSessionSchema>;
+
+const answerSchema = z.object({
+  /** The sessions that are kept, unless `allBut` is present. */
+  sessions: z.array(zxidParam),
+  /** If present, all sessions except these are kept. */
+  allBut: z.array(zxidParam).optional(),
+  /** The source address of each connected session. Absent if the servers were not asked. */
+  connected: z.record(zxidParam, z.string()).optional(),
+  /** Names of the servers that did not answer `cons`. */
+  silent: z.array(nameParam).optional(),
+  /** The sessions that this query has attributed to consumers. */
+  ofConsumers: z.array(consumerSessionSchema).optional(),
+  /** Those of them that are kept, and that must be closed when their consumer is restarted. */
+  closedOnRestart: z.array(consumerSessionSchema).optional(),
+});
+
+export type SessionsAnswer = z.output<typeof answerSchema>;
+
+export function keepSessionsStep(
+  { from, to, consumersAt = [], writersAt }: MoveArgs,
+  { donor }: MoveFacts,
+  asked: Asked,
+): Step {
+  const params = { asked, consumersAt, writersAt, lingers: keepsDeadSessions(to) || undefined };
+  return keepSessions.step({ server: from.server(donor) }, { id: idOf(asked), params });
+}
+
+const idOf = (asked: Asked) => `sessions ${asked}`;
+
+const paramsSchema = z.object({
+  asked: askedParam,
+  /** Where consumers and their writers were found to connect from. These are only compared, and never dialled. */
+  consumersAt: z.array(z.string()).readonly(),
+  /** The declared addresses of the writers. */
+  writersAt: z.array(z.string()).readonly().optional(),
+  /** Whether {@link keepsDeadSessions} is true of the ensemble that is joined. */
+  lingers: z.literal(true).optional(),
+});
+
+export const keepSessions = defineServerStep({
+  kind: "zk.keepSessions",
+  role: "prepare",
+  params: paramsSchema,
+  result: answerSchema,
+  describe: ({ params }) => ({ action: ACTIONS[params.asked] }),
+  observe: runsOnce("found", "not looked for yet"),
+  async apply(context): Promise<SessionsAnswer> {
+    const { runtime, server, params, say: log } = context;
+    const { ensemble } = server;
+    const keepers = runtime.consumerHosts().filter(({ keepsSession }) => keepsSession);
+    const needsAnswer =
+      !ensemble.mayForward || params.lingers || keepers.length < runtime.consumerHosts().length;
+    if (params.asked === "before it stops" && !needsAnswer) return { sessions: [], allBut: [] };
+
+    const { clients, silent } = await listSessions(ensemble);
+    const earlier = collectAnswers(context);
+    const ofConsumers = await attributeSessions(context, clients, earlier);
+    const connected = Object.fromEntries(clients.map(({ session, peer }) => [session, peer.address]));
+    const found = { connected, silent, ofConsumers };
+    if (ensemble.mayForward) {
+      if (silent.length > 0 && runtime.consumerHosts().length > 0 && needsAnswer)
+        log(
+          `${silent.join(", ")}: no answer to cons, so the consumers' old sessions there are left to expire`,
+        );
+      const isKept = ({ consumer }: ConsumerSession) =>
+        keepers.some((keeper) => keeper.consumer === consumer);
+      const allBut = ofConsumers.filter((owned) => !isKept(owned)).map(({ session }) => session);
+      return {
+        ...found,
+        sessions: [],
+        allBut,
+        closedOnRestart: params.lingers && ofConsumers.filter(isKept),
+      };
+    }
+    if (silent.length > 0)
+      log(`${silent.join(", ")}: no answer to cons, so no further sessions of its clients are kept`);
+    const others = clients.filter(({ peer }) => !params.writersAt?.includes(peer.address));
+    const owned = [...earlier, found].flatMap((answer) => answer.ofConsumers ?? []);
+    const ownedIds = new Set(owned.map(({ session }) => session));
+    return { ...found, sessions: others.map(({ session }) => session).filter((id) => !ownedIds.has(id)) };
+  },
+});
+
+type Results = Pick<StepContext<unknown>, "resultIfAny">;
+
+/** The answers so far, the oldest first. */
+export function collectAnswers({ resultIfAny }: Results): SessionsAnswer[] {
+  return askedParam.options.flatMap((asked) => resultIfAny(keepSessions, idOf(asked)) ?? []);
+}
+
+/** Tells whether a session is kept, by all answers so far. */
+export function keptIn(results: Results): (session: bigint) => boolean {
+  const answers = collectAnswers(results);
+  const keepsOthers = answers.some(({ allBut }) => allBut);
+  const named = new Set(answers.flatMap(({ sessions, allBut }) => allBut ?? sessions).map(BigInt));
+  return (session) => named.has(session) !== keepsOthers;
+}
+
+/**
+ * The sessions that the last live move left to be closed when their consumer is restarted.
+ * @param lastDone finds the latest result of a step in the journal
+ */
+export function findSessionsClosedOnRestart(
+  lastDone: (step: string) => { readonly result: JsonObject } | undefined,
+): ConsumerSession[] {
+  const sessions = askedParam.options.flatMap((asked) => {
+    const done = lastDone(idOf(asked));
+    return (done && keepSessions.resultOf(done).closedOnRestart) ?? [];
+  });
+  return [...new Map(sessions.map((owned) => [owned.session, owned])).values()];
+}
+
+/**
+ * Whether its leader cannot shorten the deadline that a session got while the ensemble followed. Before 3.5,
+ * `SessionTrackerImpl.touchSession` ignores a touch that would. An unknown version counts as such.
+ */
+export function keepsDeadSessions(ensemble: Pick<EnsembleTraits, "version">): boolean {
+  return !knowsContainers(ensemble);
+}
+
+/** For a preview. @param move `the rollback` */
+export function warnOfDeadSessions(move: string): string {
+  return (
+    `ZooKeeper 3.4 cannot shorten a session's deadline: a client that dies or is restarted soon after ${move} may keep ` +
+    "its ephemerals and locks for about ten minutes. Only the old sessions of the consumers that are repointed are closed"
+  );
+}
+
+/** For a preview: servers whose clients would lose their sessions. */
+export async function formatEndingSessions(ensemble: Ensemble): Promise<string[]> {
+  const { silent } = await listSessions(ensemble);
+  return silent.map(
+    (server) => `sessions of the clients of ${server}: it does not answer cons (4lw.commands.whitelist)`,
+  );
+}
+
+interface SessionConnection extends ServerConnection {
+  readonly session: string;
+}
+
+/**
+ * Asks every server for `cons`, which 3.5 and later deny by default.
+ * @returns the connections that have a session, and the names of the servers that did not answer
+ */
+export async function listSessions({
+  servers,
+}: Ensemble): Promise<{ clients: SessionConnection[]; silent: string[] }> {
+  const answers = await Promise.all(
+    servers.map(async (server) => ({ server, answer: await ifReachable(server.ask("cons")) })),
+  );
+  const clients = answers.flatMap(({ server, answer }) =>
+    (answer?.kind === "answered" ? parseCons(answer.text) : []).flatMap(({ sessionId, address, port }) =>
+      sessionId
+        ? {
+            session: `${sessionId}`,
+            server: server.name,
+            own: { address: server.address },
+            peer: { address, port },
+          }
+        : [],
+    ),
+  );
+  const silent = answers.flatMap(({ server, answer }) => (answer?.kind === "answered" ? [] : server.name));
+  return { clients, silent };
+}
+
+async function attributeSessions(
+  { runtime, server: { ensemble }, params, say: log }: ContextOf<typeof paramsSchema, { server: Server }>,
+  clients: readonly SessionConnection[],
+  earlier: readonly SessionsAnswer[],
+): Promise<ConsumerSession[]> {
+  // Listing processes takes a round trip and a walk through /proc, which the pause can nearly always do without.
+  const isPaused = params.asked === "before it stops";
+  const mayBeNewOfConsumer = ({ session, peer: { address } }: SessionConnection) =>
+    !earlier.some(({ connected }) => connected?.[session] !== undefined) &&
+    (params.consumersAt.includes(address) || isLoopback(address));
+  if (isPaused ? !clients.some(mayBeNewOfConsumer) : clients.length === 0) return [];
+
+  const places = runtime.consumerHosts();
+  const hosts = places.map(({ host }) => runtime.host(host));
+  const scans = await scanHosts(hosts, listDialledPorts(runtime, ensemble));
+  for (const { host, programs } of scans) {
+    const failure = programs ? whyUnknown(programs) : "no answer";
+    if (failure) log(`${host}: found ${failure}, so its consumers' old sessions are left to expire`);
+  }
+  const identified = identifyConnections(clients, scans);
+  const owned = places.flatMap((place) =>
+    selectConsumerClients(runtime, place, identified).map(({ session, program: { pid, name, user } }) => ({
+      session,
+      consumer: place.consumer,
+      host: place.host,
+      pid,
+      program: `${name} ${user}`,
+    })),
+  );
+  // In the pause, or in a run that is resumed, a consumer may be stopped. Another program would then be the only client
+  // on its host, and be taken for it.
+  const known = earlier.flatMap(({ ofConsumers = [] }) => ofConsumers);
+  const isKnownProgram = ({ consumer, program }: ConsumerSession) =>
+    known.some((before) => before.consumer === consumer && before.program === program);
+  return params.asked === "before it follows" ? owned : owned.filter(isKnownProgram);
+}
+
+/** A consumer that is forwarded dials the ports of the other ensemble. */
+function listDialledPorts(runtime: RuntimeContext, ensemble: Ensemble): number[] {
+  const ensembles = ensemble.mayForward
+    ? [runtime.ensemble("source"), runtime.ensemble("target")]
+    : [ensemble];
+  return [...new Set(ensembles.flatMap(allPortsOf))];
+}

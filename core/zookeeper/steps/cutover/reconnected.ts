@@ -1,0 +1,185 @@
+/**
+ * Checks that the clients whose sessions were kept at a cutover have come back to them.
+ *
+ * A client has reconnected if `cons` lists its session, or if the transaction log has a request of it after the cutover.
+ * The log covers the client that has finished its work and closed its session in the meantime.
+ */
+import { z } from "zod";
+import { MigrationError } from "../../../engine/errors";
+import type { Run } from "../../../engine/journal";
+import type { Step } from "../../../engine/step";
+import { waitFor } from "../../../engine/wait";
+import { defineEnsembleStep, nameParam, runsOnce, zxidParam } from "../definition/define-step";
+import type { Ensemble } from "../../server/ensemble";
+import { showZxid } from "../../protocol/files/file-name";
+import { OpCode } from "../../protocol/files/txn-types";
+import { isLead } from "../../protocol/srvr";
+import { cutover } from "./cutover";
+import { collectAnswers, keepSessions, keptIn, listSessions } from "./kept-sessions";
+import { LogReader } from "../../relay/log-reader";
+import { headerOf } from "../../protocol/mark";
+import { handOverSessions } from "./timeout-steps";
+
+/** Some libraries pause for a third of their session timeout before they try their addresses again. */
+const RECONNECT_TIMEOUT_MS = 20_000;
+const POLL_INTERVAL_MS = 500;
+const MAX_NAMED_CLIENTS = 20;
+
+const clientsSchema = z
+  .array(
+    z.object({
+      /** In decimal. */
+      session: zxidParam,
+      /** Where it was connected from before the cutover. Absent if its server denied `cons`. */
+      address: z
+        .string()
+        .regex(/^[\w.:%-]+$/)
+        .optional(),
+    }),
+  )
+  .readonly();
+
+const resultSchema = z.object({
+  reconnected: z.int(),
+  /** Clients whose sessions have expired without a request. */
+  expired: clientsSchema,
+  /** The other clients that were not seen. */
+  missing: clientsSchema,
+  /** The servers that did not answer `cons`. A missing client may be connected to one of them. */
+  silent: z.array(nameParam),
+});
+
+type ReconnectResult = z.output<typeof resultSchema>;
+
+/**
+ * @param move a finished move to `ensemble`
+ * @returns undefined if that move has promised no client its session
+ */
+export function checkReconnectedStep(move: Run, ensemble: Ensemble): Step | undefined {
+  const clients = listPromisedClients(move);
+  const cutoverZxid = clients.length > 0 ? cutover.resultIn(move)?.zxid : undefined;
+  return cutoverZxid === undefined
+    ? undefined
+    : checkReconnected.step({ ensemble }, { params: { clients, cutoverZxid } });
+}
+
+/** It never fails because of a client: the move is complete, and only the client's owner can bring it back. */
+export const checkReconnected = defineEnsembleStep({
+  kind: "zk.checkReconnected",
+  id: "check reconnected clients",
+  role: "verify",
+  params: z.object({ clients: clientsSchema, cutoverZxid: zxidParam }),
+  result: resultSchema,
+  describe: () => ({
+    action: `wait up to ${RECONNECT_TIMEOUT_MS / 1000} s for the clients that have kept their sessions`,
+  }),
+  observe: runsOnce("checked", "not checked yet"),
+  async apply({ ensemble, params: { clients, cutoverZxid } }) {
+    const deadline = AbortSignal.timeout(RECONNECT_TIMEOUT_MS);
+    const log = new SessionLog(ensemble, BigInt(cutoverZxid));
+    const connected = new Set<string>();
+    const isBack = (session: string) => connected.has(session) || log.active.has(session);
+    const isAwaited = ({ session }: { session: string }) => !isBack(session) && !log.expired.has(session);
+    const observe = async () => {
+      const { clients: listed, silent } = await listSessions(ensemble);
+      for (const { session } of listed) connected.add(session);
+      if (clients.some(isAwaited)) await log.catchUp(deadline);
+      // Without any answer to `cons`, a client that only reads would be awaited in vain.
+      return {
+        done: !clients.some(isAwaited) || silent.length === ensemble.servers.length,
+        found: "",
+        silent,
+      };
+    };
+    const { silent } = await waitFor(observe, { timeoutMs: RECONNECT_TIMEOUT_MS, everyMs: POLL_INTERVAL_MS });
+    const absent = clients.filter(({ session }) => !isBack(session));
+    return {
+      reconnected: clients.length - absent.length,
+      expired: absent.filter((client) => !isAwaited(client)),
+      missing: absent.filter(isAwaited),
+      silent,
+    };
+  },
+});
+
+/** The last lines of a run: a warning for each group of clients that has not reconnected, or that all have. */
+export function describeReconnected({ reconnected, expired, missing, silent }: ReconnectResult): string[] {
+  if (expired.length + missing.length === 0)
+    return [`verified: ${reconnected} of ${reconnected} clients whose sessions were kept have reconnected`];
+  const advice = "Check that they run and can reach the new servers.";
+  const ofMissing =
+    silent.length > 0
+      ? `it is unknown whether these clients have reconnected, because ${silent.join(", ")} did not answer cons ` +
+        `(4lw.commands.whitelist): ${formatClients(missing)}.`
+      : `these clients have not reconnected since the cutover: ${formatClients(missing)}. ${advice}`;
+  const ofExpired =
+    "these clients did not reconnect in time, or have died since, and their sessions and ephemerals are gone: " +
+    `${formatClients(expired)}. ${advice}`;
+  const warnings = [...(expired.length > 0 ? [ofExpired] : []), ...(missing.length > 0 ? [ofMissing] : [])];
+  return warnings.map((warning) => `warning: ${warning}`);
+}
+
+function formatClients(clients: ReconnectResult["missing"]): string {
+  const named = clients.slice(0, MAX_NAMED_CLIENTS).map(({ session, address }) => {
+    const name = `session ${showZxid(BigInt(session))}`;
+    return address === undefined ? name : `${address} (${name})`;
+  });
+  const more = clients.length - named.length;
+  return `${named.join(", ")}${more > 0 ? ` and ${more} more` : ""}`;
+}
+
+/** Consumers and their writers are left out, because they are restarted, and have checks of their own. */
+function listPromisedClients(move: Run): ReconnectResult["missing"] {
+  if (!handOverSessions.isIn(move.plan)) return [];
+  const results: Parameters<typeof keptIn>[0] = { resultIfAny: (kind, id) => kind.resultIn(move, id) };
+  const answers = collectAnswers(results);
+  const addresses = new Map(answers.flatMap(({ connected = {} }) => Object.entries(connected)));
+  const ofConsumers = new Set(
+    answers.flatMap(({ ofConsumers: owned = [] }) => owned.map(({ session }) => session)),
+  );
+  const writers = keepSessions.paramsIn(move.plan)?.writersAt ?? [];
+
+  // A kept session may have had no client. Only an answer of all servers shows that.
+  const complete = answers.findLast(({ silent }) => silent?.length === 0)?.connected;
+  const survivors = handOverSessions.resultIn(move)?.sessions;
+  const survived = survivors && new Set(survivors);
+  const isKept = keptIn(results);
+  return (complete ? Object.keys(complete) : (survivors ?? [...addresses.keys()]))
+    .filter((session) => (survived?.has(session) ?? isKept(BigInt(session))) && !ofConsumers.has(session))
+    .map((session) => ({ session, address: addresses.get(session) }))
+    .filter(({ address }) => address === undefined || !writers.includes(address));
+}
+
+/** What the leader's log says about sessions since the cutover. Ids are in decimal. */
+class SessionLog {
+  /** Sessions in which a client has sent a request. Clients count their requests from 1, and a leader's own have 0. */
+  readonly active = new Set<string>();
+  readonly expired = new Set<string>();
+  private reader: LogReader | undefined;
+
+  constructor(
+    private readonly ensemble: Ensemble,
+    private readonly cutoverZxid: bigint,
+  ) {}
+
+  /** A log that cannot be read clears nobody: those clients are then reported as missing. */
+  async catchUp(signal: AbortSignal): Promise<void> {
+    const statuses = await this.ensemble.status({ quick: true });
+    const [leader] = statuses.flatMap(({ server, answer }) =>
+      answer?.kind === "serving" && isLead(answer.mode) ? { server, zxid: answer.zxid } : [],
+    );
+    if (!leader) return;
+    if (this.reader?.server.name !== leader.server.name)
+      this.reader = new LogReader(leader.server, this.reader?.last ?? this.cutoverZxid);
+    try {
+      for await (const transactions of this.reader.upTo(leader.zxid, signal)) {
+        for (const { clientId, cxid, type } of transactions.map(headerOf)) {
+          if (cxid > 0) this.active.add(`${clientId}`);
+          else if (type === OpCode.closeSession) this.expired.add(`${clientId}`);
+        }
+      }
+    } catch (error) {
+      if (!(error instanceof MigrationError)) throw error;
+    }
+  }
+}

@@ -1,0 +1,61 @@
+/**
+ * Waits until nobody writes to an ensemble that keeps serving other clients. If a consumer did not pause, the copied
+ * files would not have what it writes during the copy.
+ */
+import { z } from "zod";
+import { MigrationError } from "../../../engine/errors";
+import type { Step } from "../../../engine/step";
+import { waitFor } from "../../../engine/wait";
+import { formatAnswer } from "../../protocol/srvr";
+import { defineServerStep, runsOnce, zxidParam } from "../definition/define-step";
+import { showZxid } from "../../protocol/files/file-name";
+import type { MoveArgs, MoveFacts } from "../definition/move";
+
+export function noWritesStep({ from }: MoveArgs, { donor }: MoveFacts): Step {
+  return noWrites.step({ server: from.server(donor) }, { params: { unchangedMs: 2000, timeoutMs: 60_000 } });
+}
+
+export const noWrites = defineServerStep({
+  kind: "zk.noWrites",
+  id: "origin stands still",
+  role: "fence",
+  params: z.object({
+    /** How long there must be no write. */
+    unchangedMs: z.number(),
+    timeoutMs: z.number(),
+  }),
+  /** Of the last write. */
+  result: z.object({ zxid: zxidParam }),
+  describe: () => ({ action: "wait until the last zxid stands still" }),
+  observe: runsOnce("the zxid stood still", "not watched yet"),
+  async apply({ server, host, params }) {
+    let last: { zxid: bigint; since: number } | undefined;
+    const observation = await waitFor(
+      async () => {
+        const answer = await server.status();
+        if (answer.kind !== "serving") {
+          // The other servers may take writes meanwhile. So the wait begins again when this one is back.
+          last = undefined;
+          return { done: false, found: formatAnswer(answer) };
+        }
+        const { zxid } = answer;
+        if (last?.zxid !== zxid) last = { zxid, since: performance.now() };
+        const done = performance.now() - last.since >= params.unchangedMs;
+        return { done, found: `zxid ${showZxid(zxid)}` };
+      },
+      { timeoutMs: params.timeoutMs },
+    );
+    if (!last)
+      throw new MigrationError(
+        "writes-not-observable",
+        `${host.name}: the server does not serve (${observation.found}), so it cannot show whether somebody still writes. ` +
+          "Check its log, and run the same command again.",
+      );
+    if (observation.done) return { zxid: last.zxid.toString() };
+    throw new MigrationError(
+      "writes-continue",
+      `${host.name}: the zxid keeps changing (${observation.found}): somebody still writes. ` +
+        "Either a pause command had no effect, or the client is not a consumer. ZooKeeper's `cons` command lists the clients.",
+    );
+  },
+});

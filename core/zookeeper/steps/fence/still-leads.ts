@@ -1,0 +1,83 @@
+/**
+ * Makes sure that the server whose files are copied still leads, right before its ensemble is stopped.
+ *
+ * Only the leader has everything that is acknowledged up to the last moment, so it is stopped last. Another server may
+ * take the lead while a move is prepared, or while its run is interrupted. If no server can lead any more, nothing is
+ * acknowledged either. That is the case when a run starts over after it has stopped them.
+ */
+import { z } from "zod";
+import { Refusal } from "../../../engine/errors";
+import type { Observation, Step } from "../../../engine/step";
+import { waitFor } from "../../../engine/wait";
+import { formatEach, isLead, isLed, runs, type Answered } from "../../protocol/srvr";
+import { defineServerStep, type ContextOf } from "../definition/define-step";
+import { observersIn, type Server } from "../../server/ensemble";
+import { stopId } from "../service/stop";
+import type { MoveArgs, MoveFacts } from "../definition/move";
+import { namesParam } from "../definition/params";
+
+const params = z.object({
+  /** Those that can be reached. */
+  servers: namesParam,
+  observers: namesParam,
+});
+
+type Context = ContextOf<typeof params, { readonly server: Server }>;
+
+export function stillLeadsStep({ from }: MoveArgs, { donor, reachableFrom: servers }: MoveFacts): Step {
+  const server = from.server(donor);
+  return stillLeads.step(
+    { server },
+    {
+      id: `${donor} still leads`,
+      params: { servers, observers: observersIn(from) },
+      holdsUntil: stopId(server),
+    },
+  );
+}
+
+/** Long enough for an election or a busy server, but not longer, because the writers are waiting. */
+const PATIENCE_MS = 10_000;
+
+export const stillLeads = defineServerStep({
+  kind: "zk.leads",
+  role: "check",
+  preview: { name: "whether the leader has changed", runs: "always" },
+  params,
+  describe: () => ({ action: "make sure that it still leads" }),
+  async observe(context) {
+    const { held, found } = await leadOf(context);
+    return { done: held, found };
+  },
+  async apply(context) {
+    const { held, found } = await waitFor(() => leadOf(context), { timeoutMs: PATIENCE_MS });
+    if (held) return;
+    const { name } = context.server;
+    throw new Refusal([
+      {
+        code: "leader-changed",
+        where: name,
+        found,
+        expected: `${name} in the lead, as when the move was planned: its files are taken, and it is stopped last`,
+        fix: "Run the same command again: it plans the move from the server that leads then.",
+      },
+    ]);
+  },
+});
+
+/** `done` once the leader is known, so not during an election. `held` if this server leads, or no server can. */
+async function leadOf({
+  server,
+  params: { servers, observers },
+}: Context): Promise<Observation & { readonly held: boolean }> {
+  const whole = server.ensemble.with({ observers });
+  const answers = await whole.only(servers).voters.status();
+  const isMost = (some: readonly Answered[]) => some.length >= whole.quorum;
+  const leads = ({ answer }: Answered) => answer?.kind === "serving" && isLead(answer.mode);
+  const serving = answers.filter(isLed);
+  const moved = serving.some((one) => leads(one) !== (one.name === server.name));
+  // A leader that has just lost its followers still answers as leader. Without a quorum it does not count.
+  const leadsMost = serving.some(leads) && isMost(serving);
+  const held = !moved && (leadsMost || !isMost(answers.filter(runs)));
+  return { done: moved || held, held, found: formatEach(answers) };
+}

@@ -1,0 +1,31 @@
+/**
+ * Marks a host of the target: the rollback is closed. `pulumi destroy` then removes the resources and touches no host,
+ * even if Pulumi's state was lost.
+ */
+import { z } from "zod";
+import type { Step } from "../../../engine/step";
+import { FINALIZED_MARK, makeFolder } from "../../../journal/folder";
+import type { Host } from "../../../host/contract";
+import { defineServerStep } from "../definition/define-step";
+import type { Server } from "../../server/ensemble";
+
+export function markFinalizedStep(server: Server): Step {
+  return markFinalized.step({ server }, { id: `mark ${server.name}`, params: {}, pointOfNoReturn: true });
+}
+
+export const markFinalized = defineServerStep({
+  kind: "zk.finalize",
+  role: "cleanup",
+  params: z.object({}),
+  describe: () => ({ action: "mark the rollback as closed" }),
+  async observe({ host }) {
+    const done = (await host.readFile(FINALIZED_MARK)) !== undefined;
+    return { done, found: done ? "marked" : "not marked" };
+  },
+  apply: ({ runtime, host }) => writeFinalizedMark(host, runtime.migration),
+});
+
+export async function writeFinalizedMark(host: Host, migration: string): Promise<void> {
+  const mark = { migration, journal: await makeFolder(host, migration) };
+  await host.writeFile(FINALIZED_MARK, `${JSON.stringify(mark)}\n`, { mode: "0600" });
+}

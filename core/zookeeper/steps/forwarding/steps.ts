@@ -1,0 +1,108 @@
+/** The steps that try, begin, keep, stop and remove the forwarding of a client port (`rules.ts`). */
+import { z } from "zod";
+import { Refusal } from "../../../engine/errors";
+import type { Observation, Step } from "../../../engine/step";
+import { defineMoveStep, defineServerStep, handlersOf, runsOnce } from "../definition/define-step";
+import { formatServers, type Server, type FromTo } from "../../server/ensemble";
+import { forwardingFrom, partnerOf, portPairsOf } from "../../server/forwarding-pairs";
+import {
+  beginForwarding,
+  forwardingOf,
+  keepForwarding,
+  removeForwarding,
+  stopForwarding,
+  type ForwardingState,
+} from "../../server/forwarding-rules";
+import { hasBackup } from "../../server/data/backup";
+import { tryForwarding } from "./try-forwarding";
+
+const params = z.object({});
+
+export function tryForwardingStep(move: FromTo): Step {
+  return trial.step(move, { params: {} });
+}
+
+const trial = defineMoveStep({
+  kind: "zk.tryForwarding",
+  id: "try forwarding",
+  role: "check",
+  preview: { name: "a trial of the forwarding", runs: "always" },
+  params,
+  describe: ({ from }) => ({ action: `try the forwarding from ${formatServers(from)}, on a spare port` }),
+  observe: runsOnce("it works", "not tried yet"),
+  async apply(move) {
+    const { to, run } = move;
+    const backup = { dataDir: to.dataDir, dataLogDir: to.dataLogDir, run };
+    // A run that has made its backups passed this trial before it started over. By now, our own rule may refuse it.
+    if ((await Promise.all(to.servers.map(({ host }) => hasBackup(host, backup)))).includes(true)) return;
+    const problems = await tryForwarding(move);
+    if (problems.length > 0) throw new Refusal(problems);
+  },
+});
+
+/** Comes after the other side is open, and before the clients that wait are told. */
+export function forwardStep(move: FromTo, { name }: Server): Step {
+  return forward.step(move, { id: `forward ${name}`, host: name, params: {} });
+}
+
+const forward = defineMoveStep({
+  kind: "zk.forward",
+  role: "resume",
+  params,
+  describe: ({ hostName, ...move }) => ({
+    action: `forward port ${portPairsOf(move)
+      .map(([port]) => port)
+      .join(" and ")} to ${partnerOf(move, hostName).name} (firewall)`,
+  }),
+  observe: runsOnce("forwarded", "not forwarded yet"),
+  apply: (context) => beginForwarding(forwardingFrom(context, context.step.host)),
+});
+
+export function keepForwardingStep(server: Server): Step {
+  return keep.step({ server }, { id: `keep forwarding ${server.name}`, params: {} });
+}
+
+const keep = defineServerStep({
+  kind: "zk.keepForwarding",
+  role: "cleanup",
+  params,
+  describe: () => ({
+    action: "keep forwarding after a reload of the firewall, and with systemd after a reboot",
+  }),
+  observe: ({ server }) => observeForwarding(server, "kept"),
+  apply: ({ server }) => keepForwarding(server.endpoint),
+});
+
+/** For a host whose server is about to take clients again. */
+export function stopForwardingStep(server: Server): Step {
+  return stop.step({ server }, { id: `stop forwarding ${server.name}`, params: {}, pointOfNoReturn: true });
+}
+
+const stop = defineServerStep({
+  kind: "zk.stopForwarding",
+  role: "resume",
+  params,
+  describe: ({ server }) => ({ action: `stop forwarding port ${server.ensemble.clientPort}` }),
+  observe: runsOnce("not forwarded", "perhaps forwarded"),
+  apply: ({ server }) => stopForwarding(server.endpoint),
+});
+
+export function removeForwardingStep(server: Server): Step {
+  return remove.step({ server }, { id: `remove forwarding ${server.name}`, params: {} });
+}
+
+const remove = defineServerStep({
+  kind: "zk.removeForwarding",
+  role: "cleanup",
+  params,
+  describe: ({ server }) => ({ action: `remove the forwarding of port ${server.ensemble.clientPort}` }),
+  observe: ({ server }) => observeForwarding(server, "none"),
+  apply: ({ server }) => removeForwarding(server.endpoint),
+});
+
+async function observeForwarding({ endpoint }: Server, wanted: ForwardingState): Promise<Observation<never>> {
+  const state = await forwardingOf(endpoint);
+  return { done: state === wanted, found: `forwarding: ${state}` };
+}
+
+export const forwardingHandlers = handlersOf([trial, forward, keep, stop, remove]);

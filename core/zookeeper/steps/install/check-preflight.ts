@@ -1,0 +1,229 @@
+/** Checks what a host must offer before ZooKeeper is installed on it. Pure. */
+import { defineProblem, type Problem } from "../../../engine/errors";
+import type { Listener } from "../../../host/sockets";
+import type { EnsembleArgs } from "../../config/args";
+import { foldersInHome, homeOf } from "../../config/args";
+import { isOurs, portsOf, type HostFacts, type SeenHost } from "./preflight";
+import { settingsOf } from "../../config/config-files";
+import { MAIN_CLASS } from "../../discovery/process";
+import { isEnabled } from "../../config/setting-values";
+
+/** Room for the release, some snapshots and logs. With less, the installation would only fail later. */
+const NEEDED_KIB = 1024 * 1024;
+/** With a larger difference, times in the journal and in the servers' logs can no longer be compared. */
+const CLOCK_TOLERANCE_MS = 30_000;
+
+/** All reasons not to install, from every host. Empty if there are none. */
+export function checkPreflight(args: EnsembleArgs, facts: readonly HostFacts[]): Problem[] {
+  const hosts = facts.flatMap(({ name, seen, unreachable }) =>
+    seen ? checkHost(args, name, seen) : [unreachableHost(name, unreachable ?? "no answer")],
+  );
+  return [
+    ...foldersInHome(args).map((argument) => checkFolder(args, argument)),
+    ...(isEnabled(settingsOf(args), "leaderServes") ? [] : [targetLeaderHidden()]),
+    ...hosts,
+  ];
+}
+
+const checkFolder = defineProblem(
+  "folder-inside-release",
+  (args: EnsembleArgs, argument: "dataDir" | "dataLogDir" | "logDir") => ({
+    where: argument,
+    found: args[argument],
+    expected: `a folder outside of ${homeOf(args)}, which is replaced and removed with its release`,
+    fix: `Choose another ${argument}.`,
+  }),
+);
+
+const unreachableHost = defineProblem("install-host-unreachable", (name: string, why: string) => ({
+  where: name,
+  found: `no SSH connection: ${why}`,
+  expected: "every host of the ensemble reachable over SSH",
+  fix: `Check hosts.${name}.connection for a typo, and the host itself.`,
+}));
+
+function checkHost(args: EnsembleArgs, name: string, seen: SeenHost): Problem[] {
+  const problems: Problem[] = [];
+  const check = (problem: Omit<Problem, "where"> & { readonly where?: string }) =>
+    problems.push({ where: name, ...problem });
+  if (!seen.isRoot) {
+    // Other users would see less, because programs in sbin are not on their PATH. So the other checks are skipped.
+    check({
+      code: "install-needs-root",
+      found: "a login that is not root",
+      expected: "root, or a user with sudo",
+      fix: `Set hosts.${name}.sudo: true, or connection.user. In a stack's configuration, ssh: { sudo: true } is for all hosts.`,
+    });
+    return problems;
+  }
+  // The other checks would advise changes to the files, unit and ports of a server that others depend on.
+  const occupied = seen.otherVersion === undefined ? checkOtherServers(args, name, seen) : [];
+  if (occupied.length > 0) return occupied;
+  if (seen.missingTools.length > 0) {
+    check({
+      code: "install-tools-missing",
+      found: `no ${seen.missingTools.join(", ")}`,
+      expected: "coreutils, tar and util-linux installed",
+      fix: "Install them.",
+    });
+  }
+  if (args.service === "systemd" && seen.runsSystemd === false) {
+    check({
+      code: "systemd-missing",
+      found: "a host that does not run systemd",
+      expected: "systemd, since service is systemd",
+      fix: "Set service: zkServer, and see to it yourself that the servers start after a reboot.",
+    });
+  }
+  if (args.service === "systemd" && seen.otherUnit !== undefined) {
+    check({
+      code: "unit-name-taken",
+      found: `another zookeeper.service, ${seen.otherUnit}`,
+      expected: "no unit of that name, since ours would replace it",
+      fix: "Set service: zkServer, or use another host. Only if no server runs from that unit, it may be disabled and renamed instead.",
+    });
+  }
+  if (seen.javaError !== undefined) {
+    check({
+      code: "java-broken",
+      found: `a Java that does not start: ${seen.javaError}`,
+      expected: "that java -version works",
+      fix: "Repair it. Look at JAVA_HOME and JAVA_TOOL_OPTIONS of the login, too.",
+    });
+  } else if (!seen.java) {
+    check({
+      code: "java-missing",
+      found: `no java on the PATH${args.service === "systemd" ? " of systemd's units" : ""}`,
+      expected: "a Java 8, 11 or 17 runtime",
+      fix: "Install one, for example openjdk-17-jre-headless. The stack in stacks/prepare-hosts does that: see docs/getting-started.md.",
+    });
+  } else if (seen.java.major < 8) {
+    check({
+      code: "java-too-old",
+      found: `Java ${seen.java.version}`,
+      expected: "Java 8 or newer",
+      fix: "Install one.",
+    });
+  }
+  if (seen.otherVersion !== undefined) {
+    check({
+      code: "other-version-installed",
+      found: `ZooKeeper ${seen.otherVersion} installed, with this dataDir`,
+      expected: `${args.version}, or none: the version of an ensemble stays`,
+      fix:
+        `Keep version: ${seen.otherVersion}; or make a second ZooKeeperEnsemble on other hosts, move to it with a ` +
+        "ZkDataMigration, then remove this one.",
+    });
+  }
+  if (seen.java && seen.refusedFlags !== undefined) {
+    check({
+      code: "jvm-flags-refused",
+      found: `jvm.flags with which Java ${seen.java.version} does not start: ${seen.refusedFlags}`,
+      expected: "flags that it knows",
+      fix: "Remove it from jvm.flags. You need no flags for a log of the garbage collection: there is one.",
+    });
+  }
+  for (const [path, owner] of seen.foreignFiles) {
+    check({
+      code: "old-data-owner-differs",
+      found: `older data that belongs to ${owner}`,
+      expected: `${args.runAs}, as whom the server runs and reads it`,
+      fix: `Choose other folders. Or, if no other server uses this data, run \`chown -R ${args.runAs}: ${path.replace(/(\/version-2)\/.*/, "$1")}\`.`,
+      where: `${name}:${path}`,
+    });
+  }
+  // A folder that is named inside the release, or that another version has, is refused for that reason already.
+  if (foldersInHome(args).length === 0 && seen.otherVersion === undefined)
+    problems.push(...(seen.folders ?? []));
+  // If another version is installed, its own server may be the one that listens.
+  for (const [argument, port] of seen.otherVersion === undefined ? portsOf(args) : []) {
+    const listener = seen.listeners.get(port);
+    if (listener && !isOurs(args, listener)) {
+      check({
+        code: "port-taken",
+        found: `port ${port} taken by ${formatListener(listener)}`,
+        expected: `${argument} free`,
+        fix: listener.args.some((arg) => MAIN_CLASS.test(arg))
+          ? `Choose another ${argument}. That process is a ZooKeeper server, so leave it running.`
+          : `Stop that process or choose another ${argument}.`,
+      });
+    }
+  }
+  for (const [dir, free] of seen.freeKiB) {
+    if (free < NEEDED_KIB) {
+      check({
+        code: "install-disk-full",
+        found: `${Math.floor(free / 1024)} MiB free`,
+        expected: `at least ${NEEDED_KIB / 1024} MiB`,
+        fix: "Free some space, or choose another folder.",
+        where: `${name}:${dir}`,
+      });
+    }
+  }
+  if (seen.memoryKiB < kibibytesOf(args.jvm.maxHeap)) {
+    check({
+      code: "heap-too-large",
+      found: `${Math.floor(seen.memoryKiB / 1024)} MiB of memory`,
+      expected: `more than jvm.maxHeap, which is ${args.jvm.maxHeap}`,
+      fix: "Set jvm: { initialHeap: …, maxHeap: … } to less, or take a larger host.",
+    });
+  }
+  if (Math.abs(seen.clockOffsetMs) > CLOCK_TOLERANCE_MS) {
+    check({
+      code: "clock-offset",
+      found: `a clock ${Math.round(seen.clockOffsetMs / 1000)} s away from the operator's`,
+      expected: `within ${CLOCK_TOLERANCE_MS / 1000} s`,
+      fix: "Set the clock (chrony, ntpd).",
+    });
+  }
+  return problems;
+}
+
+function checkOtherServers(
+  args: EnsembleArgs,
+  name: string,
+  { otherServer, dataUsers = [] }: SeenHost,
+): Problem[] {
+  const pids = dataUsers.filter((pid) => pid !== otherServer?.pid);
+  return [
+    ...(otherServer ? [hostServesAnother(name, args.clientPort, otherServer)] : []),
+    ...pids.map((pid) => dataInUse(name, pid)),
+  ];
+}
+
+const hostServesAnother = defineProblem(
+  "host-serves-another-ensemble",
+  (name: string, port: number, { pid, znodes }: NonNullable<SeenHost["otherServer"]>) => ({
+    where: name,
+    found: `another ZooKeeper on port ${port} (pid ${pid}${znodes === undefined ? "" : `, ${znodes} znodes`})`,
+    expected: "a host for the new ensemble",
+    fix:
+      "This host serves ZooKeeper with data: are the sides swapped? Then exchange source and target. " +
+      "Leave that server running: others may work with it.",
+  }),
+);
+
+const dataInUse = defineProblem("data-directory-in-use", (name: string, pid: number) => ({
+  where: name,
+  found: `a running ZooKeeper (pid ${pid}) that keeps its data in dataDir or dataLogDir`,
+  expected: "directories that no other server uses, because an existing ensemble cannot be adopted",
+  fix: "Leave that server and its files as they are. Choose other directories or hosts, and migrate the data to them.",
+}));
+
+const targetLeaderHidden = defineProblem("leader-serves-unsupported", () => ({
+  where: "zooCfg",
+  found: "leaderServes=no, with which the leader reports neither its role nor its last zxid",
+  expected: "leaderServes=yes, which is ZooKeeper's default",
+  fix: "Leave that setting out of zooCfg and jvm.flags.",
+}));
+
+/** `5120m` → 5242880 */
+export function kibibytesOf(heap: string): number {
+  const unit = { k: 1, m: 2 ** 10, g: 2 ** 20 }[heap.slice(-1).toLowerCase()] ?? NaN;
+  return parseInt(heap) * unit;
+}
+
+/** `pid 77 (java)` */
+function formatListener({ pid, args }: Listener): string {
+  return `pid ${pid} (${args[0]?.split("/").pop() ?? "?"})`;
+}

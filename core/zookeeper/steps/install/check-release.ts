@@ -1,0 +1,81 @@
+/**
+ * Checks the release before any host gets it. A file on the operator's machine is read whole. Of a URL, each host
+ * fetches the beginning, and checks the SHA-512 when it installs.
+ */
+import { createHash } from "node:crypto";
+import { readFile } from "node:fs/promises";
+import { constants, gunzipSync } from "node:zlib";
+import { defineProblem, type Problem } from "../../../engine/errors";
+import type { Host } from "../../../host/contract";
+import { localPath } from "../../../host/local-path";
+import { look } from "../../../host/look";
+import type { EnsembleArgs } from "../../config/args";
+import { DOWNLOAD } from "./fetch";
+
+type Release = Pick<EnsembleArgs, "distribution" | "version">;
+
+/** Enough of an archive for the name of its first file. */
+const HEAD_BYTES = 4096;
+
+/** @param hosts those that do not have the release yet */
+export async function checkRelease(release: Release, hosts: readonly Host[]): Promise<Problem[]> {
+  const { url, path = "" } = release.distribution;
+  if (hosts.length === 0) return [];
+  if (url === undefined) return checkFile(release, localPath(path));
+  return (await Promise.all(hosts.map((host) => checkUrl(release, url, host)))).flat();
+}
+
+async function checkFile(release: Release, path: string): Promise<Problem[]> {
+  const wanted = release.distribution.sha512.toLowerCase();
+  const archive = await readFile(path).catch(() => undefined);
+  const sum = archive && createHash("sha512").update(archive).digest("hex");
+  if (archive && sum === wanted) return checkHead(release, path, archive.subarray(0, HEAD_BYTES));
+  return [
+    {
+      code: "release-file-invalid",
+      where: "distribution.path",
+      found: archive ? `SHA-512 ${sum} of ${path}` : `no file ${path} that can be read`,
+      expected: `SHA-512 ${wanted}`,
+      fix: "Fetch the release again, or compare distribution.sha512 with the .sha512 file published beside it.",
+    },
+  ];
+}
+
+/** The download's error about the closed pipe is printed too. It counts only if nothing has come. */
+const FETCH_HEAD = `${DOWNLOAD}
+exec 3>&1
+{ download "$1" - | head -c ${HEAD_BYTES} | base64 | sed 's/^/head=/' >&3; } 2>&1 | sed 's/^/said=/'`;
+
+async function checkUrl(release: Release, url: string, host: Host): Promise<Problem[]> {
+  const found = await look(host, FETCH_HEAD, { args: [url], timeoutMs: 120_000 });
+  const head = Buffer.from(found("head").join(""), "base64");
+  if (head.length > 0) return checkHead(release, url, head);
+  return [
+    {
+      code: "release-url-fails",
+      where: `${host.name}: distribution.url`,
+      found: `no download of ${url}: ${found("said").at(-1) ?? "an empty answer"}`,
+      expected: "a URL that each new host can fetch",
+      fix: "Correct it. Or fetch the release yourself, and name the file in distribution.path.",
+    },
+  ];
+}
+
+/** A tar archive begins with the name of its first file, in 100 bytes. Apache's is `apache-zookeeper-3.7.1-bin/…`. */
+function checkHead({ version }: Release, origin: string, head: Buffer): Problem[] {
+  let first: string;
+  try {
+    first = gunzipSync(head, { finishFlush: constants.Z_SYNC_FLUSH }).toString("latin1", 0, 100);
+  } catch {
+    return [otherRelease(`${origin}, which is no .tar.gz`, version)];
+  }
+  const named = /zookeeper-(\d+\.\d+\.\d+(?:-alpha|-beta)?)/.exec(first)?.[1] ?? version;
+  return named === version ? [] : [otherRelease(`ZooKeeper ${named} in ${origin}`, version)];
+}
+
+const otherRelease = defineProblem("release-differs", (found: string, version: string) => ({
+  where: "distribution",
+  found,
+  expected: `the binary release of version ${version}`,
+  fix: "Correct version, or distribution.",
+}));

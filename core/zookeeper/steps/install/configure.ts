@@ -1,0 +1,78 @@
+/** Writes the configuration files of a server that does not run, and creates the folders that they name. */
+import { posix } from "node:path";
+import { z } from "zod";
+import type { Step } from "../../../engine/step";
+import { configFiles, encodingOf, UNIT_PATH, type ConfigFile } from "../../config/config-files";
+import type { EnsembleArgs } from "../../config/args";
+import { nameParam } from "../definition/define-step";
+import { defineInstallStep } from "./define";
+import { openAmong, type ServerState } from "./observe";
+import { makeDirectories, SAFE_PATHS } from "../../../host/safe-paths";
+
+const params = z.object({
+  /** Those that are missing or different on the host, without their folders. */
+  files: z.array(nameParam),
+  javaMajor: z.int(),
+});
+
+export function configureStep(
+  installed: EnsembleArgs,
+  { name, javaMajor }: ServerState,
+  differing: readonly ConfigFile[],
+): Step {
+  const files = differing.map(nameOf);
+  return configure.step({ installed }, { id: `configure ${name}`, host: name, params: { files, javaMajor } });
+}
+
+export const configure = defineInstallStep({
+  kind: "zk.configure",
+  role: "prepare",
+  params,
+  describe: ({ params: { files } }) => ({ action: `write ${files.join(", ")}` }),
+  async observe({ host, installed, params: which }) {
+    for (const file of filesOf(installed, host.name, which)) {
+      const found = await host.readFile(file.path);
+      const isSame =
+        found?.toString(encodingOf(file)) === file.content && (await openAmong(host, [file])).length === 0;
+      if (!isSame) return { done: false, found: `${file.path} is different` };
+    }
+    return { done: true, found: "the files are as they should be" };
+  },
+  async apply({ host, installed, params: which }) {
+    const { runAs, dataDir, dataLogDir, logDir } = installed;
+    const files = filesOf(installed, host.name, which);
+    await host.script(FOLDERS, [runAs, dataDir, dataLogDir, logDir]);
+    const parents = files.flatMap(({ path, secret }) => (secret ? posix.dirname(path) : []));
+    if (parents.length > 0) await makeDirectories(host, parents);
+    await Promise.all(
+      files.map((file) =>
+        host.writeFile(file.path, Buffer.from(file.content, encodingOf(file)), {
+          mode: file.mode,
+          owner: file.owner,
+        }),
+      ),
+    );
+    if (files.some(({ path }) => path === UNIT_PATH)) {
+      await host.script("systemctl daemon-reload && systemctl enable zookeeper");
+    }
+  },
+});
+
+function filesOf(installed: EnsembleArgs, name: string, { files, javaMajor }: z.output<typeof params>) {
+  return configFiles(installed, name, javaMajor).filter((file) => files.includes(nameOf(file)));
+}
+
+function nameOf({ path, secret }: ConfigFile): string {
+  return secret ?? posix.basename(path);
+}
+
+/** $1 user; then the folders that belong to it. */
+const FOLDERS = `
+${SAFE_PATHS}
+set -e
+user=$1; shift
+for dir in "$@"; do
+  enter_dir "$dir" create
+  chown "$user:" .
+  chmod 0750 .
+done`;

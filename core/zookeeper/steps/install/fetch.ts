@@ -1,0 +1,81 @@
+/** Copies a release's archive to a host and checks its SHA-512 there. Nothing is unpacked before that. */
+import { createReadStream } from "node:fs";
+import { z } from "zod";
+import { Refusal } from "../../../engine/errors";
+import type { Observation, Step } from "../../../engine/step";
+import type { Host } from "../../../host/contract";
+import { localPath } from "../../../host/local-path";
+import { homeOf, type EnsembleArgs } from "../../config/args";
+import { defineInstallStep } from "./define";
+import { archiveOf, isUnpacked } from "./release";
+import { makeDirectories, removePath, SAFE_PATHS } from "../../../host/safe-paths";
+
+const FETCH_TIMEOUT_MS = 600_000;
+
+/** A shell function: `download URL FILE`. The file `-` is the standard output. */
+export const DOWNLOAD = `
+download() {
+  if command -v curl >/dev/null; then curl -fsSL --connect-timeout 15 --retry 3 -o "$2" -- "$1"
+  elif command -v wget >/dev/null; then wget -nv -T 15 -t 4 -O "$2" -- "$1"
+  else echo "neither curl nor wget is installed: give distribution.path instead of url" >&2; return 1; fi
+}`;
+
+/** $1 URL $2 file. curl and wget follow a link at their output, so they write into a private directory. */
+const DOWNLOAD_ARCHIVE = `
+${SAFE_PATHS}
+${DOWNLOAD}
+enter_parent "$2"
+scratch=$file_name.part
+rm -rf "./$scratch"
+enter_scratch "$scratch"
+trap 'cd -P .. && rm -rf "./$scratch"' EXIT
+download "$1" archive && mv -fT archive "../$file_name"`;
+
+export function fetchStep(installed: EnsembleArgs, name: string): Step {
+  return fetchRelease.step({ installed }, { id: `fetch ${name}`, host: name, params: {} });
+}
+
+export const fetchRelease = defineInstallStep({
+  kind: "zk.fetch",
+  role: "prepare",
+  params: z.object({}),
+  describe({ installed }) {
+    const { url, path } = installed.distribution;
+    return { action: `${url === undefined ? `receive ${path}` : `fetch ${url}`}, check its SHA-512` };
+  },
+  async observe({ host, installed }) {
+    const home = homeOf(installed);
+    if (await isUnpacked(host, home)) return { done: true, found: `${home} is there` };
+    return archiveIs(host, installed);
+  },
+  async apply({ host, installed }) {
+    const { url, path = "", sha512 } = installed.distribution;
+    const archive = archiveOf(installed);
+    await makeDirectories(host, [installed.installDir]);
+    if (url !== undefined)
+      await host.script(DOWNLOAD_ARCHIVE, [url, archive], { timeoutMs: FETCH_TIMEOUT_MS });
+    else await host.writeStream(archive, createReadStream(localPath(path)), { mode: "0600" });
+    const observation = await archiveIs(host, installed);
+    if (observation.done) return;
+    await removePath(host, archive);
+    throw new Refusal([
+      {
+        code: "release-checksum-differs",
+        where: `${host.name}: ${url ?? path}`,
+        found: observation.found,
+        expected: `SHA-512 ${sha512.toLowerCase()}`,
+        fix: "Compare distribution.sha512 with the .sha512 file published beside the release. Nothing was installed.",
+      },
+    ]);
+  },
+});
+
+async function archiveIs(host: Host, installed: EnsembleArgs): Promise<Observation<never>> {
+  const { code, stdout } = await host.run(["sha512sum", archiveOf(installed)], {
+    accept: "any",
+    timeoutMs: 120_000,
+  });
+  if (code !== 0) return { done: false, found: "no archive" };
+  const found = stdout.trim().split(/\s+/)[0] ?? "";
+  return { done: found === installed.distribution.sha512.toLowerCase(), found: `SHA-512 ${found}` };
+}

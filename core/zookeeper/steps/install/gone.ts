@@ -1,0 +1,43 @@
+/**
+ * Finds the servers whose hosts are gone for good. The ensemble is removed without them, so that they cannot block a
+ * rollback.
+ *
+ * A host that only we cannot reach is not gone. The others still see its server, which may have clients that nobody has
+ * counted.
+ */
+import { defineProblem } from "../../../engine/errors";
+import { ifReachable, Refusal } from "../../../engine/errors";
+import { findReachable } from "../../../host/reachable";
+import { runs } from "../../protocol/srvr";
+import type { Ensemble, Server } from "../../server/ensemble";
+
+/** @throws Refusal if a server still runs on a host that we cannot reach */
+export async function findGone({ servers }: Ensemble): Promise<readonly Server[]> {
+  const reachable = await findReachable(servers.map(({ host }) => host));
+  const gone = servers.filter(({ name }) => !reachable.has(name));
+  const others = servers.filter((server) => !gone.includes(server));
+  const problems = await Promise.all(
+    gone.map(async (server) => {
+      const seenBy = await Promise.all(others.map((other) => sees(other, server)));
+      const names = others.filter((_, index) => seenBy[index]).map(({ name }) => name);
+      return names.length > 0 ? [checkRunning(server, names)] : [];
+    }),
+  );
+  if (problems.flat().length > 0) throw new Refusal(problems.flat());
+  return gone;
+}
+
+/** Whether the server answers to another host. */
+async function sees(other: Server, server: Server): Promise<boolean> {
+  return runs({ answer: await ifReachable(server.status({ quick: true, from: other.host })) });
+}
+
+const checkRunning = defineProblem(
+  "running-host-unreachable",
+  ({ name }: Server, seenBy: readonly string[]) => ({
+    where: name,
+    found: `cannot connect over SSH, though its server runs, as ${seenBy.join(" and ")} can see`,
+    expected: "a host that we can reach over SSH, or one that is gone for good",
+    fix: "Fix the SSH connection to it, and run the same command again. Nothing was changed.",
+  }),
+);

@@ -1,0 +1,87 @@
+/** Observes the servers of a managed ensemble: which of its files are on each host, and what each server answers. */
+import type { RuntimeContext } from "../definition/runtime";
+import type { SrvrAnswer } from "../../protocol/srvr";
+import { configFiles, encodingOf, SECRET_MODE, type ConfigFile } from "../../config/config-files";
+import type { EnsembleArgs } from "../../config/args";
+import { RENAMED_MYID } from "../../server/disable";
+import { toMemberData, type MemberData } from "../../server/member-data";
+import { listFiles } from "../../server/data/judge-files";
+import type { HostFacts } from "./preflight";
+import type { Host } from "../../../host/contract";
+import { look } from "../../../host/look";
+
+export interface ServerState {
+  readonly name: string;
+  readonly javaMajor: number;
+  /** Whether the release is unpacked where it should be. */
+  readonly unpacked: boolean;
+  /** `no answer`: the server runs and may serve, but its answer does not tell. */
+  readonly mode: "down" | "no quorum" | "no answer" | "leader" | "follower" | "standalone";
+  /** Content of each configuration file that exists. One with secrets counts only if it is closed to others. */
+  readonly files: ReadonlyMap<string, string>;
+  readonly data: MemberData;
+}
+
+export interface EnsembleObserved {
+  readonly servers: readonly ServerState[];
+}
+
+/** @param hosts from a preflight without problems: every host was reached and has Java */
+export async function observeServers(
+  runtime: RuntimeContext,
+  args: EnsembleArgs,
+  hosts: readonly HostFacts[],
+): Promise<EnsembleObserved> {
+  return { servers: await Promise.all(hosts.map((facts) => observeServer(runtime, args, facts))) };
+}
+
+async function observeServer(
+  runtime: RuntimeContext,
+  args: EnsembleArgs,
+  { name, seen }: HostFacts,
+): Promise<ServerState> {
+  const javaMajor = seen?.java?.major ?? 0;
+  const host = runtime.host(name);
+  const wanted = configFiles(args, name, javaMajor);
+  // Listed before the servers are asked, so that a server that serves is never behind its own files.
+  const dataFiles = await listFiles(host, args);
+  const [answer, open, ...contents] = await Promise.all([
+    runtime.ensemble("target").server(name).status(),
+    openAmong(host, wanted),
+    ...wanted.map(({ path }) => host.readFile(path)),
+  ]);
+  const mode = modeOf(answer);
+  const files = new Map<string, string>();
+  for (const [at, file] of wanted.entries()) {
+    const content = open.includes(file.path) ? undefined : contents[at];
+    if (content !== undefined) files.set(file.path, content.toString(encodingOf(file)));
+  }
+  // A move that continued without this server has renamed its myid. Starting the server renames it back.
+  const myid = `${args.dataDir}/myid`;
+  const renamed = files.has(myid) ? undefined : await host.readFile(`${args.dataDir}/${RENAMED_MYID}`);
+  if (renamed && mode === "down") files.set(myid, renamed.toString("utf8"));
+  return {
+    name,
+    javaMajor,
+    unpacked: seen?.unpacked ?? false,
+    mode,
+    files,
+    data: toMemberData(name, { ...dataFiles, answer }),
+  };
+}
+
+/** The paths of those with secrets that others may read. */
+export async function openAmong(host: Host, files: readonly ConfigFile[]): Promise<string[]> {
+  const args = files.flatMap(({ path, mode }) => (mode === SECRET_MODE ? path : []));
+  return args.length === 0 ? [] : (await look(host, OPEN, { args }))("open");
+}
+
+const OPEN = `for path; do [ ! -e "$path" ] || find -H "$path" -perm /077 -printf 'open=%p\\n'; done`;
+
+function modeOf(answer: SrvrAnswer): ServerState["mode"] {
+  if (answer.kind === "notServing") return "no quorum";
+  if (answer.kind === "refused") return "down";
+  if (answer.kind !== "serving") return "no answer";
+  const mode = answer.mode;
+  return mode === "leader" || mode === "standalone" ? mode : "follower";
+}

@@ -1,0 +1,31 @@
+/** Plans the removal of an ensemble: stop the followers, then the leader, then remove what was installed. Pure. */
+import type { Plan, Stage } from "../../../engine/step";
+import type { EnsembleArgs } from "../../config/args";
+import { type Ensemble, formatServers } from "../../server/ensemble";
+import type { EnsembleFacts } from "../../observation/observe";
+import { stopStep } from "../service/stop";
+import { removeStep } from "./remove";
+
+/** @param ensemble without the hosts that are gone */
+export function planRemoval(args: EnsembleArgs, ensemble: Ensemble, facts: EnsembleFacts): Plan {
+  const isLeader = (name: string) => facts.leader?.name === name;
+  const stops = (leader: boolean): Stage => ({
+    phase: "clean up",
+    steps: ensemble.servers
+      .filter(({ name }) => isLeader(name) === leader)
+      .map((server) => stopStep(ensemble, server, { note: leader ? "leader" : undefined })),
+  });
+  const stages: Stage[] = [
+    stops(false),
+    stops(true),
+    {
+      phase: "clean up",
+      steps: ensemble.servers.map(({ name }) => removeStep(args, name)),
+    },
+  ];
+  return {
+    title: `remove ZooKeeper ${args.version} from ${formatServers(ensemble)}`,
+    operation: { kind: "remove" },
+    stages: stages.filter((stage) => stage.steps.length > 0),
+  };
+}

@@ -1,0 +1,177 @@
+/**
+ * Tries a real login before writes pause. A client whose login fails gets AuthFailed, and a Java client then never
+ * connects again, not even after a rollback.
+ *
+ * The new servers cannot take it: they are stopped, or follow and must not be written to. So each new host runs an empty
+ * standalone server with the same settings and files for a moment, and ZooKeeper's own client logs in there. It uses a
+ * password of the JAAS file, or the host's keytab, and the host's certificate.
+ */
+import { z } from "zod";
+import { namesOf } from "../../../arguments/hosts";
+import { Refusal } from "../../../engine/errors";
+import type { Step } from "../../../engine/step";
+import { look } from "../../../host/look";
+import { freePort } from "../../../host/sockets";
+import { homeOf, type EnsembleArgs } from "../../config/args";
+import { formatEntries, settingsOf } from "../../config/config-files";
+import { runsOnce } from "../definition/define-step";
+import { defineInstallStep } from "./define";
+import { isFlag, JAAS } from "../../config/settings";
+import { LOG_TO_CONSOLE } from "../seed/offline-start";
+import {
+  isTrusted,
+  mayBeClient,
+  needsCertificate,
+  principalOf,
+  namesItsHost,
+} from "../../security/check-own";
+import { configuredFor, readCredentials, tlsIn, type Credentials } from "../../security/credentials";
+import { formatJaas, isKerberos, usersOf, type LoginModule } from "../../security/jaas";
+import { splitPrincipal } from "../../security/keytab";
+
+/** None for an ensemble whose clients need neither a login nor TLS. */
+export function tryLoginSteps(installed: EnsembleArgs): Step[] {
+  const settings = settingsOf(installed);
+  if (!settings.has(JAAS) && !tlsIn(settings).includes("ssl")) return [];
+  return namesOf(installed.hosts).map((host) =>
+    tryLogin.step({ installed }, { id: `try a login on ${host}`, host, params: {} }),
+  );
+}
+
+const SPARE_PORT = 21820;
+
+export const tryLogin = defineInstallStep({
+  kind: "zk.tryLogin",
+  role: "check",
+  preview: { name: "a client's login", runs: "unlessHostsChange" },
+  params: z.object({}),
+  describe: () => ({
+    action: "try a client's login, at an empty server with the same settings on a spare port",
+  }),
+  observe: runsOnce("it works", "not tried yet"),
+  async apply({ host, installed, say }) {
+    const port = await freePort(host, SPARE_PORT);
+    const credentials = await readCredentials(configuredFor(host, installed));
+    const client = await clientOf(credentials);
+    if (credentials.tls.ssl && !client.usesTls)
+      say("TLS is not tried: the server does not take its own certificate from a client");
+    const server = serverEntries(credentials, client.usesTls ? "secureClientPort" : "clientPort", port);
+    const files = [formatEntries(server), formatEntries(client.entries), client.jaas];
+    const flags = installed.jvm.flags
+      .flatMap((flag) => flag.split(/\s+/))
+      .filter((flag) => /^(-D(?!com\.sun\.man)|--add-)/.test(flag));
+    const found = await look(host, TRY, {
+      args: [homeOf(installed), installed.runAs, installed.service, `${host.address}:${port}`, ...flags],
+      stdin: files.map((file) => `${Buffer.from(file).toString("base64")}\n`).join(""),
+      timeoutMs: 180_000,
+    });
+    if (["world", ...client.schemes].every((scheme) => found("acl").includes(scheme))) return;
+    throw new Refusal([
+      {
+        code: "login-trial-failed",
+        where: host.name,
+        found: `that a client cannot log in: ${found("error").join("; ") || `no identity of ${client.schemes.join(" and ")}`}`,
+        expected: "a login with this host's own keytab, password or certificate",
+        fix: `Check that ${installed.runAs} can read the files, and that authProvider.* is set. With Kerberos: the KDC, the clock, and whether the keytab is current.`,
+      },
+    ]);
+  },
+});
+
+/** The real server's, without what makes it a member, and without its ports and folders. */
+function serverEntries(
+  { server: { settings, host } }: Credentials,
+  portKey: string,
+  port: number,
+): Record<string, string> {
+  const isLeftOut =
+    /^(server\.|data(Log)?Dir|(secureC|c)lientPort|client\.portU|metricsProvider\.|autopurge\.|quorum\.auth|standaloneEnabled)/;
+  const kept = [...settings].filter(([key]) => !isFlag(key) && !isLeftOut.test(key));
+  const own = {
+    [portKey]: String(port),
+    [`${portKey}Address`]: host.address,
+    preAllocSize: "64",
+    "admin.enableServer": "false",
+  };
+  return { ...Object.fromEntries(kept), ...own };
+}
+
+interface Client {
+  readonly usesTls: boolean;
+  /** `ZKClientConfig` */
+  readonly entries: Readonly<Record<string, string>>;
+  readonly jaas: string;
+  /** Of the identities that the server must give it. */
+  readonly schemes: readonly string[];
+}
+
+async function clientOf({ server: { settings, host }, login, tls: { ssl } }: Credentials): Promise<Client> {
+  const showsOwn = ssl !== undefined && mayBeClient(ssl.own) && isTrusted(ssl.chain, ssl.trusted);
+  const usesTls =
+    ssl !== undefined && isTrusted(ssl.chain, ssl.trusted) && (showsOwn || !needsCertificate(settings));
+  const module = login && clientModuleOf(login);
+  const isTaken = (key: string) =>
+    key === "fips-mode" || (/^ssl\.(?!quorum)/.test(key) && (showsOwn || !key.includes("keyStore")));
+  const entries = {
+    ...Object.fromEntries([...settings].filter(([key]) => isTaken(key))),
+    ...(usesTls && {
+      "client.secure": "true",
+      clientCnxnSocket: "org.apache.zookeeper.ClientCnxnSocketNetty",
+    }),
+    "sasl.client": String(module !== undefined),
+    // In FIPS mode, which is the default of 3.9, a client does not use DIGEST-MD5. The real ones do.
+    ...(module && !isKerberos(module) && { "fips-mode": "false" }),
+    // Clients make the server's principal from the name that they dial, unless all servers share one.
+    ...(login &&
+      isKerberos(login) &&
+      ((await namesItsHost(host, login))
+        ? { "sasl.client.username": splitPrincipal(principalOf(login)).service }
+        : { "server.principal": principalOf(login) })),
+  };
+  return {
+    usesTls,
+    entries: Object.fromEntries(Object.entries(entries).map(([key, value]) => [`zookeeper.${key}`, value])),
+    jaas: module ? formatJaas("Client", module) : "",
+    schemes: [...(module ? ["sasl"] : []), ...(usesTls && needsCertificate(settings) ? ["x509"] : [])],
+  };
+}
+
+function clientModuleOf(login: LoginModule): LoginModule | undefined {
+  if (isKerberos(login)) return { ...login, options: new Map([...login.options, ["isInitiator", "true"]]) };
+  const [[username, password = ""] = []] = usersOf(login);
+  return username === undefined
+    ? undefined
+    : { ...login, options: new Map(Object.entries({ username, password })) };
+}
+
+/**
+ * $1 home $2 user $3 service $4 address and port, then flags of the JVM. Reads the server's settings, the client's, and its
+ * JAAS file, each as a line of Base64. The ACL `auth` stands for all identities of whoever creates the znode.
+ */
+const TRY = `
+home=$1 user=$2 at=$4
+[ "$3" != systemd ] || { unset JAVA_HOME; PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin; }
+shift 4
+folder=$(mktemp -d) && cd "$folder" || exit 1
+end_server() { [ ! -s pid ] || runuser -u "$user" -- sh -c 'kill "$(cat pid)"' 2>/dev/null; wait; }
+trap 'end_server; rm -rf "$folder"' EXIT; trap 'exit 1' HUP PIPE TERM
+for file in server.cfg client.cfg client.jaas; do read -r line; echo "$line" | base64 -d >$file; done
+echo "dataDir=$folder/data" >>server.cfg
+${LOG_TO_CONSOLE}
+exec 3>server.log 4>client.log
+chown -R "$user:" . || exit 1
+jvm() {
+  exec runuser -u "$user" -- sh -c '[ -s pid ] || echo $$ >pid; exec timeout -k 5 120 "$@"' sh "\${JAVA_HOME:+$JAVA_HOME/bin/}java" \\
+    -Xmx128m -XX:TieredStopAtLevel=1 -cp "$folder$(printf :%s "$home"/lib/*.jar)" "$@"
+}
+say_errors() { grep -E '^(Caused by: |[a-z.]+\\.[A-Za-z]+(Exception|Error))| ERROR ' "$@" -h | cut -c 1-300 | awk '!seen[$0]++' | head -n 3 | sed 's/^/error=/'; }
+(jvm "$@" org.apache.zookeeper.server.ZooKeeperServerMain server.cfg) >&3 2>&1 </dev/null &
+server=$!
+until grep -qs "Using checkIntervalMs" server.log; do
+  case $(cut -d ' ' -f 3 "/proc/$server/stat" 2>/dev/null) in "" | Z) say_errors server.log; exit 0 ;; esac
+  sleep 0.1
+done
+printf '%s\\n' 'getAcl /' 'create /login x auth::cdrwa' 'getAcl /login' quit |
+  (jvm "$@" ${JAAS}=client.jaas org.apache.zookeeper.ZooKeeperMain -server "$at" -client-configuration client.cfg) >&4 2>&1
+sed -n "s/^'\\([a-z0-9]*\\),'.*/acl=\\1/p" client.log
+say_errors client.log server.log`;

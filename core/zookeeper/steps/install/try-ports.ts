@@ -1,0 +1,150 @@
+/**
+ * Tries every port of a new ensemble from each host that will need it, by the address that it will use. New hosts are
+ * often in no security group yet, and a name may resolve only for the operator.
+ */
+import { defineProblem, type Problem } from "../../../engine/errors";
+import { DialFailed, formatEndpoint, type Endpoint, type Host } from "../../../host/contract";
+import { listen } from "../../../host/listen";
+import type { EnsembleArgs } from "../../config/args";
+import { tryPort, type Dialled } from "../../protocol/try-port";
+import type { Ensemble, Server } from "../../server/ensemble";
+import { portsOf } from "./preflight";
+import { allPortsOf } from "../../config/client-ports";
+
+export interface TriedPorts {
+  readonly problems: readonly Problem[];
+  /** What could not be tried, one line each. */
+  readonly untried: readonly string[];
+}
+
+interface Options {
+  /** The consumers' hosts, each with the port that it will dial. */
+  readonly clients?: readonly Endpoint<Host>[];
+  /** Whether we listen on ports that no server has yet, and try the ports between the servers. @default true */
+  readonly listens?: boolean;
+}
+
+export async function tryPorts(
+  ensemble: Ensemble,
+  args: EnsembleArgs,
+  { clients = [], listens = true }: Options = {},
+): Promise<TriedPorts> {
+  const { servers } = ensemble;
+  const ports = listens ? portsOf(args).map(([, port]) => port) : [];
+  const held = await Promise.all(listens ? servers.map(({ host }) => listen(host, ports)) : []);
+  try {
+    const own = await Promise.all(servers.map((server, at) => checkOwn(server, held[at]?.ports ?? [])));
+    const all = (
+      await Promise.all(servers.map((one) => statesOf(one, listens ? ports : allPortsOf(ensemble))))
+    ).flat();
+    const isPeers = ({ port }: Port) => port === args.peerPort || port === args.electionPort;
+    const tried = await Promise.all([
+      ...clients.map(({ host, port: clientPort }) =>
+        tryFrom(
+          host,
+          all.filter(({ port }) => port === clientPort),
+          notFromConsumer,
+        ),
+      ),
+      ...servers.map(({ host }) =>
+        tryFrom(
+          host,
+          all.filter((one) => isPeers(one) && one.server.name !== host.name),
+          notFromPeer,
+        ),
+      ),
+    ]);
+    const deaf = servers
+      .filter((_, at) => listens && !held[at]?.ports)
+      .map(({ name }) => `${name}: ${CANNOT_LISTEN}`);
+    return {
+      problems: [...own.flat(), ...tried.flatMap(({ problems }) => problems)],
+      untried: [...deaf, ...tried.flatMap(({ untried }) => untried)],
+    };
+  } finally {
+    await Promise.all(held.map((one) => one.release()));
+  }
+}
+
+const CANNOT_LISTEN =
+  "a firewall that rejects connections was not ruled out, since there is no perl or python to listen with";
+
+/** A port as its own host sees it. Hosts that cannot be reached are reported elsewhere. */
+interface Port {
+  readonly server: Server;
+  readonly port: number;
+  readonly isOpen: boolean;
+}
+
+async function statesOf(server: Server, ports: readonly number[]): Promise<Port[]> {
+  const states = await Promise.all(ports.map((port) => tryPort({ host: server.host, port })));
+  return ports.flatMap((port, at) =>
+    states[at]?.kind === "untried" ? [] : { server, port, isOpen: states[at]?.kind === "open" },
+  );
+}
+
+type Shut = readonly (Dialled & { readonly to: string })[];
+
+async function tryFrom(
+  host: Host,
+  ports: readonly Port[],
+  problemOf: (where: string, shut: Shut) => Problem,
+): Promise<TriedPorts> {
+  const dials = await Promise.all(
+    ports.map(async ({ server: { address }, port, isOpen }) => {
+      const { kind, reason } = await tryPort({ host, port, address });
+      // If nobody listens there, "refused" shows that the host can be reached.
+      const isShut = kind === "refused" ? isOpen : kind === "unanswered" || kind === "failed";
+      return { kind, reason, isShut, to: formatEndpoint({ host, port, address }) };
+    }),
+  );
+  const shut = dials.filter(({ isShut }) => isShut);
+  const untried = dials.find(({ kind }) => kind === "untried");
+  return {
+    problems: shut.length > 0 ? [problemOf(host.name, shut)] : [],
+    untried: untried ? [`${host.name}: ${untried.reason}`] : [],
+  };
+}
+
+/** We talk to a server through the sshd of its own host. */
+async function checkOwn({ host }: Server, ports: readonly number[]): Promise<Problem[]> {
+  const dials = ports.map(async (port) => {
+    try {
+      (await host.dial(port)).destroy();
+      return [];
+    } catch (error) {
+      if (!(error instanceof DialFailed)) throw error;
+      return [
+        { kind: error.kind, reason: error.reason.replace(/^.*?: /, ""), to: formatEndpoint({ host, port }) },
+      ];
+    }
+  });
+  const shut = (await Promise.all(dials)).flat();
+  return shut.length > 0 ? [notFromOwnHost(host.name, shut)] : [];
+}
+
+function formatShut(shut: Shut): string {
+  const reasons = [...new Set(shut.map(({ reason }) => reason))].join("; ");
+  return `no connection to ${shut.map(({ to }) => to).join(", ")}: ${reasons}`;
+}
+
+const notFromConsumer = defineProblem("consumer-cannot-reach-target", (where: string, shut: Shut) => ({
+  where,
+  found: formatShut(shut),
+  expected: "a connection to every server of the target: the consumer will use these names or addresses",
+  fix: "Open the port for this host (firewall, security group), or correct the target's hosts.*.address.",
+}));
+
+const notFromPeer = defineProblem("peer-ports-closed", (where: string, shut: Shut) => ({
+  where,
+  found: formatShut(shut),
+  expected: "peerPort and electionPort open between all new hosts, or they cannot keep a quorum",
+  fix: "Open both for the other new hosts (firewall, security group), or correct hosts.*.address.",
+}));
+
+const notFromOwnHost = defineProblem("own-ports-closed", (where: string, shut: Shut) => ({
+  where,
+  found: formatShut(shut),
+  expected: "that the host reaches its own ports at its address, through sshd",
+  fix: `Correct hosts.${where}.address, open the ports, or allow them in sshd_config (AllowTcpForwarding, PermitOpen).`,
+}));

@@ -1,0 +1,28 @@
+/** Removes the staged files once every server is verified. */
+import { z } from "zod";
+import type { Step } from "../../../engine/step";
+import { defineMoveStep } from "../definition/define-step";
+import { exists } from "../../../host/exists";
+import { stagingOf, type MoveArgs, type MoveFacts } from "../definition/move";
+import { removePath } from "../../../host/safe-paths";
+
+export function cleanStagingStep(move: MoveArgs, { compactOn }: MoveFacts): Step {
+  return cleanStaging.step(move, { host: compactOn, params: {} });
+}
+
+export const cleanStaging = defineMoveStep({
+  kind: "zk.cleanStaging",
+  id: "clean staging",
+  role: "cleanup",
+  params: z.object({}),
+  describe: () => ({ action: "remove what was staged" }),
+  async observe(context) {
+    const { host, folder } = stagingOf(context);
+    const isThere = await exists(host, folder);
+    return { done: !isThere, found: isThere ? "staged files" : "nothing staged" };
+  },
+  async apply(context) {
+    const { host, folder } = stagingOf(context);
+    await removePath(host, folder);
+  },
+});

@@ -1,0 +1,44 @@
+/**
+ * Compacts the staged files into one snapshot, with an offline start of the newer ZooKeeper. That takes longer for larger
+ * trees, so we do it while the donor serves.
+ */
+import { z } from "zod";
+import type { Step } from "../../../engine/step";
+import { defineMoveStep } from "../definition/define-step";
+import { stagingOf, targetOf, type MoveArgs, type MoveFacts } from "../definition/move";
+import { compactedSnapshot, compactOffline } from "./offline-start";
+import { fileNameParam } from "../definition/params";
+import { stage } from "./stage";
+
+export function compactStep(move: MoveArgs, { compactOn }: MoveFacts): Step {
+  const juteMaxBuffer = Math.max(move.from.juteMaxBuffer, move.to.juteMaxBuffer, 64 << 20);
+  return compact.step(move, { host: compactOn, params: { juteMaxBuffer } });
+}
+
+export const compact = defineMoveStep({
+  kind: "zk.fold",
+  id: "fold",
+  role: "copy",
+  preview: { name: "loading the copied data", runs: "never" },
+  params: z.object({ juteMaxBuffer: z.number() }),
+  /** The snapshot, in the staging folder. */
+  result: z.object({ name: fileNameParam }),
+  describe: (move) => ({
+    action: `compact the files into one snapshot with ZooKeeper ${targetOf(move).version}, offline`,
+  }),
+  async observe(context) {
+    const { host, folder } = stagingOf(context);
+    const name = context.applied
+      ? await compactedSnapshot(host, folder, BigInt(context.result(stage).lastZxid))
+      : undefined;
+    return { done: name !== undefined, found: name ?? "not compacted" };
+  },
+  async apply(context) {
+    const { host, folder } = stagingOf(context);
+    const { managed } = targetOf(context);
+    if (!managed) throw new Error("a target that this package did not install");
+    const { lastZxid, trustEmpty, settings } = context.result(stage);
+    const set = { folder, trustEmpty, settings, lastZxid: BigInt(lastZxid) };
+    return { name: await compactOffline(host, { ...managed, ...context.params, ...set }) };
+  },
+});

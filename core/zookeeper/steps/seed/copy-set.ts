@@ -1,0 +1,143 @@
+/**
+ * Copies a server's newest whole snapshot, and the logs from there on, into the staging folder of the host that compacts
+ * them. The server keeps serving meanwhile. If a log is still being written, we copy what it has so far.
+ * `bring-tail.ts` copies the rest later.
+ */
+import { Refusal } from "../../../engine/errors";
+import type { Host } from "../../../host/contract";
+import type { FileSet } from "../../protocol/files/choose-set";
+import type { TreeSummary } from "../../protocol/files/tree-summary";
+import { OpCode } from "../../protocol/files/txn-types";
+import type { Folders, JudgedFiles } from "../../server/data/judge-files";
+import { judgeServer, requireSet } from "../../server/data/judge-files";
+import { END_OFFLINE } from "./offline-start";
+import type { ServerLimits } from "./unfit";
+import { checkUnfit } from "./unfit";
+import { metered } from "../../../engine/progress";
+import { removePath, SAFE_PATHS } from "../../../host/safe-paths";
+
+export interface Staging {
+  /** Where the files come from. */
+  readonly from: Host;
+  readonly folders: Folders;
+  /** The host that compacts, and its staging folder. */
+  readonly on: Host;
+  readonly folder: string;
+  /** See `Listing.isEmptyTree`. @default false */
+  readonly isEmptyTree?: boolean;
+  /** Gets lines of progress. @default nobody */
+  readonly say?: (line: string) => void;
+}
+
+/** What was copied, and where to continue in the donor's last log. */
+export interface CopiedSet {
+  readonly set: FileSet;
+  /** The log with the set's last transaction, and the offset of that transaction. Undefined if the set has no log. */
+  readonly last: { readonly log: string; readonly offset: number } | undefined;
+  /** Lines of zoo.cfg that a server needs to load the set as it is. */
+  readonly settings: readonly string[];
+}
+
+/**
+ * @throws Refusal if the files do not make a whole tree, or the other ensemble could not load it. We check this before the
+ *   fence
+ */
+export async function copySet(
+  staging: Staging,
+  to: { readonly where: string; readonly limits: ServerLimits },
+): Promise<CopiedSet> {
+  const listing = await copyJudged(staging);
+  const set = requireSet({ ...listing, isEmptyTree: staging.isEmptyTree });
+  const unfit = listing.tree ? checkUnfit(to.where, to.limits, listing.tree) : [];
+  if (unfit.length > 0) throw new Refusal(unfit);
+  await leaveTheSet(staging, set, listing);
+  const log = set.logs[set.logs.length - 1]?.name;
+  const offset = listing.logs.find(({ name }) => name === log)?.verdict.lastOffset;
+  const last = log === undefined || offset === undefined ? undefined : { log, offset };
+  return { set, last, settings: settingsFor(set, listing.tree) };
+}
+
+/**
+ * Servers recognise TTL znodes only if a setting tells them to. With that setting, they have trouble with session ids
+ * that look like TTLs, which servers before 3.4.6 give out (ZOOKEEPER-1622). No set has both.
+ */
+function settingsFor(set: FileSet, tree: TreeSummary | undefined): string[] {
+  const of353 = (tree?.ttls353.count ?? 0) > 0;
+  const hasTtls = of353 || (tree?.ttls.count ?? 0) > 0 || set.types.includes(OpCode.createTTL);
+  return [...(hasTtls ? [TTL_SETTINGS.any] : []), ...(of353 ? [TTL_SETTINGS.of353] : [])];
+}
+
+/** All lines of zoo.cfg that a set may need. */
+export const TTL_SETTINGS = { any: "extendedTypesEnabled=true", of353: "emulate353TTLNodes=true" };
+
+/** Ends an offline server that still runs there, and removes what was staged. */
+export async function removeStaged(on: Host, folder: string): Promise<void> {
+  await on.script(END_OFFLINE, [folder]);
+  await removePath(on, folder);
+}
+
+const TRIES = 3;
+
+/**
+ * A leader applies a write when a quorum of the others has synced it, which may be just before its own log is synced. A
+ * snapshot taken at that moment is ahead of the log that we read. Then we read everything again, because only a whole
+ * set compacts into one exact state.
+ */
+async function copyJudged({
+  from,
+  folders,
+  on,
+  folder,
+  say = () => undefined,
+}: Staging): Promise<JudgedFiles> {
+  for (let left = TRIES; ; left--) {
+    await removeStaged(on, folder);
+    await on.script(CREATE_STAGING, [folder]);
+    const listing = await judgeServer(from, folders, async (kind, file, bytes) => {
+      await on.writeStream(stagedPath(folder, kind, file.name), metered(bytes, file, say), { mode: "0600" });
+    });
+    const logged = listing.logs.map(({ verdict }) => verdict.lastZxid ?? 0n);
+    const ahead = (listing.tree?.maxZxid ?? 0n) > logged.reduce((a, b) => (a > b ? a : b), 0n);
+    if (!ahead || left === 1) return listing;
+  }
+}
+
+/**
+ * Deletes the staged files that are not in the set, and cuts each log after its last good record. The offline server would load a
+ * snapshot that we rejected as if it were whole. The chosen snapshot is cut after its tree: whether a server can read
+ * what may follow depends on its settings.
+ */
+async function leaveTheSet({ on, folder }: Staging, set: FileSet, listing: JudgedFiles): Promise<void> {
+  const used = new Map([
+    ...(set.snapshot ? [[set.snapshot.name, set.snapshot.treeBytes] as const] : []),
+    ...set.logs.map((log) => [log.name, log.usedBytes] as const),
+  ]);
+  const end = (kind: "snapshot" | "log") => (file: { readonly name: string }) =>
+    [stagedPath(folder, kind, file.name), String(used.get(file.name) ?? -1)] as const;
+  // If a snapshot exists both compressed and uncompressed, the one that was read last is staged.
+  const ends = new Map([...listing.snapshots.map(end("snapshot")), ...listing.logs.map(end("log"))]);
+  await on.script(CUT_FILES, [...ends].flat());
+}
+
+/** $1 the staging folder. */
+const CREATE_STAGING = `
+${SAFE_PATHS}
+umask 077
+enter_dir "$1/data/version-2" create
+enter_dir "$1/log/version-2" create`;
+
+/** Pairs of a file and its new size in bytes, or -1 to delete it. */
+const CUT_FILES = `
+${SAFE_PATHS}
+set -e
+while [ $# -gt 0 ]; do
+  if [ "$2" = -1 ]; then remove_path "$1"
+  else enter_parent "$1"; dd if=/dev/null of="./$file_name" bs=1 seek="$2" oflag=nofollow status=none; fi
+  shift 2
+done`;
+
+/** Staged files are uncompressed, so their names have no .gz or .snappy. */
+function stagedPath(folder: string, kind: "snapshot" | "log", name: string): string {
+  const plain = name.replace(/\.(gz|snappy)$/, "");
+  return `${folder}/${kind === "snapshot" ? "data" : "log"}/version-2/${plain}`;
+}

@@ -1,0 +1,137 @@
+/**
+ * Copies the compacted snapshot to every server that gets the data. It is read once, rewritten for these servers on the
+ * way, sealed with new checksums, and written to all of them at the same time. Each host reads back what it wrote.
+ *
+ * Servers that follow live keep the sessions. These must last until the relay keeps them alive. The servers
+ * also start in an epoch that the other ensemble will not reach in the meantime, because a server refuses a client that has
+ * seen a newer transaction than its own.
+ */
+import { Readable } from "node:stream";
+import { z } from "zod";
+import { Refusal } from "../../../engine/errors";
+import type { Observation, Step } from "../../../engine/step";
+import type { Host } from "../../../host/contract";
+import { defineMoveStep, zxidParam } from "../definition/define-step";
+import type { Ensemble } from "../../server/ensemble";
+import { NO_LOG } from "../../protocol/files/file-name";
+import { refitSnapshot } from "../../protocol/files/refit-snapshot";
+import { epochOf } from "../../protocol/files/zxid-order";
+import { hasExpiring } from "../../protocol/files/tree-summary";
+import { extendTimeout, FIRST_SESSION_MS } from "../../protocol/timeouts";
+import { compact } from "./compact";
+import { follows, hostsOf, stagingOf, type MoveArgs, type MoveFacts } from "../definition/move";
+import { compactedPath } from "./offline-start";
+import { fileNameParam, limitsParam, namesParam, treeSums } from "../definition/params";
+import { stage } from "./stage";
+import { checkUnfit, kindsDeletedBy, limitsOf, checkAddressAcls } from "./unfit";
+import { writeToEach } from "../../server/data/write-to-each";
+import { metered } from "../../../engine/progress";
+
+export function distributeStep(
+  move: MoveArgs,
+  { compactOn, reachableTo: servers, membership }: MoveFacts,
+): Step {
+  const limits = limitsOf(move.to, move.acceptDataLoss);
+  return distribute.step(move, {
+    host: compactOn,
+    params: { servers, limits, membership, follows: follows(move) },
+  });
+}
+
+export const distribute = defineMoveStep({
+  kind: "zk.handOver",
+  id: "hand over",
+  role: "copy",
+  params: z.object({
+    servers: namesParam,
+    limits: limitsParam,
+    /** See {@link MoveFacts.membership}. It is only the content of a znode. The target's comes from the arguments. */
+    membership: z.string().optional(),
+    follows: z.boolean(),
+  }),
+  result: treeSums.extend({
+    /** Of the snapshot. */
+    name: fileNameParam,
+    sha256: z.string(),
+    zxid: zxidParam,
+    dataBytes: z.number(),
+    sessions: z.number(),
+    ephemerals: z.number(),
+    /** Whether it has container or TTL znodes. */
+    hasExpiring: z.literal(true).optional(),
+    /** What /zookeeper/config said before. In a rollback it must say this again. */
+    membershipBefore: z.string().optional(),
+  }),
+  describe: ({ params }) => ({ action: `distribute it to ${params.servers.join(", ")}` }),
+  observe: async ({ applied, to, params }) =>
+    applied ? isDistributed(to.only(params.servers)) : { done: false, found: "not distributed" },
+  async apply(context) {
+    const { to, params, result, say } = context;
+    const { limits } = params;
+    const { host, folder } = stagingOf(context);
+    const path = compactedPath(folder, result(compact).name);
+    const [bytes, size] = await Promise.all([host.readStream(path), host.run(["stat", "-c", "%s", path])]);
+    const file = { name: result(compact).name, total: Number(size.stdout) };
+    const refit = refitSnapshot(path, metered(bytes as AsyncIterable<Buffer>, file, say), {
+      asPersistent: limits.acceptDataLoss ? kindsDeletedBy(limits) : undefined,
+      membership: to.side === "target" ? to.membership : params.membership,
+      mapSessionTimeout: params.follows ? (ms) => extendTimeout(ms, FIRST_SESSION_MS) : undefined,
+    });
+    const zxid = BigInt(result(stage).lastZxid);
+    const name = `snapshot.${zxid.toString(16)}`;
+    const hosts = hostsOf(to, params.servers);
+    const sha256 = await writeToEach(hosts, { folder: to.dataDir, name }, refit.bytes);
+    if (params.follows) await beginEpoch(hosts, to.dataDir, epochOf(zxid) + EPOCHS_AHEAD);
+    const { written, madePersistent, membershipBefore } = refit.result();
+    const problems = [
+      ...checkUnfit(params.servers.join(","), limits, written),
+      ...(params.follows && to.mayForward && to.side === "target" ? checkAddressAcls(path, written) : []),
+    ];
+    if (problems.length > 0) throw new Refusal(problems);
+    const { znodes, dataBytes, digest, aclDigest, sessions } = written;
+    const ephemerals = written.ephemerals.count;
+    const fate = params.follows ? "live on" : "end";
+    say(`${znodes} znodes, ${dataBytes} bytes; ${ephemerals} ephemerals ${fate} with their sessions`);
+    if (madePersistent > 0)
+      say(`${madePersistent} container and TTL znodes were made persistent, as accepted`);
+    const sums = { znodes, dataBytes, digest, aclDigest, sessions, ephemerals };
+    return {
+      name,
+      sha256,
+      zxid: zxid.toString(),
+      ...sums,
+      hasExpiring: hasExpiring(written) || undefined,
+      membershipBefore,
+    };
+  },
+});
+
+/** Each election begins a new epoch. No ensemble has this many elections while another one follows it. */
+const EPOCHS_AHEAD = 1000n;
+
+/** A server takes its epoch from these files if they exist and are not behind its snapshot (`QuorumPeer`). */
+async function beginEpoch(hosts: readonly Host[], dataDir: string, epoch: bigint): Promise<void> {
+  for (const name of ["acceptedEpoch", "currentEpoch"]) {
+    await writeToEach(hosts, { folder: dataDir, name }, Readable.from([Buffer.from(String(epoch))]));
+  }
+}
+
+/** Whether every server holds exactly one snapshot and no log. */
+async function isDistributed({ servers, dataDir, dataLogDir }: Ensemble): Promise<Observation<never>> {
+  const folders = [dataDir, dataDir === dataLogDir ? "/nonexistent" : dataLogDir];
+  const counts = await Promise.all(
+    servers.map(async ({ name, host }) => {
+      const { stdout } = await host.script(COUNT_FILES, folders, { accept: "any" });
+      return { name, count: Number(stdout.trim()) };
+    }),
+  );
+  const wrong = counts.filter(({ count }) => count !== 1);
+  const found = wrong.map(({ name, count }) => `${name}: ${count} files`).join(", ");
+  return { done: wrong.length === 0, found: found || "one snapshot on every server" };
+}
+
+/**
+ * $1 $2 folders. Counts snapshots and logs, whatever their names. The epoch files do not count, because their names
+ * have no dot.
+ */
+const COUNT_FILES = `find -H "$1/version-2" "$2/version-2" -maxdepth 1 -type f -name "[!.]*.*" ! -name ${NO_LOG} | wc -l`;

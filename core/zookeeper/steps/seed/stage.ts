@@ -1,0 +1,73 @@
+/**
+ * Copies the donor's newest snapshot and its logs to the host that compacts them, and checks them. We do this while the
+ * donor serves. So if the other ensemble could not load them, we find out before the fence.
+ */
+import { z } from "zod";
+import { HostUnreachable } from "../../../engine/errors";
+import type { Step } from "../../../engine/step";
+import { defineMoveStep, nameParam, runsOnce, versionParam, zxidParam } from "../definition/define-step";
+import { copySet, removeStaged, TTL_SETTINGS } from "./copy-set";
+import { stagingOf, type MoveArgs, type MoveFacts } from "../definition/move";
+import { fileNameParam, limitsParam, namesParam } from "../definition/params";
+import { limitsOf } from "./unfit";
+import { ensureEmptyTreeIsLogged } from "../../server/unwritten";
+
+const traitsParam = z.object({
+  version: versionParam.optional(),
+  juteMaxBuffer: z.number(),
+  extendedTypes: z.boolean(),
+});
+
+export function stageStep(move: MoveArgs, { donor, compactOn, reachableTo: servers }: MoveFacts): Step {
+  const { version, juteMaxBuffer, extendedTypes } = move.from;
+  const fromTraits = { version, juteMaxBuffer, extendedTypes };
+  return stage.step(move, {
+    host: compactOn,
+    params: { donor, servers, limits: limitsOf(move.to, move.acceptDataLoss), fromTraits },
+  });
+}
+
+export const stage = defineMoveStep({
+  kind: "zk.stage",
+  id: "stage",
+  role: "copy",
+  params: z.object({
+    donor: nameParam,
+    /** Those that will load the files. */
+    servers: namesParam,
+    limits: limitsParam,
+    /** Kept for the rollback, see `earlier-move.ts`. */
+    fromTraits: traitsParam,
+  }),
+  /** See `CopiedSet`. */
+  result: z.object({
+    /** Of the last transaction that was staged. */
+    lastZxid: zxidParam,
+    /** The set begins at the very first transaction and has no snapshot. */
+    trustEmpty: z.boolean(),
+    // Other lines of zoo.cfg could make the server load other classes, or open other folders.
+    settings: z.array(z.string().refine((line) => Object.values(TTL_SETTINGS).includes(line))).readonly(),
+    last: z.object({ log: fileNameParam, offset: z.int().min(0) }).optional(),
+  }),
+  describe: ({ params }) => ({
+    action: `stage the newest snapshot and the logs of ${params.donor} while it serves, and check them`,
+    undo: "remove what was staged",
+  }),
+  observe: runsOnce("staged", "not staged yet"),
+  async apply(context) {
+    const { from, params, say } = context;
+    const { host: on, folder } = stagingOf(context);
+    const donor = from.server(params.donor);
+    const isEmptyTree = await ensureEmptyTreeIsLogged(donor);
+    const staging = { from: donor.host, folders: from, on, folder, isEmptyTree, say };
+    const { set, last, settings } = await copySet(staging, {
+      where: params.servers.join(","),
+      limits: params.limits,
+    });
+    for (const note of set.notes) say(note);
+    return { lastZxid: set.lastZxid.toString(), trustEmpty: set.trustEmpty, settings, last };
+  },
+  undo: (context) => removeStaged(context.host, stagingOf(context).folder),
+  // Only a folder is left behind. The next run that stages there empties it.
+  canSkipUndo: async (_context, failure) => failure instanceof HostUnreachable,
+});

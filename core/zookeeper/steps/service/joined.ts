@@ -1,0 +1,47 @@
+/** Waits until servers that were started form one ensemble: one leader, and every other server synced. */
+import { z } from "zod";
+import type { Step, Stage } from "../../../engine/step";
+import { defineEnsembleStep, nameParam } from "../definition/define-step";
+import { namesIn, type Ensemble, type Server } from "../../server/ensemble";
+import { awaitJoined, haveJoined } from "../../server/quorum";
+import type { StartOrder } from "../../server/member-data";
+import { listJoins } from "../../server/start-order";
+
+/** @param via the host under which progress and the journal show this step */
+export function joinedStep(ensemble: Ensemble, via: Pick<Server, "name">, timeoutMs: number): Step {
+  const servers = namesIn(ensemble);
+  return joined.step(
+    { ensemble },
+    { id: `joined ${servers.join(" ")}`, host: via.name, params: { servers, timeoutMs } },
+  );
+}
+
+export const joined = defineEnsembleStep({
+  kind: "zk.joined",
+  role: "check",
+  preview: { name: "whether the servers form a quorum", runs: "unlessHostsChange" },
+  params: z.object({ servers: z.array(nameParam), timeoutMs: z.number() }),
+  describe: ({ params }) => ({
+    action: `wait for one leader and ${params.servers.length - 1} synced followers`,
+  }),
+  observe: ({ ensemble, params }) => haveJoined(ensemble.only(params.servers)),
+  apply: ({ ensemble, params: { servers, timeoutMs }, maxWaitMs = Infinity }) =>
+    awaitJoined(ensemble.only(servers), Math.min(timeoutMs, maxWaitMs)),
+});
+
+/**
+ * Plans how the members without data join, once the others are started. Before each one starts, all that run must have
+ * synced with a leader, unless they are too few to elect one. The caller waits for the last member.
+ *
+ * @param planStart returns the stages that start one member
+ */
+export function planJoins(
+  ensemble: Ensemble,
+  order: StartOrder,
+  { planStart, timeoutMs }: { readonly planStart: (name: string) => Stage[]; readonly timeoutMs: number },
+): Stage[] {
+  return listJoins(ensemble, order).flatMap(({ name, awaited }): Stage[] => [
+    { phase: "start", steps: awaited ? [joinedStep(awaited, { name }, timeoutMs)] : [] },
+    ...planStart(name),
+  ]);
+}

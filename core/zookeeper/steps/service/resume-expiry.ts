@@ -1,0 +1,45 @@
+/** The step that restarts servers after a live cutover, so that they delete containers and TTL znodes again. */
+import { z } from "zod";
+import type { Step } from "../../../engine/step";
+import { defineEnsembleStep, nameParam } from "../definition/define-step";
+import { formatServers, type Ensemble } from "../../server/ensemble";
+import { restartMember } from "../../server/start-order";
+import { expiryOf, restartFor, canSpareServer } from "../../server/expiry";
+
+/** @param servers names of those that have the flag, or had it when an earlier run began */
+export function resumeExpiryStep(ensemble: Ensemble, servers: readonly string[]): Step {
+  return resumeExpiry.step({ ensemble }, { params: { servers } });
+}
+
+export const resumeExpiry = defineEnsembleStep({
+  kind: "zk.resumeExpiry",
+  id: "resume expiry",
+  role: "restart",
+  params: z.object({ servers: z.array(nameParam).readonly() }),
+  describe: ({ params }) => ({
+    action: `restart ${params.servers.join(", ")} one at a time, the leader last, so that they delete containers and TTL znodes`,
+  }),
+  async observe({ ensemble, params, applied, say }) {
+    const { servers } = ensemble.only(params.servers);
+    const expiries = await Promise.all(servers.map(expiryOf));
+    const due = servers.filter((_, index) => expiries[index] !== "normal");
+    // Every run plans this step again for the servers that still have the flag.
+    if (applied && due.length > 0 && !expiries.includes(undefined) && !(await canSpareServer(ensemble))) {
+      const postponed = `the restart of ${formatServers({ servers: due })} is postponed, because it would cost the quorum`;
+      say(
+        `${postponed}. Until then, containers and TTL znodes may not be deleted. Bring the other servers back, and run pulumi up.`,
+      );
+      return { done: true, found: postponed };
+    }
+    return {
+      done: due.length === 0,
+      found: due.length === 0 ? "restarted" : `${formatServers({ servers: due })} not restarted`,
+    };
+  },
+  async apply({ ensemble, params, say }) {
+    // A run that was killed may have left one stopped.
+    const { servers } = ensemble.only(params.servers);
+    await Promise.all(servers.map((server) => restartMember(server, { findPeers: () => ensemble })));
+    await restartFor(ensemble, "normal", say);
+  },
+});

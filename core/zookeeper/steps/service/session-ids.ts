@@ -1,0 +1,146 @@
+/**
+ * Makes sure that servers before 3.4.6 give out different session ids, after we have started them together.
+ *
+ * Their ids count up from the millisecond in which they joined. For dates from 2022 on, that time overflows into the
+ * byte that should tell the servers apart (ZOOKEEPER-1622). If two clients get the same id, the leader refuses every
+ * write of the first with "Session moved". ClickHouse then refuses inserts and does not recover, although its tables
+ * look healthy.
+ *
+ * A restart gives a follower new ids. We never restart the leader, because then all servers would join together again.
+ */
+import { lt } from "semver";
+import { z } from "zod";
+import { MigrationError } from "../../../engine/errors";
+import type { Step } from "../../../engine/step";
+import { waitFor } from "../../../engine/wait";
+import {
+  defineEnsembleStep,
+  nameParam,
+  runsOnce,
+  versionParam,
+  type ContextOf,
+} from "../definition/define-step";
+import { isLead, isLed, runs, formatAnswer, formatEach } from "../../protocol/srvr";
+import { namesIn, observersIn, type Ensemble, type Server, type ServerStatus } from "../../server/ensemble";
+import { probeSessionId } from "../../server/probe";
+import { servesWithQuorum } from "../../server/quorum";
+
+const params = z.object({
+  servers: z.array(nameParam),
+  observers: z.array(nameParam),
+  version: versionParam,
+  /**
+   * Whether the move is live. Then we cannot open a session to see the ids: the relay would take its end for a write by
+   * somebody else. So we restart the followers without looking. No writer waits for that.
+   */
+  follows: z.boolean().optional(),
+});
+
+type Context = ContextOf<typeof params, { readonly ensemble: Ensemble }>;
+
+/** For servers that a plan has started. Empty if their ids cannot be the same. */
+export function sessionIdsSteps(ensemble: Ensemble, follows?: boolean): Step[] {
+  return stepsFor(sessionIds, ensemble, follows);
+}
+
+/** For servers that a plan is about to stop. If it is undone, this runs after they were started again. */
+export function sessionIdsOnUndoSteps(ensemble: Ensemble): Step[] {
+  return stepsFor(sessionIdsOnUndo, ensemble);
+}
+
+function stepsFor(kind: typeof sessionIds, ensemble: Ensemble, follows?: boolean): Step[] {
+  const { servers, version } = ensemble;
+  if (servers.length < 2 || version === undefined || !lt(version, "3.4.6")) return [];
+  const found = { servers: namesIn(ensemble), observers: observersIn(ensemble), version };
+  return [kind.step({ ensemble }, { params: { ...found, follows } })];
+}
+
+const RESTART = "restart followers that give out the same session ids";
+
+export const sessionIds = defineEnsembleStep({
+  kind: "zk.sessionIds",
+  id: "session ids",
+  role: "prepare",
+  params,
+  describe: ({ params: { follows } }) => ({
+    action: follows ? "restart the followers one by one, so that their session ids differ" : RESTART,
+  }),
+  async observe(context) {
+    if (context.params.follows) return runsOnce("restarted", "not restarted yet")(context);
+    const names = namesIn({ servers: await toRestart(context) });
+    return names.length === 0
+      ? { done: true, found: "no two serving servers give out the same session ids" }
+      : { done: false, found: `another server gives out the same session ids as ${names.join(", ")}` };
+  },
+  apply: restartFollowers,
+});
+
+export const sessionIdsOnUndo = defineEnsembleStep({
+  kind: "zk.sessionIdsOnUndo",
+  id: "session ids on undo",
+  role: "prepare",
+  params,
+  describe: ({ params: { version } }) => ({
+    action: `nothing to do now: if ${version} is started again, its session ids are checked`,
+    undo: RESTART,
+  }),
+  observe: async () => ({ done: true, found: "nothing to do" }),
+  apply: async () => undefined,
+  undo: restartFollowers,
+  canSkipUndo: ({ ensemble, params: { observers } }) => servesWithQuorum(ensemble.with({ observers })),
+});
+
+const JOIN_TIMEOUT_MS = 120_000;
+
+async function restartFollowers(context: Context): Promise<void> {
+  for (const server of await toRestart(context)) {
+    const { name } = server;
+    await server.stop();
+    await server.start({ follows: context.params.follows });
+    const observe = async () => {
+      const answer = await server.status();
+      return { done: isLed({ answer }), found: formatAnswer(answer) };
+    };
+    const { done, found } = await waitFor(observe, { timeoutMs: JOIN_TIMEOUT_MS });
+    if (!done)
+      throw new MigrationError(
+        "follower-not-rejoined",
+        `${name}: ${found} ${JOIN_TIMEOUT_MS / 1000} s after its restart. Check its log.`,
+      );
+  }
+}
+
+/** The lower bits of a session id count the sessions (`SessionTrackerImpl.initializeNextSession`). */
+const COUNTER_BITS = 16n;
+
+/** Of two followers with the same ids, both are restarted. Either may already have a client that cannot write. */
+async function toRestart(context: Context): Promise<Server[]> {
+  const serving = await findServing(context);
+  const followers = serving.filter((one) => !leads(one)).map(({ server }) => server);
+  // A single follower has no other to join with, and its leader needs it for the quorum.
+  if (context.params.follows) return followers.length > 1 ? followers : [];
+  const joinedAt = new Map<string, bigint>();
+  for (const { server } of serving) joinedAt.set(server.name, (await probeSessionId(server)) >> COUNTER_BITS);
+  const all = [...joinedAt.values()];
+  return followers.filter(({ name }) => all.filter((at) => at === joinedAt.get(name)).length > 1);
+}
+
+/** The time that a follower needs to sync once there is a leader. Writers may be waiting, so it is short. */
+const SYNCS_WITHIN_MS = 10_000;
+
+/** Waits for servers that run but do not serve yet. A server that is down gets new ids when it comes back. */
+async function findServing({ ensemble, params: { servers }, say }: Context): Promise<ServerStatus[]> {
+  const observe = async () => {
+    const answers = await ensemble.only(servers).status();
+    return { done: answers.filter(runs).every(isLed), found: formatEach(answers), answers };
+  };
+  const { answers } = await waitFor(observe, { timeoutMs: SYNCS_WITHIN_MS });
+  const others = answers.filter((one) => !isLed(one));
+  if (others.length > 0)
+    say(`${formatEach(others)}: session ids not checked there. Start or restart ZooKeeper there.`);
+  return answers.filter(isLed);
+}
+
+function leads({ answer }: ServerStatus): boolean {
+  return answer?.kind === "serving" && isLead(answer.mode);
+}

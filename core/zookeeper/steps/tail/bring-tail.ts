@@ -1,0 +1,140 @@
+/**
+ * Copies what the donor wrote since staging to every server that gets the data, as one log that follows the snapshot.
+ * The donor's logs are read once, and all servers are written at the same time.
+ *
+ * Reading starts at the last staged transaction, which must still be there. A server that lost the lead may have cut
+ * its log back (`Learner.syncWithLeader`, TRUNC). Then the compacted snapshot holds writes that were never acknowledged.
+ */
+import { Refusal } from "../../../engine/errors";
+import type { Host } from "../../../host/contract";
+import { chainLogs, type Chain, type LogFacts } from "../../protocol/files/chain-logs";
+import { reachesServer } from "../../protocol/files/choose-set";
+import { NO_LOG_PATTERN, parseFileName, showZxid } from "../../protocol/files/file-name";
+import { unread, walkLog } from "../../protocol/files/log";
+import { TailWriter, type WrittenTail, type TailOptions } from "../../protocol/files/tail-writer";
+import { zxidIn } from "../../protocol/files/txn";
+import type { CopiedSet } from "../seed/copy-set";
+import { type Folders, listFiles, logsFrom } from "../../server/data/judge-files";
+import { checkTail, type ServerLimits } from "../seed/unfit";
+import { writeToEach } from "../../server/data/write-to-each";
+import { SAFE_PATHS } from "../../../host/safe-paths";
+
+export interface TailSource {
+  readonly from: Host;
+  readonly folders: Folders;
+  readonly last: CopiedSet["last"];
+  /** The highest zxid that any server of its ensemble is known to have reached. */
+  readonly atLeast: bigint | undefined;
+}
+
+export interface TailTarget {
+  readonly hosts: readonly Host[];
+  readonly dataLogDir: string;
+  readonly limits: ServerLimits;
+}
+
+export interface BroughtTail extends WrittenTail {
+  /** Name of the log that every server got. Undefined if nothing was left to copy. */
+  readonly log: string | undefined;
+  /** The donor's logs, up to their end. */
+  readonly chain: Chain;
+}
+
+/** @throws Refusal if the donor's logs do not continue from the staged files, or the servers cannot replay them */
+export async function bringTail(
+  source: TailSource,
+  target: TailTarget,
+  options: TailOptions,
+): Promise<BroughtTail> {
+  const writer = new TailWriter(`${source.from.name}:${source.folders.dataLogDir}`, options);
+  let chain: Chain | undefined;
+  const bytes = (async function* () {
+    chain = yield* copyTail(source, writer, options.after);
+    const unfit = checkTail(target.hosts.map(({ name }) => name).join(","), target.limits, writer.result());
+    if (unfit.length > 0) throw new Refusal(unfit);
+  })();
+  await Promise.all(target.hosts.map((host) => host.script(REMOVE_EARLIER_TAIL, [target.dataLogDir])));
+  // A log is named after its first transaction. We know it once the first bytes arrive.
+  const first = await bytes.next();
+  const log = first.done ? undefined : `log.${writer.firstZxid?.toString(16)}`;
+  if (!first.done && log !== undefined) {
+    const file = { folder: target.dataLogDir, name: log };
+    await writeToEach(target.hosts, file, startingWith(first.value, bytes));
+  }
+  if (!chain) throw new Error("the tail was not read to its end");
+  return { ...writer.result(), log, chain };
+}
+
+/**
+ * $1 dataLogDir. The entries that disable the server must stay until the move starts it. The folder was emptied
+ * for this run, so any other log is the tail of an interrupted attempt. That tail may begin at another zxid.
+ */
+const REMOVE_EARLIER_TAIL = `
+${SAFE_PATHS}
+enter_dir "$1/version-2"
+for log in log.*; do
+  case $log in ${NO_LOG_PATTERN}) ;; *) rm -f "$log" || exit 1 ;; esac
+done`;
+
+async function* copyTail(
+  { from, folders, last, atLeast }: TailSource,
+  writer: TailWriter,
+  after: bigint,
+): AsyncGenerator<Buffer, Chain, void> {
+  const where = `${from.name}:${folders.dataLogDir}`;
+  const { logs: present } = await listFiles(from, folders);
+  const logs: LogFacts[] = [];
+  const names = last
+    ? present.map((log) => log.name).filter((name) => !isBefore(name, last.log))
+    : logsFrom(present, after);
+  for (const name of names) {
+    const staged = name === last?.log ? last : undefined;
+    const begin = staged
+      ? { ...unread(name, staged.offset), firstZxid: parseFileName(name)?.zxid }
+      : unread(name);
+    const stream = await from.readStream(`${folders.dataLogDir}/version-2/${name}`, {
+      start: begin.usedBytes,
+      withoutPadding: true,
+    });
+    let first: bigint | undefined;
+    const walk = walkLog(begin, stream as AsyncIterable<Buffer>, (payload) => {
+      first ??= zxidIn(payload);
+      writer.add(payload);
+    });
+    let step = await walk.next();
+    for (; !step.done; step = await walk.next()) yield* writer.take();
+    if (staged && first !== after) throw cutBack(`${where}/${name}`, after, first);
+    logs.push({ name, verdict: step.value });
+  }
+  if (last && logs[0]?.name !== last.log) throw cutBack(`${where}/${last.log}`, after, undefined);
+  const chain = chainLogs(where, { name: "what was staged", zxid: after }, logs);
+  const problems = [...chain.problems, ...reachesServer(where, chain.lastZxid, atLeast)];
+  if (problems.length > 0) throw new Refusal(problems);
+  writer.finish();
+  yield* writer.take();
+  return chain;
+}
+
+function cutBack(where: string, after: bigint, found: bigint | undefined): Refusal {
+  return new Refusal([
+    {
+      code: "log-cut-back",
+      where,
+      found:
+        found === undefined ? "no transaction where staging ended" : `${showZxid(found)} where staging ended`,
+      expected: `${showZxid(after)}, the last that was staged`,
+      fix:
+        "The server lost its lead or purged its logs since: the staged files may hold writes that were never acknowledged. " +
+        "Run the same command again. It then copies the files again.",
+    },
+  ]);
+}
+
+function isBefore(name: string, log: string): boolean {
+  return (parseFileName(name)?.zxid ?? 0n) < (parseFileName(log)?.zxid ?? 0n);
+}
+
+async function* startingWith(first: Buffer, rest: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void, void> {
+  yield first;
+  yield* rest;
+}

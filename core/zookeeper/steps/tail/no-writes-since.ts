@@ -1,0 +1,42 @@
+/**
+ * Makes sure that nobody wrote to a shared source while it was copied. `no-writes.ts` watches for only two seconds, and
+ * misses a client that writes rarely. This check covers the whole time of the copy.
+ */
+import { z } from "zod";
+import { MigrationError } from "../../../engine/errors";
+import type { Step } from "../../../engine/step";
+import { defineServerStep, runsOnce } from "../definition/define-step";
+import { showZxid } from "../../protocol/files/file-name";
+import { changesAfter } from "../../server/data/changes-after";
+import { formatChanges } from "../../server/data/ensemble-changes";
+import type { MoveArgs, MoveFacts } from "../definition/move";
+import { noWrites } from "../fence/no-writes";
+import { tail } from "./tail";
+
+export function noWritesSinceStep({ from }: MoveArgs, { donor }: MoveFacts): Step {
+  return noWritesSince.step({ server: from.server(donor) }, { params: {} });
+}
+
+export const noWritesSince = defineServerStep({
+  kind: "zk.noWritesSince",
+  id: "origin stood still",
+  role: "check",
+  params: z.object({}),
+  describe: () => ({ action: "nobody wrote there while it was copied" }),
+  observe: runsOnce("the zxid stood still", "not looked yet"),
+  async apply({ server, result }) {
+    const before = BigInt(result(noWrites).zxid);
+    const answer = await server.status();
+    if (answer.kind === "serving" && answer.zxid === before) return;
+    const { lastZxid: zxid, end } = result(tail);
+    const changes = await changesAfter(server.host, server.ensemble, { zxid, end });
+    // A stopped consumer leaves sessions behind, which may expire during the copy.
+    if (answer.kind === "serving" && changes?.length === 0) return;
+    throw new MigrationError(
+      "written-during-copy",
+      `zxid ${showZxid(before)} at the fence, ${answer.kind === "serving" ? showZxid(answer.zxid) : answer.kind} ` +
+        `after the copy (${changes ? formatChanges(changes) : "its logs do not tell why"}): somebody still writes there. ` +
+        "Find the client by `cons`, and pause it.",
+    );
+  },
+});

@@ -1,0 +1,41 @@
+/** Keeps what the destination has below the roots as a dump beside the journal, because the copy overwrites it. */
+import { z } from "zod";
+import type { Step } from "../../../engine/step";
+import { dumpTree } from "../../tree/dump";
+import { isKept, keepDump } from "./keep-dump";
+import { surveyTree } from "../../tree/survey";
+import { defineTreeStep, treeIn, treeParams, type TreePart } from "./tree-args";
+
+export function backUpDataStep({ excluded, ...part }: TreePart): Step {
+  return backUpData.step(part, { params: { excluded: [...excluded] } });
+}
+
+export const backUpData = defineTreeStep({
+  kind: "tree.setAside",
+  id: "set aside what is there",
+  role: "prepare",
+  params: treeParams,
+  result: z.object({ znodes: z.number(), path: z.string(), bytes: z.number(), sha256: z.string() }).partial(),
+  describe: ({ roots }) => ({ action: `keep a dump of ${roots.join(", ")} as found, beside the journal` }),
+  async observe(context) {
+    const { runtime, host, run, applied } = context;
+    if (applied) return { done: true, found: "backed up" };
+    const { to, roots } = treeIn(context);
+    const { znodes } = await surveyTree(to, roots);
+    if (znodes === 0) return { done: true, found: "nothing is there", result: { znodes } };
+    const done = await isKept(runtime, host, dumpOf(run));
+    return { done, found: done ? "backed up" : `${znodes} znodes` };
+  },
+  async apply(context) {
+    const { runtime, host, run, say } = context;
+    const { to, roots, excluded } = treeIn(context);
+    const dump = dumpTree(to, roots, { excluded });
+    const kept = await keepDump(runtime, { host, name: dumpOf(run) }, dump);
+    say(`what was there is kept in ${kept.path}`);
+    return { ...kept };
+  },
+});
+
+function dumpOf(run: string): string {
+  return `set-aside-${run}`;
+}

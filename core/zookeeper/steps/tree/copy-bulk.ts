@@ -1,0 +1,48 @@
+/** Copies everything once while the clients still work, so that little is left to copy once they are stopped. */
+import { z } from "zod";
+import type { Step } from "../../../engine/step";
+import { runsOnce } from "../definition/define-step";
+import { copyTree } from "../../tree/copy";
+import { StoppedByAcl, TreeStopped } from "../../tree/errors";
+import { formatProgress } from "../../tree/progress";
+import { refuseMasked } from "../../tree/refuse";
+import { surveyTree } from "../../tree/survey";
+import { defineTreeStep, treeIn, treeParams, type TreePart } from "./tree-args";
+
+export function copyBulkStep({ excluded, ...part }: TreePart): Step {
+  return copyBulk.step(part, { params: { excluded: [...excluded] } });
+}
+
+export const copyBulk = defineTreeStep({
+  kind: "tree.copy",
+  id: "copy the bulk",
+  role: "copy",
+  params: treeParams,
+  /** The counts of `copy-counts.ts`, or why it stopped. Only people read them. */
+  result: z.record(z.string(), z.union([z.number(), z.string(), z.array(z.string())]).optional()),
+  describe: ({ roots }) => ({
+    action: `copy ${roots.join(", ")} while its clients work; ephemerals stay behind`,
+  }),
+  observe: runsOnce("copied", "not copied by this process"),
+  async apply(context) {
+    const { say } = context;
+    const { from, to, roots, excluded } = treeIn(context);
+    try {
+      const { seconds, ...counts } = await copyTree({
+        source: from,
+        target: to,
+        roots,
+        options: { excluded, progress: (now) => say(formatProgress(now)) },
+      });
+      return { ...counts, seconds };
+    } catch (error) {
+      if (!(error instanceof TreeStopped) || error instanceof StoppedByAcl) throw error;
+      // What was not reached may hold an ACL that would stop the second copy, after the fence.
+      const [masked] = (await surveyTree(from, roots, { excluded })).masked;
+      if (masked !== undefined) throw refuseMasked(from, masked);
+      // A client that still writes got in the way. The copy after the stop does the rest, or says why it cannot.
+      say(`the bulk copy stopped early: ${error.message}`);
+      return { stopped: error.message };
+    }
+  },
+});

@@ -1,0 +1,58 @@
+/**
+ * Starts a target that we have left stopped, before a part of the tree is copied to it over the wire.
+ *
+ * After a rollback of a whole ensemble, its files hold an outdated copy of the source, including other applications'
+ * znodes. They are set aside, so that the target starts empty. None of this is undone: a target of this strategy may serve
+ * other clients from the moment it runs.
+ */
+import { z } from "zod";
+import { stagesOf, type Stage } from "../../../engine/step";
+import { defineServerStep, type ContextOf } from "../definition/define-step";
+import type { Ensemble, Server } from "../../server/ensemble";
+import { startStep } from "../service/start";
+import { stopStep } from "../service/stop";
+import { refuseRunning } from "../undo/back-up-data";
+import { backUp, observeBackup, type Backup } from "../../server/data/backup";
+
+export interface StoppedTarget {
+  /** Names of the servers whose data is outdated. */
+  readonly outdated: readonly string[];
+}
+
+export function planTargetStart(target: Ensemble, { outdated }: StoppedTarget): Stage[] {
+  const { servers } = target.only(outdated);
+  return stagesOf(
+    "prepare",
+    servers.map((server) => stopStep(target, server, { note: "its data is replaced" })),
+    servers.map((server) => retireData.step({ server }, { id: `retire data ${server.name}`, params: {} })),
+    target.servers.map((server) => startStep(target, server, { servesOthers: true })),
+  );
+}
+
+const params = z.object({});
+type Context = ContextOf<typeof params, { readonly server: Server }>;
+
+export const retireData = defineServerStep({
+  kind: "tree.retireData",
+  role: "prepare",
+  params,
+  describe: () => ({ action: "rename the outdated version-2 to version-2.aside-…, so that it starts empty" }),
+  observe: observeRetired,
+  async apply(context) {
+    // A run that starts over applies every step again. The new folders may hold other clients' writes by then.
+    if ((await observeRetired(context)).done) return;
+    const { server } = context;
+    await refuseRunning(server);
+    await backUp(server.host, toBackup(context));
+    await server.disable();
+  },
+});
+
+async function observeRetired(context: Context) {
+  const found = await observeBackup(context.server.host, toBackup(context));
+  return { done: found === "empty" || found.startsWith("files in "), found };
+}
+
+function toBackup({ server: { folders }, run }: Context): Backup {
+  return { dataDir: folders.data, dataLogDir: folders.log, run };
+}

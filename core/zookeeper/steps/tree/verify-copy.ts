@@ -1,0 +1,57 @@
+/**
+ * Copies what has changed since the first copy, once nobody writes any more, and verifies that both sides are equal. This
+ * is one step: if the sides differ because somebody still wrote, the next run must copy that before it compares.
+ */
+import { z } from "zod";
+import { MigrationError } from "../../../engine/errors";
+import type { Step } from "../../../engine/step";
+import { runsOnce } from "../definition/define-step";
+import { compareTrees, type TreeComparison } from "../../tree/compare";
+import { copyTree } from "../../tree/copy";
+import { formatProgress } from "../../tree/progress";
+import { defineTreeStep, treeIn, treeParams, type Tree, type TreePart } from "./tree-args";
+
+export function verifyCopyStep({ excluded, ...part }: TreePart): Step {
+  return verifyCopy.step(part, { params: { excluded: [...excluded] } });
+}
+
+export const verifyCopy = defineTreeStep({
+  kind: "tree.prove",
+  id: "prove the copy",
+  preview: { name: "verifying the copied data", runs: "never" },
+  role: "verify",
+  params: treeParams,
+  result: z.object({ znodes: z.number(), bytes: z.number() }),
+  describe: () => ({
+    action:
+      "copy what has changed since, remove what is gone; read both sides again: same paths, data and ACLs, no sequence counter " +
+      "behind",
+    verifies: "the copy is the same",
+  }),
+  observe: runsOnce("equal", "not compared by this process"),
+  apply: (context) => copyAndVerify(treeIn(context), context.say),
+});
+
+/** Copies what differs, removes what is gone, and compares both sides. @throws MigrationError if they still differ */
+export async function copyAndVerify(
+  { from, to, roots, excluded }: Tree,
+  say: (line: string) => void,
+): Promise<{ readonly znodes: number; readonly bytes: number }> {
+  const copied = { source: from, target: to, roots };
+  const progress = (now: Parameters<typeof formatProgress>[0]) => say(formatProgress(now));
+  await copyTree({ ...copied, options: { excluded, removeExtras: true, progress } });
+  const compared = await compareTrees({ ...copied, options: { excluded } });
+  if (!compared.equal) throw new MigrationError("tree-differs", formatDifferences(compared));
+  return { znodes: compared.znodes, bytes: compared.bytes };
+}
+
+function formatDifferences({ counts, differences }: TreeComparison): string {
+  const found = Object.entries(counts).filter(([, count]) => count > 0);
+  const first = differences
+    .slice(0, 5)
+    .map(({ kind, path, expected, found }) => `${path}: ${kind}, expected ${expected}, found ${found}`);
+  return (
+    `the two sides differ after the copy (${found.map(([kind, count]) => `${count} ${kind}`).join(", ")}): ` +
+    `${first.join("; ")}. Somebody still writes: find it with \`cons\`, stop it, and run the same command again.`
+  );
+}

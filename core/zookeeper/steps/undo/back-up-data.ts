@@ -1,0 +1,193 @@
+/**
+ * Empties the folders from which a server will start, by renaming them (`backup.ts`). The server stays disabled until
+ * the move starts it. The undo restores the folders, and refuses while they hold something that is nowhere else.
+ */
+import { z } from "zod";
+import { CommandFailed, Refusal, MigrationError } from "../../../engine/errors";
+import type { Step } from "../../../engine/step";
+import { defineServerStep, zxidParam, type ContextOf } from "../definition/define-step";
+import { enableServer, noLogIn } from "../../server/disable";
+import { observersIn, type Server } from "../../server/ensemble";
+import { exists } from "../../../host/exists";
+import { servesWithQuorum } from "../../server/quorum";
+import { backUp, hasBackup, observeBackup, restore, type Backup } from "../../server/data/backup";
+import { changesAfter } from "../../server/data/changes-after";
+import { distribute } from "../seed/distribute";
+import { changesInEnsemble, formatChanges } from "../../server/data/ensemble-changes";
+import { follows, type MoveArgs } from "../definition/move";
+import { namesParam } from "../definition/params";
+import { tail } from "../tail/tail";
+import { changesWhileFollowing } from "../../server/while-following";
+
+const params = z.object({
+  /** Those of the other ensemble's servers that have no vote. */
+  fromObservers: namesParam,
+  /** Those of its own ensemble's servers that have no vote. @default none */
+  observers: namesParam.optional(),
+  /** See `Route.toServesOthers`. */
+  servesOthers: z.boolean(),
+  /** Set if the server ran when the move was planned. It may have taken a write since its logs were read. */
+  unchangedSince: zxidParam.optional(),
+  /** Whether the server then follows live. */
+  follows: z.boolean(),
+});
+
+type Context = ContextOf<typeof params, { readonly server: Server }>;
+
+export function backUpDataStep(move: MoveArgs, server: Server, unchangedSince?: string): Step {
+  const fromObservers = observersIn(move.from);
+  const observers = observersIn(move.to);
+  const servesOthers = move.route.toServesOthers;
+  return backUpData.step(
+    { server },
+    {
+      id: `set aside ${server.name}`,
+      params: {
+        fromObservers,
+        servesOthers,
+        unchangedSince,
+        follows: follows(move),
+        ...(observers.length > 0 && { observers }),
+      },
+    },
+  );
+}
+
+export const backUpData = defineServerStep({
+  kind: "zk.setAside",
+  role: "prepare",
+  params,
+  describe: () => ({ action: "back up version-2", undo: "restore version-2" }),
+  async observe(context) {
+    const { host, server, applied } = context;
+    const found = await observeBackup(host, backupOf(context));
+    // The file that disabled the server went into the backup, and a kill may have come before the new one was written.
+    if (found === "empty" && !applied && !(await exists(host, noLogIn(server.folders.log))))
+      return { done: false, found: "empty, but not disabled" };
+    return { done: found === "empty", found };
+  },
+  async apply(context) {
+    const { server, host } = context;
+    await refuseRunning(server);
+    const startsOver = await hasBackup(host, backupOf(context));
+    await refuseWrites(context, startsOver ? readChangesInCopy : readChangesSincePlanned);
+    await backUp(host, backupOf(context));
+    await server.disable();
+  },
+  async undo(context) {
+    const { server, host } = context;
+    if (await hasBackup(host, backupOf(context))) {
+      await refuseRunning(server);
+      await keepOnlyCopy(context);
+      await refuseWrites(context, readChangesInCopy);
+      await restore(host, backupOf(context));
+    }
+    if (await staysDisabled(context)) await server.disable();
+    else await enableServer(host, server.ensemble);
+  },
+});
+
+function backupOf({ server: { folders }, run }: Context): Backup {
+  return { dataDir: folders.data, dataLogDir: folders.log, run };
+}
+
+/** Only a server that serves others, and a target that has never been open, are enabled again. */
+async function staysDisabled({ server, params: { servesOthers }, resultIfAny }: Context): Promise<boolean> {
+  if (servesOthers) return false;
+  if (server.ensemble.side === "source" || resultIfAny(tail)) return true;
+  // The restored folder says what was there.
+  return exists(server.host, noLogIn(server.folders.log));
+}
+
+/** Reads the writes of clients in the files that this step replaces on a server. Undefined if its logs cannot tell. */
+type ReadChanges = (context: Context, server: Server) => Promise<readonly string[] | undefined>;
+
+const readChangesInCopy: ReadChanges = async (context, server) => {
+  const isFollowing = context.params.follows && !context.resultIfAny(tail);
+  return isFollowing && (await hasBackup(server.host, backupOf(context)))
+    ? changesWhileFollowing(server)
+    : [];
+};
+
+const readChangesSincePlanned: ReadChanges = async (context, { host, ensemble }) => {
+  const zxid = context.params.unchangedSince;
+  return zxid === undefined || (await hasBackup(host, backupOf(context)))
+    ? []
+    : changesAfter(host, ensemble, { zxid });
+};
+
+/** @throws Refusal if the server's files have writes of clients, or if too few servers can rule that out */
+async function refuseWrites(context: Context, readChanges: ReadChanges): Promise<void> {
+  const { name, folders } = context.server;
+  const changes =
+    (await readChanges(context, context.server)) ?? (await askOtherVoters(context, readChanges));
+  if (changes?.length === 0) return;
+  throw new Refusal([
+    {
+      code: "writes-in-replaced-files",
+      where: `${name}:${folders.log}/version-2`,
+      found: changes
+        ? `writes of clients that the other ensemble does not have: ${formatChanges(changes)}`
+        : "logs with a gap or damage, and too few other servers whose logs can tell whether clients have written",
+      expected: "no writes of clients, since these files are about to be replaced",
+      fix: "They stay as they are. Run pulumi preview: it says how to go on.",
+    },
+  ]);
+}
+
+/**
+ * Decides for a server whose own logs cannot tell. A voter that has writes of clients keeps them by refusing its own
+ * step, so only the number of voters that cannot tell matters here.
+ */
+function askOtherVoters(context: Context, readChanges: ReadChanges): ReturnType<ReadChanges> {
+  const { voters } = context.server.ensemble.with({ observers: context.params.observers });
+  const hosts = voters.servers.map(({ host }) => host);
+  return changesInEnsemble({ hosts, quorum: voters.quorum }, async ({ name }) => {
+    if (name === context.server.name) return undefined;
+    const read = () =>
+      readChanges(context, voters.server(name)).catch((error: unknown) => {
+        if (!(error instanceof CommandFailed)) throw error;
+      });
+    // That server's own step runs at the same time, and may rename its folders once while we read them.
+    return ((await read()) ?? (await read())) ? [] : undefined;
+  });
+}
+
+/** Once the tail is copied, this server has all the data. If the other side cannot serve, this may be the only copy. */
+async function keepOnlyCopy(context: Context): Promise<void> {
+  const { runtime, server } = context;
+  const other = runtime.ensemble(server.ensemble.side === "source" ? "target" : "source");
+  const from = other.with({ observers: context.params.fromObservers });
+  if (!(await isComplete(context)) || (await servesWithQuorum(from))) return;
+  throw new MigrationError(
+    "only-copy-kept",
+    `${server.name}:${server.folders.data}/version-2 keeps what was brought there: the ensemble that it was taken from does not ` +
+      "serve, and this may be the only copy. Start that ensemble, and run the same command again.",
+  );
+}
+
+export async function refuseRunning(server: Server): Promise<void> {
+  const { done, found } = await server.observeStopped();
+  if (done) return;
+  throw new Refusal([
+    {
+      code: "server-runs-during-backup",
+      where: server.name,
+      found: `a server that runs (${found})`,
+      expected: "a stopped server: its folders are about to be changed",
+      fix: "Find out who started it, stop it, and run the same command again.",
+    },
+  ]);
+}
+
+/** Looks at the files themselves, because a run that started over may have emptied the folders since. */
+async function isComplete({ server: { host, folders }, resultIfAny }: Context): Promise<boolean> {
+  const [distributed, brought] = [resultIfAny(distribute), resultIfAny(tail)];
+  if (!distributed || !brought) return false;
+  const files = [
+    `${folders.data}/version-2/${distributed.name}`,
+    ...(brought.log === undefined ? [] : [`${folders.log}/version-2/${brought.log}`]),
+  ];
+  const there = await Promise.all(files.map((path) => exists(host, path)));
+  return !there.includes(false);
+}

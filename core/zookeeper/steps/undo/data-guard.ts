@@ -1,0 +1,114 @@
+/**
+ * Keeps an undo from restarting a fenced ensemble that has lost its data since it was stopped, for example because its
+ * data directory did not outlive the process. Such servers would elect a leader, serve an old or empty tree, and the
+ * undo would then set the only complete copy aside.
+ *
+ * The files are checked rather than the restarted servers: by then clients would be connected, and every election raises
+ * the epoch, so a zxid from `srvr` can exceed the fence's even though the data is gone.
+ */
+import { z } from "zod";
+import { NeedsDecision } from "../../../engine/advice";
+import { HostUnreachable, MigrationError } from "../../../engine/errors";
+import type { Run } from "../../../engine/journal";
+import type { Step } from "../../../engine/step";
+import { CannotUndo } from "../../../engine/undo";
+import { defineMoveStep, runsOnce, zxidParam } from "../definition/define-step";
+import { formatServers, observersIn, type Server } from "../../server/ensemble";
+import { showZxid } from "../../protocol/files/file-name";
+import { counterOf } from "../../protocol/files/zxid-order";
+import { stop, stopId } from "../service/stop";
+import { highestZxid } from "../../protocol/srvr";
+import { readLastLoggedZxid } from "../../server/last-logged";
+import type { MoveArgs, MoveFacts } from "../definition/move";
+import { namesParam } from "../definition/params";
+import { stage } from "../seed/stage";
+import { tail } from "../tail/tail";
+
+/** Belongs in a stage before the first server of `from` is stopped. */
+export function dataGuardStep(move: MoveArgs, { donor, reachableFrom }: MoveFacts): Step {
+  return dataGuard.step(move, {
+    host: donor,
+    params: { servers: reachableFrom, observers: observersIn(move.from) },
+    guardsUndo: true,
+  });
+}
+
+export const dataGuard = defineMoveStep({
+  kind: "zk.dataGuard",
+  id: "data guard",
+  role: "check",
+  params: z.object({ servers: namesParam, observers: namesParam }),
+  /** The last committed zxid before the fence. Absent if the ensemble had no leader. */
+  result: z.object({ zxid: zxidParam.optional() }),
+  describe: ({ params }) => ({
+    action: "record the last acknowledged zxid",
+    undo: `go on only if the files of ${params.servers.join(", ")} still reach that zxid`,
+  }),
+  observe: runsOnce("recorded", "not recorded yet"),
+  async apply({ from, params }) {
+    return { zxid: highestZxid(await from.only(params.servers).status({ quick: true }))?.toString() };
+  },
+  async undo({ from, to, params, resultIfAny }): Promise<void> {
+    const required = selectRequiredZxid(
+      [resultIfAny(dataGuard), ...from.servers.map((server) => resultIfAny(stop, stopId(server)))],
+      resultIfAny(stage),
+    );
+    if (required === undefined) return;
+    const { servers, quorum } = from.with({ observers: params.observers }).voters;
+    const gaps = await Promise.all(servers.map((server) => describeGap(server, required)));
+    const lacking = gaps.filter((gap) => gap !== undefined);
+    // Every quorum then includes a server that has the data, and the server with the highest zxid wins the election.
+    if (lacking.length < quorum) return;
+    const loss =
+      `The ${from.side} has lost data since it was stopped: ${lacking.join(", ")}; expected transactions up to ` +
+      `${showZxid(required)}. Its servers were not started.`;
+    if (resultIfAny(tail))
+      throw new CannotUndo("fenced-data-lost", `${loss} The ${to.side} has all the data, so the move stays.`);
+    throw new NeedsDecision(
+      "fenced-data-lost-before-cutover",
+      `${loss} The most recent copy is in version-2 below ${[...new Set([to.dataDir, to.dataLogDir])].join(" and ")} on ` +
+        `${formatServers(to)}: back it up. Then restore the files of the ${from.side}, and run the same command again. To ` +
+        `start the ${from.side} with what it has instead, set acceptDataLoss: true, ${from.side}.acceptEmptyMajority: true and ` +
+        `active: ${from.side}, and run pulumi up.`,
+    );
+  },
+});
+
+/**
+ * The highest zxid that the abandoned ensemble of a move is known to have acknowledged before the fence.
+ * @returns undefined if the move recorded none
+ */
+export function findFenceZxid({ found }: Pick<Run, "found">, servers: readonly Server[]): bigint | undefined {
+  const run = { results: found };
+  return selectRequiredZxid([
+    dataGuard.resultIn(run),
+    ...servers.map((server) => stop.resultIn(run, stopId(server))),
+  ]);
+}
+
+/**
+ * Only zxids from `srvr` are certain to be on a quorum, and one with counter 0 marks a new epoch, not a transaction. The
+ * staged zxid may be uncommitted, so it only proves that there was some data.
+ */
+function selectRequiredZxid(
+  reported: readonly ({ readonly zxid?: string } | undefined)[],
+  staged?: { readonly lastZxid: string },
+): bigint | undefined {
+  const zxids = reported.map((result) => BigInt(result?.zxid ?? 0)).filter((zxid) => counterOf(zxid) > 0n);
+  if (zxids.length > 0) return zxids.reduce((highest, zxid) => (zxid > highest ? zxid : highest));
+  return counterOf(BigInt(staged?.lastZxid ?? 0)) > 0n ? 1n : undefined;
+}
+
+/** @returns undefined if the server has the data, or if its host is unreachable, so that the undo cannot start it */
+async function describeGap(server: Server, required: bigint): Promise<string | undefined> {
+  try {
+    const zxid = await readLastLoggedZxid(server);
+    if (zxid === undefined) return `${server.name} has a corrupt log`;
+    if (zxid === 0n) return `${server.name} has no transactions in ${server.folders.log}`;
+    return zxid < required ? `the files of ${server.name} end at ${showZxid(zxid)}` : undefined;
+  } catch (error) {
+    if (error instanceof HostUnreachable) return undefined;
+    if (error instanceof MigrationError) return `the files of ${server.name} cannot be read (${error.text})`;
+    throw error;
+  }
+}

@@ -1,0 +1,51 @@
+/**
+ * Computes what the servers must hold, from the files that they were given. This runs while the servers
+ * load those files, so the verification does not make the pause longer.
+ */
+import { z } from "zod";
+import type { Step } from "../../../engine/step";
+import { defineServerStep, runsOnce, zxidParam } from "../definition/define-step";
+import { computeTree } from "../../protocol/files/expected-tree";
+import { distribute } from "../seed/distribute";
+import type { MoveArgs, MoveFacts } from "../definition/move";
+import { treeSums } from "../definition/params";
+import { tail } from "../tail/tail";
+
+export const expectedSums = treeSums.extend({ zxid: zxidParam });
+
+export type ExpectedTree = z.output<typeof expectedSums>;
+
+/** All servers have the same files, so we read those of the first. */
+export function expectedTreeStep({ to }: MoveArgs, { reachableTo: [first = ""] }: MoveFacts): Step {
+  return expectedTree.step({ server: to.server(first) }, { params: {} });
+}
+
+export const expectedTree = defineServerStep({
+  kind: "zk.expectedTree",
+  id: "expected tree",
+  role: "check",
+  preview: { name: "verifying the copied data", runs: "never" },
+  params: z.object({}),
+  result: expectedSums,
+  describe: () => ({ action: "compute from the files what each server must hold" }),
+  observe: runsOnce("computed", "not computed yet"),
+  async apply({ server: { host, folders }, result, resultIfAny }) {
+    const { name, zxid, znodes, digest, aclDigest } = result(distribute);
+    // Servers that follow live start before there is a tail.
+    const { log, zxid: end } = resultIfAny(tail) ?? {};
+    if (log === undefined || end === undefined) return { znodes, digest, aclDigest, zxid };
+    const file = (path: string) => ({
+      file: `${host.name}:${path}`,
+      open: async () => (await host.readStream(path)) as AsyncIterable<Buffer>,
+    });
+    const { lastZxid, ...sums } = await computeTree(
+      file(`${folders.data}/version-2/${name}`),
+      { znodes, digest, aclDigest },
+      file(`${folders.log}/version-2/${log}`),
+    );
+    if (lastZxid?.toString() !== end) {
+      throw new Error(`${host.name}: the log ends at ${lastZxid}, not at ${end} as it was written`);
+    }
+    return { ...sums, zxid: end };
+  },
+});

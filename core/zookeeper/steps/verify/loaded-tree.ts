@@ -1,0 +1,114 @@
+/**
+ * Compares what a server has loaded with what it must hold. The digest comes from one of these places:
+ *
+ * - Servers from 3.6 on log it when they load (`FileTxnSnapLog`).
+ * - Some other servers write what they loaded as a new snapshot before they serve, for example leaders before 3.4.6 and
+ *   from 3.5 on (`ZooKeeperServer.loadData`). We compute the digest of that file, ACLs included.
+ * - If there is neither, as with 3.4.14, we read the tree from the leader (`served-tree.ts`). The other servers have
+ *   exactly the same files, so for them we only compare the number of znodes.
+ */
+import { defineProblem, type Problem } from "../../../engine/errors";
+import type { Host } from "../../../host/contract";
+import type { Ensemble, Server } from "../../server/ensemble";
+import { parseFileName, showZxid } from "../../protocol/files/file-name";
+import { describeSnapshot } from "../../protocol/files/refit-snapshot";
+import type { TreeSums } from "../../protocol/files/replayed-tree";
+import { unpacked } from "../../protocol/files/unpack";
+import type { ExpectedTree } from "./expected-tree";
+import { listFiles } from "../../server/data/judge-files";
+import { readLeader } from "../../relay/served-tree";
+
+/** A server may create this many znodes for itself when it starts, such as /zookeeper/config in 3.5 and later. */
+const OWN_NODES = 2;
+
+export interface Expected extends ExpectedTree {
+  /** Whether clients have written since the servers loaded it. Then only what they first loaded counts. @default false */
+  readonly hasChanged?: boolean;
+}
+
+/** Compares the number of znodes and the zxid in the server's answer to `srvr`. */
+export async function compareAnswer(
+  server: Server,
+  expected: Expected,
+): Promise<{ readonly isServing: boolean; readonly problems: readonly Problem[] }> {
+  const answer = await server.status();
+  const differs = (found: string, wanted: string) => check(server.name, found, wanted);
+  if (answer.kind !== "serving") {
+    return { isServing: false, problems: [differs(`no answer (${answer.kind})`, "a serving server")] };
+  }
+  const more = answer.nodeCount - expected.znodes;
+  // A new leader begins a new epoch, so the zxid is never lower than the one distributed.
+  const zxid = BigInt(expected.zxid);
+  const problems = [
+    ...(!expected.hasChanged && (more < 0 || more > OWN_NODES)
+      ? [differs(`${answer.nodeCount} znodes`, `${expected.znodes} as distributed`)]
+      : []),
+    ...(answer.zxid < zxid ? [differs(`zxid ${showZxid(answer.zxid)}`, `at least ${showZxid(zxid)}`)] : []),
+  ];
+  return { isServing: true, problems };
+}
+
+/**
+ * Compares what the server wrote when it loaded its files.
+ * @param distributed name of the snapshot that it was given
+ * @returns undefined if it wrote nothing
+ */
+export async function compareLoaded(
+  { host, ensemble }: Server,
+  distributed: string,
+  expected: Expected,
+): Promise<readonly Problem[] | undefined> {
+  const { dataDir } = ensemble;
+  const logFile = ensemble.managed?.digestLog;
+  if (logFile !== undefined) return compareLogged(host, logFile, expected);
+  const { snapshots } = await listFiles(host, { dataDir, dataLogDir: dataDir });
+  const zxid = BigInt(expected.zxid);
+  const written = snapshots.find(({ name }) => name !== distributed && parseFileName(name)?.zxid === zxid);
+  return written && compareWritten(host, `${dataDir}/version-2/${written.name}`, expected);
+}
+
+async function compareLogged(host: Host, logFile: string, expected: Expected): Promise<Problem[]> {
+  const zxid = BigInt(expected.zxid).toString(16);
+  // A server that was restarted since has loaded the clients' writes too.
+  const line = `Snapshot loaded in${expected.hasChanged ? `.* zxid is 0x${zxid},` : ""}`;
+  const { stdout } = await host.script('grep -h "$2" "$1" | tail -n 1', [logFile, line], { accept: "any" });
+  const found = /highest zxid is 0x([0-9a-f]+), digest is (-?\d+)/.exec(stdout);
+  if (found?.[1] === zxid && found[2] === expected.digest) return [];
+  return [
+    check(
+      `${host.name}:${logFile}`,
+      found ? `a tree of zxid 0x${found[1]} with digest ${found[2]}` : "no line that tells what was loaded",
+      `zxid 0x${zxid} with digest ${expected.digest}`,
+    ),
+  ];
+}
+
+async function compareWritten(host: Host, path: string, expected: TreeSums): Promise<Problem[]> {
+  const plain = unpacked(path, (await host.readStream(path)) as AsyncIterable<Buffer>);
+  const { summary } = await describeSnapshot(path, plain);
+  return compareSums(`${host.name}:${path}`, summary, expected);
+}
+
+/** Compares the tree in the leader's memory, for servers that write nothing about what they loaded. */
+export async function compareServed(
+  ensemble: Ensemble,
+  expected: TreeSums,
+): Promise<{ readonly leader: string; readonly isRead: boolean; readonly problems: readonly Problem[] }> {
+  const { leader, tree } = await readLeader(ensemble);
+  if (!tree) return { leader: leader.name, isRead: false, problems: [] };
+  const problems = compareSums(`${leader.name}, in memory`, tree, expected);
+  return { leader: leader.name, isRead: true, problems };
+}
+
+function compareSums(where: string, tree: TreeSums, sums: TreeSums): Problem[] {
+  const expected = `digest ${sums.digest}, of the ACLs ${sums.aclDigest}`;
+  const found = `digest ${tree.digest}, of the ACLs ${tree.aclDigest}`;
+  return found === expected ? [] : [check(where, found, expected)];
+}
+
+const check = defineProblem("loaded-tree-differs", (where: string, found: string, expected: string) => ({
+  where,
+  found,
+  expected,
+  fix: "The copy is not what was distributed: nothing may go on from it.",
+}));

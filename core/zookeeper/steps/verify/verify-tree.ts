@@ -1,0 +1,113 @@
+/**
+ * Verifies that the started ensemble holds what was distributed. Every server has the expected number of znodes and is
+ * not behind. The tree that it loaded has the digest that we computed from the files. A write on one server is seen on
+ * all others. No consumer is repointed before this.
+ */
+import { z } from "zod";
+import { Refusal } from "../../../engine/errors";
+import type { Step } from "../../../engine/step";
+import { highestZxid } from "../../protocol/srvr";
+import { defineEnsembleStep, runsOnce, type ContextOf } from "../definition/define-step";
+import type { Ensemble, Server } from "../../server/ensemble";
+import { showZxid } from "../../protocol/files/file-name";
+import { probeWrite } from "../../server/probe";
+import { changesAfter } from "../../server/data/changes-after";
+import { distribute } from "../seed/distribute";
+import { expectedSums, expectedTree, type ExpectedTree } from "./expected-tree";
+import { compareAnswer, compareLoaded, compareServed, type Expected } from "./loaded-tree";
+import { follows, type MoveArgs, type MoveFacts } from "../definition/move";
+import { namesParam } from "../definition/params";
+
+const params = z.object({
+  servers: namesParam,
+  /** They follow live, so nobody else may write there, and neither may we. */
+  follows: z.boolean(),
+});
+
+type Context = ContextOf<typeof params, { readonly ensemble: Ensemble }>;
+
+export function verifyTreeStep(move: MoveArgs, { compactOn, reachableTo: servers }: MoveFacts): Step {
+  return verifyTree.step(
+    { ensemble: move.to },
+    { host: compactOn, params: { servers, follows: follows(move) } },
+  );
+}
+
+export const verifyTree = defineEnsembleStep({
+  kind: "zk.prove",
+  id: "prove",
+  role: "verify",
+  preview: { name: "verifying the copied data", runs: "never" },
+  params,
+  /** What was compared, for the report. */
+  result: expectedSums.extend({
+    servers: namesParam,
+    /** Servers whose whole tree was compared. */
+    trees: namesParam,
+    /** The last zxid after this step, such as `0x200000008`. While it stays the same, nobody has used the ensemble. */
+    zxidAfterProof: z
+      .string()
+      .regex(/^0x[0-9a-f]+$/)
+      .optional(),
+    probe: z.string(),
+  }),
+  describe: (step) => ({
+    action: `verify: znodes, digest and zxid as computed on every server${step.params.follows ? "" : "; probe a write and its sync"}`,
+    verifies: "the tree is whole on every server",
+  }),
+  observe: runsOnce("verified", "not verified yet"),
+  async apply(context) {
+    const { ensemble, result } = context;
+    const { servers } = context.params;
+    const expected = result(expectedTree);
+    const trees = await compareTrees(context, expected).catch(async (error: unknown) => {
+      if (!(error instanceof Refusal) || !(await haveClientsWritten(context, expected))) throw error;
+      return compareTrees(context, { ...expected, hasChanged: true });
+    });
+    const compared = { servers, trees, ...expected };
+    if (context.params.follows) return { ...compared, probe: "no test write, since the servers follow live" };
+    const started = ensemble.only(servers);
+    await probeWrite(started.servers);
+    const zxid = highestZxid(await started.status());
+    return {
+      ...compared,
+      zxidAfterProof: zxid === undefined ? undefined : showZxid(zxid),
+      probe: `a write on ${servers[0]} was seen on ${servers.length - 1} others`,
+    };
+  },
+});
+
+/** Servers that do not follow are open as soon as they start. Any client that knows their addresses may write at once. */
+async function haveClientsWritten(context: Context, { zxid }: ExpectedTree): Promise<boolean> {
+  if (context.params.follows) return false;
+  const started = context.ensemble.only(context.params.servers);
+  const read = ({ host }: Server) => changesAfter(host, started, { zxid });
+  return (await Promise.all(started.servers.map(read))).some((changes) => changes?.length);
+}
+
+/** @returns the names of the servers whose whole tree was compared */
+async function compareTrees(context: Context, expected: Expected): Promise<readonly string[]> {
+  const { ensemble, result, say } = context;
+  const started = ensemble.only(context.params.servers);
+  const { name: distributed } = result(distribute);
+  const compared = await Promise.all(
+    started.servers.map(async (server) => {
+      const answer = await compareAnswer(server, expected);
+      const tree = answer.isServing ? await compareLoaded(server, distributed, expected) : undefined;
+      return { name: server.name, tree, problems: [...answer.problems, ...(tree ?? [])] };
+    }),
+  );
+  const problems = compared.flatMap((one) => one.problems);
+  if (problems.length > 0) throw new Refusal(problems);
+  const told = compared.flatMap(({ name, tree }) => (tree ? [name] : []));
+  if (told.length > 0) return told;
+  if (expected.hasChanged) {
+    say("clients have written already: the checksums of the files and the zxid are all that was compared");
+    return [];
+  }
+  const served = await compareServed(started, expected);
+  if (served.problems.length > 0) throw new Refusal(served.problems);
+  if (served.isRead) return [served.leader];
+  say(`${served.leader} cannot be joined: its zxid and its count of znodes are all that was compared`);
+  return [];
+}

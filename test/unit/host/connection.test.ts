@@ -1,0 +1,29 @@
+/** The same object describes a connection here and in @pulumi/command, so a stack need not write it twice. */
+import type { remote } from "@pulumi/command/types/input";
+import type { Unwrap } from "@pulumi/pulumi";
+import type { Connection } from "../../../core/host/contract";
+
+type Theirs = Unwrap<remote.ConnectionArgs>;
+type NamesOf<T> = Required<{ [Name in keyof T]: true }>;
+
+/** This compiles only if every name of theirs is one of ours. The type check is the test. */
+const known: NamesOf<Omit<Connection, "insecureIgnoreHostKey" | "privateKeyFile">> = {
+  host: true,
+  port: true,
+  user: true,
+  password: true,
+  privateKey: true,
+  privateKeyPassword: true,
+  agentSocketPath: true,
+  dialErrorLimit: true,
+  perDialTimeout: true,
+  hostKey: true,
+  proxy: true,
+} satisfies NamesOf<Theirs>;
+
+const theirs: Theirs = { host: "10.0.0.1", port: 22, user: "root", proxy: { host: "jump" } };
+
+test("@pulumi/command's connection is one of ours", () => {
+  const ours: Connection = theirs;
+  expect(Object.keys(ours).filter((name) => !(name in known))).toEqual([]);
+});

@@ -1,0 +1,56 @@
+/** Everything between the marks is passed on to the byte, however the stream is cut into chunks. */
+import fc from "fast-check";
+import { MarkedStream } from "../../../core/host/output";
+
+const MARK = "0123456789abcdef";
+const [BEGIN, END] = [`\x01${MARK}\x01`, `\x02${MARK}\x02`].map((mark) => Buffer.from(mark)) as [
+  Buffer,
+  Buffer,
+];
+
+function read(bytes: Buffer, cuts: readonly number[]) {
+  const chunks: Buffer[] = [];
+  const stream = new MarkedStream(MARK, (chunk) => chunks.push(Buffer.from(chunk)));
+  const ends = [...new Set(cuts.map((cut) => cut % (bytes.length + 1)))].sort((a, b) => a - b);
+  [...ends, bytes.length].forEach((end, index) => stream.push(bytes.subarray(ends[index - 1] ?? 0, end)));
+  return { stream, output: () => Buffer.concat(chunks) };
+}
+
+/** Bytes that look like marks as often as possible. */
+const anything = fc
+  .array(
+    fc.constantFrom(...["\x01", "\x02", "\0", "ü", "\n", MARK, `\x02${MARK}`, `\x02${MARK.slice(0, 5)}`]),
+  )
+  .map((parts) => Buffer.from(parts.join("")))
+  .filter((bytes) => !bytes.includes(BEGIN) && !bytes.includes(END));
+const cuts = fc.array(fc.nat(), { maxLength: 8 });
+
+test("what is printed before and behind a command is not its output", () => {
+  fc.assert(
+    fc.property(anything, anything, anything, cuts, (before, output, after, at) => {
+      fc.pre(!Buffer.concat([before, BEGIN]).subarray(0, -1).includes(BEGIN));
+      fc.pre(Buffer.concat([output, END]).indexOf(END) === output.length);
+      const seen = read(Buffer.concat([before, BEGIN, output, END, after]), at);
+      expect(seen.output()).toEqual(output);
+      expect(seen.stream).toMatchObject({ begun: true, ended: true });
+    }),
+  );
+});
+
+test("a command that was killed prints no last mark: all that came is its output", () => {
+  fc.assert(
+    fc.property(anything, cuts, (output, at) => {
+      const seen = read(Buffer.concat([BEGIN, output]), at);
+      seen.stream.finish();
+      expect(seen.output()).toEqual(output);
+    }),
+  );
+});
+
+test("without a first mark nothing was started, and what was printed is kept as the reason", () => {
+  const { stream, output } = read(Buffer.from("sudo: a password is required\n"), [3, 9]);
+  stream.finish();
+  expect(output()).toHaveLength(0);
+  expect(stream).toMatchObject({ begun: false, ended: false });
+  expect(stream.noise()).toBe("sudo: a password is required\n");
+});

@@ -1,0 +1,59 @@
+/** Quoting. A real shell checks it for any text. For the difficult cases we compare the exact result. */
+import { execFileSync } from "node:child_process";
+import fc from "fast-check";
+import { frame } from "../../../core/host/ssh/frame";
+import { commandLine, quote, quoteCommand, abbreviateCommand } from "../../../core/host/quote";
+
+test("a shell gives any argument back unchanged", () => {
+  const argument = fc.string({ unit: "binary" }).filter((text) => !text.includes("\0") && isWellFormed(text));
+  fc.assert(
+    fc.property(fc.array(argument, { minLength: 20, maxLength: 60 }), (args) => {
+      const line = commandLine(["printf", "%s\\0", ...args], false);
+      const printed = execFileSync("sh", ["-c", line]).toString("utf8");
+      expect(printed.split("\0").slice(0, -1)).toEqual(args);
+    }),
+    { numRuns: 30 },
+  );
+});
+
+test.each([
+  ["", "''"],
+  ["a b", "'a b'"],
+  ["it's", "'it'\\''s'"],
+  ["$(x)", "'$(x)'"],
+])("%j becomes %s", (argument, expected) => {
+  expect(quote(argument)).toBe(expected);
+});
+
+test("programs speak English, whatever the host speaks", () => {
+  const spoken = { ...process.env, LANG: "C.UTF-8", LANGUAGE: "zh_CN" };
+  const line = commandLine(["sh", "-c", 'printf "$LANGUAGE"'], false);
+  expect(execFileSync("sh", ["-c", line], { env: spoken }).toString()).toBe("en");
+});
+
+test("sudo never asks and never takes an argument for an option of its own", () => {
+  expect(commandLine(["cat", "--", "-x"], true)).toBe("LANGUAGE=en exec sudo -n -- 'cat' '--' '-x'");
+});
+
+test("what no argument can hold, and what is no program, is a bug and is said", () => {
+  expect(() => quote("a\0b")).toThrow(TypeError);
+  expect(() => frame([])).toThrow(TypeError);
+  expect(() => frame(["-c"])).toThrow(TypeError);
+});
+
+test("a command that will be executed is never shortened", () => {
+  const long = "x".repeat(500);
+  expect(quoteCommand(["echo", long, "a\nb"])).toBe(`echo ${long} 'a\nb'`);
+});
+
+test("messages show one line of it", () => {
+  expect(abbreviateCommand(["ls", "-l", "/a b"])).toBe("ls -l '/a b'");
+  expect(abbreviateCommand(["sh", "-c", "set -e\necho x"])).toBe("sh -c 'set -e…");
+  expect(abbreviateCommand(["echo", "x".repeat(500)]).length).toBeLessThan(170);
+  expect(abbreviateCommand(["x".repeat(150), "--password=hunter2"])).not.toContain("--pass");
+});
+
+/** Lone surrogates have no UTF-8 form, so they cannot be in an argument. */
+function isWellFormed(text: string): boolean {
+  return Buffer.from(text).toString() === text;
+}

@@ -1,0 +1,267 @@
+/** What is said about a host that cannot take ZooKeeper. */
+import { execFileSync } from "node:child_process";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir, userInfo } from "node:os";
+import { join } from "node:path";
+import { formatProblem } from "../../../../core/engine/errors";
+import type { EnsembleInput } from "../../inputs";
+import { checkPreflight } from "../../../../core/zookeeper/steps/install/check-preflight";
+import type { HostFacts, SeenHost } from "../../../../core/zookeeper/steps/install/preflight";
+import { readJavaVersion } from "../../../../core/zookeeper/steps/install/java";
+import { preflight } from "../../../../core/zookeeper/steps/install/preflight";
+import { isDisabled, disableServer } from "../../../../core/zookeeper/server/disable";
+import { argumentsOfInstall } from "../../../../core/zookeeper/steps/definition/arguments";
+import { type EnsembleArgs } from "../../../../core/zookeeper/config/args";
+import { shellHost } from "../../shell";
+import { FakeRuntime } from "../../runtime";
+import { ensemble } from "../samples";
+
+const GOOD: SeenHost = {
+  java: { version: "17.0.15", major: 17 },
+  listeners: new Map(),
+  freeKiB: new Map([["/opt/zookeeper", 50 << 20]]),
+  memoryKiB: 16 << 20,
+  clockOffsetMs: 800,
+  isRoot: true,
+  missingTools: [],
+  unpacked: false,
+  foreignFiles: new Map(),
+};
+
+function problems(change: Partial<SeenHost>): string[] {
+  const facts: HostFacts = { name: "zk1", seen: { ...GOOD, ...change } };
+  return checkPreflight(ensemble(), [facts]).map(formatProblem);
+}
+
+test("nothing is said about a host that fits", () => {
+  expect(problems({})).toEqual([]);
+});
+
+test.each<[readonly string[], Partial<EnsembleInput>]>([
+  [["dataDir"], { dataDir: "/opt/zookeeper/apache-zookeeper-3.7.1-bin/data", dataLogDir: "/log" }],
+  [["dataLogDir"], { installDir: "/zk/", dataLogDir: "/zk/./apache-zookeeper-3.7.1-bin" }],
+  [["logDir"], { logDir: "/opt/zookeeper//apache-zookeeper-3.7.1-bin/" }],
+  [[], { dataDir: "/opt/zookeeper/apache-zookeeper-3.7.1-bin-data" }],
+])("of the folders, %j lie in the release's", (expected, change) => {
+  const found = checkPreflight(ensemble(change), [{ name: "zk1", seen: GOOD }]);
+  expect(found.map(({ where }) => where)).toEqual(expected);
+});
+
+test("a folder in the release's is named with the argument to change", () => {
+  const logDir = "/opt/zookeeper/apache-zookeeper-3.7.1-bin/logs";
+  expect(checkPreflight(ensemble({ logDir }), []).map(formatProblem)).toEqual([
+    "logDir: found /opt/zookeeper/apache-zookeeper-3.7.1-bin/logs; expected a folder outside of " +
+      "/opt/zookeeper/apache-zookeeper-3.7.1-bin, which is replaced and removed with its release. Choose another logDir. [folder-inside-release]",
+  ]);
+});
+
+const java = (line: string) => ({ java: readJavaVersion(line) });
+
+test.each<[string, Partial<SeenHost>]>([
+  [
+    "zk1: found a login that is not root; expected root, or a user with sudo. Set hosts.zk1.sudo: true, or connection.user. " +
+      "In a stack's configuration, ssh: { sudo: true } is for all hosts. [install-needs-root]",
+    // The PATH of such a user has no sbin, where runuser is.
+    { isRoot: false, missingTools: ["runuser"] },
+  ],
+  [
+    "zk1: found no tar, flock; expected coreutils, tar and util-linux installed. Install them. [install-tools-missing]",
+    { missingTools: ["tar", "flock"] },
+  ],
+  [
+    "zk1: found no java on the PATH; expected a Java 8, 11 or 17 runtime. Install one, for example openjdk-17-jre-headless. The stack in stacks/prepare-hosts does that: see docs/getting-started.md. [java-missing]",
+    { java: undefined },
+  ],
+  [
+    "zk1: found Java 1.7.0_80; expected Java 8 or newer. Install one. [java-too-old]",
+    java('java version "1.7.0_80"'),
+  ],
+  [
+    "zk1: found port 3181 taken by pid 9 (java); expected peerPort free. Stop that process or choose another peerPort. [port-taken]",
+    { listeners: new Map([[3181, { pid: 9, args: ["/usr/bin/java", "-jar", "other.jar"] }]]) },
+  ],
+  [
+    "zk1:/alidata1: found 512 MiB free; expected at least 1024 MiB. Free some space, or choose another folder. [install-disk-full]",
+    { freeKiB: new Map([["/alidata1", 512 << 10]]) },
+  ],
+  [
+    "zk1: found 3921 MiB of memory; expected more than jvm.maxHeap, which is 5120m. " +
+      "Set jvm: { initialHeap: …, maxHeap: … } to less, or take a larger host. [heap-too-large]",
+    { memoryKiB: 4_015_104 },
+  ],
+  [
+    "zk1: found a clock -31 s away from the operator's; expected within 30 s. Set the clock (chrony, ntpd). [clock-offset]",
+    { clockOffsetMs: -31_000 },
+  ],
+])("%s", (message, change) => {
+  expect(problems(change)).toEqual([message]);
+});
+
+test("a host that cannot be reached, and every problem of every host at once", () => {
+  const bad = { ...GOOD, missingTools: ["tar"], java: undefined };
+  const all = checkPreflight(ensemble(), [
+    { name: "zk1", unreachable: "connection refused" },
+    { name: "zk2", seen: bad },
+    { name: "zk3", seen: bad },
+  ]).map(formatProblem);
+  expect(all[0]).toBe(
+    "zk1: found no SSH connection: connection refused; expected every host of the ensemble reachable over SSH. " +
+      "Check hosts.zk1.connection for a typo, and the host itself. [install-host-unreachable]",
+  );
+  expect(all.map((message) => message.slice(0, 3))).toEqual(["zk1", "zk2", "zk2", "zk3", "zk3"]);
+});
+
+test("the ports of the server that we manage are not taken by another", () => {
+  const running = (config: string) => ({ listeners: new Map([[2181, { pid: 77, args: ["java", config] }]]) });
+  const home = "/opt/zookeeper/apache-zookeeper-3.7.1-bin";
+  expect(problems(running(`${home}/bin/../conf/zoo.cfg`))).toEqual([]);
+  expect(problems(running("/opt/zookeeper-3.4.14/bin/../conf/zoo.cfg"))).toHaveLength(1);
+});
+
+test("source and target are swapped: nobody is told to stop the server that has the data", () => {
+  const listener = {
+    pid: 9,
+    args: ["java", "org.apache.zookeeper.server.quorum.QuorumPeerMain", "/etc/zoo.cfg"],
+  };
+  const listeners = new Map([2181, 7000].map((port) => [port, listener]));
+  expect(problems({ listeners, otherServer: { pid: 9, znodes: 4711 } })).toEqual([
+    "zk1: found another ZooKeeper on port 2181 (pid 9, 4711 znodes); expected a host for the new ensemble. This host serves " +
+      "ZooKeeper with data: are the sides swapped? Then exchange source and target. Leave that server running: others may work with it. [host-serves-another-ensemble]",
+  ]);
+});
+
+describe("a running ensemble that was installed by hand is not adopted", () => {
+  const ITS_FILES = {
+    foreignFiles: new Map([["/data/version-2", "zk"]]),
+    otherUnit: "/etc/init.d/zookeeper",
+  };
+
+  test.each<[string, Partial<SeenHost>]>([
+    ["host-serves-another-ensemble", { otherServer: { pid: 9 }, dataUsers: [9] }],
+    ["data-directory-in-use", { dataUsers: [9] }],
+  ])("and %s is the only problem, so nobody is told to change its files", (code, change) => {
+    const seen = { ...GOOD, ...ITS_FILES, ...change };
+    const found = checkPreflight(ensemble({ service: "systemd" }), [{ name: "zk1", seen }]);
+    expect(found.map((problem) => problem.code)).toEqual([code]);
+  });
+
+  test("nor is anybody told to remove data whose server was not recognised", () => {
+    expect(problems(ITS_FILES).join()).not.toMatch(/remove|delete/i);
+  });
+});
+
+test("a new ensemble may not have leaderServes=no", () => {
+  const found = checkPreflight(ensemble({ zooCfg: { leaderServes: "no" } }), []);
+  expect(found).toMatchObject([{ code: "leader-serves-unsupported" }]);
+});
+
+test("a version-2 that belongs to somebody else, and flags that this machine's Java does not know", async () => {
+  const dataDir = mkdtempSync(join(tmpdir(), "pulumi-zookeeper-preflight-"));
+  mkdirSync(join(dataDir, "version-2"));
+  writeFileSync(join(dataDir, "version-2/snapshot.0"), "");
+  const runtime = new FakeRuntime(["zk1"]);
+  runtime.hosts.set("zk1", shellHost("zk1"));
+  const observe = async (runAs: string, flags: string[]) => {
+    const wanted = ensemble({
+      hosts: { zk1: { connection: { host: "10.0.0.21" } } },
+      dataDir,
+      runAs,
+      jvm: { flags },
+    });
+    return (await observeHosts(runtime, wanted))[0]?.seen;
+  };
+  const owner = userInfo().username;
+  const [wrong, right] = await Promise.all([
+    observe("daemon", ["-XX:+UseG1GC -XX:+PrintGCDateStampsOfJava8", "-Dsome=thing"]),
+    observe(owner, ["-XX:+UseG1GC", "-javaagent:/nowhere.jar", "-Xmx900000g"]),
+  ]);
+  rmSync(dataDir, { recursive: true });
+  expect(wrong?.foreignFiles).toEqual(new Map([[join(dataDir, "version-2"), owner]]));
+  expect(wrong?.refusedFlags).toContain("PrintGCDateStampsOfJava8");
+  expect(right).toMatchObject({ foreignFiles: new Map(), refusedFlags: undefined });
+  expect(
+    problems({ ...GOOD, foreignFiles: wrong!.foreignFiles, refusedFlags: "Unrecognized VM option 'X'" }),
+  ).toEqual([
+    expect.stringMatching(
+      /^zk1: found jvm\.flags with which Java 17\.0\.15 does not start: Unrecognized VM option 'X'; /,
+    ),
+    expect.stringMatching(
+      /version-2: found older data that belongs to \w+; expected zookeeper, .*`chown -R zookeeper: .*version-2`/,
+    ),
+  ]);
+});
+
+test("the file with which we keep a server down is not refused, although it belongs to root", async () => {
+  const dataDir = mkdtempSync(join(tmpdir(), "pulumi-zookeeper-preflight-"));
+  mkdirSync(join(dataDir, "version-2"));
+  // Only root can give the folder away. Without root, this test shows less.
+  const runAs = userInfo().uid === 0 ? "daemon" : userInfo().username;
+  execFileSync("chown", [runAs, join(dataDir, "version-2")]);
+  const host = shellHost("zk1");
+  const runtime = new FakeRuntime(["zk1"]);
+  runtime.hosts.set("zk1", host);
+  const server = { dataDir, dataLogDir: dataDir, alone: true };
+  await disableServer(host, server);
+  const wanted = ensemble({ hosts: { zk1: { connection: { host: "10.0.0.21" } } }, dataDir, runAs });
+  const [kept, facts] = [await isDisabled(host, server), await observeHosts(runtime, wanted)];
+  rmSync(dataDir, { recursive: true });
+  expect([kept, facts[0]?.seen?.foreignFiles]).toEqual([true, new Map()]);
+});
+
+test("another version is refused, and nobody is told to stop the server that it replaces", () => {
+  const listeners = new Map([[2181, { pid: 9, args: ["java"] }]]);
+  expect(problems({ otherVersion: "3.6.4", listeners })).toEqual([
+    "zk1: found ZooKeeper 3.6.4 installed, with this dataDir; expected 3.7.1, or none: the version of an ensemble stays. " +
+      "Keep version: 3.6.4; or make a second ZooKeeperEnsemble on other hosts, move to it with a ZkDataMigration, then remove this one. [other-version-installed]",
+  ]);
+});
+
+test.each([
+  ["the wanted one is configured", ["3.6.4", "3.7.1"], "data", undefined],
+  ["another is, for the same data", ["3.6.4"], "data", "3.6.4"],
+  ["another is, for other data", ["3.6.4"], "data2", undefined],
+  ["none is", [], "data", undefined],
+])("of the releases in installDir %s", async (_, versions, configured, other) => {
+  const installDir = mkdtempSync(join(tmpdir(), "pulumi-zookeeper-preflight-"));
+  for (const version of versions) {
+    const conf = join(installDir, `apache-zookeeper-${version}-bin/conf`);
+    mkdirSync(conf, { recursive: true });
+    writeFileSync(join(conf, "zoo.cfg"), `tickTime=2000\ndataDir=${installDir}/${configured}\n`);
+  }
+  const runtime = new FakeRuntime(["zk1"]);
+  runtime.host("zk1").answer = (text, args) => execFileSync("sh", ["-c", text, "sh", ...args]).toString();
+  const hosts = { zk1: { connection: { host: "10.0.0.21" } } };
+  const [facts] = await observeHosts(runtime, ensemble({ hosts, installDir, dataDir: `${installDir}/data` }));
+  rmSync(installDir, { recursive: true });
+  expect(facts?.seen).toMatchObject({ unpacked: false });
+  expect(facts?.seen?.otherVersion).toBe(other);
+});
+
+test("a JVM that prints other lines first has a version all the same", async () => {
+  const java = `java() {
+  echo "Picked up JAVA_TOOL_OPTIONS: -Dlog4j2.formatMsgNoLookups=true" >&2
+  echo 'openjdk version "17.0.15" 2025-04-15' >&2
+}`;
+  const runtime = new FakeRuntime(["zk1"]);
+  runtime.host("zk1").answer = (text, args) =>
+    execFileSync("sh", ["-c", `${java}\n${text}`, "sh", ...args]).toString();
+  const [facts] = await observeHosts(
+    runtime,
+    ensemble({ hosts: { zk1: { connection: { host: "10.0.0.21" } } } }),
+  );
+  expect(facts?.seen?.java?.major).toBe(17);
+});
+
+test.each([
+  ['openjdk version "1.8.0_352"', 8],
+  ['openjdk version "17.0.15" 2025-04-15', 17],
+  ['openjdk version "21-ea" 2023-09-19', 21],
+  ['java version "9"', 9],
+  ["bash: java: command not found", undefined],
+])("%s is Java %s", (line, major) => {
+  expect(readJavaVersion(line)?.major).toBe(major);
+});
+
+function observeHosts(runtime: FakeRuntime, args: EnsembleArgs) {
+  return preflight(runtime.having(argumentsOfInstall(args)), args);
+}

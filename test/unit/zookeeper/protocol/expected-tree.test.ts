@@ -1,0 +1,144 @@
+/** Computes the tree that a snapshot and a log lead to, and compares it with what real servers wrote after a replay. */
+import { BrokenFile } from "../../../../core/zookeeper/protocol/files/broken-file";
+import { encodeInt } from "../../../../core/zookeeper/protocol/files/jute-stream";
+import { unread, walkLog } from "../../../../core/zookeeper/protocol/files/log";
+import { inOlderTerms } from "../../../../core/zookeeper/protocol/files/older-txn";
+import { computeTree } from "../../../../core/zookeeper/protocol/files/expected-tree";
+import { describeSnapshot } from "../../../../core/zookeeper/protocol/files/refit-snapshot";
+import { sessionsIn } from "../../../../core/zookeeper/protocol/files/snapshot";
+import { TailWriter, type WrittenTail } from "../../../../core/zookeeper/protocol/files/tail-writer";
+import { changesOf, txnOf } from "../../../../core/zookeeper/protocol/files/txn";
+import { OpCode, UNKNOWN_TO_34 } from "../../../../core/zookeeper/protocol/files/txn-types";
+import { unknownTypes } from "../../../../core/zookeeper/steps/seed/unfit";
+import { inChunks, plain, recorded, type Version } from "./recorded";
+
+const file = (name: string, bytes: Buffer) => ({ file: name, open: async () => inChunks(bytes, 4000) });
+
+const summaryOf = async (version: Version, name: string) =>
+  (await describeSnapshot(name, plain(version, name))).summary;
+
+/** The tree that a recorded snapshot and a log lead to. */
+async function treeFrom(version: Version, snapshot: string, log: Buffer) {
+  const { znodes, digest, aclDigest } = await summaryOf(version, snapshot);
+  const before = { znodes, digest, aclDigest };
+  const open = async () => plain(version, snapshot);
+  return computeTree({ file: snapshot, open }, before, file("log", log));
+}
+
+/** The tail of a recorded log after a recorded snapshot, as we hand it over. */
+async function tailOf(
+  version: Version,
+  snapshot: string,
+  log: string,
+  unknown: ReadonlySet<number> = new Set(),
+): Promise<{ bytes: Buffer; tail: WrittenTail }> {
+  const writer = new TailWriter(log, {
+    after: BigInt(`0x${snapshot.split(".")[1]}`),
+    sessions: await sessionsIn(snapshot, plain(version, snapshot)),
+    unknown,
+    now: 1_700_000_000_000,
+  });
+  for await (const _ of walkLog(unread(log), inChunks(recorded(version, log), 700), (payload) =>
+    writer.add(payload),
+  ));
+  writer.finish();
+  return { bytes: Buffer.concat(writer.take()), tail: writer.result() };
+}
+
+/** Exact states. The recorded 3.4.14 snapshot that follows a log is fuzzy, so the journeys test that version. */
+const RECORDED = [
+  ["3.7.1", "snapshot.0", "log.1", "snapshot.39"],
+  ["3.7.1", "snapshot.39", "log.3a", "snapshot.51"],
+  ["3.4.5", "snapshot.0", "log.1", "snapshot.16"],
+  ["3.4.5", "snapshot.16", "log.17", "snapshot.28"],
+  ["3.5.9", "snapshot.0", "log.1", "snapshot.1a"],
+  ["3.5.9", "snapshot.1a", "log.1b", "snapshot.2e"],
+  ["3.7.1-snappy", "snapshot.1a.snappy", "log.1b", "snapshot.2e.snappy"],
+  ["3.9.3-gz", "snapshot.0.gz", "log.1", "snapshot.1a.gz"],
+  ["3.9.3-gz", "snapshot.1a.gz", "log.1b", "snapshot.2e.gz"],
+  ["3.9.3-no-digest", "snapshot.19", "log.1a", "snapshot.2c"],
+] as const;
+
+test.each(RECORDED)("%s: %s and %s come to %s, digests and all", async (version, snapshot, log, next) => {
+  const expected = await summaryOf(version, next);
+  // Leaves out what the snapshot already has, as a server does when it replays the log.
+  const zxid = BigInt(`0x${snapshot.split(".")[1]}`);
+  const found = await treeFrom(version, snapshot, trimmed(recorded(version, log), zxid));
+  expect(found).toEqual({
+    znodes: expected.znodes,
+    digest: expected.digest,
+    aclDigest: expected.aclDigest,
+    lastZxid: BigInt(`0x${next.split(".")[1]}`),
+  });
+});
+
+test.each(RECORDED)(
+  "%s: %s and the tail of %s end every session of %s",
+  async (version, snapshot, log, next) => {
+    const last = await summaryOf(version, next);
+    const { bytes, tail } = await tailOf(version, snapshot, log);
+    expect(tail).toMatchObject({
+      originZxid: BigInt(`0x${next.split(".")[1]}`),
+      lastZxid: BigInt(`0x${next.split(".")[1]}`) + BigInt(tail.closedSessions),
+      closedSessions: last.sessions,
+    });
+    const found = await treeFrom(version, snapshot, bytes);
+    expect(found).toMatchObject({ znodes: last.znodes - last.ephemerals.count, lastZxid: tail.lastZxid });
+    expect(tail.closedSessions === 0).toBe(found.digest === last.digest);
+  },
+);
+
+test("in the terms of 3.4, nothing is left that it does not know, and the tree is the same but for its kinds", async () => {
+  const { bytes, tail } = await tailOf("3.7.1", "snapshot.0", "log.1", UNKNOWN_TO_34);
+  const types = new Set<number>();
+  for await (const _ of walkLog(unread("tail"), inChunks(bytes), (payload) =>
+    types.add(txnOf(payload).type),
+  ));
+  expect([...types].filter((type) => UNKNOWN_TO_34.has(type))).toEqual([]);
+  expect(tail.created.container.count).toBeGreaterThan(0);
+  expect(tail.created.ttl.count).toBeGreaterThan(0);
+  const asIs = await tailOf("3.7.1", "snapshot.0", "log.1");
+  const [older, newer] = await Promise.all(
+    [bytes, asIs.bytes].map((log) => treeFrom("3.7.1", "snapshot.0", log)),
+  );
+  expect({ ...older, digest: "" }).toEqual({ ...newer, digest: "" });
+  expect(older?.digest).not.toBe(newer?.digest);
+});
+
+test("a log that does not go on from the snapshot is refused, with the path", async () => {
+  const wrong = treeFrom("3.7.1", "snapshot.51", recorded("3.7.1", "log.3a"));
+  await expect(wrong).rejects.toThrow(BrokenFile);
+  await expect(wrong).rejects.toThrow(/creates \/.*, which is there|a change of \/.*, which does not exist/);
+});
+
+test("a log that is cut short is refused", async () => {
+  const { bytes } = await tailOf("3.7.1", "snapshot.39", "log.3a");
+  const cut = bytes.subarray(0, bytes.length - 3);
+  await expect(treeFrom("3.7.1", "snapshot.39", cut)).rejects.toThrow("part of a record");
+});
+
+/** The records later than `after`, following the file's header. */
+function trimmed(log: Buffer, after: bigint): Buffer {
+  const parts = [log.subarray(0, 16)];
+  for (let at = 16; at + 12 <= log.length;) {
+    const size = 12 + log.readInt32BE(at + 8) + 1;
+    if (size === 13) break;
+    if (log.readBigInt64BE(at + 12 + 12) > after) parts.push(log.subarray(at, at + size));
+    at += size;
+  }
+  return Buffer.concat(parts);
+}
+
+test("a reconfiguration of the ensemble that is left changes nothing on the one that is joined", () => {
+  const texts = ["/zookeeper/config", "server.1=old"].flatMap((text) => [
+    encodeInt(text.length),
+    Buffer.from(text),
+  ]);
+  const body = Buffer.concat([...texts, encodeInt(1)]);
+  const payload = Buffer.concat([Buffer.alloc(32), body]);
+  payload.writeInt32BE(OpCode.reconfig, 28);
+  const limits = { juteMaxBuffer: 1, extendedTypes: true, containers: true, acceptDataLoss: false };
+  const said = inOlderTerms("log", payload, unknownTypes(limits));
+  expect(changesOf("log", txnOf(payload))).toHaveLength(1);
+  expect(changesOf("log", txnOf(said))).toEqual([]);
+});

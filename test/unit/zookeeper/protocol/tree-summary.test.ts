@@ -1,0 +1,37 @@
+/** What a summary says about ACLs. snapshot.test.ts compares everything else with real snapshots. */
+import { JuteWriter } from "../../../../core/zookeeper/protocol/client/jute";
+import { Summariser } from "../../../../core/zookeeper/protocol/files/tree-summary";
+import { ZnodeView } from "../../../../core/zookeeper/protocol/files/znode";
+import { unframed } from "../../../../core/zookeeper/protocol/quorum-packet";
+
+const ALL = 31;
+
+function acl(...entries: (readonly [scheme: string, id: string])[]): Buffer {
+  const list = new JuteWriter().int(entries.length);
+  for (const [scheme, id] of entries) list.int(ALL).string(scheme).string(id);
+  return unframed(list);
+}
+
+function znode(path: string, aclKey: number): ZnodeView {
+  const stat = Buffer.alloc(60);
+  const node = new ZnodeView();
+  node.move(unframed(new JuteWriter().string(path).int(-1).long(BigInt(aclKey)).encoded(stat)), 0);
+  return node;
+}
+
+test("unusual schemes are told, where a znode has them", () => {
+  const summary = new Summariser();
+  summary.onAcl(1, acl(["world", "anyone"], ["digest", "u:hash"], ["ip", "10.0.0.1"]));
+  summary.onAcl(2, acl(["sasl", "clickhouse"], ["sasl", "admin"], ["x509", "CN=admin"]));
+  summary.onAcl(3, acl(["kerberos", "nobody has it any more"]));
+  for (const node of [znode("/open", -1), znode("/a", 1), znode("/b", 2), znode("/c", 2)])
+    summary.onNode(node);
+  const both = { count: 2, paths: ["/b", "/c"] };
+  expect(summary.result().aclSchemes).toEqual(
+    new Map([
+      ["ip", { count: 1, paths: ["/a"] }],
+      ["sasl", both],
+      ["x509", both],
+    ]),
+  );
+});

@@ -1,0 +1,77 @@
+/**
+ * A fake leader of the new ensemble, which lets the real relay run in a unit test. It commits every request that opens
+ * or closes a session or deletes a znode, and keeps the transactions in memory. Import it before anything of core.
+ */
+import { EventEmitter, on } from "node:events";
+import { txnOf } from "../../../../core/zookeeper/protocol/files/txn";
+import { OpCode } from "../../../../core/zookeeper/protocol/files/txn-types";
+import type { FollowOptions } from "../../../../core/zookeeper/relay/follow";
+import { Trail } from "../../../../core/zookeeper/protocol/mark";
+import type { Observer } from "../../../../core/zookeeper/relay/observer";
+import { PacketType } from "../../../../core/zookeeper/protocol/quorum-packet";
+import { Sessions } from "../../../../core/zookeeper/relay/sessions";
+
+jest.mock("../../../../core/zookeeper/relay/follow", () => ({
+  follow: (_peers: unknown, options: FollowOptions) => followFakeLeader(options),
+}));
+jest.mock("../../../../core/zookeeper/relay/status", () => ({
+  statusOf: async (_peers: unknown, seed: bigint) => readStatus(seed),
+}));
+
+/** Reset before each test. */
+export const leader = {
+  log: [] as Buffer[],
+  /** Changes a transaction before it is committed, as a tree that has diverged would. */
+  alter: undefined as ((payload: Buffer) => void) | undefined,
+};
+
+beforeEach(() => Object.assign(leader, { log: [], alter: undefined }));
+
+/** Derives the relay's position and the open sessions from the log, as `relay/status.ts` does. */
+export function readStatus(seed: bigint) {
+  const [trail, sessions] = [new Trail(), new Sessions()];
+  for (const payload of leader.log) {
+    trail.add(payload);
+    sessions.update(txnOf(payload));
+  }
+  if (trail.foreign.length > 0)
+    throw new Error("the relay takes one of its own transactions for a foreign one");
+  return { zxid: BigInt(leader.log.length), sessions, position: trail.position ?? seed };
+}
+
+async function* followFakeLeader({ signal, onReady }: FollowOptions): AsyncGenerator<Buffer[]> {
+  const commits = new EventEmitter();
+  const committed = on(commits, "commit", { signal });
+  const send = (packets: Buffer) => {
+    for (const request of parseRequests(packets)) commits.emit("commit", commit(request));
+  };
+  onReady?.({ send, touch() {} } as unknown as Observer);
+  try {
+    for await (const transactions of committed) yield transactions as Buffer[];
+  } catch (error) {
+    if (!signal.aborted) throw error;
+  }
+}
+
+/** packet = int type · long zxid · buffer data · authinfo, which is `[("super", "")]` in a request and null otherwise */
+function* parseRequests(packets: Buffer): Generator<Buffer> {
+  for (let offset = 0; offset < packets.length;) {
+    const isRequest = packets.readInt32BE(offset) === PacketType.request;
+    const data = packets.subarray(offset + 16, offset + 16 + packets.readInt32BE(offset + 12));
+    offset += 16 + data.length + (isRequest ? 17 : 4);
+    if (isRequest) yield data;
+  }
+}
+
+/** request = long session · int cxid · int type · body */
+function commit(request: Buffer): Buffer {
+  const header = Buffer.alloc(32);
+  request.copy(header, 0, 0, 12);
+  header.writeBigInt64BE(BigInt(leader.log.length + 1), 12);
+  // Barriers and milestones delete a znode that does not exist.
+  header.writeInt32BE(request.includes("there-is-none") ? OpCode.error : request.readInt32BE(12), 28);
+  const payload = Buffer.concat([header, request.subarray(16)]);
+  leader.alter?.(payload);
+  leader.log.push(payload);
+  return payload;
+}

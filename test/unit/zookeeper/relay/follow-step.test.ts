@@ -1,0 +1,12 @@
+/** What is said while the new ensemble follows the old one. */
+import { formatProgress } from "../../../../core/zookeeper/steps/cutover/follow-step";
+
+test("how far it is behind, how fast it relays, and how long that takes: writers go on meanwhile", () => {
+  const before = { at: 1000, behind: 20_000, verified: 0 };
+  expect(formatProgress(before, { at: 3000, behind: 10_000, verified: 16_000 })).toBe(
+    "10000 transactions behind, 8000 a second, about 2 s left",
+  );
+  expect(formatProgress(before, { at: 2000, behind: 21_000, verified: 500 })).toBe(
+    "21000 transactions behind, 500 a second",
+  );
+});

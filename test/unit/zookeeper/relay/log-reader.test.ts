@@ -1,0 +1,198 @@
+/** Reads logs that servers are still writing. The servers are fakes: files in a map, and an answer to srvr. */
+import type { Server } from "../../../../core/zookeeper/server/ensemble";
+import { zxidIn } from "../../../../core/zookeeper/protocol/files/txn";
+import { Committed } from "../../../../core/zookeeper/relay/committed";
+import { LogReader } from "../../../../core/zookeeper/relay/log-reader";
+import type { Range } from "../../../../core/host/contract";
+import { logOf, slowAdler32 } from "../protocol/recorded";
+
+const [E5, E6, E7] = [5n << 32n, 6n << 32n, 7n << 32n];
+const PADDING = Buffer.alloc(20_000);
+
+class FakeServer {
+  mode = "leader";
+  zxid = 0n;
+  /** Runs before each read and each listing. */
+  meanwhile = () => {};
+  readonly folders = { data: "/data", log: "/data" };
+  readonly host = {
+    script: async () => {
+      this.meanwhile();
+      return {
+        stdout: Object.entries(this.files)
+          .map(([name, { length }]) => `${length} ${name}`)
+          .join("\n"),
+      };
+    },
+    readRange: async (path: string, { start, length }: Range) => {
+      this.meanwhile();
+      const file = this.files[path.split("/").at(-1) ?? ""];
+      return file && Buffer.concat([file, PADDING]).subarray(start, start + length);
+    },
+  };
+
+  constructor(
+    public files: Record<string, Buffer>,
+    readonly name = "zk-old1",
+  ) {}
+
+  status = async () => ({ kind: "serving", mode: this.mode, zxid: this.zxid });
+
+  get server(): Server {
+    return this as unknown as Server;
+  }
+}
+
+const range = (epoch: bigint, from: number, to: number) =>
+  Array.from({ length: to - from + 1 }, (_, at) => epoch + BigInt(from + at));
+const log = (epoch: bigint, from: number, to: number) => logOf(...range(epoch, from, to));
+const readerOf = (files: Record<string, Buffer>, last: bigint) =>
+  new LogReader(new FakeServer(files).server, last);
+const SNAPSHOT = Buffer.alloc(0);
+
+async function zxidsOf(reading: AsyncIterable<readonly Buffer[]>): Promise<bigint[]> {
+  const zxids: bigint[] = [];
+  for await (const some of reading) zxids.push(...some.map(zxidIn));
+  return zxids;
+}
+
+test("over several logs and an election, and no further than what is committed", async () => {
+  const files = {
+    "log.500000001": log(E5, 1, 9),
+    "log.50000000a": log(E5, 10, 12),
+    "log.600000001": log(E6, 1, 5),
+  };
+  const reader = readerOf(files, E5 + 8n);
+  expect(await zxidsOf(reader.upTo(E6 + 2n))).toEqual([...range(E5, 9, 12), ...range(E6, 1, 2)]);
+  expect(await zxidsOf(reader.rest())).toEqual(range(E6, 3, 5));
+  expect(reader.position).toEqual({ log: "log.600000001", bytes: files["log.600000001"].length });
+});
+
+test("a log that grows byte by byte, and rolls between two looks", async () => {
+  const whole = log(E5, 1, 4);
+  const fake = new FakeServer({});
+  let written = 16;
+  fake.meanwhile = () => {
+    written += 7;
+    fake.files = { "log.500000001": whole.subarray(0, written) };
+    if (written >= whole.length) fake.files["log.500000005"] = log(E5, 5, 6);
+  };
+  expect(await zxidsOf(new LogReader(fake.server, E5).upTo(E5 + 6n))).toEqual(range(E5, 1, 6));
+});
+
+test("a log that is longer than one read, and a record that is", async () => {
+  const payload = Buffer.alloc(3_000_000, 1);
+  payload.writeBigInt64BE(E5 + 30_001n, 12);
+  const frame = Buffer.alloc(12);
+  frame.writeBigInt64BE(BigInt(slowAdler32(payload)));
+  frame.writeInt32BE(payload.length, 8);
+  const long = Buffer.concat([log(E5, 1, 30_000), frame, payload, Buffer.from([0x42])]);
+  const reader = readerOf({ "log.500000001": long }, E5 + 29_999n);
+  expect(await zxidsOf(reader.rest())).toEqual(range(E5, 30_000, 30_001));
+});
+
+test("transactions that are logged twice are read once", async () => {
+  const reader = readerOf({ "log.500000001": logOf(...range(E5, 1, 4), ...range(E5, 3, 6)) }, E5 + 1n);
+  expect(await zxidsOf(reader.upTo(E5 + 6n))).toEqual(range(E5, 2, 6));
+});
+
+test("what was not committed is not read, so a log may be truncated behind us", async () => {
+  const fake = new FakeServer({ "log.500000001": log(E5, 1, 9) });
+  const reader = new LogReader(fake.server, E5);
+  expect(await zxidsOf(reader.upTo(E5 + 3n))).toEqual(range(E5, 1, 3));
+  fake.files = { "log.500000001": logOf(...range(E5, 1, 4), ...range(E6, 1, 2)) };
+  expect(await zxidsOf(reader.upTo(E6 + 2n))).toEqual([E5 + 4n, ...range(E6, 1, 2)]);
+});
+
+test("an epoch that has no transaction yet ends with the one before", async () => {
+  for (const later of [[], [E6 + 1n]]) {
+    const reader = readerOf({ "log.500000001": logOf(...range(E5, 1, 3), ...later) }, E5 + 2n);
+    expect(await zxidsOf(reader.upTo(E6))).toEqual([E5 + 3n]);
+  }
+});
+
+test("a log that is purged when we are at its end is not missed", async () => {
+  const fake = new FakeServer({ "log.500000001": log(E5, 1, 3) });
+  const reader = new LogReader(fake.server, E5);
+  await zxidsOf(reader.upTo(E5 + 3n));
+  fake.files = { "log.500000004": log(E5, 4, 5) };
+  expect(await zxidsOf(reader.upTo(E5 + 5n))).toEqual(range(E5, 4, 5));
+});
+
+test("a bookmark saves reading what comes before", async () => {
+  const damaged = Buffer.from(log(E5, 1, 9)).fill(1, 16, 100);
+  const known = { log: "log.500000001", bytes: log(E5, 1, 6).length };
+  const reader = new LogReader(new FakeServer({ [known.log]: damaged }).server, E5 + 7n, known);
+  expect(await zxidsOf(reader.rest())).toEqual(range(E5, 8, 9));
+});
+
+const AROUND_ELECTION = { "log.500000001": log(E5, 1, 3), "log.700000001": log(E7, 1, 3) };
+
+describe.each([
+  ["purged", { "log.500000007": log(E5, 7, 9) }, "0x500000007 as the next transaction"],
+  ["purged up to an election", { "log.700000001": log(E7, 1, 3) }, "a log that does not have that one"],
+  [
+    "sent as a snapshot",
+    { ...AROUND_ELECTION, "snapshot.0": SNAPSHOT, "snapshot.500000009": SNAPSHOT },
+    "a snapshot of 0x500000009",
+  ],
+  [
+    "sent as a snapshot of an empty epoch",
+    { ...AROUND_ELECTION, "snapshot.600000000": SNAPSHOT },
+    "a snapshot of 0x600000000",
+  ],
+  [
+    "perhaps sent as a snapshot that is purged",
+    { ...AROUND_ELECTION, "snapshot.700000002": SNAPSHOT },
+    "only later snapshots",
+  ],
+  [
+    "logged by another leader in vain",
+    { ...AROUND_ELECTION, "log.500000001": log(E5, 1, 1) },
+    "a log that does not have that one",
+  ],
+  ["damaged", { ...AROUND_ELECTION, "log.500000001": log(E5, 1, 5).fill(7, 140, 141) }, "Adler-32"],
+])("transactions that were %s", (_, files, found) => {
+  test("are missed while the server serves", () =>
+    expect(zxidsOf(readerOf(files, E5 + 2n).upTo(E7 + 3n))).rejects.toThrow(found));
+  test("are missed once it is stopped", () =>
+    expect(zxidsOf(readerOf(files, E5 + 2n).rest())).rejects.toThrow(found));
+});
+
+describe("an ensemble", () => {
+  function ensemble(...files: Record<string, Buffer>[]): FakeServer[] {
+    return files.map((own, at) =>
+      Object.assign(new FakeServer(own, `zk-old${at + 1}`), {
+        mode: at === 0 ? "leader" : "follower",
+        zxid: E7 + 3n,
+      }),
+    );
+  }
+
+  async function readUpTo(fakes: readonly FakeServer[], last: bigint): Promise<bigint[]> {
+    const enough = new AbortController();
+    const zxids: bigint[] = [];
+    const committed = new Committed(
+      fakes.map(({ server }) => server),
+      E5 + 2n,
+    );
+    for await (const some of committed.transactions(enough.signal)) {
+      zxids.push(...some.map(zxidIn));
+      if (zxids.includes(last)) enough.abort();
+    }
+    return zxids;
+  }
+
+  const LAGGED = { ...AROUND_ELECTION, "snapshot.0": SNAPSHOT, "snapshot.500000005": SNAPSHOT };
+
+  test("what its leader's log lacks is read from a follower's", async () => {
+    const whole = { ...AROUND_ELECTION, "log.500000001": log(E5, 1, 5) };
+    expect(await readUpTo(ensemble(LAGGED, LAGGED, whole), E7 + 3n)).toEqual([
+      ...range(E5, 3, 5),
+      ...range(E7, 1, 3),
+    ]);
+  });
+
+  test("what no log has is refused", () =>
+    expect(readUpTo(ensemble(LAGGED, LAGGED), E7 + 3n)).rejects.toThrow(/^zk-old1:.*\[live-log-gap\]$/));
+});

@@ -1,0 +1,210 @@
+import { JuteWriter } from "../../../../core/zookeeper/protocol/client/jute";
+import { changesOf, type Txn } from "../../../../core/zookeeper/protocol/files/txn";
+import { OpCode, txnName } from "../../../../core/zookeeper/protocol/files/txn-types";
+import { unread, walkLog } from "../../../../core/zookeeper/protocol/files/log";
+import { requestOf } from "../../../../core/zookeeper/relay/request";
+import { inTermsOf, isFailed } from "../../../../core/zookeeper/protocol/transaction";
+import { inChunks, recorded } from "../protocol/recorded";
+
+const bytesOf = (fill: (to: JuteWriter) => void) => {
+  const writer = new JuteWriter();
+  fill(writer);
+  return writer.frame().subarray(4);
+};
+const acls = (to: JuteWriter) => to.int(1).int(31).string("world").string("anyone");
+const DIGEST = (to: JuteWriter) => to.int(2).long(0x1234567890n);
+
+/** A transaction as a leader sends it. Those of 3.6 and later have a digest. */
+function payload(type: number, body: (to: JuteWriter) => void, digest = false): Buffer {
+  return bytesOf((to) => {
+    to.long(0x77n).int(5).long(0x100000009n).long(1_700_000_000_000n).int(type);
+    body(to);
+    if (digest) DIGEST(to);
+  });
+}
+
+type Write = (to: JuteWriter) => void;
+const node = (to: JuteWriter) => acls(to.string("/a/b-0000000007").buffer(Buffer.from("x")));
+const parts = (to: JuteWriter, ...list: [number, Write][]) =>
+  to.vector(list, ([type, body]) => to.int(type).buffer(bytesOf(body)));
+const request = (to: JuteWriter, type: number, body: Write) => {
+  to.int(type).boolean(false).int(-1);
+  body(to);
+};
+
+type Part = readonly [number, Write];
+
+interface Row {
+  readonly said: string;
+  readonly txn: Part;
+  /** The request to a 3.4, and also to 3.5 and later unless `newer` is set. */
+  readonly request: Part;
+  readonly newer?: Part;
+}
+
+const TABLE: Row[] = [
+  {
+    said: "a znode",
+    txn: [OpCode.create, (to) => node(to).boolean(false).int(3)],
+    request: [OpCode.create, (to) => node(to).int(0)],
+  },
+  {
+    said: "an ephemeral",
+    txn: [OpCode.create, (to) => node(to).boolean(true).int(3)],
+    request: [OpCode.create, (to) => node(to).int(1)],
+  },
+  {
+    said: "create2",
+    txn: [OpCode.create2, (to) => node(to).boolean(true).int(3)],
+    request: [OpCode.create, (to) => node(to).int(1)],
+  },
+  {
+    said: "a container",
+    txn: [OpCode.createContainer, (to) => node(to).int(3)],
+    request: [OpCode.create, (to) => node(to).int(0)],
+    newer: [OpCode.createContainer, (to) => node(to).int(4)],
+  },
+  {
+    said: "a znode with a time to live",
+    txn: [OpCode.createTTL, (to) => node(to).int(3).long(5000n)],
+    request: [OpCode.create, (to) => node(to).int(0)],
+    newer: [OpCode.createTTL, (to) => node(to).int(5).long(5000n)],
+  },
+  {
+    said: "delete",
+    txn: [OpCode.delete, (to) => to.string("/a")],
+    request: [OpCode.delete, (to) => to.string("/a").int(-1)],
+  },
+  {
+    said: "a container that is over",
+    txn: [OpCode.deleteContainer, (to) => to.string("/a")],
+    request: [OpCode.delete, (to) => to.string("/a").int(-1)],
+  },
+  {
+    said: "data",
+    txn: [OpCode.setData, (to) => to.string("/a").buffer(null).int(8)],
+    request: [OpCode.setData, (to) => to.string("/a").buffer(null).int(7)],
+  },
+  {
+    said: "a version that wraps",
+    txn: [
+      OpCode.setData,
+      (to) =>
+        to
+          .string("/a")
+          .buffer(null)
+          .int(-(2 ** 31)),
+    ],
+    request: [
+      OpCode.setData,
+      (to) =>
+        to
+          .string("/a")
+          .buffer(null)
+          .int(2 ** 31 - 1),
+    ],
+  },
+  {
+    said: "ACLs",
+    txn: [OpCode.setACL, (to) => acls(to.string("/a")).int(1)],
+    request: [OpCode.setACL, (to) => acls(to.string("/a")).int(0)],
+  },
+  {
+    said: "a session",
+    txn: [OpCode.createSession, (to) => to.int(180_000)],
+    request: [OpCode.createSession, (to) => to.int(180_000)],
+  },
+  {
+    said: "a brief session",
+    txn: [OpCode.createSession, (to) => to.int(4_000)],
+    request: [OpCode.createSession, (to) => to.int(124_001)],
+  },
+  {
+    said: "the end of a session",
+    txn: [OpCode.closeSession, () => {}],
+    request: [OpCode.closeSession, () => {}],
+  },
+  {
+    said: "the end of a session, with its ephemerals",
+    txn: [OpCode.closeSession, (to) => to.int(1).string("/e")],
+    request: [OpCode.closeSession, () => {}],
+  },
+  {
+    said: "a multi",
+    txn: [
+      OpCode.multi,
+      (to) =>
+        parts(
+          to,
+          [OpCode.create2, (part) => node(part).boolean(false).int(3)],
+          [OpCode.check, (part) => part.string("/a").int(4)],
+          [OpCode.setData, (part) => part.string("/a").buffer(Buffer.from("y")).int(5)],
+          [OpCode.delete, (part) => part.string("/b")],
+        ),
+    ],
+    request: [
+      OpCode.multi,
+      (to) => {
+        request(to, OpCode.create, (part) => node(part).int(0));
+        request(to, OpCode.check, (part) => part.string("/a").int(3));
+        request(to, OpCode.setData, (part) => part.string("/a").buffer(Buffer.from("y")).int(4));
+        request(to, OpCode.delete, (part) => part.string("/b").int(-1));
+        to.int(-1).boolean(true).int(-1);
+      },
+    ],
+  },
+];
+
+describe("the request that leads to a transaction", () => {
+  it.each(TABLE)("$said", ({ txn: [type, body], request, newer = request }) => {
+    for (const [knowsContainers, [requestType, requestBody]] of [
+      [false, request],
+      [true, newer],
+    ] as const) {
+      for (const digest of [false, true]) {
+        const txn = inTermsOf(knowsContainers, payload(type, body, digest));
+        expect([txnName(txn.type), requestOf(txn)]).toEqual([txnName(requestType), bytesOf(requestBody)]);
+      }
+    }
+  });
+
+  it.each<[string, number, Write]>([
+    ["a request that failed", OpCode.error, (to) => to.int(-101)],
+    ["a change of members", OpCode.reconfig, (to) => to.string("/zookeeper/config").buffer(null).int(-1)],
+    [
+      "a multi of which a part failed",
+      OpCode.multi,
+      (to) => parts(to, [OpCode.error, (part) => part.int(0)], [OpCode.error, (part) => part.int(-103)]),
+    ],
+  ])("there is none for %s", (_, type, body) => {
+    for (const knowsContainers of [false, true]) {
+      expect(isFailed(inTermsOf(knowsContainers, payload(type, body, true)))).toBe(true);
+    }
+  });
+});
+
+test.each([
+  ["3.4.14", "log.1"],
+  ["3.7.1", "log.1"],
+  ["3.7.1", "log.3a"],
+] as const)(
+  "every transaction of a real %s %s has one, and loses its digest alone",
+  async (version, name) => {
+    const payloads: Buffer[] = [];
+    const walk = walkLog(
+      unread(name),
+      inChunks(recorded(version, name)),
+      (one) => void payloads.push(Buffer.from(one)),
+    );
+    while (!(await walk.next()).done);
+    const txns = payloads.map((one): [Buffer, Txn] => [one, inTermsOf(true, one)]);
+    for (const [bytes, txn] of txns.filter(([, one]) => !isFailed(one))) {
+      expect(requestOf(txn)).toBeInstanceOf(Buffer);
+      expect(changesOf(name, txn)).toBeDefined();
+      const isWhole = txn.type === OpCode.closeSession || txn.type === OpCode.multi;
+      const rest = bytes.length - 32 - txn.body.length;
+      if (!isWhole) expect(version === "3.4.14" ? [0] : [0, 12]).toContain(rest);
+    }
+    expect(txns.length).toBeGreaterThan(20);
+  },
+);

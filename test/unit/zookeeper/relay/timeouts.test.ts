@@ -1,0 +1,42 @@
+import fc from "fast-check";
+import { DOOMED_MS } from "../../../../core/zookeeper/relay/sessions";
+import {
+  decodeOwnTimeout,
+  extendTimeout,
+  FIRST_SESSION_MS,
+  SESSION_MS,
+} from "../../../../core/zookeeper/protocol/timeouts";
+
+const EXTENSIONS = fc.constantFrom<(typeof SESSION_MS | typeof FIRST_SESSION_MS)[]>(
+  SESSION_MS,
+  FIRST_SESSION_MS,
+);
+const ROUND_TIMEOUTS = fc.integer({ min: 1, max: 150_000 }).map((tens) => 10 * tens);
+
+test("a client's own timeout can be read back from the extended one", () => {
+  fc.assert(
+    fc.property(ROUND_TIMEOUTS, EXTENSIONS, (ownMs, extensionMs) => {
+      const storedMs = extendTimeout(ownMs, extensionMs);
+      expect(storedMs).toBeGreaterThanOrEqual(extensionMs);
+      expect(storedMs).not.toBe(DOOMED_MS);
+      expect(decodeOwnTimeout(storedMs) ?? storedMs).toBe(ownMs);
+      expect(decodeOwnTimeout(ownMs)).toBeUndefined();
+    }),
+  );
+});
+
+test("extending twice changes nothing more, so a transaction equals its echo", () => {
+  fc.assert(
+    fc.property(fc.integer({ min: 1, max: 1_500_000 }), (ms) => {
+      const once = extendTimeout(ms, SESSION_MS);
+      expect(extendTimeout(once, SESSION_MS)).toBe(once);
+    }),
+  );
+});
+
+test.each([
+  [6_667, 6_660],
+  [119_999, 119_990],
+])("%i ms are restored as %i ms", (ownMs, restoredMs) => {
+  expect(decodeOwnTimeout(extendTimeout(ownMs, SESSION_MS))).toBe(restoredMs);
+});

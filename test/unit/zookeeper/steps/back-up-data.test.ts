@@ -1,0 +1,100 @@
+/** When the data of a server may be replaced although its logs cannot tell whether clients have written. */
+import { backUpData, backUpDataStep } from "../../../../core/zookeeper/steps/undo/back-up-data";
+import type { MoveArgs } from "../../../../core/zookeeper/steps/definition/move";
+import { changesWhileFollowing } from "../../../../core/zookeeper/server/while-following";
+import { CommandFailed } from "../../../../core/engine/errors";
+import { JuteWriter } from "../../../../core/zookeeper/protocol/client/jute";
+import { TailWriter } from "../../../../core/zookeeper/protocol/files/tail-writer";
+import { OpCode } from "../../../../core/zookeeper/protocol/files/txn-types";
+import { markOf } from "../../../../core/zookeeper/protocol/mark";
+import { unframed } from "../../../../core/zookeeper/protocol/quorum-packet";
+import { contextOf, fakeEnsemble, FakeRuntime } from "../../runtime";
+import { logOf } from "../protocol/recorded";
+import { Disk } from "./disk";
+
+type Files = Readonly<Record<string, Buffer>>;
+
+const NAMES = ["zk1", "zk2", "zk3"];
+const SEED = { "snapshot.2": Buffer.alloc(0) };
+const INTACT = { ...SEED, "log.3": logOf(3n, 4n) };
+const GAP = { ...SEED, "log.3": logOf(3n), "log.9": logOf(9n) };
+const CORRUPT = { ...SEED, "log.3": Buffer.from("this is not a transaction log") };
+
+/** Three stopped servers that follow live. @param hasBackup whether the run has already replaced their own data */
+function setUp(files: readonly Files[], { hasBackup = false } = {}) {
+  const runtime = new FakeRuntime([]).having({
+    ensemble: (side) => fakeEnsemble(side, NAMES, { dataDir: "/logs" }),
+  });
+  for (const [index, name] of NAMES.entries()) {
+    const host = new Disk(name, files[index]);
+    const listFiles = host.answer!;
+    host.answer = (text, ...rest) =>
+      hasBackup && text.includes("echo backup") ? "backup" : listFiles(text, ...rest);
+    runtime.hosts.set(name, host);
+  }
+  const [from, to] = [runtime.ensemble("target"), runtime.ensemble("source")];
+  const move = { from, to, route: { strategy: "live", toServesOthers: false } } as MoveArgs;
+  const server = to.server("zk1");
+  return { runtime, server, context: contextOf(backUpDataStep(move, server, "2"), runtime) };
+}
+
+function buildRelayedLog(zxid: bigint): Buffer {
+  const writer = new TailWriter("log", { after: 0n, sessions: [], unknown: new Set(), now: 0 });
+  writer.add(
+    unframed(new JuteWriter().long(1n).int(markOf(zxid)).long(zxid).long(0n).int(OpCode.delete).string("/a")),
+  );
+  return Buffer.concat(writer.take());
+}
+
+test.each<[string, Files, string[] | undefined]>([
+  ["intact logs", INTACT, []],
+  ["no files yet", {}, []],
+  ["a gap", GAP, undefined],
+  ["a corrupt log", CORRUPT, undefined],
+  [
+    "a gap between relayed transactions",
+    { "log.3": buildRelayedLog(3n), "log.9": buildRelayedLog(9n) },
+    undefined,
+  ],
+  ["purged logs, after which the relay went on", { "log.9": buildRelayedLog(9n) }, []],
+  ["purged logs, and no sign of the relay since", { "log.9": logOf(9n) }, undefined],
+])("the writes on a server that has followed, with %s", async (_, files, expected) => {
+  expect(await changesWhileFollowing(setUp([files]).server, "2")).toEqual(expected);
+});
+
+describe.each([
+  ["its own data", "apply", false],
+  ["the copy, when the run starts over", "apply", true],
+  ["the copy, in an undo", "undo", true],
+] as const)("replacing %s on a server with a gap in its logs", (_, method, hasBackup) => {
+  const replace = (files: readonly Files[]) =>
+    backUpData.handler[method]!(setUp(files, { hasBackup }).context);
+
+  test("is allowed if the other two can tell", async () => {
+    await expect(replace([GAP, INTACT, INTACT])).resolves.toBeUndefined();
+  });
+
+  test("is refused if a quorum cannot tell", async () => {
+    await expect(replace([GAP, CORRUPT, INTACT])).rejects.toThrow(
+      /logs with a gap or damage.*\[writes-in-replaced-files\]/,
+    );
+  });
+});
+
+test("another server is read again if its own step renames its folder meanwhile", async () => {
+  const { runtime, context } = setUp([GAP, INTACT, INTACT]);
+  const vanished = new CommandFailed("zk2", "read", { code: 1, output: "No such file or directory" });
+  jest.spyOn(runtime.host("zk2"), "readStream").mockRejectedValueOnce(vanished);
+  await expect(backUpData.handler.apply(context)).resolves.toBeUndefined();
+});
+
+test.each([true, false])(
+  "after a kill, emptied folders count as done only if the server is disabled: %s",
+  async (isDisabled) => {
+    const { runtime, context } = setUp([]);
+    const host = runtime.host("zk1");
+    host.answer = () => "empty";
+    host.run = async () => ({ code: isDisabled ? 0 : 1, stdout: "", stderr: "" });
+    expect(await backUpData.handler.observe(context)).toMatchObject({ done: isDisabled });
+  },
+);

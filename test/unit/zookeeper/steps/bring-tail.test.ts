@@ -1,0 +1,135 @@
+/** What we bring over once the origin is fenced, and when we refuse to. */
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { disableServer, isDisabled } from "../../../../core/zookeeper/server/disable";
+import { NO_LOG, NO_LOG_DIR } from "../../../../core/zookeeper/protocol/files/file-name";
+import { judgeLog } from "../../../../core/zookeeper/protocol/files/log";
+import { bringTail, type TailSource } from "../../../../core/zookeeper/steps/tail/bring-tail";
+import { shellHost } from "../../shell";
+import { inChunks, logOf, recorded } from "../protocol/recorded";
+import { Disk, LOGS } from "./disk";
+
+const AFTER = 0x39n;
+const limits = {
+  juteMaxBuffer: 1 << 20,
+  extendedTypes: false,
+  containers: true,
+  acceptDataLoss: false,
+} as const;
+
+const older = recorded("3.7.1", "log.1");
+const newer = recorded("3.7.1", "log.3a");
+
+/** The end of what was staged: the last transaction of the older log. */
+async function staged(): Promise<NonNullable<TailSource["last"]>> {
+  return { log: "log.1", offset: (await judgeLog("log.1", inChunks(older))).lastOffset ?? 0 };
+}
+
+async function bring(
+  files: Readonly<Record<string, Buffer>>,
+  change: Partial<TailSource> & { readonly sessions?: readonly bigint[] } = {},
+) {
+  const { sessions = [], ...source } = change;
+  const targets = [new Disk("zk-new1"), new Disk("zk-new2")];
+  const folders = { dataDir: "/data", dataLogDir: "/logs" };
+  const tail = await bringTail(
+    { from: new Disk("zk-old2", files), folders, last: await staged(), atLeast: undefined, ...source },
+    { hosts: targets, dataLogDir: "/logs", limits },
+    { after: AFTER, sessions, unknown: new Set(), now: 0 },
+  );
+  return {
+    tail,
+    written: targets.map((target) => [...target.files.keys()].map((path) => path.slice(LOGS.length + 1))),
+    targets,
+  };
+}
+
+test("everything behind the last staged transaction goes to every server, as one log that counts on", async () => {
+  const { tail, written, targets } = await bring({ "log.1": older, "log.3a": newer }, { atLeast: 0x51n });
+  expect(written).toEqual([["log.3a"], ["log.3a"]]);
+  expect(tail).toMatchObject({ log: "log.3a", records: 24, originZxid: 0x51n });
+  const verdicts = await Promise.all(
+    targets.map(({ files }) => judgeLog("t", inChunks(files.get(`${LOGS}/log.3a`)!))),
+  );
+  for (const verdict of verdicts) {
+    expect(verdict).toMatchObject({
+      firstZxid: 0x3an,
+      lastZxid: tail.lastZxid,
+      end: { kind: "clean" },
+      steps: [],
+    });
+  }
+});
+
+test("nothing was written since, and nobody was connected: no log at all", async () => {
+  const { tail, written } = await bring({ "log.1": older });
+  expect(written).toEqual([[], []]);
+  expect(tail).toMatchObject({ log: undefined, records: 0, lastZxid: AFTER });
+});
+
+test("nothing was written since, but sessions are open: a log that ends them", async () => {
+  const { tail, written } = await bring({ "log.1": older }, { sessions: [7n, 9n] });
+  expect(written).toEqual([["log.3a"], ["log.3a"]]);
+  expect(tail).toMatchObject({ originZxid: AFTER, lastZxid: AFTER + 2n, closedSessions: 2 });
+});
+
+test("no log belongs to what was staged: the logs are read from their start, and what is known is skipped", async () => {
+  const { tail } = await bring({ "log.1": older, "log.3a": newer }, { last: undefined });
+  expect(tail).toMatchObject({ log: "log.3a", records: 24 });
+});
+
+const refuses = async (bringing: Promise<unknown>, message: RegExp) => {
+  await expect(bringing).rejects.toThrow(message);
+};
+
+test("a log that was cut back since, or is gone, is refused: the staged files may hold writes that were never acknowledged", async () => {
+  const { offset } = await staged();
+  const cut = older.subarray(0, offset);
+  await refuses(bring({ "log.1": cut, "log.3a": newer }), /log\.1: found no transaction where staging ended/);
+  await refuses(
+    bring({ "log.3a": newer }),
+    /log\.1: found no transaction where staging ended; expected 0x39/,
+  );
+  const other = Buffer.concat([cut, logOf(0x1_0000_0001n).subarray(16)]);
+  await refuses(bring({ "log.1": other }), /log\.1: found 0x100000001 where staging ended; expected 0x39/);
+});
+
+test("a log that is missing in between is refused, and so is one that does not reach what the server had", async () => {
+  await refuses(bring({ "log.1": older, "log.3b": logOf(0x3bn) }), /0x3b as the next transaction after 0x39/);
+  await refuses(bring({ "log.1": older }, { atLeast: 0x40n }), /transactions up to 0x39; expected 0x40/);
+});
+
+test("what the destination would delete as it starts is refused, and nothing of it stays there", async () => {
+  const target = new Disk("zk-old1");
+  const from = new Disk("zk-new2", { "log.1": older });
+  const bringing = bringTail(
+    { from, folders: { dataDir: "/data", dataLogDir: "/logs" }, last: undefined, atLeast: undefined },
+    { hosts: [target], dataLogDir: "/logs", limits: { ...limits, containers: false } },
+    { after: 0n, sessions: [], unknown: new Set(), now: 0 },
+  );
+  await refuses(bringing, /zk-old1: found 1 container znode to load/);
+  expect([...target.files.keys()]).toEqual([]);
+});
+
+test("a server stays disabled if its tail cannot be read, and loses the tail of an earlier attempt", async () => {
+  const dataDir = mkdtempSync(join(tmpdir(), "bring-tail-"));
+  try {
+    mkdirSync(join(dataDir, "version-2"));
+    writeFileSync(join(dataDir, "version-2/log.2"), logOf(2n));
+    const [host, server] = [shellHost("zk1"), { dataDir, dataLogDir: dataDir, alone: true }];
+    await disableServer(host, server);
+    const from = new Disk("zk-new1", { "log.1": logOf(1n, 2n, 3n) });
+    from.down = "connection lost";
+    const bringing = bringTail(
+      { from, folders: { dataDir: "/data", dataLogDir: "/logs" }, last: undefined, atLeast: 3n },
+      { hosts: [host], dataLogDir: dataDir, limits },
+      { after: 1n, sessions: [], unknown: new Set(), now: 0 },
+    );
+    await refuses(bringing, /connection lost/);
+    expect(await isDisabled(host, server)).toBe(true);
+    expect(readdirSync(join(dataDir, "version-2"))).toEqual([NO_LOG_DIR, NO_LOG]);
+  } finally {
+    rmSync(dataDir, { recursive: true });
+  }
+});

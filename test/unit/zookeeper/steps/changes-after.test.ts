@@ -1,0 +1,52 @@
+/** What the logs say about writes since a zxid. The logs of real servers are recorded ones. */
+import { changesAfter } from "../../../../core/zookeeper/server/data/changes-after";
+import { changesInEnsemble } from "../../../../core/zookeeper/server/data/ensemble-changes";
+import { FakeHost } from "../../runtime";
+import { logOf, recorded } from "../protocol/recorded";
+import { Disk } from "./disk";
+
+const FOLDERS = { dataDir: "/logs", dataLogDir: "/logs" };
+const after = (zxid: bigint, files: Record<string, Buffer>) =>
+  changesAfter(new Disk("zk1", files), FOLDERS, { zxid: String(zxid) });
+
+test("writes are named with their top-level znodes, and only those after the zxid", async () => {
+  const files = { "log.1": recorded("3.7.1", "log.1"), "log.3a": recorded("3.7.1", "log.3a") };
+  const [all, late] = [await after(0n, files), await after(0x39n, files)];
+  expect(late).toContainEqual(expect.stringMatching(/^create \/[^/]+$/));
+  expect(all?.length).toBeGreaterThan(late?.length ?? Infinity);
+  expect(await after(0x51n, files)).toEqual([]);
+});
+
+const EPOCH = 1n << 32n;
+const empty = Buffer.alloc(0);
+
+test.each<[string, Record<string, Buffer>, string[] | undefined]>([
+  ["sessions only", { "log.1": logOf(1n, 2n, 3n), "log.100000001": logOf(EPOCH + 1n) }, []],
+  ["a snapshot of a new epoch", { "log.1": logOf(1n, 2n), "snapshot.100000000": empty }, []],
+  ["a gap", { "log.1": logOf(1n, 2n), "log.9": logOf(9n) }, undefined],
+  ["a snapshot that no log leads to", { "log.1": logOf(1n, 2n), "snapshot.9": empty }, undefined],
+  [
+    "a snapshot in place of the end of an epoch",
+    { "log.1": logOf(1n, 2n, 3n), "snapshot.9": empty, "log.100000001": logOf(EPOCH + 1n) },
+    undefined,
+  ],
+  [
+    "purged files before a new epoch",
+    { "snapshot.100000000": empty, "log.100000001": logOf(EPOCH + 1n) },
+    undefined,
+  ],
+  ["a corrupt log", { "log.1": Buffer.from("this is not a transaction log") }, undefined],
+])("%s", async (_, files, expected) => {
+  expect(await after(2n, files)).toEqual(expected);
+});
+
+test.each<[(string[] | undefined)[], string[] | undefined]>([
+  [[[], [], undefined], []],
+  [[[], undefined, undefined], undefined],
+  [[["create /a"], undefined, undefined], ["create /a"]],
+])("three servers that say %j have %j", async (each, expected) => {
+  const hosts = each.map((_, at) => new FakeHost(String(at)));
+  expect(await changesInEnsemble({ hosts, quorum: 2 }, async ({ name }) => each[Number(name)])).toEqual(
+    expected,
+  );
+});

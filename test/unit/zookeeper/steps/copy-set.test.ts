@@ -1,0 +1,42 @@
+/** Which of a server's files we stage for the fold, and which settings the fold needs to load them. */
+import { describeSnapshot } from "../../../../core/zookeeper/protocol/files/refit-snapshot";
+import { copySet } from "../../../../core/zookeeper/steps/seed/copy-set";
+import { collect, inChunks, plain, recorded, type Version } from "../protocol/recorded";
+import { Disk } from "./disk";
+
+const folders = { dataDir: "/logs", dataLogDir: "/logs" };
+const limits = { juteMaxBuffer: 1 << 20, extendedTypes: true, containers: true, acceptDataLoss: false };
+
+async function staged(version: Version, names: readonly string[]) {
+  const files = Object.fromEntries(names.map((name) => [name, recorded(version, name)]));
+  const on = new Disk("zk-new1");
+  const staging = { from: new Disk("zk-old1", files), folders, on, folder: "/staging" };
+  const { settings } = await copySet(staging, { where: "zk-new1", limits });
+  const ends = on.scripts.find(({ text }) => text.includes("seek="))?.args ?? [];
+  return { settings, files: on.files, endOf: (path: string) => Number(ends[ends.indexOf(path) + 1]) };
+}
+
+test.each([
+  ["sessions that look like TTL znodes", "3.4.5", ["snapshot.16", "log.17"], []],
+  ["neither", "3.4.14", ["snapshot.4a", "log.41", "log.4c"], []],
+  ["TTL znodes in the snapshot", "3.7.1", ["snapshot.51", "log.3a"], ["extendedTypesEnabled=true"]],
+  ["TTL znodes in the log alone", "3.9.3-gz", ["snapshot.0.gz", "log.1"], ["extendedTypesEnabled=true"]],
+] as const)(
+  "a set with %s is folded with the settings that it needs",
+  async (_, version, names, settings) => {
+    expect((await staged(version, names)).settings).toEqual(settings);
+  },
+);
+
+test.each([
+  ["3.7.1-snappy", "snapshot.2e.snappy", "log.1b"],
+  ["3.9.3-gz", "snapshot.2e.gz", "log.1b"],
+  ["3.9.3-no-digest", "snapshot.2c", "log.1a"],
+] as const)("a snapshot of %s is staged plain, and ends with its tree", async (version, name, log) => {
+  const { files, endOf } = await staged(version, [name, log]);
+  const path = `/staging/data/version-2/${name.replace(/\.(gz|snappy)$/, "")}`;
+  expect(files.get(path)).toEqual(await collect(plain(version, name)));
+  const { seal } = await describeSnapshot(name, inChunks(files.get(path)!));
+  expect(endOf(path)).toBe(seal.treeBytes);
+  expect(seal.treeBytes).toBeLessThan(files.get(path)!.length);
+});

@@ -1,0 +1,45 @@
+/** Ensembles that list each other's servers would become one. We find addresses, names, and lists in another file. */
+import { formatProblem } from "../../../../core/engine/errors";
+import { findCrossReferences } from "../../../../core/migration/preflight/cross-references";
+import { fakeEnsemble, FakeRuntime } from "../../runtime";
+import { configOf, ensemble, existing, serving } from "../samples";
+import { ensembleOf } from "../../../../core/zookeeper/server/ensemble-of";
+
+const source = ensembleOf("source", { ...existing, clientPort: 2181 });
+const target = ensembleOf("target", ensemble());
+const named = fakeEnsemble("target", ["new1.example"]);
+
+const KNOWN: Readonly<Record<string, string>> = { "zk-new1": "10.0.0.21", "new1.example": "10.0.0.21" };
+
+async function find(members: Readonly<Record<string, string>>, other = target) {
+  const runtime = new FakeRuntime(["zk-old1"]);
+  runtime.host("zk-old1").answer = (_, names) =>
+    names.map((name) => (KNOWN[name] === undefined ? "" : `${KNOWN[name]} ${name}\n`)).join("");
+  const config = configOf(
+    { "server.1": "zk-old1:2888:3888", "other.1": "10.0.0.21", ...members },
+    "/etc/zookeeper/zoo.cfg",
+  );
+  const one = serving(source, "zk-old1", "leader", { config });
+  return (await findCrossReferences(runtime, { servers: [one] }, other)).map(formatProblem);
+}
+
+test.each([
+  ["by address", "10.0.0.21:2888:3888"],
+  ["by a name, as its own host resolves it", "zk-new1:2888:3888"],
+  ["as one address of several", "10.0.0.9:2888:3888|zk-new1:2888:3888:observer;2181"],
+])("a server of the other ensemble, %s", async (_, value) => {
+  expect(await find({ "server.4": value })).toEqual([
+    expect.stringMatching(
+      /^zk-old1:\/etc\/zookeeper\/zoo\.cfg: found server\.4=.*, a server of the other ensemble;/,
+    ),
+  ]);
+});
+
+test("the other ensemble goes by names, and the configuration by addresses", async () => {
+  expect(await find({ "server.4": "10.0.0.21:2888:3888" }, named)).toHaveLength(1);
+});
+
+test("ensembles that do not know each other, and a name that does not resolve", async () => {
+  expect(await find({ "server.2": "10.0.0.12:2888:3888", "server.3": "[fe80::1]:2888:3888" })).toEqual([]);
+  expect(await find({ "server.2": "nowhere:2888:3888" })).toEqual([]);
+});

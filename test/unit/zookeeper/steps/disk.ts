@@ -1,0 +1,32 @@
+import { Readable } from "node:stream";
+import type { Host, ReadOptions } from "../../../../core/host/contract";
+import { FakeHost } from "../../runtime";
+import { collect, inChunks } from "../protocol/recorded";
+
+/** The log folder of a server whose dataLogDir is `/logs`. */
+export const LOGS = "/logs/version-2";
+
+/** A host whose logs can be listed, and whose files can be read and written as streams. */
+export class Disk extends FakeHost {
+  constructor(name: string, files: Readonly<Record<string, Buffer>> = {}) {
+    super(name);
+    for (const [file, bytes] of Object.entries(files)) this.files.set(`${LOGS}/${file}`, bytes);
+    const access: Partial<Host> = {
+      run: async () => ({ code: 0, stdout: "1000:1000\n", stderr: "" }),
+      readStream: async (path: string, { start = 0, lastBytes = Infinity }: ReadOptions = {}) =>
+        Readable.from(
+          inChunks((this.files.get(path) ?? Buffer.alloc(0)).subarray(start).subarray(-lastBytes), 900),
+        ),
+      writeStream: async (path: string, content: AsyncIterable<Buffer>) => {
+        const bytes = await collect(content);
+        this.files.set(path, bytes);
+        return { bytes: bytes.length, sha256: "" };
+      },
+    };
+    Object.assign(this, access);
+    this.answer = (text, [dir]) =>
+      text.includes("find") && dir === "/logs"
+        ? [...this.files].map(([path, { length }]) => `${length} ${path.slice(LOGS.length + 1)}\n`).join("")
+        : "";
+  }
+}

@@ -1,0 +1,88 @@
+/** A source of three fake servers that the real stop step has fenced, for the steps that copy the rest of its log. */
+import type { JsonObject, Step } from "../../../../core/engine/step";
+import { JuteWriter } from "../../../../core/zookeeper/protocol/client/jute";
+import { TailWriter } from "../../../../core/zookeeper/protocol/files/tail-writer";
+import { OpCode } from "../../../../core/zookeeper/protocol/files/txn-types";
+import { unframed } from "../../../../core/zookeeper/protocol/quorum-packet";
+import { fenceStep, stop } from "../../../../core/zookeeper/steps/service/stop";
+import type { MoveArgs, MoveFacts } from "../../../../core/zookeeper/steps/definition/move";
+import { contextOf, fakeEnsemble, FakeRuntime } from "../../runtime";
+import { SRVR_3_4_14 } from "../../host/fourlw-recorded";
+import { answering } from "../answering";
+import { Disk } from "./disk";
+
+const OLD = ["old1", "old2", "old3"];
+const ENSEMBLES = { source: fakeEnsemble("source", OLD), target: fakeEnsemble("target", ["new1"]) };
+
+/** The last transaction that was staged. */
+export const STAGED_ZXID = 2;
+
+export const MOVE = {
+  from: ENSEMBLES.source,
+  to: ENSEMBLES.target,
+  route: { to: "target", fromKeepsServing: false },
+  acceptDataLoss: false,
+} as MoveArgs;
+
+export const FACTS: MoveFacts = {
+  donor: "old1",
+  donorIs: "leader",
+  donorLeads: true,
+  compactOn: "new1",
+  reachableFrom: OLD,
+  reachableTo: ["new1"],
+};
+
+export interface OldServer {
+  /** The zxid in its last answer to `srvr`. Absent if it has lost its quorum, and reports none. */
+  readonly reported?: number;
+  /** The last transaction in its log after the stop. */
+  readonly logged: number;
+}
+
+/** A log that ends at `lastZxid`. Odd zxids open a session with that id, and even zxids delete a znode. */
+export function buildLog(lastZxid: number): Buffer {
+  const writer = new TailWriter("log.1", { after: 0n, sessions: [], unknown: new Set(), now: 0 });
+  for (let zxid = 1; zxid <= lastZxid; zxid++) {
+    const opensSession = zxid % 2 === 1;
+    const header = new JuteWriter()
+      .long(BigInt(opensSession ? zxid : zxid - 1))
+      .int(1)
+      .long(BigInt(zxid))
+      .long(0n);
+    const txn = opensSession
+      ? header.int(OpCode.createSession).int(30_000)
+      : header.int(OpCode.delete).string(`/znode-${zxid}`);
+    writer.add(unframed(txn));
+  }
+  return Buffer.concat(writer.take());
+}
+
+/** Stops the followers and then old1, the donor. */
+export async function fenceSource(...servers: readonly [OldServer, OldServer, OldServer]) {
+  const runtime = new FakeRuntime([]).having({ ensemble: (side) => ENSEMBLES[side] });
+  runtime.hosts.set("new1", new Disk("new1"));
+  const results = new Map<string, JsonObject>([
+    ["stage", { lastZxid: String(STAGED_ZXID), trustEmpty: false, settings: [] }],
+  ]);
+  const toContext = (step: Step) => ({
+    ...contextOf(step, runtime),
+    has: (id: string) => results.has(id),
+    result: (id: string) => results.get(id)!,
+  });
+  for (const [index, { reported, logged }] of [...servers.entries()].toReversed()) {
+    const host = new Disk(OLD[index]!, { "log.1": buildLog(logged) });
+    const mode = index === 0 ? "leader" : "follower";
+    const srvr = SRVR_3_4_14.replace("standalone", mode).replace(
+      /Zxid: \w+/,
+      `Zxid: 0x${reported?.toString(16)}`,
+    );
+    host.dial = async () =>
+      reported === undefined ? answering("no quorum") : answering(mode, undefined, { srvr, "srvr\n": srvr });
+    runtime.hosts.set(host.name, host);
+    const step = fenceStep(ENSEMBLES.source, host, { kill: true });
+    results.set(step.id, (await stop.handler.apply(toContext(step))) ?? {});
+    host.dial = async () => answering("stopped");
+  }
+  return { runtime, results, toContext };
+}

@@ -1,0 +1,151 @@
+/** Which server's files we take, and when we refuse to take them. */
+import { Readable } from "node:stream";
+import { formatProblem } from "../../../../core/engine/errors";
+import type { EnsembleFacts } from "../../../../core/zookeeper/observation/observe";
+import {
+  chooseAnyhow,
+  chooseServing,
+  checkFolders,
+  checkLeaderHasSnapshot,
+  checkQuorumServes,
+} from "../../../../core/zookeeper/observation/donor";
+import { FakeRuntime } from "../../runtime";
+import { logOf } from "../protocol/recorded";
+import { configOf, existing, serving } from "../samples";
+import { ensembleOf } from "../../../../core/zookeeper/server/ensemble-of";
+
+const source = ensembleOf("source", { ...existing, clientPort: 2181 });
+
+function facts(change: Partial<EnsembleFacts> = {}): EnsembleFacts {
+  const servers = [
+    serving(source, "zk-old1", "follower"),
+    serving(source, "zk-old2", "leader"),
+    serving(source, "zk-old3", "follower"),
+  ];
+  return { servers, leader: servers[1]!.server, version: "3.4.14", ...change };
+}
+
+const said = (problems: readonly Parameters<typeof formatProblem>[0][]) => problems.map(formatProblem);
+
+test("a serving ensemble: its leader", () => {
+  expect(chooseServing(facts())).toEqual({
+    chosen: { donor: "zk-old2", donorIs: "leader", donorLeads: true },
+    problems: [],
+  });
+});
+
+const unreachable = { server: source.servers[0]!, unreachable: "connection refused" };
+
+test("no single leader, or a host that cannot be reached, is refused with what each server said", () => {
+  const down = serving(source, "zk-old3", "follower", { answer: { kind: "unanswered" } as never });
+  const headless = facts({ leader: undefined, servers: [...facts().servers.slice(0, 2), down] });
+  expect(said(chooseServing(headless).problems)).toEqual([
+    expect.stringMatching(
+      /^zk-old1, zk-old2, zk-old3: found no single leader: zk-old1 follower, zk-old2 leader, zk-old3 unanswered; /,
+    ),
+  ]);
+  const alone = facts({
+    servers: [
+      ...facts().servers.slice(1, 2),
+      ...[1, 3].map((n) => ({ ...down, server: source.servers[n - 1]! })),
+    ],
+  });
+  expect(said(chooseServing(alone).problems)).toEqual([
+    expect.stringMatching(
+      /^zk-old2, zk-old1, zk-old3: found no quorum: zk-old2 leader, zk-old1 unanswered, /,
+    ),
+  ]);
+  const choice = chooseServing(facts({ servers: [unreachable, ...facts().servers.slice(1)] }));
+  expect(choice.chosen).toBeUndefined();
+  expect(said(choice.problems)).toEqual([
+    expect.stringMatching(/^zk-old1: found that it cannot be asked over SSH: connection refused/),
+  ]);
+});
+
+test("where an ensemble serves on, one host out of reach does not matter, and a quorum of them is told one by one", () => {
+  expect(checkQuorumServes(facts())).toEqual([]);
+  expect(checkQuorumServes(facts({ servers: [unreachable, ...facts().servers.slice(1)] }))).toEqual([]);
+  const another = { server: source.servers[2]!, unreachable: "no route" };
+  const minority = facts({ servers: [unreachable, ...facts().servers.slice(1, 2), another] });
+  expect(said(checkQuorumServes(minority))).toEqual([
+    expect.stringMatching(/^zk-old1: found that it cannot be asked over SSH: connection refused/),
+    expect.stringMatching(/^zk-old3: found that it cannot be asked over SSH: no route/),
+    expect.stringMatching(/found no quorum: zk-old1 unreachable, zk-old2 leader, zk-old3 unreachable; /),
+  ]);
+});
+
+describe("the rollback", () => {
+  const gone = source.servers.map((server) => ({ server, unreachable: "no route" }));
+
+  test("a leader that serves from memory, with nothing left on its disk, is no donor", async () => {
+    const runtime = new FakeRuntime(source.servers.map(({ name }) => name));
+    const choice = await chooseAnyhow(source.on(runtime), { ...facts(), acceptDataLoss: false });
+    expect(choice.chosen).toBeUndefined();
+    expect(said(choice.problems)).toContainEqual(expect.stringContaining("found no snapshot and no log"));
+  });
+
+  test("a gap in the logs of the leader and a follower: both say so, and how to lose nothing", async () => {
+    const runtime = new FakeRuntime(source.servers.map(({ name }) => name));
+    const logs = [{ name: "log.1", bytes: 100 }];
+    const servers = facts().servers.map(({ server, seen }) => {
+      const log = server.name === "zk-old3" ? logOf(1n, 2n, 3n) : logOf(1n, 3n);
+      Object.assign(runtime.host(server.name), {
+        answer: () => "100 log.1\n",
+        readStream: async () => Readable.from([log]),
+      });
+      return { server, seen: { ...seen!, logs } };
+    });
+    const choice = await chooseAnyhow(source.on(runtime), { ...facts({ servers }), acceptDataLoss: false });
+    expect(choice.chosen?.donor).toBe("zk-old3");
+    expect(said(choice.problems)).toEqual([
+      expect.stringMatching(/^zk-old1: .*log\.1: 0x3 directly after 0x1 .*Restart ZooKeeper on zk-old2/),
+      expect.stringMatching(/^zk-old2: .*log\.1: 0x3 directly after 0x1 .*Restart ZooKeeper on zk-old2/),
+      expect.stringMatching(/^zk-old1, zk-old2: found 1 usable disk of 3 \(zk-old3, /),
+    ]);
+  });
+
+  test("without any usable disk: every server says why", async () => {
+    const silent = { answer: { kind: "unanswered" } as never };
+    const servers = [serving(source, "zk-old1", "follower", silent), ...gone.slice(1)];
+    const runtime = new FakeRuntime(["zk-old1"]);
+    const choice = await chooseAnyhow(source.on(runtime), { servers, acceptDataLoss: true });
+    expect(choice.chosen).toBeUndefined();
+    expect(said(choice.problems)).toEqual([
+      expect.stringMatching(/^zk-old1: found no snapshot and no log; /),
+      expect.stringMatching(/^zk-old2: found that it cannot be asked over SSH: no route/),
+      expect.stringMatching(/^zk-old3: found that it cannot be asked over SSH: no route/),
+    ]);
+  });
+});
+
+test("folders that are not the running server's; a slash at the end is no difference", () => {
+  const at = (config: Record<string, string>) => ({
+    servers: [serving(source, "zk-old1", "leader", { config: configOf(config) })],
+  });
+  expect(checkFolders(at({ dataDir: "/data" }), { dataDir: "/data/", dataLogDir: "/data" })).toEqual([]);
+  expect(said(checkFolders(at({ dataDir: "/data", dataLogDir: "/var/lib/zookeeper" }), source))).toEqual([
+    expect.stringMatching(/^zk-old1:zoo\.cfg: found dataDir=\/data; expected dataDir=\/var\/lib\/zookeeper/),
+  ]);
+  expect(said(checkFolders(at({ dataDir: "/data" }), source))).toHaveLength(2);
+  expect(checkFolders(facts(), source)).toEqual([]);
+});
+
+test.each<[string[], string[], number, string[]]>([
+  [[], [], 4, []],
+  [[], ["log.200000001"], 4, []],
+  [[], ["log.100000001", "log.200000001"], 9, []],
+  [["snapshot.100000005"], ["log.200000001"], 9, []],
+  [[], ["log.200000001"], 9, ["leader-without-snapshot"]],
+])(
+  "a leader with the snapshots %j, the logs %j and %d znodes has the problems %j",
+  (snapshots, logs, nodeCount, codes) => {
+    const toFiles = (names: string[]) => names.map((name) => ({ name, bytes: 1 }));
+    const leader = serving(source, "zk-old2", "leader", {
+      answer: { kind: "serving", mode: "leader", version: "3.4.14", zxid: 0x200000005n, nodeCount },
+      snapshots: toFiles(snapshots),
+      logs: toFiles(logs),
+    });
+    const problems = checkLeaderHasSnapshot(facts({ servers: facts().servers.with(1, leader) }));
+    expect(problems.map(({ code }) => code)).toEqual(codes);
+  },
+);

@@ -1,0 +1,65 @@
+/** Whether the ensemble that a move leaves stayed stopped. If not, what to do depends on the direction of the move. */
+import type { Step } from "../../../../core/engine/step";
+import { DialFailed } from "../../../../core/host/contract";
+import { stayedFenced, stayedFencedStep } from "../../../../core/zookeeper/steps/fence/stayed-fenced";
+import { formatServer, formatSockets } from "../../sockets";
+import { contextOf, FakeRuntime } from "../../runtime";
+import { ensemble } from "../samples";
+import { ensembleOf } from "../../../../core/zookeeper/server/ensemble-of";
+import type { ActiveSide } from "../../../../core/engine/operation";
+
+const sideOf = (side: ActiveSide) => ensembleOf(side, ensemble({ service: "systemd" }));
+const runtime = () => new FakeRuntime(["zk-new1", "zk-new2", "zk-new3"]).having({ ensemble: sideOf });
+const { handler } = stayedFenced;
+const message = (step: Step) =>
+  handler.apply(contextOf(step, runtime())).then(
+    () => "",
+    (error: Error) => error.message,
+  );
+
+test("a stopped server does not serve, and neither does one whose host is gone", async () => {
+  const hosts = runtime();
+  for (const host of hosts.hosts.values()) {
+    host.dial = () =>
+      Promise.reject(
+        new DialFailed(host.name, "refused", { reason: "nobody listens on 2181", fix: "Start it." }),
+      );
+  }
+  const { dial } = hosts.host("zk-new1");
+  hosts.host("zk-new2").dial = (port) =>
+    hosts
+      .host("zk-new2")
+      .script("")
+      .then(() => dial(port));
+  hosts.host("zk-new2").down = "no route";
+  const step = stayedFencedStep(sideOf("target"), "repoint ck1");
+  expect(await handler.observe(contextOf(step, hosts))).toEqual({ done: true, found: "does not serve" });
+});
+
+test("on the way to the target, it is stopped again; rolling back keeps all only while the target is unused", async () => {
+  const forward = await message(stayedFencedStep(sideOf("source"), undefined));
+  expect(forward).toContain("zk-new1, zk-new2, zk-new3: found the ensemble serving");
+  expect(forward).toContain("Stop it again");
+  expect(forward).toContain("nobody has used the target, set active: source");
+});
+
+test("a server that a supervisor runs is told with the command that stops it for good", async () => {
+  const hosts = runtime();
+  hosts.host("zk-new2").answer = (text, args) =>
+    formatServer(text, args, "/zoo.cfg") ??
+    formatSockets(text, { listener: 7 }) ??
+    "kind=systemd\nunit=zk.service\n";
+  const applied = handler.apply(contextOf(stayedFencedStep(sideOf("source"), undefined), hosts));
+  await expect(applied).rejects.toThrow(
+    "zk-new2 is run by systemd (zk.service): stop it by systemctl stop zk.service. Stop it again",
+  );
+});
+
+test("on the way to the source it is stopped again, and what was written stays in its files", async () => {
+  const back = await message(stayedFencedStep(sideOf("target"), undefined));
+  expect(back).toContain("is not on the source. It stays in the files on those hosts");
+  expect(back).toContain(
+    "Stop it again, on each of its hosts: echo disabled-by-pulumi-zookeeper >/opt/zookeeper/log/version-2/log.7fffffffffffffff; systemctl stop zookeeper; then run the same command",
+  );
+  expect(back).not.toContain("active: source");
+});

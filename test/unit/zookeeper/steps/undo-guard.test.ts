@@ -1,0 +1,40 @@
+/** When an undo may discard an ensemble that was open to clients. */
+import { MigrationError } from "../../../../core/engine/errors";
+import { undoGuard } from "../../../../core/zookeeper/steps/undo/undo-guard";
+import { contextOf, fakeEnsemble, FakeRuntime } from "../../runtime";
+import { logOf } from "../protocol/recorded";
+import { Disk } from "./disk";
+
+const NAMES = ["zk1", "zk2", "zk3"];
+
+/** Undoes the guard on three servers whose logs have no write of a client. */
+function undoWith({ unstoppable = [] as string[], corrupt = [] as string[] }) {
+  const runtime = new FakeRuntime([]).having({ ensemble: (side) => fakeEnsemble(side, NAMES) });
+  for (const name of NAMES) {
+    const host = new Disk(name, {
+      "log.1": corrupt.includes(name) ? Buffer.alloc(20, 1) : logOf(1n, 2n, 3n),
+    });
+    if (unstoppable.includes(name))
+      host.command = () =>
+        Promise.reject(new MigrationError("fake-failure", "the stop command has no effect"));
+    runtime.hosts.set(name, host);
+  }
+  const step = undoGuard.step(
+    { ensemble: runtime.ensemble("target") },
+    { params: { servers: NAMES, observers: [] } },
+  );
+  const afterTail = { has: (id: string) => id === "tail", result: () => ({ lastZxid: "2", zxid: "2" }) };
+  return undoGuard.handler.undo!({ ...contextOf(step, runtime), ...afterTail });
+}
+
+test("goes on if the servers that still run are no quorum", async () => {
+  await expect(undoWith({ unstoppable: ["zk1"] })).resolves.toBeUndefined();
+});
+
+test("refuses if a quorum may still run, although no log has a write yet", async () => {
+  await expect(undoWith({ unstoppable: ["zk1", "zk2"] })).rejects.toMatchObject({ code: "writes-unknown" });
+});
+
+test("refuses if the logs of a quorum cannot be read", async () => {
+  await expect(undoWith({ corrupt: ["zk1", "zk2"] })).rejects.toMatchObject({ code: "writes-unknown" });
+});

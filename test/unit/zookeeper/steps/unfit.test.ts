@@ -1,0 +1,24 @@
+/** What a destination of some version could not load, or would delete as it starts. */
+import { describeSnapshot } from "../../../../core/zookeeper/protocol/files/refit-snapshot";
+import { ensembleOf } from "../../../../core/zookeeper/server/ensemble-of";
+import { checkUnfit, limitsOf } from "../../../../core/zookeeper/steps/seed/unfit";
+import { plain } from "../protocol/recorded";
+import { existing } from "../samples";
+import { parseExisting } from "../../inputs";
+
+const limitsIn = (version: string | undefined) =>
+  limitsOf(ensembleOf("source", parseExisting(existing)).with({ version, extendedTypes: true }), false);
+
+test.each([
+  ["3.4.14", ["2 container znodes to load, for example /app/container, /app/container2"]],
+  [undefined, ["2 container znodes to load, for example /app/container, /app/container2"]],
+  ["3.5.9", []],
+  ["3.10.0", []],
+])(
+  "containers roll back to an ensemble of version %s that somebody else installed",
+  async (version, found) => {
+    const { summary } = await describeSnapshot("s", plain("3.9.3-gz", "snapshot.2e.gz"));
+    const problems = checkUnfit("zk-old1", limitsIn(version), summary);
+    expect(problems.map((problem) => problem.found)).toEqual(found);
+  },
+);

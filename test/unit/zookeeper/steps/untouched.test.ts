@@ -1,0 +1,44 @@
+/** Whether a move may be undone by letting the source continue with its own files. */
+import type { Run } from "../../../../core/engine/journal";
+import { parseSrvr } from "../../../../core/zookeeper/protocol/four-letter-words";
+import { cutover } from "../../../../core/zookeeper/steps/cutover/cutover";
+import { touchedSince } from "../../../../core/migration/state/untouched";
+import { SRVR_3_4_14 } from "../../host/fourlw-recorded";
+import { fakeEnsemble, FakeRuntime } from "../../runtime";
+import { answering } from "../answering";
+
+const runtime = new FakeRuntime(["zk-new1"]);
+runtime.host("zk-new1").dial = async () => answering("leader");
+const target = fakeEnsemble("target", ["zk-new1"]).on(runtime);
+const now = parseSrvr(SRVR_3_4_14).zxid ?? 0n;
+
+/** A move that followed live. `zxid` is the last one on the target after the cutover. */
+function followedTo(zxid: bigint): Run {
+  const params = { donor: "zk-old1", knowsContainers: true, fencedBy: [] };
+  const step = cutover.step({ from: fakeEnsemble("source", ["zk-old1"]), to: target }, { params });
+  const plan: Run["plan"] = {
+    title: "",
+    operation: { kind: "move", to: "target" },
+    stages: [{ phase: "switch", steps: [step] }],
+  };
+  return {
+    ...{
+      id: "run-1",
+      plan,
+      owner: "",
+      begun: "",
+      entries: [],
+      deferred: new Set(),
+      deferredUndo: new Set(),
+      outcome: "done",
+      begunSteps: [step],
+    },
+    ...{ results: new Map([[step.id, { lastZxid: "1", zxid: String(zxid) }]]), found: new Map() },
+    ...{ restarted: false, isUndoing: false },
+  };
+}
+
+test("a target that followed live counts as used once anybody has written there since the cutover", async () => {
+  expect(await touchedSince(followedTo(now), target)).toBe("untouched");
+  expect(await touchedSince(followedTo(now - 1n), target)).toBe("touched");
+});

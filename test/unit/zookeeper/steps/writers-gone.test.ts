@@ -1,0 +1,23 @@
+/** Whether the paused writers have left the ensemble, even if some of its hosts are gone. */
+import { writersGone, writersGoneStep } from "../../../../core/zookeeper/steps/fence/writers-gone";
+import { formatSockets } from "../../sockets";
+import { contextOf, fakeEnsemble, FakeRuntime } from "../../runtime";
+
+const source = fakeEnsemble("source", ["zk1", "zk2"]);
+const consumer = { kind: "clickhouse", name: "ck", writers: { addresses: ["10.0.0.60", "10.0.0.61"] } };
+const step = writersGoneStep(consumer, source);
+
+test("a writer that is still connected is named; a host that is gone serves nobody", async () => {
+  const runtime = new FakeRuntime(["zk1", "zk2"]).having({
+    ensemble: () => source,
+    consumer: () => consumer,
+  });
+  const observe = () => writersGone.handler.observe(contextOf(step, runtime));
+  runtime.host("zk1").down = "no route";
+  const connected = (peers: string[]) =>
+    (runtime.host("zk2").answer = (script) => formatSockets(script, { peers }) ?? "");
+  connected(["10.0.0.60:4711"]);
+  expect(await observe()).toEqual({ done: false, found: "still connected after the pause: 10.0.0.60" });
+  connected([]);
+  expect(await observe()).toMatchObject({ done: true });
+});
