@@ -1,6 +1,6 @@
 /** Compiles the package into dist/, unless dist/ was built from the same sources. */
 import { spawnSync } from "node:child_process";
-import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { CHECKOUT } from "./setup/paths.mjs";
@@ -26,6 +26,14 @@ await asProgram(async () => {
     process.exitCode = 1;
     return;
   }
+  copyHostScripts();
   writeFileSync(stamp, hash);
   console.log("build: compiled dist/");
 });
+
+/** The compiled modules read the scripts that run on the hosts from beside themselves. */
+function copyHostScripts() {
+  const filter = (path) => statSync(path).isDirectory() || /\.(sh|awk|pl|py)$/.test(path);
+  for (const folder of ["cli", "core", "stacks"])
+    cpSync(join(CHECKOUT, folder), join(CHECKOUT, "dist", folder), { recursive: true, filter });
+}

@@ -12,7 +12,7 @@ exports.hashSources = function hashSources() {
     .flatMap((folder) =>
       readdirSync(join(root, folder), { recursive: true })
         .map((name) => join(folder, String(name)))
-        .filter((name) => /\.tsx?$/.test(name)),
+        .filter((name) => /\.(tsx?|sh|awk|pl|py)$/.test(name)),
     )
     .sort();
   const hash = createHash("sha256");

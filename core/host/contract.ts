@@ -64,6 +64,22 @@ export interface RunResult {
   readonly stderr: string;
 }
 
+/** A shell script of this package. See `script.ts`. */
+export interface Script<Params, Result> {
+  /** The file name, for error messages and for fakes. */
+  readonly name: string;
+  /** Whether it runs as {@link Host.userCommand} does. */
+  readonly runsUserCommand: boolean;
+  /** @returns the text for `sh -c`, and its arguments from `$1` on */
+  render(params: Params): { readonly text: string; readonly args: string[] };
+  parse(result: RunResult): Result;
+}
+
+export interface CommandOptions extends Omit<RunOptions, "stdin"> {
+  /** Whether it usually ends within seconds. It may then run in the shell of {@link Host.warmUp}. @default false */
+  readonly isBrief?: boolean;
+}
+
 export interface FileOptions {
   /** Octal string, for example "0640". @default "0644" */
   readonly mode?: string;
@@ -143,6 +159,33 @@ export interface Host {
   readonly sshAddress?: string;
   /** Runs a program. Its arguments are not read by a shell. */
   run(argv: readonly string[], options?: RunOptions): Promise<RunResult>;
+  /** Runs a script that changes the host. @throws CommandFailed for an exit code that `options` does not accept */
+  exec<Params, Result>(
+    script: Script<Params, Result>,
+    params: NoInfer<Params>,
+    options?: RunOptions & CommandOptions,
+  ): Promise<Result>;
+  /**
+   * Runs a script that only reads. Empty output means "there is none" only if the script ran to its end, so that is
+   * checked as well.
+   * @throws CommandFailed for an exit code that `options` does not accept, or for incomplete output
+   */
+  query<Params, Result>(
+    script: Script<Params, Result>,
+    params: NoInfer<Params>,
+    options?: RunOptions,
+  ): Promise<Result>;
+  /**
+   * Runs a shell command that the user wrote. Its text is in the arguments of no process, so a `pkill -f` in it does not
+   * kill the shell that runs it. On a timeout, the command and everything it started are ended, with exit code 124.
+   */
+  userCommand(command: string, options?: CommandOptions): Promise<RunResult>;
+  /**
+   * Starts a script that runs until it is released or the connection is lost, for example to hold a lock. It receives a
+   * dot on standard input every five seconds. Resolves when it prints its first line.
+   * @param input what the script reads first. Unlike arguments, this is hidden from `ps` and `pkill -f`.
+   */
+  spawn<Params>(script: Script<Params, unknown>, params: NoInfer<Params>, input?: string): Promise<Held>;
   /** Runs a script with `sh -c`. `args` become "$1", "$2", … */
   script(text: string, args?: readonly string[], options?: RunOptions): Promise<RunResult>;
   /** Starts a shell that waits there, so that the next scripts take less time. Call this before clients have to wait. */

@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import { HostUnreachable, UnknownHost, MigrationError } from "../../core/engine/errors";
 import type { Step, HandlerContext } from "../../core/engine/step";
 import { DialFailed } from "../../core/host/contract";
-import type { Host, Held, RunResult, Written } from "../../core/host/contract";
+import type { Host, Held, RunOptions, RunResult, Script, Written } from "../../core/host/contract";
 import type { ActiveSide } from "../../core/engine/operation";
 import type { ExistingArgs } from "../../core/zookeeper/config/args";
 import type { Arguments, RuntimeContext } from "../../core/zookeeper/steps/definition/runtime";
@@ -47,6 +47,64 @@ export class FakeHost implements Host {
     const lacksEnd = text.endsWith(LAST_LINE) && !stdout.includes(LAST_LINE);
     return { code: 0, stdout: lacksEnd ? `${stdout}\n${LAST_LINE}\n` : stdout, stderr: "" };
   }
+
+  /** Every call of a script, in order. */
+  readonly calls: { readonly script: string; readonly params: unknown }[] = [];
+  /** Every command of the user, in order. */
+  readonly userCommands: string[] = [];
+  /** Returns what a command of the user prints. Without this, running one is an error. */
+  onUserCommand?: (command: string) => string;
+  private readonly fakeScripts = new Map<unknown, (params: never, stdin: string) => unknown>();
+
+  /** Sets what a script returns on this host. Running any other script is an error. */
+  on<Params, Result>(
+    script: Script<Params, Result>,
+    fake: (params: Params, stdin: string) => NoInfer<Result> | Promise<NoInfer<Result>>,
+  ): this {
+    this.fakeScripts.set(script, fake);
+    return this;
+  }
+
+  /** The parameters of each call of that script. */
+  callsTo<Params>(script: Script<Params, unknown>): Params[] {
+    return this.calls.filter((call) => call.script === script.name).map(({ params }) => params as Params);
+  }
+
+  /** Runs the scripts that have no fake. */
+  fallback = <Params, Result>(
+    script: Script<Params, Result>,
+    _params: Params,
+    _options: RunOptions,
+  ): Result => {
+    throw new Error(`${this.name} has no fake for ${script.name}: add one with host.on(…)`);
+  };
+
+  async exec<Params, Result>(
+    script: Script<Params, Result>,
+    params: Params,
+    options: RunOptions = {},
+  ): Promise<Result> {
+    this.reach();
+    this.calls.push({ script: script.name, params });
+    // Checks the parameters against the script's declaration.
+    script.render(params);
+    const fake = this.fakeScripts.get(script);
+    return fake
+      ? (fake(params as never, String(options.stdin ?? "")) as Result)
+      : this.fallback(script, params, options);
+  }
+
+  query: Host["query"] = (script, params, options) => this.exec(script, params, options);
+
+  async userCommand(command: string): Promise<RunResult> {
+    this.reach();
+    this.userCommands.push(command);
+    if (!this.onUserCommand)
+      throw new Error(`${this.name} has no fake for "${command}": set host.onUserCommand`);
+    return { code: 0, stdout: this.onUserCommand(command), stderr: "" };
+  }
+
+  spawn: Host["spawn"] = () => this.hold();
 
   command: Host["command"] = (text, args) => this.script(text, args);
 

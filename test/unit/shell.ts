@@ -1,5 +1,6 @@
 /** A host whose scripts are run as they are, by this machine's shell. */
 import { spawnSync } from "node:child_process";
+import { CommandFailed } from "../../core/engine/errors";
 import { FakeHost } from "./runtime";
 
 /** @param before shell text at the start of each script, for example a function that replaces a program */
@@ -10,6 +11,15 @@ export function shellHost(name: string, before = ""): FakeHost {
     const { status, stdout, stderr } = spawnSync("sh", argv, { encoding: "utf8" });
     if (status !== 0) throw new Error(`exit code ${status}: ${stderr}`);
     return stdout;
+  };
+  host.fallback = (script, params, { accept = [0], stdin }) => {
+    const { text, args } = script.render(params);
+    const argv = ["-c", `${before}\n${text}`, "sh", ...args];
+    const { status, stdout, stderr } = spawnSync("sh", argv, { encoding: "utf8", input: stdin });
+    const code = status ?? 128;
+    if (accept !== "any" && !accept.includes(code))
+      throw new CommandFailed(name, script.name, { code, output: stderr.trim() || stdout });
+    return script.parse({ code, stdout, stderr });
   };
   return host;
 }

@@ -6,8 +6,8 @@
  * {@link DialFailed}. The login shell must be like a POSIX shell (sh, bash, dash, ksh, zsh). It may print anything.
  */
 import { isIP } from "node:net";
-import { Refusal } from "../../engine/errors";
-import type { HostArgs, Host } from "../contract";
+import { CommandFailed, Refusal } from "../../engine/errors";
+import type { CommandOptions, HostArgs, Host, RunOptions } from "../contract";
 import { Deadline } from "../deadline";
 import { Appender } from "./append";
 import { ChannelSocket } from "./channel-socket";
@@ -48,27 +48,58 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
   const appenders = new Map<string, Appender>();
   const ranges = new RangeReader(reader);
   const shell = new WaitingShell(reader);
+  // A call without options may use the shell of `warmUp`, which saves starting a login shell.
+  const runText = (writer: Starter, { text, args }: ShellText, runOptions: RunOptions) => {
+    const argv = ["sh", "-c", text, "sh", ...args];
+    const isPlain = Object.keys(runOptions).length === 0;
+    return isPlain && shell.isFree ? shell.run({ argv, turn: writer.turn }) : run(writer, argv, runOptions);
+  };
+  const runHidden = (
+    writer: Starter,
+    { text, args }: ShellText,
+    { isBrief, ...runOptions }: CommandOptions,
+  ) => {
+    const { timeoutMs = 30_000, accept } = runOptions;
+    const fitsShell = isBrief && accept === undefined && timeoutMs <= MAX_TIMEOUT_MS;
+    if (!fitsShell || !shell.isFree) return runUserCommand(writer, text, { ...runOptions, args });
+    const stdin = `set -- ${args.map(quote).join(" ")}\n${text}`;
+    return shell.run({ argv: READS_COMMAND, turn: writer.turn, stdin, timeoutMs });
+  };
   const accessOf = (writer: Starter): Host => ({
     name,
     address,
     sshAddress: port === 22 && isIP(sshAddress) !== 0 ? sshAddress : undefined,
     run: (argv, runOptions) => run(writer, argv, runOptions),
-    script: (text, args = [], runOptions = {}) => {
-      const argv = ["sh", "-c", text, "sh", ...args];
-      const isPlain = Object.keys(runOptions).length === 0;
-      return isPlain && shell.isFree ? shell.run({ argv, turn: writer.turn }) : run(writer, argv, runOptions);
+    exec: async (script, params, runOptions = {}) => {
+      const running = (script.runsUserCommand ? runHidden : runText)(
+        writer,
+        script.render(params),
+        runOptions,
+      );
+      return script.parse(await nameFailure(script.name, running));
     },
+    query: async (script, params, runOptions = {}) => {
+      const { text, args } = script.render(params);
+      const result = await nameFailure(
+        script.name,
+        runText(writer, { text: `(\n${text}\n)${PRINT_END}`, args }, runOptions),
+      );
+      if (!result.stdout.endsWith(END_LINE))
+        throw new CommandFailed(name, script.name, { code: result.code, output: "its output is incomplete" });
+      return script.parse({ ...result, stdout: result.stdout.slice(0, -END_LINE.length) });
+    },
+    userCommand: (text, runOptions = {}) => runHidden(writer, { text, args: [] }, runOptions),
+    spawn: (script, params, input) => {
+      const { text, args } = script.render(params);
+      const argv = ["sh", "-c", text, "sh", ...args];
+      return nameFailure(script.name, hold(reader, argv, { input, timeoutMs: dialTimeoutMs }));
+    },
+    script: (text, args = [], runOptions = {}) => runText(writer, { text, args }, runOptions),
     warmUp: async () => {
       await shell.end();
       await shell.run({ argv: ["true"], turn: writer.turn });
     },
-    command: (text, args = [], { isBrief, ...runOptions } = {}) => {
-      const { timeoutMs = 30_000, accept } = runOptions;
-      const fitsShell = isBrief && accept === undefined && timeoutMs <= MAX_TIMEOUT_MS;
-      if (!fitsShell || !shell.isFree) return runUserCommand(writer, text, { ...runOptions, args });
-      const stdin = `set -- ${args.map(quote).join(" ")}\n${text}`;
-      return shell.run({ argv: READS_COMMAND, turn: writer.turn, stdin, timeoutMs });
-    },
+    command: (text, args = [], runOptions = {}) => runHidden(writer, { text, args }, runOptions),
     readFile: async (path, readOptions = {}) => {
       const from = absolute(name, path);
       await writer.turn?.taken();
@@ -101,6 +132,25 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
     },
   });
   return accessOf(reader);
+}
+
+interface ShellText {
+  readonly text: string;
+  readonly args: readonly string[];
+}
+
+const END_LINE = "end-of-query\n";
+/** Not joined with `&&`, which would turn `set -e` off inside the script. */
+const PRINT_END = `\nset -- $?; echo ${END_LINE}exit "$1"`;
+
+/** The name of a script tells the user more than the beginning of its text. */
+async function nameFailure<Result>(scriptName: string, running: Promise<Result>): Promise<Result> {
+  try {
+    return await running;
+  } catch (error) {
+    if (!(error instanceof CommandFailed)) throw error;
+    throw new CommandFailed(error.host, scriptName, { code: error.exitCode, output: error.output });
+  }
 }
 
 /** A relative path would depend on the folder in which the login shell starts. */

@@ -10,6 +10,7 @@ import type {
   ReadOptions,
   RunOptions,
   RunResult,
+  Script,
   Written,
 } from "../../../core/host/contract";
 import { LAST_LINE } from "../../../core/host/look";
@@ -17,11 +18,17 @@ import { onHost } from "../runtime";
 import { formatOwnAddress } from "../sockets";
 import { collect } from "../zookeeper/protocol/recorded";
 import { findMachine, routeToClientPort } from "./clients";
-import { getLeader, isServer, QUORUM_PORT, type Cluster, type Machine } from "./cluster";
+import { getLeader, isServer, QUORUM_PORT, type Cluster, type Machine, type ServerMachine } from "./cluster";
 import { settle } from "./invariants";
 import { NotModelled } from "./not-modelled";
 import { acceptClient, acceptLearner, createSocket } from "./protocols";
-import { findProgram, findScript, type Model } from "./scripts";
+import { findProgram, findScript, type Model } from "./script-texts";
+import { findModel } from "./script-models";
+import "./scripts/data";
+import "./scripts/firewall";
+import "./scripts/host";
+import "./scripts/processes";
+import "./scripts/server";
 
 const DIAL_TIMEOUT_MS = 10_000;
 
@@ -63,6 +70,27 @@ export class ModelHost implements Host {
     const result = await this.execute(findScript(text), args, options);
     return text.endsWith(LAST_LINE) ? { ...result, stdout: `${result.stdout}${LAST_LINE}\n` } : result;
   }
+
+  async exec<Params, Result>(script: Script<Params, Result>, params: Params): Promise<Result> {
+    await this.roundTrip();
+    try {
+      return this.runModel(script, params);
+    } finally {
+      settle(this.cluster);
+    }
+  }
+
+  async query<Params, Result>(script: Script<Params, Result>, params: Params): Promise<Result> {
+    await this.roundTrip();
+    return this.runModel(script, params);
+  }
+
+  userCommand: Host["userCommand"] = (command, options) => this.script(command, [], options);
+
+  spawn: Host["spawn"] = (script, params) => {
+    const { text, args } = script.render(params);
+    return this.hold(["sh", "-c", text, "sh", ...args]);
+  };
 
   command: Host["command"] = (text, args, options) => this.script(text, args, options);
 
@@ -135,6 +163,14 @@ export class ModelHost implements Host {
   async close(): Promise<void> {
     for (const socket of this.sockets) socket.destroy();
     this.sockets.clear();
+  }
+
+  private runModel<Params, Result>(script: Script<Params, Result>, params: Params): Result {
+    const { cluster, machine } = this;
+    return findModel(script)(
+      { cluster, machine, server: machine as ServerMachine, disk: machine.disk },
+      params,
+    );
   }
 
   private connect(port: number, address: string): Duplex | "refused" | "unanswered" {

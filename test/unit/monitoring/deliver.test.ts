@@ -122,6 +122,10 @@ class HostOfAMap {
       script: (text, [path = ""] = []) =>
         this.run([text.endsWith('remove_path "$1"') ? "rm" : "mkdir", path], [0]),
       command: unused,
+      exec: unused,
+      query: unused,
+      userCommand: unused,
+      spawn: unused,
       readStream: unused,
       readRange: unused,
       warmUp: unused,

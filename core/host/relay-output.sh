@@ -1,0 +1,23 @@
+# shellcheck shell=sh
+# Shell function for start commands: `relay_output COMMAND…` runs the command, prints what it wrote to either stream,
+# and returns its exit code.
+#
+# A daemon inherits the streams of the command that starts it. It must not keep our SSH channel open, and a temporary
+# file would grow for as long as the daemon logs to its console. The command therefore writes to a pipe, which is
+# relayed until the command ends and discarded from then on.
+
+relay_output() {
+  { ("$@") 2>&1 < /dev/null; echo "pulumi-zookeeper-exit-code=$?"; } | (
+    while IFS= read -r line; do
+      case $line in
+        *pulumi-zookeeper-exit-code=*)
+          printf '%s' "${line%pulumi-zookeeper-exit-code=*}"
+          exec 3<&0
+          cat <&3 > /dev/null 2>&1 &
+          exit "${line##*=}" ;;
+      esac
+      printf '%s\n' "$line"
+    done
+    exit 1
+  )
+}

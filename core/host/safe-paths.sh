@@ -1,0 +1,68 @@
+# shellcheck shell=sh
+# Shell functions. Each exits the script if it fails, so call it in a subshell to tolerate that.
+#
+# - `enter_dir PATH [create]` changes to a directory, optionally creating what is missing.
+# - `enter_parent PATH` changes to the directory that holds a file, and sets `file_name`. If the file is a link, both
+#   describe its target. The file need not exist.
+# - `enter_scratch NAME` creates and enters a subdirectory that nobody else can access. Build a file there, and then move
+#   it to `../`.
+# - `remove_path PATH` is `rm -rf`. It keeps the working directory.
+#
+# A link is followed only if it belongs to root, to the login, or to the owner of its target, like systemd's `CHASE_SAFE`.
+# `cd -P` sets `PWD` from getcwd(3), which exposes a directory that was swapped for a link after it was tested.
+
+refuse_path() { printf '%s\n' "$1" >&2; exit "${2:-1}"; }
+enter_child() {
+  set -- "${PWD%/}/$1" "$1"
+  cd -P "./$2" 2>/dev/null || { env LC_ALL=C ls -d -- "$1/." >/dev/null; exit 1; }
+  [ "$PWD" = "$1" ] || refuse_path "$1 was replaced while it was being entered"
+}
+read_link() {
+  links_read=$((links_read + 1))
+  [ "$links_read" -le 40 ] || refuse_path "${PWD%/}/$1: too many levels of symbolic links"
+  link_stat=$(stat -c '%u %i %z' "./$1") && link_target=$(readlink "./$1") || exit 1
+  [ "$link_stat" = "$(stat -c '%u %i %z' "./$1")" ] || refuse_path "${PWD%/}/$1 was replaced while it was being read"
+}
+check_link() {
+  [ "$2" = 0 ] || [ "$2" = "$(id -u)" ] || [ "$2" = "$(stat -c %u "./$3" 2>/dev/null || stat -c %u .)" ] ||
+    refuse_path "$1 is a link of uid $2 to ${PWD%/}${3:+/$3}, which that user does not own" 23
+}
+walk_dirs() {
+  case $1 in /*) cd / || exit 1 ;; esac
+  set -- "$1/" "${2-}"
+  while [ -n "$1" ]; do
+    set -- "${1#*/}" "$2" "${1%%/*}"
+    case $3 in "" | .) continue ;; ..) cd -P .. || exit 1; continue ;; esac
+    if [ -L "./$3" ]; then
+      read_link "$3"
+      set -- "$1" "$2" "${PWD%/}/$3" "${link_stat%% *}"
+      walk_dirs "$link_target"
+      check_link "$3" "$4" ""
+    else
+      [ -z "$2" ] || [ -e "./$3" ] || mkdir "./$3" || [ -d "./$3" ] || exit 1
+      enter_child "$3"
+    fi
+  done
+}
+walk_to_file() {
+  case $1 in */*) walk_dirs "${1%/*}/" ;; esac
+  file_name=${1##*/}
+  [ $# = 1 ] || check_link "$2" "$3" "$file_name"
+  [ -L "./$file_name" ] || return 0
+  read_link "$file_name"
+  walk_to_file "$link_target" "${PWD%/}/$file_name" "${link_stat%% *}"
+}
+enter_dir() { links_read=0; walk_dirs "$1" "${2-}"; }
+enter_parent() { links_read=0; walk_to_file "$1"; }
+# shellcheck disable=SC3067 # dash, bash and BusyBox have test -O
+enter_scratch() {
+  mkdir -m 0700 "./$1" || exit 1
+  enter_child "$1"
+  case $(stat -c %a .) in *700) [ ! -O . ] || return 0 ;; esac
+  refuse_path "$PWD is not private, although it was just created"
+}
+remove_path() (
+  [ -e "$1" ] || [ -L "$1" ] || exit 0
+  enter_dir "${1%/*}/"
+  rm -rf "./${1##*/}"
+)

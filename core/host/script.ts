@@ -1,0 +1,124 @@
+/**
+ * Shell scripts that run on the hosts. Each is a `.sh` file beside the module that owns it, with named parameters and a
+ * typed result:
+ *
+ * ```sh
+ * #!/bin/sh
+ * # Prints the processes that listen on a port.
+ * . ./sockets.sh
+ * : "${port?}"
+ * listeners "$port" | sed 's/^/pid=/'
+ * ```
+ * ```ts
+ * const findListeners = defineScript<{ port: number }>(__dirname, "find-listeners.sh").returning((output) =>
+ *   output.all("pid").map(Number),
+ * );
+ * const pids = await host.query(findListeners, { port: 2181 });
+ * ```
+ *
+ * Nothing is installed on the host. A line such as `. ./sockets.sh` is replaced with that file, and lines that hold only
+ * a comment are dropped, also inside here-documents. Values travel as arguments, and never become part of the text.
+ */
+import { readFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import type { RunResult, Script } from "./contract";
+
+/** A boolean arrives as `yes` or as an empty string, and a missing value as an empty string. */
+type ScriptValue = string | number | boolean | undefined;
+
+/** `dataDir` becomes `$data_dir`, which the script must declare. The list `args` becomes `"$@"`. */
+type ScriptParams<Params> = {
+  readonly [Name in keyof Params]: Name extends "args" ? readonly ScriptValue[] : ScriptValue;
+};
+
+type NoParams = Record<string, never>;
+
+export interface ScriptOutput extends RunResult {
+  /** The values of all lines of standard output that read `key=value`, in order. */
+  all(key: string): string[];
+  first(key: string): string | undefined;
+  has(key: string): boolean;
+}
+
+export interface ScriptOptions {
+  /**
+   * Set this if a parameter is a user's command. The script then runs as `Host.userCommand` does: hidden from
+   * `pkill -f`, and ended together with its children when it times out.
+   * @default false
+   */
+  readonly runsUserCommand?: boolean;
+}
+
+/** The file is read when the script first runs. Without `returning`, its output is ignored. */
+export function defineScript<Params extends ScriptParams<Params> = NoParams>(
+  directory: string,
+  name: string,
+  { runsUserCommand = false }: ScriptOptions = {},
+): Script<Params, void> & {
+  returning<Result>(parse: (output: ScriptOutput) => Result): Script<Params, Result>;
+} {
+  const script = { name, runsUserCommand, render: (params: Params) => render(join(directory, name), params) };
+  return {
+    ...script,
+    parse: () => undefined,
+    returning: (parse) => ({ ...script, parse: (result) => parse(toOutput(result)) }),
+  };
+}
+
+/** The text of a shell file as it is sent to a host: with its includes, and without comments. */
+export function readShellText(path: string): string {
+  const text = texts.get(path) ?? inlineIncludes(path, new Set());
+  texts.set(path, text);
+  return text;
+}
+
+const texts = new Map<string, string>();
+
+const INCLUDE = /^\. (\.{1,2}\/\S+\.sh)$/;
+const COMMENT = /^\s*#( |!|$)/;
+/** `: "${port?}" "${data_dir?}"`, which also tells shellcheck that these variables are assigned. */
+const DECLARATION = /^: (?:"\$\{\w+\?\}" ?)+$/gm;
+
+function inlineIncludes(path: string, included: Set<string>): string {
+  if (included.has(path)) return "";
+  included.add(path);
+  return readFileSync(path, "utf8")
+    .trimEnd()
+    .split("\n")
+    .filter((line) => !COMMENT.test(line))
+    .map((line) =>
+      line.replace(INCLUDE, (_, file: string) => inlineIncludes(join(dirname(path), file), included)),
+    )
+    .join("\n");
+}
+
+function render(path: string, params: object): { text: string; args: string[] } {
+  const body = readShellText(path);
+  const declared = [...new Set(body.match(DECLARATION)?.join(" ").match(/\w+/g))];
+  const { args = [], ...named } = params as { args?: readonly ScriptValue[] };
+  const values = new Map(
+    Object.entries<ScriptValue>(named).map(([name, value]) => [toSnakeCase(name), value]),
+  );
+  const undeclared = [...values.keys()].filter((name) => !declared.includes(name));
+  if (undeclared.length > 0) throw new Error(`${path} does not declare ${undeclared.join(", ")}`);
+  const assignments = declared.map((name, index) => `${name}=\${${index + 1}}`);
+  return {
+    text: declared.length > 0 ? `${assignments.join(" ")}; shift ${declared.length}\n${body}` : body,
+    args: [...declared.map((name) => values.get(name)), ...args].map(formatValue),
+  };
+}
+
+function toSnakeCase(name: string): string {
+  return name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
+}
+
+function formatValue(value: ScriptValue): string {
+  return typeof value === "boolean" ? (value ? "yes" : "") : String(value ?? "");
+}
+
+function toOutput(result: RunResult): ScriptOutput {
+  const lines = result.stdout.split("\n");
+  const all = (key: string) =>
+    lines.flatMap((line) => (line.startsWith(`${key}=`) ? [line.slice(key.length + 1)] : []));
+  return { ...result, all, first: (key) => all(key)[0], has: (key) => all(key).length > 0 };
+}

@@ -1,0 +1,18 @@
+# shellcheck shell=sh
+# Shell functions.
+#
+# - `find_server_owner DATA_DIR LOG_DIR` prints the `uid:gid` that a server's files need. The server is stopped by then, so
+#   this is the owner of the last snapshot or log that its process wrote, or else of its directories. A data directory
+#   alone does not tell: it may be root's and writable for a group. Root's files are skipped, because root can use any file.
+# - `create_version_dir OWNER` creates `version-2` in the working directory.
+
+find_server_owner() {
+  set -- "$1/version-2/" "$2/version-2/" "$1/version-2.aside-"*/ "$2/version-2.aside-"*/ "$1/" "$2/"
+  {
+    for versions; do
+      find "$versions" -maxdepth 1 -type f \( -name 'snapshot.*' -o -name 'log.*' \) ! -name 'log.7ffffffffffffff[ef]' -printf '%T@ %U:%G\n'
+    done | LC_ALL=C sort -rn | cut -d ' ' -f 2
+    stat -c %u:%g "$@"
+  } 2>/dev/null | awk '!/^0:/ && owner == "" { owner = $0 } { last = $0 } END { print (owner == "" ? last : owner) }'
+}
+create_version_dir() { mkdir -m 0750 version-2 && chown -h "$1" version-2; }

@@ -1,0 +1,2 @@
+/** Models of the scripts for the data directory, the fence and seeding. */
+export {};

@@ -1,0 +1,2 @@
+/** Models of the scripts for firewall rules and forwarding. */
+export {};

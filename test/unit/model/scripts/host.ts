@@ -1,0 +1,2 @@
+/** Models of the scripts for files, the lock and the journal. */
+export {};

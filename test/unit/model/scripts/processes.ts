@@ -1,0 +1,2 @@
+/** Models of the scripts for sockets, processes and discovery. */
+export {};
