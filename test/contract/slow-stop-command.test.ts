@@ -21,7 +21,7 @@ require("node:net").createServer(serve).listen(Number(process.argv[1]), "127.0.0
 
 let folder: string;
 beforeEach(() => (folder = mkdtempSync(scene.path("server-"))));
-afterEach(() => scene.zk1.script('kill "$(cat "$1/pid")"', [folder], { accept: "any" }));
+afterEach(() => scene.zk1.userCommand(`kill "$(cat ${folder}/pid)"`, { accept: "any" }));
 
 /** @param delay shell text that the stop command runs before it kills the process in the pid file */
 async function startFakeServer(delay: string) {

@@ -5,7 +5,8 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createServer } from "node:net";
-import { AWAIT_PORT, stopServer } from "../../core/zookeeper/server/stop-server";
+import { startScript } from "../../core/zookeeper/server/start-server";
+import { stopServer } from "../../core/zookeeper/server/stop-server";
 import { shellHost } from "../unit/shell";
 
 const host = shellHost("zk1");
@@ -19,7 +20,7 @@ test("a large server counts as stopped as soon as nothing of it runs, and then i
   const large = spawn(process.execPath, ["-e", LARGE], { stdio: ["ignore", "pipe", "inherit"] });
   const port = Number(String(await once(large.stdout, "data")));
   await stopServer({ host, port }, "true", { kill: true });
-  await host.script(`${AWAIT_PORT}\nawait_port "$1"`, [String(port)]);
+  await host.exec(startScript, { dataDir: "/nonexistent", port, startCommand: "true" });
   const next = createServer().listen(port);
   await once(next, "listening");
   next.close();

@@ -11,10 +11,9 @@
  * - We make `hold` (it waits anew), `go` (it starts the meta now) and `cancel` (it ends without a start).
  * - It makes `waits`, `starts` and, at its end, `result`.
  */
+import { join } from "node:path";
 import { quote } from "../../host/quote";
-import { SOCKETS } from "../../host/sockets";
-import { AWAIT_STOP_COMMAND, STOP_SERVER } from "../../zookeeper/server/stop-server";
-import { RELAY_OUTPUT } from "../../zookeeper/server/relay-output";
+import { readShellText } from "../../host/script";
 
 /**
  * How long it waits without a word from us. Pulumi needs some of this between the move and the repointing. If it needs
@@ -47,9 +46,9 @@ export function commandFor(
 
 /** $1 folder $2 task $3 port $4 config.ini $5 start $6 stop. Descriptor 8 is the lock, which no server may inherit. */
 const RESTART = `
-${SOCKETS}
-${RELAY_OUTPUT}
-${AWAIT_STOP_COMMAND}
+${readShellText(join(__dirname, "../../zookeeper/server/stop-server.sh"))}
+${readShellText(join(__dirname, "../../host/relay-output.sh"))}
+${readShellText(join(__dirname, "../../zookeeper/server/await-stop-command.sh"))}
 folder=$1
 end() { printf '%s\\n' "$@" > "$folder/result"; exit 0; }
 # Hundredths of a second since the boot. Nobody sets this clock.
@@ -58,8 +57,7 @@ clock() { read -r now _ < /proc/uptime; now=\${now%.*}\${now#*.}; }
 if [ "$2" != start ]; then
   # A meta that we did not stop is not ours to start.
   [ "$2" = "stop and start" ] || [ -n "$(listening "$3")" ] || end done
-  left=$(exec 2>&1 8>&-; set -- "$3" "$6" ${STOP_SECONDS} "" "" detach; ${STOP_SERVER.trim()}
-  )
+  left=$(exec 2>&1 8>&-; stop_server "$3" "$6" ${STOP_SECONDS} "" "" detach)
   [ -z "$left" ] || end "not stopped" "$left"
 fi
 

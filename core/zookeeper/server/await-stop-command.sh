@@ -1,5 +1,6 @@
 # shellcheck shell=sh
-# For scripts: `await_stop_command PORT` waits until no detached stop command runs, and fails if one does not end.
+# `await_stop_command PORT` waits until no stop command that `stop_server` has detached is running. It fails after 70 s,
+# which is 10 s more than such a command may take.
 
 await_stop_command() {
   for lock in /run/pulumi-zookeeper/stop-"$1".*; do

@@ -2,73 +2,29 @@
  * Keeps servers that follow live from deleting empty containers and expired TTL znodes. Each leader does that by its own
  * clock (`ContainerManager`), and only the old one may.
  *
- * That takes a flag of the JVM, which cannot be changed while it runs. It is passed in the environment, so no file of the
- * server's owners is changed, and any later start is without it. After the cutover, the servers are restarted.
+ * That takes a flag of the JVM, which cannot be changed while it runs. scripts/start.sh passes it in the environment, so
+ * no file of the server's owners is changed, and any later start is without it.
+ * After the cutover, the servers are restarted.
  */
 import { ifReachable, Refusal } from "../../engine/errors";
-import { look } from "../../host/look";
-import { quote } from "../../host/quote";
+import { defineScript } from "../../host/script";
 import { namesIn, type Ensemble, type Server } from "./ensemble";
-import { SERVERS } from "../discovery/process";
 import { isLead, isLed, runs } from "../protocol/srvr";
 import { awaitJoined } from "./quorum";
-import type { Commands } from "../config/supervisor-schema";
 
 export type Expiry = "suspended" | "normal";
 
-/** The longest interval: 24.8 days. The leader checks for the first time that long after its election. */
-const FLAG = "-Dznode.container.checkIntervalMs=2147483647";
-
-/**
- * Builds the shell text that starts a server with the given expiry. A JVM reads `_JAVA_OPTIONS` after its command line.
- *
- * A systemd unit does not inherit our environment, so it gets the variable from a drop-in below /run, which exists only
- * while the start command runs. Every start first removes a drop-in that a killed shell has left behind. A unit that
- * already has `_JAVA_OPTIONS` gets no drop-in, which would replace its value; {@link requireSuspended} then refuses it.
- */
-export function buildStartScript({ start, systemdUnit }: Commands, expiry: Expiry): string {
-  const isSuspended = expiry === "suspended";
-  return [
-    "(",
-    ...(systemdUnit === undefined ? [] : [`unit=${quote(systemdUnit)}`, REMOVE_DROP_IN]),
-    ...(systemdUnit !== undefined && isSuspended ? [ADD_DROP_IN] : []),
-    ...(isSuspended ? [`export _JAVA_OPTIONS="\${_JAVA_OPTIONS:+$_JAVA_OPTIONS }${FLAG}"`] : []),
-    `(\n${start}\n)`,
-    ")",
-  ].join("\n");
-}
-
-const REMOVE_DROP_IN = `
-drop_in=/run/systemd/system/\${unit:?}.d/pulumi-zookeeper-expiry.conf
-remove_drop_in() {
-  [ -e "$drop_in" ] || return 0
-  rm -f "$drop_in"
-  rmdir "\${drop_in%/*}" 2>/dev/null
-  systemctl daemon-reload
-}
-remove_drop_in`;
-
-const ADD_DROP_IN = `
-if ! { systemctl show-environment; systemctl show -p Environment "\${unit:?}"; } | grep -qw _JAVA_OPTIONS; then
-  trap remove_drop_in EXIT
-  mkdir -p "\${drop_in%/*}"
-  printf '[Service]\\nEnvironment=_JAVA_OPTIONS=%s\\n' '${FLAG}' > "$drop_in"
-  systemctl daemon-reload
-fi`;
-
-const EXPIRY = `
-${SERVERS}
-pids=$(servers "$1" "$2") || exit 1
-for pid in $pids; do
-  if grep -qzx -e '_JAVA_OPTIONS=.*${FLAG}' "/proc/$pid/environ"; then echo expiry=suspended; else echo expiry=normal; fi
-done`;
+export const readExpiryScript = defineScript<{ port: number; containedWith?: string }>(
+  __dirname,
+  "scripts/read-expiry.sh",
+).returning((output): Expiry | undefined => {
+  if (!output.has("expiry")) return undefined;
+  return output.all("expiry").includes("suspended") ? "suspended" : "normal";
+});
 
 /** @returns undefined if the server does not run */
-export async function expiryOf({
-  endpoint: { host, port, containedWith = "" },
-}: Server): Promise<Expiry | undefined> {
-  const found = (await look(host, EXPIRY, { args: [String(port), containedWith] }))("expiry");
-  return found.length === 0 ? undefined : found.includes("suspended") ? "suspended" : "normal";
+export function expiryOf({ endpoint: { host, port, containedWith } }: Server): Promise<Expiry | undefined> {
+  return host.query(readExpiryScript, { port, containedWith });
 }
 
 /** @throws Refusal if the server's start command has not passed the flag on */

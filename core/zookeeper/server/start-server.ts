@@ -5,17 +5,30 @@
 import { CommandFailed, formatOutput, MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
+import { defineScript } from "../../host/script";
 import { isListening } from "../../host/sockets";
 import { formatAnswer, runs } from "../protocol/srvr";
 import { enableServer, enableWhileClosed } from "./disable";
 import type { Server, StartOptions } from "./ensemble";
-import { AWAIT_PORT, awaitStopCommand } from "./stop-server";
-import { buildStartScript, requireSuspended } from "./expiry";
+import { awaitStopCommand } from "./stop-server";
+import { requireSuspended } from "./expiry";
 import { listFiles } from "./data/judge-files";
-import { RELAY_OUTPUT } from "./relay-output";
-import { SAFE_PATHS } from "../../host/safe-paths";
 
 const START_TIMEOUT_MS = 60_000;
+
+/** Returns the output of the start command. */
+export const startScript = defineScript<{
+  dataDir: string;
+  port: number;
+  startCommand: string;
+  systemdUnit?: string;
+  suspendsExpiry?: boolean;
+}>(__dirname, "scripts/start.sh", { runsUserCommand: true }).returning(({ stdout }) => stdout);
+
+export const checkPidFileScript = defineScript<{ dataDir: string }>(
+  __dirname,
+  "scripts/check-pid-file.sh",
+).returning((output) => ({ isRunning: output.has("running") }));
 
 export async function startServer(
   server: Server,
@@ -28,11 +41,16 @@ export async function startServer(
     awaitStopCommand(endpoint),
   ]);
   if ((await observeStarted(server)).done) return;
-  const own = buildStartScript(commands, suspendsExpiry ? "suspended" : "normal");
-  const start = `${FORGET_DEAD}\n${AWAIT_PORT}\nawait_port "$2"\n${RELAY_OUTPUT}\nstart_server() {\n${own}\n}\nrelay_output start_server`;
+  const params = {
+    dataDir: ensemble.dataDir,
+    port: endpoint.port,
+    startCommand: commands.start,
+    systemdUnit: commands.systemdUnit,
+    suspendsExpiry,
+  };
   let failed: Error | undefined;
   const command = host
-    .command(start, [ensemble.dataDir, String(endpoint.port)], { timeoutMs: START_TIMEOUT_MS })
+    .exec(startScript, params, { timeoutMs: START_TIMEOUT_MS })
     .catch((failure: Error) => unlessStarted(server, failure))
     .catch((failure: Error) => void (failed = failure));
   // We check while the command still runs, because zkServer.sh sleeps for a second. If it fails, we stop waiting.
@@ -45,11 +63,11 @@ export async function startServer(
   // A server opens its port first, and answers once it has loaded its data.
   const loadMs = observation.mayLoad ? await loadTimeOf(server) : 0;
   if (loadMs > 0) observation = await waitFor(look, { timeoutMs: loadMs });
-  const result = await command;
+  const output = await command;
   if (!observation.done) {
     throw new MigrationError(
       "server-start-timeout",
-      `${host.name}: ${observation.found} ${Math.round((START_TIMEOUT_MS + loadMs) / 1000)} s after "${commands.start}". Check the server's log, and with systemd its journalctl. The command printed: ${formatOutput(result?.stdout ?? "")}`,
+      `${host.name}: ${observation.found} ${Math.round((START_TIMEOUT_MS + loadMs) / 1000)} s after "${commands.start}". Check the server's log, and with systemd its journalctl. The command printed: ${formatOutput(output ?? "")}`,
     );
   }
   if (suspendsExpiry) await requireSuspended(server);
@@ -67,32 +85,15 @@ async function loadTimeOf({ host, ensemble }: Server): Promise<number> {
 async function unlessStarted({ name, host, endpoint, ensemble }: Server, failure: Error): Promise<void> {
   const { dataDir } = ensemble;
   const { start } = ensemble.commandsOn(name);
-  const hasStarted = async () => {
-    const { stdout } = await host.script(`${RUNS}\n! runs "$1" || echo yes`, [dataDir]);
-    return stdout.trim() === "yes" || (await isListening(endpoint));
-  };
   if (!(failure instanceof CommandFailed)) throw failure;
-  if (await hasStarted()) return;
+  const { isRunning } = await host.query(checkPidFileScript, { dataDir });
+  if (isRunning || (await isListening(endpoint))) return;
   throw new MigrationError(
     "server-start-failed",
     `${host.name}: "${start}" ended with exit code ${failure.exitCode}, and no server runs. Check the server's log. The command printed: ${formatOutput(failure.output)}`,
     { cause: failure },
   );
 }
-
-/** For scripts: `runs DATA_DIR` tells whether the pid file of zkServer.sh names a running server. */
-const RUNS = `runs() {
-  tr '\\0' ' ' 2>/dev/null < "/proc/$(cat "$1/zookeeper_server.pid" 2>/dev/null)/cmdline" | grep -q "[Q]uorumPeerMain"
-} 2>/dev/null`;
-
-/**
- * Removes the pid file of a dead server. After a power cut, another process may have that pid, and zkServer.sh takes it
- * for the server ("already running", exit code 1). $1 dataDir.
- */
-const FORGET_DEAD = `
-${SAFE_PATHS}
-${RUNS}
-[ ! -s "$1/zookeeper_server.pid" ] || runs "$1" || remove_path "$1/zookeeper_server.pid"`;
 
 export async function observeStarted(server: Server): Promise<Observation<never>> {
   const answer = await server.status();

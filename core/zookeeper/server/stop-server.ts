@@ -5,10 +5,28 @@
 import { MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import type { Endpoint, Host } from "../../host/contract";
-import { listenersOn, SOCKETS } from "../../host/sockets";
-import { SERVERS, type ServerPort } from "../discovery/process";
+import { defineScript } from "../../host/script";
+import { listenersOn } from "../../host/sockets";
+import type { ServerPort } from "../discovery/process";
 
+/** await-stop-command.sh waits 10 s longer than this. */
 const STOP_SECONDS = 60;
+
+/** Returns the surviving pids and the command's output, or undefined if the server has stopped. */
+export const stopScript = defineScript<{
+  port: number;
+  stopCommand: string;
+  timeoutSeconds: number;
+  killFirst: boolean;
+  containedWith?: string;
+  detach: boolean;
+}>(__dirname, "scripts/stop.sh", { runsUserCommand: true }).returning(
+  ({ stdout }) => stdout.trim() || undefined,
+);
+
+export const awaitStopScript = defineScript<{ port: number }>(__dirname, "scripts/await-stop.sh").returning(
+  (output) => ({ isStillRunning: output.has("running") }),
+);
 
 interface How {
   /** How long it may take. @default 60 */
@@ -36,26 +54,19 @@ interface How {
  * @throws MigrationError with the command's output and exit code, if a process is left
  */
 export async function stopServer(
-  { host, port, containedWith = "" }: ServerPort,
+  { host, port, containedWith }: ServerPort,
   command: string,
   { seconds = STOP_SECONDS, kill = false, detach = false }: How = {},
 ): Promise<void> {
-  const args = [
-    String(port),
-    command,
-    String(seconds),
-    kill ? "kill" : "",
-    containedWith,
-    detach ? "detach" : "",
-  ];
-  const { stdout } = await host.command(STOP_SERVER, args, {
-    timeoutMs: (seconds + 30) * 1000,
-    isBrief: kill,
-  });
-  if (stdout.trim() === "") return;
+  const survivors = await host.exec(
+    stopScript,
+    { port, stopCommand: command, timeoutSeconds: seconds, killFirst: kill, containedWith, detach },
+    { timeoutMs: (seconds + 30) * 1000, isBrief: kill },
+  );
+  if (survivors === undefined) return;
   throw new MigrationError(
     "server-still-runs",
-    `${host.name}: still runs ${seconds} s after "${command}": ${stdout.trim().replaceAll("\n", "; ")}`,
+    `${host.name}: still runs ${seconds} s after "${command}": ${survivors.replaceAll("\n", "; ")}`,
   );
 }
 
@@ -64,12 +75,9 @@ export async function stopServer(
  * @throws MigrationError if the command outlives its own time limit
  */
 export async function awaitStopCommand({ host, port }: Endpoint<Host>): Promise<void> {
-  const { stdout } = await host.script(
-    `${AWAIT_STOP_COMMAND}\nawait_stop_command "$1" || echo running`,
-    [String(port)],
-    { timeoutMs: (STOP_SECONDS + 30) * 1000 },
-  );
-  if (stdout.trim() !== "running") return;
+  const timeoutMs = (STOP_SECONDS + 30) * 1000;
+  const { isStillRunning } = await host.query(awaitStopScript, { port }, { timeoutMs });
+  if (!isStillRunning) return;
   throw new MigrationError(
     "stop-command-still-runs",
     `${host.name}: found the stop command of the server on port ${port} still running; expected it to end within ` +
@@ -77,71 +85,6 @@ export async function awaitStopCommand({ host, port }: Endpoint<Host>): Promise<
       "and run the same command again.",
   );
 }
-
-/** Each detached stop command holds a lock on a file `stop-PORT.PID` in this folder for as long as it runs. */
-const LOCK_FOLDER = "/run/pulumi-zookeeper";
-
-/**
- * $1 port $2 the stop command $3 seconds $4 whether to kill it first $5 the folder of a server in a container $6 whether
- * to detach the command. Prints nothing if every process that listened is gone. Otherwise it prints which are left, and
- * the output of the command.
- *
- * We watch the processes and not the command. zkServer.sh sleeps for a second and ends with 0 whatever happened, and
- * nobody can write during that second. A login that cannot create the lock file waits for the command instead.
- *
- * The command is passed on standard input, so that a `pkill -f` in it does not match its own shell.
- */
-export const STOP_SERVER = `
-${SERVERS}
-pids=$(servers "$1" "$5") || exit 1
-[ -n "$pids" ] || exit 0
-# shellcheck disable=SC2086 # one word for each process
-[ -z "$4" ] || kill -KILL $pids
-said=$(mktemp)
-lock=${LOCK_FOLDER}/stop-$1.$$
-if [ -n "$6" ] && (umask 022 && mkdir -p ${LOCK_FOLDER} && umask 077 && : > "$lock") 2>/dev/null; then
-  exec 7< "$lock"
-  flock 7 || { rm -f "$lock"; lock=; }
-else
-  lock=
-fi
-(
-  printf %s "$2" | timeout -k 3 "$3" sh -c 'exec 7<&-; eval "$(cat)" < /dev/null' || echo "exit code $?"
-  [ -z "$lock" ] || rm -f "$lock"
-) > "$said" 2>&1 < /dev/null &
-stop_command=$!
-exec 7<&-
-tries=$(($3 * 50))
-while [ $tries -gt 0 ]; do
-  left=
-  for pid in $pids; do
-    [ ! -d "/proc/$pid" ] || { [ -n "$4" ] && is_ending "$pid"; } || left="$left $pid"
-  done
-  [ -n "$left" ] || break
-  tries=$((tries - 1))
-  sleep 0.02
-done
-[ -n "$lock" ] || wait $stop_command
-[ -z "$left" ] || { echo "pid$left"; cat "$said"; }
-rm -f "$said"`;
-
-/** For scripts: `await_stop_command PORT` waits until no detached stop command runs, and fails if one does not end. */
-export const AWAIT_STOP_COMMAND = `
-await_stop_command() {
-  for lock in ${LOCK_FOLDER}/stop-"$1".*; do
-    # The command removes the file when it ends.
-    (flock -w ${STOP_SECONDS + 10} 7) 2>/dev/null 7< "$lock" || [ ! -e "$lock" ] || return 1
-  done
-}`;
-
-/** For scripts: `await_port PORT` waits until killed servers have given back their port. */
-export const AWAIT_PORT = `
-${SOCKETS}
-await_port() {
-  while [ -n "$(listening "$1")" ] && pids=$(listeners "$1" 2>/dev/null) && [ -z "$pids" ]; do
-    sleep 0.02
-  done
-}`;
 
 /** Only whether a process of the host listens. For a ZooKeeper server, ask `observeStopped`. */
 export async function isFree(server: Endpoint<Host>): Promise<Observation<never>> {

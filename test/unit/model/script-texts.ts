@@ -14,7 +14,7 @@ import { isServer, LAYOUTS, QUORUM_PORT } from "./cluster";
 import { EMPTY_LOG } from "./data-files";
 import type { Disk } from "./disk";
 import { NotModelled } from "./not-modelled";
-import { loadData, startServer, writeSnapshot } from "./zookeeper";
+import { loadData, writeSnapshot } from "./zookeeper";
 import { RENAMED_MYID } from "../../../core/zookeeper/server/disable";
 
 export const SERVER_PID = 7;
@@ -64,13 +64,6 @@ const CHANGES: Readonly<Record<string, Script>> = {
     if (disk.stat(link)?.linkTo) disk.remove(link);
     disk.remove(mark);
   },
-
-  // zookeeper/service/
-  'await_port "$2"'({ server }) {
-    startServer(server);
-    if (!server.process) throw createFailure(server, "FAILED TO START");
-  },
-  "kill -KILL $pids": ({ server }) => void (server.process = undefined),
 
   // zookeeper/snapshot/
   'else mv -T version-2 "$backup"'({ disk }, dataDir, dataLogDir, backup) {
@@ -145,12 +138,6 @@ const QUERIES: Readonly<Record<string, Script>> = {
     return (entries.some((entry) => entry && !entry.linkTo) || isRenamed) && "yes";
   },
   '[ ! -L "$1" ] || echo yes': ({ disk }, path) => disk.stat(path)?.linkTo && "yes",
-
-  // zookeeper/service/
-  '! runs "$1" || echo yes': ({ server }) => server.process && "yes",
-  // The stop command of a fake server ends at once.
-  'await_stop_command "$1" || echo running': () => undefined,
-  "echo expiry=suspended": ({ server }) => server.process && "expiry=normal",
 
   // zookeeper/snapshot/
   "|| echo backup": ({ disk }, dataDir, dataLogDir, backup) =>

@@ -3,7 +3,9 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ensembleOf } from "../../../core/zookeeper/server/ensemble-of";
-import { buildStartScript, restartFor, type Expiry } from "../../../core/zookeeper/server/expiry";
+import { readExpiryScript, restartFor, type Expiry } from "../../../core/zookeeper/server/expiry";
+import { startScript } from "../../../core/zookeeper/server/start-server";
+import { awaitStopScript, stopScript } from "../../../core/zookeeper/server/stop-server";
 import { start, startStep } from "../../../core/zookeeper/steps/service/start";
 import { contextOf, fakeEnsemble, FakeRuntime } from "../runtime";
 import { shellHost } from "../shell";
@@ -14,7 +16,7 @@ import { resumeExpiry, resumeExpiryStep } from "../../../core/zookeeper/steps/se
 const FLAG = "-Dznode.container.checkIntervalMs=2147483647";
 
 describe("the start script, in a real shell with a fake systemctl", () => {
-  const commands = { start: "systemctl start zk.service", stop: "", systemdUnit: "zk.service" };
+  const server = { dataDir: "/nonexistent", port: 1 };
   let units: string;
   beforeEach(() => (units = mkdtempSync(join(tmpdir(), "units-"))));
   afterEach(() => rmSync(units, { recursive: true }));
@@ -29,8 +31,19 @@ describe("the start script, in a real shell with a fake systemctl", () => {
         start) cat ${units}/loaded 2>/dev/null; return ${exitCode} ;;
       esac
     }`;
-    const script = buildStartScript(commands, expiry).replaceAll("/run/systemd/system", units);
-    const { stdout: startedWith } = await shellHost("zk1", systemctl).script(script);
+    const render: typeof startScript.render = (params) => {
+      const { text, args } = startScript.render(params);
+      return { text: text.replaceAll("/run/systemd/system", units), args };
+    };
+    const startedWith = await shellHost("zk1", systemctl).exec(
+      { ...startScript, render },
+      {
+        ...server,
+        startCommand: "systemctl start zk.service",
+        systemdUnit: "zk.service",
+        suspendsExpiry: expiry === "suspended",
+      },
+    );
     return { startedWith, calls: readFileSync(join(units, "calls"), "utf8") };
   }
 
@@ -42,7 +55,7 @@ describe("the start script, in a real shell with a fake systemctl", () => {
   });
 
   test("removes the drop-in and keeps the exit code if the start fails", async () => {
-    await expect(runStart("suspended", { exitCode: 5 })).rejects.toThrow("exit code 5");
+    await expect(runStart("suspended", { exitCode: 5 })).rejects.toMatchObject({ exitCode: 5 });
     expect(existsSync(join(units, "zk.service.d"))).toBe(false);
   });
 
@@ -58,8 +71,8 @@ describe("the start script, in a real shell with a fake systemctl", () => {
   });
 
   test("passes the flag to a start command that is not a unit", async () => {
-    const script = buildStartScript({ start: "printenv _JAVA_OPTIONS", stop: "" }, "suspended");
-    expect((await shellHost("zk1").script(script)).stdout).toContain(FLAG);
+    const params = { ...server, startCommand: "printenv _JAVA_OPTIONS", suspendsExpiry: true };
+    expect(await shellHost("zk1").exec(startScript, params)).toContain(FLAG);
   });
 });
 
@@ -82,17 +95,18 @@ function setUp(states: readonly State[], expiry: Expiry) {
     if (state !== "stopped") expiries.set(host.name, expiry);
     host.dial = async () =>
       answering(!expiries.has(host.name) ? "stopped" : state === "stopped" ? "no quorum" : state);
-    host.answer = (text) => {
-      if (text.includes("kill -KILL")) {
+    host
+      .on(stopScript, () => {
         expiries.delete(host.name);
         restarted.push(host.name);
-      }
-      if (text.includes("zkServer.sh start"))
-        expiries.set(host.name, text.includes(FLAG) ? "suspended" : "normal");
-      return text.includes("echo expiry=") && expiries.has(host.name)
-        ? `expiry=${expiries.get(host.name)}\n`
-        : "";
-    };
+        return undefined;
+      })
+      .on(awaitStopScript, () => ({ isStillRunning: false }))
+      .on(startScript, ({ suspendsExpiry }) => {
+        expiries.set(host.name, suspendsExpiry ? "suspended" : "normal");
+        return "";
+      })
+      .on(readExpiryScript, () => expiries.get(host.name));
   }
   return { runtime, ensemble: runtime.ensemble("target"), expiries, restarted };
 }

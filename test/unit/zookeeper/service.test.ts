@@ -1,6 +1,8 @@
 /** When servers count as one ensemble: there is a leader, and all others have joined it. */
 import { CommandFailed } from "../../../core/engine/errors";
 import type { Step } from "../../../core/engine/step";
+import { checkPidFileScript, startScript } from "../../../core/zookeeper/server/start-server";
+import { awaitStopScript, stopScript } from "../../../core/zookeeper/server/stop-server";
 import { joined, joinedStep } from "../../../core/zookeeper/steps/service/joined";
 import { sessionIds, sessionIdsSteps } from "../../../core/zookeeper/steps/service/session-ids";
 import { start, startStep } from "../../../core/zookeeper/steps/service/start";
@@ -21,6 +23,11 @@ function ensembleOf(modes: readonly State[], synced?: number) {
   const names = modes.map((_, at) => `zk${at + 1}`);
   const runtime = new FakeRuntime(names).having({ ensemble: (side) => fakeEnsemble(side, names) });
   modes.forEach((mode, at) => (runtime.host(names[at]!).dial = async () => answering(mode, synced)));
+  for (const host of runtime.hosts.values())
+    host
+      .on(stopScript, () => undefined)
+      .on(awaitStopScript, () => ({ isStillRunning: false }))
+      .on(startScript, () => "");
   return { runtime };
 }
 
@@ -67,12 +74,12 @@ test.each([
   let begun = false;
   const comesUp = listener !== undefined || isStarting;
   host.dial = async () => answering(begun && comesUp ? "standalone" : "stopped");
-  host.answer = (text) => {
-    if (!text.includes("zkServer.sh start"))
-      return formatSockets(text, { listener }) ?? (isStarting && text.includes("echo yes") ? "yes\n" : "");
+  host.answer = (text) => formatSockets(text, { listener }) ?? "";
+  host.on(checkPidFileScript, () => ({ isRunning: isStarting }));
+  host.on(startScript, () => {
     begun = true;
     throw new CommandFailed("zk1", "zkServer.sh start", { code: 1, output: "already running" });
-  };
+  });
   const ensemble = runtime.ensemble("source");
   const context = contextOf(startStep(ensemble, ensemble.server("zk1")), runtime);
   const started = start.handler.apply(context);
@@ -92,8 +99,8 @@ test.each<[readonly State[], readonly string[], RegExp]>([
   const [step] = sessionIdsSteps(ensemble, true) as [Step];
   const said: string[] = [];
   await sessionIds.handler.apply({ ...contextOf(step, runtime), say: (line) => said.push(line) });
-  const stopped = [...runtime.hosts.values()].filter(({ scripts }) =>
-    scripts.some((one) => one.args.includes(ensemble.commandsOn("").stop)),
+  const stopped = [...runtime.hosts.values()].filter((host) =>
+    host.callsTo(stopScript).some(({ stopCommand }) => stopCommand === ensemble.commandsOn("").stop),
   );
   expect(stopped.map(({ name }) => name)).toEqual(restarted);
   expect(said.join("\n")).toMatch(warning);

@@ -1,2 +1,19 @@
 /** Models of the scripts for starting and stopping servers, and the preflight. */
-export {};
+import { CommandFailed } from "../../../../core/engine/errors";
+import { readExpiryScript } from "../../../../core/zookeeper/server/expiry";
+import { checkPidFileScript, startScript } from "../../../../core/zookeeper/server/start-server";
+import { awaitStopScript, stopScript } from "../../../../core/zookeeper/server/stop-server";
+import { modelScript } from "../script-models";
+import { startServer } from "../zookeeper";
+
+modelScript(startScript, ({ server }) => {
+  startServer(server);
+  if (server.process) return "";
+  throw new CommandFailed(server.name, startScript.name, { code: 1, output: "FAILED TO START" });
+});
+modelScript(checkPidFileScript, ({ server }) => ({ isRunning: server.process !== undefined }));
+modelScript(readExpiryScript, ({ server }) => server.process && "normal");
+
+modelScript(stopScript, ({ server }) => void (server.process = undefined));
+// The stop command of a fake server ends at once.
+modelScript(awaitStopScript, () => ({ isStillRunning: false }));

@@ -1,0 +1,6 @@
+#!/bin/sh
+# Prints `running=yes` if the pid file of zkServer.sh names a running server.
+. ./pid-file.sh
+: "${data_dir?}"
+
+! has_live_pid_file "$data_dir" || echo running=yes

@@ -1,0 +1,7 @@
+# shellcheck shell=sh
+# `has_live_pid_file DATA_DIR` tests whether the pid file of zkServer.sh names a running server.
+
+has_live_pid_file() {
+  # The brackets keep the pattern from matching the shell that runs this script.
+  tr '\0' ' ' 2>/dev/null < "/proc/$(cat "$1/zookeeper_server.pid" 2>/dev/null)/cmdline" | grep -q "[Q]uorumPeerMain"
+} 2>/dev/null

@@ -1,0 +1,58 @@
+#!/bin/sh
+# Runs a server's start command, prints its output and exits with its exit code.
+#
+# The expiry flag is passed in `_JAVA_OPTIONS`, which a JVM reads after its command line. A systemd unit does not inherit
+# our environment, so it gets the variable from a drop-in below /run, which exists only while the start command runs.
+. ../../../host/safe-paths.sh
+. ../../../host/sockets.sh
+. ../../../host/relay-output.sh
+. ./expiry-flag.sh
+. ./pid-file.sh
+: "${data_dir?}" "${port?}" "${start_command?}" "${systemd_unit?}" "${suspends_expiry?}"
+
+drop_in=/run/systemd/system/$systemd_unit.d/pulumi-zookeeper-expiry.conf
+
+remove_drop_in() {
+  [ -e "$drop_in" ] || return 0
+  rm -f "$drop_in"
+  rmdir "${drop_in%/*}" 2>/dev/null
+  systemctl daemon-reload
+}
+
+add_drop_in() {
+  mkdir -p "${drop_in%/*}"
+  printf '[Service]\nEnvironment=_JAVA_OPTIONS=%s\n' "$expiry_flag" > "$drop_in"
+  systemctl daemon-reload
+}
+
+unit_has_java_options() {
+  { systemctl show-environment; systemctl show -p Environment "$systemd_unit"; } | grep -qw _JAVA_OPTIONS
+}
+
+start_server() (
+  if [ -n "$systemd_unit" ]; then
+    # A killed shell may have left a drop-in behind.
+    remove_drop_in
+    # A drop-in would replace the unit's own value. Without one, the caller finds the flag missing and refuses.
+    if [ -n "$suspends_expiry" ] && ! unit_has_java_options; then
+      trap remove_drop_in EXIT
+      add_drop_in
+    fi
+  fi
+  [ -z "$suspends_expiry" ] || export _JAVA_OPTIONS="${_JAVA_OPTIONS:+$_JAVA_OPTIONS }$expiry_flag"
+  # The user's command sees none of this script's parameters.
+  (eval "unset data_dir port start_command systemd_unit suspends_expiry
+$start_command")
+)
+
+# After a power cut, another process may have the pid of the dead server, and zkServer.sh would take that process for
+# the server ("already running", exit code 1).
+pid_file=$data_dir/zookeeper_server.pid
+[ ! -s "$pid_file" ] || has_live_pid_file "$data_dir" || remove_path "$pid_file"
+
+# A killed server keeps its port until the kernel has freed its memory.
+while [ -n "$(listening "$port")" ] && pids=$(listeners "$port" 2>/dev/null) && [ -z "$pids" ]; do
+  sleep 0.02
+done
+
+relay_output start_server
