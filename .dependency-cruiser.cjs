@@ -133,7 +133,7 @@ module.exports = {
       name: "plans-are-pure",
       comment: "same facts, same plan: no transport, no clock, nothing of the machine that plans",
       severity: "error",
-      from: { path: "^core/(.*/plan|migration/plan/(whole-ensemble|live|snapshot|tree))\\.ts$" },
+      from: { path: "^core/(.*/plan|migration/plan/(shared-stages|live|snapshot|tree))\\.ts$" },
       to: {
         path: [
           "^core/host/(?!contract\\.ts$)",

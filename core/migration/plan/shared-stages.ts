@@ -1,0 +1,119 @@
+/** The stages that `live.ts` and `snapshot.ts` have in common. `from` has the data, and `to` is the destination. */
+import { moveTo } from "../../engine/operation";
+import { BEST_EFFORT, type Plan, type Stage, type StageQuorum, type Step } from "../../engine/step";
+import { formatServers, namesIn, type Ensemble, type Server } from "../../zookeeper/server/ensemble";
+import { JOIN_TIMEOUT_MS } from "../../zookeeper/server/start-order";
+import { releaseClientsStep } from "../../zookeeper/steps/cutover/open-port";
+import type { MoveArgs, MoveFacts, ReachableHosts } from "../../zookeeper/steps/definition/move";
+import { stopForwardingStep, tryForwardingStep } from "../../zookeeper/steps/forwarding/steps";
+import { compactStep } from "../../zookeeper/steps/seed/compact";
+import { distributeStep } from "../../zookeeper/steps/seed/distribute";
+import { stageStep } from "../../zookeeper/steps/seed/stage";
+import { joinedStep } from "../../zookeeper/steps/service/joined";
+import { sessionIdsOnUndoSteps, sessionIdsSteps } from "../../zookeeper/steps/service/session-ids";
+import { fenceStep, stopStep } from "../../zookeeper/steps/service/stop";
+import { tail } from "../../zookeeper/steps/tail/tail";
+import { backUpDataStep } from "../../zookeeper/steps/undo/back-up-data";
+
+/** Once the last transactions are copied, a resumed run needs nothing more from a stopped server. */
+const MAY_BE_LOST = { mayBeLostAfter: tail.id };
+
+/** Drops the stages that have no steps. */
+export function buildPlan(
+  { from, to, route }: MoveArgs,
+  stages: readonly Stage[],
+  title = `move ${formatServers(from)} to ${formatServers(to)}`,
+): Plan {
+  return {
+    title,
+    operation: moveTo(route.to),
+    route,
+    stages: stages.filter(({ steps }) => steps.length > 0),
+  };
+}
+
+/**
+ * Stops the destination and backs up its data directories. Then stages the donor's snapshot and logs, compacts them into
+ * one snapshot, and distributes that to every destination server.
+ */
+export function planSeeding(move: MoveArgs, facts: MoveFacts): Stage[] {
+  const { servers } = move.to.only(facts.reachableTo);
+  const stop = (server: Server) =>
+    stopStep(move.to, server, {
+      note: "its data is replaced",
+      ...MAY_BE_LOST,
+      servesOthers: servesOtherClients(move, facts, server.name),
+    });
+  // A server that was running during planning may have accepted a write since its logs were checked.
+  const backUp = (server: Server) =>
+    backUpDataStep(move, server, facts.runningTo?.includes(server.name) ? facts.toUnchangedSince : undefined);
+  return [
+    { phase: "prepare", steps: servers.map(stop) },
+    { phase: "prepare", steps: move.route.forwards ? [tryForwardingStep(move)] : [] },
+    { phase: "prepare", steps: servers.map(backUp) },
+    { phase: "prepare", steps: [stageStep(move, facts)] },
+    { phase: "fold", steps: [compactStep(move, facts)] },
+    { phase: "fold", steps: [distributeStep(move, facts)] },
+  ];
+}
+
+/** Waits until the started servers have a leader, and makes sure that they hand out distinct session ids. */
+export function planElection(
+  started: Ensemble,
+  { isReplicating }: { isReplicating?: boolean } = {},
+): Stage[] {
+  return [
+    { phase: "start", steps: [joinedStep(started, started.servers[0] as Server, JOIN_TIMEOUT_MS)] },
+    { phase: "start", steps: sessionIdsSteps(started, isReplicating) },
+  ];
+}
+
+/**
+ * Disables and stops the reachable servers of `from`: the followers first, and the donor last.
+ * @param options.kill sends SIGKILL rather than waiting for the stop command, because clients are waiting
+ */
+export function planFence({ from }: MoveArgs, facts: MoveFacts, { kill }: { kill: boolean }): Stage[] {
+  const stop = (name: string, note: string) => fenceStep(from, { name }, { note, ...MAY_BE_LOST, kill });
+  const followers = facts.reachableFrom.filter((name) => name !== facts.donor);
+  return [
+    { phase: "fence", steps: sessionIdsOnUndoSteps(from) },
+    { phase: "fence", steps: followers.map((name) => stop(name, "follower")) },
+    { phase: "fence", steps: [stop(facts.donor, facts.donorIs)] },
+  ];
+}
+
+/**
+ * A rollback is planned without the unreachable servers of `from`. Trying them after the pause either disables them or
+ * records that as deferred work, so that they are not left running when their hosts return. An earlier run may also have
+ * left a firewall rule there.
+ */
+export function planFenceOfUnreachable(
+  { from, route }: MoveArgs,
+  { reachableFrom }: ReachableHosts,
+): Stage[] {
+  if (route.fromKeepsServing) return [];
+  const unreachable = from.servers.filter(({ name }) => !reachableFrom.includes(name));
+  return [
+    unreachable.map((server) => fenceStep(from, server, { note: "no answer" })),
+    unreachable.map(releaseClientsStep),
+  ].map((steps) => ({ phase: "clean up", steps, quorum: BEST_EFFORT }));
+}
+
+/** An earlier move may have left the destination's hosts forwarding their client port to `from`. */
+export function planStopForwarding({ to }: MoveArgs, { reachableTo }: ReachableHosts): Step[] {
+  return to.mayForward ? to.only(reachableTo).servers.map(stopForwardingStep) : [];
+}
+
+/** A majority of the destination's voters. Servers that were unreachable during planning have no steps, and no vote. */
+export function requireQuorum(to: Ensemble, { reachableTo }: ReachableHosts): StageQuorum {
+  return { hosts: namesIn(to.only(reachableTo).voters), needs: to.quorum };
+}
+
+/** Whether a destination server runs for clients outside the migration, so that an undo must leave it running. */
+export function servesOtherClients(
+  { route }: MoveArgs,
+  { runningTo }: ReachableHosts,
+  name: string,
+): boolean {
+  return route.toServesOthers && (runningTo?.includes(name) ?? true);
+}
