@@ -201,9 +201,13 @@ function lastDone(run: Run, id: string): Extract<Entry, { event: "done" }> | und
 
 /**
  * Writes are paused from the first fence until the last writer is resumed. If the move was undone, the pause lasts
- * until it is completely undone.
+ * until it is completely undone. Undoing a move that had already finished is a pause of its own.
  */
 function pauseOf(switchover: readonly Run[]): Interval | undefined {
+  const { entries } = moveOf(switchover);
+  const end = entries.findIndex((entry) => entry.event === "end" && entry.outcome === "done");
+  const laterUndo = end === -1 || entries.at(-1)?.event === "kept" ? [] : entries.slice(end + 1);
+  if (laterUndo.length > 0) return spanning(laterUndo.map(({ at }) => at));
   const fences = switchover.flatMap((run) => timelineOf(run).filter(({ phase }) => phase === "fence"));
   const [first] = fences.map(({ from }) => from).sort();
   if (first === undefined) return undefined;

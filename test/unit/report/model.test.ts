@@ -34,6 +34,16 @@ test("the write pause runs from the first fence to the last step of the last run
   expect(report.whole.seconds).toBe(19.7);
 });
 
+test("undoing a finished move later reports the pause of the undo, not the time since the fence", () => {
+  const place = { run: forward.id, seq: forward.entries.length };
+  const entries = [
+    ...forward.entries,
+    { ...place, at: "2026-11-28T03:00:00.000Z", event: "undoing", step: "stop" } as const,
+    { ...place, at: "2026-11-28T03:00:09.000Z", event: "end", outcome: "taken back" } as const,
+  ];
+  expect(reportOf([{ ...forward, entries, outcome: "taken back" }], [], context).writePause?.seconds).toBe(9);
+});
+
 test("verifications, diffs and every step's own duration come from the journal", () => {
   const report = reportOf([forward, repointed], [undone], context);
   expect(report.outcome).toBe("done");
