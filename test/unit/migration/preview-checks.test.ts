@@ -110,13 +110,13 @@ describe("an unfinished run whose leader has changed", () => {
 
 test("up calls no check of its own: the preview calls each of them too", () => {
   const listCheckCalls = (file: string) => {
-    const source = readFileSync(`core/migration/${file}`, "utf8");
+    const source = readFileSync(`core/migration/operations/${file}`, "utf8");
     const imported = source.match(/^import \{[^}]*\}/gm)?.join() ?? "";
     const names = imported.match(/\b(check|refuse|try|plan)[A-Z]\w*/g) ?? [];
     return names.filter((name) => new RegExp(`\\b${name}\\(`).test(source.replace(/^import [^;]*;/gm, "")));
   };
   const inPreview = listCheckCalls("preview.ts");
-  const inUp = listCheckCalls("migration.ts");
+  const inUp = listCheckCalls("move.ts");
   expect(inUp).toContain("checkMigration");
   // This one decides how an undo that has failed goes on, and refuses nothing.
   expect(inUp.filter((name) => !inPreview.includes(name))).toEqual(["checkQuorumServes"]);

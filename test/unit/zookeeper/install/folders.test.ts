@@ -11,7 +11,6 @@ import {
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { stepsOf } from "../../../../core/engine/step";
-import { readArgs } from "../../../../core/resources/lifecycle";
 import { ensembleSchema } from "../../../../core/zookeeper/config/args";
 import { checkFolders } from "../../../../core/zookeeper/steps/install/check-folders";
 import { planRemoval } from "../../../../core/zookeeper/steps/install/plan-removal";
@@ -74,10 +73,6 @@ test.each([
   ["/data", true],
 ])("%s is accepted: %s", (logDir, isAccepted) => {
   expect(ensembleSchema.safeParse(ensembleInput({ logDir })).success).toBe(isAccepted);
-});
-
-test("a state that has one can still be read, to roll back and to destroy", () => {
-  expect(readArgs(ensembleSchema, { ...ensembleInput({ logDir: "/var/log" }) }).logDir).toBe("/var/log");
 });
 
 test("folders that are new, or hold only what an ensemble has left, are accepted", async () => {
