@@ -12,7 +12,7 @@ import { changesOf } from "../../zookeeper/protocol/files/txn";
 import { OpCode } from "../../zookeeper/protocol/files/txn-types";
 import { unpacked } from "../../zookeeper/protocol/files/unpack";
 import type { EnsembleFacts } from "../../zookeeper/observation/observe";
-import { listFiles, type Folders } from "../../zookeeper/server/data/judge-files";
+import { listFiles, type Folders } from "../../zookeeper/server/data/data-directory";
 import { walkLogs } from "../../zookeeper/server/data/walk-logs";
 
 const EXPECTED = "a target that nobody uses: this strategy replaces all its data";

@@ -1,14 +1,5 @@
 /** What the scripts that replace or delete `version-2` share: its owner, and the names of its backups. */
-import { NO_LOG_PATTERN } from "../protocol/files/file-name";
-
-/** A backup of `version-2` is named with this prefix, the id of the run, and `.N` if the run made several. */
-export const BACKUP_PREFIX = "version-2.aside-";
-
-/**
- * Extended regular expression for the names of these backups. It does not match an operator's own copies, such as
- * `version-2.bak` or `version-2.aside-RUN.tar.gz`.
- */
-export const BACKUP_NAME_REGEX = "version-2[.]aside-[[:alnum:]-]+([.][0-9]+)?";
+import { BACKUP_PREFIX, NO_LOG_PATTERN } from "../protocol/files/file-name";
 
 /**
  * Shell functions.

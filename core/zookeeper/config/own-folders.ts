@@ -4,13 +4,19 @@
  */
 import { posix } from "node:path";
 import { STATE_FOLDER } from "../../journal/folder";
-import { BACKUP_NAME_REGEX } from "./data-directory";
+import { BACKUP_NAME_REGEX, VERSION_DIR } from "../protocol/files/file-name";
 
 export const FOLDER_ARGUMENTS = ["dataDir", "dataLogDir", "logDir"] as const;
 export type FolderArgument = (typeof FOLDER_ARGUMENTS)[number];
 
 /** With our own: data that is backed up or staged, a renamed `myid`, and a file whose write was cut off. */
-const DATA = ["version-2*", "myid*", "zookeeper_server.pid", ".pulumi-zookeeper-*", ".*.pulumi-zookeeper-*"];
+const DATA = [
+  `${VERSION_DIR}*`,
+  "myid*",
+  "zookeeper_server.pid",
+  ".pulumi-zookeeper-*",
+  ".*.pulumi-zookeeper-*",
+];
 
 /** Shell patterns for what a folder may hold when the ensemble takes it over. They also match an operator's copies. */
 export const OWN_NAMES: Readonly<Record<FolderArgument, readonly string[]>> = {
@@ -20,7 +26,7 @@ export const OWN_NAMES: Readonly<Record<FolderArgument, readonly string[]>> = {
 };
 
 const REMOVED_DATA = [
-  "version-2",
+  VERSION_DIR,
   BACKUP_NAME_REGEX,
   "myid([.]stopped(-by-pulumi-zookeeper[.][a-z-]+)?)?",
   "zookeeper_server[.]pid",

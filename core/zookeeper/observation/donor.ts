@@ -12,7 +12,8 @@ import { beginsHistory } from "../protocol/files/choose-set";
 import { parseFileName, showZxid } from "../protocol/files/file-name";
 import { entriesOf, type EnsembleFacts, type ServerFacts } from "./observe";
 import { trimSlash } from "../discovery/running-config";
-import { judgeFiles, type Folders } from "../server/data/judge-files";
+import { type Folders } from "../server/data/data-directory";
+import { judgeFiles } from "../server/data/judge-files";
 import { isEnabled } from "../config/setting-values";
 import { isEmptyTree } from "../server/unwritten";
 

@@ -16,7 +16,7 @@ import { unread, walkLog } from "../protocol/files/log";
 import { FRAME_BYTES, type LogEnd } from "../protocol/files/log-end";
 import { zxidIn } from "../protocol/files/txn";
 import { counterOf, zxidOrder } from "../protocol/files/zxid-order";
-import { listFiles, logsFrom } from "../server/data/judge-files";
+import { listFiles, logsFrom } from "../server/data/data-directory";
 import type { LogPosition } from "../server/data/walk-logs";
 import { MAX_FIELD_BYTES } from "../protocol/files/jute-stream";
 

@@ -12,7 +12,7 @@ import type { Server } from "../server/ensemble";
 import { parseFileName } from "../protocol/files/file-name";
 import { walkTree } from "../protocol/files/snapshot";
 import { txnOf } from "../protocol/files/txn";
-import { listFiles } from "../server/data/judge-files";
+import { listFiles } from "../server/data/data-directory";
 import { foreign } from "./diverged";
 import { follow } from "./follow";
 import { LogReader } from "./log-reader";
@@ -79,7 +79,7 @@ async function positionIn(leader: Server, upTo: bigint, seed: bigint): Promise<b
   const dataLogDir = leader.folders.log;
   const { logs } = await listFiles(leader.host, { dataDir: dataLogDir, dataLogDir });
   let trail = new Trail();
-  for (const { name } of logs.reverse()) {
+  for (const { name } of logs.toReversed()) {
     trail = new Trail();
     const after = (parseFileName(name)?.zxid ?? 0n) - 1n;
     for await (const transactions of new LogReader(leader, after).upTo(upTo))

@@ -8,7 +8,7 @@ import { HEADER_BYTES, unread, walkLog, type LogVerdict } from "../protocol/file
 import { findRecord } from "../protocol/files/log-end";
 import { zxidIn } from "../protocol/files/txn";
 import { counterOf } from "../protocol/files/zxid-order";
-import { listFiles } from "./data/judge-files";
+import { listFiles } from "./data/data-directory";
 
 /** Enough for the last record of nearly every log. If that record is larger, the whole log is read. */
 const WINDOW_BYTES = 16 * 1024;

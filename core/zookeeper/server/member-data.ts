@@ -11,7 +11,7 @@ import { defineProblem, type Problem } from "../../engine/errors";
 import { namesIn, type Ensemble, type Server } from "./ensemble";
 import { parseFileName, showZxid } from "../protocol/files/file-name";
 import { counterOf } from "../protocol/files/zxid-order";
-import { listFiles, type NamedFile } from "./data/judge-files";
+import { listFiles, type NamedFile } from "./data/data-directory";
 import { isLed, runs, type SrvrAnswer } from "../protocol/srvr";
 
 export interface MemberData {

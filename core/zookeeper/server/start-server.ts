@@ -12,7 +12,7 @@ import { enableServer, enableWhileClosed } from "./disable";
 import type { Server, StartOptions } from "./ensemble";
 import { awaitStopCommand } from "./stop-server";
 import { requireSuspended } from "./expiry";
-import { listFiles } from "./data/judge-files";
+import { listFiles } from "./data/data-directory";
 
 const START_TIMEOUT_MS = 60_000;
 

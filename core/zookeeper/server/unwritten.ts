@@ -5,7 +5,7 @@
 import { waitFor } from "../../engine/wait";
 import type { Server } from "./ensemble";
 import { probeSessionId } from "./probe";
-import { listFiles } from "./data/judge-files";
+import { listFiles } from "./data/data-directory";
 import { readLastLoggedZxid } from "./last-logged";
 
 /** `srvr` counts the root twice, /zookeeper and /zookeeper/quota. From 3.5 on, a server always has a snapshot. */

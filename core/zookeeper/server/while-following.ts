@@ -5,7 +5,7 @@
 import type { Server } from "./ensemble";
 import { parseFileName } from "../protocol/files/file-name";
 import { changesAfter } from "./data/changes-after";
-import { listFiles } from "./data/judge-files";
+import { listFiles } from "./data/data-directory";
 
 /**
  * @param seed the zxid that the server began with, in decimal. @default that of its oldest snapshot

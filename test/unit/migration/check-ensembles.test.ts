@@ -7,6 +7,8 @@ import { endOf } from "../sockets";
 import { answering, type State } from "../zookeeper/answering";
 import { recorded } from "../zookeeper/protocol/recorded";
 import { existing, hosts } from "../zookeeper/samples";
+import { listFilesScript } from "../../../core/zookeeper/server/data/data-directory";
+import { toDataFiles } from "../data-files";
 
 const FIVE = [1, 2, 3, 4, 5].map((id) => `server.${id}=10.0.0.1${id}:2888:3888`).join("\n");
 const withSource = (names: string[]) =>
@@ -160,10 +162,8 @@ describe("the target", () => {
   });
 
   test("that is stopped is refused if its files have znodes", async () => {
-    prints("zk-new2", (text, [folder]) => {
-      if (text.includes("$1=%s")) return "logs=100 log.1\n";
-      return text.includes('"%s %f') && folder?.endsWith("log") ? "100 log.1\n" : undefined;
-    });
+    prints("zk-new2", (text) => (text.includes("$1=%s") ? "logs=100 log.1\n" : undefined));
+    fake.runtime.host("zk-new2").on(listFilesScript, () => toDataFiles({ "log.1": 100 }));
     Object.assign(fake.runtime.host("zk-new2"), {
       readStream: async () => Readable.from([recorded("3.7.1", "log.1")]),
     });

@@ -19,6 +19,8 @@ import { answering, type State } from "../zookeeper/answering";
 import { ensemble, ensembleInput, existing, hosts } from "../zookeeper/samples";
 import { parseMigration } from "../inputs";
 import { formatOwnAddress, formatServer } from "../sockets";
+import { listFilesScript } from "../../../core/zookeeper/server/data/data-directory";
+import { toDataFiles } from "../data-files";
 
 export const OLD = ["zk-old1", "zk-old2", "zk-old3"];
 export const NEW = ["zk-new1", "zk-new2", "zk-new3"];
@@ -53,6 +55,7 @@ beforeEach(() => {
   fake.folder = mkdtempSync(join(tmpdir(), "fake-migration-"));
   fake.runtime = new FakeRuntime([...OLD, ...NEW, "ck1"]).having(argumentsOf(migration()));
   fake.writtenSince = [];
+  for (const host of fake.runtime.hosts.values()) host.on(listFilesScript, () => toDataFiles());
   runs(OLD, "serving");
   runs(NEW, "stopped");
 });

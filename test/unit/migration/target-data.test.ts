@@ -16,6 +16,8 @@ import { tail } from "../../../core/zookeeper/steps/tail/tail";
 import { verifyCopy } from "../../../core/zookeeper/steps/tree/verify-copy";
 import { appendToLog, createTxn, EMPTY_LOG, EMPTY_TREE, encodeSnapshot } from "../model/data-files";
 import { ensembleInput, hosts } from "../zookeeper/samples";
+import { listFilesScript } from "../../../core/zookeeper/server/data/data-directory";
+import { toDataFiles } from "../data-files";
 
 jest.mock("../../../core/zookeeper/tree/survey", () => ({
   surveyTree: async () => ({ znodes: 1, bytes: 1, masked: [] }),
@@ -72,10 +74,10 @@ function leaveOnTarget(
 ): void {
   for (const name of NEW) {
     const host = fake.runtime.host(name);
-    host.answer = (text, [folder]) => {
+    host.on(listFilesScript, () => toDataFiles({ "snapshot.1": 100, "log.2": 100 }));
+    host.answer = (text) => {
       if (text.includes("migration-*")) return `\u0001${folderOf("migration-rehearsal")}\n${journal}`;
       if (text.includes("$1=%s")) return "data=100 snapshot.1\nlogs=100 log.2\n";
-      if (text.includes('"%s %f')) return folder?.endsWith("log") ? "100 log.2\n" : "100 snapshot.1\n";
       return text.includes("! is_disabled") && disabled.includes(name) ? "yes\n" : "";
     };
     const readStream = async (path: string) =>

@@ -150,7 +150,6 @@ const QUERIES: Readonly<Record<string, Script>> = {
     }
     return "empty";
   },
-  '-type f -printf "%s %f': ({ disk }, folder) => listFiles(disk, folder),
   'list data "$1"': ({ disk }, dataDir, dataLogDir) => [
     listFiles(disk, dataDir).map((line) => `data=${line}`),
     listFiles(disk, dataLogDir).map((line) => `logs=${line}`),

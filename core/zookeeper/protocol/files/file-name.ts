@@ -1,5 +1,5 @@
 /**
- * Parses the names of files in a `version-2` folder.
+ * Defines and parses the names of a `version-2` folder and of the files in it.
  *
  * The grammar is strict on purpose. ZooKeeper itself splits at dots and takes `snapshot.100000005.bak` for a snapshot
  * (`persistence.Util.getZxidFromName`). So if a name is not exactly one that a server writes, we must neither read the
@@ -14,6 +14,16 @@ export interface FileName {
   readonly zxid: bigint;
   readonly compression: Compression;
 }
+
+/** The subdirectory of `dataDir` and `dataLogDir` that holds the files (`FileTxnSnapLog.version`). */
+export const VERSION_DIR = "version-2";
+/** A backup of `version-2` is named with this prefix, the id of the run, and `.N` if the run made several. */
+export const BACKUP_PREFIX = `${VERSION_DIR}.aside-`;
+/**
+ * Extended regular expression for the names of these backups. It does not match an operator's own copies, such as
+ * `version-2.bak` or `version-2.aside-RUN.tar.gz`.
+ */
+export const BACKUP_NAME_REGEX = `${VERSION_DIR}[.]aside-[[:alnum:]-]+([.][0-9]+)?`;
 
 const GRAMMAR = /^(snapshot|log)\.([0-9a-f]{1,16})(?:\.(gz|snappy))?$/;
 /** No ensemble ever reaches this zxid. A file with this name is not a log, and keeps a server from starting. */
@@ -38,6 +48,11 @@ export function parseFileName(name: string): FileName | undefined {
     zxid,
     compression: ending === "gz" ? "gz" : ending === "snappy" ? "snappy" : "none",
   };
+}
+
+/** The zxid in the name of a snapshot or log. Any other name gives -1, which sorts before every zxid. */
+export function zxidOf(name: string): bigint {
+  return parseFileName(name)?.zxid ?? -1n;
 }
 
 /** As ZooKeeper prints zxids: `0x100000001`. */

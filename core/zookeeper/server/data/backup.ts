@@ -3,10 +3,10 @@
  * space. A folder that is replaced is deleted only if it has no transaction log: then no server has taken a write in it.
  */
 import type { Host } from "../../../host/contract";
-import { NO_LOG_PATTERN } from "../../protocol/files/file-name";
-import type { Folders } from "./judge-files";
+import { NO_LOG_PATTERN, BACKUP_PREFIX } from "../../protocol/files/file-name";
+import type { Folders } from "./data-directory";
 import { SAFE_PATHS } from "../../../host/safe-paths";
-import { BACKUP_PREFIX, VERSION_DIR } from "../../config/data-directory";
+import { VERSION_DIR } from "../../config/data-directory";
 
 export interface Backup extends Folders {
   /** The run that makes it. The folders are called `version-2.aside-RUN`. */

@@ -5,7 +5,7 @@ import { changesOf, type Txn } from "../../protocol/files/txn";
 import { OpCode } from "../../protocol/files/txn-types";
 import { counterOf, zxidOrder } from "../../protocol/files/zxid-order";
 import { headerOf, isRelayed } from "../../protocol/mark";
-import { listFiles, type Folders, type NamedFile } from "./judge-files";
+import { listFiles, type Folders, type NamedFile } from "./data-directory";
 import { walkLogs, type LogPosition } from "./walk-logs";
 
 /** The last transaction that is safe, because the other ensemble has it too. */

@@ -8,7 +8,7 @@ import { BrokenFile } from "../../protocol/files/broken-file";
 import type { LogFacts } from "../../protocol/files/chain-logs";
 import type { FileSet, Listing, SnapshotFacts } from "../../protocol/files/choose-set";
 import { chooseSet } from "../../protocol/files/choose-set";
-import { parseFileName } from "../../protocol/files/file-name";
+import { zxidOf } from "../../protocol/files/file-name";
 import type { LogVerdict } from "../../protocol/files/log";
 import { judgeLog } from "../../protocol/files/log";
 import { judgeSnapshot } from "../../protocol/files/snapshot";
@@ -16,11 +16,7 @@ import type { TreeSummary } from "../../protocol/files/tree-summary";
 import { Summariser } from "../../protocol/files/tree-summary";
 import { unpacked } from "../../protocol/files/unpack";
 import { tee } from "./tee";
-
-export interface Folders {
-  readonly dataDir: string;
-  readonly dataLogDir: string;
-}
+import { dataFilePath, listFiles, logsFrom, type DataFiles, type Folders } from "./data-directory";
 
 /** Gets a copy of every file that is checked. Compressed snapshots are unpacked first. `total` is its size, if that is known. */
 export type Tap = (
@@ -45,7 +41,7 @@ export async function judgeServer(host: Host, folders: Folders, tap?: Tap): Prom
     snapshots.push(facts);
     if (!facts.whole) continue;
     tree = summary;
-    from = parseFileName(name)?.zxid ?? 0n;
+    from = zxidOf(name);
     break;
   }
   const logs: LogFacts[] = [];
@@ -55,45 +51,6 @@ export async function judgeServer(host: Host, folders: Folders, tap?: Tap): Prom
     logs.push({ name, verdict: await readLog({ host, folder: folders.dataLogDir, name }, tap) });
   }
   return { where, snapshots, logs, tree };
-}
-
-export interface NamedFile {
-  readonly name: string;
-  readonly bytes: number;
-}
-
-/** The files whose names a server would write, oldest first. All other files are ignored. */
-export async function listFiles(
-  host: Pick<Host, "script">,
-  folders: Folders,
-): Promise<{ snapshots: NamedFile[]; logs: NamedFile[] }> {
-  const list = async (dir: string, kind: "snapshot" | "log"): Promise<NamedFile[]> => {
-    const { stdout } = await host.script(
-      '[ ! -d "$1/version-2" ] || find -H "$1/version-2" -maxdepth 1 -type f -printf "%s %f\\n"',
-      [dir],
-    );
-    return stdout
-      .split("\n")
-      .filter(Boolean)
-      .map((line) => ({
-        bytes: Number(line.slice(0, line.indexOf(" "))),
-        name: line.slice(line.indexOf(" ") + 1),
-      }))
-      .filter(({ name }) => parseFileName(name)?.kind === kind)
-      .sort((a, b) => (zxidOf(a.name) < zxidOf(b.name) ? -1 : 1));
-  };
-  const [snapshots, logs] = await Promise.all([
-    list(folders.dataDir, "snapshot"),
-    list(folders.dataLogDir, "log"),
-  ]);
-  return { snapshots, logs };
-}
-
-/** The last log that begins at or before `zxid + 1`, and all later ones. A server would replay these. */
-export function logsFrom(logs: readonly NamedFile[], zxid: bigint): string[] {
-  const before = logs.filter(({ name }) => zxidOf(name) <= zxid + 1n);
-  const first = before[before.length - 1];
-  return logs.filter((log) => log === first || zxidOf(log.name) > zxid + 1n).map(({ name }) => name);
 }
 
 export type Usable =
@@ -107,7 +64,7 @@ export type Usable =
 export async function judgeFiles(
   host: Host,
   folders: Folders,
-  listed: { readonly snapshots: readonly NamedFile[]; readonly logs: readonly NamedFile[] } | undefined,
+  listed: DataFiles | undefined,
 ): Promise<Usable> {
   if (!listed || (listed.snapshots.length === 0 && listed.logs.length === 0))
     return { kind: "unusable", why: "no snapshot and no log" };
@@ -139,7 +96,7 @@ async function readSnapshotFacts(
       ? { name, whole: true, maxZxid: summary.result().maxZxid, treeBytes: verdict.seal.treeBytes }
       : { name, whole: false, broken: verdict.broken };
   };
-  const source = await host.readStream(`${folder}/version-2/${name}`);
+  const source = await host.readStream(dataFilePath(folder, name));
   try {
     const plain = unpacked(name, source as AsyncIterable<Buffer>);
     await tee(plain, tap ? [judge, (content) => tap("snapshot", { name, total }, content)] : [judge]);
@@ -157,7 +114,7 @@ async function readLog({ host, folder, name }: ServerFile, tap: Tap | undefined)
   const judge = async (content: AsyncIterable<Buffer>) => {
     verdict = await judgeLog(name, content);
   };
-  const path = `${folder}/version-2/${name}`;
+  const path = dataFilePath(folder, name);
   const source = await host.readStream(path, { withoutPadding: true });
   await tee(source, tap ? [judge, (content) => tap("log", { name }, content)] : [judge]);
   if (!verdict) throw new Error(`${name} was not judged`);
@@ -169,8 +126,4 @@ export function requireSet(listing: Listing): FileSet {
   const chosen = chooseSet(listing, undefined);
   if (chosen.ok) return chosen.set;
   throw new Refusal(chosen.problems);
-}
-
-function zxidOf(name: string): bigint {
-  return parseFileName(name)?.zxid ?? -1n;
 }

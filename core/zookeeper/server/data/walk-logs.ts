@@ -3,7 +3,7 @@ import type { Host } from "../../../host/contract";
 import { drain } from "../../protocol/files/drain";
 import { unread, walkLog } from "../../protocol/files/log";
 import { txnOf, type Txn } from "../../protocol/files/txn";
-import { logsFrom, type NamedFile } from "./judge-files";
+import { logsFrom, type NamedFile } from "./data-directory";
 
 /** The position up to which a server's logs were read. */
 export interface LogPosition {

@@ -4,11 +4,10 @@ import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { defineServerStep } from "../definition/define-step";
 import type { Server } from "../../server/ensemble";
-import { NO_LOG_PATTERN } from "../../protocol/files/file-name";
+import { NO_LOG_PATTERN, BACKUP_NAME_REGEX, BACKUP_PREFIX } from "../../protocol/files/file-name";
 import { PATIENCE_MS } from "../../server/stopped";
 import { look } from "../../../host/look";
 import { SAFE_PATHS } from "../../../host/safe-paths";
-import { BACKUP_NAME_REGEX, BACKUP_PREFIX } from "../../config/data-directory";
 
 export function cleanSourceStep(server: Server): Step {
   return cleanSource.step({ server }, { id: `clean ${server.name}`, params: {}, pointOfNoReturn: true });

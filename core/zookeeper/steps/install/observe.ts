@@ -5,7 +5,7 @@ import { configFiles, encodingOf, SECRET_MODE, type ConfigFile } from "../../con
 import type { EnsembleArgs } from "../../config/args";
 import { RENAMED_MYID } from "../../server/disable";
 import { toMemberData, type MemberData } from "../../server/member-data";
-import { listFiles } from "../../server/data/judge-files";
+import { listFiles } from "../../server/data/data-directory";
 import type { HostFacts } from "./preflight";
 import type { Host } from "../../../host/contract";
 import { look } from "../../../host/look";

@@ -14,7 +14,7 @@ import { unread, walkLog } from "../../protocol/files/log";
 import { TailWriter, type WrittenTail, type TailOptions } from "../../protocol/files/tail-writer";
 import { zxidIn } from "../../protocol/files/txn";
 import type { CopiedSet } from "../seed/copy-set";
-import { type Folders, listFiles, logsFrom } from "../../server/data/judge-files";
+import { type Folders, listFiles, logsFrom } from "../../server/data/data-directory";
 import { checkTail, type ServerLimits } from "../seed/unfit";
 import { writeToEach } from "../../server/data/write-to-each";
 import { SAFE_PATHS } from "../../../host/safe-paths";

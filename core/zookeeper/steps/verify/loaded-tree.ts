@@ -15,7 +15,7 @@ import { describeSnapshot } from "../../protocol/files/refit-snapshot";
 import type { TreeSums } from "../../protocol/files/replayed-tree";
 import { unpacked } from "../../protocol/files/unpack";
 import type { ExpectedTree } from "./expected-tree";
-import { listFiles } from "../../server/data/judge-files";
+import { listFiles } from "../../server/data/data-directory";
 import { readLeader } from "../../relay/served-tree";
 
 /** A server may create this many znodes for itself when it starts, such as /zookeeper/config in 3.5 and later. */

@@ -5,6 +5,7 @@ import { Committed } from "../../../../core/zookeeper/relay/committed";
 import { LogReader } from "../../../../core/zookeeper/relay/log-reader";
 import type { Range } from "../../../../core/host/contract";
 import { logOf, slowAdler32 } from "../protocol/recorded";
+import { toDataFiles } from "../../data-files";
 
 const [E5, E6, E7] = [5n << 32n, 6n << 32n, 7n << 32n];
 const PADDING = Buffer.alloc(20_000);
@@ -16,13 +17,11 @@ class FakeServer {
   meanwhile = () => {};
   readonly folders = { data: "/data", log: "/data" };
   readonly host = {
-    script: async () => {
+    query: async () => {
       this.meanwhile();
-      return {
-        stdout: Object.entries(this.files)
-          .map(([name, { length }]) => `${length} ${name}`)
-          .join("\n"),
-      };
+      return toDataFiles(
+        Object.fromEntries(Object.entries(this.files).map(([name, { length }]) => [name, length])),
+      );
     },
     readRange: async (path: string, { start, length }: Range) => {
       this.meanwhile();

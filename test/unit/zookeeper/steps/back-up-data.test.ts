@@ -27,9 +27,7 @@ function setUp(files: readonly Files[], { hasBackup = false } = {}) {
   });
   for (const [index, name] of NAMES.entries()) {
     const host = new Disk(name, files[index]);
-    const listFiles = host.answer!;
-    host.answer = (text, ...rest) =>
-      hasBackup && text.includes("echo backup") ? "backup" : listFiles(text, ...rest);
+    host.answer = (text) => (hasBackup && text.includes("echo backup") ? "backup" : "");
     runtime.hosts.set(name, host);
   }
   const [from, to] = [runtime.ensemble("target"), runtime.ensemble("source")];

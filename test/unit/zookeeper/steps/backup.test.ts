@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { disableServer } from "../../../../core/zookeeper/server/disable";
 import { backUp, hasBackup, observeBackup, restore } from "../../../../core/zookeeper/server/data/backup";
 import { shellHost } from "../../shell";
-import { listFiles } from "../../../../core/zookeeper/server/data/judge-files";
+import { listFiles } from "../../../../core/zookeeper/server/data/data-directory";
 
 const host = shellHost("zk1");
 let root: string;

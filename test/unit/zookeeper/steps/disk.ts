@@ -2,6 +2,8 @@ import { Readable } from "node:stream";
 import type { Host, ReadOptions } from "../../../../core/host/contract";
 import { FakeHost } from "../../runtime";
 import { collect, inChunks } from "../protocol/recorded";
+import { listFilesScript, type DataFiles } from "../../../../core/zookeeper/server/data/data-directory";
+import { toDataFiles } from "../../data-files";
 
 /** The log folder of a server whose dataLogDir is `/logs`. */
 export const LOGS = "/logs/version-2";
@@ -24,9 +26,16 @@ export class Disk extends FakeHost {
       },
     };
     Object.assign(this, access);
-    this.answer = (text, [dir]) =>
-      text.includes("find") && dir === "/logs"
-        ? [...this.files].map(([path, { length }]) => `${length} ${path.slice(LOGS.length + 1)}\n`).join("")
-        : "";
+    this.on(listFilesScript, ({ dataDir, dataLogDir }) => ({
+      snapshots: this.list(dataDir).snapshots,
+      logs: this.list(dataLogDir).logs,
+    }));
+  }
+
+  private list(folder: string): DataFiles {
+    const files = folder === "/logs" ? [...this.files] : [];
+    return toDataFiles(
+      Object.fromEntries(files.map(([path, { length }]) => [path.slice(LOGS.length + 1), length])),
+    );
   }
 }

@@ -13,6 +13,7 @@ import { FakeRuntime } from "../../runtime";
 import { logOf } from "../protocol/recorded";
 import { configOf, existing, serving } from "../samples";
 import { ensembleOf } from "../../../../core/zookeeper/server/ensemble-of";
+import { listFilesScript } from "../../../../core/zookeeper/server/data/data-directory";
 
 const source = ensembleOf("source", { ...existing, clientPort: 2181 });
 
@@ -89,8 +90,8 @@ describe("the rollback", () => {
     const logs = [{ name: "log.1", bytes: 100 }];
     const servers = facts().servers.map(({ server, seen }) => {
       const log = server.name === "zk-old3" ? logOf(1n, 2n, 3n) : logOf(1n, 3n);
+      runtime.host(server.name).on(listFilesScript, () => ({ snapshots: [], logs }));
       Object.assign(runtime.host(server.name), {
-        answer: () => "100 log.1\n",
         readStream: async () => Readable.from([log]),
       });
       return { server, seen: { ...seen!, logs } };

@@ -1,0 +1,5 @@
+#!/bin/sh
+# Prints `data=SIZE NAME` for each regular file in dataDir's version-2, and `log=SIZE NAME` for each in dataLogDir's.
+: "${data_dir?}" "${data_log_dir?}"
+list() { [ ! -d "$2/version-2" ] || find -H "$2/version-2" -maxdepth 1 -type f -printf "$1=%s %f\\n"; }
+list data "$data_dir" && list log "$data_log_dir"
