@@ -2,7 +2,7 @@
 import { Refusal } from "../../core/engine/errors";
 import { closeSpares } from "../../core/migration/session/runtime";
 import { toPortablePath } from "../../core/host/local-path";
-import { look } from "../../core/host/look";
+import { defineScript } from "../../core/host/script";
 import { ensembleSchema } from "../../core/zookeeper/config/args";
 import { kibibytesOf } from "../../core/zookeeper/steps/install/check-preflight";
 import { formatSupervisor } from "../../core/zookeeper/discovery/supervisor";
@@ -100,18 +100,20 @@ async function commandsOf({ machines, found, commands }: Source, operator: Opera
   return { ...(commands ?? { start: await ask("start"), stop: await ask("stop") }) };
 }
 
+const readMemoryKibibytes = defineScript(__dirname, "read-memory.sh").returning((output) =>
+  Number(output.first("memory")),
+);
+
 /** Hosts with less memory than the default heap needs get half of theirs. */
 async function heapFor(machines: readonly Machine[]): Promise<Plain> {
   const each = await withHosts(machines, (host) =>
-    Promise.all(machines.map(({ name }) => look(host(name), MEMORY))),
+    Promise.all(machines.map(({ name }) => host(name).query(readMemoryKibibytes, {}))),
   );
-  const kibibytes = Math.min(...each.map((found) => Number(found("memory")[0])));
+  const kibibytes = Math.min(...each);
   if (!(kibibytes < 1.2 * kibibytesOf(ensembleSchema.shape.jvm.parse(undefined).maxHeap))) return {};
   const heap = `${Math.floor(kibibytes / 2048)}m`;
   return { jvm: { initialHeap: heap, maxHeap: heap } };
 }
-
-const MEMORY = `sed -n 's/^MemTotal: *\\([0-9]*\\).*/memory=\\1/p' /proc/meminfo`;
 
 async function consumersOf({ consumers }: Source, operator: Operator): Promise<Plain> {
   const named: Record<string, Plain> = {};

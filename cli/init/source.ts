@@ -7,7 +7,7 @@ import { recognizeConsumer } from "../../core/consumers/drivers";
 import { defineProblem, MigrationError, Refusal } from "../../core/engine/errors";
 import { ifKnown } from "../../core/engine/fact";
 import type { Host } from "../../core/host/contract";
-import { look } from "../../core/host/look";
+import { defineScript } from "../../core/host/script";
 import { formatClient, observeClients, type Client } from "../../core/zookeeper/observation/clients";
 import type { FoundExisting } from "../../core/zookeeper/discovery/complete";
 import {
@@ -86,24 +86,28 @@ async function peersOf(host: Host, { config, myid }: RunningServer) {
   );
 }
 
+const checkStartedBy = defineScript<{ pid: number; script: string; dataDir: string }>(
+  __dirname,
+  "check-started-by.sh",
+).returning((output) => output.has("started"));
+
 /** zkServer.sh leaves its own folder in the class path, and the pid in `dataDir`. */
 async function scriptOf(host: Host, { process, config }: RunningServer): Promise<Commands | undefined> {
   const bin = /(?:^|:)(\/[^:\n]+\/bin)\/\.\.\//m.exec(process.args.join("\n"))?.[1];
   if (bin === undefined || !config.path?.startsWith("/") || config.container) return undefined;
   const script = `${bin}/zkServer.sh`;
-  const found = await look(host, STARTED_BY, { args: [String(process.pid), script, config.folders.dataDir] });
-  const owner = found("script").length > 0 ? await findProcessOwner(host, process.pid) : undefined;
+  const isStartedByScript = await host.query(checkStartedBy, {
+    pid: process.pid,
+    script,
+    dataDir: config.folders.dataDir,
+  });
+  const owner = isStartedByScript ? await findProcessOwner(host, process.pid) : undefined;
   if (owner === undefined) return undefined;
   const file = posix.normalize(config.path);
   const command = (verb: string) =>
     quoteCommandAs(owner, [script, verb, ...(file === posix.join(bin, "../conf/zoo.cfg") ? [] : [file])]);
   return { start: command("start"), stop: command("stop") };
 }
-
-/** $1 pid $2 zkServer.sh $3 dataDir */
-const STARTED_BY = `
-[ -x "$2" ] && [ "$(cat "$3/zookeeper_server.pid" 2>/dev/null)" = "$1" ] || exit 0
-echo script=started`;
 
 function observe(servers: readonly Machine[], clientPort: number, clients: readonly Machine[]) {
   const all = [...clients, ...servers];

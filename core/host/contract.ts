@@ -64,14 +64,19 @@ export interface RunResult {
   readonly stderr: string;
 }
 
+/** The text for `sh -c`, and its arguments from `$1` on. */
+export interface ShellText {
+  readonly text: string;
+  readonly args: readonly string[];
+}
+
 /** A shell script of this package. See `script.ts`. */
 export interface Script<Params, Result> {
   /** The file name, for error messages and for fakes. */
   readonly name: string;
   /** Whether it runs as {@link Host.userCommand} does. */
   readonly runsUserCommand: boolean;
-  /** @returns the text for `sh -c`, and its arguments from `$1` on */
-  render(params: Params): { readonly text: string; readonly args: string[] };
+  render(params: Params): ShellText;
   parse(result: RunResult): Result;
 }
 

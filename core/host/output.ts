@@ -4,21 +4,14 @@
  * The start-up files of the login shell and sudo may print something before the command. And a server that the command
  * has started may keep the streams open forever. So our shell prints a mark before and after the command, on both
  * streams. Only what is between the marks is the command's output. Each command has its own random marks.
+ *
+ * @see scripts/marks.sh, which prints them
  */
 import { randomBytes } from "node:crypto";
 
 export function newMark(): string {
   return randomBytes(8).toString("hex");
 }
-
-/**
- * Shell text that prints the first mark on both streams. "$1" identifies the mark. Without SHLVL, bash would think
- * that it is the login shell, and read the start-up files again.
- */
-export const BEGIN = `export SHLVL=1; printf '\\001%s\\001' "$1"; printf '\\001%s\\001' "$1" >&2`;
-
-/** Shell text that prints the last mark on both streams. "$1" identifies the mark. */
-export const END = `printf '\\002%s\\002' "$1"; printf '\\002%s\\002' "$1" >&2`;
 
 /** How much of the text before the first mark is kept. It may explain why the command did not run. */
 const NOISE_LIMIT = 64 * 1024;

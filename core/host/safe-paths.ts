@@ -2,7 +2,7 @@
  * Lets root change files below directories that another user controls, such as ZooKeeper's or a consumer's.
  *
  * That user can replace any name there with a symbolic link at any moment, so a script must not hand a full path to a
- * program that writes. It enters the directory with {@link SAFE_PATHS}, which pins it as the working directory, and then
+ * program that writes. It enters the directory with `safe-paths.sh`, which pins it as the working directory, and then
  * uses only plain names and operations that do not follow a link: `mkdir`, `rm`, `mv -T`, `chown -h`, `dd oflag=nofollow`.
  *
  * Dropping to the directory's owner instead would not do for most files. A root-owned configuration file in a service's
@@ -11,7 +11,7 @@
  */
 import { defineProblem, type Problem } from "../engine/errors";
 import type { Host } from "./contract";
-import { look } from "./look";
+import { defineScript } from "./script";
 
 /** Exit code of a script that refused to follow a link. Its last line on standard error describes the link. */
 export const UNSAFE_LINK_EXIT_CODE = 23;
@@ -86,28 +86,31 @@ remove_path() (
   rm -rf "./\${1##*/}"
 )`;
 
+export const makeDirectoriesScript = defineScript<{ args: readonly string[] }>(
+  __dirname,
+  "scripts/make-directories.sh",
+);
+export const removePathScript = defineScript<{ path: string }>(__dirname, "scripts/remove-path.sh");
+export const findUnsafeLinks = defineScript<{ args: readonly string[] }>(
+  __dirname,
+  "scripts/find-unsafe-links.sh",
+).returning((output) => output.all("unsafe"));
+
 /** Like `mkdir -p`. */
 export async function makeDirectories(host: Host, paths: readonly string[]): Promise<void> {
-  await host.script(`${SAFE_PATHS}\nfor path; do enter_dir "$path" create; done`, paths);
+  await host.exec(makeDirectoriesScript, { args: paths });
 }
 
 /** Like `rm -rf`. A path that is itself a link is unlinked. */
 export async function removePath(host: Host, path: string): Promise<void> {
-  await host.script(`${SAFE_PATHS}\nremove_path "$1"`, [path]);
+  await host.exec(removePathScript, { path });
 }
 
-/** Reports the links on the way to these files or directories that {@link SAFE_PATHS} would refuse to follow. */
+/** Reports the links on the way to these files or directories that `safe-paths.sh` would refuse to follow. */
 export async function checkLinks(host: Host, paths: readonly string[]): Promise<Problem[]> {
-  const found = await look(host, FIND_UNSAFE_LINKS, { args: paths });
-  return [...new Set(found("unsafe"))].map((description) => unsafeLink(host.name, description));
+  const descriptions = await host.query(findUnsafeLinks, { args: paths });
+  return [...new Set(descriptions)].map((description) => unsafeLink(host.name, description));
 }
-
-const FIND_UNSAFE_LINKS = `
-${SAFE_PATHS}
-for path; do
-  reason=$(enter_parent "$path" 2>&1)
-  [ $? != ${UNSAFE_LINK_EXIT_CODE} ] || printf 'unsafe=%s\\n' "$reason"
-done`;
 
 /** @param stderr of a script that ended with {@link UNSAFE_LINK_EXIT_CODE} */
 export const unsafeLink = defineProblem("link-not-trusted", (host: string, stderr: string) => ({

@@ -21,7 +21,7 @@
  */
 import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import type { RunResult, Script } from "./contract";
+import type { RunResult, Script, ShellText } from "./contract";
 
 /** A boolean arrives as `yes` or as an empty string, and a missing value as an empty string. */
 type ScriptValue = string | number | boolean | undefined;
@@ -65,6 +65,11 @@ export function defineScript<Params extends ScriptParams<Params> = NoParams>(
   };
 }
 
+/** The command line that runs a script. */
+export function toArgv({ text, args }: ShellText): string[] {
+  return ["sh", "-c", text, "sh", ...args];
+}
+
 /** The text of a shell file as it is sent to a host: with its includes, and without comments. */
 export function readShellText(path: string): string {
   const text = texts.get(path) ?? inlineIncludes(path, new Set());
@@ -92,7 +97,7 @@ function inlineIncludes(path: string, included: Set<string>): string {
     .join("\n");
 }
 
-function render(path: string, params: object): { text: string; args: string[] } {
+function render(path: string, params: object): ShellText {
   const body = readShellText(path);
   const declared = [...new Set(body.match(DECLARATION)?.join(" ").match(/\w+/g))];
   const { args = [], ...named } = params as { args?: readonly ScriptValue[] };

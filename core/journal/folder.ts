@@ -1,5 +1,6 @@
 /** Folders and files that a migration keeps on every host that it changes. */
 import type { Host } from "../host/contract";
+import { defineScript } from "../host/script";
 
 /** Holds everything that this package leaves on a host, except for what it installs. */
 export const STATE_FOLDER = "/var/lib/pulumi-zookeeper";
@@ -15,10 +16,15 @@ export function folderOf(migration: string): string {
   return `${STATE_FOLDER}/${migration}`;
 }
 
+export const makePrivateDirectory = defineScript<{ path: string }>(
+  __dirname,
+  "scripts/make-private-directory.sh",
+);
+
 /** For hosts without a journal, where the folder may not exist yet. */
 export async function makeFolder(host: Host, migration: string): Promise<string> {
   const folder = folderOf(migration);
-  await host.script('mkdir -p -m 0700 "$1"', [folder]);
+  await host.exec(makePrivateDirectory, { path: folder });
   return folder;
 }
 

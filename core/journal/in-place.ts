@@ -5,9 +5,19 @@
  * A write in place can stop half way. So the new content is first saved next to the originals. As long as that copy
  * exists, it counts as the file's content, and the next edit of the file writes it again.
  */
+import { posix } from "node:path";
 import type { Host } from "../host/contract";
-import { folderOf } from "./folder";
-import { SAFE_PATHS } from "../host/safe-paths";
+import { folderOf, makePrivateDirectory } from "./folder";
+import { defineScript } from "../host/script";
+
+export const checkMountPoint = defineScript<{ path: string }>(
+  __dirname,
+  "scripts/check-mount-point.sh",
+).returning((output) => output.has("mounted"));
+export const copyInPlace = defineScript<{ path: string; savedContent: string }>(
+  __dirname,
+  "scripts/copy-in-place.sh",
+);
 
 /** A file on a host that a migration edits. */
 export interface EditedFile {
@@ -18,26 +28,16 @@ export interface EditedFile {
 }
 
 export async function isMountPoint({ host, path }: EditedFile): Promise<boolean> {
-  const { stdout } = await host.script(MOUNTED, [path]);
-  return stdout.trim() !== "";
+  return host.query(checkMountPoint, { path });
 }
 
 export async function writeInPlace(file: EditedFile, content: Buffer): Promise<void> {
   const { host, path } = file;
   const whole = wholeOf(file);
-  await host.script('mkdir -p -m 0700 "$(dirname "$1")"', [whole]);
+  await host.exec(makePrivateDirectory, { path: posix.dirname(whole) });
   await host.writeFile(whole, content, { mode: "0600" });
-  await host.script(COPY_OVER, [whole, path]);
+  await host.exec(copyInPlace, { path, savedContent: whole });
 }
-
-/** $1 content $2 file. The file is not emptied first, because its program may read it at any moment. */
-const COPY_OVER = `
-${SAFE_PATHS}
-set -e
-enter_parent "$2"
-dd if="$1" of="./$file_name" bs=256K oflag=nofollow conv=notrunc,nocreat status=none
-dd if=/dev/null of="./$file_name" bs=1 seek="$(wc -c < "$1")" oflag=nofollow conv=nocreat,fsync status=none
-rm "$1"`;
 
 /** The new content, if a write in place has stopped half way; otherwise undefined. */
 export function readCutOff(file: EditedFile): Promise<Buffer | undefined> {
@@ -48,14 +48,3 @@ export function readCutOff(file: EditedFile): Promise<Buffer | undefined> {
 export function wholeOf({ migration, path }: EditedFile): string {
   return `${folderOf(migration)}/in-place${path}`;
 }
-
-/** For scripts: `is_mounted PATH`. No part of the path may be a link. In mountinfo, a blank in a path is \040. */
-export const IS_MOUNTED = `is_mounted() {
-  at=$(printf '%s' "$1" | sed 's/ /\\\\040/g')
-  while read -r _ _ _ _ mounted _; do [ "$mounted" != "$at" ] || return 0; done < /proc/self/mountinfo
-  return 1
-}`;
-
-const MOUNTED = `
-${IS_MOUNTED}
-! is_mounted "$(readlink -f -- "$1")" || echo yes`;

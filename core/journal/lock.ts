@@ -13,8 +13,11 @@
  */
 import { MigrationError } from "../engine/errors";
 import type { Held, Host } from "../host/contract";
+import { defineScript } from "../host/script";
 import { STATE_FOLDER } from "./folder";
 import { isQuorum } from "./quorum";
+
+export const holdLock = defineScript(__dirname, "scripts/hold-lock.sh");
 
 /** Another run has the lock. */
 export class LockHeld extends MigrationError {
@@ -94,40 +97,8 @@ function lockLost(): MigrationError {
 
 async function lockHost(host: Host, owner: string, { yields }: LockOptions): Promise<Held> {
   const input = [STATE_FOLDER, owner, yields ? "yields" : ""];
-  const held = await host.hold(["sh", "-c", HOLD], `${input.join("\n")}\n`);
+  const held = await host.spawn(holdLock, {}, `${input.join("\n")}\n`);
   if (held.firstLine === "locked") return held;
   await held.release();
   throw new LockHeld(host.name, held.firstLine.replace(/^held by /, ""));
 }
-
-/**
- * Reads the folder, the owner and whether it yields from standard input, a line each. If they were arguments, a stop
- * command such as `pkill -f zookeeper` would kill this process and release the lock.
- *
- * The locked file is never removed. A second file names the owner. The script waits up to 3 s for the lock: after a run
- * was killed, its process on the host takes a moment to end. If the owner's network is cut, the process ends when it
- * has heard nothing for half a minute. By then the owner knows that its connection is lost.
- *
- * An owner that yields is known by a third file. A run that wants its lock asks with a fourth one, and gets it at
- * the owner's next sign of life, within 5 s.
- */
-const HOLD = `
-IFS= read -r folder && IFS= read -r owner && IFS= read -r yields || exit 1
-mkdir -p -m 0700 "$folder" || exit 1
-exec 9>>"$folder/lock"
-patience=3
-if [ -z "$yields" ] && [ -e "$folder/lock.yields" ]; then
-  : > "$folder/lock.wanted"
-  patience=15
-fi
-if flock -w "$patience" 9; then
-  if [ -n "$yields" ]; then : > "$folder/lock.yields"
-  else rm -f "$folder/lock.yields" "$folder/lock.wanted"; fi
-  printf '%s\\n' "$owner" > "$folder/lock.owner"
-  echo locked
-  while [ -n "$(timeout 30 dd bs=512 count=1 2>/dev/null)" ]; do
-    [ -n "$yields" ] && rm "$folder/lock.wanted" 2>/dev/null && exit
-  done
-else
-  echo "held by $(cat "$folder/lock.owner" 2>/dev/null)"
-fi`;

@@ -7,9 +7,22 @@
 import { Refusal } from "../engine/errors";
 import { folderOf } from "./folder";
 import { isMountPoint, readCutOff, wholeOf, writeInPlace, type EditedFile } from "./in-place";
-import { SAFE_PATHS } from "../host/safe-paths";
-import type { Host } from "../host/contract";
+import { defineScript } from "../host/script";
+import type { FileOptions, Host } from "../host/contract";
 import { resolveServers } from "../host/addresses";
+
+export const copyOriginal = defineScript<{ path: string; original: string; savedContent: string }>(
+  __dirname,
+  "scripts/copy-original.sh",
+);
+
+export const readModeAndOwner = defineScript<{ path: string }>(
+  __dirname,
+  "scripts/read-mode-and-owner.sh",
+).returning(({ stdout }): FileOptions => {
+  const [mode = "644", owner] = stdout.trim().split(" ");
+  return { mode: mode.padStart(4, "0"), owner };
+});
 
 /** Whether a file names at least one server of the ensemble that is joined, and of the one that is left. */
 export interface NamedSides {
@@ -28,7 +41,11 @@ export async function isToBeKept(file: EditedFile, { isTo, isFrom }: NamedSides)
 
 /** Copies the file as it is now, and replaces an earlier original. */
 export async function keepOriginal(file: EditedFile): Promise<void> {
-  await file.host.script(KEEP, [file.path, originalOf(file), wholeOf(file)]);
+  await file.host.exec(copyOriginal, {
+    path: file.path,
+    original: originalOf(file),
+    savedContent: wholeOf(file),
+  });
 }
 
 /** The original's bytes; undefined when there is none. */
@@ -64,33 +81,12 @@ export async function replaceContent(file: EditedFile, content: Buffer): Promise
 export async function rewrite(file: EditedFile, content: Buffer): Promise<void> {
   if (await isMountPoint(file)) return writeInPlace(file, content);
   const { host, path } = file;
-  const { stdout } = await host.script(MODE_AND_OWNER, [path]);
-  const [mode = "644", owner] = stdout.trim().split(" ");
-  await host.writeFile(path, content, { mode: mode.padStart(4, "0"), owner });
+  await host.writeFile(path, content, await host.query(readModeAndOwner, { path }));
 }
 
 function originalOf({ migration, path }: EditedFile): string {
   return `${folderOf(migration)}/originals${path}`;
 }
-
-/** $1 file. `stat -L` could be led to a setuid program, whose mode and owner the new content would then get. */
-const MODE_AND_OWNER = `
-${SAFE_PATHS}
-enter_parent "$1"
-stat -c '%a %u:%g' "./$file_name"`;
-
-/** $1 file $2 its original $3 the content of an interrupted write. */
-const KEEP = `
-${SAFE_PATHS}
-set -e
-mkdir -p -m 0700 "$(dirname "$2")"
-enter_parent "$1"
-rm -f "$2.part"
-cp -pP "./$file_name" "$2.part"
-[ ! -L "$2.part" ] || refuse_path "$1 was replaced by a link while it was being copied"
-if [ -e "$3" ]; then cat "$3" > "$2.part"; fi
-sync "$2.part"
-mv "$2.part" "$2"`;
 
 /** Which ensembles a list of servers names, with names resolved on that host. */
 export async function sidesNamed(

@@ -14,6 +14,7 @@ import { MigrationError } from "../engine/errors";
 import type { Entry, JournalStore } from "../engine/journal";
 import { readEntry } from "../engine/read-entry";
 import type { Host } from "../host/contract";
+import { ping } from "../host/reachable";
 import type { IsTrusted, Line } from "./copied";
 import { mayBeCopied, TRUSTS_NO_PLAN } from "./copied";
 import { folderOf } from "./folder";
@@ -81,7 +82,7 @@ export class RemoteJournal implements JournalStore {
         );
       // A host that has all lines only has to answer.
       if (lines.length > 0) await this.appendTo(host, lines);
-      else await host.script("true");
+      else await host.exec(ping, {});
     });
   }
 

@@ -4,20 +4,20 @@
  */
 import type { Problem } from "../engine/errors";
 import type { Host } from "../host/contract";
-import { IS_MOUNTED } from "./in-place";
+import { defineScript } from "../host/script";
 import { checkLinks } from "../host/safe-paths";
 
 const EXPECTED = "a file that can be replaced";
 
+export const findObstacles = defineScript<{ path: string }>(__dirname, "scripts/find-obstacles.sh").returning(
+  (output) => Object.entries(OBSTACLES).flatMap(([kind, describe]) => output.all(kind).map(describe)),
+);
+
 export async function checkReplace(host: Host, path: string): Promise<Problem[]> {
   const unsafeLinks = await checkLinks(host, [path]);
   if (unsafeLinks.length > 0) return unsafeLinks;
-  const { stdout } = await host.script(LOOK, [path]);
-  return stdout.split("\n").flatMap((line) => {
-    const [kind = "", ...rest] = line.split(" ");
-    const told = OBSTACLES[kind];
-    return told ? [{ where: `${host.name}:${path}`, expected: EXPECTED, ...told(rest.join(" ")) }] : [];
-  });
+  const obstacles = await host.query(findObstacles, { path });
+  return obstacles.map((obstacle) => ({ where: `${host.name}:${path}`, expected: EXPECTED, ...obstacle }));
 }
 
 const OBSTACLES: Readonly<Record<string, (detail: string) => Pick<Problem, "code" | "found" | "fix">>> = {
@@ -47,28 +47,3 @@ const OBSTACLES: Readonly<Record<string, (detail: string) => Pick<Problem, "code
     fix: "Free some space: the new file is written next to the old one.",
   }),
 };
-
-/**
- * Prints each obstacle on a line. Opening a file without truncating it changes nothing, and gives the kernel's reason when it
- * cannot be written. `env test` asks the kernel; the built-in `test` of some shells assumes that root may do
- * everything.
- */
-const LOOK = `
-export LC_ALL=C
-${IS_MOUNTED}
-path=$(readlink -f -- "$1")
-[ -f "$path" ] || exit 0
-folder=$(dirname "$path")
-locked() {
-  flags=$(lsattr -d "$1" 2>/dev/null | cut -d ' ' -f 1 | tr -cd ia)
-  [ -n "$flags" ] && echo "attributes $flags"
-}
-! locked "$path" || exit 0
-refused=$(dd if=/dev/null of="$path" conv=notrunc,nocreat status=none 2>&1) || { echo "file \${refused##*: }"; exit 0; }
-! is_mounted "$path" || exit 0
-! locked "$folder" || exit 0
-env test -w "$folder" || { echo "folder $folder"; exit 0; }
-[ "$(id -u)" = 0 ] || [ "$(id -u)" = "$(stat -c %u -- "$path")" ] || echo "owner $(stat -c %U -- "$path")"
-free=$(df -Pk -- "$folder" | awk 'NR == 2 { print $4 }')
-[ "$free" -gt "$(( $(stat -c %s -- "$path") / 512 + 64 ))" ] || echo "space $free"
-`;

@@ -26,7 +26,7 @@ export const MOVER = join(PROGRAMS, "mover.cjs");
 
 /** Compiles {@link MOVER}. */
 export function bundleMover(): Promise<void> {
-  return bundle([join(__dirname, "mover.ts")], PROGRAMS, ["--external:ssh2"]);
+  return bundle([join(__dirname, "mover.ts")], PROGRAMS, ["ssh2"]);
 }
 
 /**

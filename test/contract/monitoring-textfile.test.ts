@@ -9,8 +9,9 @@ import { createServer, type AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { TEXTFILE, textfileScript } from "../../core/monitoring/textfile";
+import { textfileScript } from "../../core/monitoring/textfile";
 
+const TEXTFILE = "zookeeper-srvr.prom";
 const run = promisify(execFile);
 const folder = mkdtempSync(join(tmpdir(), "textfile-"));
 const script = join(folder, "zookeeper-srvr.sh");

@@ -27,7 +27,7 @@ let before: ClusterLook;
 let originals: string[];
 beforeAll(async () => {
   mkdirSync(FOLDER, { recursive: true });
-  await bundle([join(__dirname, "direct/killed.ts")], FOLDER, ["--external:ssh2"]);
+  await bundle([join(__dirname, "direct/killed.ts")], FOLDER, ["ssh2"]);
   pegasus = await PegasusScene.open("pegasus-single");
   before = await pegasus.observe();
   originals = await pegasus.configs();

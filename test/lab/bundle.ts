@@ -1,12 +1,12 @@
 /** Compiles each program into one file, because a program takes more than a second to start from its sources. */
-import { mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync } from "node:fs";
-import { join } from "node:path";
-import { must } from "./shell";
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { build, type Plugin } from "esbuild";
 
 /**
  * Compiles each `NAME.ts` to `NAME.cjs` in `folder`. At run time, the packages that are left out are searched from
  * there, so the folder must be in the checkout.
- * @param leftOut flags of esbuild that say which packages to leave out
+ * @param leftOut the packages to leave out
  */
 export async function bundle(
   programs: readonly string[],
@@ -15,14 +15,29 @@ export async function bundle(
 ): Promise<void> {
   mkdirSync(folder, { recursive: true });
   const half = mkdtempSync(join(folder, "half-"));
-  await must([
-    require.resolve("esbuild/bin/esbuild"),
-    ...programs,
-    ...["--bundle", "--platform=node", "--target=node20", "--log-level=error"],
-    ...leftOut,
-    ...[`--outdir=${half}`, "--out-extension:.js=.cjs"],
-  ]);
+  await build({
+    entryPoints: [...programs],
+    bundle: true,
+    platform: "node",
+    target: "node20",
+    logLevel: "error",
+    external: [...leftOut],
+    outdir: half,
+    outExtension: { ".js": ".cjs" },
+    plugins: [keepSourceDirectory],
+  });
   // Rename the files into place, because another process may be starting from the old ones.
   for (const file of readdirSync(half)) renameSync(join(half, file), join(folder, file));
   rmSync(half, { recursive: true });
 }
+
+/** Modules of core/ read their scripts relative to `__dirname`, which would otherwise be the folder of the bundle. */
+const keepSourceDirectory: Plugin = {
+  name: "keep-source-directory",
+  setup(bundler) {
+    bundler.onLoad({ filter: /\/core\/.*\.ts$/ }, ({ path }) => ({
+      contents: readFileSync(path, "utf8").replaceAll("__dirname", JSON.stringify(dirname(path))),
+      loader: "ts",
+    }));
+  },
+};

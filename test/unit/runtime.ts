@@ -4,6 +4,12 @@ import { HostUnreachable, UnknownHost, MigrationError } from "../../core/engine/
 import type { Step, HandlerContext } from "../../core/engine/step";
 import { DialFailed } from "../../core/host/contract";
 import type { Host, Held, RunOptions, RunResult, Script, Written } from "../../core/host/contract";
+import { ping } from "../../core/host/reachable";
+import { findUnsafeLinks, makeDirectoriesScript, removePathScript } from "../../core/host/safe-paths";
+import { makePrivateDirectory } from "../../core/journal/folder";
+import { checkMountPoint } from "../../core/journal/in-place";
+import { copyOriginal, readModeAndOwner } from "../../core/journal/originals";
+import { findObstacles } from "../../core/journal/replaceable";
 import type { ActiveSide } from "../../core/engine/operation";
 import type { ExistingArgs } from "../../core/zookeeper/config/args";
 import type { Arguments, RuntimeContext } from "../../core/zookeeper/steps/definition/runtime";
@@ -29,7 +35,23 @@ export class FakeHost implements Host {
   constructor(
     readonly name: string,
     readonly address = name,
-  ) {}
+  ) {
+    // Basic file operations, on a host that has no links, mount points or real directories.
+    this.on(ping, () => true)
+      .on(makeDirectoriesScript, () => undefined)
+      .on(makePrivateDirectory, () => undefined)
+      .on(removePathScript, () => undefined)
+      .on(findUnsafeLinks, () => [])
+      .on(findObstacles, () => [])
+      .on(checkMountPoint, () => false)
+      .on(readModeAndOwner, () => ({ mode: "0644", owner: "0:0" }))
+      .on(copyOriginal, ({ path, original }) => {
+        const content = this.files.get(path);
+        if (content) this.files.set(original, content);
+      });
+    for (const [script, fake] of this.fakeScripts) this.defaultFakes.set(script, fake);
+    this.fakeScripts.clear();
+  }
 
   run(): Promise<RunResult> {
     return Promise.reject(new Error("no program of this host is known to the test"));
@@ -56,6 +78,9 @@ export class FakeHost implements Host {
   onUserCommand?: (command: string) => string;
   private readonly fakeScripts = new Map<unknown, (params: never, stdin: string) => unknown>();
 
+  /** Used by {@link fallback}, so that a host which replaces it runs the real scripts instead. */
+  private readonly defaultFakes = new Map(this.fakeScripts);
+
   /** Sets what a script returns on this host. Running any other script is an error. */
   on<Params, Result>(
     script: Script<Params, Result>,
@@ -73,9 +98,11 @@ export class FakeHost implements Host {
   /** Runs the scripts that have no fake. */
   fallback = <Params, Result>(
     script: Script<Params, Result>,
-    _params: Params,
+    params: Params,
     _options: RunOptions,
   ): Result => {
+    const fake = this.defaultFakes.get(script);
+    if (fake) return fake(params as never, "") as Result;
     throw new Error(`${this.name} has no fake for ${script.name}: add one with host.on(…)`);
   };
 

@@ -4,7 +4,9 @@
  *
  * That shell runs until the command ends, and holds the lock of the turn in the meantime.
  */
-import { BEGIN, END, newMark } from "../output";
+import { join } from "node:path";
+import { newMark } from "../output";
+import { readShellText, toArgv } from "../script";
 import { READS_COMMAND, userCommand } from "../user-command";
 import { quote, abbreviateCommand } from "../quote";
 
@@ -21,9 +23,9 @@ export function frame(argv: readonly string[], turn?: readonly [string, string])
   const [program] = argv;
   if (!program || program.startsWith("-")) throw new TypeError(`not a program: ${JSON.stringify(program)}`);
   const mark = newMark();
-  const text = turn ? IN_TURN : ALONE;
+  const text = readShellText(join(__dirname, "scripts/frame.sh"));
   return {
-    argv: ["sh", "-c", text, "sh", mark, ...(turn ?? []), ...argv],
+    argv: toArgv({ text, args: [mark, ...(turn ?? ["", ""]), ...argv] }),
     mark,
     said: abbreviateCommand(argv),
   };
@@ -41,38 +43,13 @@ export function frameUserCommand(
   { args, seconds, turn }: UserCommandFrame,
 ): Framed & { readonly stdin: string } {
   const mark = newMark();
-  const enter = turn && `enter() {${ENTER}}\nenter ${turn.map(quote).join(" ")}`;
+  const enter = turn && renderEnterTurn(turn);
   const stdin = userCommand(text, { mark, seconds, args, enter });
   return { argv: READS_COMMAND, mark, said: abbreviateCommand(["sh", "-c", text]), stdin };
 }
 
-/** For scripts: $1 file, $2 owner. From here on, descriptor 9 holds the lock. */
-export const ENTER = `
-exec 9>>"$1"
-flock -s 9 || exit 1
-read -r owner < "$1" || :
-[ "$owner" = "$2" ] || { echo "another run has started on this host: $owner" >&2; exit 75; }
-`;
-
-/** Servers must be able to read what we make, whatever the login has set. What is secret gets its mode by itself. */
-const UMASK = "umask 022";
-
-/** `exec` runs the program, not a shell built-in of the same name. */
-const ALONE = `
-${BEGIN}
-${UMASK}
-(shift; exec "$@")
-set -- "$1" $?
-${END}
-exit "$2"`;
-
-/** The command must not inherit the lock: a server that it starts would hold it forever. */
-const IN_TURN = `
-${BEGIN}
-${UMASK}
-enter() {${ENTER}}
-enter "$2" "$3"
-(shift 3; exec "$@") 9>&-
-set -- "$1" $?
-${END}
-exit "$2"`;
+/** Shell text that takes the lock of a turn on descriptor 9, or exits if a later run has begun. */
+export function renderEnterTurn(turn: readonly [string, string]): string {
+  const definition = readShellText(join(__dirname, "scripts/enter-turn.sh"));
+  return `${definition}\nenter_turn ${turn.map(quote).join(" ")}`;
+}

@@ -7,7 +7,7 @@
  */
 import { isIP } from "node:net";
 import { CommandFailed, Refusal } from "../../engine/errors";
-import type { CommandOptions, HostArgs, Host, RunOptions } from "../contract";
+import type { CommandOptions, HostArgs, Host, RunOptions, ShellText } from "../contract";
 import { Deadline } from "../deadline";
 import { Appender } from "./append";
 import { ChannelSocket } from "./channel-socket";
@@ -21,6 +21,7 @@ import { write } from "./write";
 import { RangeReader } from "./read-range";
 import { MAX_TIMEOUT_MS, WaitingShell } from "./waiting-shell";
 import { quote } from "../quote";
+import { toArgv } from "../script";
 import { READS_COMMAND } from "../user-command";
 
 export interface OpenHostOptions {
@@ -49,8 +50,8 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
   const ranges = new RangeReader(reader);
   const shell = new WaitingShell(reader);
   // A call without options may use the shell of `warmUp`, which saves starting a login shell.
-  const runText = (writer: Starter, { text, args }: ShellText, runOptions: RunOptions) => {
-    const argv = ["sh", "-c", text, "sh", ...args];
+  const runText = (writer: Starter, shellText: ShellText, runOptions: RunOptions) => {
+    const argv = toArgv(shellText);
     const isPlain = Object.keys(runOptions).length === 0;
     return isPlain && shell.isFree ? shell.run({ argv, turn: writer.turn }) : run(writer, argv, runOptions);
   };
@@ -90,8 +91,7 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
     },
     userCommand: (text, runOptions = {}) => runHidden(writer, { text, args: [] }, runOptions),
     spawn: (script, params, input) => {
-      const { text, args } = script.render(params);
-      const argv = ["sh", "-c", text, "sh", ...args];
+      const argv = toArgv(script.render(params));
       return nameFailure(script.name, hold(reader, argv, { input, timeoutMs: dialTimeoutMs }));
     },
     script: (text, args = [], runOptions = {}) => runText(writer, { text, args }, runOptions),
@@ -132,11 +132,6 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
     },
   });
   return accessOf(reader);
-}
-
-interface ShellText {
-  readonly text: string;
-  readonly args: readonly string[];
 }
 
 const END_LINE = "end-of-query\n";

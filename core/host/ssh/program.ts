@@ -45,7 +45,7 @@ export interface Program {
 export interface Turn {
   /** Waits until no command of an earlier run is running on the host. Later calls return at once. */
   taken(): Promise<void>;
-  /** For scripts that use {@link ENTER}. */
+  /** The arguments of `enter_turn` in `scripts/enter-turn.sh`. */
   readonly args: readonly [file: string, owner: string];
 }
 

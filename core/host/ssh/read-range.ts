@@ -1,6 +1,8 @@
 /** {@link Host.readRange}. The relay reads a growing log several times a second, perhaps for weeks. */
+import { join } from "node:path";
 import type { Range } from "../contract";
 import { newMark } from "../output";
+import { readShellText } from "../script";
 import type { Starter } from "./program";
 import { Resident } from "./resident";
 
@@ -9,7 +11,7 @@ export class RangeReader extends Resident {
     host: Starter,
     private readonly mark = newMark(),
   ) {
-    super(host, READ, mark);
+    super(host, readShellText(join(__dirname, "scripts/read-range.sh")), mark);
   }
 
   async read(path: string, { start, length }: Range): Promise<Buffer | undefined> {
@@ -25,14 +27,3 @@ export class RangeReader extends Resident {
     return sign === "+" ? received.subarray(0, size - ending) : undefined;
   }
 }
-
-/** Reads a mark, then requests. Each answer is the bytes, the mark, and `+`. Or `-`, if there is no such file. */
-const READ = `
-read -r mark || exit 1
-while read -r start length file; do
-  if dd if="$file" bs=256K iflag=skip_bytes,count_bytes,fullblock skip="$start" count="$length" status=none; then sign=+
-  elif [ -e "$file" ]; then exit 1
-  else sign=-
-  fi
-  printf %s "$mark$sign"
-done`;

@@ -12,10 +12,20 @@ import { Deadline } from "../deadline";
 import { frame } from "./frame";
 import { start, type Program, type Starter } from "./program";
 import { collect } from "./run";
-import { SAFE_PATHS, UNSAFE_LINK_EXIT_CODE, unsafeLink } from "../safe-paths";
+import { UNSAFE_LINK_EXIT_CODE, unsafeLink } from "../safe-paths";
+import { defineScript, toArgv } from "../script";
 
 const MIB = 1024 * 1024;
 const LIMIT = 64 * MIB;
+
+const readCheckingLinks = defineScript<{ path: string; maxBytes: number }>(
+  __dirname,
+  "scripts/read-checking-links.sh",
+);
+const sendFile = defineScript<{ path: string; offset: number; withoutPadding: boolean; lastBytes?: number }>(
+  __dirname,
+  "scripts/send-file.sh",
+);
 
 /** {@link Host.readFile}. */
 export async function readFile(
@@ -26,7 +36,7 @@ export async function readFile(
   // We ask for one byte more than allowed, to notice a file that is too large. LC_ALL is set because we check the
   // message below.
   const reader = checkLinks
-    ? ["sh", "-c", READ_CHECKING_LINKS, "read", String(LIMIT + 1), path]
+    ? toArgv(readCheckingLinks.render({ path, maxBytes: LIMIT + 1 }))
     : ["head", "-c", String(LIMIT + 1), "--", path];
   const argv = ["env", "LC_ALL=C", ...reader];
   const { code, stdout, stderr, failure } = await collect(host, frame(argv, host.turn?.args), {
@@ -45,12 +55,6 @@ export async function readFile(
   ]);
 }
 
-/** $1 the most bytes to print $2 path. */
-const READ_CHECKING_LINKS = `
-${SAFE_PATHS}
-enter_parent "$2"
-exec dd if="./$file_name" bs=256K iflag=nofollow,count_bytes,fullblock count="$1" status=none`;
-
 /**
  * {@link Host.readStream}. Resolves when the host has opened the file, so it rejects for a missing file.
  * @param options.stallMs how long the reader may wait for the next byte
@@ -60,16 +64,7 @@ export async function readStream(
   path: string,
   { start: from = 0, withoutPadding = false, lastBytes, stallMs }: ReadOptions & { readonly stallMs: number },
 ): Promise<Readable> {
-  const argv = [
-    "sh",
-    "-c",
-    SEND,
-    "send",
-    path,
-    String(from),
-    withoutPadding ? "1" : "",
-    String(lastBytes ?? ""),
-  ];
+  const argv = toArgv(sendFile.render({ path, offset: from, withoutPadding, lastBytes }));
   const { program, deadline } = await start(host, argv, () => new Deadline(stallMs));
   program.channel.end();
   const announced = new Promise<number>((resolve) => {
@@ -95,38 +90,6 @@ export async function readStream(
     throw error;
   }
 }
-
-/**
- * $1 path, $2 offset, $3 whether to leave out the padding, $4 how many bytes to send from the end, or nothing for all.
- * Prints the length on standard error, then sends that many bytes.
- *
- * The padding is the zeros at the end, except for fewer than 64 of them. We find its start by binary search. If a
- * server appends to the log in the meantime, we only send the bytes from before. (If we also sent the zeros, the server
- * might already have overwritten the last ones. They would look like data after the end of the log.) cmp exits with 0
- * for equal, 1 for different, and more for an error. It must be GNU cmp, because of -i and -n.
- */
-const SEND = `
-set -eu
-exec < "$1"
-size=$(stat -L -c %s -- /dev/fd/0)
-length=$((size - $2))
-if [ $length -lt 0 ]; then length=0; fi
-data=0
-while [ -n "$3" ] && [ $((length - data)) -gt 64 ]; do
-  middle=$(((data + length) / 2))
-  code=0
-  cmp -s -n $((length - middle)) -i $(($2 + middle)):0 -- /dev/fd/0 /dev/zero || code=$?
-  case $code in
-    0) length=$middle ;;
-    1) data=$middle ;;
-    *) echo "cmp ended with $code" >&2; exit $code ;;
-  esac
-done
-skip=$2
-if [ -n "$4" ] && [ $length -gt "$4" ]; then skip=$(($2 + length - $4)) length=$4; fi
-echo "length=$length" >&2
-exec dd bs=256K iflag=skip_bytes,count_bytes,fullblock skip="$skip" count="$length" status=none
-`;
 
 function announcement(stderr: string): number | undefined {
   const found = /^length=(\d+)\n/m.exec(stderr);

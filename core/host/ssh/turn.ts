@@ -12,6 +12,7 @@
  */
 import { MigrationError } from "../../engine/errors";
 import type { TurnOptions } from "../contract";
+import { defineScript, toArgv } from "../script";
 import type { Starter, Turn } from "./program";
 import { run } from "./run";
 
@@ -19,6 +20,11 @@ import { run } from "./run";
 const PATIENCE_SECONDS = 120;
 /** Most commands of a run that was just killed end within this time. */
 const AT_ONCE_SECONDS = 2;
+
+const takeTurn = defineScript<{ file: string; owner: string; timeoutSeconds: number }>(
+  __dirname,
+  "scripts/take-turn.sh",
+);
 
 /** A command of an earlier run does not end. */
 function stillRunning(host: string, what: string, seconds: number): MigrationError {
@@ -64,27 +70,11 @@ export class HostTurn implements Turn {
   /** @returns the commands that still run; undefined when it is our turn */
   private async tryTake(seconds: number): Promise<string | undefined> {
     const { file, owner } = this.options;
-    const { code, stdout } = await run(this.host, ["sh", "-c", TAKE, "sh", file, owner, String(seconds)], {
+    const argv = toArgv(takeTurn.render({ file, owner, timeoutSeconds: seconds }));
+    const { code, stdout } = await run(this.host, argv, {
       timeoutMs: (seconds + 30) * 1000,
       accept: [0, 75],
     });
     return code === 0 ? undefined : stdout.trim().split("\n").join("; ") || "a command";
   }
 }
-
-/**
- * $1 file, $2 owner, $3 seconds. The new name is written over the old one, which also works on a full disk. It is
- * synced, so that it is still this run's turn after a power failure. If commands are still running, prints `PID ARGS`
- * of each.
- */
-const TAKE = `
-mkdir -p -m 0700 "\${1%/*}" || exit 1
-exec 9>>"$1" || exit 1
-if ! flock -w "$3" 9; then
-  for shell in $(find /proc/[0-9]*/fd -lname "$1" 2>/dev/null | cut -d / -f 3 | sort -u); do
-    [ "$shell" = $$ ] || ps -o pid=,args= --ppid "$shell" | head -n 1 | cut -c 1-160
-  done
-  exit 75
-fi
-printf '%-255s\\n' "$2" 1<> "$1" || exit 1
-sync "$1"`;

@@ -7,7 +7,7 @@ import { CommandFailed } from "../../engine/errors";
 import type { RunResult } from "../contract";
 import { newMark } from "../output";
 import { abbreviateCommand, quote } from "../quote";
-import { ENTER } from "./frame";
+import { renderEnterTurn } from "./frame";
 import type { Starter, Turn } from "./program";
 import { Resident } from "./resident";
 
@@ -73,7 +73,7 @@ export class WaitingShell extends Resident {
 
 /** If only a part of this text arrives, it is not a complete command. */
 function textOf({ argv, turn, stdin, timeoutMs }: Request, mark: string): string {
-  const enter = turn ? `enter() {${ENTER}}\nenter ${turn.args.map(quote).join(" ")}` : "";
+  const enter = turn ? renderEnterTurn(turn.args) : "";
   const input = stdin === undefined ? "" : `printf %s ${quote(stdin)} | `;
   const limit = timeoutMs === undefined ? "" : `timeout -k 3 ${Math.ceil(timeoutMs / 1000)} `;
   return `{

@@ -16,38 +16,18 @@ import { createHash, randomBytes } from "node:crypto";
 import { Refusal } from "../../engine/errors";
 import type { FileOptions, Written } from "../contract";
 import { Deadline } from "../deadline";
-import { ENTER } from "./frame";
 import { start, type Program, type Starter } from "./program";
-import { SAFE_PATHS, UNSAFE_LINK_EXIT_CODE, unsafeLink } from "../safe-paths";
+import { UNSAFE_LINK_EXIT_CODE, unsafeLink } from "../safe-paths";
+import { defineScript, toArgv } from "../script";
 
-/** $1 path, $2 suffix, $3 mode, $4 owner. If the run has a turn: $5 its file, $6 its owner. Prints the checksum. */
-const RECEIVE = `
-enter() {${ENTER}}
-${SAFE_PATHS}
-set -eu
-umask 077
-enter_parent "$1"
-if [ -d "./$file_name" ]; then echo "$1 is a directory" >&2; exit 21; fi
-scratch=.$file_name$2
-trap '' PIPE
-trap 'exit 1' HUP INT TERM
-enter_scratch "$scratch"
-trap 'rm -f content; cd -P .. && rmdir "./$scratch"' EXIT
-cat > content
-sent=$(tail -c 64 content)
-truncate -s -64 content
-if [ -n "$4" ]; then chown -- "$4" content; fi
-chmod -- "$3" content
-sync content
-dd if=content iflag=nocache count=0 2>/dev/null || :
-sum=$(sha256sum < content)
-sum=\${sum%% *}
-printf '%s\\n' "$sum"
-[ "$sent" = "$sum" ] || exit 22
-[ $# = 4 ] || enter "$5" "$6"
-mv -fT content "../$file_name"
-sync ..
-`;
+const receiveFile = defineScript<{
+  path: string;
+  suffix: string;
+  mode: string;
+  owner: string;
+  turnFile?: string;
+  turnOwner?: string;
+}>(__dirname, "scripts/receive-file.sh");
 
 export interface WriteOptions extends FileOptions {
   /** If it is a link, the file that it points to is replaced, not the link. */
@@ -65,7 +45,8 @@ export async function write(
   const suffix = `.pulumi-zookeeper-${randomBytes(6).toString("hex")}`;
   const { turn, ...outside } = host;
   await turn?.taken();
-  const argv = ["sh", "-c", RECEIVE, "receive", path, suffix, mode, owner, ...(turn?.args ?? [])];
+  const [turnFile, turnOwner] = turn?.args ?? [];
+  const argv = toArgv(receiveFile.render({ path, suffix, mode, owner, turnFile, turnOwner }));
   const { program } = await start(outside, argv, () => new Deadline(stallMs));
   let printed = "";
   program.read((chunk) => (printed += chunk.toString("latin1")));

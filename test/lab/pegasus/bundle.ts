@@ -11,5 +11,5 @@ export const BUNDLE = join(checkout(), ".lab/pegasus-stand-in");
 /** Compiles `meta.cjs`, `replica.cjs` and `shell.cjs` into {@link BUNDLE}. */
 export async function bundlePegasus(): Promise<void> {
   const programs = ["meta", "replica", "shell"].map((program) => join(__dirname, `${program}.ts`));
-  await bundle(programs, BUNDLE, ["--external:zookeeper"]);
+  await bundle(programs, BUNDLE, ["zookeeper"]);
 }

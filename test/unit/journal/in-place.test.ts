@@ -1,5 +1,6 @@
 /** A file that is a mount point is written in place; an interrupted write loses nothing. */
 import { folderOf } from "../../../core/journal/folder";
+import { checkMountPoint, copyInPlace } from "../../../core/journal/in-place";
 import { readEdited, replaceContent } from "../../../core/journal/originals";
 import { FakeRuntime } from "../runtime";
 
@@ -10,15 +11,11 @@ function hostWith(content: string, mounted: boolean) {
   const runtime = new FakeRuntime(["ck1"]);
   const host = runtime.host("ck1");
   host.files.set(PATH, Buffer.from(content));
-  host.answer = (text, [from = "", to = ""]) => {
-    if (text.includes("mountinfo")) return mounted ? `${PATH}\n` : "";
-    if (text.includes("%a %u:%g")) return "644 0:0\n";
-    if (text.includes("dd if=")) {
-      host.files.set(to, host.files.get(from) ?? Buffer.alloc(0));
-      host.files.delete(from);
-    }
-    return "";
-  };
+  host.on(checkMountPoint, () => mounted);
+  host.on(copyInPlace, ({ path, savedContent }) => {
+    host.files.set(path, host.files.get(savedContent) ?? Buffer.alloc(0));
+    host.files.delete(savedContent);
+  });
   return { host, migration: runtime.migration, path: PATH };
 }
 
@@ -27,7 +24,7 @@ test("a file that has the wanted bytes is left alone, whatever would be in the w
   const { host } = file;
   host.writeFile = () => Promise.reject(new Error("Read-only file system"));
   await replaceContent(file, Buffer.from("as it was"));
-  expect(host.scripts).toEqual([]);
+  expect(host.calls).toEqual([]);
 });
 
 test.each([true, false])("mount point: %s", async (mounted) => {

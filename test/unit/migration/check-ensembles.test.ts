@@ -1,4 +1,5 @@
 /** What the arguments claim about both ensembles is compared with what the servers show. The hosts are fakes. */
+import { findUnsafeLinks } from "../../../core/host/safe-paths";
 import { fake, migration, moved, NEW, OLD, preview, runs } from "./fake-migration";
 import { Readable } from "node:stream";
 import { planRollback } from "../../../core/migration/plan/rollback";
@@ -200,7 +201,7 @@ describe("a data directory", () => {
       prints(name, (text) => {
         if (text.includes("on_host()"))
           return [`folder=data ${dataDir}`, `folder=logs ${dataDir}`, ...lines].join("\n");
-        return /RuntimeDirectory|say runit|unsafe=/.test(text) ? lines.join("\n") : undefined;
+        return /RuntimeDirectory|say runit/.test(text) ? lines.join("\n") : undefined;
       });
     }
     return preview(migration({ source: { ...existing, dataDir } }));
@@ -247,6 +248,7 @@ describe("a data directory", () => {
   });
 
   test("behind a link that root would not follow is refused before the pause", async () => {
-    expect(await previewWithDataIn("/data", "unsafe=/data is a link")).toContain("link-not-trusted");
+    for (const name of OLD) fake.runtime.host(name).on(findUnsafeLinks, () => ["/data is a link"]);
+    expect(await previewWithDataIn("/data")).toContain("link-not-trusted");
   });
 });

@@ -23,7 +23,7 @@ import { settle } from "./invariants";
 import { NotModelled } from "./not-modelled";
 import { acceptClient, acceptLearner, createSocket } from "./protocols";
 import { findProgram, findScript, type Model } from "./script-texts";
-import { findModel } from "./script-models";
+import { findModel, type HeldModel } from "./script-models";
 import "./scripts/data";
 import "./scripts/firewall";
 import "./scripts/host";
@@ -87,10 +87,13 @@ export class ModelHost implements Host {
 
   userCommand: Host["userCommand"] = (command, options) => this.script(command, [], options);
 
-  spawn: Host["spawn"] = (script, params) => {
-    const { text, args } = script.render(params);
-    return this.hold(["sh", "-c", text, "sh", ...args]);
-  };
+  async spawn<Params>(script: Script<Params, unknown>, params: Params): Promise<Held> {
+    await this.roundTrip();
+    const { firstLine, ports = [], leadsTo } = this.runModel(script, params) as HeldModel;
+    for (const port of ports) this.trialPorts.set(`${this.address}:${port}`, leadsTo);
+    const release = async () => ports.forEach((port) => this.trialPorts.delete(`${this.address}:${port}`));
+    return { firstLine, lost: this.connection.signal, release };
+  }
 
   command: Host["command"] = (text, args, options) => this.script(text, args, options);
 
@@ -150,9 +153,6 @@ export class ModelHost implements Host {
       const release = async () => ports.forEach((port) => this.trialPorts.delete(`${this.address}:${port}`));
       return { firstLine, lost: this.connection.signal, release };
     };
-    if (script.includes("lock.owner")) return holdPorts("locked", []);
-    if (script.includes("echo cannot"))
-      return holdPorts(`listening ${args.slice(2).join(" ")}`, args.slice(2));
     if (script.includes("then echo ready")) return holdPorts("ready", [args[0]!], args[1]);
     throw new NotModelled(`this held program:\n${script}`, "hold in model-host.ts");
   }

@@ -29,6 +29,23 @@ export function modelScript<Params, Result>(
   models.set(script, model);
 }
 
+/** What a script that was started with `spawn` does until it is released. */
+export interface HeldModel {
+  readonly firstLine: string;
+  /** The ports on which it accepts connections. @default none */
+  readonly ports?: readonly number[];
+  /** The address to which it forwards those ports. @default it listens itself */
+  readonly leadsTo?: string;
+}
+
+/** Like {@link modelScript}, for a script that is started with `spawn`. */
+export function modelHeldScript<Params>(
+  script: Script<Params, unknown>,
+  model: NoInfer<ScriptModel<Params, HeldModel>>,
+): void {
+  models.set(script, model);
+}
+
 /** @throws NotModelled */
 export function findModel<Params, Result>(script: Script<Params, Result>): ScriptModel<Params, Result> {
   const model = models.get(script);

@@ -120,13 +120,6 @@ const CHANGES: Readonly<Record<string, Script>> = {
     server.forwarding &&= { hasRule: false, hasKeeper: false };
   },
   "systemctl disable --quiet --now": ({ server }) => void (server.forwarding = undefined),
-
-  // host/safe-paths.ts
-  '\nremove_path "$1"': ({ disk }, path) => disk.remove(path),
-
-  // journal/
-  'mkdir -p -m 0700 "$1"': ({ disk }, folder) => disk.makeDirectory(folder),
-  "cp -pP": ({ disk }, path, original) => disk.write(original, disk.read(path)!),
 };
 
 /** Scripts that only read, with keys as in {@link CHANGES}. */
@@ -220,10 +213,6 @@ const QUERIES: Readonly<Record<string, Script>> = {
 
   // journal/. The hosts have no other migration, and every file can be replaced by a rename.
   "/migration-*/journal.jsonl": () => undefined,
-  "env test -w": () => undefined,
-  "printf 'unsafe=": () => undefined,
-  "stat -c '%a %u:%g'": () => "644 1000:1000",
-  '! is_mounted "$(readlink -f -- "$1")"': () => undefined,
 
   // migration/preflight/. Every command of the user can run, and no agent manages a file.
   "allowed() {": () => undefined,

@@ -1,6 +1,8 @@
 import { CommandFailed, Refusal } from "../../../core/engine/errors";
 import { deliverMonitoring } from "../../../core/monitoring/deliver";
 import type { Host, RunResult } from "../../../core/host/contract";
+import { makeDirectoriesScript, removePathScript } from "../../../core/host/safe-paths";
+import { FakeHost } from "../runtime";
 
 const CONFIG = "/etc/prometheus/prometheus.yml";
 const RULES = "/etc/prometheus/zookeeper/rules/zookeeper.yml";
@@ -109,6 +111,9 @@ class HostOfAMap {
 
   access(): Host {
     const unused = () => Promise.reject(new Error("not part of a delivery"));
+    const scripts = new FakeHost("prom1")
+      .on(makeDirectoriesScript, async ({ args: [path = ""] }) => void (await this.run(["mkdir", path], [0])))
+      .on(removePathScript, async ({ path }) => void (await this.run(["rm", path], [0])));
     return {
       name: "prom1",
       address: "10.77.0.90",
@@ -119,10 +124,9 @@ class HostOfAMap {
         this.files.set(path, content.toString());
         return Promise.resolve({ bytes: content.length, sha256: "" });
       },
-      script: (text, [path = ""] = []) =>
-        this.run([text.endsWith('remove_path "$1"') ? "rm" : "mkdir", path], [0]),
+      script: unused,
       command: unused,
-      exec: unused,
+      exec: (script, params) => scripts.exec(script, params),
       query: unused,
       userCommand: unused,
       spawn: unused,

@@ -1,0 +1,6 @@
+#!/bin/sh
+# `rm -rf`, without following untrusted links.
+. ../safe-paths.sh
+: "${path?}"
+
+remove_path "$path"

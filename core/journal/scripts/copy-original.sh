@@ -1,0 +1,15 @@
+#!/bin/sh
+# Copies a file to `original`, with its mode and owner. If an in-place write was interrupted, the content comes from
+# `saved_content` instead.
+. ../../host/safe-paths.sh
+: "${path?}" "${original?}" "${saved_content?}"
+
+set -e
+mkdir -p -m 0700 "$(dirname "$original")"
+enter_parent "$path"
+rm -f "$original.part"
+cp -pP "./$file_name" "$original.part"
+[ ! -L "$original.part" ] || refuse_path "$path was replaced by a link while it was being copied"
+if [ -e "$saved_content" ]; then cat "$saved_content" > "$original.part"; fi
+sync "$original.part"
+mv "$original.part" "$original"

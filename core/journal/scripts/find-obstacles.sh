@@ -1,0 +1,24 @@
+#!/bin/sh
+# Prints `KIND=DETAIL` for each obstacle to replacing a file. `replaceable.ts` lists the kinds.
+#
+# Opening the file without truncating it changes nothing, and gives the kernel's reason if it cannot be written.
+# `env test` asks the kernel, whereas the built-in `test` of some shells assumes that root may do everything.
+. ./mounts.sh
+: "${path?}"
+
+export LC_ALL=C
+path=$(readlink -f -- "$path")
+[ -f "$path" ] || exit 0
+folder=$(dirname "$path")
+locked() {
+  flags=$(lsattr -d "$1" 2>/dev/null | cut -d ' ' -f 1 | tr -cd ia)
+  [ -n "$flags" ] && echo "attributes=$flags"
+}
+! locked "$path" || exit 0
+refused=$(dd if=/dev/null of="$path" conv=notrunc,nocreat status=none 2>&1) || { echo "file=${refused##*: }"; exit 0; }
+! is_mounted "$path" || exit 0
+! locked "$folder" || exit 0
+env test -w "$folder" || { echo "folder=$folder"; exit 0; }
+[ "$(id -u)" = 0 ] || [ "$(id -u)" = "$(stat -c %u -- "$path")" ] || echo "owner=$(stat -c %U -- "$path")"
+free=$(df -Pk -- "$folder" | awk 'NR == 2 { print $4 }')
+[ "$free" -gt "$(( $(stat -c %s -- "$path") / 512 + 64 ))" ] || echo "space=$free"

@@ -1,0 +1,31 @@
+#!/bin/bash
+# Asks a ZooKeeper server for srvr and writes its numbers to a file for the node exporter's textfile collector.
+# Usage: zookeeper-srvr.sh ADDRESS PORT FOLDER
+set -eu
+address=$1 port=$2 folder=$3
+
+# Root runs this in a folder of the exporter's user, so the file is prepared where that user cannot swap it for a link.
+. ../host/safe-paths.sh
+scratch=.zookeeper-srvr.$$.$RANDOM fresh=metrics
+enter_dir "$folder"
+enter_scratch "$scratch"
+trap 'rm -f "$fresh"; cd -P .. && rmdir "$scratch"' EXIT
+
+answer=$(timeout 5 bash --norc -c 'exec 3<>"/dev/tcp/$0/$1" && printf srvr >&3 && cat <&3' "$address" "$port" 2>/dev/null) || true
+connections=$(sed -n 's/^Connections: \([0-9][0-9]*\).*/\1/p' <<<"$answer")
+zxid=$(sed -n 's/^Zxid: 0x\([0-9a-f][0-9a-f]*\).*/\1/p' <<<"$answer")
+znodes=$(sed -n 's/^Node count: \([0-9][0-9]*\).*/\1/p' <<<"$answer")
+
+if [[ $connections && $zxid && $znodes ]]; then
+  cat >"$fresh" <<END
+zookeeper_srvr_up 1
+zookeeper_srvr_clients $((connections - 1))
+zookeeper_srvr_znodes $znodes
+zookeeper_srvr_zxid_epoch $((16#$zxid >> 32))
+zookeeper_srvr_zxid_counter $((16#$zxid & 16#ffffffff))
+END
+else
+  echo "zookeeper_srvr_up 0" >"$fresh"
+fi
+chmod 0644 "$fresh"
+mv -fT "$fresh" "../zookeeper-srvr.prom"
