@@ -22,6 +22,7 @@
 import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { RunResult, Script, ShellText } from "./contract";
+import { quote } from "./quote";
 
 /** A boolean arrives as `yes` or as an empty string, and a missing value as an empty string. */
 type ScriptValue = string | number | boolean | undefined;
@@ -68,6 +69,12 @@ export function defineScript<Params extends ScriptParams<Params> = NoParams>(
 /** The command line that runs a script. */
 export function toArgv({ text, args }: ShellText): string[] {
   return ["sh", "-c", text, "sh", ...args];
+}
+
+/** A script together with its arguments as one shell text, for a shell that reads its commands from standard input. */
+export function renderCommand<Params>(script: Script<Params, unknown>, params: NoInfer<Params>): string {
+  const { text, args } = script.render(params);
+  return `set -- ${args.map(quote).join(" ")}\n${text}`;
 }
 
 /** The text of a shell file as it is sent to a host: with its includes, and without comments. */

@@ -23,7 +23,7 @@ import {
   type MetaService,
 } from "../../core/consumers/pegasus/meta-service";
 import { PATIENCE_SECONDS } from "../../core/consumers/pegasus/restart-command";
-import type { RunResult } from "../../core/host/contract";
+import type { RunResult, Script } from "../../core/host/contract";
 import type { RuntimeContext } from "../../core/zookeeper/steps/definition/runtime";
 import { READS_COMMAND, userCommand } from "../../core/host/user-command";
 import { shellHost } from "../unit/shell";
@@ -48,20 +48,27 @@ const [OLD, NEW] = ["127.0.0.1:1", "127.0.0.1:2"];
 /** Runs scripts with this machine's shell, and the user's commands as a host does. */
 class ThisMachine extends FakeHost {
   override script(text: string, args: readonly string[] = []): Promise<RunResult> {
-    return run(["sh", "-c", text, "sh", ...args.map(here)]);
+    return runText(text, args);
   }
 
-  override command = async (text: string, args: readonly string[] = []): Promise<RunResult> => {
-    const result = await run(
-      READS_COMMAND,
-      userCommand(text, { mark: "MARK", seconds: 200, args: args.map(here) }),
-    );
-    return { ...result, stdout: result.stdout.replace(/.MARK./g, "") };
-  };
+  override exec<Params, Result>(script: Script<Params, Result>, params: Params): Promise<Result> {
+    const { text, args } = script.render(params);
+    return (script.runsUserCommand ? runHidden : runText)(text, args).then(script.parse);
+  }
 
   override async readFile(path: string): Promise<Buffer | undefined> {
     return existsSync(here(path)) ? readFileSync(here(path)) : undefined;
   }
+}
+
+function runText(text: string, args: readonly string[]): Promise<RunResult> {
+  return run(["sh", "-c", text, "sh", ...args.map(here)]);
+}
+
+async function runHidden(text: string, args: readonly string[]): Promise<RunResult> {
+  const stdin = userCommand(text, { mark: "MARK", seconds: 200, args: args.map(here) });
+  const result = await run(READS_COMMAND, stdin);
+  return { ...result, stdout: result.stdout.replace(/.MARK./g, "") };
 }
 
 /** Puts the state of the migration into the folder of the test. */

@@ -34,7 +34,7 @@ function scene(quorum: string, { peers = [OLD], args = {}, route = {} } = {}) {
   const move = moving(consumerWith(["app1"], args), route);
   const runtime = runtimeOf(move, ["app1", "zk-old1"]);
   const host = runtime.host("app1");
-  const commands: string[] = [];
+  const commands = host.userCommands;
   /** What each command does. */
   const effects: Record<string, () => void> = {};
   host.files.set(PATH, Buffer.from(site(quorum)));
@@ -43,11 +43,10 @@ function scene(quorum: string, { peers = [OLD], args = {}, route = {} } = {}) {
     if (text.includes("cp -p")) host.files.set(copy, host.files.get(path)!);
     return formatSockets(text, { peers }) ?? (text.includes("getent") ? "10.0.0.11 old.example\n" : "");
   };
-  host.command = async (text) => (
-    commands.push(text),
-    effects[text]?.(),
-    { code: 0, stdout: "", stderr: "" }
-  );
+  host.onUserCommand = (command) => {
+    effects[command]?.();
+    return "";
+  };
   const stepOf = (kind: string, to = move) =>
     stepsOf({ stages: [...generic.planFence(to), ...generic.planRepoint(to)] }).find(
       (one) => one.kind === kind,
@@ -183,6 +182,6 @@ describe("the steps", () => {
     await expect(consumerHandlers[forged.kind]!.apply(contextOf(forged, runtime))).rejects.toThrow(
       "expected one of app1",
     );
-    expect(runtime.host("zk-old1").scripts).toEqual([]);
+    expect(runtime.host("zk-old1")).toMatchObject({ calls: [], userCommands: [] });
   });
 });

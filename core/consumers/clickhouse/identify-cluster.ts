@@ -1,7 +1,7 @@
 /** Finds out which cluster a ClickHouse server belongs to, for `init`, which has no password yet. */
 import { posix } from "node:path";
 import { MigrationError } from "../../engine/errors";
-import { look } from "../../host/look";
+import { defineScript } from "../../host/script";
 import { isLoopback } from "../../host/addresses";
 import type { ClusterIdentity } from "../driver";
 import { MAIN, readLoaded } from "./loaded";
@@ -20,13 +20,15 @@ export async function identifyCluster(server: ClickHouseServer, pid: number): Pr
 }
 
 async function readRoot(server: ClickHouseServer, pid: number): Promise<string | undefined> {
-  const [statusFile] = (await look(server.host, STATUS_FILE, { args: [String(pid)] }))("status");
+  const statusFile = await server.host.query(findStatusFile, { pid });
   const { roots } = await readLoaded(server, statusFile && `${posix.dirname(statusFile)}/`);
   return roots.get(MAIN);
 }
 
-/** $1 pid. A server keeps the file `status` in its data folder open, which shows that folder without a query. */
-const STATUS_FILE = `find "/proc/$1/fd" -lname '*/status' ! -lname '/proc/*' -printf 'status=%l\\n' 2>/dev/null || :`;
+export const findStatusFile = defineScript<{ pid: number }>(
+  __dirname,
+  "scripts/find-status-file.sh",
+).returning((output) => output.first("status"));
 
 async function readLinks(server: ClickHouseServer): Promise<string[]> {
   const [tables, members] = await Promise.all([

@@ -9,6 +9,7 @@ import { decodeText } from "../../editors/text";
 import { listEnsembles, listRoots } from "../../editors/xml/list-ensembles";
 import { Refusal } from "../../engine/errors";
 import { waitFor } from "../../engine/wait";
+import { defineScript } from "../../host/script";
 import type { Node } from "./config-file";
 import { ifKnown, query, type ClickHouseServer } from "./query";
 
@@ -59,8 +60,7 @@ export async function readLoaded(server: ClickHouseServer, dataFolder?: string):
 
 /** @returns a Refusal if the file is incomplete, which may pass @throws Refusal if there is no file */
 async function readMerged({ host }: ClickHouseServer, folder: string): Promise<Loaded | Refusal> {
-  const { stdout } = await host.script(MAIN_CONFIG, [folder]);
-  const path = stdout.trim() || `${folder}/config.xml`;
+  const path = (await host.query(findMergedConfig, { folder })) ?? `${folder}/config.xml`;
   const unreadable = (found: string) =>
     new Refusal([{ code: "clickhouse-config-unreadable", where: `${host.name}:${path}`, found, ...NEEDED }]);
   const file = await host.readFile(path);
@@ -95,12 +95,10 @@ async function readDataFolder(server: ClickHouseServer): Promise<string> {
   return disks ? path : path.replace(/data\/system\/$/, "");
 }
 
-/** $1 the folder. The file is named after the main configuration, which need not be config.xml. */
-const MAIN_CONFIG = `
-# shellcheck disable=SC2012 # the newest first
-ls -t "$1"/*.xml 2>/dev/null | while read -r file; do
-  if grep -qE '<(https?_port|protocols)[ >]' "$file"; then echo "$file"; break; fi
-done`;
+export const findMergedConfig = defineScript<{ folder: string }>(
+  __dirname,
+  "scripts/find-merged-config.sh",
+).returning(({ stdout }) => stdout.trim() || undefined);
 
 /** The first comment of the loaded configuration lists the merged files, one per line. */
 function filesOf(text: string): string[] {

@@ -7,6 +7,7 @@ import type { Problem } from "../../engine/errors";
 import { ifReachable, Refusal, MigrationError } from "../../engine/errors";
 import { checkReplace } from "../../journal/replaceable";
 import type { Host } from "../../host/contract";
+import { defineScript } from "../../host/script";
 import { allPortsOf } from "../../zookeeper/config/client-ports";
 import { isLoopback, readOwnAddresses } from "../../host/addresses";
 import { serverOf } from "./asked-server";
@@ -187,17 +188,25 @@ async function observePreflight(
 async function listMerged(host: Host, main: string | undefined): Promise<string[]> {
   if (main === undefined) return [];
   const folders = [`${main.slice(0, main.length - extname(main).length)}.d`, `${dirname(main)}/conf.d`];
-  const script = 'for folder; do for file in "$folder"/*; do [ ! -f "$file" ] || echo "$file"; done; done';
-  const { stdout } = await host.script(script, folders);
-  return stdout.split("\n").filter((path) => /\.(xml|conf|ya?ml)$/.test(path));
+  const paths = await host.query(listFiles, { args: folders });
+  return paths.filter((path) => /\.(xml|conf|ya?ml)$/.test(path));
 }
 
 async function findSame(host: Host, path: string | undefined, files: readonly string[]) {
   if (path === undefined || files.includes(path)) return path;
-  const script = 'one=$1; shift; for file; do [ ! "$one" -ef "$file" ] || echo "$file"; done';
-  const { stdout } = await host.script(script, [path, ...files]);
-  return files.find((file) => stdout.split("\n").includes(file));
+  const same = await host.query(findSameFiles, { path, args: files });
+  return files.find((file) => same.includes(file));
 }
+
+export const listFiles = defineScript<{ args: readonly string[] }>(
+  __dirname,
+  "scripts/list-files.sh",
+).returning(({ stdout }) => stdout.split("\n").filter(Boolean));
+
+export const findSameFiles = defineScript<{ path: string; args: readonly string[] }>(
+  __dirname,
+  "scripts/find-same-files.sh",
+).returning(({ stdout }) => stdout.split("\n").filter(Boolean));
 
 async function observeConnection(
   server: ClickHouseServer,

@@ -69,7 +69,7 @@ export function planFence(move: Move): Stage[] {
     const { blockable } = server;
     if (consumer.fence === "readOnly" && blockable && "uid" in blockable)
       return closed.map((side) => blockServerStep(move, server, { side, ...blockable }));
-    return consumer.fence === "stopped" || closed.length > 0 ? [stopServerStep(move, server)] : [];
+    return consumer.fence === "stopped" || closed.length > 0 ? [stopServerStep(move, server.name)] : [];
   };
   // The files are tried again, in both directions: the copy may have taken hours. A server that does not work is left
   // out, so that it cannot stop a rollback.

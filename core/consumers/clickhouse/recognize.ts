@@ -1,8 +1,8 @@
 /** Tells ClickHouse among the clients of an ensemble. */
 import { ifKnown } from "../../engine/fact";
 import type { Host } from "../../host/contract";
-import { look } from "../../host/look";
 import type { Program } from "../../host/programs";
+import { defineScript } from "../../host/script";
 import { commandsOf, supervisorOf } from "../../zookeeper/discovery/supervisor";
 import type { Recognized } from "../driver";
 import { identifyCluster } from "./identify-cluster";
@@ -14,11 +14,10 @@ export function isClickHouse({ name, args }: Program): boolean {
 
 export async function recognize(program: Program, host: Host): Promise<Recognized | undefined> {
   if (!isClickHouse(program)) return undefined;
-  const [supervisor, found] = await Promise.all([
+  const [supervisor, service] = await Promise.all([
     supervisorOf(host, program.pid).then(ifKnown),
-    look(host, SERVICE),
+    host.query(findService, { initScript: INIT_SCRIPT }),
   ]);
-  const [service] = found("service");
   const by = (start: string) => ({ restart: `${start} restart`, stop: `${start} stop` });
   const commands = supervisor
     ? commandsOf(supervisor)
@@ -49,8 +48,7 @@ export async function recognize(program: Program, host: Host): Promise<Recognize
 const UNIT = commandsOf({ kind: "systemd", unit: "clickhouse-server", restarts: true });
 const INIT_SCRIPT = "/etc/init.d/clickhouse-server";
 
-/** A unit may start the server through a script, and then does not know its process. */
-const SERVICE = `
-if [ -d /run/systemd/system ] && systemctl -q is-active clickhouse-server; then echo service=unit
-elif [ -x ${INIT_SCRIPT} ]; then echo service=script
-fi`;
+export const findService = defineScript<{ initScript: string }>(
+  __dirname,
+  "scripts/find-service.sh",
+).returning((output) => output.first("service"));

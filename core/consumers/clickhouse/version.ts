@@ -1,5 +1,6 @@
 /** What depends on the version of ClickHouse. */
 import { MigrationError } from "../../engine/errors";
+import { defineScript } from "../../host/script";
 import { query, type ClickHouseServer } from "./query";
 
 /** After an upgrade of its package, a server keeps running the old version until it is restarted. So we ask it first. */
@@ -8,11 +9,13 @@ export async function readVersion(server: ClickHouseServer): Promise<string | un
     return (await query(server, "SELECT version()"))[0]?.[0];
   } catch (error) {
     if (!(error instanceof MigrationError)) throw error;
-    const installed = "clickhouse-server --version 2>/dev/null | head -n 1";
-    const { stdout } = await server.host.script(installed, [], { accept: "any" });
-    return /\d+\.\d+(\.\d+)*/.exec(stdout)?.[0];
+    return server.host.query(readInstalledVersion, {}, { accept: "any" });
   }
 }
+
+export const readInstalledVersion = defineScript(__dirname, "scripts/read-installed-version.sh").returning(
+  ({ stdout }) => /\d+\.\d+(\.\d+)*/.exec(stdout)?.[0],
+);
 
 /** Since 20.10, ClickHouse reloads the ZooKeeper section while it runs. Older servers read it only when they start. */
 export function reloadsZooKeeper(version: string | undefined): boolean {

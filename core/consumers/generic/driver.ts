@@ -43,7 +43,7 @@ export const generic = defineGenericDriver<GenericArgs, typeof genericSchema>(ge
   health: {
     describe: ({ health }) => health,
     async observe({ host, consumer: { health, healthTimeoutSeconds } }) {
-      await host.command(health, [], { timeoutMs: Math.min(healthTimeoutSeconds * 1000, 30_000) });
+      await host.userCommand(health, { timeoutMs: Math.min(healthTimeoutSeconds * 1000, 30_000) });
       return { done: true, found: "healthy" };
     },
   },

@@ -6,6 +6,7 @@
  * process began. A meta reads that file only when it starts.
  */
 import type { Host } from "../../host/contract";
+import { defineScript } from "../../host/script";
 import { connectionsOfProcesses, listenersOn } from "../../host/sockets";
 import { isRecoveryEnabled, readSettings } from "./config";
 import { sidesInList } from "./users-config";
@@ -31,13 +32,14 @@ export interface Loaded {
 /** Undefined if no meta runs. @throws HostUnreachable */
 export async function observeLoaded(host: Host, meta: MetaBetween): Promise<Loaded | undefined> {
   const pids = (await listenersOn({ host, port: meta.port })).map(({ pid }) => pid);
-  if (pids.length === 0) return undefined;
+  const [pid] = pids;
+  if (pid === undefined) return undefined;
   // The file is read before its age, so that a change in between counts as a change.
   const [config, connections] = await Promise.all([
     host.readFile(meta.path),
     connectionsOfProcesses(host, pids),
   ]);
-  const age = (await host.script(FILE_AGE, [String(pids[0]), meta.path])).stdout.trim();
+  const age = await host.query(compareFileAge, { pid, path: meta.path });
   if (age === "ended") return undefined;
   const file = config && readSettings(config);
   const recover = file && age === "older" ? isRecoveryEnabled(file) : undefined;
@@ -47,20 +49,7 @@ export async function observeLoaded(host: Host, meta: MetaBetween): Promise<Load
   return { hostsList: file?.hostsList ?? "unknown", isCertain: recover !== undefined, recover };
 }
 
-/**
- * $1 pid $2 file. Prints whether the file is `older` or `newer` than the process, or that the process has `ended`.
- *
- * The 22nd field of /proc/PID/stat is the start of a process, in ticks since the boot. That of `awk` is the present.
- * The clock is read after it, and ticks are rounded down. So a file that was written just before the start is `older`.
- */
-const FILE_AGE = `
-began() { awk '{ sub(/.*\\) /, ""); print $20 }' "/proc/$1/stat" 2>/dev/null; }
-process=$(began "$1")
-[ -n "$process" ] || { echo ended; exit 0; }
-[ -e "$2" ] || { echo newer; exit 0; }
-set -e
-ticks=$(getconf CLK_TCK)
-changed=$(LC_ALL=C stat -L -c %.3Z "$2")
-present=$(began self)
-LC_ALL=C awk -v ran=$((present - process - 1)) -v ticks="$ticks" -v changed="$changed" -v now="$(date +%s.%N)" \\
-  'BEGIN { print (now - changed >= ran / ticks ? "older" : "newer") }'`;
+export const compareFileAge = defineScript<{ pid: number; path: string }>(
+  __dirname,
+  "scripts/compare-file-age.sh",
+).returning(({ stdout }) => stdout.trim() as "older" | "newer" | "ended");

@@ -10,6 +10,7 @@ import { MigrationError, type Problem, formatOutput } from "../../engine/errors"
 import type { Observation } from "../../engine/step";
 import { folderOf } from "../../journal/folder";
 import type { Host } from "../../host/contract";
+import { defineScript } from "../../host/script";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { isFree, stopServer } from "../../zookeeper/server/stop-server";
 import { readSettings } from "./config";
@@ -46,11 +47,14 @@ type MetaAtPort = Meta<Pick<MetaService, "port">>;
 /** For the reviewer, after the stop command of a meta that {@link MetaService.comesBack}. */
 export const COMES_BACK = `its host starts it again if this program is silent for ${restart.PATIENCE_SECONDS} s`;
 
+export const findMissingTools = defineScript<{ args: readonly string[] }>(
+  __dirname,
+  "scripts/find-missing-tools.sh",
+).returning(({ stdout }) => stdout.split("\n").filter(Boolean));
+
 /** Looks for the programs that a start, and the look at a process, need on the host. */
 export async function checkTools(host: Host): Promise<Problem[]> {
-  const script = 'for tool; do command -v "$tool" > /dev/null || echo "$tool"; done';
-  const { stdout } = await host.script(script, ["setsid", "flock", "timeout", "getconf"]);
-  const missing = stdout.split("\n").filter(Boolean);
+  const missing = await host.query(findMissingTools, { args: ["setsid", "flock", "timeout", "getconf"] });
   if (missing.length === 0) return [];
   return [
     {
@@ -83,7 +87,7 @@ export async function stopService(meta: Meta): Promise<void> {
   await tell(meta, "cancel");
   if (args.comesBack) return launch(meta, "stop and wait");
   await stopServer({ host, port: args.port }, args.stop, { seconds: restart.STOP_SECONDS, detach: true });
-  await host.script('rm -rf "$1"', [folderFor(meta)]);
+  await host.exec(restart.removeRestartFolder, { folder: folderFor(meta) });
 }
 
 /** Starts the meta unless it runs, and waits until it listens. @throws MigrationError when the start fails */
@@ -124,16 +128,15 @@ async function keepHolding(meta: Meta): Promise<void> {
 
 async function launch(meta: Meta, task: restart.Task): Promise<void> {
   const folder = folderFor(meta);
-  const args = [folder, task, restart.commandFor(folder, task, meta.args)];
-  throwFailure(meta, (await meta.host.command(restart.LAUNCH, args, UNTIL_IT_ENDS)).stdout.trim());
+  const restartScript = restart.renderRestart(folder, task, meta.args);
+  throwFailure(meta, await meta.host.exec(restart.launchRestart, { folder, restartScript }, UNTIL_IT_ENDS));
 }
 
-async function tell(meta: MetaAtPort, word: restart.Word): Promise<string> {
-  const { stdout } = await meta.host.script(restart.TELL, [folderFor(meta), word], UNTIL_IT_ENDS);
-  return stdout.trim() || "none";
+function tell(meta: MetaAtPort, word: restart.Word): Promise<string> {
+  return meta.host.exec(restart.signalRestart, { folder: folderFor(meta), word }, UNTIL_IT_ENDS);
 }
 
-/** @param said see `restart.TELL` */
+/** @param said `waits`, or the result of `scripts/restart-meta.sh` */
 function throwFailure({ host, args }: Meta, said: string): void {
   const [what = "", ...rest] = said.split("\n");
   const details = rest.join("; ");

@@ -11,6 +11,7 @@ import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { addressOf } from "../../zookeeper/config/args";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import type { ConsumerMove } from "../driver";
+import { defineScript } from "../../host/script";
 import { explicitNameOf, lockPathOf, metaPortOf, SHIPPED_META_PORT } from "./config";
 import type { PegasusArgs } from "./args";
 import { leaseIn, observeLeases, withoutMeta, type WithoutMeta } from "./leases";
@@ -130,6 +131,10 @@ export function observeMetas(runtime: RuntimeContext, consumer: PegasusArgs): Pr
   return Promise.all(namesOf(consumer.metas).map((name) => observeMeta(runtime, consumer, name)));
 }
 
+export const readHostNames = defineScript(__dirname, "scripts/read-host-names.sh").returning(({ stdout }) =>
+  stdout.split("\n").map((line) => line.trim()),
+);
+
 async function observeMeta(runtime: RuntimeContext, consumer: PegasusArgs, name: string): Promise<MetaFacts> {
   const address = addressOf(consumer.metas, name);
   try {
@@ -138,11 +143,10 @@ async function observeMeta(runtime: RuntimeContext, consumer: PegasusArgs, name:
       host.readFile(consumer.configPath),
       checkReplace(host, consumer.configPath),
       checkTools(host),
-      host.script("hostname; hostname -f 2>/dev/null; true"),
+      host.query(readHostNames, {}),
     ]);
     const port = config ? metaPortOf(config) : SHIPPED_META_PORT;
-    const said = hostNames.stdout.split("\n").map((line) => line.trim());
-    const names = [name, address, config && explicitNameOf(config), ...said].filter((one) => one);
+    const names = [name, address, config && explicitNameOf(config), ...hostNames].filter((one) => one);
     const obstacles = [...ofFile, ...ofTools];
     const comesBack = await isComingBack({ runtime, host, args: { port } });
     return {

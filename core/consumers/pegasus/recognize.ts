@@ -4,8 +4,8 @@ import { getIniValue } from "../../editors/ini/parse-ini";
 import { decodeText } from "../../editors/text";
 import { ifKnown } from "../../engine/fact";
 import type { Host } from "../../host/contract";
-import { look } from "../../host/look";
 import type { Program } from "../../host/programs";
+import { defineScript } from "../../host/script";
 import { findProcessOwner, quoteCommandAs } from "../../zookeeper/discovery/process-owner";
 import { commandsOf, supervisorOf } from "../../zookeeper/discovery/supervisor";
 import type { Recognized } from "../driver";
@@ -18,8 +18,7 @@ export function isMeta({ name, args }: Program): boolean {
 export async function recognize(program: Program, host: Host): Promise<Recognized | undefined> {
   const file = program.args.find((arg) => arg.endsWith(".ini"));
   if (!isMeta(program) || file === undefined) return undefined;
-  const found = await look(host, FILES, { args: [String(program.pid), file] });
-  const [[path], [script]] = [found("config"), found("script")];
+  const { path, script } = await host.query(findMetaFiles, { pid: program.pid, config: file });
   const config = path === undefined ? undefined : await host.readFile(path);
   if (path === undefined || !config) return undefined;
   const metas = getIniValue(decodeText(config).text, "meta_server", "server_list")?.replaceAll(" ", "");
@@ -48,10 +47,7 @@ export async function recognize(program: Program, host: Host): Promise<Recognize
   };
 }
 
-/** $1 pid $2 its configuration. A release has run.sh one or two folders above the server's own. */
-const FILES = `
-folder=$(readlink "/proc/$1/cwd") || exit 1
-case $2 in /*) echo "config=$2" ;; *) echo "config=$folder/$2" ;; esac
-for script in "$folder/run.sh" "$folder/../run.sh" "$folder/../../run.sh"; do
-  [ ! -x "$script" ] || echo "script=$script"
-done`;
+export const findMetaFiles = defineScript<{ pid: number; config: string }>(
+  __dirname,
+  "scripts/find-meta-files.sh",
+).returning((output) => ({ path: output.first("config"), script: output.first("script") }));

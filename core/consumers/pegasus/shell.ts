@@ -14,7 +14,7 @@ import { namesOf } from "../../arguments/hosts";
 import { CommandFailed, HostUnreachable, UnknownHost } from "../../engine/errors";
 import type { Host, RunResult } from "../../host/contract";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { quote } from "../../host/quote";
+import { defineScript, renderCommand } from "../../host/script";
 import type { PegasusArgs } from "./args";
 import type { ShellAnswer } from "./read/answer";
 import { readShell, type Reader } from "./read/shell";
@@ -102,26 +102,28 @@ export async function askShellOnce<T>(
   const wanted = metas.filter(({ name }) => question.through === undefined || name === question.through);
   const asked = await thatMayAnswer(runtime, wanted);
   if (asked.length === 0) return { ok: false, failure: { kind: "nobody-to-ask" } };
-  const run = withoutMetas(
+  const shellCommand = withoutMetas(
     place.run,
     metas.filter((meta) => !asked.includes(meta)),
   );
-  const { timeoutSeconds = ANSWER_WITHIN_SECONDS } = question;
-  return readShell(
-    await runScript(runtime, place, { run: scriptOf(run, question), timeoutSeconds }),
-    question.read,
-  );
+  const { command: input, file, timeoutSeconds = ANSWER_WITHIN_SECONDS } = question;
+  const params = { shellCommand, input, hasFile: file !== undefined, fileContent: file };
+  return readShell(await runScript(runtime, place, { params, timeoutSeconds }), question.read);
 }
 
-function scriptOf(run: string, { command, file }: Question<unknown>): string {
-  if (file === undefined) return `printf '%s\\n' ${quote(command)} | ${run}`;
-  return `
-file=$(mktemp) || exit 1
-trap 'rm -f "$file"' EXIT
-chmod 0644 "$file"
-printf '%s' ${quote(file)} >"$file"
-printf '%s\\n' ${quote(command)} | sed "s,FILE,$file," | ${run}`;
+interface ShellParams {
+  readonly shellCommand: string;
+  readonly input: string;
+  readonly hasFile: boolean;
+  readonly fileContent?: string;
 }
+
+export const runShell = defineScript<ShellParams>(__dirname, "scripts/run-shell.sh", {
+  runsUserCommand: true,
+}).returning<RunResult>(({ code, stdout, stderr }) => ({ code, stdout, stderr }));
+
+/** Unlike `host.run(["true"])`, a script can use the warmed-up shell. */
+export const checkLogin = defineScript(__dirname, "scripts/check-login.sh");
 
 const CLUSTER = /(--cluster(?:=|\s+)["']?)([\w.,:[\]-]+)/g;
 
@@ -137,14 +139,14 @@ export function withoutMetas(run: string, metas: readonly Pick<AskedMeta, "names
 async function runScript(
   runtime: RuntimeContext,
   place: ShellPlace,
-  script: { readonly run: string; readonly timeoutSeconds: number },
+  { params, timeoutSeconds }: { readonly params: ShellParams; readonly timeoutSeconds: number },
 ): Promise<RunResult> {
   if (place.on !== undefined) {
     const host = await firstOf(runtime, [place.on, ...(place.others ?? [])]);
-    return host.command(script.run, [], { accept: "any", timeoutMs: script.timeoutSeconds * 1000 });
+    return host.exec(runShell, params, { accept: "any", timeoutMs: timeoutSeconds * 1000 });
   }
   try {
-    return await runtime.command(script);
+    return await runtime.command({ run: renderCommand(runShell, params), timeoutSeconds });
   } catch (error) {
     // As on a host, the shell's output says why it ended.
     if (error instanceof CommandFailed) return { code: error.exitCode, stdout: error.output, stderr: "" };
@@ -162,7 +164,7 @@ async function firstOf(runtime: RuntimeContext, names: readonly string[]): Promi
   for (const name of names) {
     try {
       const host = runtime.host(name);
-      await host.script("true");
+      await host.query(checkLogin, {});
       return host;
     } catch (error) {
       if (error instanceof UnknownHost) found.push(`${name}: removed from the arguments`);

@@ -8,7 +8,7 @@ import { z } from "zod";
 import { MigrationError } from "../../engine/errors";
 import { waitFor } from "../../engine/wait";
 import type { Host } from "../../host/contract";
-import { SOCKETS } from "../../host/sockets";
+import { defineScript } from "../../host/script";
 import { SessionExpired } from "../../zookeeper/protocol/client/errors";
 import { zxidParam } from "../../zookeeper/steps/definition/define-step";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
@@ -34,7 +34,7 @@ export async function closeOldSessions(sessions: OldSessions, options: CloseOpti
   await Promise.all(
     sessions.map(async ({ session, pid }) => {
       const name = showZxid(BigInt.asUintN(64, BigInt(session)));
-      const observeExit = async () => ({ done: await hasExited(host, pid), found: `pid ${pid}` });
+      const observeExit = async () => ({ done: await host.query(hasExited, { pid }), found: `pid ${pid}` });
       if (!(await waitFor(observeExit, { timeoutMs: exitTimeoutMs })).done)
         log(`session ${name} is left open, because its process ${pid} still runs`);
       else if (await closeSession(ensemble, BigInt(session))) log(`closed the old session ${name}`);
@@ -42,14 +42,9 @@ export async function closeOldSessions(sessions: OldSessions, options: CloseOpti
   );
 }
 
-async function hasExited(host: Host, pid: number): Promise<boolean> {
-  const { stdout } = await host.script(HAS_EXITED, [String(pid)]);
-  return stdout.trim() === "exited";
-}
-
-const HAS_EXITED = `
-${SOCKETS}
-if is_ending "$1"; then echo exited; else echo runs; fi`;
+export const hasExited = defineScript<{ pid: number }>(__dirname, "has-exited.sh").returning(
+  ({ stdout }) => stdout.trim() === "exited",
+);
 
 /** Resumes the session as its client would, and closes it. @returns false if it had already ended */
 async function closeSession({ servers }: Ensemble, sessionId: bigint): Promise<boolean> {

@@ -9,6 +9,7 @@ import { NeedsDecision } from "../../engine/advice";
 import { CommandFailed, isTakenOut, MigrationError } from "../../engine/errors";
 import type { Observation, Step } from "../../engine/step";
 import { orNotYet, waitFor } from "../../engine/wait";
+import type { Host } from "../../host/contract";
 import { connected } from "../connected";
 import { consumerStepDefiner, type ConsumerStepContext } from "../define-step";
 import type { Between, ConsumerArgs, ConsumerSchema, HostContext } from "../driver";
@@ -53,6 +54,48 @@ export interface Health<Args> {
   observe(context: HostContext<Args>, serving: Ensemble): Promise<Observation<never>>;
 }
 
+/** How a kind of consumer tells that a service is stopped. */
+interface StopDriver<Args> {
+  describe(consumer: Args): { readonly action: string; readonly undo: string };
+  observeStopped(context: ConsumerStepContext<Args>): Promise<Observation<never>>;
+  /** For a service that may outlive its stop command. */
+  awaitStopped?(context: ConsumerStepContext<Args>): Promise<unknown>;
+}
+
+/** Defines the step that fences a service with the user's `stop` command. Its undo runs `restart`. */
+export function defineStopStep<Args extends ConsumerArgs & Pick<ServiceArgs, "stop" | "restart">>(
+  kind: string,
+  schema: ConsumerSchema<Args>,
+  driver: StopDriver<Args>,
+) {
+  const definition = consumerStepDefiner(schema)({
+    kind,
+    role: "fence",
+    params: z.object({}),
+    describe: ({ consumer }) => driver.describe(consumer),
+    observe: driver.observeStopped,
+    async apply(context) {
+      await runServiceCommand(context.host, context.consumer.stop);
+      await driver.awaitStopped?.(context);
+    },
+    undo: ({ host, consumer }) => runServiceCommand(host, consumer.restart),
+    canSkipUndo: async ({ step }, failure) => isTakenOut(failure, step.host),
+  });
+  const plan = (subject: Between<Args>, host: string): Step =>
+    definition.step(subject, {
+      id: `stop ${subject.consumer.name} ${host}`,
+      host,
+      params: {},
+      lasting: true,
+    });
+  return { definition, plan };
+}
+
+/** Runs one of the user's commands that stop, restart or reload a service. */
+export async function runServiceCommand(host: Host, command: string): Promise<void> {
+  await host.userCommand(command, { timeoutMs: SERVICE_TIMEOUT_MS });
+}
+
 /** Defines the kinds `KIND.stop`, `KIND.stayedStopped`, `KIND.restart` and `KIND.healthy` for that kind of consumer. */
 export function defineServiceSteps<Args extends ServiceArgs>(
   schema: ConsumerSchema<Args>,
@@ -61,18 +104,10 @@ export function defineServiceSteps<Args extends ServiceArgs>(
   const define = consumerStepDefiner(schema);
   const { value: prefix } = schema.shape.kind;
 
-  const stop = define({
-    kind: `${prefix}.stop`,
-    role: "fence",
-    params: z.object({}),
-    describe: ({ consumer }) => ({ action: `stop (${consumer.stop})`, undo: `start (${consumer.restart})` }),
-    observe: async (context) => (isAhead(context) ? NOT_YET : isDisconnected(context)),
-    async apply(context) {
-      await run(context, context.consumer.stop);
-      await waitFor(() => isDisconnected(context), { timeoutMs: DISCONNECT_TIMEOUT_MS });
-    },
-    undo: (context) => run(context, context.consumer.restart),
-    canSkipUndo: async ({ step }, failure) => isTakenOut(failure, step.host),
+  const stop = defineStopStep(`${prefix}.stop`, schema, {
+    describe: (consumer) => ({ action: `stop (${consumer.stop})`, undo: `start (${consumer.restart})` }),
+    observeStopped: async (context) => (isAhead(context) ? NOT_YET : isDisconnected(context)),
+    awaitStopped: (context) => waitFor(() => isDisconnected(context), { timeoutMs: DISCONNECT_TIMEOUT_MS }),
   });
 
   const stayedStopped = define({
@@ -184,13 +219,12 @@ export function defineServiceSteps<Args extends ServiceArgs>(
     });
   };
   return {
-    kinds: [stop, stayedStopped, restart, healthy],
+    kinds: [stop.definition, stayedStopped, restart, healthy],
     healthyBefore: ((subject, host) =>
       healthy.step(subject, { ...on("healthy", subject, host), params: { beforeMove: true } })) satisfies On,
     /** After the cutover, for a service that was not restarted. */
     stillHealthy: ((subject, host) => healthy.step(subject, on("still healthy", subject, host))) satisfies On,
-    stop: ((subject, host) =>
-      stop.step(subject, { ...on("stop", subject, host), lasting: true })) satisfies On,
+    stop: stop.plan,
     /** For an ensemble that keeps serving: a host's boot may have started the service there again. */
     stayedStopped: ((subject, host) =>
       stayedStopped.step(subject, {
@@ -204,10 +238,6 @@ export function defineServiceSteps<Args extends ServiceArgs>(
         hosts.map((host) => untilHealthy(subject, host)),
       ]),
   };
-}
-
-async function run({ host }: Context, command: string): Promise<void> {
-  await host.command(command, [], { timeoutMs: SERVICE_TIMEOUT_MS });
 }
 
 /** @throws CommandFailed if there is no user `runAs` */
@@ -226,7 +256,7 @@ async function isDisconnected(context: Context): Promise<Observation<never>> {
 /** Runs the command, and waits for a connection to `to` that was not there before. */
 async function reconnect(context: Context, command: string, timeoutMs: number): Promise<Observation<never>> {
   const { ports: before } = await connectionsOfService(context);
-  await run(context, command);
+  await runServiceCommand(context.host, command);
   const observe = async () => {
     const { done, found, ports } = await connectionsOfService(context);
     const isNew = ports.some((port) => !before.includes(port));

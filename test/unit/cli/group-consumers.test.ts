@@ -2,6 +2,7 @@
 import { groupConsumers } from "../../../cli/init/group-consumers";
 import { recognizeConsumer } from "../../../core/consumers/drivers";
 import { ensemble, play } from "../clickhouse/scene";
+import { findStatusFile } from "../../../core/consumers/clickhouse/identify-cluster";
 import { FakeHost } from "../runtime";
 
 interface Server {
@@ -28,9 +29,7 @@ async function recognizeServer(
         : undefined;
     },
   });
-  const answer = host.answer!;
-  host.answer = (text, ...rest) =>
-    text.includes("status=%l") ? "status=/opt/ck/data/status" : answer(text, ...rest);
+  host.on(findStatusFile, () => "/opt/ck/data/status");
   const program = {
     pid: 7,
     name: "clickhouse-server",

@@ -76,7 +76,7 @@ test.each([
 ])("a server of 25.8 %s", async (_, running) => {
   const { host, server, apply } = scene({ ...ON_TARGET, running });
   await apply();
-  expect(host.scripts.some(({ text }) => text === RESTART)).toBe(!running);
+  expect(host.userCommands.includes(RESTART)).toBe(!running);
   expect(server.asked.includes("SYSTEM RELOAD CONFIG")).toBe(running);
 });
 
@@ -100,7 +100,7 @@ test("a reload that never works is reported with the server's reason", async () 
 
 test("a server that does not come up after its restart is reported as that", async () => {
   const { host, apply } = scene({ running: false, version: "18.16.1" });
-  host.command = async () => ({ code: 0, stdout: "", stderr: "" });
+  host.onUserCommand = () => "";
   await expect(hurried(apply)).rejects.toThrow(
     /^ck1: ClickHouse does not answer\. Check its error log, and that "restart it" starts it\. .*nobody listens/,
   );

@@ -1,6 +1,10 @@
 /** A fake ClickHouse server, made of a FakeHost. Its answers have the form that 25.8 and 18.16 give. */
 import { Duplex } from "node:stream";
 import { clickhouseSchema, type ClickHouseArgs } from "../../../core/consumers/clickhouse/args";
+import { findMergedConfig } from "../../../core/consumers/clickhouse/loaded";
+import { findSameFiles, listFiles } from "../../../core/consumers/clickhouse/observe";
+import { findService } from "../../../core/consumers/clickhouse/recognize";
+import { readInstalledVersion } from "../../../core/consumers/clickhouse/version";
 import { DialFailed } from "../../../core/host/contract";
 import { moving } from "../consumer-scene";
 import { formatSockets } from "../sockets";
@@ -81,12 +85,20 @@ export function play(
       : Promise.reject(new DialFailed(host.name, "refused", { reason: "nobody listens", fix: "Start it." }));
   host.run = async () => ({ code: 0, stdout: "644 0:0\n", stderr: "" });
   host.answer = (text, [path = "", copy = ""]) => {
-    if (text === RESTART) server.running = true;
     if (text.includes("cp -p")) host.files.set(copy, host.files.get(path)!);
-    if (text.includes("--version")) return `ClickHouse server version ${server.version} (official build).\n`;
     const resolved = text.includes("getent") ? server.resolves : [];
     return formatSockets(text, { peers: server.peers }) ?? resolved.map((line) => `${line}\n`).join("");
   };
+  host.onUserCommand = (command) => {
+    if (command === RESTART) server.running = true;
+    return "";
+  };
+  host
+    .on(readInstalledVersion, () => server.version)
+    .on(findService, () => undefined)
+    .on(findMergedConfig, () => undefined)
+    .on(listFiles, () => [])
+    .on(findSameFiles, () => []);
   return server;
 }
 

@@ -31,10 +31,10 @@ function declareApp({ isHealthy }: { isHealthy: boolean }) {
   host.run = async () => ({ code: 0, stdout: "644 0:0\n", stderr: "" });
   host.answer = (text) => formatSockets(text, { peers: ["10.0.0.11:2181"] }) ?? "";
   host.writeFile = () => Promise.reject(new Error("a preview must not write"));
-  host.command = async (command) => {
+  host.onUserCommand = (command) => {
     commands.push(command);
     if (!isHealthy) throw new CommandFailed("ck1", command, { code: 7, output: "connection refused" });
-    return { code: 0, stdout: "", stderr: "" };
+    return "";
   };
   const verify = { app: [{ run: "place an order", on: "ck1" }] };
   return { args: migration({ consumers: [APP], verify, strategy: "snapshot" }), commands };

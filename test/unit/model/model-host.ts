@@ -24,6 +24,7 @@ import { NotModelled } from "./not-modelled";
 import { acceptClient, acceptLearner, createSocket } from "./protocols";
 import { findProgram, findScript, type Model } from "./script-texts";
 import { findModel, type HeldModel } from "./script-models";
+import "./scripts/consumers";
 import "./scripts/data";
 import "./scripts/firewall";
 import "./scripts/host";

@@ -208,9 +208,6 @@ const QUERIES: Readonly<Record<string, Script>> = {
       ]);
   },
 
-  // consumers/steps/old-sessions.ts
-  "echo exited": ({ cluster }, pid) => (String(cluster.consumer.process?.pid) === pid ? "runs" : "exited"),
-
   // journal/. The hosts have no other migration, and every file can be replaced by a rename.
   "/migration-*/journal.jsonl": () => undefined,
 

@@ -11,10 +11,10 @@ import { planOperationOffline } from "../../../core/migration/plan/offline";
 import { planRollback } from "../../../core/migration/plan/rollback";
 import { verifyCopy } from "../../../core/zookeeper/steps/tree/verify-copy";
 import { runWith } from "../engine/scene";
-import { formatSockets } from "../sockets";
 import { contextOf, FakeHost } from "../runtime";
 import { hosts } from "../zookeeper/samples";
 import { recordedRun } from "./recorded";
+import { fakeMeta } from "./running-meta";
 import { askedRoute } from "../../../core/migration/state/route";
 import { handlers, RECORD } from "./scene";
 
@@ -36,6 +36,7 @@ beforeEach(() => {
     "/config.ini",
     Buffer.from(`[meta_server]\ncluster_root = /p\n[zookeeper]\nhosts_list = ${TARGET}\n`),
   );
+  fakeMeta(meta, { isRunning: false });
   fake.runtime.hosts.set("m1", meta);
   runs(NEW, "serving");
 });
@@ -69,7 +70,7 @@ test("after a recovery with losses, the rollback recovers too, and the error say
     "ERR_SERVICE_ALREADY_RUNNING",
     "ERR_OK\n=============================\nWARNING: partition(1.0) only collects 2/3 of replicas, may lost data\n=============================",
   );
-  fake.runtime.host("m1").answer = (text) => formatSockets(text, { listener: 7 }) ?? answer;
+  fakeMeta(fake.runtime.host("m1"), { shell: () => answer });
   const step = { ...recover, params: { ...recover.params, record: RECORD } };
   await expect(
     handlers["pg.recover"]!.apply(contextOf(step, fake.runtime.having(argumentsOf(args)))),

@@ -4,6 +4,7 @@ import { findMetasOn } from "../../../core/consumers/pegasus/joined-ensemble";
 import { DialFailed } from "../../../core/host/contract";
 import { FakeRuntime } from "../runtime";
 import { hosts } from "../zookeeper/samples";
+import { fakeMeta } from "./running-meta";
 import { handlers, stepIn } from "./scene";
 
 const LEFT = "10.0.0.1:2181,10.0.0.2:2181";
@@ -16,6 +17,7 @@ function contextAfter(ranOn: Readonly<Record<string, string>>, acceptLost = fals
     ["m1", "m2"].map((name) => [`meta ${name} is down`, ranOn[name] ? { ranOn: [ranOn[name]] } : {}]),
   );
   const runtime = new FakeRuntime(["new", "m1", "m2"]);
+  for (const name of ["m1", "m2"]) fakeMeta(runtime.host(name), { isRunning: false });
   for (const name of ["m1", "m2"])
     runtime.host(name).dial = () =>
       Promise.reject(new DialFailed(name, "refused", { reason: "nobody listens", fix: "Start it." }));

@@ -17,8 +17,7 @@ function clusterAt(level: string): FakeRuntime {
     ": steady",
     `: ${level}`,
   );
-  host.answer = (text) => (text.includes("cluster_info") ? cluster : "");
-  runMeta(host, SERVERS);
+  runMeta(host, SERVERS, (input) => (input.includes("cluster_info") ? cluster : ""));
   return runtime;
 }
 
@@ -101,9 +100,9 @@ describe("tables that differ from the record", () => {
   function prepare({ apps = TABLES, recordedAgain, firstAnswer = CLUSTER, hostsList = SERVERS }: Situation) {
     const runtime = new FakeRuntime(["pg-meta1"]);
     const answers = [firstAnswer];
-    runtime.host("pg-meta1").answer = (text) =>
-      text.includes("cluster_info") ? (answers.pop() ?? CLUSTER) : "";
-    runMeta(runtime.host("pg-meta1"), hostsList);
+    runMeta(runtime.host("pg-meta1"), hostsList, (input) =>
+      input.includes("cluster_info") ? (answers.pop() ?? CLUSTER) : "",
+    );
     const metas = [{ name: "pg-meta1", port: 34601, names: ["pg-meta1:34601"] }];
     const record = { ...RECORD, root: "/pegasus/onebox", apps };
     const results = new Map<string, JsonObject>(

@@ -1,8 +1,8 @@
 /** The level that a cluster gets back once its metas lead again. */
 import { httpSaying } from "../clickhouse/scene";
-import { formatSockets } from "../sockets";
 import { FakeRuntime } from "../runtime";
 import { PREAMBLE } from "./recorded";
+import { fakeMeta } from "./running-meta";
 import { handlers, RECORD, stepIn } from "./scene";
 
 const METAS = ["pg-meta1", "pg-meta2"].map((name) => ({ name, port: 34601, names: [`${name}:34601`] }));
@@ -13,15 +13,15 @@ const levelIn = (runtime: FakeRuntime) =>
 async function bringOn(levels: string[]): Promise<string[]> {
   const runtime = new FakeRuntime(["pg-meta1", "pg-meta2"]);
   const told: string[] = [];
-  runtime.host("pg-meta1").answer = (text) => {
-    const sockets = formatSockets(text, { listener: 7 });
-    if (sockets !== undefined) return sockets;
-    const set = /set_meta_level (\w+)/.exec(text)?.[1];
+  const shell = (input: string) => {
+    const set = /set_meta_level (\w+)/.exec(input)?.[1];
     if (set !== undefined) told.push(set);
     const level = levels.length > 1 ? levels.shift() : levels[0];
     const says = set ? "control meta level ok, the old level" : "current meta level";
     return `${PREAMBLE}${says} is fl_${level}\ndsn exit with code 0\n`;
   };
+  fakeMeta(runtime.host("pg-meta1"), { shell });
+  fakeMeta(runtime.host("pg-meta2"), { isRunning: false });
   await handlers["pg.level"]?.apply(levelIn(runtime));
   expect(await handlers["pg.level"]?.observe(levelIn(runtime))).toMatchObject({ done: true });
   return told;
@@ -40,10 +40,7 @@ function blindIn(runtime: FakeRuntime) {
 /** Two hosts whose meta servers do not run. Any use of a shell fails the test. */
 function downEverywhere() {
   const runtime = new FakeRuntime(["pg-meta1", "pg-meta2"]);
-  runtime.host("pg-meta1").answer = (text) => {
-    if (formatSockets(text, {}) === "" || text === "true") return "";
-    throw new Error(`asked: ${text}`);
-  };
+  for (const host of runtime.hosts.values()) fakeMeta(host, { isRunning: false });
   return { runtime, context: blindIn(runtime) };
 }
 
@@ -58,9 +55,7 @@ test("where no meta runs none is given its level back; one that is out of reach 
   runtime.host("pg-meta2").down = "no answer";
   const hostsList = { name: "hosts_list", section: "zookeeper", type: "FV_STRING", value: "zk1:2181" };
   runtime.host("pg-meta2").dial = async () => httpSaying(JSON.stringify(hostsList));
-  await expect(handlers["pg.blind"]!.undo!(context)).rejects.toThrow(
-    "asked: printf '%s\\n' 'get_meta_level'",
-  );
+  await expect(handlers["pg.blind"]!.undo!(context)).rejects.toThrow("asked: get_meta_level");
 });
 
 describe("the host that the shell was planned on does not come back", () => {
@@ -68,14 +63,13 @@ describe("the host that the shell was planned on does not come back", () => {
   function ledBy2(names: string[]) {
     const runtime = new FakeRuntime(names);
     const told: string[] = [];
-    runtime.host("pg-meta2").answer = (text) => {
-      const sockets = formatSockets(text, { listener: 7 });
-      if (sockets !== undefined) return sockets;
-      const set = /set_meta_level (\w+)/.exec(text)?.[1];
+    const shell = (input: string) => {
+      const set = /set_meta_level (\w+)/.exec(input)?.[1];
       if (set !== undefined) told.push(set);
       const says = set ? "control meta level ok, the old level" : "current meta level";
-      return text === "true" ? "" : `${PREAMBLE}${says} is fl_blind\ndsn exit with code 0\n`;
+      return `${PREAMBLE}${says} is fl_blind\ndsn exit with code 0\n`;
     };
+    fakeMeta(runtime.host("pg-meta2"), { shell });
     const context = blindIn(runtime);
     return { runtime, told, undo: () => handlers["pg.blind"]!.undo!(context) };
   }
@@ -95,10 +89,7 @@ describe("the host that the shell was planned on does not come back", () => {
 
   test("one that was taken out counts as down: where no other runs, nobody is asked", async () => {
     const { runtime, told, undo } = ledBy2(["pg-meta2"]);
-    runtime.host("pg-meta2").answer = (text) => {
-      if (formatSockets(text, {}) === "") return "";
-      throw new Error(`asked: ${text}`);
-    };
+    fakeMeta(runtime.host("pg-meta2"), { isRunning: false });
     await undo();
     expect(told).toEqual([]);
   });

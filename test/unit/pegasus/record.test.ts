@@ -16,21 +16,23 @@ const OVER = { metas: METAS, copiesOver: true };
 /** A running cluster that is blind, recorded from a real one. @param hostsList the list that its meta has loaded */
 const blindCluster = (hostsList: string) => clusterAt("blind", hostsList);
 
-/** A cluster recorded from a real one, except for the level in force. It was set to steady. */
-function clusterAt(level: string, hostsList = SOURCE): FakeRuntime {
-  const runtime = new FakeRuntime(["pg-meta1"]);
-  const host = runtime.host("pg-meta1");
+/** The shell of a cluster recorded from a real one, except for the level in force. It was set to steady. */
+function shellAt(level: string): (input: string) => string {
   const cluster = recordedCluster(
     "shell_cluster_info_blind.txt",
     "shell_nodes_d_blind.txt",
     "shell_ls_a.txt",
   );
-  host.answer = (text) => {
-    if (text.includes("cluster_info")) return cluster.replace(": blind", `: ${level}`);
-    if (text.includes("get_meta_level")) return recordedRun("shell_get_meta_level.txt").stdout;
+  return (input) => {
+    if (input.includes("cluster_info")) return cluster.replace(": blind", `: ${level}`);
+    if (input.includes("get_meta_level")) return recordedRun("shell_get_meta_level.txt").stdout;
     return "";
   };
-  runMeta(host, hostsList);
+}
+
+function clusterAt(level: string, hostsList = SOURCE): FakeRuntime {
+  const runtime = new FakeRuntime(["pg-meta1"]);
+  runMeta(runtime.host("pg-meta1"), hostsList, shellAt(level));
   return runtime;
 }
 
@@ -65,16 +67,14 @@ test("too few replica servers are ALIVE: the level that is given back is the one
 
 test("a recovery goes by the replica servers that are ALIVE: one that was, and has not reported yet, is waited for", async () => {
   const runtime = blindCluster(SOURCE);
-  const host = runtime.host("pg-meta1");
-  const { answer } = host;
   let looks = 0;
-  host.answer = (text, ...more) => {
-    const said = answer?.(text, ...more) ?? "";
-    if (!text.includes("nodes -d") || ++looks > 1) return said;
-    return said
+  runMeta(runtime.host("pg-meta1"), SOURCE, (input) => {
+    const output = shellAt("blind")(input);
+    if (!input.includes("nodes -d") || ++looks > 1) return output;
+    return output
       .replace(/(pg-rep2:34802 +)ALIVE  /, "$1UNALIVE")
       .replace("alive_node_count    : 3", "alive_node_count    : 2");
-  };
+  });
   const nodes = [{ address: "pg-rep2:34802", alive: true }];
   const earlier = { ...RECORD, nodes };
   const record = await recordOn(runtime, { earlier }, { args: { method: "recover" } });
@@ -115,8 +115,8 @@ test.each(["pg.stop", "pg.blind"])(
     const params = kind === "pg.stop" ? { ...OVER, which: "primary" } : OVER;
     const applied = handlers[kind]!.apply(stepIn(runtime, kind, { params, target: TARGET }));
     await expect(applied).rejects.toThrow(Refusal);
-    const texts = runtime.host("pg-meta1").scripts.map(({ text }) => text);
-    expect(texts.join("\n")).not.toMatch(/stop-meta|set_meta_level/);
+    const { calls, userCommands } = runtime.host("pg-meta1");
+    expect(JSON.stringify([calls, userCommands])).not.toMatch(/stop-meta|set_meta_level/);
   },
 );
 

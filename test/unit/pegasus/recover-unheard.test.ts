@@ -1,6 +1,6 @@
 /** Only the meta server that waits for `recover` gets it. If it is gone, the shell would need minutes to give up. */
-import { formatSockets } from "../sockets";
 import { FakeRuntime } from "../runtime";
+import { fakeMeta } from "./running-meta";
 import { handlers, RECORD, stepIn } from "./scene";
 
 const STEP = {
@@ -11,13 +11,7 @@ const STEP = {
 /** Any use of a shell fails the test. */
 function silent(): FakeRuntime {
   const runtime = new FakeRuntime(["pg-meta1", "pg-meta2"]);
-  for (const [, host] of runtime.hosts) {
-    host.answer = (text) => {
-      const sockets = formatSockets(text, {});
-      if (sockets !== undefined) return sockets;
-      throw new Error(`asked: ${text}`);
-    };
-  }
+  for (const host of runtime.hosts.values()) fakeMeta(host, { isRunning: false });
   return runtime;
 }
 

@@ -3,9 +3,9 @@ import { GET_META_LEVEL } from "../../../core/consumers/pegasus/read/meta-level"
 import { askShell, withoutMetas, type ShellPlace } from "../../../core/consumers/pegasus/shell";
 import { DialFailed } from "../../../core/host/contract";
 import { httpSaying } from "../clickhouse/scene";
-import { formatSockets } from "../sockets";
 import { FakeRuntime } from "../runtime";
 import { PREAMBLE } from "./recorded";
+import { fakeMeta } from "./running-meta";
 
 const METAS = ["pg-meta1", "pg-meta2"].map((name) => ({ name, port: 34601, names: [`${name}:34601`] }));
 const PLACE: ShellPlace = {
@@ -22,15 +22,12 @@ const PLACE: ShellPlace = {
 function cluster(running: readonly string[], ...says: string[]) {
   const runtime = new FakeRuntime(["pg-meta1", "pg-meta2"]);
   const asked: string[] = [];
-  for (const [name, host] of runtime.hosts) {
-    host.answer = (text) => {
-      const sockets = formatSockets(text, { listener: running.includes(name) ? 7 : undefined });
-      if (sockets !== undefined) return sockets;
-      if (!text.includes("get_meta_level")) return "";
-      asked.push(/--cluster (\S+)/.exec(text)?.[1] ?? "");
-      return `${PREAMBLE}${says.length > 1 ? says.shift() : says[0]}\ndsn exit with code 0\n`;
-    };
-  }
+  const shell = (input: string, shellCommand: string) => {
+    if (!input.includes("get_meta_level")) return "";
+    asked.push(/--cluster (\S+)/.exec(shellCommand)?.[1] ?? "");
+    return `${PREAMBLE}${says.length > 1 ? says.shift() : says[0]}\ndsn exit with code 0\n`;
+  };
+  for (const [name, host] of runtime.hosts) fakeMeta(host, { isRunning: running.includes(name), shell });
   return { runtime, asked, ask: () => askShell(runtime, PLACE, GET_META_LEVEL) };
 }
 const STEADY = "current meta level is fl_steady";

@@ -6,10 +6,10 @@ import { HostUnreachable } from "../../../core/engine/errors";
 import { pegasusSchema } from "../../../core/consumers/pegasus/args";
 import { offlinePegasus } from "../../../core/consumers/pegasus/observe";
 import { CLUSTER_INFO } from "../../../core/consumers/pegasus/read/cluster-info";
-import { askShell, askShellOnce, type ShellPlace } from "../../../core/consumers/pegasus/shell";
-import { formatSockets } from "../sockets";
+import { askShell, askShellOnce, runShell, type ShellPlace } from "../../../core/consumers/pegasus/shell";
 import { FakeRuntime } from "../runtime";
 import { recordedRun } from "./recorded";
+import { fakeMeta } from "./running-meta";
 
 const NAMES = ["pg-meta1", "pg-meta2", "pg-meta3"];
 const metas = NAMES.map((name) => ({ name, port: 34601, names: [`${name}:34601`] }));
@@ -20,15 +20,13 @@ const ANYWHERE: ShellPlace = { ...PLACE, metas };
 function hostsOf(...names: string[]): FakeRuntime {
   const runtime = new FakeRuntime(names);
   const { stdout } = recordedRun("shell_cluster_info.txt");
-  for (const name of names)
-    runtime.host(name).answer = (text) =>
-      formatSockets(text, { listener: 7 }) ?? (text.includes("run.sh shell") ? stdout : "");
+  for (const host of runtime.hosts.values()) fakeMeta(host, { shell: () => stdout });
   return runtime;
 }
 
 const ask = (runtime: FakeRuntime, place: ShellPlace) => askShell(runtime, place, CLUSTER_INFO);
 const askedOn = (runtime: FakeRuntime) =>
-  [...runtime.hosts.values()].filter(({ scripts }) => scripts.some(({ text }) => text.includes("run.sh")));
+  [...runtime.hosts.values()].filter((host) => host.callsTo(runShell).length > 0);
 
 test("a text is frozen with every meta's host, a place of the user's own as it is", () => {
   const host = (name: string) => ({ connection: { host: name } });
@@ -62,22 +60,20 @@ test("it is asked on the next host where one is out of reach, or was removed fro
 
 test("on one host alone where that lets us in, whatever the shell says", async () => {
   const runtime = hostsOf("pg-meta1", "pg-meta2", "pg-meta3");
-  runtime.host("pg-meta1").answer = (text) => formatSockets(text, { listener: 7 }) ?? "no such shell";
+  fakeMeta(runtime.host("pg-meta1"), { shell: () => "no such shell" });
   expect(await ask(runtime, ANYWHERE)).toMatchObject({ ok: false });
   expect(askedOn(runtime).map(({ name }) => name)).toEqual(["pg-meta1"]);
 });
 
 test("what was under way when its host was lost is not asked again on another", async () => {
   const runtime = hostsOf("pg-meta1", "pg-meta2", "pg-meta3");
-  runtime.host("pg-meta1").answer = (text) => {
-    const sockets = formatSockets(text, { listener: 7 });
-    if (sockets !== undefined || text === "true") return sockets ?? "";
+  runtime.host("pg-meta1").on(runShell, () => {
     throw new HostUnreachable("pg-meta1", {
       code: "ssh-unreachable",
       reason: "the connection was lost",
       fix: "Try again.",
     });
-  };
+  });
   await expect(ask(runtime, ANYWHERE)).rejects.toThrow("pg-meta1: the connection was lost");
   expect(askedOn(runtime).map(({ name }) => name)).toEqual(["pg-meta1"]);
 });

@@ -1,8 +1,8 @@
 /** When a fenced meta server may stay as it is because its host never comes back. */
 import { HostUnreachable } from "../../../core/engine/errors";
-import { formatSockets } from "../sockets";
 import { FakeRuntime } from "../runtime";
 import { PREAMBLE, recordedRun } from "./recorded";
+import { fakeMeta } from "./running-meta";
 import { handlers, stepIn } from "./scene";
 
 const GONE = new HostUnreachable("pg-meta2", {
@@ -15,8 +15,7 @@ const METAS = ["pg-meta1", "pg-meta2"].map((name) => ({ name, port: 34601, names
 /** @param says what the shell on pg-meta1 answers to cluster_info */
 function canStayStopped(says: string, failure: Error = GONE, args: object = {}): Promise<boolean> {
   const runtime = new FakeRuntime(["pg-meta1", "pg-meta2"]);
-  runtime.host("pg-meta1").answer = (text) =>
-    formatSockets(text, { listener: 7 }) ?? (text.includes("cluster_info") ? says : "");
+  fakeMeta(runtime.host("pg-meta1"), { shell: (input) => (input.includes("cluster_info") ? says : "") });
   runtime.host("pg-meta2").down = "no route";
   const params = { metas: METAS, shellOn: "pg-meta2", copiesOver: false, which: "backup" };
   return handlers["pg.stop"]!.canSkipUndo!(

@@ -9,9 +9,9 @@ import {
   observeSettings,
   saveSettings,
 } from "../../../core/consumers/pegasus/table-settings";
-import { formatSockets } from "../sockets";
 import { FakeRuntime } from "../runtime";
 import { PREAMBLE, recordedCluster, recordedRun } from "./recorded";
+import { fakeMeta } from "./running-meta";
 import { handlers, LEASE, RECORD, stepIn } from "./scene";
 
 const DENIES = { "replica.deny_client_request": "reconfig*write", "replica.slow_query_threshold": "50" };
@@ -24,12 +24,10 @@ const SOME = recordedRun("shell_get_app_envs_j.txt");
 const NONE = recordedRun("shell_get_app_envs_j_none.txt");
 const bodyOf = ({ stdout }: { stdout: string }) => stdout.slice(stdout.indexOf("\nOK\n") + 1, -END.length);
 
-/** Running metas. Their shell prints what `answer` returns for the script that runs it. */
-function runtimeWith(answer: (script: string) => string): FakeRuntime {
+/** Running metas. Their shell prints what `answer` returns for its input. */
+function runtimeWith(answer: (input: string) => string): FakeRuntime {
   const runtime = new FakeRuntime(METAS.map(({ name }) => name));
-  for (const host of runtime.hosts.values())
-    host.answer = (text) =>
-      formatSockets(text, { listener: 7 }) ?? (text.includes(SHELL.run) ? answer(text) : "");
+  for (const host of runtime.hosts.values()) fakeMeta(host, { shell: answer });
   return runtime;
 }
 
@@ -63,11 +61,9 @@ test.each([
 
 test("450 tables with envs take three runs of the shell, and a table without envs is not asked", async () => {
   let runs = 0;
-  const runtime = runtimeWith((script) => {
+  const runtime = runtimeWith((input) => {
     runs++;
-    const answers = [...script.matchAll(/use (t\d+)/g)].map(
-      ([, name]) => `{"app_envs": {"of": "${name}"}}\n`,
-    );
+    const answers = [...input.matchAll(/use (t\d+)/g)].map(([, name]) => `{"app_envs": {"of": "${name}"}}\n`);
     return PREAMBLE + answers.join("") + END;
   });
   const ids = Array.from({ length: 450 }, (_, at) => at + 2);
@@ -99,14 +95,14 @@ describe("before the metas stop", () => {
   );
   const EARLIER = { isCurrent: true, tables: [table(3, { of: "the last move" })] };
 
-  async function record(answer: (script: string) => string, more: JsonObject = {}) {
+  async function record(answer: (input: string) => string, more: JsonObject = {}) {
     const runtime = runtimeWith(answer);
     await saveSettings(runtime, PLACE, EARLIER);
     const params = { metas: METAS, copiesOver: false, strict: false, lease: LEASE, ...more };
     const result = await handlers["pg.record"]!.apply(stepIn(runtime, "pg.record", { params }));
     return { result, saved: await loadSettings(runtime, { ...PLACE, metas: METAS.slice(1) }) };
   }
-  const answering = (script: string) => (script.includes("get_app_envs") ? SOME.stdout : cluster);
+  const answering = (input: string) => (input.includes("get_app_envs") ? SOME.stdout : cluster);
   const earlier = { ...RECORD, hostsList: "10.0.0.1:2181", recovers: true };
 
   test("the values go to every meta's host, and not into the journal", async () => {
@@ -123,7 +119,7 @@ describe("before the metas stop", () => {
   });
 
   test("if no meta tells them, a move forward stops, and a rescue knows that the saved ones are old", async () => {
-    const mute = (script: string) => (script.includes("get_app_envs") ? PREAMBLE + END : cluster);
+    const mute = (input: string) => (input.includes("get_app_envs") ? PREAMBLE + END : cluster);
     await expect(record(mute, { strict: true })).rejects.toThrow(
       "The envs must be known before the metas stop",
     );

@@ -4,7 +4,7 @@ import { isTakenOut, MigrationError } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import { sideParam } from "../../../zookeeper/steps/definition/define-step";
-import { SERVICE_TIMEOUT_MS } from "../../steps/service";
+import { runServiceCommand } from "../../steps/service";
 import { serverOf } from "../asked-server";
 import { addBlock, isBlocked, removeBlock, type Block } from "../block";
 import { connected } from "../../connected";
@@ -53,8 +53,7 @@ export const blockServer = defineClickHouseStep({
     const { host, consumer } = context;
     await removeBlock(blockOf(context));
     // A server that has lost its rules by a reboot was stopped instead.
-    if ((await isStopped(context)).done)
-      await host.command(consumer.restart, [], { timeoutMs: SERVICE_TIMEOUT_MS });
+    if ((await isStopped(context)).done) await runServiceCommand(host, consumer.restart);
   },
   canSkipUndo: async ({ step }, failure) => isTakenOut(failure, step.host),
 });

@@ -11,7 +11,7 @@ import {
   type StoppedConsumerServer,
 } from "../../../journal/unexpected-starts";
 import { nameParam } from "../../../zookeeper/steps/definition/define-step";
-import { SERVICE_TIMEOUT_MS } from "../../steps/service";
+import { runServiceCommand } from "../../steps/service";
 import { isBlocked } from "../block";
 import { connected } from "../../connected";
 import type { ReplicaServerFacts } from "../observe";
@@ -64,7 +64,7 @@ export const ensureServerIsDown = defineClickHouseStep({
     const { host, consumer, runtime } = context;
     const { done: isOnJoined, found } = await connected(host, context);
     if (!isOnJoined) await recordUnexpectedStart(runtime, serverOf(context), found);
-    await host.command(consumer.stop, [], { timeoutMs: SERVICE_TIMEOUT_MS });
+    await runServiceCommand(host, consumer.stop);
     return resultOf(context);
   },
 });

@@ -15,7 +15,7 @@ import { elementOf, readLoaded, readSessions, type Loaded } from "../loaded";
 import type { ReplicaServerFacts } from "../observe";
 import { query, reload, type ClickHouseServer } from "../query";
 import { readVersion, reloadsZooKeeper } from "../version";
-import { SERVICE_TIMEOUT_MS } from "../../steps/service";
+import { runServiceCommand, SERVICE_TIMEOUT_MS } from "../../steps/service";
 import { defineClickHouseStep, type Context, type Subject } from "./define";
 
 export function reconnectStep(subject: Subject, { name, version }: ReplicaServerFacts): Step {
@@ -99,7 +99,7 @@ async function reloadUntilItWorks(context: Context): Promise<void> {
 }
 
 async function restartServer(context: Context): Promise<void> {
-  await context.host.command(context.consumer.restart, [], { timeoutMs: SERVICE_TIMEOUT_MS });
+  await runServiceCommand(context.host, context.consumer.restart);
   await waitFor(() => answers(serverOf(context)), { timeoutMs: SERVICE_TIMEOUT_MS });
 }
 

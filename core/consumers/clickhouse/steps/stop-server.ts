@@ -2,37 +2,16 @@
  * Stops a server before the data moves. If the ensemble that is left goes on serving others, nothing else would end the
  * server's writes.
  */
-import { z } from "zod";
-import { isTakenOut } from "../../../engine/errors";
-import type { Observation, Step } from "../../../engine/step";
+import type { Observation } from "../../../engine/step";
 import { isListening } from "../../../host/sockets";
-import { SERVICE_TIMEOUT_MS } from "../../steps/service";
+import { defineStopStep } from "../../steps/service";
+import { clickhouseSchema } from "../args";
 import { portOf } from "../asked-server";
-import type { ReplicaServerFacts } from "../observe";
-import { defineClickHouseStep, type Context, type Subject } from "./define";
+import type { Context } from "./define";
 
-export function stopServerStep(subject: Subject, { name }: ReplicaServerFacts): Step {
-  return stopServer.step(subject, {
-    id: `stop ${subject.consumer.name} ${name}`,
-    host: name,
-    params: {},
-    lasting: true,
-  });
-}
-
-export const stopServer = defineClickHouseStep({
-  kind: "ck.stop",
-  role: "fence",
-  params: z.object({}),
+export const { definition: stopServer, plan: stopServerStep } = defineStopStep("ck.stop", clickhouseSchema, {
   describe: () => ({ action: "stop ClickHouse", undo: "start ClickHouse" }),
-  observe: isStopped,
-  async apply({ host, consumer }) {
-    await host.command(consumer.stop, [], { timeoutMs: SERVICE_TIMEOUT_MS });
-  },
-  async undo({ host, consumer }) {
-    await host.command(consumer.restart, [], { timeoutMs: SERVICE_TIMEOUT_MS });
-  },
-  canSkipUndo: async ({ step }, failure) => isTakenOut(failure, step.host),
+  observeStopped: isStopped,
 });
 
 export async function isStopped({ host, consumer }: Context): Promise<Observation<never>> {

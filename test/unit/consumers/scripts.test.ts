@@ -1,0 +1,94 @@
+/** The consumers' small scripts and their parsers, run by this machine's shell. */
+import { execFileSync } from "node:child_process";
+import {
+  closeSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  openSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
+import { hostname, tmpdir } from "node:os";
+import { join } from "node:path";
+import { findStatusFile } from "../../../core/consumers/clickhouse/identify-cluster";
+import { findMergedConfig } from "../../../core/consumers/clickhouse/loaded";
+import { findSameFiles, listFiles } from "../../../core/consumers/clickhouse/observe";
+import { findService } from "../../../core/consumers/clickhouse/recognize";
+import { readInstalledVersion } from "../../../core/consumers/clickhouse/version";
+import { readHostNames } from "../../../core/consumers/pegasus/observe";
+import { runShell } from "../../../core/consumers/pegasus/shell";
+import { hasExited } from "../../../core/consumers/steps/old-sessions";
+import { renderCommand } from "../../../core/host/script";
+import { shellHost } from "../shell";
+
+const host = shellHost("app1", "systemctl() { return 3; }");
+let folder: string;
+beforeEach(() => (folder = mkdtempSync(join(tmpdir(), "consumer scripts-"))));
+afterEach(() => rmSync(folder, { recursive: true }));
+
+function createFile(name: string, content = ""): string {
+  const path = join(folder, name);
+  writeFileSync(path, content, { mode: 0o755 });
+  return path;
+}
+
+test("tells a running process from one that has exited", async () => {
+  expect(await host.query(hasExited, { pid: process.pid })).toBe(false);
+  expect(await host.query(hasExited, { pid: Number(execFileSync("sh", ["-c", "echo $$"])) })).toBe(true);
+});
+
+describe("ClickHouse", () => {
+  test("reads the version of the installed binary", async () => {
+    const installed = shellHost("ck1", `PATH="${folder}:$PATH"`);
+    createFile("clickhouse-server", "#!/bin/sh\necho 'ClickHouse server version 25.8.2.1 (official build).'");
+    expect(await installed.query(readInstalledVersion, {})).toBe("25.8.2.1");
+    createFile("clickhouse-server", "#!/bin/sh\nexit 127");
+    expect(await installed.query(readInstalledVersion, {})).toBeUndefined();
+  });
+
+  test("finds the merged server configuration among other files", async () => {
+    createFile("users.xml", "<clickhouse><users/></clickhouse>");
+    expect(await host.query(findMergedConfig, { folder })).toBeUndefined();
+    const main = createFile("main.xml", "<clickhouse><http_port>8123</http_port></clickhouse>");
+    expect(await host.query(findMergedConfig, { folder })).toBe(main);
+  });
+
+  test("lists regular files, and recognizes a file through a link", async () => {
+    const files = [createFile("a.xml"), createFile("b.xml")];
+    mkdirSync(join(folder, "c.xml"));
+    expect(await host.query(listFiles, { args: [folder, join(folder, "missing")] })).toEqual(files);
+    const path = join(folder, "link");
+    symlinkSync("b.xml", path);
+    expect(await host.query(findSameFiles, { path, args: files })).toEqual([files[1]]);
+  });
+
+  test("finds the init script and the open status file", async () => {
+    expect(await host.query(findService, { initScript: join(folder, "init") })).toBeUndefined();
+    expect(await host.query(findService, { initScript: createFile("init") })).toBe("script");
+    const status = createFile("status");
+    const descriptor = openSync(status, "r");
+    expect(await host.query(findStatusFile, { pid: process.pid })).toBe(status);
+    closeSync(descriptor);
+  });
+});
+
+describe("Pegasus", () => {
+  test("reads the host's name", async () => {
+    expect(await host.query(readHostNames, {})).toContain(hostname());
+  });
+
+  test("pipes the input to the user's shell command unchanged, also on the operator's machine", async () => {
+    const params = { shellCommand: "cat | cat # a comment", input: "use 't$1'\nls \\n FILE", hasFile: false };
+    expect((await host.exec(runShell, params)).stdout).toBe(`${params.input}\n`);
+    expect(String(execFileSync("sh", ["-c", renderCommand(runShell, params)]))).toBe(`${params.input}\n`);
+  });
+
+  test.each(["a:1\nb:1", ""])("passes the content %j in a temporary file", async (fileContent) => {
+    const shellCommand = '{ read -r path; echo "$path"; cat "$path"; }';
+    const { stdout } = await host.exec(runShell, { shellCommand, input: "FILE", hasFile: true, fileContent });
+    const [path = "", ...lines] = stdout.split("\n");
+    expect([existsSync(path), lines.join("\n")]).toEqual([false, fileContent]);
+  });
+});
