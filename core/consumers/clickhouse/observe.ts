@@ -106,14 +106,13 @@ async function observeServer(server: ClickHouseServer, context: Context): Promis
       readVersion(server),
     ]);
     const known = { name, configuration, version, ...sortEnsembles(configuration) };
-    const reloads = reloadsZooKeeper(version);
     const [obstacles, blockable, answers] = await Promise.all([
       Promise.all(
         configuration.edited.map(async ({ path }) => [path, await checkReplace(host, path)] as const),
       ),
-      reloads && operation === "move" ? observeBlockable(server) : undefined,
-      // Writers wait for the plan of a repointing, so a server that reloads is not asked about its tables.
-      reloads && operation === "repoint" ? {} : askServer(server, known, context),
+      operation === "move" && reloadsZooKeeper(version) ? observeBlockable(server) : undefined,
+      // Writers are paused while a repointing is planned, and that plan does not depend on the tables.
+      operation === "repoint" ? {} : askServer(server, known, context),
     ]);
     return { ...known, obstacles: new Map(obstacles), blockable, ...answers };
   } catch (error) {
@@ -140,7 +139,7 @@ async function askServer(
   const { unread } = known.configuration;
   try {
     const replicas = await readReplicas(server, known.staying);
-    if (context.operation === "repoint" || context.past.fencedBy !== undefined) return { replicas };
+    if (context.past.fencedBy !== undefined) return { replicas };
     if (unread && !(unread instanceof Refusal)) throw unread;
     await checkSeesAllTables(server);
     const [preflight, impact] = await Promise.all([

@@ -210,3 +210,15 @@ test.each([
   const facts = await observeClickHouse({ ...move, runtime, past: NEVER_MOVED, operation: "move" });
   expect(checkClickHouse({ ...move, facts }, true).map(formatProblem)).toEqual(expected);
 });
+
+test.each(["18.16.1", "25.8.2.1"])(
+  "planning a repointing does not read the tables of %s",
+  async (version) => {
+    const runtime = new FakeRuntime(["ck1", "zk-old1"]);
+    const server = play(runtime.host("ck1"), { loaded: MAIN, version }, { [FILE]: xml(MAIN) });
+    const move = moving(clickhouseArgs({ hosts: { ck1: { connection: { host: "10.0.0.31" } } } }));
+    const facts = await observeClickHouse({ ...move, runtime, past: NEVER_MOVED, operation: "repoint" });
+    expect(checkClickHouse({ ...move, facts }, false)).toEqual([]);
+    expect(server.asked.filter((sql) => sql.includes("system.replicas"))).toEqual([]);
+  },
+);
