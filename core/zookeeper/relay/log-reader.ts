@@ -4,7 +4,10 @@
  * A log is not the history of its ensemble. Its end may not be committed yet, so the caller says how far to read. And a
  * server that was sent a snapshot when it joined a leader (`Learner.syncWithLeader`) has no log of what it had missed,
  * and keeps what it should have forgotten. Within an epoch the zxids show that. At the end of an epoch, only the name of
- * that snapshot does.
+ * that snapshot does (`findGap`).
+ *
+ * Unlike `streamLogs`, this reads small ranges: each takes one round trip, and the host does not have to scan the
+ * preallocated zeros behind the last record. Both matter when polling, and during the write pause.
  */
 import { Readable } from "node:stream";
 import { setTimeout as pause } from "node:timers/promises";
@@ -15,7 +18,7 @@ import { parseFileName, showZxid } from "../protocol/files/file-name";
 import { unread, walkLog } from "../protocol/files/log";
 import { FRAME_BYTES, type LogEnd } from "../protocol/files/log-end";
 import { zxidIn } from "../protocol/files/txn";
-import { counterOf, zxidOrder } from "../protocol/files/zxid-order";
+import { counterOf, findGap, zxidOrder } from "../protocol/files/zxid-order";
 import { listFiles, logsFrom } from "../server/data/data-directory";
 import type { LogPosition } from "../server/data/walk-logs";
 import { MAX_FIELD_BYTES } from "../protocol/files/jute-stream";
@@ -183,14 +186,9 @@ export class LogReader {
 
   /** That the epoch of {@link last} ends there, and that all epochs up to `next` are empty. */
   private checkNothingBefore(next: bigint | undefined, { snapshots }: Files): void {
-    const { last } = this;
-    const zxids = snapshots.map(({ name }) => zxidOf(name));
-    if (!this.hasLast && counterOf(last) !== 0n && !zxids.includes(last))
-      throw this.gap("a log that does not have that one");
-    const sent = zxids.find((zxid) => zxid > last && (next === undefined || zxid < next));
-    if (sent !== undefined) throw this.gap(`a snapshot of ${showZxid(sent)}, and no log up to it`);
-    // Such a snapshot may have been purged.
-    if (zxids.length > 0 && zxids.every((zxid) => zxid > last)) throw this.gap("only later snapshots");
+    const snapshotZxids = snapshots.map(({ name }) => zxidOf(name));
+    const found = findGap(this.last, next, { snapshotZxids, strict: { hasLast: this.hasLast } });
+    if (found !== undefined) throw this.gap(found);
   }
 
   private list(): Promise<Files> {

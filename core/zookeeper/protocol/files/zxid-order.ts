@@ -5,6 +5,8 @@
  * a log record. A new leader starts a new epoch at counter 1. The files of one server cannot show whether the end of an
  * epoch is missing, so we report every change of epoch.
  */
+import { showZxid } from "./file-name";
+
 const COUNTER = 0xffff_ffffn;
 
 export function epochOf(zxid: bigint): bigint {
@@ -22,4 +24,45 @@ export function zxidOrder(previous: bigint, next: bigint): ZxidOrder {
   if (next === previous + 1n) return "next";
   if (next <= previous) return "backwards";
   return epochOf(next) > epochOf(previous) && counterOf(next) === 1n ? "new-epoch" : "gap";
+}
+
+/** What the rest of a server's files show about the end of an epoch. */
+export interface EpochEvidence {
+  /** A server that was sent a snapshot by its leader has no log of what it had missed (`Learner.syncWithLeader`). */
+  readonly snapshotZxids: readonly bigint[];
+  /**
+   * Demands proof that nothing is missing, instead of only looking for a missing transaction. The relay needs this,
+   * because it moves between the logs of different servers and passes on whatever it reads. `hasLast` is whether this
+   * server's log contains `last`, which another server may have logged without ever committing it.
+   */
+  readonly strict?: { readonly hasLast: boolean };
+}
+
+/**
+ * Decides whether transactions may be missing from a server's logs after `last`.
+ *
+ * @param next the following transaction in the logs, or undefined at their end. A repeated transaction is no gap.
+ * @returns what was found instead of the next transaction, or undefined if there is no gap
+ */
+export function findGap(
+  last: bigint,
+  next: bigint | undefined,
+  { snapshotZxids, strict }: EpochEvidence,
+): string | undefined {
+  if (next !== undefined) {
+    const order = zxidOrder(last, next);
+    if (order === "gap") return `${showZxid(next)} as the next transaction`;
+    if (order !== "new-epoch") return undefined;
+  }
+  if (strict && !strict.hasLast && counterOf(last) !== 0n && !snapshotZxids.includes(last))
+    return "a log that does not have that one";
+  // A counter of 0 begins an epoch and is no transaction, but such a snapshot may still replace the end of a log.
+  const skipped = snapshotZxids.find(
+    (zxid) => zxid > last && (next === undefined || zxid < next) && (strict || counterOf(zxid) > 0n),
+  );
+  if (skipped !== undefined) return `a snapshot of ${showZxid(skipped)}, and no log up to it`;
+  // The snapshot that would show the gap may have been purged.
+  if (strict && snapshotZxids.length > 0 && snapshotZxids.every((zxid) => zxid > last))
+    return "only later snapshots";
+  return undefined;
 }

@@ -3,7 +3,7 @@ import type { Host } from "../../../host/contract";
 import { parseFileName } from "../../protocol/files/file-name";
 import { changesOf, type Txn } from "../../protocol/files/txn";
 import { OpCode } from "../../protocol/files/txn-types";
-import { counterOf, zxidOrder } from "../../protocol/files/zxid-order";
+import { findGap } from "../../protocol/files/zxid-order";
 import { headerOf, isRelayed } from "../../protocol/mark";
 import { listFiles, type Folders, type NamedFile } from "./data-directory";
 import { walkLogs, type LogPosition } from "./walk-logs";
@@ -31,8 +31,7 @@ export async function changesAfter(
   const safe = BigInt(since.zxid);
   const { snapshots, logs } = await listFiles(host, folders);
   const changes = new Set<string>();
-  // A follower has no log of what its leader sent it as a snapshot. A counter of 0 begins an epoch, and is no transaction.
-  const snapshotZxids = snapshots.map(toZxid).filter((zxid) => counterOf(zxid) > 0n);
+  const evidence = { snapshotZxids: snapshots.map(toZxid) };
   // Autopurge deletes the oldest files. If the rest begins with a new epoch, the zxids alone do not show that.
   let isStartMissing =
     snapshots.length > 0 &&
@@ -43,10 +42,7 @@ export async function changesAfter(
   let last = safe;
   const unread = { dataLogDir: folders.dataLogDir, logs, after: safe, end: since.end };
   const isIntact = await walkLogs(host, unread, (txn, file, payload) => {
-    const order = zxidOrder(last, txn.zxid);
-    const skipsSnapshot =
-      order === "new-epoch" && snapshotZxids.some((zxid) => last < zxid && zxid < txn.zxid);
-    if (order === "gap" || skipsSnapshot) {
+    if (findGap(last, txn.zxid, evidence)) {
       if (last === safe) isStartMissing = true;
       else hasGap = true;
     }
@@ -58,7 +54,7 @@ export async function changesAfter(
     }
     for (const write of writesOf(file, txn)) changes.add(write);
   });
-  const isComplete = isIntact && !isStartMissing && !hasGap && snapshotZxids.every((zxid) => zxid <= last);
+  const isComplete = isIntact && !isStartMissing && !hasGap && !findGap(last, undefined, evidence);
   return isComplete || changes.size > 0 ? [...changes] : undefined;
 }
 

@@ -1,6 +1,8 @@
 /** Reads the transactions after a given zxid from a server's logs. The server need not run. */
 import type { Host } from "../../../host/contract";
+import type { LogFacts } from "../../protocol/files/chain-logs";
 import { drain } from "../../protocol/files/drain";
+import { parseFileName } from "../../protocol/files/file-name";
 import { unread, walkLog } from "../../protocol/files/log";
 import { txnOf, type Txn } from "../../protocol/files/txn";
 import { logsFrom, type NamedFile } from "./data-directory";
@@ -26,15 +28,50 @@ export async function walkLogs(
   { dataLogDir, logs, after, end }: Logs,
   visit: (txn: Txn, file: string, payload: Buffer) => void,
 ): Promise<boolean> {
-  let isIntact = true;
-  for (const name of logsFrom(logs, after)) {
-    const start = name === end?.log ? end.bytes : 0;
-    const bytes = await host.readStream(`${dataLogDir}/version-2/${name}`, { start, withoutPadding: true });
-    const walk = walkLog(unread(name, start), bytes as AsyncIterable<Buffer>, (payload) => {
+  const files = { dataLogDir, names: logsFrom(logs, after), start: end };
+  const read = await drain(
+    streamLogs(host, files, (payload, file) => {
       const txn = txnOf(payload);
-      if (txn.zxid > after) visit(txn, name, payload);
+      if (txn.zxid > after) visit(txn, file, payload);
+    }),
+  );
+  return read.every(({ verdict }) => verdict.end.kind !== "corrupt");
+}
+
+interface LogFiles {
+  readonly dataLogDir: string;
+  /** Oldest first. */
+  readonly names: readonly string[];
+  /** The offset of a record at which to begin in one of the logs. @default each is read from its beginning */
+  readonly start: LogPosition | undefined;
+}
+
+/**
+ * Streams logs to their ends and visits every intact record. Yields before it waits for input, so that the caller sets
+ * the pace.
+ *
+ * @returns a verdict for each log. Damage is reported there, and is not thrown.
+ */
+export async function* streamLogs(
+  host: Host,
+  { dataLogDir, names, start }: LogFiles,
+  visit: (payload: Buffer, file: string) => void,
+): AsyncGenerator<void, LogFacts[], void> {
+  const logs: LogFacts[] = [];
+  for (const name of names) {
+    // The first record is skipped when reading begins in the middle, so the file name stands in for its zxid.
+    const skipped =
+      name === start?.log
+        ? { ...unread(name, start.bytes), firstZxid: parseFileName(name)?.zxid }
+        : unread(name);
+    const bytes = await host.readStream(`${dataLogDir}/version-2/${name}`, {
+      start: skipped.usedBytes,
+      withoutPadding: true,
     });
-    if ((await drain(walk)).end.kind === "corrupt") isIntact = false;
+    const verdict = yield* walkLog(skipped, bytes as AsyncIterable<Buffer>, (payload) =>
+      visit(payload, name),
+    );
+    logs.push({ name, verdict });
   }
-  return isIntact;
+  return logs;
 }

@@ -7,15 +7,15 @@
  */
 import { Refusal } from "../../../engine/errors";
 import type { Host } from "../../../host/contract";
-import { chainLogs, type Chain, type LogFacts } from "../../protocol/files/chain-logs";
+import { chainLogs, type Chain } from "../../protocol/files/chain-logs";
 import { reachesServer } from "../../protocol/files/choose-set";
 import { NO_LOG_PATTERN, parseFileName, showZxid } from "../../protocol/files/file-name";
-import { unread, walkLog } from "../../protocol/files/log";
 import { TailWriter, type WrittenTail, type TailOptions } from "../../protocol/files/tail-writer";
 import { zxidIn } from "../../protocol/files/txn";
 import type { CopiedSet } from "../seed/copy-set";
 import { type Folders, listFiles, logsFrom } from "../../server/data/data-directory";
 import { checkTail, type ServerLimits } from "../seed/unfit";
+import { streamLogs } from "../../server/data/walk-logs";
 import { writeToEach } from "../../server/data/write-to-each";
 import { SAFE_PATHS } from "../../../host/safe-paths";
 
@@ -83,31 +83,24 @@ async function* copyTail(
 ): AsyncGenerator<Buffer, Chain, void> {
   const where = `${from.name}:${folders.dataLogDir}`;
   const { logs: present } = await listFiles(from, folders);
-  const logs: LogFacts[] = [];
   const names = last
     ? present.map((log) => log.name).filter((name) => !isBefore(name, last.log))
     : logsFrom(present, after);
-  for (const name of names) {
-    const staged = name === last?.log ? last : undefined;
-    const begin = staged
-      ? { ...unread(name, staged.offset), firstZxid: parseFileName(name)?.zxid }
-      : unread(name);
-    const stream = await from.readStream(`${folders.dataLogDir}/version-2/${name}`, {
-      start: begin.usedBytes,
-      withoutPadding: true,
-    });
-    let first: bigint | undefined;
-    const walk = walkLog(begin, stream as AsyncIterable<Buffer>, (payload) => {
-      first ??= zxidIn(payload);
-      writer.add(payload);
-    });
-    let step = await walk.next();
-    for (; !step.done; step = await walk.next()) yield* writer.take();
-    if (staged && first !== after) throw cutBack(`${where}/${name}`, after, first);
-    logs.push({ name, verdict: step.value });
-  }
-  if (last && logs[0]?.name !== last.log) throw cutBack(`${where}/${last.log}`, after, undefined);
-  const chain = chainLogs(where, { name: "what was staged", zxid: after }, logs);
+  const start = last && { log: last.log, bytes: last.offset };
+  /** The staged log, until its first record has turned out to be the last staged transaction. */
+  let unconfirmedLog = last?.log;
+  const stream = streamLogs(from, { dataLogDir: folders.dataLogDir, names, start }, (payload, file) => {
+    if (unconfirmedLog !== undefined) {
+      const found = file === unconfirmedLog ? zxidIn(payload) : undefined;
+      if (found !== after) throw cutBack(`${where}/${unconfirmedLog}`, after, found);
+      unconfirmedLog = undefined;
+    }
+    writer.add(payload);
+  });
+  let step = await stream.next();
+  for (; !step.done; step = await stream.next()) yield* writer.take();
+  if (unconfirmedLog !== undefined) throw cutBack(`${where}/${unconfirmedLog}`, after, undefined);
+  const chain = chainLogs(where, { name: "what was staged", zxid: after }, step.value);
   const problems = [...chain.problems, ...reachesServer(where, chain.lastZxid, atLeast)];
   if (problems.length > 0) throw new Refusal(problems);
   writer.finish();
