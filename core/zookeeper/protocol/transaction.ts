@@ -5,9 +5,8 @@
  * parent's count of children, from which sequence numbers are made. Their zxids and times differ. So does the digest
  * that 3.6 and later append.
  */
-import type { JuteReader } from "./client/jute";
 import { inOlderTerms } from "./files/older-txn";
-import { partsOf, readBody, skipAcls, txnOf, type Txn } from "./files/txn";
+import { decodeTxn, txnOf, type Txn, type TxnPart } from "./files/txn";
 import { collectTypes, OpCode, UNKNOWN_TO_34 } from "./files/txn-types";
 import { TXN_HEADER_BYTES } from "./files/log-end";
 import { OWN_SESSION } from "./mark";
@@ -25,7 +24,7 @@ const NEVER_RELAYED: ReadonlySet<number> = new Set([OpCode.create2, OpCode.delet
 /** @param knowsContainers whether the servers that follow run 3.5 or later */
 export function inTermsOf(knowsContainers: boolean, payload: Buffer): Txn {
   const txn = txnOf(inOlderTerms(WHERE, payload, knowsContainers ? NEVER_RELAYED : UNKNOWN_TO_34));
-  const body = withoutDigest(txn.type, txn.body);
+  const body = txn.body.subarray(0, decodeTxn(WHERE, txn).byteLength);
   return {
     ...txn,
     clientId: txn.clientId === 0n ? OWN_SESSION : txn.clientId,
@@ -41,73 +40,13 @@ export function createsExpiring(payload: Buffer): boolean {
 }
 
 /** Whether it changes nothing: a request that failed, or a multi with a part that failed. */
-export function isFailed({ type, body }: Pick<Txn, "type" | "body">): boolean {
-  if (type === OpCode.error) return true;
-  return type === OpCode.multi && partsOf(WHERE, body).some((part) => part.type === OpCode.error);
+export function isFailed(txn: TxnPart): boolean {
+  if (txn.type === OpCode.error) return true;
+  return txn.type === OpCode.multi && decodeTxn(WHERE, txn).parts.some(({ type }) => type === OpCode.error);
 }
 
 function extendTimeoutIn(createSession: Buffer): Buffer {
   const extended = Buffer.alloc(4);
   extended.writeInt32BE(extendTimeout(createSession.readInt32BE(), SESSION_MS));
   return extended;
-}
-
-function withoutDigest(type: number, body: Buffer): Buffer {
-  return readBody(WHERE, body, (fields) => {
-    skipFields(type, fields);
-    return body.subarray(0, fields.position);
-  });
-}
-
-function skipFields(type: number, fields: JuteReader): void {
-  switch (type) {
-    case OpCode.create:
-    case OpCode.create2:
-      skipNode(fields);
-      fields.skip(1 + 4); // ephemeral, parentCversion
-      return;
-    case OpCode.createContainer:
-      skipNode(fields);
-      fields.skip(4);
-      return;
-    case OpCode.createTTL:
-      skipNode(fields);
-      fields.skip(4 + 8); // parentCversion, ttl
-      return;
-    case OpCode.delete:
-    case OpCode.deleteContainer:
-      fields.buffer();
-      return;
-    case OpCode.setData:
-    case OpCode.reconfig:
-      fields.buffer();
-      fields.buffer();
-      fields.skip(4);
-      return;
-    case OpCode.setACL:
-      fields.buffer();
-      skipAcls(fields);
-      fields.skip(4);
-      return;
-    case OpCode.check:
-      fields.buffer();
-      fields.skip(4);
-      return;
-    case OpCode.multi:
-      fields.vector(() => fields.skip(4).buffer());
-      return;
-    case OpCode.createSession:
-    case OpCode.error:
-      fields.skip(4);
-      return;
-    // From 3.6 on, closeSession lists the ephemerals that are deleted. They follow from the session.
-    default:
-      return;
-  }
-}
-
-function skipNode(fields: JuteReader): void {
-  fields.buffer();
-  fields.buffer();
-  skipAcls(fields);
 }

@@ -9,8 +9,8 @@
  * Sequential znodes already have their final names, so they are created by these names. A transaction has the version
  * after the change, and the request asks for the one before it. So it fails at once if the tree is not the same. Pure.
  */
-import { JuteReader, JuteWriter } from "../protocol/client/jute";
-import { partsOf, readBody, skipAcls, type Txn } from "../protocol/files/txn";
+import { JuteWriter } from "../protocol/client/jute";
+import { decodeTxn, type TxnPart } from "../protocol/files/txn";
 import { OpCode, txnName } from "../protocol/files/txn-types";
 import { unframed } from "../protocol/quorum-packet";
 import { WHERE } from "../protocol/transaction";
@@ -19,58 +19,51 @@ import { WHERE } from "../protocol/transaction";
 const Flag = { persistent: 0, ephemeral: 1, container: 4, ttl: 5 } as const;
 
 /** @param txn in the terms of the servers that get it (`transaction.ts`). It must not be a failed one. */
-export function requestOf(txn: Change): Buffer {
+export function requestOf(txn: TxnPart): Buffer {
   const request = new JuteWriter(txn.body.length + 64);
-  readBody(WHERE, txn.body, (fields) => write(request, txn, fields));
+  write(request, txn);
   return unframed(request);
 }
 
-type Change = Pick<Txn, "type" | "body">;
-
-/** @param fields reads the body from its beginning */
-function write(request: JuteWriter, { type, body }: Change, fields: JuteReader): void {
-  switch (type) {
-    case OpCode.create: {
-      copyNode(request, fields, body);
-      request.int(fields.boolean() ? Flag.ephemeral : Flag.persistent);
+function write(request: JuteWriter, txn: TxnPart): void {
+  const { path, data, acl, ephemeral, ttlMs, version, timeoutMs, parts } = decodeTxn(WHERE, txn);
+  switch (txn.type) {
+    case OpCode.create:
+      request.buffer(path).buffer(data).encoded(acl);
+      request.int(ephemeral ? Flag.ephemeral : Flag.persistent);
       return;
-    }
     case OpCode.createContainer:
-      copyNode(request, fields, body);
-      request.int(Flag.container);
+      request.buffer(path).buffer(data).encoded(acl).int(Flag.container);
       return;
     case OpCode.createTTL:
-      copyNode(request, fields, body);
-      request.int(Flag.ttl).long(fields.skip(4).long());
+      request.buffer(path).buffer(data).encoded(acl).int(Flag.ttl).long(ttlMs);
       return;
     case OpCode.delete:
-      request.buffer(fields.buffer()).int(ANY_VERSION);
+      request.buffer(path).int(ANY_VERSION);
       return;
     case OpCode.setData:
-      request.buffer(fields.buffer()).buffer(fields.buffer()).int(before(fields.int()));
+      request.buffer(path).buffer(data).int(before(version));
       return;
     case OpCode.setACL:
-      request.buffer(fields.buffer());
-      copyAcls(request, fields, body);
-      request.int(before(fields.int()));
+      request.buffer(path).encoded(acl).int(before(version));
       return;
     case OpCode.check:
-      request.buffer(fields.buffer()).int(before(fields.int()));
+      request.buffer(path).int(before(version));
       return;
     case OpCode.createSession:
-      request.int(fields.int());
+      request.int(timeoutMs);
       return;
     case OpCode.closeSession:
       return;
     case OpCode.multi:
-      for (const part of partsOf(WHERE, body)) {
+      for (const part of parts) {
         request.int(part.type).boolean(false).int(-1);
-        write(request, part, new JuteReader(part.body));
+        write(request, part);
       }
       request.int(-1).boolean(true).int(-1);
       return;
     default:
-      throw new Error(`no request leads to a transaction of ${txnName(type)}`);
+      throw new Error(`no request leads to a transaction of ${txnName(txn.type)}`);
   }
 }
 
@@ -79,15 +72,4 @@ const ANY_VERSION = -1;
 /** Versions count up by one, and wrap as Java's integers do. */
 function before(version: number): number {
   return (version - 1) | 0;
-}
-
-function copyNode(request: JuteWriter, fields: JuteReader, body: Buffer): void {
-  request.buffer(fields.buffer()).buffer(fields.buffer());
-  copyAcls(request, fields, body);
-}
-
-function copyAcls(request: JuteWriter, fields: JuteReader, body: Buffer): void {
-  const start = fields.position;
-  skipAcls(fields);
-  request.encoded(body.subarray(start, fields.position));
 }

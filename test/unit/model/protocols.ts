@@ -4,7 +4,6 @@ import { Code } from "../../../core/zookeeper/protocol/client/errors";
 import { Framer } from "../../../core/zookeeper/protocol/client/framer";
 import { JuteReader, JuteWriter } from "../../../core/zookeeper/protocol/client/jute";
 import { OpCode } from "../../../core/zookeeper/protocol/client/records";
-import { OpCode as TxnType } from "../../../core/zookeeper/protocol/files/txn-types";
 import { encodePacket, PacketType, unframed } from "../../../core/zookeeper/protocol/quorum-packet";
 import { CLIENT_TIMEOUT_MS, closeSession, openSession } from "./clients";
 import type { Cluster, ServerMachine } from "./cluster";
@@ -170,13 +169,13 @@ function prepareTxn({ counter }: Tree, request: JuteReader): Request {
   const header = { session: request.long(), cxid: request.int(), type: request.int() };
   const fail = (code: number) => createFailure(header, encodeInt(code));
   switch (header.type) {
-    case TxnType.createSession:
+    case OpCode.createSession:
       return { ...header, body: encodeInt(request.int()) };
-    case TxnType.closeSession:
+    case OpCode.closeSession:
       return { ...header, body: Buffer.alloc(0) };
-    case TxnType.delete:
+    case OpCode.delete:
       return fail(Code.sessionExpired);
-    case TxnType.setData: {
+    case OpCode.setData: {
       const [path, , version] = [request.string(), request.buffer(), request.int()];
       if (path !== COUNTER_PATH || !counter) return fail(Code.noNode);
       return version === counter.version

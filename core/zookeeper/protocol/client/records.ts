@@ -67,6 +67,7 @@ export type OperationResult =
 /** The result for one path of a multiRead: its data, or an error code. */
 export type DataResult = { readonly data: Buffer | null; readonly stat: Stat } | { readonly code: number };
 
+/** The types of requests, and of the transactions that they lead to (`ZooDefs.OpCode`). */
 export const OpCode = {
   error: -1,
   create: 1,
@@ -82,10 +83,13 @@ export const OpCode = {
   check: 13,
   multi: 14,
   create2: 15,
+  reconfig: 16,
   createContainer: 19,
+  deleteContainer: 20,
   createTTL: 21,
   multiRead: 22,
   auth: 100,
+  createSession: -10,
   closeSession: -11,
 } as const;
 

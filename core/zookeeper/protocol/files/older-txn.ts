@@ -4,9 +4,10 @@
  * Only transactions after the snapshot need this. create2 becomes create. Containers and TTL znodes become persistent
  * znodes; callers have already checked that this is allowed (`unfit.ts`).
  */
+import { JuteWriter } from "../client/jute";
 import { encodeInt } from "./jute-stream";
 import { TXN_HEADER_BYTES } from "./log-end";
-import { partsOf, readBody, skipAcls, txnOf } from "./txn";
+import { decodeTxn, txnOf, type TxnPart } from "./txn";
 import { OpCode } from "./txn-types";
 
 /**
@@ -15,21 +16,15 @@ import { OpCode } from "./txn-types";
  */
 export function inOlderTerms(file: string, payload: Buffer, unknown: ReadonlySet<number>): Buffer {
   const txn = txnOf(payload);
-  const older =
-    txn.type === OpCode.multi ? olderMulti(file, txn.body, unknown) : olderPart(file, txn, unknown);
+  const older = txn.type === OpCode.multi ? olderMulti(file, txn, unknown) : olderPart(file, txn, unknown);
   if (!older) return payload;
   const header = Buffer.from(payload.subarray(0, TXN_HEADER_BYTES));
   header.writeInt32BE(older.type, TXN_HEADER_BYTES - 4);
   return Buffer.concat([header, older.body]);
 }
 
-interface Part {
-  readonly type: number;
-  readonly body: Buffer;
-}
-
-function olderMulti(file: string, body: Buffer, unknown: ReadonlySet<number>): Part | undefined {
-  const parts = partsOf(file, body);
+function olderMulti(file: string, multi: TxnPart, unknown: ReadonlySet<number>): TxnPart | undefined {
+  const { parts } = decodeTxn(file, multi);
   if (!parts.some(({ type }) => unknown.has(type))) return undefined;
   const encoded = parts.flatMap((part) => {
     const { type, body } = olderPart(file, part, unknown) ?? part;
@@ -38,7 +33,7 @@ function olderMulti(file: string, body: Buffer, unknown: ReadonlySet<number>): P
   return { type: OpCode.multi, body: Buffer.concat([encodeInt(parts.length), ...encoded]) };
 }
 
-function olderPart(file: string, { type, body }: Part, unknown: ReadonlySet<number>): Part | undefined {
+function olderPart(file: string, { type, body }: TxnPart, unknown: ReadonlySet<number>): TxnPart | undefined {
   if (!unknown.has(type)) return undefined;
   switch (type) {
     case OpCode.create2:
@@ -50,19 +45,15 @@ function olderPart(file: string, { type, body }: Part, unknown: ReadonlySet<numb
       return { type: OpCode.error, body: encodeInt(0) };
     case OpCode.createContainer:
     case OpCode.createTTL:
-      return { type: OpCode.create, body: asPersistent(file, body) };
+      return { type: OpCode.create, body: asPersistent(file, { type, body }) };
     default:
       throw new Error(`${file}: no older form of transactions of type ${type}`);
   }
 }
 
-/** Keeps path, data and ACLs, inserts `ephemeral` (false), and drops everything after parentCversion. */
-function asPersistent(file: string, body: Buffer): Buffer {
-  return readBody(file, body, (fields) => {
-    fields.buffer();
-    fields.buffer();
-    skipAcls(fields);
-    const node = body.subarray(0, fields.position);
-    return Buffer.concat([node, Buffer.from([0]), encodeInt(fields.int())]);
-  });
+/** The body of a plain create of the same znode, which is not ephemeral. */
+function asPersistent(file: string, create: TxnPart): Buffer {
+  const { path, data, acl, parentCversion } = decodeTxn(file, create);
+  const writer = new JuteWriter(create.body.length + 8);
+  return writer.buffer(path).buffer(data).encoded(acl).boolean(false).int(parentCversion).frame().subarray(4);
 }

@@ -1,22 +1,45 @@
-/** Types of transactions in a log (`ZooDefs.OpCode`), and the types that 3.4 servers do not know. */
-export const OpCode = {
-  closeSession: -11,
-  createSession: -10,
-  error: -1,
-  create: 1,
-  delete: 2,
-  setData: 5,
-  setACL: 7,
-  check: 13,
-  multi: 14,
-  create2: 15,
-  reconfig: 16,
-  createContainer: 19,
-  deleteContainer: 20,
-  createTTL: 21,
-} as const;
+/** The types of transactions in a log, their fields, and the types that 3.4 servers do not know. */
+import { OpCode } from "../client/records";
 
-const NAMES = new Map<number, string>(Object.entries(OpCode).map(([name, type]) => [type, name]));
+export { OpCode };
+
+export type TxnField =
+  | "path"
+  | "data"
+  | "acl"
+  | "ephemeral"
+  | "parentCversion"
+  | "ttlMs"
+  | "version"
+  | "timeoutMs"
+  | "errorCode"
+  | "parts";
+
+/**
+ * The fields of each type's body, in order (`zookeeper.jute`, `SerializeUtils`). 3.6 and later append a digest, which
+ * is not needed here.
+ */
+export const TXN_LAYOUTS: ReadonlyMap<number, readonly TxnField[]> = new Map<number, TxnField[]>([
+  [OpCode.create, ["path", "data", "acl", "ephemeral", "parentCversion"]],
+  [OpCode.create2, ["path", "data", "acl", "ephemeral", "parentCversion"]],
+  [OpCode.createContainer, ["path", "data", "acl", "parentCversion"]],
+  [OpCode.createTTL, ["path", "data", "acl", "parentCversion", "ttlMs"]],
+  [OpCode.delete, ["path"]],
+  [OpCode.deleteContainer, ["path"]],
+  [OpCode.setData, ["path", "data", "version"]],
+  [OpCode.reconfig, ["path", "data", "version"]],
+  [OpCode.setACL, ["path", "acl", "version"]],
+  [OpCode.check, ["path", "version"]],
+  [OpCode.multi, ["parts"]],
+  [OpCode.createSession, ["timeoutMs"]],
+  // From 3.6 on, closeSession lists the ephemerals that are deleted. They follow from the session.
+  [OpCode.closeSession, []],
+  [OpCode.error, ["errorCode"]],
+]);
+
+const NAMES = new Map<number, string>(
+  Object.entries(OpCode).flatMap(([name, type]) => (TXN_LAYOUTS.has(type) ? [[type, name]] : [])),
+);
 
 /** ZooKeeper's own name, or `type N`. */
 export function txnName(type: number): string {

@@ -2,20 +2,14 @@
  * Reads one transaction of a log: what it changes in the tree.
  *
  *     payload = long clientId · int cxid · long zxid · long time · int type · txn [ digest ]
- *     create, create2 = ustring path · buffer data · acls · bool ephemeral · int parentCversion
- *     createContainer = ustring path · buffer data · acls · int parentCversion
- *     createTTL       = ustring path · buffer data · acls · int parentCversion · long ttl
- *     delete          = ustring path           setACL = ustring path · acls · int version
- *     setData         = ustring path · buffer data · int version
- *     multi           = int n, n × {int type, buffer txn}
  *
- * (`zookeeper.jute`, `SerializeUtils`.) 3.6 and later append a digest, which we do not need. If one part of a multi
- * failed, the multi holds only errors and changes nothing (`DataTree.processTxn`).
+ * `TXN_LAYOUTS` lists the fields of each type. If one part of a multi failed, the multi holds only errors and changes
+ * nothing (`DataTree.processTxn`).
  */
 import { JuteReader } from "../client/jute";
 import { BrokenFile } from "./broken-file";
 import { TXN_HEADER_BYTES } from "./log-end";
-import { OpCode, txnName } from "./txn-types";
+import { OpCode, TXN_LAYOUTS, txnName } from "./txn-types";
 
 export interface Txn {
   readonly clientId: bigint;
@@ -25,6 +19,29 @@ export interface Txn {
   readonly type: number;
   /** What follows the header. */
   readonly body: Buffer;
+}
+
+/** A transaction without its header, as a multi contains it. */
+export type TxnPart = Pick<Txn, "type" | "body">;
+
+/** A decoded body. Fields that its type does not have are empty, zero or false. */
+export interface TxnFields {
+  /** In UTF-8. */
+  path: Buffer | null;
+  data: Buffer | null;
+  /** As encoded: count and entries. */
+  acl: Buffer;
+  ephemeral: boolean;
+  /** −1 in logs of 3.3, which lack the field. */
+  parentCversion: number;
+  ttlMs: bigint;
+  /** The znode's version after the change. */
+  version: number;
+  timeoutMs: number;
+  errorCode: number;
+  parts: readonly TxnPart[];
+  /** The size of the fields together, which excludes a digest. */
+  byteLength: number;
 }
 
 export type Change =
@@ -78,16 +95,65 @@ export function txnOf(payload: Buffer): Txn {
  */
 export function changesOf(file: string, txn: Txn): readonly Change[] {
   if (txn.type !== OpCode.multi) return listOf(changeOf(file, txn));
-  const parts = partsOf(file, txn.body);
+  const parts = decodeTxn(file, txn).parts;
   if (parts.some(({ type }) => type === OpCode.error)) return [];
   return parts.flatMap((part) => listOf(changeOf(file, { ...txn, ...part })));
 }
 
-/** The transactions inside a multi. @throws BrokenFile */
-export function partsOf(file: string, body: Buffer): { type: number; body: Buffer }[] {
-  return readBody(file, body, (fields) =>
-    fields.vector(() => ({ type: fields.int(), body: fields.buffer() ?? Buffer.alloc(0) })),
-  );
+/**
+ * Decodes a body by the layout of its type. An unknown type has no fields.
+ * @throws BrokenFile if the body ends before its last field
+ */
+export function decodeTxn(file: string, { type, body }: TxnPart): Readonly<TxnFields> {
+  try {
+    return readFields(type, new JuteReader(body));
+  } catch (error) {
+    // Not with instanceof: in tests, the reader's own errors come from another realm than Buffer's.
+    if ((error as Error).name !== "RangeError") throw error;
+    const found = `a transaction of ${body.length} bytes that ends early`;
+    throw new BrokenFile({ file, kind: "bad-structure", offset: 0, found, expected: "all of its fields" });
+  }
+}
+
+const EMPTY = Buffer.alloc(0);
+
+function readFields(type: number, reader: JuteReader): TxnFields {
+  const fields: TxnFields = {
+    path: null,
+    data: null,
+    acl: EMPTY,
+    ephemeral: false,
+    parentCversion: 0,
+    ttlMs: 0n,
+    version: 0,
+    timeoutMs: 0,
+    errorCode: 0,
+    parts: [],
+    byteLength: 0,
+  };
+  for (const field of TXN_LAYOUTS.get(type) ?? []) {
+    if (field === "path" || field === "data") fields[field] = reader.buffer();
+    else if (field === "acl") fields.acl = readEncodedAcl(reader);
+    else if (field === "ephemeral") fields.ephemeral = reader.boolean();
+    else if (field === "parentCversion") fields.parentCversion = reader.atEnd ? -1 : reader.int();
+    else if (field === "ttlMs") fields.ttlMs = reader.long();
+    else if (field === "parts")
+      fields.parts = reader.vector(() => ({ type: reader.int(), body: reader.buffer() ?? EMPTY }));
+    else fields[field] = reader.int();
+  }
+  fields.byteLength = reader.position;
+  return fields;
+}
+
+/** Each entry is `int perms · ustring scheme · ustring id`. */
+function readEncodedAcl(reader: JuteReader): Buffer {
+  const start = reader.position;
+  reader.vector(() => {
+    reader.int();
+    reader.buffer();
+    reader.buffer();
+  });
+  return reader.since(start);
 }
 
 /** `EphemeralType.CONTAINER_EPHEMERAL_OWNER`. */
@@ -95,52 +161,43 @@ const CONTAINER_OWNER = -(1n << 63n);
 /** `EphemeralType.TTL`: its mark in the upper byte, milliseconds in the lower five. */
 const TTL_MARK = BigInt.asIntN(64, 0xffn << 56n);
 
-function changeOf(file: string, txn: Omit<Txn, "zxid" | "time">): Change | undefined {
-  return readBody(file, txn.body, (fields) => readChange(file, txn, fields));
-}
+/** Types that do not change the tree. */
+const WITHOUT_CHANGE: ReadonlySet<number> = new Set([
+  OpCode.createSession,
+  OpCode.closeSession,
+  OpCode.check,
+  OpCode.error,
+]);
 
-function readChange(
-  file: string,
-  { type, body, clientId }: Omit<Txn, "zxid" | "time">,
-  fields: JuteReader,
-): Change | undefined {
-  const acls = () => {
-    const start = fields.position;
-    skipAcls(fields);
-    return body.subarray(start, fields.position);
-  };
+function changeOf(file: string, txn: Omit<Txn, "zxid" | "time">): Change | undefined {
+  const { type, clientId } = txn;
+  if (WITHOUT_CHANGE.has(type)) return undefined;
+  const fields = decodeTxn(file, txn);
+  const { data, acl, parentCversion, version } = fields;
+  const path = fields.path?.toString("utf8") ?? "";
   switch (type) {
     case OpCode.create:
     case OpCode.create2:
-    case OpCode.createContainer:
-    case OpCode.createTTL: {
-      const created = {
-        kind: "create" as const,
-        path: fields.string(),
-        data: fields.buffer(),
-        acl: acls(),
+      return {
+        kind: "create",
+        path,
+        data,
+        acl,
+        parentCversion,
+        ephemeralOwner: fields.ephemeral ? clientId : 0n,
       };
-      const plain = type === OpCode.create || type === OpCode.create2;
-      const ephemeral = plain && fields.boolean();
-      const parentCversion = fields.atEnd ? -1 : fields.int();
-      if (type === OpCode.createTTL)
-        return { ...created, parentCversion, ephemeralOwner: TTL_MARK | fields.long() };
-      const ephemeralOwner = ephemeral ? clientId : plain ? 0n : CONTAINER_OWNER;
-      return { ...created, parentCversion, ephemeralOwner };
-    }
+    case OpCode.createContainer:
+      return { kind: "create", path, data, acl, parentCversion, ephemeralOwner: CONTAINER_OWNER };
+    case OpCode.createTTL:
+      return { kind: "create", path, data, acl, parentCversion, ephemeralOwner: TTL_MARK | fields.ttlMs };
     case OpCode.delete:
     case OpCode.deleteContainer:
-      return { kind: "delete", path: fields.string() };
+      return { kind: "delete", path };
     case OpCode.setData:
     case OpCode.reconfig:
-      return { kind: "setData", path: fields.string(), data: fields.buffer(), version: fields.int() };
+      return { kind: "setData", path, data, version };
     case OpCode.setACL:
-      return { kind: "setACL", path: fields.string(), acl: acls(), version: fields.int() };
-    case OpCode.createSession:
-    case OpCode.closeSession:
-    case OpCode.check:
-    case OpCode.error:
-      return undefined;
+      return { kind: "setACL", path, acl, version };
     default: {
       const found = `a transaction of ${txnName(type)}`;
       throw new BrokenFile({
@@ -156,24 +213,4 @@ function readChange(
 
 function listOf(change: Change | undefined): Change[] {
   return change ? [change] : [];
-}
-
-/** @throws BrokenFile if the body ends before its last field */
-export function readBody<T>(file: string, body: Buffer, read: (fields: JuteReader) => T): T {
-  try {
-    return read(new JuteReader(body));
-  } catch (error) {
-    // Not with instanceof: in tests, the reader's own errors come from another realm than Buffer's.
-    if ((error as Error).name !== "RangeError") throw error;
-    const found = `a transaction of ${body.length} bytes that ends early`;
-    throw new BrokenFile({ file, kind: "bad-structure", offset: 0, found, expected: "all of its fields" });
-  }
-}
-
-export function skipAcls(fields: JuteReader): void {
-  fields.vector(() => {
-    fields.int();
-    fields.buffer();
-    fields.buffer();
-  });
 }
